@@ -75,40 +75,30 @@ compile_error!(
 // `event!` names the crate in an attribute, where `$crate` cannot stand.
 extern crate self as sim;
 
+mod api;
 mod base;
+pub mod boundary;
 pub mod check;
-pub mod event;
+mod devices;
 pub mod fault;
-pub mod fs;
-pub mod group;
-pub mod history;
 pub mod host;
 mod kernel;
-pub mod lab;
-pub mod local;
 pub mod metric;
-pub mod net;
-pub mod node;
-pub mod probe;
-pub mod rand;
-pub mod rpc;
+mod observation;
 mod run;
 pub mod scenario;
-pub mod simulation;
-pub mod sync;
 pub mod system;
-pub mod task;
-pub mod time;
 pub mod trace;
 mod world;
 
+pub use api::{event, fs, group, history, local, net, node, probe, rand, rpc, sync, task, time};
 pub use base::{
     Addr, Capacity, Dose, Failure, GroupId, Iops, Latency, NodeId, Offset, Phase, Rate, Size, Stamp, Time, codec, seed,
 };
+pub use boundary::HarnessError;
 pub use check::linearizable::models;
 pub use history::OpError;
-pub use host::{Injected, Sim};
-pub use kernel::boundary::{self, HarnessError};
+pub use host::{Injected, Sim, lab, simulation};
 pub use kernel::{CpuModel, LIVELOCK_POLLS, Policy};
 pub use lab::{Job, WaitError};
 pub use metric::Metrics;

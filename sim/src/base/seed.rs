@@ -60,7 +60,7 @@ impl Seed {
     /// The key of the stream for `purpose` and `name`. Equal arguments give equal keys; any difference gives an
     /// independent one.
     pub fn key(self, purpose: Purpose, name: &str) -> Key {
-        let label = xxh3_128(format!("{}\0{name}", purpose.tag()).as_bytes());
+        let label = xxh3_128(&[purpose.tag().as_bytes(), &[0], name.as_bytes()].concat());
         let mut bytes = [0; 32];
         bytes[..8].copy_from_slice(&self.0.to_le_bytes());
         bytes[8..24].copy_from_slice(&label.to_le_bytes());

@@ -9,8 +9,9 @@ const GENERATIONS: u32 = 1 << 24;
 /// The name of a value in a [`Slab`]: its slot, and which use of the slot it is. Once the value is removed, it names
 /// nothing.
 pub(crate) struct Id<T> {
-    slot: u32,
-    generation: u32,
+    /// The generation in the upper half, the slot in the lower half. One word is stored and loaded whole: a load of two separately
+    /// stored halves stalls the processor.
+    bits: u64,
     of: PhantomData<fn() -> T>,
 }
 
@@ -19,18 +20,24 @@ impl<T> Id<T> {
     pub const NONE: Id<T> = Id::new(u32::MAX, u32::MAX);
 
     pub const fn new(slot: u32, generation: u32) -> Id<T> {
-        Id { slot, generation, of: PhantomData }
+        Id { bits: (generation as u64) << 32 | slot as u64, of: PhantomData }
+    }
+
+    /// The same id for a lower floor, which does not know the type of the value, or back from there.
+    #[inline]
+    pub const fn cast<U>(self) -> Id<U> {
+        Id { bits: self.bits, of: PhantomData }
     }
 
     #[inline]
     pub const fn slot(self) -> u32 {
-        self.slot
+        self.bits as u32
     }
 
     /// Below 2²⁴, but for [`Id::NONE`].
     #[inline]
     pub const fn generation(self) -> u32 {
-        self.generation
+        (self.bits >> 32) as u32
     }
 }
 
@@ -45,13 +52,13 @@ impl<T> Copy for Id<T> {}
 impl<T> PartialEq for Id<T> {
     #[inline]
     fn eq(&self, other: &Self) -> bool {
-        (self.slot, self.generation) == (other.slot, other.generation)
+        self.bits == other.bits
     }
 }
 impl<T> Eq for Id<T> {}
 impl<T> fmt::Debug for Id<T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}#{}", self.slot, self.generation)
+        write!(f, "{}#{}", self.slot(), self.generation())
     }
 }
 
@@ -74,20 +81,19 @@ impl<T> Default for Slab<T> {
 }
 
 impl<T> Slab<T> {
-    #[inline]
+    #[inline(always)]
     pub fn insert(&mut self, value: T) -> Id<T> {
-        match self.free.pop() {
-            Some(slot) => {
-                let entry = &mut self.slots[slot as usize];
-                entry.value = Some(value);
-                Id::new(slot, entry.generation)
-            }
-            None => {
-                let slot = self.slots.len() as u32;
-                self.slots.push(Slot { generation: 0, value: Some(value) });
-                Id::new(slot, 0)
-            }
-        }
+        let slot = self.free.pop().unwrap_or_else(|| self.grow());
+        let entry = &mut self.slots[slot as usize];
+        // A free slot has nothing to drop.
+        std::mem::forget(entry.value.replace(value));
+        Id::new(slot, entry.generation)
+    }
+
+    #[cold]
+    fn grow(&mut self) -> u32 {
+        self.slots.push(Slot { generation: 0, value: None });
+        self.slots.len() as u32 - 1
     }
 
     #[inline]
@@ -97,25 +103,25 @@ impl<T> Slab<T> {
 
     #[inline]
     pub fn get(&self, id: Id<T>) -> Option<&T> {
-        let slot = self.slots.get(id.slot as usize)?;
-        if slot.generation == id.generation { slot.value.as_ref() } else { None }
+        let slot = self.slots.get(id.slot() as usize)?;
+        if slot.generation == id.generation() { slot.value.as_ref() } else { None }
     }
 
     #[inline]
     pub fn get_mut(&mut self, id: Id<T>) -> Option<&mut T> {
-        let slot = self.slots.get_mut(id.slot as usize)?;
-        if slot.generation == id.generation { slot.value.as_mut() } else { None }
+        let slot = self.slots.get_mut(id.slot() as usize)?;
+        if slot.generation == id.generation() { slot.value.as_mut() } else { None }
     }
 
     #[inline]
     pub fn remove(&mut self, id: Id<T>) -> Option<T> {
-        let slot = self.slots.get_mut(id.slot as usize)?;
-        if slot.generation != id.generation {
+        let slot = self.slots.get_mut(id.slot() as usize)?;
+        if slot.generation != id.generation() {
             return None;
         }
         let value = slot.value.take()?;
         slot.generation = (slot.generation + 1) % GENERATIONS;
-        self.free.push(id.slot);
+        self.free.push(id.slot());
         Some(value)
     }
 

@@ -5,11 +5,10 @@ use std::task::Waker;
 use super::describe::describe;
 use super::{Fault, InFlight};
 use crate::base::{NodeId, glob_matches};
-use crate::host::{self, Death};
-use crate::kernel::{self, BoxFuture, State};
-use crate::system::RoleMain;
+use crate::kernel::BoxFuture;
 use crate::trace::digest::{Tag, hash_bytes};
 use crate::trace::record::Kind;
+use crate::world::{self, Crash, RoleMain, World};
 
 type Resolved = Fault<Vec<NodeId>>;
 
@@ -31,18 +30,18 @@ pub(crate) trait SystemHooks {
 
 /// Applies a fault under a number that its undo will be known by.
 pub(crate) fn apply(id: u32, fault: &Resolved, hooks: &dyn SystemHooks) {
-    kernel::with(|state| {
-        let text = describe(state, fault);
-        state.digest.event(Tag::Fault, u64::from(id), hash_bytes(text.as_bytes()), state.now);
-        state.record(NodeId::HOST, Kind::Fault, |_| text);
+    world::with(|world| {
+        let text = describe(world, fault);
+        world.kernel.hash(Tag::Fault, u64::from(id), hash_bytes(text.as_bytes()));
+        world.record(NodeId::HOST, Kind::Fault, |_| text);
     });
     match fault {
-        Fault::Crash(nodes) => host::crash(nodes, Death::Power),
-        Fault::Kill(nodes) => host::crash(nodes, Death::Process),
-        Fault::Wipe(nodes) => host::crash(nodes, Death::Disk),
+        Fault::Crash(nodes) => world::crash(nodes, Crash::Power),
+        Fault::Kill(nodes) => world::crash(nodes, Crash::Process),
+        Fault::Wipe(nodes) => world::crash(nodes, Crash::Disk),
         Fault::Restart(nodes) => {
-            host::crash(nodes, Death::Power);
-            host::boot_all(nodes);
+            world::crash(nodes, Crash::Power);
+            nodes.iter().for_each(|&node| world::boot(node));
         }
         Fault::Reconfigure { nodes, with } => {
             nodes.iter().for_each(|&node| hooks.reconfigure(node, id, Some(with)));
@@ -50,10 +49,10 @@ pub(crate) fn apply(id: u32, fault: &Resolved, hooks: &dyn SystemHooks) {
         }
         Fault::Action { name, args, on } => {
             if let Some((operator, action)) = hooks.action(name, args, on.as_deref()) {
-                host::spawn_on(operator, action);
+                world::spawn_on(operator, action);
             }
         }
-        _ => wake(kernel::with(|state| state.apply(id, fault))),
+        _ => wake(world::with(|world| switch(world, id, fault, true))),
     }
 }
 
@@ -64,30 +63,32 @@ fn wake(wakers: Vec<Waker>) {
 
 /// Undoes it. What was crashed is started again, unless it runs or another fault holds it down.
 pub(crate) fn undo(id: u32, fault: &Resolved, hooks: &dyn SystemHooks) {
-    kernel::with(|state| {
-        state.digest.event(Tag::Undo, u64::from(id), 0, state.now);
-        state.record(NodeId::HOST, Kind::Fault, |state| format!("undo {}", describe(state, fault)));
+    world::with(|world| {
+        world.kernel.hash(Tag::Undo, u64::from(id), 0);
+        world.record(NodeId::HOST, Kind::Fault, |world| format!("undo {}", describe(world, fault)));
     });
     match fault {
         Fault::Crash(nodes) | Fault::Kill(nodes) | Fault::Wipe(nodes) => {
-            nodes.iter().filter(|&&node| !hooks.is_held_down(node)).for_each(|&node| host::boot(node));
+            nodes.iter().filter(|&&node| !hooks.is_held_down(node)).for_each(|&node| world::boot(node));
         }
         Fault::Restart(_) | Fault::Action { .. } => {}
         Fault::Reconfigure { nodes, .. } => {
             nodes.iter().for_each(|&node| hooks.reconfigure(node, id, None));
             restart_with_new_code(nodes, hooks);
         }
-        _ => wake(kernel::with(|state| state.undo(id, fault))),
+        _ => wake(world::with(|world| switch(world, id, fault, false))),
     }
 }
 
 /// One that another fault holds down has its new code when it starts again.
 fn restart_with_new_code(nodes: &[NodeId], hooks: &dyn SystemHooks) {
-    host::crash(nodes, Death::Power);
+    world::crash(nodes, Crash::Power);
     for &node in nodes {
-        host::set_main(node, hooks.main_of(node));
+        if let Some(main) = hooks.main_of(node) {
+            world::set_main(node, main);
+        }
     }
-    nodes.iter().filter(|&&node| !hooks.is_held_down(node)).for_each(|&node| host::boot(node));
+    nodes.iter().filter(|&&node| !hooks.is_held_down(node)).for_each(|&node| world::boot(node));
 }
 
 /// The directed links that a fault cuts.
@@ -142,119 +143,71 @@ fn heard_in_ring(place: usize, n: usize) -> Vec<usize> {
     heard
 }
 
-fn pairs(from: &[NodeId], to: &[NodeId]) -> Vec<(NodeId, NodeId)> {
-    from.iter().flat_map(|&a| to.iter().filter(move |&&b| b != a).map(move |&b| (a, b))).collect()
+fn pairs(from: &[NodeId], to: &[NodeId]) -> impl Iterator<Item = (NodeId, NodeId)> {
+    from.iter().flat_map(|&a| to.iter().filter(move |&&b| b != a).map(move |&b| (a, b)))
 }
 
-impl State {
-    /// Returns wakers that are not the kernel's own.
-    fn apply(&mut self, id: u32, fault: &Resolved) -> Vec<Waker> {
-        match fault {
-            Fault::Pause(nodes) => nodes.iter().for_each(|&node| self.pause(node)),
-            Fault::Partition { in_flight, .. } | Fault::OneWay { in_flight, .. } => {
-                for (a, b) in cuts(fault, self.nodes.len()) {
-                    let link = self.net.link(a, b);
-                    link.cut += 1;
-                    link.severed += u32::from(*in_flight == InFlight::Drop);
-                }
-            }
-            Fault::Isolate(_) | Fault::Ring(_) => {
-                for (a, b) in cuts(fault, self.nodes.len()) {
-                    let link = self.net.link(a, b);
-                    link.cut += 1;
-                    link.severed += 1;
-                }
-            }
-            Fault::Clog { from, to } => pairs(from, to).into_iter().for_each(|(a, b)| self.net.link(a, b).clogged += 1),
-            Fault::Link { from, to, set } => {
-                let now = self.now;
-                pairs(from, to).into_iter().for_each(|(a, b)| self.net.link(a, b).patch(now, id, *set));
-            }
-            Fault::Clock { nodes, offset, drift_ppm } => self.set_clocks(nodes, offset.nanos(), *drift_ppm),
-            Fault::Buggify(points) => self.probes.force_buggify(self.seed, 1, |name| glob_matches(points, name)),
-            Fault::SlowCpu { nodes, poll } => {
-                nodes.iter().for_each(|&node| self.node(node).slow_polls.push((id, poll.nanos())));
-                self.settle_cpu(nodes);
-            }
-            Fault::Disk { nodes, set } => {
-                return nodes.iter().flat_map(|&node| self.patch_disk(node, id, **set)).collect();
-            }
-            Fault::DiskStall(nodes) => nodes.iter().for_each(|&node| self.stall_disk(node)),
-            Fault::DiskFull { nodes, free } => nodes.iter().for_each(|&node| self.fill_disk(node, id, free.bytes())),
-            Fault::BitRot { nodes, sectors, files } => {
-                nodes.iter().for_each(|&node| self.rot(node, *sectors, files));
-            }
-            Fault::BadSectors { nodes, sectors, files } => {
-                nodes.iter().for_each(|&node| self.spoil(node, *sectors, files));
-            }
-            Fault::Crash(_)
-            | Fault::Kill(_)
-            | Fault::Wipe(_)
-            | Fault::Restart(_)
-            | Fault::Reconfigure { .. }
-            | Fault::Action { .. } => {}
+/// Switches a fault of CPUs, clocks, links or disks on or off. Returns the foreign wakers to wake.
+fn switch(world: &mut World, id: u32, fault: &Resolved, on: bool) -> Vec<Waker> {
+    let (now, sign) = (world.kernel.now, if on { 1 } else { -1 });
+    let mut wakers = Vec::new();
+    match fault {
+        Fault::Pause(nodes) if on => nodes.iter().for_each(|&node| world.kernel.pause(node)),
+        Fault::Pause(nodes) => nodes.iter().for_each(|&node| world.kernel.resume(node)),
+        Fault::SlowCpu { nodes, poll } => {
+            nodes.iter().for_each(|&node| world.kernel.slow_down(node, id, on.then(|| poll.nanos())))
         }
-        Vec::new()
-    }
-
-    /// As [`State::apply`].
-    fn undo(&mut self, id: u32, fault: &Resolved) -> Vec<Waker> {
-        match fault {
-            Fault::Pause(nodes) => nodes.iter().for_each(|&node| self.resume(node)),
-            Fault::Partition { .. } | Fault::OneWay { .. } | Fault::Isolate(_) | Fault::Ring(_) => {
-                cuts(fault, self.nodes.len()).into_iter().for_each(|(a, b)| self.net.link(a, b).cut -= 1);
-            }
-            Fault::Clog { from, to } => {
-                for (a, b) in pairs(from, to) {
-                    let link = self.net.link(a, b);
-                    link.clogged -= 1;
-                    if link.clogged == 0 {
-                        self.release_held(a, b);
-                    }
-                }
-            }
-            Fault::Link { from, to, .. } => {
-                let now = self.now;
-                pairs(from, to).into_iter().for_each(|(a, b)| self.net.link(a, b).unpatch(now, id));
-            }
-            Fault::Clock { nodes, offset, drift_ppm } => self.set_clocks(nodes, -offset.nanos(), -drift_ppm),
-            Fault::Buggify(points) => self.probes.force_buggify(self.seed, -1, |name| glob_matches(points, name)),
-            Fault::SlowCpu { nodes, .. } => {
-                nodes.iter().for_each(|&node| self.node(node).slow_polls.retain(|(owner, _)| *owner != id));
-                self.settle_cpu(nodes);
-            }
-            Fault::Disk { nodes, .. } => {
-                return nodes.iter().flat_map(|&node| self.unpatch_disk(node, id)).collect();
-            }
-            Fault::DiskStall(nodes) => return nodes.iter().flat_map(|&node| self.unstall_disk(node)).collect(),
-            Fault::DiskFull { nodes, .. } => nodes.iter().for_each(|&node| self.unfill_disk(node, id)),
-            Fault::Crash(_)
-            | Fault::Kill(_)
-            | Fault::Wipe(_)
-            | Fault::Restart(_)
-            | Fault::BitRot { .. }
-            | Fault::BadSectors { .. }
-            | Fault::Reconfigure { .. }
-            | Fault::Action { .. } => {}
+        Fault::Clock { nodes, offset, drift_ppm } => {
+            nodes.iter().for_each(|&node| world.kernel.skew(node, sign * offset.nanos(), sign * drift_ppm));
         }
-        Vec::new()
-    }
+        Fault::Buggify(points) => {
+            world.probes.force_buggify(world.seed, sign as i32, |name| glob_matches(points, name))
+        }
 
-    /// Adds to what is wrong with the clocks.
-    fn set_clocks(&mut self, nodes: &[NodeId], offset: i64, drift_ppm: i64) {
-        let now = self.now;
-        self.drifts |= drift_ppm != 0;
-        for &node in nodes {
-            self.node(node).clock.skew(now, offset, drift_ppm);
+        Fault::Partition { in_flight, .. } | Fault::OneWay { in_flight, .. } => {
+            switch_cuts(world, fault, *in_flight, on)
+        }
+        Fault::Isolate(_) | Fault::Ring(_) => switch_cuts(world, fault, InFlight::Drop, on),
+        Fault::Clog { from, to } if on => pairs(from, to).for_each(|(a, b)| world.net.link(a, b).clogged += 1),
+        Fault::Clog { from, to } => pairs(from, to).for_each(|(a, b)| world.unclog(a, b)),
+        Fault::Link { from, to, set } if on => {
+            pairs(from, to).for_each(|(a, b)| world.net.link(a, b).patch(now, id, *set))
+        }
+        Fault::Link { from, to, .. } => pairs(from, to).for_each(|(a, b)| world.net.link(a, b).unpatch(now, id)),
+
+        Fault::Disk { nodes, set } => {
+            wakers.extend(nodes.iter().flat_map(|&node| world.disk_of(node).patch(now, id, on.then_some(**set))));
+        }
+        Fault::DiskStall(nodes) if on => nodes.iter().for_each(|&node| world.disk_of(node).device.stalls += 1),
+        Fault::DiskStall(nodes) => wakers.extend(nodes.iter().flat_map(|&node| world.disk_of(node).device.unstall())),
+        Fault::DiskFull { nodes, free } => {
+            nodes.iter().for_each(|&node| world.disk_of(node).fill(id, on.then(|| free.bytes())))
+        }
+        Fault::BitRot { nodes, sectors, files } if on => {
+            nodes.iter().for_each(|&node| world.rot(node, *sectors, files))
+        }
+        Fault::BadSectors { nodes, sectors, files } if on => {
+            nodes.iter().for_each(|&node| world.spoil(node, *sectors, files))
+        }
+        // Damage stays.
+        Fault::BitRot { .. } | Fault::BadSectors { .. } => {}
+
+        Fault::Crash(_)
+        | Fault::Kill(_)
+        | Fault::Wipe(_)
+        | Fault::Restart(_)
+        | Fault::Reconfigure { .. }
+        | Fault::Action { .. } => {
+            unreachable!("these faults run code under test, so `apply` and `undo` perform them with the world released")
         }
     }
+    wakers.into_iter().filter_map(|waker| world.kernel.wake_waker(waker)).collect()
+}
 
-    /// The latest slow-down in force decides what a poll costs.
-    fn settle_cpu(&mut self, nodes: &[NodeId]) {
-        let usual = self.usual_poll_cost();
-        for &id in nodes {
-            let node = self.node(id);
-            node.poll_cost = node.slow_polls.last().map_or(usual, |&(_, cost)| cost);
-        }
+fn switch_cuts(world: &mut World, fault: &Resolved, in_flight: InFlight, on: bool) {
+    for (from, to) in cuts(fault, world.nodes.len()) {
+        let link = world.net.link(from, to);
+        link.cut = if on { link.cut + 1 } else { link.cut - 1 };
+        link.severed += u32::from(on && in_flight == InFlight::Drop);
     }
 }

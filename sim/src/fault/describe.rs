@@ -2,11 +2,11 @@
 
 use super::{Fault, InFlight, Nemesis};
 use crate::base::NodeId;
-use crate::kernel::State;
+use crate::world::World;
 
 /// A fault that is resolved: `crash server-0`, `partition {server-0 | server-1 server-2}`.
-pub(crate) fn describe(state: &State, fault: &Fault<Vec<NodeId>>) -> String {
-    fault.describe(|nodes| nodes.iter().map(|&node| state.name_of(node)).collect::<Vec<_>>().join(" "))
+pub(crate) fn describe(world: &World, fault: &Fault<Vec<NodeId>>) -> String {
+    fault.describe(|nodes| nodes.iter().map(|&node| world.name_of(node)).collect::<Vec<_>>().join(" "))
 }
 
 impl<N> Fault<N> {

@@ -18,8 +18,8 @@ pub(crate) use describe::describe;
 pub use nemesis::Nemesis;
 
 use crate::base::{Effects, NodeId, Offset, Size, Time};
-use crate::fs::DiskPatch;
-use crate::net::LinkPatch;
+use crate::devices::disk::DiskPatch;
+use crate::devices::net::LinkPatch;
 
 /// What a fault does. Each is undone when its `for` is over, and at the latest when the run heals.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]

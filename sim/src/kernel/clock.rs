@@ -33,9 +33,11 @@ impl Clock {
     }
 
     fn drifted(&self, now: u64) -> u64 {
-        let passed = i128::from(now.saturating_sub(self.since));
-        let passed = passed * (MILLION + i128::from(self.rate())) / MILLION;
-        self.shown.saturating_add(u64::try_from(passed).unwrap_or(u64::MAX))
+        let scaled = i128::from(now.saturating_sub(self.since)) * (MILLION + i128::from(self.rate()));
+        // The product fits into 64 bits for five hours, and there a division by a constant is only a multiplication.
+        let passed =
+            u64::try_from(scaled).map(|scaled| scaled / MILLION as u64).or_else(|_| u64::try_from(scaled / MILLION));
+        self.shown.saturating_add(passed.unwrap_or(u64::MAX))
     }
 
     /// The first true time at which the monotonic clock will show `deadline`, if nothing changes; the end of time if it is

@@ -1,29 +1,30 @@
 //! The event queue: everything that will happen at a known virtual time.
 //!
-//! Most events are pushed for soon: a message, a wake, the end of a disk's operation. The few that are next are kept in order
-//! in a short list, where a push is a search and a small move, and a pop is nothing; all later ones are in a heap. An event
-//! that is pushed for soon never sees the heap, however many timers are in it.
+//! Most events are among the earliest when they are pushed (messages, wakes, disk operations), or among the latest (timeouts and
+//! periods). A sorted list takes both kinds, by a few steps of insertion sort from its nearer end. A heap takes the events that
+//! belong far inside the list, so a push is never worse than logarithmic.
 
 use dary_heap::QuaternaryHeap;
 
-use super::TimerId;
 use super::tasks::TaskId;
+use super::timers::TimerId;
 use crate::base::NodeId;
-use crate::net::MessageId;
+use crate::base::slab::Id;
 
-/// What happens when an entry's time has come.
+/// An event at a known time. Each variant holds one word, so an event fits into two registers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Event {
     /// A timer fires, unless it was cancelled.
     Timer(TimerId),
     /// A message arrives.
-    Deliver(MessageId),
+    Deliver(Id<()>),
     /// A wake that was delayed by jitter takes effect.
     Wake(TaskId),
-    /// A node's CPU is free for the next task in its run queue.
-    CpuFree { node: NodeId, incarnation: u32 },
+    /// A node's CPU is free for the next task in its run queue. The slot is the node, and the generation is its incarnation.
+    CpuFree(Id<NodeId>),
 }
 
+#[derive(Clone, Copy)]
 struct Entry {
     /// Time in the upper half; then the keyed priority and the sequence number, which order the events of one
     /// nanosecond. One number, so that comparing is two instructions.
@@ -58,146 +59,222 @@ impl PartialOrd for Entry {
     }
 }
 impl Ord for Entry {
-    /// Reversed: the heap gives the greatest first, and the soonest shall be it.
+    /// Reversed: the heap gives the greatest first, which must be the earliest.
     #[inline]
     fn cmp(&self, other: &Self) -> std::cmp::Ordering {
         other.key.cmp(&self.key)
     }
 }
 
-/// The length of the list of what is next.
-const SOON: usize = 32;
+/// The most entries that a push moves in the list.
+const REACH: usize = 24;
 
-/// Below this many dead entries, sweeping them out is not worth a look.
-const SWEEP_FLOOR: usize = 64;
+/// The slots of the list: an index of type `u8` wraps around by itself.
+const SLOTS: usize = 256;
+
+/// Fewer cancelled timers than these are not worth a sweep.
+const SWEEP_FLOOR: usize = 32;
+
+/// Fills the free slots, and sorts after all entries.
+const VACANT: Entry = Entry { key: u128::MAX, event: Event::Wake(TaskId::NONE) };
+
+/// A ring buffer of entries, earliest first. One slot at least is vacant.
+struct List {
+    slots: Box<[Entry; SLOTS]>,
+    head: u8,
+    len: u8,
+}
+
+impl Default for List {
+    fn default() -> List {
+        // The array never touches the stack: a fresh thread pays a page fault for each page of its stack.
+        let slots = vec![VACANT; SLOTS].try_into().unwrap_or_else(|_| unreachable!("the lengths are equal"));
+        List { slots, head: 0, len: 0 }
+    }
+}
+
+impl List {
+    #[inline]
+    fn slot(&mut self, index: u8) -> &mut Entry {
+        &mut self.slots[usize::from(index)]
+    }
+
+    /// The key of the n-th entry.
+    #[inline]
+    fn key(&self, n: usize) -> u128 {
+        self.slots[usize::from(self.head.wrapping_add(n as u8))].key
+    }
+
+    /// Makes room for a key near one of the ends, and returns its slot.
+    #[inline(always)]
+    fn make_room(&mut self, key: u128) -> Option<&mut Entry> {
+        let len = usize::from(self.len);
+        if len == SLOTS - 1 {
+            return None;
+        }
+        // The entry that decides for an end also stops the loop from that end.
+        let reach = REACH.min(len / 2);
+        let mut hole;
+        if key < self.key(reach) {
+            self.head = self.head.wrapping_sub(1);
+            hole = self.head;
+            while self.slot(hole.wrapping_add(1)).key < key {
+                *self.slot(hole) = *self.slot(hole.wrapping_add(1));
+                hole = hole.wrapping_add(1);
+            }
+        } else if key > self.key(len.wrapping_sub(reach + 1)) {
+            hole = self.head.wrapping_add(self.len);
+            while self.slot(hole.wrapping_sub(1)).key > key {
+                *self.slot(hole) = *self.slot(hole.wrapping_sub(1));
+                hole = hole.wrapping_sub(1);
+            }
+        } else {
+            return None;
+        }
+        self.len += 1;
+        Some(self.slot(hole))
+    }
+
+    #[inline]
+    fn pop(&mut self) -> Option<Entry> {
+        self.len = self.len.checked_sub(1)?;
+        let first = *self.slot(self.head);
+        self.slot(self.head).key = VACANT.key;
+        self.head = self.head.wrapping_add(1);
+        Some(first)
+    }
+
+    fn retain(&mut self, keep: impl Fn(&Entry) -> bool) {
+        for _ in 0..self.len {
+            if let Some(entry) = self.pop().filter(&keep) {
+                *self.slot(self.head.wrapping_add(self.len)) = entry;
+                self.len += 1;
+            }
+        }
+    }
+}
 
 #[derive(Default)]
-pub(crate) struct Queue {
-    /// What is next, the very next last. Only empty if there is nothing at all.
-    soon: Vec<Entry>,
-    /// Everything else. None of it is before anything in `soon`.
-    later: QuaternaryHeap<Entry>,
+pub(super) struct Queue {
+    list: List,
+    heap: QuaternaryHeap<Entry>,
     sequence: u32,
-    /// Entries of cancelled timers. They are skipped when they come up, and swept out together once they are the
-    /// majority, so a cancel is O(1) amortised and the queue stays proportional to what is alive.
-    dead: usize,
+    /// The entries of cancelled timers. They are swept out together once they are the majority, so a cancel takes amortised
+    /// constant time, and the queue stays proportional to its live entries.
+    cancelled: usize,
 }
 
 impl Queue {
-    #[inline]
+    #[inline(always)]
     pub fn push(&mut self, at: u64, priority: u32, event: Event) {
         self.sequence = self.sequence.wrapping_add(1);
         let tie = u64::from(priority) << 32 | u64::from(self.sequence);
-        let entry = Entry { key: u128::from(at) << 64 | u128::from(tie), event };
-        let is_soon = match self.soon.first() {
-            Some(last) if last.key > entry.key => true,
-            _ => self.later.is_empty() && self.soon.len() < SOON,
-        };
-        if !is_soon {
-            return self.later.push(entry);
-        }
-        let place = self.soon.partition_point(|other| other.key > entry.key);
-        self.soon.insert(place, entry);
-        if self.soon.len() > SOON {
-            self.later.extend(self.soon.drain(..SOON / 2));
+        let key = u128::from(at) << 64 | u128::from(tie);
+        match self.list.make_room(key) {
+            Some(slot) => *slot = Entry { key, event },
+            None => self.push_to_heap(Entry { key, event }),
         }
     }
 
+    #[inline(never)]
+    fn push_to_heap(&mut self, entry: Entry) {
+        self.heap.push(entry);
+    }
+
+    /// The time of the earliest entry; the end of time if the queue is empty.
     #[inline]
-    pub fn next_at(&self) -> Option<u64> {
-        self.soon.last().map(Entry::at)
+    pub fn next_at(&self) -> u64 {
+        let listed = (self.list.key(0) >> 64) as u64;
+        self.heap.peek().map_or(listed, |top| top.at().min(listed))
     }
 
+    /// Whether the time of an entry has come.
     #[inline]
-    pub fn pop(&mut self) -> Option<Event> {
-        let next = self.soon.pop()?;
-        if self.soon.is_empty() {
-            self.refill();
+    pub fn is_due(&self, now: u64) -> bool {
+        self.next_at() <= now && self.len() > 0
+    }
+
+    /// Takes the earliest entry: its time and its event.
+    #[inline(always)]
+    pub fn pop(&mut self) -> Option<(u64, Event)> {
+        let is_in_heap = self.heap.peek().is_some_and(|top| top.key < self.list.key(0));
+        if is_in_heap {
+            return Some((self.next_at(), self.pop_from_heap()?));
         }
-        Some(next.event)
+        self.list.pop().map(|entry| (entry.at(), entry.event))
     }
 
-    fn refill(&mut self) {
-        self.soon.extend(std::iter::from_fn(|| self.later.pop()).take(SOON / 2));
-        self.soon.reverse();
+    #[inline(never)]
+    fn pop_from_heap(&mut self) -> Option<Event> {
+        self.heap.pop().map(|entry| entry.event)
     }
 
-    /// A timer in the queue was cancelled. `alive` says of a timer whether it still stands.
-    pub fn cancelled(&mut self, alive: impl Fn(TimerId) -> bool) {
-        self.dead += 1;
-        if self.dead > SWEEP_FLOOR && self.dead * 2 > self.soon.len() + self.later.len() {
-            let stands = |entry: &Entry| match entry.event {
-                Event::Timer(timer) => alive(timer),
-                _ => true,
-            };
-            self.soon.retain(stands);
-            self.later.retain(stands);
-            if self.soon.is_empty() {
-                self.refill();
-            }
-            self.dead = 0;
-        }
-    }
-
-    /// A cancelled timer came up among the events that are due.
-    #[inline]
-    pub fn came_up_dead(&mut self) {
-        self.dead -= 1;
-    }
-
-    /// Removes cancelled timers from the front, so that none of them ever moves time.
-    #[inline]
-    pub fn skip_dead(&mut self, alive: impl Fn(TimerId) -> bool) {
-        while let Some(Entry { event: Event::Timer(timer), .. }) = self.soon.last()
-            && !alive(*timer)
-        {
-            self.pop();
-            self.dead -= 1;
+    /// Notes that a timer in the queue was cancelled.
+    pub fn cancelled(&mut self, is_pending: impl Fn(TimerId) -> bool) {
+        self.cancelled += 1;
+        if self.cancelled > SWEEP_FLOOR && self.cancelled * 2 > self.len() {
+            let is_live = |entry: &Entry| !matches!(entry.event, Event::Timer(timer) if !is_pending(timer));
+            self.list.retain(is_live);
+            self.heap.retain(is_live);
+            self.cancelled = 0;
         }
     }
 
-    /// How many entries will still do something.
+    /// Notes that the last popped entry was a cancelled timer.
+    #[inline]
+    pub fn popped_cancelled(&mut self) {
+        self.cancelled -= 1;
+    }
+
+    fn len(&self) -> usize {
+        usize::from(self.list.len) + self.heap.len()
+    }
+
+    /// The number of entries, without cancelled timers.
     pub fn live(&self) -> usize {
-        self.soon.len() + self.later.len() - self.dead
+        self.len() - self.cancelled
     }
 }
 
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
-    use std::task::Waker;
 
     use proptest::prelude::*;
 
     use super::*;
     use crate::base::slab::Slab;
+    use crate::kernel::waker::Waiter;
 
     proptest! {
         /// Against an ordered map, with more entries than the list holds and with fewer, pushed before and after what is there.
         #[test]
         fn events_come_up_by_time_then_priority_then_order(
-            steps in proptest::collection::vec((0u64..40, 0u32..3, 0u8..8), 0..400),
+            steps in proptest::collection::vec((0u64..40, 0u32..3, 0u8..8), 0..900),
+            rise in 0u64..4,
             pops in 1u8..7,
         ) {
             let (mut queue, mut model) = (Queue::default(), BTreeMap::new());
             for (n, &(at, priority, what)) in (0u32..).zip(&steps) {
+                // Rising times fill the list.
+                let at = at + rise * u64::from(n);
                 if what < pops {
-                    queue.push(at, priority, Event::Deliver(MessageId::new(n, 0)));
+                    queue.push(at, priority, Event::Deliver(Id::new(n, 0)));
                     model.insert((at, priority, n), n);
                 } else {
                     let next = model.pop_first();
-                    prop_assert_eq!(queue.next_at(), next.map(|((at, ..), _)| at));
-                    prop_assert_eq!(queue.pop(), next.map(|(_, n)| Event::Deliver(MessageId::new(n, 0))));
+                    prop_assert_eq!(queue.next_at(), next.map_or(u64::MAX, |((at, ..), _)| at));
+                    prop_assert_eq!(queue.pop(), next.map(|((at, ..), n)| (at, Event::Deliver(Id::new(n, 0)))));
                 }
                 prop_assert_eq!(queue.live(), model.len());
             }
-            while let Some((_, n)) = model.pop_first() {
-                prop_assert_eq!(queue.pop(), Some(Event::Deliver(MessageId::new(n, 0))));
+            while let Some(((at, ..), n)) = model.pop_first() {
+                prop_assert_eq!(queue.pop(), Some((at, Event::Deliver(Id::new(n, 0)))));
             }
             prop_assert_eq!(queue.pop(), None);
         }
 
-        /// Also those that were cancelled, at the front and behind it: they come up as dead, or are swept out.
+        /// Cancelled timers are popped and skipped, or swept out.
         #[test]
         fn cancelled_timers_are_as_if_they_had_never_been(
             steps in proptest::collection::vec((0u64..60, 0u8..8, any::<prop::sample::Index>()), 0..600),
@@ -206,18 +283,18 @@ mod tests {
             let (mut queue, mut timers, mut model) = (Queue::default(), Slab::default(), BTreeMap::new());
             for (n, (at, what, which)) in (0u32..).zip(&steps) {
                 if *what < pushes {
-                    let timer = timers.insert(Waker::noop().clone());
+                    let timer = timers.insert(Waiter::Task(TaskId::NONE));
                     queue.push(*at, 0, Event::Timer(timer));
                     model.insert((*at, n), timer);
                 } else if *what == 7 {
                     let expected = model.pop_first().map(|(_, timer)| timer);
                     let mut next = None;
                     while next.is_none()
-                        && let Some(Event::Timer(timer)) = queue.pop()
+                        && let Some((_, Event::Timer(timer))) = queue.pop()
                     {
                         match timers.remove(timer) {
                             Some(_) => next = Some(timer),
-                            None => queue.came_up_dead(),
+                            None => queue.popped_cancelled(),
                         }
                     }
                     prop_assert_eq!(next, expected);
@@ -226,8 +303,6 @@ mod tests {
                     let timer = model.remove(&key).expect("it is there");
                     timers.remove(timer);
                     queue.cancelled(|timer| timers.contains(timer));
-                    queue.skip_dead(|timer| timers.contains(timer));
-                    prop_assert_eq!(queue.next_at(), model.first_key_value().map(|((at, _), _)| *at));
                 }
                 prop_assert_eq!(queue.live(), model.len());
             }

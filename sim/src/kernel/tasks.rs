@@ -1,11 +1,15 @@
 //! Tasks, and which of them is running.
 
+use std::any::Any;
 use std::future::Future;
 use std::panic::Location;
 use std::pin::Pin;
+use std::rc::Rc;
+use std::task::Waker;
 
+use super::Kernel;
 use crate::base::NodeId;
-use crate::base::slab::{Id, Slab};
+use crate::base::slab::Id;
 
 /// A future that the kernel can poll.
 pub(crate) type BoxFuture = Pin<Box<dyn Future<Output = ()>>>;
@@ -27,35 +31,108 @@ impl Current {
     pub const HOST: Current = Current { node: NodeId::HOST, incarnation: 0, task: TaskId::NONE, alive: false };
 }
 
+/// A value whose destructor may be code under test. The value waits in the graveyard until the kernel is released.
+pub(crate) enum Remains {
+    Future(Current, BoxFuture),
+    Waker(Waker),
+    Local(Current, Rc<dyn Any>),
+}
+
 pub(crate) struct Task {
     pub node: NodeId,
     pub incarnation: u32,
-    /// Which spawn of its incarnation this was; with node and incarnation, the task's identity in every draw.
+    /// Its number among the tasks of its incarnation, from 1.
     pub ordinal: u32,
+    /// Node, incarnation and ordinal in one number: the task's identity in draws and in the digest.
+    pub entity: u64,
     pub spawned_at: &'static Location<'static>,
     /// Absent while the task is being polled.
     pub future: Option<BoxFuture>,
-    /// In a run queue or about to be: further wakes change nothing.
+    /// Whether the task is in a run queue or on its way there. Further wakes change nothing.
     pub scheduled: bool,
-    /// Woken at its node's own doing, right after a poll of the node, and delayed by jitter only.
+    /// Whether the task was woken while its CPU was busy, and only jitter delays it.
     pub held_back: bool,
     pub aborted: bool,
-    /// How often it was woken: the index of its next scheduling draw.
+    /// The number of wakes so far: the index of the next scheduling draw.
     pub wakes: u64,
 }
 
-impl Task {
-    /// The task's identity as an entity of keyed draws.
+impl Kernel {
+    /// The node whose code is running. Panics on the host.
+    #[track_caller]
     #[inline]
-    pub fn entity(&self) -> u64 {
-        u64::from(self.node.0) << 48 | u64::from(self.incarnation & 0xFFFF) << 32 | u64::from(self.ordinal)
+    pub fn here(&self) -> NodeId {
+        if self.current.node == NodeId::HOST {
+            panic!("sim: called by the host program, outside of any node; call it from a node's task");
+        }
+        self.current.node
     }
-}
 
-impl Slab<Task> {
-    /// The tasks of `node`, in the order in which they were spawned.
-    pub fn of_node(&self, node: NodeId) -> Vec<TaskId> {
-        let of_node = self.iter().filter(|(_, task)| task.node == node);
+    /// Starts a task on the running node. On a crashed node the future goes straight to the graveyard.
+    pub fn spawn(&mut self, future: BoxFuture, spawned_at: &'static Location<'static>) -> Option<TaskId> {
+        let node = self.here();
+        if !self.current.alive {
+            self.graveyard.push(Remains::Future(self.current, future));
+            return None;
+        }
+        Some(self.spawn_on(node, future, spawned_at))
+    }
+
+    /// Starts a task on a node that is up.
+    pub fn spawn_on(&mut self, node: NodeId, future: BoxFuture, spawned_at: &'static Location<'static>) -> TaskId {
+        let owner = &mut self.cpus[node.index()];
+        owner.spawned += 1;
+        let task = Task {
+            node,
+            incarnation: owner.incarnation,
+            ordinal: owner.spawned,
+            entity: u64::from(node.0) << 48 | u64::from(owner.incarnation & 0xFFFF) << 32 | u64::from(owner.spawned),
+            spawned_at,
+            future: Some(future),
+            scheduled: false,
+            held_back: false,
+            aborted: false,
+            wakes: 0,
+        };
+        let id = self.tasks.insert(task);
+        self.wake(id);
+        id
+    }
+
+    /// Ends a task before its time: its future is dropped as soon as it is not being polled.
+    pub fn abort(&mut self, id: TaskId) {
+        let Some(task) = self.tasks.get_mut(id) else { return };
+        task.aborted = true;
+        if let Some(future) = task.future.take() {
+            let owner = Current { node: task.node, incarnation: task.incarnation, task: id, alive: true };
+            self.tasks.remove(id);
+            self.graveyard.push(Remains::Future(owner, future));
+        }
+    }
+
+    /// Removes a task whose poll has panicked. Unwinding has dropped its future.
+    pub fn remove_task(&mut self, id: TaskId) {
+        self.tasks.remove(id);
+    }
+
+    /// The source location of a task's spawn; `None` once the task has ended.
+    pub fn spawned_at(&self, id: TaskId) -> Option<&'static Location<'static>> {
+        self.tasks.get(id).map(|task| task.spawned_at)
+    }
+
+    /// Whether a task has not ended.
+    pub fn has_task(&self, id: TaskId) -> bool {
+        self.tasks.contains(id)
+    }
+
+    /// The number of tasks, for leak checks.
+    pub fn live_tasks(&self) -> usize {
+        self.tasks.len()
+    }
+
+    /// The tasks of `node`, in spawn order.
+    pub fn tasks_of(&self, node: NodeId) -> Vec<TaskId> {
+        let of_node = self.tasks.iter().filter(|(_, task)| task.node == node);
         let mut found: Vec<(u32, TaskId)> = of_node.map(|(id, task)| (task.ordinal, id)).collect();
         found.sort_unstable_by_key(|&(ordinal, _)| ordinal);
         found.into_iter().map(|(_, id)| id).collect()

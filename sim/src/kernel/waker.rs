@@ -1,96 +1,99 @@
-//! Wakers without allocation: a waker *is* its task's name.
+//! Wakers without allocation: a waker *is* the id of its task.
 //!
-//! The data pointer holds slot, generation and run, packed into 64 bits; nothing is pointed to. Cloning is a copy and
-//! dropping does nothing. A waker that outlives its task, its run, or its thread finds no task of that name and is
-//! ignored: on another thread there is no such world to wake, and a simulation has no threads to be woken from.
+//! The data pointer holds slot, generation and run, packed into 64 bits, and points to nothing. A clone is a copy, and a drop does
+//! nothing. A waker that outlives its task, its run or its thread finds no such task, and its wake is ignored.
 
-use std::task::{RawWaker, RawWakerVTable, Waker};
+use std::task::{RawWakerVTable, Waker};
 
-use super::boundary;
-use super::tasks::TaskId;
-use super::with_running;
-use crate::world::world;
+use super::Kernel;
+use super::tasks::{Remains, TaskId};
 
-static VTABLE: RawWakerVTable = RawWakerVTable::new(clone, wake, wake, drop);
-/// As [`VTABLE`], for one poll, which is to tell what its task awaits.
-static ASKING: RawWakerVTable = RawWakerVTable::new(clone_asking, wake_asking, wake_asking, drop);
+/// The width of the slot, and of the generation.
+const BITS: u32 = 24;
+const MASK: u64 = (1 << BITS) - 1;
 
-const SLOT_BITS: u32 = 24;
-const GENERATION_BITS: u32 = 24;
-
-fn pack(task: TaskId, run: u16) -> u64 {
-    debug_assert!(task.slot() < 1 << SLOT_BITS);
-    u64::from(task.slot())
-        | u64::from(task.generation() & ((1 << GENERATION_BITS) - 1)) << SLOT_BITS
-        | u64::from(run) << (SLOT_BITS + GENERATION_BITS)
+/// The encoding of one run's wakers.
+#[derive(Clone, Copy)]
+pub(crate) struct Wakers {
+    /// Comes from the owner of the kernel, since a wake must find the kernel.
+    pub vtable: &'static RawWakerVTable,
+    /// Tells this run's wakers from those of other runs.
+    pub run: u16,
 }
 
-/// A waker for `task` of run number `run`.
-#[inline]
-pub(super) fn of(task: TaskId, run: u16) -> Waker {
-    let data = std::ptr::without_provenance(pack(task, run) as usize);
-    // SAFETY: the vtable's functions never dereference the data; they only read its address, which is plain bits.
-    // They are thread-safe because they act on the calling thread's own world and on nothing else.
-    #[allow(unsafe_code)]
-    unsafe {
-        Waker::new(data, &VTABLE)
+impl Wakers {
+    /// The data pointer of a task's waker.
+    #[inline]
+    pub fn pack(self, task: TaskId) -> *const () {
+        debug_assert!(u64::from(task.slot()) <= MASK);
+        let bits = u64::from(task.slot()) | u64::from(task.generation()) << BITS | u64::from(self.run) << (2 * BITS);
+        std::ptr::without_provenance(bits as usize)
+    }
+
+    /// The task of a data pointer, if the task belongs to this run.
+    #[inline]
+    pub fn unpack(self, data: *const ()) -> Option<TaskId> {
+        let bits = data.addr() as u64;
+        (bits >> (2 * BITS) == u64::from(self.run))
+            .then_some(TaskId::new((bits & MASK) as u32, (bits >> BITS & MASK) as u32))
+    }
+
+    #[inline]
+    fn task_of(self, waker: &Waker) -> Option<TaskId> {
+        if std::ptr::eq(waker.vtable(), self.vtable) { self.unpack(waker.data()) } else { None }
+    }
+
+    /// Keeps a borrowed waker.
+    #[inline]
+    pub(super) fn waiter(self, waker: &Waker) -> Waiter {
+        self.task_of(waker).map_or_else(|| self.adopt(waker.clone()), Waiter::Task)
+    }
+
+    #[inline]
+    fn adopt(self, waker: Waker) -> Waiter {
+        let Some(task) = self.task_of(&waker) else { return Waiter::Foreign(Box::new(waker)) };
+        // Saves an indirect call of a destructor that does nothing.
+        std::mem::forget(waker);
+        Waiter::Task(task)
     }
 }
 
-/// A waker for `task` that remembers who takes it or wakes the task with it: see [`World::awaiting`](crate::world::World::awaiting).
-#[cold]
-pub(super) fn asking(task: TaskId, run: u16) -> Waker {
-    let data = std::ptr::without_provenance(pack(task, run) as usize);
-    // SAFETY: as in `of`; what the functions do besides acts on the calling thread's own world, too.
-    #[allow(unsafe_code)]
-    unsafe {
-        Waker::new(data, &ASKING)
+/// A stored waker.
+pub(crate) enum Waiter {
+    /// The kernel wakes this task by itself.
+    Task(TaskId),
+    /// The waker of a combinator, for example. Its functions are code under test. The box keeps a waiter in two registers.
+    Foreign(Box<Waker>),
+}
+
+impl Kernel {
+    /// Wakes the task of a waker. Returns a foreign waker, which the caller must wake with the kernel released.
+    #[inline]
+    pub fn wake_waker(&mut self, waker: Waker) -> Option<Waker> {
+        self.wake_waiter(self.wakers.adopt(waker))
     }
-}
 
-fn ask() {
-    let place = boundary::awaiting();
-    world(|world| world.awaiting.set(place));
-}
-
-fn clone_asking(data: *const ()) -> RawWaker {
-    ask();
-    clone(data)
-}
-
-fn wake_asking(data: *const ()) {
-    ask();
-    wake(data);
-}
-
-/// The task that `waker` names, if it is one of ours and of this run. Lets the kernel wake it without leaving the
-/// kernel; any other waker is user code and must be called with nothing borrowed.
-#[inline]
-pub(super) fn task_of(waker: &Waker, run: u16) -> Option<TaskId> {
-    if !std::ptr::eq(waker.vtable(), &VTABLE) {
-        return None;
-    }
-    let bits = waker.data().addr() as u64;
-    (bits >> (SLOT_BITS + GENERATION_BITS) == u64::from(run)).then_some(TaskId::new(
-        (bits & ((1 << SLOT_BITS) - 1)) as u32,
-        (bits >> SLOT_BITS & ((1 << GENERATION_BITS) - 1)) as u32,
-    ))
-}
-
-fn clone(data: *const ()) -> RawWaker {
-    RawWaker::new(data, &VTABLE)
-}
-
-fn wake(data: *const ()) {
-    let bits = data.addr() as u64;
-    with_running(|state| {
-        if bits >> (SLOT_BITS + GENERATION_BITS) == u64::from(state.run) {
-            state.wake(TaskId::new(
-                (bits & ((1 << SLOT_BITS) - 1)) as u32,
-                (bits >> SLOT_BITS & ((1 << GENERATION_BITS) - 1)) as u32,
-            ));
+    #[inline(always)]
+    pub(super) fn wake_waiter(&mut self, waiter: Waiter) -> Option<Waker> {
+        match waiter {
+            Waiter::Task(id) => self.wake(id),
+            Waiter::Foreign(waker) => return Some(*waker),
         }
-    });
-}
+        None
+    }
 
-fn drop(_: *const ()) {}
+    /// Drops a waker. A foreign waker goes to the graveyard.
+    #[inline]
+    pub fn discard(&mut self, waker: Option<Waker>) {
+        if let Some(waker) = waker {
+            self.discard_waiter(self.wakers.adopt(waker));
+        }
+    }
+
+    #[inline]
+    pub(super) fn discard_waiter(&mut self, waiter: Waiter) {
+        if let Waiter::Foreign(waker) = waiter {
+            self.graveyard.push(Remains::Waker(*waker));
+        }
+    }
+}

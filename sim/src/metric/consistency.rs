@@ -13,12 +13,9 @@ use std::rc::Rc;
 
 use super::{Histogram, Visibility};
 use crate::base::GroupId;
-use crate::base::NodeId;
-use crate::check::guarded;
-use crate::event::{self, Event, Folds, Moment, Scope};
+use crate::event::{Event, Folds, Moment, Scope};
 use crate::history::{self, Ended, History};
-use crate::kernel;
-use crate::world::world;
+use crate::world::{self, guarded};
 
 /// Knows when an operation is visible everywhere it must be. A fold over events and notes.
 ///
@@ -44,7 +41,7 @@ impl<T: Consistency> Watch<T> {
     /// Calls `step` at each event of type `E`.
     pub fn event<E: Event>(&mut self, step: fn(&mut T, &mut Spans, &Moment, &E)) -> &mut Self {
         let folds = self.folds.clone();
-        event::subscribe(E::kind(), OWNER, folds.scope, move |moment, event| {
+        world::subscribe(E::kind(), OWNER, folds.scope, move |moment, event| {
             if let Some(event) = event.as_any().downcast_ref::<E>() {
                 folds.at(moment, |of| step(&mut of.state, &mut of.spans, moment, event));
             }
@@ -61,10 +58,7 @@ impl<T: Consistency> Watch<T> {
                 folds.at(moment, |of| step(&mut of.state, &mut of.spans, moment, note));
             }
         };
-        world(|world| {
-            let mut notes = world.notes.borrow_mut();
-            Rc::make_mut(notes.get_or_insert_default()).push((TypeId::of::<N>(), Rc::new(listener)));
-        });
+        world::with(|world| Rc::make_mut(&mut world.listeners.notes).push((TypeId::of::<N>(), Rc::new(listener))));
         self
     }
 }
@@ -127,11 +121,6 @@ impl Spans {
     }
 }
 
-type Listener = Rc<dyn Fn(&Moment, &dyn Any)>;
-
-/// The listeners of a run, by type of note.
-pub(crate) type Notes = Option<Rc<Vec<(TypeId, Listener)>>>;
-
 /// Passes a note to the [`Consistency`] metrics, about the home group of the node. A note is not an event: it does not affect the
 /// digest or the trace, and costs next to nothing without listeners. A note from a crashed node has no effect.
 pub fn note<N: 'static>(note: N) {
@@ -144,17 +133,11 @@ pub fn note_of<N: 'static>(group: GroupId, note: N) {
 }
 
 fn note_in<N: 'static>(group: Option<GroupId>, note: N) {
-    let Some(listeners) = world(|world| world.notes.borrow().clone()) else { return };
-    let moment = kernel::with_running(|state| {
-        let (node, incarnation) = (state.current.node, state.current.incarnation);
-        if !state.current.alive || node == NodeId::HOST {
-            return None;
-        }
-        let group = group.unwrap_or_else(|| state.node(node).home());
-        let (poll, observation) = (state.polls, state.observations);
-        Some(Moment { at_ns: state.now, node, group, incarnation, poll, observation })
+    let heard = world::try_with(|world| {
+        let current = world.kernel.current;
+        current.alive.then(|| (world.moment(current.node, group), world.listeners.notes.clone()))
     });
-    let Some(moment) = moment.flatten() else { return };
+    let Some((moment, listeners)) = heard.flatten() else { return };
     for (_, listener) in listeners.iter().filter(|(of, _)| *of == TypeId::of::<N>()) {
         guarded(&format_args!("`{OWNER}`, which listens to notes,"), || listener(&moment, &note));
     }

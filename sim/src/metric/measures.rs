@@ -6,9 +6,9 @@ use std::rc::Rc;
 use super::{Metrics, Outcomes, SCALE, balance, recovery};
 use crate::base::NodeId;
 use crate::check::Finished;
-use crate::event::{self, EventKind, Scope};
-use crate::kernel;
+use crate::event::{EventKind, Scope};
 use crate::system::{OPERATOR, of_role};
+use crate::world;
 
 /// Everything that watches one run.
 #[derive(Default)]
@@ -33,7 +33,7 @@ impl Work {
         let done: Rc<RefCell<Vec<u64>>> = Rc::default();
         for kind in kinds {
             let done = done.clone();
-            event::subscribe(kind, "work", Scope::System, move |moment, _| {
+            world::subscribe(kind, "work", Scope::System, move |moment, _| {
                 let (at, mut done) = (moment.node.index(), done.borrow_mut());
                 let length = done.len().max(at + 1);
                 done.resize(length, 0);
@@ -86,7 +86,7 @@ impl Measures {
         let serving = serving.filter(|(_, node)| node.role != OPERATOR && Some(&*node.role) != client_role);
         let work_of = |id: NodeId| match &self.work {
             Some(work) => work.of(id),
-            None => kernel::with(|state| state.node(id).sockets.received),
+            None => world::with(|world| world.node(id).sockets.received),
         };
         let nodes: Vec<(&str, u64)> =
             serving.map(|(index, node)| (node.role.as_str(), work_of(NodeId::new(index as u16)))).collect();

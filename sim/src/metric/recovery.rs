@@ -37,7 +37,7 @@ pub(super) fn of<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::tests::entry;
+    use crate::observation::history::tests::entry;
 
     fn times(faults: &[(&'static str, u64)], operations: &[Entry]) -> Vec<(String, Option<u64>, u64)> {
         let all = of(faults, operations.iter()).into_iter();

@@ -3,14 +3,12 @@
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
+use super::prepare::{Prepared, Run};
 use crate::base::{NodeId, Phase};
-use crate::host;
-use crate::kernel;
+use crate::scenario::ScenarioError;
 use crate::scenario::plan::WorkloadTable;
-use crate::scenario::{Plan, Scenario};
-use crate::system::{ClientSlot, Instance, NodeSpec, RoleMain};
-
-use super::RunError;
+use crate::system::{ClientSlot, Instance, RoleMain};
+use crate::world;
 
 /// Workloads of one phase: how many are not done, and how to stop them.
 #[derive(Clone, Default)]
@@ -36,10 +34,10 @@ impl Drop for Done {
         if let Some(at) = clients.iter().position(|client| *client == self.node) {
             clients.remove(at);
         }
-        kernel::with_running(|state| {
-            state.halted = true;
+        world::try_with(|world| {
+            world.kernel.halted = true;
             // Where the world ends with the run, all clients are up.
-            state.effects.clients_lost += u64::from(!self.is_over && !state.node(self.node).up);
+            world.effects.clients_lost += u64::from(!self.is_over && !world.kernel.is_up(self.node));
         });
     }
 }
@@ -63,9 +61,9 @@ impl Work {
         let Work { table, node, index, count, running, .. } = self;
         let args = table.args.as_ref().map(|args| args.get_ref().clone()).unwrap_or_default();
         let slot = ClientSlot { index: *index, count: *count, stop: running.stop.clone() };
-        self.incarnation.set(kernel::with(|state| state.node(*node).incarnation));
+        self.incarnation.set(world::with(|world| world.kernel.incarnation(*node)));
         let future = self.instance.workload(table.name.get_ref(), slot, args)?;
-        if let Some(future) = future.filter(|_| kernel::with(|state| state.node(*node).up)) {
+        if let Some(future) = future.filter(|_| world::with(|world| world.kernel.is_up(*node))) {
             running.left.set(running.left.get() + 1);
             running.clients.borrow_mut().push(*node);
             let done = Done { running: running.clone(), node: *node, is_over: false };
@@ -75,57 +73,57 @@ impl Work {
                 done.is_over = true;
                 drop(done);
             };
-            host::spawn_on(*node, Box::pin(all));
+            world::spawn_on(*node, Box::pin(all));
         }
         Ok(())
     }
 }
 
-/// What clients do when they come back.
-#[derive(Clone, Default)]
+/// The client nodes of a run.
+#[derive(Clone)]
 pub(super) struct Clients {
-    again: Rc<RefCell<Vec<Rc<Work>>>>,
+    pub nodes: Rc<[NodeId]>,
+    /// The workloads that start again when their client boots.
+    restartable: Rc<RefCell<Vec<Rc<Work>>>>,
 }
 
 impl Clients {
+    pub fn new(nodes: Vec<NodeId>) -> Clients {
+        Clients { nodes: nodes.into(), restartable: Rc::default() }
+    }
+
     /// The code of a client node, which has none of its own: it begins again what is to be.
     pub fn main(&self, node: NodeId) -> RoleMain {
         let clients = self.clone();
         Rc::new(move || {
             let clients = clients.clone();
-            Box::pin(async move { clients.begin_again(node) })
+            Box::pin(async move { clients.restart(node) })
         })
     }
 
-    fn begin_again(&self, node: NodeId) {
-        let incarnation = kernel::with(|state| state.node(node).incarnation);
+    fn restart(&self, node: NodeId) {
+        let incarnation = world::with(|world| world.kernel.incarnation(node));
         let is_wanted = |work: &&Rc<Work>| {
             // The first incarnation begins before the first phase, and its code may be polled after.
             work.node == node && work.incarnation.get() < incarnation && !work.running.stop.get()
         };
-        let works: Vec<Rc<Work>> = self.again.borrow().iter().filter(is_wanted).cloned().collect();
+        let works: Vec<Rc<Work>> = self.restartable.borrow().iter().filter(is_wanted).cloned().collect();
         for work in works {
             work.start().expect("its arguments were read when it began first");
-            kernel::with(|state| state.effects.clients_restarted += 1);
+            world::with(|world| world.effects.clients_restarted += 1);
         }
     }
 
     /// Starts the workloads of a phase, each on its clients.
-    pub fn start(
-        &self,
-        when: Phase,
-        (scenario, plan): (&Scenario, &Plan),
-        instance: &Rc<dyn Instance>,
-        nodes: &[NodeSpec],
-        clients: &[NodeId],
-    ) -> Result<Running, RunError> {
+    pub fn start(&self, when: Phase, prepared: &Prepared<'_>) -> Result<Running, ScenarioError> {
+        let Prepared { run: Run { scenario, plan, .. }, instance, nodes, .. } = prepared;
         let running = Running::default();
         for table in plan.workloads.iter().filter(|workload| workload.phase == when) {
             let on: Vec<NodeId> = match &table.on {
-                None => clients.to_vec(),
+                None => self.nodes.to_vec(),
                 Some(on) => {
                     let is_on = |node: &&NodeId| on.get_ref().names(&nodes[node.index()]);
-                    clients.iter().filter(is_on).copied().collect()
+                    self.nodes.iter().filter(is_on).copied().collect()
                 }
             };
             for (index, &node) in on.iter().enumerate() {
@@ -141,7 +139,7 @@ impl Clients {
                 };
                 work.start().map_err(|error| scenario.workload_error(table, &error))?;
                 if table.restart {
-                    self.again.borrow_mut().push(Rc::new(work));
+                    self.restartable.borrow_mut().push(Rc::new(work));
                 }
             }
         }

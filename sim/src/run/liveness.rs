@@ -1,16 +1,67 @@
-//! Why clients came to no end, as far as they know: what they tried since a moment, what came of it, and who answered.
+//! Liveness: waiting for clients. A failure lists their operations, the outcomes, and the nodes that answered.
 
 use std::collections::BTreeMap;
 
-use crate::base::{NodeId, Stamp};
+use super::clients::Running;
+use super::director::{Director, deadlock};
+use crate::base::{Failure, NodeId, Stamp, Time};
 use crate::history::{self, Ended};
-use crate::kernel;
+use crate::world;
+
+/// Waits until all of `running` are done; if they are not in time, the system is not live.
+pub(super) fn await_workloads(director: &Director, deadline: u64, running: &Running, phase: &str) {
+    let watch = Watch::begin();
+    let bound = deadline.saturating_sub(world::now());
+    let live = director.run_until(deadline, &|| running.left.get() == 0);
+    let failed = world::has_failed();
+    if running.left.get() == 0 || failed {
+        return;
+    }
+    if !live {
+        return deadlock(running.left.get());
+    }
+    let left = running.clients.borrow().clone();
+    let tried = watch.describe(&left);
+    world::with(|world| {
+        let who: Vec<String> = left.iter().map(|&node| world.name_of(node)).collect();
+        let within = Time::from_nanos(bound);
+        let text = format!("the {phase} workloads of {} were not done within {within:#}\n{tried}", who.join(", "));
+        world.fail(Failure::new(format!("liveness:{phase}"), world.kernel.now, text));
+    });
+}
+
+/// After the heal each client that is still running must complete an operation.
+pub(super) fn await_progress(director: &Director, quiet: Time, main: &Running) {
+    let healed = world::now();
+    let waiting = || -> Vec<NodeId> {
+        let clients = main.clients.borrow();
+        history::peek(|history| clients.iter().copied().filter(|&node| !history.has_ok_since(node, healed)).collect())
+    };
+    let watch = Watch::begin();
+    world::with(|world| world.halts_at_progress = true);
+    let live = director.run_until(healed + quiet.nanos(), &|| waiting().is_empty());
+    world::with(|world| world.halts_at_progress = false);
+    let without = waiting();
+    if without.is_empty() || world::has_failed() {
+        return;
+    }
+    if !live {
+        return deadlock(without.len());
+    }
+    let tried = watch.describe(&without);
+    world::with(|world| {
+        let who: Vec<String> = without.iter().map(|&node| world.name_of(node)).collect();
+        let who = who.join(", ");
+        let text = format!("{who} completed no operation within {quiet:#} after everything was healed\n{tried}");
+        world.fail(Failure::new("liveness:no-progress", world.kernel.now, text));
+    });
+}
 
 /// More clients than these are only counted.
 const MOST_CLIENTS: usize = 8;
 
 /// Looks at clients from a moment on.
-pub(super) struct Watch {
+struct Watch {
     since: u64,
     /// How many datagrams each node had sent to each other one by then.
     sent: Vec<Vec<u64>>,
@@ -28,13 +79,13 @@ struct Tried {
 
 impl Watch {
     /// From now on.
-    pub fn begin() -> Watch {
-        kernel::with(|state| Watch { since: state.now, sent: state.net.sent() })
+    fn begin() -> Watch {
+        world::with(|world| Watch { since: world.kernel.now, sent: world.net.sent() })
     }
 
     /// What became of these clients since, a line for each.
-    pub fn tell(&self, clients: &[NodeId]) -> String {
-        let now = kernel::with(|state| state.net.sent());
+    fn describe(&self, clients: &[NodeId]) -> String {
+        let now = world::with(|world| world.net.sent());
         let mut lines: Vec<String> = clients.iter().take(MOST_CLIENTS).map(|&client| self.line(client, &now)).collect();
         if let Some(more) = clients.len().checked_sub(MOST_CLIENTS).filter(|more| *more > 0) {
             lines.push(format!("  and {more} more"));
@@ -44,11 +95,11 @@ impl Watch {
 
     fn line(&self, client: NodeId, now: &[Vec<u64>]) -> String {
         let mut answers: Vec<String> = Vec::new();
-        kernel::with(|state| {
+        world::with(|world| {
             for (from, (before, now)) in self.sent.iter().zip(now).enumerate() {
                 let count = now[client.index()] - before[client.index()];
                 if count > 0 && from != client.index() {
-                    answers.push(format!("{} ({count})", state.name_of(NodeId::new(from as u16))));
+                    answers.push(format!("{} ({count})", world.name_of(NodeId::new(from as u16))));
                 }
             }
         });
@@ -56,7 +107,7 @@ impl Watch {
             true => "no node sent it anything".to_owned(),
             false => format!("datagrams came from {}", answers.join(", ")),
         };
-        format!("  {} tried {}; {answers}", kernel::with(|state| state.name_of(client)), self.tried(client))
+        format!("  {} tried {}; {answers}", world::with(|world| world.name_of(client)), self.tried(client))
     }
 
     /// `5 put (3 failed, 2 unknown), 1 get (since 12.300000000s)`

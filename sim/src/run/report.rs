@@ -3,11 +3,16 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::Xxh3;
 
+use super::judge::{Judged, is_unknown};
+use super::phases::Ended;
+use super::prepare::{Prepared, Run};
 use crate::base::{Dose, Failure};
 use crate::history;
 use crate::metric::Metrics;
-use crate::scenario::Bounds;
+use crate::scenario::plan::Frozen;
+use crate::scenario::{self, Bounds};
 
 /// How a run ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -101,4 +106,76 @@ impl Report {
     pub fn violations(&self) -> impl Iterator<Item = &Failure> {
         self.failure.iter().chain(&self.later_failures).chain(&self.declared)
     }
+}
+
+impl Judged<'_> {
+    /// The report, without frozen scenario and history.
+    pub(super) fn report(self) -> Report {
+        let Ended { prepared: Prepared { run, director, .. }, finished, world, events, dose, held_probes, warnings } =
+            self.ended;
+        let faults = director.lines();
+        let mut failures = self.failures.into_iter();
+        let failure = failures.next();
+        Report {
+            scenario: run.scenario.path().to_owned(),
+            system: run.plan.system_name().to_owned(),
+            seed: run.seed,
+            outcome: match &failure {
+                None => Outcome::Pass,
+                Some(failure) if is_unknown(failure) => Outcome::Unknown,
+                Some(_) => Outcome::Fail,
+            },
+            failure,
+            later_failures: failures.collect(),
+            declared: self.declared,
+            digest: format!("{:032x}", digest(run, world, &faults)),
+            world: format!("{world:032x}"),
+            virtual_ns: finished.end_ns,
+            events,
+            dose,
+            metrics: self.metrics,
+            held_probes: held_probes.into_iter().map(str::to_owned).collect(),
+            warnings,
+            draws: run.plan.draws.clone(),
+            faults,
+            skipped_faults: director.skipped(),
+            expect_sweep: run.plan.expect.over_a_sweep(),
+            frozen: None,
+            history: None,
+        }
+    }
+
+    /// The run as a scenario without randomness.
+    pub(super) fn freeze(&self) -> String {
+        let Ended { prepared: Prepared { run, instance, director, buggify, .. }, world, dose, .. } = &self.ended;
+        let frozen = Frozen {
+            seed: run.seed,
+            scenario: run.scenario.path().to_owned(),
+            planted: run.planted.clone(),
+            buggify: buggify.clone(),
+            world: format!("{world:032x}"),
+        };
+        let mut plan = run.plan.clone().with_defaults(instance.as_ref());
+        // A minimum guards the draws of a scenario, and would fail as soon as a user removes a fault. So a minimum stays only if this
+        // run missed it. A maximum is a promise of the system, and always stays.
+        plan.expect.run.retain(|name, bounds| {
+            if dose.get(name).is_some_and(|count| *count >= bounds.least) {
+                bounds.least = 0;
+            }
+            *bounds != Bounds::default()
+        });
+        scenario::freeze(run.scenario, &plan, &frozen, &director.frozen_faults())
+    }
+}
+
+/// The digest of a run covers the digest of its world, its seed, its draws and its faults.
+fn digest(run: &Run<'_>, world: u128, faults: &[String]) -> u128 {
+    let mut hasher = Xxh3::new();
+    hasher.update(&world.to_le_bytes());
+    hasher.update(&run.seed.to_le_bytes());
+    for line in run.plan.draws.iter().map(|(path, value)| format!("{path}={value}")).chain(faults.iter().cloned()) {
+        hasher.update(line.as_bytes());
+        hasher.update(&[0]);
+    }
+    hasher.digest128()
 }

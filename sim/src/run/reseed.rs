@@ -6,8 +6,8 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 
 use crate::base::seed::{Purpose, Seed};
-use crate::kernel::State;
 use crate::system::OPERATOR;
+use crate::world::World;
 
 /// From `at_ns` on, draws come from another seed. Everything before that moment is as in the original run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -82,23 +82,21 @@ impl Reseed {
     }
 
     /// Puts the new draws in the place of the old ones, except those of fault rules. `clients` is the role of the clients.
-    pub(super) fn apply(self, state: &mut State, original: Seed, clients: Option<&str>) {
+    pub(super) fn apply(self, world: &mut World, original: Seed, clients: Option<&str>) {
         let seed = self.seed(original);
-        let names: Vec<String> = state.nodes.iter().map(|node| node.name.clone()).collect();
         if self.changes(Stream::Network) {
-            state.net.reseed(seed, &names);
+            world.net.reseed(seed);
         }
         if self.changes(Stream::Disk) {
-            state.disks.reseed(seed, &names);
-            state.devices.reseed(seed, &names);
+            world.disks.iter_mut().zip(&world.nodes).for_each(|(disk, node)| disk.reseed(seed, &node.name));
         }
         if self.changes(Stream::Schedule) {
-            state.reseed_schedule(seed);
+            world.kernel.reseed(seed);
         }
         if self.changes(Stream::Faults) {
-            state.probes.reseed(seed);
+            world.probes.reseed(seed);
         }
-        for node in &mut state.nodes {
+        for node in &mut world.nodes {
             let is_client = Some(node.role.as_str()) == clients || node.role == OPERATOR;
             if self.changes(if is_client { Stream::Clients } else { Stream::Servers }) {
                 node.random = seed.key(Purpose::Node, &node.name);

@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 
 use crate::base::Dose;
 use crate::history::History;
-use crate::kernel;
 use crate::system::{Description, OPERATOR};
+use crate::world;
 
 /// Roles whose code returned on a node that is up and runs nothing else. To be asked while the world still stands.
 pub(super) fn returned(client: Option<&str>) -> BTreeSet<String> {
-    kernel::with(|state| {
-        let own = state.nodes.iter().filter(|node| Some(&*node.role) != client && node.role != OPERATOR);
-        let idle = own.filter(|node| node.up && state.is_idle(node.id));
+    world::with(|world| {
+        let own = world.nodes.iter().filter(|node| Some(&*node.role) != client && node.role != OPERATOR);
+        let idle = own.filter(|node| world.kernel.is_up(node.id) && world.kernel.tasks_of(node.id).is_empty());
         idle.map(|node| node.role.clone()).collect()
     })
 }

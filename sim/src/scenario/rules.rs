@@ -13,8 +13,9 @@ use super::plan::{Action, Every, FaultRule, Plan, What, When};
 use super::target::{Target, Targets};
 use super::tolerant::Doubts;
 use crate::base::Time;
+use crate::devices::disk::Problem;
 use crate::fault::{Fault, LEAST_DRIFT_PPM, MOST_DRIFT_PPM, Nemesis};
-use crate::fs::{DiskConfig, DiskPatch, Problem};
+use crate::fs::{DiskConfig, DiskPatch};
 use crate::net::LinkConfig;
 
 /// All that is wrong with a plan. `tree` is what it was read from: list entries have the same indexes. What follows only

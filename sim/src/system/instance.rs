@@ -10,6 +10,7 @@ use super::read::read;
 use super::{Client, Cluster, Description, NodeSpec, OPERATOR, System, names};
 use crate::kernel::BoxFuture;
 use crate::metric::Measures;
+pub use crate::world::RoleMain;
 
 /// A system whose parameter type is not known: what the tools hold. Implemented for every [`System`], and by nobody else.
 pub trait DynSystem: sealed::Sealed + Send + Sync {
@@ -79,9 +80,6 @@ pub trait Instance: sealed::SealedInstance {
     #[doc(hidden)]
     fn checks(&self) -> Vec<NamedCheck>;
 }
-
-/// Makes the main future of a node, once for each boot.
-pub type RoleMain = Rc<dyn Fn() -> BoxFuture>;
 
 /// Which client a workload runs on.
 #[doc(hidden)]

@@ -6,7 +6,10 @@
 use std::collections::BTreeMap;
 
 use super::record::{Kind, Record};
-use crate::kernel::TaskId;
+use crate::base::slab::Id;
+
+/// A task of the kernel.
+pub(super) type TaskId = Id<()>;
 
 /// A task as a key: slot and generation.
 type Key = (u32, u32);

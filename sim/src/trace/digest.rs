@@ -25,40 +25,37 @@ pub(crate) enum Tag {
     Buggify,
 }
 
-const BUFFER: usize = 1024;
+/// The number of buffered events.
+const BUFFER: usize = 64;
 
 /// A streaming XXH3-128 over fixed-size records, buffered so that an event costs a few stores.
 pub(crate) struct Digest {
-    buffer: [u8; BUFFER],
-    used: usize,
+    buffer: Vec<[[u8; 8]; 3]>,
     hasher: Box<Xxh3>,
-    events: u64,
+    flushed: u64,
 }
 
 impl Default for Digest {
     fn default() -> Self {
-        Digest { buffer: [0; BUFFER], used: 0, hasher: Box::new(Xxh3::new()), events: 0 }
+        Digest { buffer: Vec::with_capacity(BUFFER), hasher: Box::new(Xxh3::new()), flushed: 0 }
     }
 }
 
 impl Digest {
-    /// One event: its kind, who (56 bits), what, and when.
+    /// Adds an event. The subject has 56 bits.
     #[inline]
-    pub fn event(&mut self, tag: Tag, who: u64, what: u64, now: u64) {
-        if self.used > BUFFER - 24 {
+    pub fn event(&mut self, tag: Tag, subject: u64, value: u64, now: u64) {
+        if self.buffer.len() == self.buffer.capacity() {
             self.flush();
         }
-        let record = &mut self.buffer[self.used..][..24];
-        record[..8].copy_from_slice(&((tag as u64) << 56 ^ who).to_le_bytes());
-        record[8..16].copy_from_slice(&what.to_le_bytes());
-        record[16..].copy_from_slice(&now.to_le_bytes());
-        self.used += 24;
-        self.events += 1;
+        self.buffer.push([((tag as u64) << 56 ^ subject).to_le_bytes(), value.to_le_bytes(), now.to_le_bytes()]);
     }
 
+    #[cold]
     fn flush(&mut self) {
-        self.hasher.update(&self.buffer[..self.used]);
-        self.used = 0;
+        self.hasher.update(self.buffer.as_flattened().as_flattened());
+        self.flushed += self.buffer.len() as u64;
+        self.buffer.clear();
     }
 
     /// The digest of all events so far.
@@ -69,7 +66,7 @@ impl Digest {
 
     /// How many events it stands for.
     pub fn events(&self) -> u64 {
-        self.events
+        self.flushed + self.buffer.len() as u64
     }
 }
 

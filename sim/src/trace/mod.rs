@@ -1,6 +1,5 @@
-//! What happened: the digest that stands for all of it, the recorder that shows it, and the log layer.
+//! The trace of a run: a digest of all events, and a recorder that shows them.
 
 mod causes;
 pub(crate) mod digest;
-pub(crate) mod log;
 pub mod record;

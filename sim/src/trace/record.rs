@@ -2,9 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::causes::Causes;
-use crate::base::Addr;
-use crate::kernel::TaskId;
+use super::causes::{Causes, TaskId};
+use crate::base::{Addr, NodeId};
 
 /// What kind of event a line is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -142,13 +141,22 @@ pub struct Recorder {
     causes: Option<Causes>,
     /// How many messages were sent so far.
     messages: u64,
+    /// The names of the nodes, in order.
+    names: Vec<String>,
+}
+
+impl std::fmt::Debug for Recorder {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Recorder").finish_non_exhaustive()
+    }
 }
 
 impl Recorder {
     /// Records all that happens until the end, but not what only the schedule is made of: polls and timers.
     pub fn new(sink: Sink) -> Recorder {
         let happens = |kind: &Kind| !matches!(kind, Kind::Poll | Kind::Timer);
-        let recorder = Recorder { kinds: 0, until: u64::MAX, sink, payloads: false, causes: None, messages: 0 };
+        let recorder =
+            Recorder { kinds: 0, until: u64::MAX, sink, payloads: false, causes: None, messages: 0, names: Vec::new() };
         recorder.only(Kind::ALL.into_iter().filter(happens))
     }
 
@@ -179,6 +187,16 @@ impl Recorder {
         Recorder { payloads: true, ..self }
     }
 
+    pub(crate) fn add_node(&mut self, name: &str) {
+        self.names.push(name.to_owned());
+    }
+
+    /// `None` for the host.
+    pub(crate) fn name_of(&self, node: NodeId) -> Option<String> {
+        self.names.get(node.index()).cloned()
+    }
+
+    #[inline]
     pub(crate) fn wants(&self, kind: Kind) -> bool {
         self.kinds & 1 << kind as u16 != 0
     }

@@ -35,6 +35,7 @@ mod states;
 mod timeline;
 
 pub use crate::base::{Explanation, Step};
+pub use crate::observation::history::{Operation, Outcome};
 pub use explain::{Reason, Unplaced, Violation};
 pub use hints::{Foresight, Hints};
 
@@ -150,41 +151,6 @@ pub enum Keys<K> {
     },
     /// All keys.
     All,
-}
-
-/// One operation of a history.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Operation<O, R> {
-    /// The process that invoked the operation; used only in explanations.
-    pub process: u32,
-    /// The operation with its arguments.
-    pub op: O,
-    /// The time of the invocation, in nanoseconds.
-    pub invoked: u64,
-    /// The outcome.
-    pub outcome: Outcome<R>,
-}
-
-/// The outcome of an operation.
-///
-/// `A` precedes `B` only if `A` completed strictly before `B` was invoked. If the two times are equal, the operations are
-/// concurrent, independently of their order in the history.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Outcome<R> {
-    /// The operation took effect once, between its invocation and `at`, and returned `ret`.
-    Ok {
-        /// The time of the completion, in nanoseconds.
-        at: u64,
-        /// The result.
-        ret: R,
-    },
-    /// The operation surely had no effect.
-    Failed {
-        /// The time of the completion, in nanoseconds.
-        at: u64,
-    },
-    /// The operation may take effect at any time after its invocation, or never.
-    Unknown,
 }
 
 /// The result of [`check`]. A violation of one part takes precedence over an exhausted budget of another part.

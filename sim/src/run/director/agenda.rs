@@ -11,8 +11,8 @@ use crate::base::NodeId;
 use crate::event::Moment;
 use crate::fault::Fault;
 use crate::fault::nemesis::Course;
-use crate::kernel;
 use crate::scenario::plan::Exact;
+use crate::world;
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Due {
@@ -85,18 +85,20 @@ impl State {
     pub fn push(&mut self, at: u64, due: Due) {
         // In the middle of a poll other polls of this nanosecond may follow: the next moment that is surely between two
         // steps, and the same in a frozen run, is the next nanosecond.
-        let at = kernel::with(|state| if state.current.node == NodeId::HOST { at } else { at.max(state.now + 1) });
+        let at = world::with(
+            |world| if world.kernel.current.node == NodeId::HOST { at } else { at.max(world.kernel.now + 1) },
+        );
         if matches!(due, Due::Step { .. } | Due::Fire { .. }) && at >= self.main_ends {
             return;
         }
         // The kernel is under way to a horizon that may lie behind it.
-        kernel::with(|state| state.horizon = state.horizon.min(at));
+        world::with(|world| world.kernel.horizon = world.kernel.horizon.min(at));
         self.agenda.push(Reverse((at, due)));
     }
 
     pub fn await_strike(&mut self) {
         let next = self.strikes.last().map(|(exact, _)| (exact.poll, exact.observation));
-        kernel::with(|state| state.strike = next);
+        world::with(|world| world.strike = next);
     }
 
     /// Whether something of that rule is in force.

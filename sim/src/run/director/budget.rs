@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 
 use super::{Director, id};
 use crate::base::NodeId;
-use crate::check::guarded;
 use crate::fault::Fault;
-use crate::kernel;
 use crate::system::Protected;
+use crate::world::{self, guarded};
 
 impl Director {
     /// The reason why the budget rejects the fault; `None` if the budget allows it.
@@ -20,14 +19,15 @@ impl Director {
         }
         let nodes = &self.roster.nodes;
         let mut by_group: BTreeMap<&str, (NodeId, usize)> = BTreeMap::new();
-        let up = |node: &&NodeId| kernel::with(|state| state.node(**node).up);
+        let up = |node: &&NodeId| world::with(|world| world.kernel.is_up(**node));
         for &node in fault.takes_down().iter().filter(up) {
             by_group.entry(&nodes[node.index()].group).or_insert((node, 0)).1 += 1;
         }
         for (group, (first, more)) in by_group {
-            let (down, all) = kernel::with(|state| {
+            let (down, all) = world::with(|world| {
                 let of_group = (0..nodes.len()).filter(|&index| nodes[index].group == group);
-                of_group.fold((0, 0), |(down, all), index| (down + usize::from(!state.node(id(index)).up), all + 1))
+                of_group
+                    .fold((0, 0), |(down, all), index| (down + usize::from(!world.kernel.is_up(id(index))), all + 1))
             });
             let Some(allowed) = self.max_down.of(&nodes[first.index()]).allows(all) else { continue };
             if down + more > allowed {
@@ -45,7 +45,7 @@ fn loses(fault: &Fault<Vec<NodeId>>, protected: &Protected) -> Option<&'static s
     if protected.memories.iter().any(dies) {
         return Some("it would destroy the last copy");
     }
-    let is_damaged = |node: &NodeId| damaged.contains(node) || kernel::with(|state| state.is_disk_damaged(*node));
+    let is_damaged = |node: &NodeId| damaged.contains(node) || world::with(|world| world.disk_of(*node).is_damaged());
     let ruined = |group: &Vec<NodeId>| group.iter().any(|node| damaged.contains(node)) && group.iter().all(is_damaged);
     protected.disks.iter().any(ruined).then_some("it would damage the last whole disk")
 }

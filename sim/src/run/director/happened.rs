@@ -4,9 +4,9 @@ use super::agenda::Happened;
 use super::{Director, Rule};
 use crate::base::{Dose, NodeId, Stamp, Time};
 use crate::fault::{self, Fault};
-use crate::kernel;
 use crate::run::dose::counted_as;
 use crate::scenario::freeze::FrozenFault;
+use crate::world;
 
 impl Director {
     pub fn add_to(&self, dose: &mut Dose) {
@@ -71,11 +71,11 @@ impl Director {
     /// One line for each fault that happened.
     pub fn lines(&self) -> Vec<String> {
         let state = self.state.borrow();
-        kernel::with(|kernel| {
+        world::with(|world| {
             let line = |happened: &Happened| {
                 let lasts = happened.lasts.map_or(String::new(), |lasts| format!(" for {:#}", Time::from_nanos(lasts)));
                 let at = Stamp(happened.exact.ns);
-                format!("{at} {}: {}{lasts}", happened.name, fault::describe(kernel, &happened.fault))
+                format!("{at} {}: {}{lasts}", happened.name, fault::describe(world, &happened.fault))
             };
             state.happened.iter().map(line).collect()
         })

@@ -21,13 +21,13 @@ use std::rc::Rc;
 use crate::base::seed::{Purpose, Seed};
 use crate::base::{Failure, NodeId};
 use crate::fault::SystemHooks;
-use crate::host::{self, Death};
-use crate::kernel::{self, Stop};
+use crate::kernel::Stop;
 use crate::run::reseed::{Reseed, Stream};
 use crate::scenario::Plan;
 use crate::scenario::max_down::MaxDown;
 use crate::scenario::roster::Roster;
 use crate::system::{Instance, NamedSelector, NodeSpec, Protected};
+use crate::world::{self, Crash};
 use agenda::{Due, State};
 pub(crate) use rule::Rule;
 
@@ -53,7 +53,13 @@ pub(super) struct Director {
 }
 
 impl Director {
-    pub fn new(instance: Rc<dyn Instance>, nodes: Vec<NodeSpec>, plan: &Plan, seed: Seed) -> Rc<Director> {
+    pub fn new(
+        instance: Rc<dyn Instance>,
+        nodes: Vec<NodeSpec>,
+        plan: &Plan,
+        seed: Seed,
+        reseed: Option<Reseed>,
+    ) -> Rc<Director> {
         let director = Rc::new(Director {
             selectors: instance.install_selectors(),
             protected: if plan.run.protect { instance.install_protected() } else { Vec::new() },
@@ -62,7 +68,7 @@ impl Director {
             max_down: plan.run.max_down.clone(),
             frozen: plan.frozen.is_some(),
             seed,
-            reseed: Cell::new(None),
+            reseed: Cell::new(reseed),
             parameters: RefCell::default(),
             state: RefCell::new(State { rules: Rule::all(&plan.faults, seed), ..State::default() }),
         });
@@ -70,15 +76,10 @@ impl Director {
         director
     }
 
-    /// Has other draws begin at their time.
-    pub fn reseed_later(&self, reseed: Option<Reseed>) {
-        self.reseed.set(reseed);
-    }
-
     fn reseed(&self, reseed: Reseed) {
         self.reseed.set(None);
         let clients = self.instance.client_role();
-        kernel::with(|state| reseed.apply(state, self.seed, clients.as_deref()));
+        world::with(|world| reseed.apply(world, self.seed, clients.as_deref()));
         if reseed.changes(Stream::Faults) {
             let seed = reseed.seed(self.seed);
             for rule in &mut self.state.borrow_mut().rules {
@@ -89,7 +90,7 @@ impl Director {
 
     /// The main phase begins, and lasts `main` nanoseconds: times in the file count from now.
     pub fn begin_main(&self, main: u64) {
-        let now = kernel::with(|state| state.now);
+        let now = world::now();
         let mut state = self.state.borrow_mut();
         state.in_main = true;
         state.main_ends = now.saturating_add(main);
@@ -116,7 +117,7 @@ impl Director {
             state.strikes.clear();
             state.active.keys().copied().collect()
         };
-        kernel::with(|state| state.strike = None);
+        world::with(|world| world.strike = None);
         for id in ids {
             self.undo(id);
         }
@@ -127,18 +128,18 @@ impl Director {
     pub fn run_until(&self, deadline: u64, done: &dyn Fn() -> bool) -> bool {
         loop {
             self.supervise();
-            if kernel::with(|state| !state.failures.is_empty()) || done() {
+            if world::has_failed() || done() {
                 return true;
             }
-            let now = kernel::with(|state| {
-                state.halted = false;
-                state.now
+            let now = world::with(|world| {
+                world.kernel.halted = false;
+                world.kernel.now
             });
             if let Some(reseed) = self.reseed.get().filter(|reseed| reseed.at_ns <= now) {
                 self.reseed(reseed);
             }
             self.serve(now);
-            if kernel::with(|state| state.halted) {
+            if world::with(|world| world.kernel.halted) {
                 continue;
             }
             let due = self.state.borrow().agenda.peek().map(|due| due.0.0);
@@ -147,23 +148,23 @@ impl Director {
                 return true;
             }
             let horizon = next.map_or(deadline, |next| next.min(deadline));
-            if kernel::run_to(horizon) == Stop::Idle {
+            if world::run_to(horizon) == Stop::Idle {
                 if next.is_none() && !done() {
                     return false;
                 }
-                kernel::with(|state| state.advance_to(state.horizon));
+                world::with(|world| world.kernel.advance_to(world.kernel.horizon));
             }
         }
     }
 
     /// Ends the processes of nodes that panicked, and has them started again.
     fn supervise(&self) {
-        let (now, panicked) = kernel::with(|state| (state.now, std::mem::take(&mut state.panicked)));
+        let (now, panicked) = world::with(|world| (world.kernel.now, std::mem::take(&mut world.panicked)));
         if panicked.is_empty() {
             return;
         }
-        host::crash(&panicked, Death::Process);
-        kernel::with(|state| state.effects.panics_restarted += panicked.len() as u64);
+        world::crash(&panicked, Crash::Process);
+        world::with(|world| world.effects.panics_restarted += panicked.len() as u64);
         let mut state = self.state.borrow_mut();
         panicked.iter().for_each(|&node| state.push(now + SUPERVISOR_NS, Due::Restart { node }));
     }
@@ -183,7 +184,7 @@ impl Director {
                 Some(Due::Undo { id }) => self.undo(id),
                 // One that a fault holds down starts when that is over.
                 Some(Due::Restart { node }) if self.is_held_down(node) => {}
-                Some(Due::Restart { node }) => host::boot(node),
+                Some(Due::Restart { node }) => world::boot(node),
                 Some(Due::Step { firing }) => self.step(firing, None),
                 Some(Due::Over { firing }) => self.end(firing),
                 Some(Due::Fire { rule, about, .. }) => {
@@ -229,8 +230,8 @@ fn id(index: usize) -> NodeId {
 
 /// Fails the run because nothing can happen any more.
 pub(super) fn deadlock(pending: usize) {
-    kernel::with(|state| {
+    world::with(|world| {
         let text = format!("nothing is runnable and no timer is set, but {pending} workloads are not done");
-        state.fail(Failure::new("deadlock", state.now, text));
+        world.fail(Failure::new("deadlock", world.kernel.now, text));
     });
 }

@@ -7,11 +7,12 @@ use crate::base::NodeId;
 use crate::event::Moment;
 use crate::fault::nemesis::{Course, Step};
 use crate::fault::{self, Fault, Nemesis, SystemHooks};
-use crate::kernel::{self, BoxFuture};
+use crate::kernel::BoxFuture;
 use crate::scenario::plan::{Exact, What};
 use crate::scenario::target::Targets;
 use crate::system::{OPERATOR, RoleMain, of_role};
 use crate::trace::record::Kind;
+use crate::world;
 
 /// Who asks for a fault.
 struct Cause<'a> {
@@ -49,7 +50,7 @@ impl Director {
     }
 
     fn missed(&self, index: usize, why: String) {
-        kernel::with(|state| state.effects.missed += 1);
+        world::with(|world| world.effects.missed += 1);
         self.state.borrow_mut().rules[index].skip(why);
     }
 
@@ -65,7 +66,7 @@ impl Director {
         let wanted = nemesis.nodes().to_string();
         let nemesis = nemesis.map(|targets| self.resolve(&targets, &[], about, &mut draw));
         let found = nemesis.nodes().len();
-        let now = kernel::with(|state| state.now);
+        let now = world::now();
         let ends = lasts.map_or(self.state.borrow().main_ends, |lasts| now.saturating_add(lasts));
         let Some(mut course) = Course::new(nemesis, ends.saturating_sub(now), self.roster.nodes.len(), &mut draw)
         else {
@@ -95,7 +96,7 @@ impl Director {
 
     /// The next step of a nemesis.
     pub(super) fn step(&self, firing: u32, moment: Option<&Moment>) {
-        let now = kernel::with(|state| state.now);
+        let now = world::now();
         let (Step { fault, lasts, then }, rule, left, main_ends) = {
             let mut state = self.state.borrow_mut();
             let main_ends = state.main_ends;
@@ -133,20 +134,20 @@ impl Director {
         if !self.frozen
             && let Some(why) = self.over_budget(&fault)
         {
-            kernel::with(|state| {
-                state.effects.refused += 1;
-                let text = format!("refused: {} ({why})", fault::describe(state, &fault));
-                state.record(NodeId::HOST, Kind::Fault, |_| text);
+            world::with(|world| {
+                world.effects.refused += 1;
+                let text = format!("refused: {} ({why})", fault::describe(world, &fault));
+                world.record(NodeId::HOST, Kind::Fault, |_| text);
             });
             self.state.borrow_mut().rules[index].skip(why);
             return;
         }
-        let (id, exact, before) = kernel::with(|state| {
-            state.injected += 1;
+        let (id, exact, before) = world::with(|world| {
+            world.injected += 1;
             let observation = moment.map_or(0, |moment| moment.observation);
-            let poll = moment.map_or(state.polls, |moment| moment.poll);
-            let before = fault.evidence().map_or(0, |(count, _)| count(&state.effects));
-            (state.injected, Exact { ns: state.now, poll, observation }, before)
+            let poll = moment.map_or(world.kernel.polls, |moment| moment.poll);
+            let before = fault.evidence().map_or(0, |(count, _)| count(&world.effects));
+            (world.injected, Exact { ns: world.kernel.now, poll, observation }, before)
         });
         {
             let mut state = self.state.borrow_mut();
@@ -175,9 +176,9 @@ impl Director {
             return;
         };
         if let Some((count, means)) = fault.evidence() {
-            let idle = kernel::with(|state| {
-                let idle = count(&state.effects) == before;
-                state.effects.idle_faults += u64::from(idle);
+            let idle = world::with(|world| {
+                let idle = count(&world.effects) == before;
+                world.effects.idle_faults += u64::from(idle);
                 idle
             });
             if idle {
@@ -188,7 +189,7 @@ impl Director {
         }
         self.state.borrow_mut().applying = true;
         fault::undo(id, &fault, self);
-        kernel::bury();
+        world::bury();
         self.state.borrow_mut().applying = false;
         if ends_rule {
             self.over(rule);
@@ -230,7 +231,7 @@ impl SystemHooks for Director {
 impl Director {
     /// The node that an action runs on: the first operator that is up, of these or of all.
     pub(super) fn operator(&self, on: Option<&[NodeId]>) -> Option<NodeId> {
-        let is_up = |id: &NodeId| kernel::with(|state| state.node(*id).up);
+        let is_up = |id: &NodeId| world::with(|world| world.kernel.is_up(*id));
         let wanted = |id: &NodeId| on.is_none_or(|on| on.contains(id));
         of_role(&self.roster.nodes, Some(OPERATOR)).into_iter().filter(wanted).find(is_up)
     }

@@ -6,11 +6,10 @@ use super::rule::slot;
 use super::{Director, id};
 use crate::base::NodeId;
 use crate::base::seed::Draw;
-use crate::check::guarded;
 use crate::fault::Fault;
 use crate::fault::nemesis::shuffled;
-use crate::kernel;
 use crate::scenario::target::{Count, Target, Targets, ZONES};
+use crate::world::{self, guarded};
 
 /// Where the i-th draw comes from.
 type Draws<'a> = &'a mut dyn FnMut() -> Draw;
@@ -134,12 +133,12 @@ pub(super) fn hits(fault: Fault<Vec<NodeId>>) -> Result<Fault<Vec<NodeId>>, Stri
     let down: std::cell::RefCell<BTreeSet<NodeId>> = std::cell::RefCell::default();
     let up = |nodes: Vec<NodeId>| -> Vec<NodeId> {
         let (up, not): (Vec<NodeId>, Vec<NodeId>) =
-            kernel::with(|state| nodes.into_iter().partition(|&node| state.node(node).up));
+            world::with(|world| nodes.into_iter().partition(|&node| world.kernel.is_up(node)));
         down.borrow_mut().extend(not);
         up
     };
     let written = |nodes: Vec<NodeId>, files: &str| -> Vec<NodeId> {
-        kernel::with(|state| nodes.into_iter().filter(|&node| state.sectors_to_damage(node, files) > 0).collect())
+        world::with(|world| nodes.into_iter().filter(|&node| world.disk_of(node).durable_sectors(files) > 0).collect())
     };
     let fault = match fault {
         Fault::BitRot { nodes, sectors, files } => Fault::BitRot { nodes: written(nodes, &files), sectors, files },
@@ -158,7 +157,7 @@ pub(super) fn hits(fault: Fault<Vec<NodeId>>) -> Result<Fault<Vec<NodeId>>, Stri
     if let Fault::BitRot { files, .. } | Fault::BadSectors { files, .. } = &fault {
         return Err(format!("nothing of `{files}` was durable"));
     }
-    let names: Vec<String> = kernel::with(|state| down.borrow().iter().map(|&node| state.name_of(node)).collect());
+    let names: Vec<String> = world::with(|world| down.borrow().iter().map(|&node| world.name_of(node)).collect());
     Err(match &names[..] {
         [one] => format!("{one} was down"),
         many => format!("{} were down", many.join(", ")),

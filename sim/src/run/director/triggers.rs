@@ -6,10 +6,10 @@ use std::rc::Rc;
 use super::Director;
 use crate::base::seed::Draw;
 use crate::base::{NodeId, glob_matches};
-use crate::event::{self, AnyEvent, EVENTS, EventKind, Moment, Scope};
-use crate::history;
-use crate::kernel;
+use crate::event::{EVENTS, EventKind, Moment, Scope};
+use crate::observation::event::AnyEvent;
 use crate::scenario::plan::Exact;
+use crate::world;
 
 impl Director {
     /// Subscribes the triggers, and the exact faults that strike inside a poll.
@@ -22,7 +22,7 @@ impl Director {
                 && let Some(kind) = EVENTS.iter().find(|kind| kind.name == name.as_str())
             {
                 let director = Rc::downgrade(self);
-                event::subscribe(kind, "scenario", Scope::System, move |moment, event| {
+                world::subscribe(kind, "scenario", Scope::System, move |moment, event| {
                     if let Some(director) = director.upgrade() {
                         director.matched(index, moment, Some((kind, event)));
                     }
@@ -33,7 +33,7 @@ impl Director {
         }
         if !ops.is_empty() {
             let director = Rc::downgrade(self);
-            history::on_invoke(move |moment, kind| {
+            let listener = Rc::new(move |moment: &Moment, kind: &'static str| {
                 let Some(director) = director.upgrade() else { return };
                 for (index, op) in &ops {
                     if op == kind {
@@ -41,6 +41,7 @@ impl Director {
                     }
                 }
             });
+            world::with(|world| Rc::make_mut(&mut world.listeners.ops).push(listener));
         }
         let exact = state.rules.iter().enumerate().filter_map(|(i, rule)| Some((rule.rule.exact?, i)));
         let mut exact: Vec<(Exact, usize)> = exact.filter(|(exact, _)| exact.observation > 0).collect();
@@ -50,11 +51,12 @@ impl Director {
             state.strikes = exact;
             state.await_strike();
             let director = Rc::downgrade(self);
-            event::on_strike(move |moment| {
+            let listener = Rc::new(move |moment: &Moment| {
                 if let Some(director) = director.upgrade() {
                     director.strike(moment);
                 }
             });
+            world::with(|world| world.listeners.strike = Some(listener));
         }
     }
 
@@ -183,7 +185,7 @@ impl Director {
 
     /// Rules that wait for this one to be over.
     pub(super) fn over(&self, index: usize) {
-        let now = kernel::with(|state| state.now);
+        let now = world::now();
         let mut state = self.state.borrow_mut();
         if !state.in_main {
             return;

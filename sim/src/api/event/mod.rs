@@ -1,0 +1,40 @@
+//! Protocol events: what a system says about itself, and who listens.
+//!
+//! An event is a small struct declared with [`crate::event!`] and reported with [`crate::observe!`]. Invariants, selectors,
+//! metrics and scenario triggers subscribe to events by type; nobody looks into a system's private state. An event is hashed into
+//! the digest; it is serialised only where a recorder or a trigger's `where` asks for its fields.
+
+mod fold;
+
+pub(crate) use fold::Folds;
+pub use fold::On;
+
+use crate::base::GroupId;
+pub use crate::observation::event::{Booted, Crashed, EVENTS, Event, EventKind, Moment};
+pub(crate) use crate::observation::listeners::Scope;
+use crate::world;
+
+/// Reports an event of the node whose code is running, about its home group. See [`crate::observe!`].
+pub fn observe<E: Event>(event: E) {
+    world::observe(E::kind(), None, &event);
+}
+
+/// Reports an event of the node whose code is running, about that group. See [`crate::observe!`].
+pub fn observe_of<E: Event>(group: GroupId, event: E) {
+    world::observe(E::kind(), Some(group), &event);
+}
+
+/// Reports a protocol event: `observe!(BecameLeader { term })`. Invariants see it at once, and a fault that is triggered
+/// by it takes effect here: after a crash nothing that the rest of the poll does has an effect.
+///
+/// `observe!(group: group, BecameLeader { term })` says that the event is about another group than the node's home group: see
+/// [`group`](mod@crate::group).
+#[macro_export]
+macro_rules! observe {
+    (group: $group:expr, $event:expr) => {
+        $crate::event::observe_of($group, $event)
+    };
+    ($event:expr) => {
+        $crate::event::observe($event)
+    };
+}

@@ -1,0 +1,171 @@
+//! An operation on its way through a device: queued, under way, held by a stall.
+
+use std::future::Future;
+use std::io;
+use std::pin::Pin;
+use std::task::{Context, Poll, Waker};
+
+use crate::base::NodeId;
+use crate::base::seed::Draw;
+use crate::devices::disk::{Operation, Synced, Timing, Waiting};
+use crate::kernel::TimerId;
+use crate::world::{self, World};
+
+/// Waits for a read of up to `bytes`. A returned draw selects a bit to [`flip`].
+pub(super) async fn read(bytes: usize) -> io::Result<Option<Draw>> {
+    let number = Serving::new(Operation::Read(bytes as u64)).await;
+    world::with(|world| {
+        world.disk().device.end_read(number).inspect_err(|_| {
+            world.effects.read_errors += 1;
+            world.record_disk_fault("read failed");
+        })
+    })
+}
+
+/// Waits for a write. The draw of a failed write decides how much of it is done.
+pub(super) async fn write() -> Result<(), Draw> {
+    let number = Serving::new(Operation::Write).await;
+    world::with(|world| {
+        world.disk().device.end_write(number).inspect_err(|_| {
+            world.effects.write_errors += 1;
+            world.record_disk_fault("write failed");
+        })
+    })
+}
+
+/// Waits for a sync of this many bytes.
+pub(super) async fn sync(bytes: u64) -> Synced {
+    let number = Serving::new(Operation::Sync(bytes)).await;
+    world::with(|world| {
+        let synced = world.disk().device.end_sync(number);
+        match synced {
+            Synced::Done(_) => {}
+            Synced::Failed(..) => {
+                world.effects.sync_errors += 1;
+                world.record_disk_fault("sync failed");
+            }
+            Synced::Lied => {
+                world.effects.lies += 1;
+                world.record_disk_fault("sync did nothing");
+            }
+        }
+        synced
+    })
+}
+
+/// Flips the bit that the draw selects.
+pub(super) fn flip(bytes: &mut [u8], bit: Draw) {
+    if !bytes.is_empty() {
+        let bit = bit.below(bytes.len() as u64 * 8) as usize;
+        bytes[bit / 8] ^= 1 << (bit % 8);
+        world::with(|world| {
+            world.effects.corrupt_reads += 1;
+            world.record_disk_fault("read a wrong bit");
+        });
+    }
+}
+
+/// An operation that has begun.
+struct InProgress {
+    timing: Timing,
+    timer: Option<(TimerId, u64)>,
+    was_stalled: bool,
+    /// Whether the device lists the operation as waiting.
+    is_listed: bool,
+}
+
+/// Waits until the device is through with an operation, and gives its number.
+struct Serving {
+    operation: Operation,
+    /// On which node, once it has begun.
+    in_progress: Option<(NodeId, InProgress)>,
+}
+
+impl Serving {
+    fn new(operation: Operation) -> Serving {
+        Serving { operation, in_progress: None }
+    }
+
+    fn poll_in(&mut self, world: &mut World, waker: &Waker) -> Poll<u64> {
+        // An operation of a crashed node never completes.
+        if !world.kernel.current.alive {
+            return Poll::Pending;
+        }
+        let (now, operation) = (world.kernel.now, self.operation);
+        let (node, op) = match &mut self.in_progress {
+            Some((node, op)) => (*node, op),
+            none => {
+                let here = world.kernel.here();
+                let timing = world.disk_of(here).device.begin(now, operation);
+                let op = InProgress { timing, timer: None, was_stalled: false, is_listed: false };
+                world.effects.disk_queued += u64::from(op.timing.start > now);
+                (here, &mut none.insert((here, op)).1)
+            }
+        };
+        let device = &mut world.disk_of(node).device;
+        if op.is_listed
+            && let Some(waiting) = device.waiting.get(&op.timing.number)
+        {
+            (op.timing.start, op.timing.transfer) = (waiting.start, waiting.transfer);
+        }
+        let due = op.timing.passed().saturating_add(op.timing.latency);
+        let stalled = device.stalls > 0;
+        if !stalled && now >= due {
+            let number = op.timing.number;
+            self.cancel(world);
+            return Poll::Ready(number);
+        }
+        // Who waits for others or for its bytes may come sooner, and who waits for the end of a stall has no other clock.
+        if stalled || op.timing.passed() > now {
+            op.is_listed = true;
+            let waiting = Waiting { start: op.timing.start, transfer: op.timing.transfer, waker: waker.clone() };
+            let old = device.waiting.insert(op.timing.number, waiting);
+            world.kernel.discard(old.map(|old| old.waker));
+        }
+        if stalled {
+            world.effects.disk_stalled += u64::from(!op.was_stalled);
+            op.was_stalled = true;
+            return Poll::Pending;
+        }
+        match op.timer {
+            Some((timer, at)) if at == due && world.kernel.is_timer_pending(timer) => {
+                world.kernel.rearm_timer(timer, waker)
+            }
+            old => {
+                if let Some((timer, at)) = old {
+                    world.kernel.cancel_timer(timer, at);
+                }
+                op.timer = Some((world.kernel.add_true_timer(due, waker), due));
+            }
+        }
+        Poll::Pending
+    }
+
+    /// The operation's future was dropped.
+    fn cancel(&mut self, world: &mut World) {
+        let Some((node, op)) = self.in_progress.take() else { return };
+        if let Some((timer, at)) = op.timer {
+            world.kernel.cancel_timer(timer, at);
+        }
+        if op.is_listed {
+            let waiting = world.disk_of(node).device.waiting.remove(&op.timing.number);
+            world.kernel.discard(waiting.map(|waiting| waiting.waker));
+        }
+    }
+}
+
+impl Future for Serving {
+    type Output = u64;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<u64> {
+        world::with(|world| self.poll_in(world, cx.waker()))
+    }
+}
+
+impl Drop for Serving {
+    fn drop(&mut self) {
+        if self.in_progress.is_some() {
+            world::try_with(|world| self.cancel(world));
+        }
+    }
+}

@@ -1,0 +1,91 @@
+//! The history: what clients invoked, and what they were answered.
+//!
+//! An operation begins with [`invoke`] and ends with one of [`Call::ok`], [`Call::fail`] (it certainly did not happen) and
+//! [`Call::unknown`] (it may have, or may yet). A call that is dropped is unknown. A process (in the sense of
+//! linearizability: one operation at a time) whose operation ended unknown is retired, and its node goes on as a new one.
+
+use std::marker::PhantomData;
+use std::rc::Rc;
+
+use crate::observation::history::Value;
+pub use crate::observation::history::{Ended, Entry, History, Line, Op, OpError, jepsen_processes};
+use crate::trace::digest::{Tag, ValueHasher};
+use crate::trace::record::Kind;
+use crate::world;
+
+/// An operation in progress.
+#[derive(Debug)]
+pub struct Call<O: Op> {
+    index: Option<usize>,
+    op: PhantomData<O>,
+}
+
+/// Begins an operation of the client whose code is running.
+pub fn invoke<O: Op>(op: O) -> Call<O> {
+    Call { index: begin(op.kind(), ValueHasher::hash(&op), Rc::new(op)), op: PhantomData }
+}
+
+impl<O: Op> Call<O> {
+    /// The operation returned `ret`.
+    pub fn ok(mut self, ret: O::Ret) {
+        end(self.index.take(), Ended::Ok, ValueHasher::hash(&ret), Some(Rc::new(ret)));
+    }
+
+    /// The operation had no effect, and never will.
+    pub fn fail(mut self) {
+        end(self.index.take(), Ended::Failed, 0, None);
+    }
+
+    /// The operation may have had an effect, or may have one later.
+    pub fn unknown(self) {
+        drop(self);
+    }
+
+    /// Ends the operation with this outcome.
+    pub fn end_with(self, outcome: Result<O::Ret, OpError>) {
+        match outcome {
+            Ok(ret) => self.ok(ret),
+            Err(OpError::Failed) => self.fail(),
+            Err(OpError::Unknown) => self.unknown(),
+        }
+    }
+}
+
+impl<O: Op> Drop for Call<O> {
+    fn drop(&mut self) {
+        end(self.index.take(), Ended::Unknown, 0, None);
+    }
+}
+
+/// Returns the index of the operation; `None` on a crashed node.
+fn begin(kind: &'static str, hash: u64, op: Rc<dyn Value>) -> Option<usize> {
+    let text = world::format_if_shown(Kind::Op, &op).unwrap_or_default();
+    let (index, observation, listeners) = world::with(|world| {
+        let observation = world.next_observation(None)?;
+        let node = observation.moment.node;
+        world.kernel.hash(Tag::Invoke, u64::from(node.0), hash);
+        world.record(node, Kind::Op, |_| format!("invoke {text}"));
+        Some((world.history.begin(node, kind, world.kernel.now, op.clone()), observation, world.listeners.ops.clone()))
+    })?;
+    listeners.iter().for_each(|listener| listener(&observation.moment, kind));
+    observation.strike_if_due();
+    Some(index)
+}
+
+fn end(index: Option<usize>, how: Ended, hash: u64, ret: Option<Rc<dyn Value>>) {
+    let Some(index) = index else { return };
+    let text = ret.as_ref().and_then(|ret| world::format_if_shown(Kind::Op, ret)).unwrap_or_default();
+    world::try_with(|world| {
+        // A crashed node reports nothing, so the outcome stays unknown.
+        let how = if world.kernel.current.alive { how } else { Ended::Unknown };
+        world.kernel.halted |= world.halts_at_progress && how == Ended::Ok;
+        world.kernel.hash(Tag::Complete, how as u64, hash ^ index as u64);
+        world.record(world.kernel.current.node, Kind::Op, |_| format!("{} {text}", how.name()).trim_end().to_owned());
+        world.history.end(index, world.kernel.now, how, ret.as_ref());
+    });
+}
+
+/// Reads the history so far. The world is borrowed meanwhile.
+pub(crate) fn peek<R>(f: impl FnOnce(&History) -> R) -> R {
+    world::with(|world| f(&world.history))
+}

@@ -1,0 +1,175 @@
+//! The network: datagrams that carry real bytes over directed links, each with its own latency and faults.
+//!
+//! A datagram arrives once, late, twice or not at all, and datagrams arrive in any order. A checksum detects altered datagrams,
+//! and the receiver drops them. Sends never block and never fail. A sender that needs to know whether a message arrived uses
+//! [`crate::rpc`].
+//!
+//! A crash closes the node's sockets, and loses the datagrams in their mailboxes and on loopback. Datagrams in flight to other
+//! nodes still arrive. Datagrams in flight *to* the node reach the port of a later incarnation if it is bound by then, as with
+//! UDP.
+//!
+//! Loopback does not use a link, so no network fault affects it.
+
+use std::future::Future;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
+use crate::base::{Addr, codec};
+use crate::devices::net::{Arrived, REPLY_PORT};
+pub use crate::devices::net::{BindError, LinkConfig, LinkPatch};
+use crate::world::{self, World};
+
+/// A datagram as it was received.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Datagram {
+    /// The sender's address.
+    pub from: Addr,
+    /// Its bytes, checksum verified.
+    pub payload: Vec<u8>,
+}
+
+/// A bound port that sends and receives datagrams. It belongs to the incarnation that bound it: code that keeps it over a crash,
+/// or hands it to another node, panics when it uses it.
+#[derive(Debug)]
+pub struct UdpSocket {
+    local: Addr,
+    incarnation: u32,
+}
+
+impl UdpSocket {
+    /// Binds `port` on the calling node. It is free again when the socket is dropped or the node crashes.
+    pub fn bind(port: u16) -> Result<UdpSocket, BindError> {
+        if port == REPLY_PORT {
+            return Err(BindError::Reserved);
+        }
+        world::with(|world| {
+            let here = world.kernel.here();
+            let incarnation = world.kernel.current.incarnation;
+            if world.kernel.current.alive {
+                world.node(here).sockets.bind(port)?;
+            }
+            Ok(UdpSocket { local: here.port(port), incarnation })
+        })
+    }
+
+    /// The address that it receives at.
+    pub fn local_addr(&self) -> Addr {
+        self.local
+    }
+
+    /// Sends a datagram. Nothing says whether it will arrive.
+    ///
+    /// # Panics
+    /// If it is larger than [`codec::LIMIT`] or `to` is not a node of the cluster.
+    pub fn send_to(&self, payload: impl Into<Vec<u8>>, to: Addr) {
+        let payload = payload.into();
+        assert!(payload.len() as u64 <= codec::LIMIT, "a datagram of {} bytes is over the limit", payload.len());
+        world::try_with(|world| {
+            self.check(world);
+            world.send(self.local.port, to, payload);
+        });
+    }
+
+    /// The next datagram, in order of arrival. For one task at a time: of several that wait, only the last to ask is
+    /// woken. Cancel-safe: a datagram is taken only when it is returned.
+    pub fn recv_from(&self) -> impl Future<Output = Datagram> + '_ {
+        Receive { socket: self }
+    }
+
+    /// The next datagram if one is waiting.
+    ///
+    /// ```
+    /// use sim::net::{Datagram, UdpSocket};
+    ///
+    /// /// All that has arrived, to answer it with one sync of the disk.
+    /// async fn batch(socket: &UdpSocket) -> Vec<Datagram> {
+    ///     let first = socket.recv_from().await;
+    ///     std::iter::once(first).chain(std::iter::from_fn(|| socket.try_recv_from())).collect()
+    /// }
+    /// ```
+    pub fn try_recv_from(&self) -> Option<Datagram> {
+        world::with(|world| {
+            self.check(world);
+            let arrived = world.node(self.local.node).sockets.mailbox(self.local.port)?.queue.pop_front()?;
+            Some(take(world, arrived))
+        })
+    }
+
+    /// Panics if the running code is not of the incarnation that has the port.
+    #[track_caller]
+    #[inline]
+    fn check(&self, world: &World) {
+        let current = world.kernel.current;
+        if (current.node, current.incarnation) != (self.local.node, self.incarnation) && current.alive {
+            foreign(world, self);
+        }
+    }
+}
+
+#[cold]
+#[track_caller]
+fn foreign(world: &World, socket: &UdpSocket) -> ! {
+    let name = &world.nodes[socket.local.node.index()].name;
+    let UdpSocket { local, incarnation } = socket;
+    panic!(
+        "sim: the socket of port {} belongs to incarnation {incarnation} of {name}, and is used by another: what a process \
+         had is gone when it crashes, and no other node has it; bind the port again",
+        local.port
+    );
+}
+
+impl Drop for UdpSocket {
+    fn drop(&mut self) {
+        let (local, incarnation) = (self.local, self.incarnation);
+        world::try_with(|world| {
+            if world.kernel.live_incarnation(local.node) == Some(incarnation) {
+                let waker = world.node(local.node).sockets.unbind(local.port);
+                world.kernel.discard(waker);
+            }
+        });
+    }
+}
+
+struct Receive<'a> {
+    socket: &'a UdpSocket,
+}
+
+impl Future for Receive<'_> {
+    type Output = Datagram;
+
+    #[inline]
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Datagram> {
+        let local = self.socket.local;
+        world::with(|world| {
+            if !world.kernel.current.alive {
+                return Poll::Pending;
+            }
+            self.socket.check(world);
+            let Some(mailbox) = world.node(local.node).sockets.mailbox(local.port) else { return Poll::Pending };
+            match mailbox.queue.pop_front() {
+                Some(arrived) => Poll::Ready(take(world, arrived)),
+                None => {
+                    if !mailbox.waker.as_ref().is_some_and(|waker| waker.will_wake(cx.waker())) {
+                        let old = mailbox.waker.replace(cx.waker().clone());
+                        world.kernel.discard(old);
+                    }
+                    Poll::Pending
+                }
+            }
+        })
+    }
+}
+
+/// The running task takes a datagram from its mailbox.
+#[inline]
+fn take(world: &mut World, Arrived { from, arrival, payload }: Arrived) -> Datagram {
+    if let Some(causes) = world.kernel.recorder.as_mut().and_then(|recorder| recorder.causes()) {
+        causes.took(world.kernel.current.task.cast(), arrival);
+    }
+    Datagram { from, payload }
+}
+
+/// Sends a datagram from a port of the running node.
+pub(super) fn send_from(port: u16, to: Addr, payload: Vec<u8>) {
+    world::try_with(|world| world.send(port, to, payload));
+}

@@ -1,0 +1,104 @@
+//! The calling side.
+
+use std::time::Duration;
+
+use super::Service;
+use super::calls::Call;
+use super::wire::{self, Frame};
+use crate::base::Addr;
+use crate::base::codec::{self, CodecError};
+use crate::devices::net::REPLY_PORT;
+use crate::net::send_from;
+use crate::time::{self, Instant};
+
+/// Why a call has no reply.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum RpcError {
+    /// No reply in time. The request may have been executed, may still be, or may never be.
+    #[error("no reply in time; the request may or may not have been executed")]
+    Timeout,
+    /// The server could not decode the request: the two sides disagree about the types. It was not executed.
+    #[error("the server could not decode the request")]
+    Malformed,
+    /// The request could not be encoded, or the reply decoded.
+    #[error(transparent)]
+    Codec(#[from] CodecError),
+}
+
+/// How a call is made.
+#[derive(Clone, Copy, Debug)]
+pub struct CallOptions {
+    timeout: Duration,
+    retry: Option<Duration>,
+}
+
+impl CallOptions {
+    /// Sends once and waits this long.
+    pub fn timeout(timeout: Duration) -> CallOptions {
+        CallOptions { timeout, retry: None }
+    }
+
+    /// Sends again every `period` until answered or timed out.
+    ///
+    /// # Panics
+    /// If `period` is zero.
+    pub fn retry(mut self, period: Duration) -> CallOptions {
+        assert!(!period.is_zero(), "a call is retried after some time, not at once");
+        self.retry = Some(period);
+        self
+    }
+}
+
+impl From<Duration> for CallOptions {
+    fn from(timeout: Duration) -> Self {
+        CallOptions::timeout(timeout)
+    }
+}
+
+/// Sends a request and awaits the reply. `options` is a timeout, or [`CallOptions`].
+pub async fn call<S: Service>(
+    to: Addr,
+    request: &S::Request,
+    options: impl Into<CallOptions>,
+) -> Result<S::Reply, RpcError> {
+    let CallOptions { timeout, retry } = options.into();
+    let deadline = time::now() + timeout;
+    let open = Call::open();
+    let bytes = wire::encode(Frame::Request(open.id), request)?;
+    let reply = exchange(&open, to, bytes, retry, deadline).await?;
+    match wire::split(&reply) {
+        Some((Frame::Reply(_), body)) => Ok(codec::decode(body)?),
+        _ => Err(RpcError::Malformed),
+    }
+}
+
+/// Sends a request for which there is no reply.
+pub fn send<S: Service>(to: Addr, request: &S::Request) -> Result<(), RpcError> {
+    let bytes = wire::encode(Frame::OneWay, request)?;
+    send_from(REPLY_PORT, to, bytes);
+    Ok(())
+}
+
+/// Sends `bytes` once or repeatedly until the call is answered.
+async fn exchange(
+    call: &Call,
+    to: Addr,
+    bytes: Vec<u8>,
+    retry: Option<Duration>,
+    deadline: Instant,
+) -> Result<Vec<u8>, RpcError> {
+    let Some(period) = retry else {
+        send_from(REPLY_PORT, to, bytes);
+        return time::timeout_at(deadline, call.reply()).await.map_err(|_| RpcError::Timeout);
+    };
+    loop {
+        send_from(REPLY_PORT, to, bytes.clone());
+        let next = (time::now() + period).min(deadline);
+        match time::timeout_at(next, call.reply()).await {
+            Ok(reply) => return Ok(reply),
+            Err(_) if time::now() >= deadline => return Err(RpcError::Timeout),
+            Err(_) => {}
+        }
+    }
+}

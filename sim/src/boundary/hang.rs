@@ -1,0 +1,95 @@
+//! Names the code of a run that does not return to the simulator, when a signal asks for it.
+
+#![allow(unsafe_code)]
+
+use std::ffi::{c_int, c_void};
+use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
+
+use super::refuse;
+use crate::world::fatal;
+
+/// The thread of the run that began last; 0 if that has ended.
+static RUN: AtomicUsize = AtomicUsize::new(0);
+
+/// Code that is in the C library is asked again so often, since it may hold the allocator's lock, which the answer needs. What is there
+/// even then waits for something else.
+const AGAIN: u32 = 20;
+
+/// How often it was asked there.
+static ASKED: AtomicU32 = AtomicU32::new(0);
+
+/// From now on this signal ends the process if a run is under way, and names the node, the task and the source line that
+/// runs. The text goes to stderr, in one line. The signal must be sent again and again until the process has ended: code that
+/// allocates memory at that moment cannot answer.
+///
+/// # Errors
+///
+/// If there is no such signal.
+pub fn name_hangs_on(signal: i32) -> std::io::Result<()> {
+    // SAFETY: all fields of the struct may be zero.
+    let mut action: libc::sigaction = unsafe { std::mem::zeroed() };
+    action.sa_sigaction = asked as *const () as usize;
+    action.sa_flags = libc::SA_RESTART | libc::SA_SIGINFO;
+    // SAFETY: the action is whole, and its handler touches nothing but this module's static and the thread's own world.
+    match unsafe { libc::sigaction(signal, &raw const action, std::ptr::null_mut()) } {
+        0 => Ok(()),
+        _ => Err(std::io::Error::last_os_error()),
+    }
+}
+
+/// Formatting and unwinding are not meant for a signal handler. The process is lost already; whoever asks waits only so long
+/// for the answer.
+extern "C" fn asked(signal: c_int, _: *mut libc::siginfo_t, context: *mut c_void) {
+    if refuse::is_inside() {
+        if object_of(interrupted(context)) == object_of(libc::malloc as *const () as usize)
+            && ASKED.fetch_add(1, Ordering::Relaxed) < AGAIN
+        {
+            return;
+        }
+        fatal::exit_interrupted("hang", "does not return to the simulator: it is");
+    }
+    let run = RUN.load(Ordering::Relaxed);
+    if run != 0 {
+        // SAFETY: the thread of a run lives until this is zero again. A thread that has ended since is no longer looked for.
+        unsafe { libc::pthread_kill(run as libc::pthread_t, signal) };
+    }
+}
+
+/// Where the code was that a signal has interrupted; 0 if nobody knows.
+#[cfg_attr(not(target_os = "linux"), allow(unused_variables))]
+fn interrupted(context: *mut c_void) -> usize {
+    // SAFETY: the handler was given a whole context.
+    #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+    return unsafe { (*context.cast::<libc::ucontext_t>()).uc_mcontext.gregs[libc::REG_RIP as usize] as usize };
+    // SAFETY: as above.
+    #[cfg(all(target_os = "linux", target_arch = "aarch64"))]
+    return unsafe { (*context.cast::<libc::ucontext_t>()).uc_mcontext.pc as usize };
+    #[cfg(not(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64"))))]
+    0
+}
+
+/// The library or program that has this code, by its first address; 0 if none has.
+fn object_of(code: usize) -> usize {
+    // SAFETY: all fields of the struct may be zero.
+    let mut info: libc::Dl_info = unsafe { std::mem::zeroed() };
+    // SAFETY: it looks the address up, whatever is there.
+    unsafe { libc::dladdr(code as *const c_void, &raw mut info) };
+    info.dli_fbase as usize
+}
+
+/// Says that this thread's run is under way, until it is dropped.
+pub(super) struct Running;
+
+impl Running {
+    pub fn begin() -> Running {
+        // SAFETY: it only asks for a number.
+        RUN.store(unsafe { libc::pthread_self() } as usize, Ordering::Relaxed);
+        Running
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        RUN.store(0, Ordering::Relaxed);
+    }
+}

@@ -1,0 +1,355 @@
+//! The calls of the C library that would let a run see the machine or change it, each under its own name.
+//!
+//! A function that the program defines takes the place of the C library's function of the same name, for all code that the
+//! program is linked from. Each function here asks whether its thread is in a run; everywhere else it calls the original.
+//! The C library's own inner calls, and code that makes system calls without the C library, do not come through here.
+//!
+//! Unsafe in this crate are only this folder, its neighbours `hang` and `overflow`, `waker`, and `task::blocking`.
+
+#![allow(unsafe_code)]
+
+use std::ffi::{CStr, c_char, c_int, c_long, c_uint, c_void};
+use std::sync::atomic::{AtomicPtr, Ordering};
+use std::time::Duration;
+
+use super::refuse::{End, Kind, ends, is_inside, is_refused};
+use crate::{task, time};
+
+/// Nanoseconds, seconds, pointers and sizes: what a register holds.
+type Word = c_long;
+
+/// Pretends that a call failed because it is not permitted.
+fn denied<R>(result: R) -> R {
+    fail_with(libc::EPERM, result)
+}
+
+fn fail_with<R>(errno: c_int, result: R) -> R {
+    // SAFETY: the pointer is to this thread's own `errno`.
+    unsafe { *libc::__errno_location() = errno };
+    result
+}
+
+/// Finds the C library's own function, once.
+fn original(known: &AtomicPtr<c_void>, name: &CStr) -> *mut c_void {
+    let found = known.load(Ordering::Relaxed);
+    if !found.is_null() {
+        return found;
+    }
+    // SAFETY: the name ends with a NUL, and `RTLD_NEXT` asks for the definition after the one in this program.
+    let found = unsafe { libc::dlsym(libc::RTLD_NEXT, name.as_ptr()) };
+    if found.is_null() {
+        // Without the original nothing is right: it is as if the program had not been linked.
+        std::process::abort();
+    }
+    known.store(found, Ordering::Relaxed);
+    found
+}
+
+/// Defines the functions. `KIND: name(..) -> result, answer`: in a run the answer is given if it is `Some`, and everywhere else
+/// the call goes to the original.
+macro_rules! calls {
+    ($($name:ident ($($arg:ident: $type:ty),*) -> $result:ty, $answer:expr;)*) => {
+        $(
+            /// As the function of this name in the C library.
+            #[unsafe(no_mangle)]
+            unsafe extern "C" fn $name($($arg: $type),*) -> $result {
+                if is_inside() {
+                    let answer: Option<$result> = $answer;
+                    if let Some(answer) = answer {
+                        return answer;
+                    }
+                }
+                static ORIGINAL: AtomicPtr<c_void> = AtomicPtr::new(std::ptr::null_mut());
+                let name = concat!(stringify!($name), "\0");
+                let name = CStr::from_bytes_with_nul(name.as_bytes()).unwrap_or_default();
+                // SAFETY: the C library's function of this name has this signature, and takes what the caller passed.
+                unsafe {
+                    let original: unsafe extern "C" fn($($type),*) -> $result =
+                        std::mem::transmute(original(&ORIGINAL, name));
+                    original($($arg),*)
+                }
+            }
+        )*
+
+        /// The functions above: whoever reaches this has linked them.
+        pub(in crate::boundary) static LINKED: &[(&str, Function)] = &[$((stringify!($name), Function($name as *const c_void))),*];
+    };
+}
+
+/// The address of a function.
+pub(super) struct Function(#[expect(dead_code, reason = "what refers to a function links it")] *const c_void);
+
+// SAFETY: the address of a function is never dereferenced, and is the same in every thread.
+unsafe impl Sync for Function {}
+
+/// The answer to a refused call.
+macro_rules! refused {
+    ($kind:ident, $name:expr, $result:expr) => {
+        is_refused(Kind::$kind, $name, None).then(|| denied($result))
+    };
+    ($kind:ident, $name:expr, $path:ident, $result:expr) => {
+        // SAFETY: the caller passes a C string, as the function of this name wants it.
+        unsafe { on_path(Kind::$kind, $name, $path) }.map(|errno| fail_with(errno, $result))
+    };
+}
+
+// These modules use the macros above.
+mod files;
+mod refused;
+
+use files::on_path;
+
+/// Whoever calls this has linked the functions.
+pub(super) fn link() {
+    std::hint::black_box([LINKED, files::table::LINKED, refused::LINKED, refused::paths::LINKED]);
+}
+
+/// Random bytes from the seed: the boundary has defined this function.
+///
+/// # Safety
+///
+/// So many bytes can be written there.
+unsafe fn random(buffer: *mut c_void, length: usize) -> isize {
+    // SAFETY: as the caller says.
+    unsafe { libc::getrandom(buffer, length, 0) }
+}
+
+/// Nanoseconds of the wall clock, in the run's time.
+fn wall_clock() -> libc::timespec {
+    let mut now = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+    // SAFETY: there is room for the answer.
+    unsafe { libc::clock_gettime(libc::CLOCK_REALTIME, &raw mut now) };
+    now
+}
+
+/// The clocks that show virtual time.
+fn is_virtual(clock: c_int) -> bool {
+    use libc::*;
+    [
+        CLOCK_REALTIME,
+        CLOCK_REALTIME_COARSE,
+        CLOCK_MONOTONIC,
+        CLOCK_MONOTONIC_RAW,
+        CLOCK_MONOTONIC_COARSE,
+        CLOCK_BOOTTIME,
+    ]
+    .contains(&clock)
+}
+
+/// In a run each node is alone on its machine.
+const PROCESS: c_int = 1;
+
+/// The one clock of `timespec_get` that all systems have.
+const TIME_UTC: c_int = 1;
+
+const NO_LIMIT: libc::rlimit = libc::rlimit { rlim_cur: libc::RLIM_INFINITY, rlim_max: libc::RLIM_INFINITY };
+
+/// What `uname` says: the oldest system that std runs on, on a machine with the name that `gethostname` gives.
+fn system() -> libc::utsname {
+    // SAFETY: all fields of the struct are text, which may be empty.
+    let mut system: libc::utsname = unsafe { std::mem::zeroed() };
+    // SAFETY: there is room for so many bytes.
+    unsafe { libc::gethostname(system.nodename.as_mut_ptr(), system.nodename.len()) };
+    let texts = [
+        (&mut system.sysname, "Linux"),
+        (&mut system.release, "3.2.0"),
+        (&mut system.version, "#1"),
+        (&mut system.machine, std::env::consts::ARCH),
+    ];
+    for (into, text) in texts {
+        for (to, from) in into.iter_mut().zip(text.bytes()) {
+            *to = from as c_char;
+        }
+    }
+    system
+}
+
+calls! {
+    // The end of the process, and who it is.
+    exit(code: c_int) -> c_int, {
+        ends(End::Exit(code));
+        None
+    };
+    _exit(code: c_int) -> c_int, {
+        ends(End::Exit(code));
+        None
+    };
+    abort() -> c_int, {
+        ends(End::Abort);
+        None
+    };
+    getpid() -> c_int, Some(PROCESS);
+    gettid() -> c_int, Some(PROCESS);
+    getppid() -> c_int, Some(0);
+
+    // The machine: one processor, a system that says nothing of itself, and no limits.
+    getuid() -> c_uint, Some(0);
+    geteuid() -> c_uint, Some(0);
+    getgid() -> c_uint, Some(0);
+    getegid() -> c_uint, Some(0);
+    sched_getcpu() -> c_int, Some(0);
+    getcpu(processor: *mut c_uint, memory: *mut c_uint) -> c_int, {
+        for into in [processor, memory] {
+            // SAFETY: the caller says where the answers go.
+            if let Some(into) = unsafe { into.as_mut() } {
+                *into = 0;
+            }
+        }
+        Some(0)
+    };
+    uname(into: *mut libc::utsname) -> c_int, {
+        // SAFETY: the caller says where the answer goes.
+        unsafe { *into = system() };
+        Some(0)
+    };
+    getrlimit(what: c_int, into: *mut libc::rlimit) -> c_int, {
+        // SAFETY: the caller says where the answer goes.
+        unsafe { *into = NO_LIMIT };
+        Some(0)
+    };
+    getrlimit64(what: c_int, into: *mut libc::rlimit) -> c_int, {
+        // SAFETY: the caller says where the answer goes.
+        unsafe { *into = NO_LIMIT };
+        Some(0)
+    };
+
+    // Time: what blocks is real.
+    nanosleep(time: *const libc::timespec, left: *mut c_void) -> c_int, {
+        // SAFETY: the caller says how long.
+        slept(|| unsafe { duration(time) }).or_else(|| refused!(Sleeps, "nanosleep", 0))
+    };
+    clock_nanosleep(clock: c_int, flags: c_int, time: *const libc::timespec, left: *mut c_void) -> c_int, {
+        // SAFETY: the caller says how long, or until when.
+        let slept = if flags == 0 { slept(|| unsafe { duration(time) }) } else { None };
+        slept.or_else(|| is_refused(Kind::Sleeps, "clock_nanosleep", None).then_some(0))
+    };
+    sleep(seconds: c_uint) -> c_uint,
+        slept(|| Duration::from_secs(seconds.into())).map(|_| 0).or_else(|| refused!(Sleeps, "sleep", 0));
+    usleep(micros: c_uint) -> c_int,
+        slept(|| Duration::from_micros(micros.into())).or_else(|| refused!(Sleeps, "usleep", 0));
+    time(into: *mut libc::time_t) -> libc::time_t, {
+        let now = wall_clock().tv_sec;
+        if !into.is_null() {
+            // SAFETY: the caller says where the answer goes.
+            unsafe { *into = now };
+        }
+        Some(now)
+    };
+    timespec_get(into: *mut libc::timespec, base: c_int) -> c_int, match base {
+        TIME_UTC => {
+            // SAFETY: the caller says where the answer goes.
+            unsafe { *into = wall_clock() };
+            Some(base)
+        }
+        _ => refused!(Clocks, "timespec_get", 0),
+    };
+
+    // Randomness from the seed.
+    arc4random() -> c_uint, {
+        let mut bytes = [0; 4];
+        // SAFETY: there is room for so many bytes.
+        unsafe { random(bytes.as_mut_ptr().cast(), bytes.len()) };
+        Some(c_uint::from_ne_bytes(bytes))
+    };
+    arc4random_buf(into: *mut c_void, size: usize) -> (), {
+        // SAFETY: the caller has room for so many bytes.
+        unsafe { random(into, size) };
+        Some(())
+    };
+    arc4random_uniform(below: c_uint) -> c_uint, {
+        let mut bytes = [0; 8];
+        // SAFETY: there is room for so many bytes.
+        unsafe { random(bytes.as_mut_ptr().cast(), bytes.len()) };
+        Some((u64::from_ne_bytes(bytes) % u64::from(below.max(1))) as c_uint)
+    };
+
+    // Whatever has no function, or is called by its number.
+    syscall(number: Word, a: Word, b: Word, c: Word, d: Word, e: Word, f: Word) -> Word, {
+        // SAFETY: the caller passes what the call of this number wants.
+        unsafe { by_number(number, [a, b, c, d]) }
+    };
+}
+
+/// # Safety
+///
+/// The pointer is to a time.
+unsafe fn duration(time: *const libc::timespec) -> Duration {
+    // SAFETY: as the caller says.
+    let libc::timespec { tv_sec, tv_nsec } = unsafe { *time };
+    Duration::new(tv_sec as u64, tv_nsec as u32)
+}
+
+/// Lets code that blocks sleep in virtual time. None if other code asks.
+fn slept(duration: impl FnOnce() -> Duration) -> Option<c_int> {
+    task::is_blocking().then(|| {
+        task::block_on(time::sleep(duration()));
+        0
+    })
+}
+
+/// The answer to a system call by its number.
+///
+/// # Safety
+///
+/// The arguments are those that the call wants.
+unsafe fn by_number(number: Word, [a, b, c, d]: [Word; 4]) -> Option<Word> {
+    let path_of = |path: Word| path as *const c_char;
+    match number {
+        // SAFETY: the caller has room for so many bytes.
+        libc::SYS_getrandom => Some(unsafe { random(a as *mut c_void, b as usize) } as Word),
+        libc::SYS_gettid | libc::SYS_getpid => Some(Word::from(PROCESS)),
+        libc::SYS_clock_gettime if is_virtual(a as c_int) => {
+            // SAFETY: the caller says where the answer goes.
+            Some(Word::from(unsafe { libc::clock_gettime(a as c_int, b as *mut libc::timespec) }))
+        }
+        libc::SYS_clock_gettime => refused!(Clocks, "clock_gettime", -1),
+        // A wait with an end is a wait in real time. Another wait is a lock's.
+        libc::SYS_futex if is_wait(b as c_int) && d != 0 => {
+            is_refused(Kind::Sleeps, "futex", None).then(|| fail_with(libc::ETIMEDOUT, -1))
+        }
+        libc::SYS_nanosleep | libc::SYS_clock_nanosleep => refused!(Sleeps, "nanosleep", 0),
+        // SAFETY: the arguments are those of the function.
+        libc::SYS_openat => unsafe { files::opened("openat", a as c_int, path_of(b), c as c_int) }.map(Word::from),
+        // SAFETY: the arguments are those of the function.
+        libc::SYS_fcntl => unsafe { files::control(a as c_int, b as c_int, c) }.map(Word::from),
+        libc::SYS_openat2
+        | libc::SYS_statx
+        | libc::SYS_newfstatat
+        | libc::SYS_unlinkat
+        | libc::SYS_renameat2
+        | libc::SYS_faccessat2 => {
+            let path = path_of(b);
+            refused!(Files, "a system call on a file", path, -1)
+        }
+        libc::SYS_memfd_create => refused!(Files, "memfd_create", -1),
+        libc::SYS_socket | libc::SYS_pipe2 => refused!(Sockets, "socket", -1),
+        libc::SYS_ppoll | libc::SYS_pselect6 | libc::SYS_epoll_pwait => refused!(Sockets, "poll", -1),
+        libc::SYS_clone | libc::SYS_clone3 | libc::SYS_execve | libc::SYS_execveat => refused!(Processes, "clone", -1),
+        libc::SYS_sysinfo => refused!(Machine, "sysinfo", -1),
+        _ => older(number, a),
+    }
+}
+
+/// Calls that newer machines do without.
+#[cfg(target_arch = "x86_64")]
+fn older(number: Word, a: Word) -> Option<Word> {
+    match number {
+        libc::SYS_open | libc::SYS_stat | libc::SYS_lstat | libc::SYS_unlink | libc::SYS_mkdir | libc::SYS_rmdir => {
+            let path = a as *const c_char;
+            refused!(Files, "a system call on a file", path, -1)
+        }
+        libc::SYS_fork | libc::SYS_vfork => refused!(Processes, "fork", -1),
+        libc::SYS_time => Some(wall_clock().tv_sec),
+        _ => None,
+    }
+}
+
+#[cfg(not(target_arch = "x86_64"))]
+fn older(_: Word, _: Word) -> Option<Word> {
+    None
+}
+
+fn is_wait(operation: c_int) -> bool {
+    let command = operation & !(libc::FUTEX_PRIVATE_FLAG | libc::FUTEX_CLOCK_REALTIME);
+    command == libc::FUTEX_WAIT || command == libc::FUTEX_WAIT_BITSET
+}

@@ -1,0 +1,144 @@
+//! The process boundary: entered once per run, on a thread of its own.
+//!
+//! Code under test is meant to reach the world through `sim` alone. What goes past it would make a run depend on the machine.
+//! Most of that comes through the C library, so the program brings its own version of those functions: madsim defines some,
+//! `intercept` the others. They act on the threads of runs only.
+//!
+//! | what code asks the machine for | answer in a run |
+//! |---|---|
+//! | std's `Instant::now` and `SystemTime::now`; `time`, `gettimeofday`, `clock_gettime`, `timespec_get` | virtual: the simulator's own time, which only goes forward. A node's skewed clock is visible only through [`crate::time`] |
+//! | CPU time: `clock_gettime` with another clock, `clock`, `times`, `getrusage`; signals after some time; setting a clock | refused |
+//! | random bytes: `getrandom`, `getentropy`, `arc4random`, `syscall(SYS_getrandom)`, `/dev/urandom`, `/dev/random` | virtual: from the seed |
+//! | the keys of std's `HashMap` | virtual: from the seed |
+//! | `std::process::id`, the thread's id in the system, the host's name, `uname`, the number of processors and their limits, the processor in use, user and group, `getrlimit` | virtual |
+//! | the machine's memory, load, users, groups and settings: `sysinfo`, `getloadavg`, `getpwnam`, `setrlimit` | refused |
+//! | files, in [`crate::task::blocking`]: those of `std::fs` and the C library's calls on paths and open files, locks, directories; the working directory, which is `/` | virtual: the node's disk. There are no links, owners, rights and times |
+//! | `mmap` of such a file, `fopen`, `mkstemp`, `preadv`, `pwritev`, `statvfs`, `shm_open`, times and attributes of files; stdin | refused |
+//! | files, in other code | refused |
+//! | sockets, pipes, `poll`, `select`, host names, network cards | refused |
+//! | threads | refused |
+//! | child processes, `exec`, signals to processes, and what is shared with them | refused |
+//! | `std::thread::sleep` in [`crate::task::blocking`] | virtual |
+//! | blocking in real time: `std::thread::sleep` elsewhere, `park_timeout`, `recv_timeout`, `Condvar::wait_timeout`, the waits of pthreads and semaphores with an end | refused |
+//! | `std::process::exit` and `abort` | the end of the run, as a failure that names the caller |
+//! | stdout and stderr, `/dev/null`, and the files that a backtrace reads | passed |
+//! | environment variables, the time zone, `Thread::id`, addresses of memory, `static` variables that outlive a run (also those of `ahash`, `foldhash`, `fastrand` and the C library's `rand`), the processor's own counters and random numbers, system calls without the C library, `vfork`, C functions with any number of arguments (`execl`, `syslog`) | passed; only `--verify` finds them |
+//! | a lock that another task holds | passed: the run hangs, and the end of it names the place |
+//!
+//! A refused call fails with "permission denied" and is a failure of the run, with the signature `boundary:CALL:FILE`. It names
+//! the node, the task, the call and its caller, and what to call instead. A call that ends the process prints a line that begins
+//! with [`LAST_WORDS`] and says the same. The host program of a test, outside of any node, may use files and the like, but no
+//! threads. The interception is of glibc on Linux; elsewhere only what madsim does is there.
+//!
+//! The rest follows from how madsim does it:
+//!
+//! - std's `HashMap` keys are initialised once per thread, so the runtime must be the first thing on its thread. A late
+//!   initialisation would make `HashMap` order random: it is checked here, and is a harness failure.
+//! - A clock that is refused ends the process of the run.
+//! - Crates that call `tokio::time` or `tokio::spawn` find no runtime and are not supported. Per-node state that would be a
+//!   `static` is a [`crate::node_local!`].
+
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod descriptors;
+mod hang;
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod intercept;
+/// Elsewhere nothing is intercepted.
+#[cfg(not(all(target_os = "linux", target_env = "gnu")))]
+mod intercept {
+    pub(super) fn link() {}
+}
+mod refuse;
+
+use std::hash::{BuildHasher, Hasher};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+pub use crate::world::fatal::LAST_WORDS;
+use crate::world::{self, Config, panics};
+pub use hang::name_hangs_on;
+
+/// The harness itself failed: nothing is known about the system.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum HarnessError {
+    /// No thread for the run.
+    #[error("cannot start a thread for the run: {0}")]
+    Thread(String),
+    /// std's `HashMap` keys did not come from the seed.
+    #[error(
+        "std's HashMap keys were initialised before the run began, so HashMap order would not be deterministic; \
+         something created a HashMap on the run's thread first"
+    )]
+    HashKeys,
+    /// The simulator's own code panicked.
+    #[error("the simulator panicked: {0}")]
+    Panic(String),
+}
+
+/// Stack of a run's thread. Futures are polled on it, so it bounds how deep a system's own recursion may go.
+const STACK: usize = 8 << 20;
+
+/// Runs `program` in a fresh world on a fresh thread. However the program ends, all destructors run while the world still exists.
+pub(crate) fn enter<R: Send>(config: Config, program: impl FnOnce() -> R + Send) -> Result<R, HarnessError> {
+    let (mut program, mut value) = (Some(program), None);
+    on_new_thread(config, &mut || value = program.take().map(|program| program()))?;
+    Ok(value.expect("the program has run"))
+}
+
+/// Not generic, since each copy of its callees costs the compiler seconds.
+fn on_new_thread(config: Config, program: &mut (dyn FnMut() + Send)) -> Result<(), HarnessError> {
+    std::thread::scope(|scope| {
+        let thread = std::thread::Builder::new().name(format!("seed {}", config.seed.0)).stack_size(STACK);
+        let thread = thread.spawn_scoped(scope, || in_new_world(config, program));
+        let ended = thread.map_err(|error| HarnessError::Thread(error.to_string()))?.join();
+        ended.map_err(|payload| HarnessError::Panic(panics::message(payload.as_ref())))?
+    })
+}
+
+fn in_new_world(config: Config, program: &mut dyn FnMut()) -> Result<(), HarnessError> {
+    let mut runtime = madsim::runtime::Runtime::with_seed_and_config(config.seed.0, madsim::Config::default());
+    // madsim would refuse a thread with a panic and advice of its own. `intercept` refuses all threads.
+    runtime.set_allow_system_thread(cfg!(all(target_os = "linux", target_env = "gnu")));
+    intercept::link();
+    if !hash_keys_come_from(config.seed.0) {
+        return Err(HarnessError::HashKeys);
+    }
+    panics::capture();
+    let _running = hang::Running::begin();
+    runtime.block_on(async {
+        let _entered = world::enter(config);
+        let ended = catch_unwind(AssertUnwindSafe(program));
+        world::end();
+        ended.map_err(|payload| HarnessError::Panic(panics::located(payload.as_ref())))
+    })
+}
+
+/// std hands out keys (k0 + n, k1) to the n-th `RandomState` of a thread; madsim sets both to the seed. A few have been
+/// handed out by the time we look.
+fn hash_keys_come_from(seed: u64) -> bool {
+    let mut ours = std::hash::RandomState::new().build_hasher();
+    ours.write_u64(0);
+    let found = ours.finish();
+    (0..64).any(|n| {
+        let mut expected = siphasher::sip::SipHasher13::new_with_keys(seed.wrapping_add(n), seed);
+        expected.write_u64(0);
+        expected.finish() == found
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_thread_that_hashed_before_is_a_harness_failure() {
+        std::thread::spawn(|| {
+            let _early = std::hash::RandomState::new();
+            let _runtime = madsim::runtime::Runtime::with_seed_and_config(7, madsim::Config::default());
+            assert!(!hash_keys_come_from(7));
+        })
+        .join()
+        .unwrap();
+        assert_eq!(enter(Config::default(), || hash_keys_come_from(0)), Ok(true));
+    }
+}

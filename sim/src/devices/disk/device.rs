@@ -1,0 +1,308 @@
+//! The device under the file system decides the duration and the outcome of each operation.
+//!
+//! The outcome is decided at the end of an operation, so a fault counts if it is active then. Each decision has a draw of its
+//! own, keyed by (disk, operation number), so switching on read errors does not change any latency.
+//!
+//! An operation first queues for a limited device (`iops`, `bandwidth`), then takes its latency, then waits until no stall is
+//! active. All durations are in true time, independent of the node's clock. Writes go to the page cache and are not limited;
+//! their bytes use bandwidth when they are synced.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::task::Waker;
+
+use super::config::{DiskConfig, DiskPatch, FailedSync};
+use super::error;
+use crate::base::seed::{Draw, Key, Probability};
+use crate::base::{Iops, Rate};
+
+/// The index of each draw of an operation.
+mod slot {
+    pub const LATENCY: u64 = 0;
+    pub const ERROR: u64 = 1;
+    /// The part that a failed operation performed.
+    pub const PART: u64 = 2;
+    pub const CORRUPT: u64 = 3;
+    pub const BIT: u64 = 4;
+    /// The first of the draws for sectors, two per sector: whether the sector is misdirected, and its place.
+    pub const SECTORS: u64 = 16;
+}
+
+/// The outcome of a sync.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Synced {
+    /// The sectors are durable, except misdirected ones.
+    Done(Strays),
+    /// The sync failed with EIO. The draw decides the fate of each sector.
+    Failed(FailedSync, Draw),
+    /// The sync did nothing and reported success.
+    Lied,
+}
+
+/// The misdirected sectors of a sync.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Strays {
+    key: Key,
+    number: u64,
+    misdirect: Probability,
+}
+
+impl Strays {
+    /// Whether no sector can be misdirected.
+    pub fn none(&self) -> bool {
+        self.misdirect.is_zero()
+    }
+
+    /// Whether the i-th sector that this sync writes does; the draw is for the place that it lands in.
+    pub fn of(&self, i: u64) -> Option<Draw> {
+        let slot = slot::SECTORS + 2 * i;
+        let astray = !self.none() && self.key.draw(self.number, slot).chance(self.misdirect);
+        astray.then(|| self.key.draw(self.number, slot + 1))
+    }
+}
+
+/// What a file system asks of its device, and of how many bytes that is.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Operation {
+    Read(u64),
+    Write,
+    Sync(u64),
+}
+
+/// The schedule of an operation, in nanoseconds of true time.
+pub(crate) struct Timing {
+    /// The operation's number on its device.
+    pub number: u64,
+    /// The end of its wait in the queue.
+    pub start: u64,
+    /// The duration of the transfer, and the latency after the transfer.
+    pub transfer: u64,
+    pub latency: u64,
+}
+
+impl Timing {
+    /// The end of the transfer.
+    pub fn passed(&self) -> u64 {
+        self.start.saturating_add(self.transfer)
+    }
+}
+
+/// The device of one disk.
+pub(crate) struct Device {
+    pub(super) key: Key,
+    /// Operations begun so far: the index of the next one's draws.
+    begun: u64,
+    base: DiskConfig,
+    /// Patches in force, by fault, oldest first.
+    patches: Vec<(u32, DiskPatch)>,
+    pub(super) effective: DiskConfig,
+    read_error: Probability,
+    write_error: Probability,
+    sync_error: Probability,
+    corrupt_read: Probability,
+    misdirect: Probability,
+    /// When it is through with what was asked of it so far, if there is a limit.
+    pub(super) busy_until: u64,
+    /// How many stalls are in force.
+    pub stalls: u32,
+    /// Operations that wait for others, for their bytes or for the end of a stall, by number.
+    pub waiting: BTreeMap<u64, Waiting>,
+    /// By fault: how many bytes may be in use.
+    pub(super) full: Vec<(u32, u64)>,
+    /// How often it was damaged at rest.
+    pub damages: u64,
+    /// It said that something was durable that was not.
+    lied: bool,
+    /// It was wiped, and nothing was made durable since.
+    pub(super) empty: bool,
+}
+
+/// An operation that waits.
+pub(crate) struct Waiting {
+    /// When the device comes to it.
+    pub start: u64,
+    /// How long its bytes take to pass from then on.
+    pub transfer: u64,
+    pub waker: Waker,
+}
+
+/// How long something takes, by the pace before and the pace after a change.
+#[derive(Clone, Copy)]
+struct Pace {
+    before: u64,
+    after: u64,
+}
+
+impl Pace {
+    fn rescaled(self, nanos: u64) -> u64 {
+        if self.before == 0 {
+            return nanos;
+        }
+        let nanos = u128::from(nanos) * u128::from(self.after) / u128::from(self.before);
+        u64::try_from(nanos).unwrap_or(u64::MAX)
+    }
+}
+
+impl Waiting {
+    /// What is left of it goes at the new pace, if that is faster.
+    fn hurry(&mut self, now: u64, queue: Pace, bytes: Pace) {
+        let passed = now.saturating_sub(self.start).min(self.transfer);
+        let left = self.transfer - passed;
+        self.transfer = passed + left.min(bytes.rescaled(left));
+        let ahead = self.start.saturating_sub(now);
+        self.start -= ahead - ahead.min(queue.rescaled(ahead));
+    }
+}
+
+/// The assumed size of queued operations when a limit changes.
+const TYPICAL: u64 = 4096;
+
+/// The time for which an operation of this many bytes occupies the device.
+fn occupied(iops: Iops, bandwidth: Rate, bytes: u64) -> u64 {
+    iops.interval().max(transfer(bandwidth, bytes))
+}
+
+fn transfer(bandwidth: Rate, bytes: u64) -> u64 {
+    if bandwidth == Rate::UNLIMITED { 0 } else { bandwidth.time_for(bytes) }
+}
+
+impl Device {
+    pub(super) fn new(key: Key, base: DiskConfig) -> Device {
+        let mut device = Device {
+            key,
+            begun: 0,
+            base,
+            patches: Vec::new(),
+            effective: base,
+            read_error: Probability::ZERO,
+            write_error: Probability::ZERO,
+            sync_error: Probability::ZERO,
+            corrupt_read: Probability::ZERO,
+            misdirect: Probability::ZERO,
+            busy_until: 0,
+            stalls: 0,
+            waiting: BTreeMap::new(),
+            full: Vec::new(),
+            damages: 0,
+            lied: false,
+            empty: false,
+        };
+        device.settle(0);
+        device
+    }
+
+    /// Puts the patches in force on top of the base. Returns whom to wake: those in the queue, and those whose bytes are passing,
+    /// which goes faster now.
+    fn settle(&mut self, now: u64) -> Vec<Waker> {
+        let before = self.effective;
+        let config = self.patches.iter().fold(self.base, |config, (_, patch)| config.patched(patch));
+        self.effective = config;
+        self.read_error = Probability::new(config.read_error);
+        self.write_error = Probability::new(config.write_error);
+        self.sync_error = Probability::new(config.sync_error);
+        self.corrupt_read = Probability::new(config.corrupt_read);
+        self.misdirect = Probability::new(config.misdirect);
+        let pace = |of: fn(&DiskConfig) -> u64| Pace { before: of(&before), after: of(&config) };
+        let queue = pace(|config| occupied(config.iops, config.bandwidth, TYPICAL));
+        let bytes = pace(|config| transfer(config.bandwidth, TYPICAL));
+        if queue.before == queue.after && bytes.before == bytes.after {
+            return Vec::new();
+        }
+        self.busy_until = now.saturating_add(queue.rescaled(self.busy_until.saturating_sub(now)));
+        self.waiting.values_mut().for_each(|waiting| waiting.hurry(now, queue, bytes));
+        self.wakers()
+    }
+
+    fn wakers(&self) -> Vec<Waker> {
+        self.waiting.values().map(|waiting| waiting.waker.clone()).collect()
+    }
+
+    /// A new operation.
+    #[inline]
+    pub fn begin(&mut self, now: u64, operation: Operation) -> Timing {
+        self.begun += 1;
+        let config = &self.effective;
+        let draw = self.key.draw(self.begun, slot::LATENCY);
+        let (latency, bytes) = match operation {
+            Operation::Read(bytes) => (config.read.sample(draw), bytes),
+            Operation::Sync(bytes) => (config.sync.sample(draw), bytes),
+            // Into the page cache: the device has nothing to do yet.
+            Operation::Write => {
+                return Timing { number: self.begun, start: now, transfer: 0, latency: config.write.sample(draw) };
+            }
+        };
+        let occupied = occupied(config.iops, config.bandwidth, bytes);
+        if occupied == 0 {
+            return Timing { number: self.begun, start: now, transfer: 0, latency };
+        }
+        let start = now.max(self.busy_until);
+        self.busy_until = start.saturating_add(occupied);
+        Timing { number: self.begun, start, transfer: transfer(config.bandwidth, bytes), latency }
+    }
+
+    /// The outcome of a read. A draw selects a bit that is read wrong.
+    pub fn end_read(&self, number: u64) -> io::Result<Option<Draw>> {
+        if self.happens(number, slot::ERROR, self.read_error) {
+            return Err(error::io());
+        }
+        Ok(self.happens(number, slot::CORRUPT, self.corrupt_read).then(|| self.key.draw(number, slot::BIT)))
+    }
+
+    /// The outcome of a write. The draw of a failed write decides how much of it is done.
+    pub fn end_write(&self, number: u64) -> Result<(), Draw> {
+        if self.happens(number, slot::ERROR, self.write_error) {
+            Err(self.key.draw(number, slot::PART))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// The outcome of a sync.
+    pub fn end_sync(&mut self, number: u64) -> Synced {
+        if self.happens(number, slot::ERROR, self.sync_error) {
+            Synced::Failed(self.effective.failed_sync, self.key.draw(number, slot::PART))
+        } else if self.effective.lying_sync {
+            self.lied = true;
+            Synced::Lied
+        } else {
+            self.empty = false;
+            Synced::Done(Strays { key: self.key, number, misdirect: self.misdirect })
+        }
+    }
+
+    /// Applies the patch of a fault, or removes it with `None`. Returns the wakers of operations whose timing may have changed.
+    pub(super) fn patch(&mut self, now: u64, fault: u32, patch: Option<DiskPatch>) -> Vec<Waker> {
+        self.patches.retain(|(owner, _)| *owner != fault);
+        self.patches.extend(patch.map(|patch| (fault, patch)));
+        self.settle(now)
+    }
+
+    /// Undoes one stall. After the last stall, returns the wakers of all waiting operations.
+    pub fn unstall(&mut self) -> Vec<Waker> {
+        self.stalls -= 1;
+        if self.stalls == 0 { self.wakers() } else { Vec::new() }
+    }
+
+    /// Whether a fault of this probability hits an operation.
+    #[inline]
+    fn happens(&self, number: u64, slot: u64, p: Probability) -> bool {
+        !p.is_zero() && self.key.draw(number, slot).chance(p)
+    }
+
+    /// The i-th draw for the damage that comes next.
+    pub fn damage_draw(&self, i: u64) -> Draw {
+        // Numbers of operations begin at the other end.
+        self.key.draw(u64::MAX - self.damages, i)
+    }
+
+    /// How many bytes may be in use.
+    pub fn limit(&self) -> u64 {
+        let full = self.full.iter().map(|&(_, limit)| limit).min();
+        full.unwrap_or(u64::MAX).min(self.effective.capacity.bytes())
+    }
+
+    /// Whether what it holds, or says that it holds, may be lost or wrong, apart from single sectors.
+    pub(super) fn is_unreliable(&self) -> bool {
+        self.lied || self.empty || self.effective.can_lose_silently()
+    }
+}

@@ -1,0 +1,56 @@
+//! The errors of a real file system, by the operating system's numbers.
+
+use std::io;
+
+pub(crate) fn not_found() -> io::Error {
+    io::Error::from_raw_os_error(libc::ENOENT)
+}
+
+pub(crate) fn is_a_directory() -> io::Error {
+    io::Error::from_raw_os_error(libc::EISDIR)
+}
+
+pub(crate) fn not_a_directory() -> io::Error {
+    io::Error::from_raw_os_error(libc::ENOTDIR)
+}
+
+pub(crate) fn already_exists() -> io::Error {
+    io::Error::from_raw_os_error(libc::EEXIST)
+}
+
+/// A handle that was not opened for that (EBADF).
+pub(crate) fn bad_handle() -> io::Error {
+    io::Error::from_raw_os_error(libc::EBADF)
+}
+
+pub(crate) fn invalid() -> io::Error {
+    io::Error::from_raw_os_error(libc::EINVAL)
+}
+
+/// The device failed (EIO).
+pub(crate) fn io() -> io::Error {
+    io::Error::from_raw_os_error(libc::EIO)
+}
+
+/// There is no space left (ENOSPC).
+pub(crate) fn no_space() -> io::Error {
+    io::Error::from_raw_os_error(libc::ENOSPC)
+}
+
+pub(crate) fn not_empty() -> io::Error {
+    io::Error::from_raw_os_error(libc::ENOTEMPTY)
+}
+
+/// The root cannot be renamed or removed (EBUSY).
+pub(crate) fn busy() -> io::Error {
+    io::Error::from_raw_os_error(libc::EBUSY)
+}
+
+/// A file longer than files can be (EFBIG).
+pub(crate) fn too_large() -> io::Error {
+    io::Error::from_raw_os_error(libc::EFBIG)
+}
+
+pub(crate) fn name_too_long() -> io::Error {
+    io::Error::from_raw_os_error(libc::ENAMETOOLONG)
+}

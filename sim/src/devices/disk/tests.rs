@@ -1,0 +1,59 @@
+//! A disk alone, without a world.
+
+use super::*;
+
+/// A disk with the durable file `f`, one sector of ones.
+fn disk(seed: u64) -> (Disk, Rc<Inode>) {
+    let mut disk = Disk::new(Seed(seed), "a", DiskConfig::default());
+    let file = disk.create("f").unwrap();
+    write(&mut disk, &file, 1, 0).unwrap();
+    file.content.borrow_mut().begin_sync(disk.written());
+    file.content.borrow_mut().finish_sync();
+    disk.sync_names(disk.names().directory("").unwrap(), disk.written());
+    (disk, file)
+}
+
+fn write(disk: &mut Disk, file: &Inode, byte: u8, offset: u64) -> io::Result<usize> {
+    file.content.borrow_mut().write(&[byte; 512], offset, disk.stamp())
+}
+
+#[test]
+fn a_crash_keeps_synced_sectors_and_draws_the_fate_of_others() {
+    let survives = |seed| {
+        let (mut disk, file) = disk(seed);
+        write(&mut disk, &file, 2, 512).unwrap();
+        disk.crash();
+        let bytes = &disk.image(Loss::Nothing)["f"];
+        assert_eq!(bytes[..512], [1; 512]);
+        bytes[512..] == [2; 512]
+    };
+    assert_eq!((0..50).map(survives).collect::<BTreeSet<_>>(), [false, true].into());
+}
+
+#[test]
+fn a_full_disk_refuses_to_grow_until_the_fault_ends() {
+    let (mut disk, file) = disk(1);
+    disk.fill(7, Some(0));
+    assert_eq!(write(&mut disk, &file, 2, 512).unwrap_err().kind(), io::ErrorKind::StorageFull);
+    disk.fill(7, None);
+    assert_eq!(write(&mut disk, &file, 2, 512).unwrap(), 512);
+}
+
+#[test]
+fn a_patch_fails_syncs_until_it_is_removed() {
+    let (mut disk, _) = disk(1);
+    disk.patch(0, 7, Some(DiskPatch { sync_error: Some(1.0), ..DiskPatch::default() }));
+    assert!(matches!(disk.device.end_sync(1), Synced::Failed(..)));
+    disk.patch(0, 7, None);
+    assert!(matches!(disk.device.end_sync(2), Synced::Done(_)));
+}
+
+#[test]
+fn rot_flips_one_durable_bit() {
+    let (mut disk, _) = disk(1);
+    assert!(!disk.is_damaged());
+    let [(n, bit)] = disk.pick(3, "*")[..] else { panic!("the disk has one sector") };
+    assert_eq!(disk.corrupt("*", n, bit), Some(("f".to_owned(), 0)));
+    let flipped: u32 = disk.image(Loss::Everything)["f"].iter().map(|byte| (byte ^ 1).count_ones()).sum();
+    assert_eq!((flipped, disk.is_damaged()), (1, true));
+}

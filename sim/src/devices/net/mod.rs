@@ -1,0 +1,229 @@
+//! The network: directed links, the messages in flight on them, and the sockets at their ends.
+
+mod link;
+mod sockets;
+#[cfg(test)]
+mod tests;
+
+use link::Link;
+pub use link::{LinkConfig, LinkPatch};
+pub use sockets::BindError;
+pub(crate) use sockets::{Arrived, Port, REPLY_PORT, Sockets};
+
+use crate::base::seed::{Draw, Key, Purpose, Seed};
+use crate::base::slab::{Id, Slab};
+use crate::base::{Addr, Effects, NodeId};
+use crate::trace::digest::hash_bytes;
+
+/// Latency of a datagram from a node to itself.
+const LOOPBACK_NS: u64 = 10_000;
+
+/// A message in flight.
+pub(crate) type MessageId = Id<Message>;
+
+#[derive(Clone)]
+pub(crate) struct Message {
+    pub from: Addr,
+    pub to: Addr,
+    pub payload: Vec<u8>,
+    /// The hash of the payload as it was sent.
+    pub checksum: u64,
+    /// The message's number in the trace; 0 without a recorder.
+    pub number: u32,
+    /// Whether a bit was flipped in flight. Only then the checksum needs verifying.
+    is_altered: bool,
+    /// The sender's incarnation: a message on loopback does not outlive it.
+    incarnation: u32,
+    /// [`Link::severed`] at the time of sending.
+    severed: u32,
+}
+
+impl Message {
+    #[inline]
+    pub fn new(from: Addr, incarnation: u32, to: Addr, payload: Vec<u8>) -> Message {
+        Message {
+            from,
+            to,
+            checksum: hash_bytes(&payload),
+            payload,
+            number: 0,
+            is_altered: false,
+            incarnation,
+            severed: 0,
+        }
+    }
+}
+
+/// Why a datagram did not arrive.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Loss {
+    Partition,
+    Random,
+    QueueFull,
+    Checksum,
+    NodeDown,
+    NotBound,
+    OldIncarnation,
+}
+
+impl Loss {
+    pub fn why(self) -> &'static str {
+        match self {
+            Loss::Partition => "partitioned",
+            Loss::Random => "lost",
+            Loss::QueueFull => "queue full",
+            Loss::Checksum => "corrupted",
+            Loss::NodeDown => "node down",
+            Loss::NotBound => "port not bound",
+            Loss::OldIncarnation => "from an earlier incarnation",
+        }
+    }
+
+    /// The counter of this kind of loss in the dose.
+    pub fn counter(self, effects: &mut Effects) -> &mut u64 {
+        match self {
+            Loss::Partition => &mut effects.partitioned,
+            Loss::Random => &mut effects.lost,
+            Loss::QueueFull => &mut effects.overflowed,
+            Loss::Checksum => &mut effects.corrupted,
+            Loss::NodeDown => &mut effects.node_down,
+            Loss::NotBound => &mut effects.not_bound,
+            Loss::OldIncarnation => &mut effects.old_incarnation,
+        }
+    }
+}
+
+/// The end of a message's flight.
+pub(crate) enum Arrival {
+    Delivered(Message),
+    /// A clog holds the message, in [`Link::held`].
+    Held,
+    Lost(Message, Loss),
+}
+
+/// All links, and all messages in flight.
+pub(crate) struct Net {
+    seed: Seed,
+    /// The settings of every link while no fault is active.
+    config: LinkConfig,
+    names: Vec<String>,
+    /// `links[from][to]`. A link is made at its first use: most pairs of a large cluster never talk.
+    links: Vec<Vec<Option<Box<Link>>>>,
+    messages: Slab<Message>,
+}
+
+fn link_key(seed: Seed, from: &str, to: &str) -> Key {
+    seed.key(Purpose::Link, &[from, "->", to].concat())
+}
+
+impl Net {
+    pub fn new(seed: Seed, config: LinkConfig) -> Net {
+        Net { seed, config, names: Vec::new(), links: Vec::new(), messages: Slab::default() }
+    }
+
+    pub fn add_node(&mut self, name: &str) {
+        self.names.push(name.to_owned());
+        self.links.push(Vec::new());
+    }
+
+    /// Gives every link the draws of another seed.
+    pub fn reseed(&mut self, seed: Seed) {
+        self.seed = seed;
+        for (row, from) in self.links.iter_mut().zip(&self.names) {
+            for (link, to) in row.iter_mut().zip(&self.names) {
+                if let Some(link) = link {
+                    link.reseed(link_key(seed, from, to));
+                }
+            }
+        }
+    }
+
+    /// The number of datagrams sent on each link: `[from][to]`.
+    pub fn sent(&self) -> Vec<Vec<u64>> {
+        let sent = |link: Option<&Option<Box<Link>>>| link.and_then(Option::as_deref).map_or(0, Link::sent);
+        self.links.iter().map(|row| (0..self.names.len()).map(|to| sent(row.get(to))).collect()).collect()
+    }
+
+    #[inline]
+    pub fn link(&mut self, from: NodeId, to: NodeId) -> &mut Link {
+        let (from, to) = (from.index(), to.index());
+        if !matches!(self.links[from].get(to), Some(Some(_))) {
+            self.connect(from, to);
+        }
+        self.links[from][to].as_mut().expect("the nodes are connected")
+    }
+
+    #[cold]
+    fn connect(&mut self, from: usize, to: usize) {
+        let key = link_key(self.seed, &self.names[from], &self.names[to]);
+        self.links[from].resize_with(self.names.len(), || None);
+        self.links[from][to] = Some(Box::new(Link::new(key, self.config)));
+    }
+
+    /// Puts a message on its link, or gives it back with the reason for its loss. For each copy in flight, `schedule` gets the time
+    /// for [`Net::arrive`] and a draw that breaks ties.
+    #[inline]
+    pub fn send(
+        &mut self,
+        now: u64,
+        mut message: Message,
+        effects: &mut Effects,
+        mut schedule: impl FnMut(u64, Draw, MessageId),
+    ) -> Result<(), (Message, Loss)> {
+        if message.from.node == message.to.node {
+            schedule(now + LOOPBACK_NS, Draw(0), self.messages.insert(message));
+            return Ok(());
+        }
+        let link = self.link(message.from.node, message.to.node);
+        let fate = link.next_fate();
+        message.severed = link.severed;
+        if link.cut > 0 {
+            return Err((message, Loss::Partition));
+        }
+        let Some((on_wire, waited)) = link.enqueue(now, message.payload.len()) else {
+            return Err((message, Loss::QueueFull));
+        };
+        effects.queued += u64::from(waited > 0);
+        if fate.lost {
+            return Err((message, Loss::Random));
+        }
+        effects.reordered += u64::from(fate.reordered);
+        let departure = now.saturating_add(on_wire);
+        if let Some(latency) = fate.duplicate {
+            effects.duplicated += 1;
+            schedule(departure.saturating_add(latency), fate.order.again(), self.messages.insert(message.clone()));
+        }
+        if let Some(draw) = fate.corrupt.filter(|_| !message.payload.is_empty()) {
+            let bit = draw.below(message.payload.len() as u64 * 8);
+            message.payload[(bit / 8) as usize] ^= 1 << (bit % 8);
+            message.is_altered = true;
+        }
+        schedule(departure.saturating_add(fate.latency), fate.order, self.messages.insert(message));
+        Ok(())
+    }
+
+    /// Takes a message off its link. `incarnation_of` gives `None` for a node that is down.
+    #[inline]
+    pub fn arrive(&mut self, id: MessageId, incarnation_of: impl FnOnce(NodeId) -> Option<u32>) -> Arrival {
+        let message = self.messages.remove(id).expect("a message arrives once");
+        let (from, to) = (message.from.node, message.to.node);
+        if from != to {
+            let link = self.link(from, to);
+            if link.severed != message.severed {
+                return Arrival::Lost(message, Loss::Partition);
+            }
+            if link.clogged > 0 {
+                let id = self.messages.insert(message);
+                self.link(from, to).held.push(id);
+                return Arrival::Held;
+            }
+        }
+        let loss = match incarnation_of(to) {
+            None => Loss::NodeDown,
+            Some(incarnation) if from == to && incarnation != message.incarnation => Loss::OldIncarnation,
+            _ if message.is_altered && hash_bytes(&message.payload) != message.checksum => Loss::Checksum,
+            _ => return Arrival::Delivered(message),
+        };
+        Arrival::Lost(message, loss)
+    }
+}

@@ -1,0 +1,61 @@
+//! The network alone, without a world.
+
+use super::*;
+
+const A: NodeId = NodeId::new(0);
+const B: NodeId = NodeId::new(1);
+
+fn net(config: LinkConfig) -> Net {
+    let mut net = Net::new(Seed(1), config);
+    net.add_node("a");
+    net.add_node("b");
+    net
+}
+
+/// Sends from the first incarnation of `A`. Returns the copies in flight, with their times of arrival.
+fn send(net: &mut Net, to: NodeId) -> Result<Vec<(u64, MessageId)>, Loss> {
+    let (message, mut copies) = (Message::new(A.port(1), 1, to.port(1), b"ping".to_vec()), Vec::new());
+    net.send(0, message, &mut Effects::default(), |at, _, id| copies.push((at, id))).map_err(|(_, loss)| loss)?;
+    Ok(copies)
+}
+
+#[test]
+fn a_corrupted_message_is_dropped_and_its_duplicate_arrives() {
+    let mut net = net(LinkConfig { duplicate: 1.0, corrupt: 1.0, ..LinkConfig::default() });
+    let copies = send(&mut net, B).unwrap();
+    assert!(matches!(net.arrive(copies[0].1, |_| Some(1)), Arrival::Delivered(message) if message.payload == b"ping"));
+    assert!(matches!(net.arrive(copies[1].1, |_| Some(1)), Arrival::Lost(_, Loss::Checksum)));
+}
+
+#[test]
+fn a_partition_drops_new_messages_and_those_that_a_clog_holds() {
+    let mut net = net(LinkConfig::default());
+    let (_, id) = send(&mut net, B).unwrap()[0];
+    net.link(A, B).clogged = 1;
+    assert!(matches!(net.arrive(id, |_| Some(1)), Arrival::Held));
+    let link = net.link(A, B);
+    (link.cut, link.severed) = (1, 1);
+    let held = link.held[0];
+    assert!(matches!(net.arrive(held, |_| Some(1)), Arrival::Lost(_, Loss::Partition)));
+    assert_eq!(send(&mut net, B), Err(Loss::Partition));
+    assert_eq!(net.sent(), [[0, 2], [0, 0]]);
+}
+
+#[test]
+fn only_messages_of_other_nodes_reach_a_later_incarnation() {
+    let mut net = net(LinkConfig::default());
+    let [own, other] = [A, B].map(|to| send(&mut net, to).unwrap()[0].1);
+    assert!(matches!(net.arrive(own, |_| Some(2)), Arrival::Lost(_, Loss::OldIncarnation)));
+    assert!(matches!(net.arrive(other, |_| Some(2)), Arrival::Delivered(_)));
+}
+
+#[test]
+fn a_new_seed_reaches_used_and_unused_links_alike() {
+    let [mut original, mut used, mut unused] = [(); 3].map(|()| net(LinkConfig::default()));
+    used.link(A, B);
+    used.reseed(Seed(2));
+    unused.reseed(Seed(2));
+    let reseeded = send(&mut used, B);
+    assert_eq!(reseeded, send(&mut unused, B));
+    assert_ne!(reseeded, send(&mut original, B));
+}

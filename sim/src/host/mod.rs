@@ -1,0 +1,199 @@
+//! The host: the program that owns a simulation and acts on it from outside, between polls.
+//!
+//! A [`Simulation`](crate::Simulation) enters a world and hands out a [`Sim`] to add nodes, let time pass, and inject faults.
+//! Scenario runs are built on it, and so are small simulations of your own:
+//!
+//! ```
+//! use std::time::Duration;
+//! use sim::{net::UdpSocket, simulate, time};
+//!
+//! let run = simulate(42, |sim| {
+//!     let server = sim.node("server", || async {
+//!         let socket = UdpSocket::bind(80).unwrap();
+//!         loop {
+//!             let ping = socket.recv_from().await;
+//!             socket.send_to(b"pong".as_slice(), ping.from);
+//!         }
+//!     });
+//!     sim.node("client", move || async move {
+//!         let socket = UdpSocket::bind(80).unwrap();
+//!         loop {
+//!             socket.send_to(b"ping".as_slice(), server.port(80));
+//!             let _ = time::timeout(Duration::from_millis(10), socket.recv_from()).await;
+//!         }
+//!     });
+//!     sim.run_for(Duration::from_secs(1));
+//!     sim.crash(server);
+//!     sim.run_for(Duration::from_secs(1));
+//!     sim.received(server)
+//! })
+//! .unwrap();
+//! assert!(run.value > 1_000);
+//! assert!(run.failures.is_empty());
+//! ```
+
+pub mod lab;
+pub mod simulation;
+
+use std::future::Future;
+use std::rc::Rc;
+use std::time::Duration;
+
+use crate::base::NodeId;
+use crate::check::Invariant;
+use crate::event::{Folds, On, Scope};
+use crate::fault::{self, Fault, SystemHooks};
+use crate::kernel::{BoxFuture, Stop};
+use crate::time::nanos;
+use crate::world::{self, Crash, RoleMain, boot, crash, set_main};
+
+/// A handle on the running world, for the program outside of it.
+#[derive(Debug)]
+pub struct Sim {
+    _private: (),
+}
+
+impl Sim {
+    /// Adds a node and boots it. `main` is what it runs, from each boot on; the node stays up when it returns.
+    #[track_caller]
+    pub fn node<F, Fut>(&self, name: &str, main: F) -> NodeId
+    where
+        F: Fn() -> Fut + 'static,
+        Fut: Future<Output = ()> + 'static,
+    {
+        self.node_in_role(name, name, main)
+    }
+
+    /// As [`Sim::node`], one of several of a role: those that ask for the nodes of the role find it.
+    #[track_caller]
+    pub fn node_in_role<F, Fut>(&self, role: &str, name: &str, main: F) -> NodeId
+    where
+        F: Fn() -> Fut + 'static,
+        Fut: Future<Output = ()> + 'static,
+    {
+        self.node_in_group(role, role, name, main)
+    }
+
+    /// As [`Sim::node_in_role`], in a group of another name than the role's: see [`group`](mod@crate::group).
+    #[track_caller]
+    pub fn node_in_group<F, Fut>(&self, group: &str, role: &str, name: &str, main: F) -> NodeId
+    where
+        F: Fn() -> Fut + 'static,
+        Fut: Future<Output = ()> + 'static,
+    {
+        let id = world::with(|world| world.add_node(name, role, group));
+        set_main(id, Rc::new(move || Box::pin(main())));
+        boot(id);
+        id
+    }
+
+    /// Checks an invariant from now on.
+    pub fn watch<I: Invariant>(&self) {
+        I::subscribe(&mut On::new(Folds::new(Scope::System), I::NAME));
+    }
+
+    /// Lets `duration` pass. Returns early at a failure.
+    pub fn run_for(&self, duration: Duration) {
+        let deadline = world::with(|world| world.kernel.now.saturating_add(nanos(duration)));
+        if world::run_to(deadline) == Stop::Idle {
+            world::with(|world| world.kernel.advance_to(deadline));
+        }
+    }
+
+    /// Lets time pass until nothing is left to happen, or a failure.
+    pub fn run_until_idle(&self) {
+        while world::run_to(u64::MAX) == Stop::Horizon {}
+    }
+
+    /// Virtual nanoseconds since the run began.
+    pub fn now_ns(&self) -> u64 {
+        world::now()
+    }
+
+    /// Crashes a node. Nothing if it is down.
+    pub fn crash(&self, node: NodeId) {
+        crash(&[node], Crash::Power);
+    }
+
+    /// Crashes a node that loses its disk, too.
+    pub fn wipe(&self, node: NodeId) {
+        crash(&[node], Crash::Disk);
+    }
+
+    /// Boots a node that is down. Nothing if it is up.
+    pub fn boot(&self, node: NodeId) {
+        boot(node);
+    }
+
+    /// Applies a fault; the guard undoes it.
+    #[must_use = "the fault is undone when the guard is dropped"]
+    pub fn inject(&self, fault: Fault<Vec<NodeId>>) -> Injected {
+        let id = world::with(|world| {
+            world.injected += 1;
+            world.injected
+        });
+        fault::apply(id, &fault, &NoSystem);
+        world::bury();
+        Injected { id, fault }
+    }
+
+    /// Whether the node is up.
+    pub fn is_up(&self, node: NodeId) -> bool {
+        world::with(|world| world.kernel.is_up(node))
+    }
+
+    /// How many datagrams the node has received.
+    pub fn received(&self, node: NodeId) -> u64 {
+        world::with(|world| world.node(node).sockets.received)
+    }
+
+    /// How many polls there have been.
+    pub fn polls(&self) -> u64 {
+        world::with(|world| world.kernel.polls)
+    }
+
+    /// How many tasks are alive.
+    pub fn live_tasks(&self) -> usize {
+        world::with(|world| world.kernel.live_tasks())
+    }
+
+    /// A count of the dose, by the name that scenario files use: `net.partitioned`.
+    pub fn effect(&self, name: &str) -> u64 {
+        let mut dose = crate::base::Dose::new();
+        world::with(|world| world.effects.add_to(&mut dose));
+        dose.get(name).copied().unwrap_or(0)
+    }
+}
+
+/// A fault in force.
+#[derive(Debug)]
+pub struct Injected {
+    id: u32,
+    fault: Fault<Vec<NodeId>>,
+}
+
+impl Drop for Injected {
+    fn drop(&mut self) {
+        fault::undo(self.id, &self.fault, &NoSystem);
+        world::bury();
+    }
+}
+
+/// A simulation without a system: nodes have one code each, and nobody offers actions.
+struct NoSystem;
+
+impl SystemHooks for NoSystem {
+    fn main_of(&self, _: NodeId) -> Option<RoleMain> {
+        None
+    }
+
+    fn is_held_down(&self, _: NodeId) -> bool {
+        false
+    }
+
+    fn reconfigure(&self, _: NodeId, _: u32, _: Option<&toml::Table>) {}
+
+    fn action(&self, _: &str, _: &toml::Table, _: Option<&[NodeId]>) -> Option<(NodeId, BoxFuture)> {
+        None
+    }
+}

@@ -1,0 +1,174 @@
+//! The schedule: the order of ready tasks, and the delays of wakes.
+
+use std::cmp::{Ordering, Reverse};
+use std::collections::BinaryHeap;
+use std::time::Duration;
+
+use schemars::JsonSchema;
+
+use super::Kernel;
+use super::queue::Event;
+use super::tasks::TaskId;
+use crate::base::seed::{Draw, Purpose, Seed};
+use crate::base::slab::Id;
+
+/// A node that was polled this often without once being idle is livelocked. At the default CPU model that is half a
+/// virtual second of doing nothing but spinning; a legitimate backlog drains long before.
+pub const LIVELOCK_POLLS: u32 = 1_000_000;
+
+/// How ready tasks are ordered.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Policy {
+    /// Keyed priorities, and one wake in eight delayed: the default, for finding bugs.
+    #[default]
+    Random,
+    /// First come, first served, and CPU time is free: for transcripts that read like a story.
+    Fifo,
+}
+
+/// How much virtual time a node's CPU takes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CpuModel {
+    /// The cost of one poll of one task.
+    pub poll: Duration,
+    /// The most by which a delayed wake is late.
+    pub wake_jitter: Duration,
+}
+
+impl Default for CpuModel {
+    fn default() -> Self {
+        CpuModel { poll: Duration::from_nanos(500), wake_jitter: Duration::from_micros(20) }
+    }
+}
+
+/// One wake in this many is delayed under [`Policy::Random`].
+const JITTERED: u64 = 8;
+
+/// A task in a run queue.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Ready {
+    /// The priority in the upper half, the order of arrival in the lower half. The smallest rank runs first.
+    rank: u64,
+    pub task: TaskId,
+}
+
+impl Ready {
+    const NONE: Ready = Ready { rank: 0, task: TaskId::NONE };
+}
+
+impl Ord for Ready {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.rank.cmp(&other.rank)
+    }
+}
+
+impl PartialOrd for Ready {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+/// Ready tasks by rank. The queue nearly always holds one task at most, so the first task stays out of the heap.
+pub(super) struct RunQueue {
+    /// [`Ready::NONE`] if the queue is empty. Unlike an `Option`, that stays in registers.
+    first: Ready,
+    rest: BinaryHeap<Reverse<Ready>>,
+}
+
+impl Default for RunQueue {
+    fn default() -> RunQueue {
+        RunQueue { first: Ready::NONE, rest: BinaryHeap::new() }
+    }
+}
+
+impl RunQueue {
+    #[inline]
+    pub fn push(&mut self, ready: Ready) {
+        if self.is_empty() { self.first = ready } else { self.push_to_rest(ready) }
+    }
+
+    #[inline(never)]
+    fn push_to_rest(&mut self, ready: Ready) {
+        self.rest.push(Reverse(self.first.max(ready)));
+        self.first = self.first.min(ready);
+    }
+
+    #[inline]
+    pub fn pop(&mut self) -> Option<Ready> {
+        if self.is_empty() {
+            return None;
+        }
+        let next = if self.rest.is_empty() { Ready::NONE } else { self.pop_from_rest() };
+        Some(std::mem::replace(&mut self.first, next))
+    }
+
+    #[inline(never)]
+    fn pop_from_rest(&mut self) -> Ready {
+        self.rest.pop().map_or(Ready::NONE, |Reverse(ready)| ready)
+    }
+
+    #[inline]
+    pub fn is_empty(&self) -> bool {
+        self.first.task == TaskId::NONE
+    }
+}
+
+impl Kernel {
+    /// Sets the policy and the CPU model, before the first node is added.
+    pub fn configure(&mut self, policy: Policy, cpu: CpuModel) {
+        debug_assert!(self.cpus.is_empty(), "a CPU keeps the cost of a poll that it was added with");
+        self.policy = policy;
+        self.poll_cost = if policy == Policy::Fifo { 0 } else { cpu.poll.as_nanos() as u64 };
+        self.wake_jitter = cpu.wake_jitter.as_nanos() as u64;
+    }
+
+    /// Gives the schedule the draws of another seed.
+    pub fn reseed(&mut self, seed: Seed) {
+        self.schedule = seed.key(Purpose::Schedule, "");
+    }
+
+    /// Wakes a task: at once, or after a drawn jitter.
+    #[inline(always)]
+    pub fn wake(&mut self, id: TaskId) {
+        if self.recorder.is_some() {
+            self.record_wake(id);
+        }
+        let Some(task) = self.tasks.get_mut(id).filter(|task| !task.scheduled) else { return };
+        task.scheduled = true;
+        if self.policy == Policy::Fifo {
+            return self.make_ready(id, 0);
+        }
+        task.wakes += 1;
+        let draw = self.schedule.draw(task.entity, task.wakes);
+        let priority = (draw.0 >> 32) as u32;
+        if draw.0.is_multiple_of(JITTERED) && self.wake_jitter != 0 {
+            task.held_back = self.current.node == task.node || self.cpus[task.node.index()].busy_until > self.now;
+            let late = 1 + draw.again().below(self.wake_jitter);
+            self.queue.push(self.now.saturating_add(late), priority, Event::Wake(id));
+        } else {
+            self.make_ready(id, priority);
+        }
+    }
+
+    #[inline]
+    pub(super) fn make_ready(&mut self, id: TaskId, priority: u32) {
+        self.ready_sequence = self.ready_sequence.wrapping_add(1);
+        let rank = u64::from(priority) << 32 | u64::from(self.ready_sequence);
+        self.ready.push(Ready { rank, task: id });
+    }
+
+    /// Schedules a [`Step::Deliver`](super::Step::Deliver) of `token`. The draw orders the deliveries of one nanosecond.
+    #[inline]
+    pub fn deliver_at(&mut self, at: u64, order: Draw, token: Id<()>) {
+        let priority = if self.policy == Policy::Fifo { 0 } else { (order.0 >> 32) as u32 };
+        self.queue.push(at.max(self.now), priority, Event::Deliver(token));
+    }
+
+    #[cold]
+    fn record_wake(&mut self, id: TaskId) {
+        if let Some(causes) = self.recorder.as_mut().and_then(|recorder| recorder.causes()) {
+            causes.woke(id.cast(), self.current.task.cast(), self.now);
+        }
+    }
+}

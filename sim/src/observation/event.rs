@@ -1,0 +1,146 @@
+//! Event types, their catalogue, and the moment of an event.
+
+use std::any::Any;
+use std::fmt::Debug;
+use std::hash::Hash;
+
+use serde::Serialize;
+
+use crate::base::{GroupId, NodeId};
+use crate::trace::digest::ValueHasher;
+
+/// The catalogue entry of an event type.
+#[derive(Debug)]
+pub struct EventKind {
+    /// As in `raft.became_leader`: scenario files and traces use it.
+    pub name: &'static str,
+    /// The names of its fields.
+    pub fields: &'static [&'static str],
+    /// Their types, as they are written in Rust.
+    pub types: &'static [&'static str],
+    /// Where it is declared.
+    pub module: &'static str,
+}
+
+impl EventKind {
+    /// Whether a field is a node, by its type as it is written in Rust.
+    pub(crate) fn is_node(kind: &str) -> bool {
+        let plain: String = kind.chars().filter(|c| !c.is_whitespace()).collect();
+        let plain = plain.strip_prefix("Option<").and_then(|rest| rest.strip_suffix('>')).unwrap_or(&plain);
+        plain.rsplit("::").next() == Some("NodeId")
+    }
+
+    /// Whether the field of that name is a node.
+    pub(crate) fn has_node(&self, field: &str) -> bool {
+        let types = self.fields.iter().zip(self.types);
+        types.into_iter().any(|(name, kind)| *name == field && EventKind::is_node(kind))
+    }
+}
+
+/// All event types of the program, collected by the linker.
+#[linkme::distributed_slice]
+pub static EVENTS: [EventKind];
+
+/// Something that happened in a system. Implemented by [`crate::event!`].
+pub trait Event: Any + Debug + Hash + Serialize {
+    /// Its catalogue entry.
+    fn kind() -> &'static EventKind;
+}
+
+/// The position in the catalogue: dense, so that a subscription is found by indexing. It depends on the order in which
+/// the linker laid out the entries, so it is used to find things and never reaches a digest or an order.
+pub(crate) fn dense_id(kind: &'static EventKind) -> usize {
+    (std::ptr::from_ref(kind).addr() - EVENTS.as_ptr().addr()) / size_of::<EventKind>()
+}
+
+/// Declares event types.
+///
+/// ```
+/// sim::event! {
+///     /// A server won an election.
+///     "raft.became_leader" => pub struct BecameLeader {
+///         /// The term that it leads.
+///         pub term: u64,
+///     }
+/// }
+/// # fn main() {}
+/// ```
+#[macro_export]
+macro_rules! event {
+    ($($(#[$meta:meta])* $name:literal => $vis:vis struct $type:ident {
+        $($(#[$field_meta:meta])* $field_vis:vis $field:ident : $field_type:ty),* $(,)?
+    })+) => {$(
+        $(#[$meta])*
+        #[derive(Clone, Debug, PartialEq, Eq, Hash, $crate::private::serde::Serialize)]
+        #[serde(crate = "sim::private::serde")]
+        $vis struct $type { $($(#[$field_meta])* $field_vis $field: $field_type),* }
+
+        impl $crate::event::Event for $type {
+            fn kind() -> &'static $crate::event::EventKind {
+                #[allow(unsafe_code, reason = "the linker section that collects the entries")]
+                #[$crate::private::linkme::distributed_slice($crate::event::EVENTS)]
+                #[linkme(crate = $crate::private::linkme)]
+                static KIND: $crate::event::EventKind = $crate::event::EventKind {
+                    name: $name,
+                    fields: &[$(stringify!($field)),*],
+                    types: &[$(stringify!($field_type)),*],
+                    module: module_path!(),
+                };
+                &KIND
+            }
+        }
+    )+};
+}
+
+/// When and where an event happened.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Moment {
+    /// Virtual nanoseconds since the run began.
+    pub at_ns: u64,
+    /// The node that observed it.
+    pub node: NodeId,
+    /// The group that it is about: the node's home group, unless the code that observes names another.
+    pub group: GroupId,
+    /// Which incarnation of the node.
+    pub incarnation: u32,
+    /// The number of the current poll, and the index of the observation within that poll, from 1; 0 between polls.
+    pub(crate) poll: u64,
+    pub(crate) observation: u32,
+}
+
+/// An event whose type is not known.
+pub(crate) trait AnyEvent: Debug {
+    fn hashed(&self) -> u64;
+    fn as_any(&self) -> &dyn Any;
+    fn fields(&self) -> toml::Table;
+}
+
+impl<E: Event> AnyEvent for E {
+    fn hashed(&self) -> u64 {
+        ValueHasher::hash(self)
+    }
+    fn as_any(&self) -> &dyn Any {
+        self
+    }
+    fn fields(&self) -> toml::Table {
+        toml::Table::try_from(self).unwrap_or_default()
+    }
+}
+
+crate::event! {
+    /// A node began a new incarnation.
+    "sim.booted" => pub struct Booted {
+        /// Which incarnation of the node: 1 at first.
+        pub incarnation: u32,
+    }
+
+    /// A node lost its memory, and unless it was killed also what it had not synced. Or it was down already, and lost its disk.
+    "sim.crashed" => pub struct Crashed {
+        /// The incarnation that ended, now or before.
+        pub incarnation: u32,
+        /// Whether only the process died. The page cache is kept: a check may demand all that was written, synced or not.
+        pub killed: bool,
+        /// Whether its disk is gone too.
+        pub wiped: bool,
+    }
+}

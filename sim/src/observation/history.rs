@@ -1,0 +1,298 @@
+//! The history of client operations, as data.
+
+use std::any::Any;
+use std::fmt::Debug;
+use std::hash::Hash;
+use std::rc::Rc;
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::NodeId;
+
+/// A client operation.
+pub trait Op: Clone + Debug + Hash + Serialize + 'static {
+    /// What it returns.
+    type Ret: Clone + Debug + Hash + 'static;
+    /// All kinds, for `when = { op = .. }` and reports.
+    const KINDS: &'static [&'static str];
+    /// Which of [`Op::KINDS`] it is. To be implemented where there are several.
+    fn kind(&self) -> &'static str {
+        let [kind] = Self::KINDS else { panic!("`Op::kind` must say which of {:?} {self:?} is", Self::KINDS) };
+        kind
+    }
+}
+
+/// How an operation ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Ended {
+    /// With a result.
+    Ok,
+    /// Without effect.
+    Failed,
+    /// Nobody knows.
+    Unknown,
+}
+
+impl Ended {
+    /// As reports and traces have it.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Ended::Ok => "ok",
+            Ended::Failed => "failed",
+            Ended::Unknown => "unknown",
+        }
+    }
+}
+
+/// Why an operation has no result. See [`Client::record`](crate::Client::record).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum OpError {
+    /// It certainly had no effect, and never will.
+    #[error("failed, without effect")]
+    Failed,
+    /// It may have had an effect, or may yet.
+    #[error("outcome unknown")]
+    Unknown,
+}
+
+/// One operation of the history, whatever its type.
+#[derive(Clone)]
+pub struct Entry {
+    /// The process that invoked it.
+    pub process: u32,
+    /// The node that the process ran on.
+    pub node: NodeId,
+    /// Which kind of operation.
+    pub kind: &'static str,
+    /// When it was invoked, in virtual nanoseconds.
+    pub invoked: u64,
+    /// When and how it ended; `None` if it never did.
+    pub ended: Option<(u64, Ended)>,
+    op: Rc<dyn Value>,
+    ret: Option<Rc<dyn Value>>,
+}
+
+/// An operation or a result, whatever its type.
+pub(crate) trait Value: Any + Debug {}
+
+impl<T: Any + Debug> Value for T {}
+
+/// One operation as text, for those who do not know its type.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Line {
+    /// The process that invoked it.
+    pub process: u32,
+    /// The name of the node that the process ran on.
+    pub node: String,
+    /// Which kind of operation.
+    pub kind: String,
+    /// The operation, as `Debug` shows it.
+    pub input: String,
+    /// How it ended; none if it never did.
+    pub outcome: Option<Ended>,
+    /// What it returned, as `Debug` shows it; only if it ended well.
+    pub output: Option<String>,
+    /// When it was invoked, in virtual nanoseconds.
+    pub invoked_ns: u64,
+    /// When it ended, in virtual nanoseconds.
+    pub ended_ns: Option<u64>,
+}
+
+/// The processes of a history as Jepsen's checkers number them, one for each line: clients count from 0, and a client goes on as another
+/// process after an outcome that nobody knows, with the number of clients added to its number.
+///
+/// ```
+/// use sim::history::{Line, jepsen_processes};
+///
+/// let line = |process, node: &str| Line { process, node: node.to_owned(), ..Line::default() };
+/// // The second process of client-1 is there because the first one has an operation that may yet happen.
+/// let history = [line(1, "client-1"), line(2, "client-0"), line(3, "client-1"), line(2, "client-0")];
+/// assert_eq!(jepsen_processes(&history), [0, 1, 2, 1]);
+/// ```
+pub fn jepsen_processes(history: &[Line]) -> Vec<u64> {
+    let mut clients: Vec<(&str, Vec<u32>)> = Vec::new();
+    let mut places = Vec::with_capacity(history.len());
+    for line in history {
+        let client = clients.iter().position(|(node, _)| *node == line.node).unwrap_or_else(|| {
+            clients.push((&line.node, Vec::new()));
+            clients.len() - 1
+        });
+        let incarnations = &mut clients[client].1;
+        let incarnation = incarnations.iter().rposition(|process| *process == line.process).unwrap_or_else(|| {
+            incarnations.push(line.process);
+            incarnations.len() - 1
+        });
+        places.push((client, incarnation));
+    }
+    places.into_iter().map(|(client, incarnation)| (client + incarnation * clients.len()) as u64).collect()
+}
+
+impl Debug for Entry {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "process {} {} @{} -> {:?}", self.process, self.kind, self.invoked, self.ended)
+    }
+}
+
+/// All operations of a run, in the order of invocation.
+#[derive(Clone, Debug, Default)]
+pub struct History {
+    entries: Vec<Entry>,
+    /// The process that each node is at present, by node index; 0 is none yet.
+    processes: Vec<u32>,
+    next_process: u32,
+}
+
+/// One operation of a history.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Operation<O, R> {
+    /// The process that invoked the operation; used only in explanations.
+    pub process: u32,
+    /// The operation with its arguments.
+    pub op: O,
+    /// The time of the invocation, in nanoseconds.
+    pub invoked: u64,
+    /// The outcome.
+    pub outcome: Outcome<R>,
+}
+
+/// The outcome of an operation.
+///
+/// `A` precedes `B` only if `A` completed strictly before `B` was invoked. If the two times are equal, the operations are
+/// concurrent, independently of their order in the history.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Outcome<R> {
+    /// The operation took effect once, between its invocation and `at`, and returned `ret`.
+    Ok {
+        /// The time of the completion, in nanoseconds.
+        at: u64,
+        /// The result.
+        ret: R,
+    },
+    /// The operation surely had no effect.
+    Failed {
+        /// The time of the completion, in nanoseconds.
+        at: u64,
+    },
+    /// The operation may take effect at any time after its invocation, or never.
+    Unknown,
+}
+
+impl History {
+    /// Adds an invoked operation, and returns its index.
+    pub(crate) fn begin(&mut self, node: NodeId, kind: &'static str, invoked: u64, op: Rc<dyn Value>) -> usize {
+        let process = self.process_of(node);
+        self.entries.push(Entry { process, node, kind, invoked, ended: None, op, ret: None });
+        self.entries.len() - 1
+    }
+
+    /// Completes an operation. An unknown outcome retires its process.
+    pub(crate) fn end(&mut self, index: usize, now: u64, how: Ended, ret: Option<&Rc<dyn Value>>) {
+        let Some(entry) = self.entries.get_mut(index) else { return };
+        entry.ended = Some((now, how));
+        entry.ret = ret.filter(|_| how == Ended::Ok).cloned();
+        if how == Ended::Unknown {
+            self.processes[entry.node.index()] = 0;
+        }
+    }
+
+    fn process_of(&mut self, node: NodeId) -> u32 {
+        if self.processes.len() <= node.index() {
+            self.processes.resize(node.index() + 1, 0);
+        }
+        let process = &mut self.processes[node.index()];
+        if *process == 0 {
+            self.next_process += 1;
+            *process = self.next_process;
+        }
+        *process
+    }
+
+    /// All operations.
+    pub fn entries(&self) -> &[Entry] {
+        &self.entries
+    }
+
+    /// The node that a process ran on.
+    pub(crate) fn node_of(&self, process: u32) -> Option<NodeId> {
+        self.entries.iter().find(|entry| entry.process == process).map(|entry| entry.node)
+    }
+
+    /// All operations as text. `name_of` knows the nodes.
+    pub fn lines(&self, name_of: impl Fn(NodeId) -> String) -> Vec<Line> {
+        let line = |entry: &Entry| Line {
+            process: entry.process,
+            node: name_of(entry.node),
+            kind: entry.kind.to_owned(),
+            input: format!("{:?}", entry.op),
+            outcome: entry.ended.map(|(_, how)| how),
+            output: entry.ret.as_ref().map(|ret| format!("{ret:?}")),
+            invoked_ns: entry.invoked,
+            ended_ns: entry.ended.map(|(at, _)| at),
+        };
+        self.entries.iter().map(line).collect()
+    }
+
+    /// How many operations ended with a result.
+    pub fn ok_count(&self) -> u64 {
+        self.entries.iter().filter(|entry| matches!(entry.ended, Some((_, Ended::Ok)))).count() as u64
+    }
+
+    /// How many operations of nodes have begun and not ended.
+    pub(crate) fn in_flight(&self) -> u64 {
+        // The open ones are among the last of each process; a scan from the end stops early enough in practice, but
+        // crashes are rare and this is exact.
+        self.entries.iter().filter(|entry| entry.ended.is_none()).count() as u64
+    }
+
+    /// The operation that the node has invoked last, if it has not ended: its place among the entries, and when it was invoked.
+    pub(crate) fn under_way(&self, node: NodeId) -> Option<(usize, u64)> {
+        let last = self.entries.iter().rposition(|entry| entry.node == node)?;
+        let entry = &self.entries[last];
+        entry.ended.is_none().then_some((last, entry.invoked))
+    }
+
+    /// Whether the node has an operation with a result that was invoked at or after `since`.
+    pub(crate) fn has_ok_since(&self, node: NodeId, since: u64) -> bool {
+        self.entries
+            .iter()
+            .rev()
+            .take_while(|entry| entry.invoked >= since)
+            .any(|entry| entry.node == node && matches!(entry.ended, Some((_, Ended::Ok))))
+    }
+
+    /// The operations of one type, as the linearizability checker takes them.
+    pub fn of<O: Op>(&self) -> Vec<Operation<O, O::Ret>> {
+        self.entries
+            .iter()
+            .filter_map(|entry| {
+                let op = (&*entry.op as &dyn Any).downcast_ref::<O>()?.clone();
+                let ret = entry.ret.as_deref().and_then(|ret| (ret as &dyn Any).downcast_ref::<O::Ret>()).cloned();
+                let outcome = match (entry.ended, ret) {
+                    (Some((at, Ended::Ok)), Some(ret)) => Outcome::Ok { at, ret },
+                    (Some((at, Ended::Failed)), _) => Outcome::Failed { at },
+                    _ => Outcome::Unknown,
+                };
+                Some(Operation { process: entry.process, op, invoked: entry.invoked, outcome })
+            })
+            .collect()
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::*;
+
+    /// An operation of a node, whatever it is.
+    pub fn entry(node: u16, invoked: u64, ended: Option<(u64, Ended)>) -> Entry {
+        Entry { process: 1, node: NodeId(node), kind: "op", invoked, ended, op: Rc::new(()), ret: None }
+    }
+
+    #[test]
+    fn what_a_node_has_under_way_is_the_last_that_it_invoked() {
+        let entries = vec![entry(0, 10, None), entry(1, 20, Some((30, Ended::Ok))), entry(0, 40, None)];
+        let history = History { entries, ..History::default() };
+        assert_eq!(history.under_way(NodeId(0)), Some((2, 40)));
+        assert_eq!((history.under_way(NodeId(1)), history.under_way(NodeId(2))), (None, None));
+    }
+}

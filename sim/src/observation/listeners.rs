@@ -1,0 +1,63 @@
+//! The listeners of one run. They may call back into the world, so each list is shared: a caller clones it, releases the world, and
+//! then calls the listeners.
+
+use std::any::{Any, TypeId};
+use std::rc::Rc;
+
+use super::event::{AnyEvent, EVENTS, EventKind, Moment, dense_id};
+use crate::base::Violation;
+
+/// The scope of one fold.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Scope {
+    /// The whole system.
+    System,
+    /// Each group of nodes: a fold is made at the first event of its group.
+    Group,
+}
+
+type EventListener = Rc<dyn Fn(&Moment, &dyn AnyEvent) -> Result<(), Violation>>;
+type NoteListener = Rc<dyn Fn(&Moment, &dyn Any)>;
+type OpListener = Rc<dyn Fn(&Moment, &'static str)>;
+type StrikeListener = Rc<dyn Fn(&Moment)>;
+
+/// A listener, and the invariant or selector that it belongs to.
+#[derive(Clone)]
+pub(crate) struct Subscription {
+    pub owner: &'static str,
+    pub scope: Scope,
+    pub listener: EventListener,
+}
+
+#[derive(Default)]
+pub(crate) struct Listeners {
+    /// By the event's position in the catalogue.
+    events: Vec<Option<Rc<Vec<Subscription>>>>,
+    /// The listeners to the notes of metrics, by type of note.
+    pub notes: Rc<Vec<(TypeId, NoteListener)>>,
+    /// Called with the kind of each invoked operation.
+    pub ops: Rc<Vec<OpListener>>,
+    /// Called at the coordinates of a frozen fault that strikes in the middle of a poll.
+    pub strike: Option<StrikeListener>,
+}
+
+impl Listeners {
+    pub fn subscribe(&mut self, kind: &'static EventKind, subscription: Subscription) {
+        self.events.resize(EVENTS.len(), None);
+        Rc::make_mut(self.events[dense_id(kind)].get_or_insert_default()).push(subscription);
+    }
+
+    #[inline]
+    pub fn of(&self, kind: &'static EventKind) -> Option<Rc<Vec<Subscription>>> {
+        self.events.get(dense_id(kind))?.clone()
+    }
+
+    /// The names of the events that `owner` listens to. They are sorted, since the linker decides the order of the catalogue.
+    pub fn heard_by(&self, owner: &str) -> Vec<&'static str> {
+        let hears =
+            |kind: &&'static EventKind| self.of(kind).is_some_and(|all| all.iter().any(|one| one.owner == owner));
+        let mut heard: Vec<_> = EVENTS.iter().filter(hears).map(|kind| kind.name).collect();
+        heard.sort_unstable();
+        heard
+    }
+}

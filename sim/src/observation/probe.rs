@@ -1,0 +1,192 @@
+//! The catalogue of probe sites, and their state in one run.
+
+use std::sync::LazyLock;
+
+use super::event::{self, EVENTS, EventKind};
+use crate::base::NodeId;
+use crate::base::seed::{Key, Probability, Purpose, Seed};
+use crate::trace::digest::hash_bytes;
+
+/// What a probe is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ProbeKind {
+    /// [`crate::always!`]
+    Always,
+    /// [`crate::sometimes!`]
+    Sometimes,
+    /// [`crate::reachable!`]
+    Reachable,
+    /// [`crate::buggify!`]
+    Buggify,
+    /// [`crate::planted!`]
+    Planted,
+}
+
+/// The catalogue entry of one probe site.
+#[derive(Debug)]
+pub struct Probe {
+    /// What it is.
+    pub kind: ProbeKind,
+    /// Its name. Sites may share one.
+    pub name: &'static str,
+    /// The module that it is in.
+    pub module: &'static str,
+    /// The file that it is in.
+    pub file: &'static str,
+    /// The line that it is on.
+    pub line: u32,
+}
+
+/// All probe sites of the program, collected by the linker.
+#[linkme::distributed_slice]
+pub static PROBES: [Probe];
+
+/// The position in the catalogue; like an event's, only ever used to find things.
+fn dense_id(probe: &'static Probe) -> usize {
+    (std::ptr::from_ref(probe).addr() - PROBES.as_ptr().addr()) / size_of::<Probe>()
+}
+
+/// How likely an enabled buggify point fires each time it is reached.
+const BUGGIFY_FIRES: f64 = 0.25;
+/// How likely a point is enabled in a run.
+const BUGGIFY_ENABLED: f64 = 0.25;
+
+/// The state of all probes in one run.
+pub(crate) struct Probes {
+    /// How often each event happened.
+    events: Vec<u64>,
+    /// How often each site held (always, sometimes, reachable) or fired (buggify, planted).
+    hits: Vec<u64>,
+    planted: Vec<bool>,
+    buggify: Vec<Buggify>,
+    fires: Probability,
+}
+
+/// The hashes of the names in [`EVENTS`].
+static EVENT_NAMES: LazyLock<Vec<u64>> =
+    LazyLock::new(|| EVENTS.iter().map(|kind| hash_bytes(kind.name.as_bytes())).collect());
+
+#[derive(Clone, Copy)]
+struct Buggify {
+    enabled: bool,
+    /// How many faults have switched it on.
+    forced: u32,
+    key: Option<Key>,
+    reached: u64,
+}
+
+impl Probes {
+    pub fn new() -> Probes {
+        Probes {
+            events: vec![0; EVENTS.len()],
+            hits: vec![0; PROBES.len()],
+            planted: vec![false; PROBES.len()],
+            buggify: vec![Buggify { enabled: false, forced: 0, key: None, reached: 0 }; PROBES.len()],
+            fires: Probability::new(BUGGIFY_FIRES),
+        }
+    }
+
+    /// Counts an event. Returns the hash of its name, for the digest.
+    #[inline]
+    pub fn count(&mut self, kind: &'static EventKind) -> u64 {
+        let id = event::dense_id(kind);
+        self.events[id] += 1;
+        EVENT_NAMES[id]
+    }
+
+    /// Counts a site that held or fired.
+    #[inline]
+    pub fn hit(&mut self, site: &'static Probe) {
+        self.hits[dense_id(site)] += 1;
+    }
+
+    /// Whether a known bug is on, which counts as a hit.
+    pub fn is_planted(&mut self, site: &'static Probe) -> bool {
+        let id = dense_id(site);
+        self.hits[id] += u64::from(self.planted[id]);
+        self.planted[id]
+    }
+
+    /// Whether a buggify point fires this time.
+    pub fn draw_buggify(&mut self, site: &'static Probe, node: NodeId) -> bool {
+        let point = &mut self.buggify[dense_id(site)];
+        let Some(key) = point.key.filter(|_| point.enabled || point.forced > 0) else { return false };
+        point.reached += 1;
+        key.draw(u64::from(node.0), point.reached).chance(self.fires)
+    }
+
+    /// Switches known bugs on.
+    pub fn plant(&mut self, names: &[String]) {
+        for (probe, on) in PROBES.iter().zip(&mut self.planted) {
+            *on |= probe.kind == ProbeKind::Planted && names.iter().any(|name| name == probe.name);
+        }
+    }
+
+    /// Enables buggify points: those named, or a drawn quarter. Returns the enabled names, sorted.
+    pub fn enable_buggify(&mut self, seed: Seed, named: Option<&[String]>) -> Vec<String> {
+        let mut enabled = std::collections::BTreeSet::new();
+        for (probe, state) in PROBES.iter().zip(&mut self.buggify) {
+            if probe.kind != ProbeKind::Buggify {
+                continue;
+            }
+            let key = seed.key(Purpose::Buggify, probe.name);
+            state.key = Some(key);
+            state.enabled = match named {
+                Some(names) => names.iter().any(|name| name == probe.name),
+                None => key.draw(0, 0).chance(Probability::new(BUGGIFY_ENABLED)),
+            };
+            if state.enabled {
+                enabled.insert(probe.name.to_owned());
+            }
+        }
+        enabled.into_iter().collect()
+    }
+
+    /// Ends what [`Probes::enable_buggify`] began: the world is healed.
+    pub fn disable_buggify(&mut self) {
+        self.buggify.iter_mut().for_each(|point| point.enabled = false);
+    }
+
+    /// Switches points on for a fault, or off again: `by` is 1 or -1.
+    pub fn force_buggify(&mut self, seed: Seed, by: i32, wanted: impl Fn(&str) -> bool) {
+        for (probe, state) in PROBES.iter().zip(&mut self.buggify) {
+            if probe.kind == ProbeKind::Buggify && wanted(probe.name) {
+                state.forced = state.forced.saturating_add_signed(by);
+                state.key.get_or_insert_with(|| seed.key(Purpose::Buggify, probe.name));
+            }
+        }
+    }
+
+    /// Gives every point of `buggify!` the draws of another seed. Those that are on stay on.
+    pub fn reseed(&mut self, seed: Seed) {
+        for (probe, state) in PROBES.iter().zip(&mut self.buggify) {
+            if let Some(key) = &mut state.key {
+                *key = seed.key(Purpose::Buggify, probe.name);
+            }
+        }
+    }
+
+    /// Event counts by name, those above zero.
+    pub fn event_counts(&self) -> impl Iterator<Item = (&'static str, u64)> {
+        EVENTS.iter().zip(&self.events).filter(|(_, count)| **count > 0).map(|(kind, count)| (kind.name, *count))
+    }
+
+    /// The names of `sometimes!` and `reachable!` sites that held, sorted.
+    pub fn held(&self) -> Vec<&'static str> {
+        let mut held: Vec<&'static str> = PROBES
+            .iter()
+            .zip(&self.hits)
+            .filter(|(probe, hits)| matches!(probe.kind, ProbeKind::Sometimes | ProbeKind::Reachable) && **hits > 0)
+            .map(|(probe, _)| probe.name)
+            .collect();
+        held.sort_unstable();
+        held.dedup();
+        held
+    }
+
+    /// How often buggify points and known bugs fired.
+    pub fn fired(&self, kind: ProbeKind) -> u64 {
+        PROBES.iter().zip(&self.hits).filter(|(probe, _)| probe.kind == kind).map(|(_, hits)| hits).sum()
+    }
+}

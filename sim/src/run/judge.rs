@@ -1,0 +1,87 @@
+//! The third stage of a run: checks, expectations and metrics. A run in which nothing happened is a failure.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use super::phases::Ended;
+use crate::base::Failure;
+use crate::check::Verdict;
+use crate::metric::Metrics;
+use crate::scenario::plan::DECLARED;
+use crate::system::NamedCheck;
+use crate::world::{self, panics};
+
+/// A run with its verdict.
+pub(super) struct Judged<'a> {
+    pub ended: Ended<'a>,
+    /// The first failure names the run.
+    pub failures: Vec<Failure>,
+    /// The first failure, if the scenario declares all failures of the run. `failures` is empty then.
+    pub declared: Option<Failure>,
+    pub metrics: Metrics,
+}
+
+/// Whether a failure says that a check gave up.
+pub(super) fn is_unknown(failure: &Failure) -> bool {
+    failure.signature.starts_with("unknown:")
+}
+
+impl<'a> Ended<'a> {
+    pub fn judge(mut self) -> Judged<'a> {
+        let take_failures = || world::with(|world| std::mem::take(&mut world.failures));
+        let (prepared, finished) = (&self.prepared, &self.finished);
+        let mut failures = take_failures();
+        let metrics =
+            prepared.measures.of(finished, &prepared.director.strikes(), prepared.instance.client_role().as_deref());
+        failures.extend(prepared.instance.checks().into_iter().filter_map(|check| self.check(&check)));
+        // A check may use `always!`.
+        failures.extend(take_failures());
+        if finished.history.ok_count() == 0 {
+            let text = "no client operation completed: nothing was tested";
+            failures.push(Failure::new("vacuous:no-operation-completed", finished.end_ns, text));
+        }
+        // A failure may have ended the run before its dose was complete.
+        if failures.is_empty() {
+            failures = self.unmet_expectations();
+        }
+        // The earliest violation names the run; `unknown` is no violation, so it comes last.
+        failures.sort_by_key(|failure| (is_unknown(failure), failure.at_ns));
+        let is_declared =
+            |failure: &Failure| prepared.run.plan.expect.fails.iter().any(|declared| failure.is_of(declared));
+        let declared = if failures.iter().all(is_declared) { failures.drain(..).next() } else { None };
+        if declared.is_some() {
+            self.dose.insert(DECLARED.to_owned(), 1);
+        }
+        Judged { ended: self, failures, declared, metrics }
+    }
+
+    /// An error or a panic of a check is a failure, never a pass.
+    fn check(&self, NamedCheck { name, check }: &NamedCheck) -> Option<Failure> {
+        let end = self.finished.end_ns;
+        Some(match catch_unwind(AssertUnwindSafe(|| check(&self.finished))) {
+            Ok(Ok(Verdict::Pass)) => return None,
+            Ok(Ok(Verdict::Fail(violation))) => {
+                let (signature, at_ns) = (violation.signature(name), violation.at_ns.unwrap_or(end));
+                Failure { details: violation.details, ..Failure::new(signature, at_ns, violation.explanation) }
+            }
+            Ok(Ok(Verdict::Unknown(why))) => Failure::new(format!("unknown:{name}"), end, why),
+            Ok(Err(error)) => Failure::new(format!("check-error:{name}"), end, error),
+            Err(payload) => {
+                panics::failure(&format!("check-panic:{name}"), end, &format!("the check `{name}`"), payload.as_ref())
+            }
+        })
+    }
+
+    fn unmet_expectations(&self) -> Vec<Failure> {
+        let mut failures = Vec::new();
+        for (name, bounds) in &self.prepared.run.plan.expect.run {
+            let found = self.dose.get(name).copied().unwrap_or(0);
+            if !bounds.hold(found) {
+                // Skipped faults explain only a count that is too low.
+                let why = if bounds.is_exceeded(found) { String::new() } else { self.prepared.director.explain() };
+                let text = format!("expected `{name}` {bounds}, found {found}; {why}");
+                failures.push(Failure::new(format!("dose:{name}"), self.finished.end_ns, text.trim_end_matches("; ")));
+            }
+        }
+        failures
+    }
+}

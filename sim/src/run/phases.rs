@@ -1,0 +1,170 @@
+//! The second stage of a run: its phases, in order.
+//!
+//! 1. *set-up*: all nodes boot; `setup` workloads run until they are done.
+//! 2. *main*: faults strike, `main` workloads run.
+//! 3. *heal*: every fault is undone, every code-level fault point is off, every node is up.
+//! 4. *quiet*: the system must make progress. `main` workloads end and `final` ones follow; without `final` ones, each
+//!    client must complete an operation that it invoked after the heal.
+//!
+//! The first failure ends the run early.
+
+use super::clients::{Clients, Running};
+use super::liveness::{await_progress, await_workloads};
+use super::prepare::Prepared;
+use super::warnings;
+use crate::base::{Dose, Failure, NodeId, Phase};
+use crate::check::Finished;
+use crate::history::{self, History};
+use crate::probe::ProbeKind;
+use crate::scenario::ScenarioError;
+use crate::system;
+use crate::trace::record::Kind;
+use crate::world;
+
+/// A run whose code under test has been dropped.
+pub(super) struct Ended<'a> {
+    pub prepared: Prepared<'a>,
+    pub finished: Finished,
+    /// The digest of the world before its teardown, and the number of events in the digest.
+    pub world: u128,
+    pub events: u64,
+    pub dose: Dose,
+    pub held_probes: Vec<&'static str>,
+    pub warnings: Vec<String>,
+}
+
+impl Ended<'_> {
+    /// The client operations as text.
+    pub fn history(&self) -> Vec<history::Line> {
+        self.finished.history.lines(|node| self.finished.name_of(node))
+    }
+}
+
+impl<'a> Prepared<'a> {
+    /// Runs the phases, up to the beginning of `end` if that is the main phase.
+    pub fn execute(self, end: Option<Phase>) -> Result<Ended<'a>, ScenarioError> {
+        let healed_ns = self.phases(end)?;
+        Ok(self.end(healed_ns))
+    }
+
+    /// Returns the time of the heal, if the run gets there.
+    fn phases(&self, end: Option<Phase>) -> Result<Option<u64>, ScenarioError> {
+        let (table, director) = (&self.run.plan.run, &self.director);
+        let clients = self.boot()?;
+        let setup = clients.start(Phase::Setup, self)?;
+        if setup.left.get() > 0 {
+            record_phase("setup");
+            await_workloads(director, world::now() + table.setup.nanos(), &setup, "setup");
+        }
+        if world::has_failed() {
+            return Ok(None);
+        }
+
+        record_phase("main");
+        if end == Some(Phase::Main) {
+            return Ok(None);
+        }
+        director.begin_main(table.main.nanos());
+        let main = clients.start(Phase::Main, self)?;
+        let main_ends = world::now() + table.main.nanos();
+        // An idle world is no deadlock yet: paused and crashed nodes go on after the heal.
+        director.run_until(main_ends, &|| false);
+        if world::has_failed() {
+            return Ok(None);
+        }
+        world::with(|world| world.kernel.advance_to(main_ends));
+
+        record_phase("heal");
+        director.heal();
+        world::with(|world| world.probes.disable_buggify());
+        let healed = world::now();
+        self.quiet(&clients, &main, healed)?;
+        Ok(Some(healed))
+    }
+
+    fn boot(&self) -> Result<Clients, ScenarioError> {
+        let clients = Clients::new(system::of_role(&self.nodes, self.instance.client_role().as_deref()));
+        for (index, node) in self.nodes.iter().enumerate() {
+            let id = NodeId::new(index as u16);
+            let main = self.instance.boot(&node.role, None);
+            let main = main.map_err(|error| self.run.scenario.system_error(&self.run.plan, &error))?;
+            world::set_main(id, main.unwrap_or_else(|| clients.main(id)));
+            world::boot(id);
+        }
+        Ok(clients)
+    }
+
+    fn quiet(&self, clients: &Clients, main: &Running, healed: u64) -> Result<(), ScenarioError> {
+        let (plan, director) = (&self.run.plan, &self.director);
+        let deadline = healed + plan.run.quiet.nanos();
+        let has_final = plan.workloads.iter().any(|workload| workload.phase == Phase::Final);
+        if !has_final {
+            await_progress(director, plan.run.quiet, main);
+        }
+        main.stop.set(true);
+        if !world::has_failed() {
+            await_workloads(director, deadline, main, "main");
+        }
+        if has_final && !world::has_failed() {
+            record_phase("final");
+            await_workloads(director, deadline, &clients.start(Phase::Final, self)?, "final");
+        }
+        world::with(|world| {
+            if world.failures.is_empty() && !clients.nodes.iter().any(|&node| world.history.has_ok_since(node, healed))
+            {
+                let text = "no operation that was invoked after the heal completed, because no client was running \
+                            any more: give the scenario a workload with `phase = \"final\"`";
+                world.fail(Failure::new("vacuous:no-operation-after-heal", world.kernel.now, text));
+            }
+        });
+        Ok(())
+    }
+
+    /// Collects the results, then tears the world down: the teardown is no part of digest, dose or history.
+    fn end(self, healed_ns: Option<u64>) -> Ended<'a> {
+        let returned = warnings::returned(self.instance.client_role().as_deref());
+        world::bury();
+        let ended = world::with(|world| {
+            let history = std::mem::take(&mut world.history);
+            let mut dose: Dose = world.probes.event_counts().map(|(name, count)| (name.to_owned(), count)).collect();
+            let warnings = warnings::all(&self.run.description, &returned, &dose, &history);
+            world.effects.add_to(&mut dose);
+            if let fired @ 1.. = world.probes.fired(ProbeKind::Planted) {
+                dose.insert("planted".to_owned(), fired);
+            }
+            self.director.add_to(&mut dose);
+            count_operations(&history, &mut dose);
+            let (nodes, budget) = (self.nodes.clone(), self.run.plan.run.check_budget);
+            Ended {
+                prepared: self,
+                finished: Finished { history, end_ns: world.kernel.now, healed_ns, nodes, budget },
+                world: world.kernel.digest.value(),
+                events: world.kernel.digest.events(),
+                dose,
+                held_probes: world.probes.held(),
+                warnings,
+            }
+        });
+        world::end();
+        ended
+    }
+}
+
+fn record_phase(name: &'static str) {
+    world::with(|world| world.record(NodeId::HOST, Kind::Phase, |_| name.to_owned()));
+}
+
+/// Counts operations: `ops_ok`, `ops_failed`, `ops_unknown`, and `op.KIND.ok`.
+fn count_operations(history: &History, dose: &mut Dose) {
+    let mut counts = std::collections::BTreeMap::<_, u64>::new();
+    for entry in history.entries() {
+        let how = entry.ended.map_or(history::Ended::Unknown, |(_, how)| how);
+        *counts.entry((entry.kind, how.name())).or_default() += 1;
+    }
+    for ((kind, how), count) in counts {
+        *dose.entry(format!("ops_{how}")).or_default() += count;
+        if how == "ok" {
+            *dose.entry(format!("op.{kind}.ok")).or_default() += count;
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! The first stage of a run: from scenario and seed to a world whose nodes are ready to boot.
+
+use std::rc::Rc;
+
+use super::director::Director;
+use super::reseed::Reseed;
+use crate::base::seed::Seed;
+use crate::fault::Fault;
+use crate::kernel::CpuModel;
+use crate::metric::Measures;
+use crate::scenario::plan::{Panics, What};
+use crate::scenario::{self, Plan, Scenario, ScenarioError};
+use crate::system::{Description, DynSystem, Instance, NodeSpec, OPERATOR};
+use crate::trace::record::Recorder;
+use crate::world::{self, Config, World};
+
+/// The inputs of a run, with all values of the scenario drawn.
+pub(super) struct Run<'a> {
+    system: &'a dyn DynSystem,
+    pub description: Description,
+    pub scenario: &'a Scenario,
+    pub plan: Plan,
+    pub seed: u64,
+    /// The known bugs that are on, sorted.
+    pub planted: Vec<String>,
+}
+
+/// A run whose nodes and oracles are in the world. No node has booted yet.
+pub(super) struct Prepared<'a> {
+    pub run: &'a Run<'a>,
+    pub instance: Rc<dyn Instance>,
+    pub nodes: Vec<NodeSpec>,
+    pub measures: Measures,
+    pub director: Rc<Director>,
+    /// The enabled buggify points, sorted.
+    pub buggify: Vec<String>,
+}
+
+impl<'a> Run<'a> {
+    pub fn new(
+        system: &'a dyn DynSystem,
+        scenario: &'a Scenario,
+        seed: u64,
+        mut planted: Vec<String>,
+    ) -> Result<Self, ScenarioError> {
+        let description = system.description();
+        let plan = scenario.plan(seed)?.with_suggested(&description);
+        let seed = plan.frozen.as_ref().map_or(seed, |frozen| frozen.seed);
+        planted.extend(plan.frozen.iter().flat_map(|frozen| frozen.planted.clone()));
+        planted.sort_unstable();
+        planted.dedup();
+        Ok(Run { system, description, scenario, plan, seed, planted })
+    }
+
+    /// The settings of the run's world.
+    pub fn world(&self, recorder: Option<Recorder>) -> Config {
+        let table = &self.plan.run;
+        Config {
+            seed: Seed(self.seed),
+            policy: table.schedule,
+            cpu: CpuModel { poll: table.cpu_poll.duration(), wake_jitter: table.wake_jitter.duration() },
+            network: *self.plan.network.get_ref(),
+            disks: self.plan.disk,
+            planted: self.planted.clone(),
+            recorder,
+            ..Config::default()
+        }
+    }
+
+    /// Fills the world that this thread has entered.
+    pub fn prepare(&self, reseed: Option<Reseed>) -> Result<Prepared<'_>, ScenarioError> {
+        let Run { system, scenario, plan, .. } = self;
+        let instance = system.instantiate(plan.system_params()).map_err(|error| scenario.system_error(plan, &error))?;
+        let instance: Rc<dyn Instance> = Rc::from(instance);
+        let (nodes, client_role) = (instance.nodes(), instance.client_role());
+        self.check(instance.as_ref(), &nodes)?;
+        let buggify = world::with(|world| {
+            for node in &nodes {
+                let id = world.add_node(&node.name, &node.role, &node.group);
+                let is_server = Some(&node.role) != client_role.as_ref() && node.role != OPERATOR;
+                world.node(id).is_supervised = is_server && plan.run.panics == Panics::Restart;
+            }
+            self.enable_buggify(world)
+        });
+        // Listeners are called in this order: an invariant sees an event before a fault is triggered by it.
+        instance.install_invariants();
+        let measures = instance.install_measures();
+        let director = Director::new(instance.clone(), nodes.clone(), plan, Seed(self.seed), reseed);
+        Ok(Prepared { run: self, instance, nodes, measures, director, buggify })
+    }
+
+    fn enable_buggify(&self, world: &mut World) -> Vec<String> {
+        match &self.plan.frozen {
+            Some(frozen) => world.probes.enable_buggify(world.seed, Some(&frozen.buggify)),
+            None if self.plan.run.buggify => world.probes.enable_buggify(world.seed, None),
+            None => Vec::new(),
+        }
+    }
+
+    /// Checks the names and arguments that this seed has drawn.
+    fn check(&self, instance: &dyn Instance, nodes: &[NodeSpec]) -> Result<(), ScenarioError> {
+        let Run { scenario, plan, .. } = self;
+        scenario::check(scenario, plan, &self.description, nodes)?;
+        for workload in &plan.workloads {
+            let args = workload.args.as_ref().map(|args| args.get_ref().clone()).unwrap_or_default();
+            let read = instance.workload_args(workload.name.get_ref(), args);
+            read.map_err(|error| scenario.workload_error(workload, &error))?;
+        }
+        // A fault with unreadable arguments would otherwise restart nodes and change nothing, or do nothing at all.
+        for rule in &plan.faults {
+            for what in rule.what.get_ref().all() {
+                let read = match what {
+                    What::Fault(Fault::Reconfigure { with, .. }) => {
+                        nodes.iter().try_for_each(|node| instance.boot(&node.role, Some(with)).map(drop))
+                    }
+                    What::Fault(Fault::Action { name, args, .. }) => instance.action_args(name, args.clone()).map(drop),
+                    _ => Ok(()),
+                };
+                read.map_err(|error| scenario.action_error(rule, &error))?;
+            }
+        }
+        Ok(())
+    }
+}

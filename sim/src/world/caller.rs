@@ -1,0 +1,158 @@
+//! Who made a call: the innermost code that is neither this module's nor the standard library's.
+//!
+//! Code is known by its file. With the debug information that release builds have, many functions have no full name.
+
+use std::fmt::{self, Display, Formatter};
+
+/// A place in the code.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Site {
+    file: String,
+    line: u32,
+}
+
+/// The code that made a call.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Caller {
+    /// Where the call is, if the program has debug information.
+    call: Option<Site>,
+    /// Where the project's own code called the library that made the call.
+    from: Option<Site>,
+    /// Whether the call is made to print a backtrace or a panic.
+    pub reports: bool,
+}
+
+/// The files that report a call. They are never its caller.
+const REPORTERS: [&str; 3] = ["sim/src/boundary/", "sim/src/world/fatal.rs", "sim/src/api/task/overflow.rs"];
+
+/// The file that polls and drops the code under test. No frame outside of it belongs to a task.
+const DRIVER: &str = "sim/src/world/drive.rs";
+
+/// Finds the caller of an intercepted function, or the code that a signal has interrupted.
+pub(crate) fn caller() -> Caller {
+    caller_of(&REPORTERS)
+}
+
+/// Finds the caller of the code in these files.
+pub(super) fn caller_of(files: &[&str]) -> Caller {
+    let mut caller = Caller::default();
+    let (mut is_below, mut is_done) = (false, false);
+    backtrace::trace(|frame| {
+        backtrace::resolve_frame(frame, |symbol| {
+            let file = symbol.filename().map(|file| file.display().to_string()).unwrap_or_default();
+            if files.iter().any(|part| file.contains(part)) {
+                is_below = true;
+            } else if is_below && !is_done {
+                let name = symbol.name().map(|name| name.to_string()).unwrap_or_default();
+                is_done = caller.add(&name, file, symbol.lineno());
+            }
+        });
+        !is_done
+    });
+    caller
+}
+
+/// The line outside of the simulator that awaits what is being polled: the innermost one that waits for something of the
+/// simulator's.
+pub(super) fn awaiting() -> Option<String> {
+    let (mut site, mut is_polled) = (None, false);
+    backtrace::trace(|frame| {
+        backtrace::resolve_frame(frame, |symbol| {
+            let file = symbol.filename().map(|file| file.display().to_string()).unwrap_or_default();
+            is_polled |= file.contains(DRIVER);
+            let is_library = ["/registry/src/", "/git/checkouts/", "/vendor/", "sim/src/"];
+            if site.is_none() && !is_between(&file) && !is_library.iter().any(|part| file.contains(part)) {
+                site = symbol.lineno().map(|line| Site { file, line }.to_string());
+            }
+        });
+        site.is_none() && !is_polled
+    });
+    site
+}
+
+impl Caller {
+    /// Looks at the next function outwards. Returns whether the caller is known.
+    fn add(&mut self, name: &str, file: String, line: Option<u32>) -> bool {
+        if file.contains(DRIVER) {
+            return true;
+        }
+        self.reports |= is_report(name, &file);
+        let Some(line) = line.filter(|_| !is_between(&file)) else { return false };
+        let is_library = ["/registry/src/", "/git/checkouts/", "/vendor/"].iter().any(|folder| file.contains(folder));
+        let site = Site { file, line };
+        if self.call.is_none() {
+            self.call = Some(site);
+        } else if !is_library {
+            self.from = Some(site);
+        }
+        !is_library
+    }
+
+    /// Whether the program has no debug information of it.
+    pub fn is_unknown(&self) -> bool {
+        self.call.is_none()
+    }
+
+    /// The signature of a refused call. It names the project's own file if there is one.
+    pub fn signature(&self, call: &str) -> String {
+        let file = self.from.as_ref().or(self.call.as_ref()).map_or("?", |site| short(&site.file));
+        format!("boundary:{}:{file}", call.replace(' ', "-"))
+    }
+}
+
+/// Whether a function prints a backtrace or a panic, or says that memory is exhausted. It reads the program's own files for that.
+fn is_report(name: &str, file: &str) -> bool {
+    let catches = ["catch_unwind", "do_call", "try"].iter().any(|end| name.contains(end));
+    let is_of = |part: &str| file.contains(part);
+    is_of("/src/panicking.rs") && !catches
+        || is_of("/std/src/alloc.rs")
+        || is_of("/std/src/backtrace.rs")
+        || is_of("/library/backtrace/")
+        || is_of("/std/src/../../backtrace/")
+        || is_of("/backtrace-0.")
+}
+
+/// Whether a file is of the way from the project's code to the call: the standard library's, the C library's, or the cell of
+/// a run's world.
+fn is_between(file: &str) -> bool {
+    let is_std = file.starts_with("/rustc/") || file.contains("/rustlib/src/");
+    is_std || !file.ends_with(".rs") || file.contains("sim/src/world/") || file.contains("sim/src/kernel/")
+}
+
+impl Display for Caller {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let Some(call) = &self.call else { return write!(f, "at an unknown place") };
+        write!(f, "at {call}")?;
+        match &self.from {
+            Some(from) => write!(f, ", called at {from}"),
+            None => Ok(()),
+        }
+    }
+}
+
+impl Display for Site {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", short(&self.file), self.line)
+    }
+}
+
+/// Drops the path above the crate, which differs between machines.
+pub(super) fn short(file: &str) -> &str {
+    let folders = ["/src/", "/tests/", "/examples/", "/benches/"];
+    match folders.iter().filter_map(|folder| file.rfind(folder)).max() {
+        Some(at) => file[..at].rfind('/').map_or(file, |cut| &file[cut + 1..]),
+        None => file,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn paths_start_at_the_crate() {
+        assert_eq!(short("/home/me/work/systems/src/kv/server.rs"), "systems/src/kv/server.rs");
+        assert_eq!(short("systems/src/kv/server.rs"), "systems/src/kv/server.rs");
+        assert_eq!(short("/home/me/src/work/sim/tests/it/net.rs"), "sim/tests/it/net.rs");
+    }
+}

@@ -1,0 +1,92 @@
+//! The disks in the world: their operations, crashes and damage enter dose, digest and trace.
+
+use super::World;
+use crate::base::NodeId;
+use crate::base::seed::{SPREAD, fold};
+use crate::devices::disk::{Counts, Disk};
+use crate::trace::digest::{Tag, hash_bytes};
+use crate::trace::record::Kind;
+
+impl World {
+    #[inline]
+    pub fn disk_of(&mut self, node: NodeId) -> &mut Disk {
+        &mut self.disks[node.index()]
+    }
+
+    /// The node lost power.
+    pub fn crash_disk(&mut self, node: NodeId) {
+        let (counts, hash) = self.disk_of(node).crash();
+        self.effects.unsynced_bytes += counts.bytes;
+        self.effects.unsynced_names += counts.lost_names;
+        self.effects.kept_sectors += counts.kept;
+        self.effects.lost_sectors += counts.lost;
+        self.effects.torn += counts.torn;
+        self.effects.garbage += counts.garbage;
+        self.effects.kept_names += counts.kept_names;
+        self.kernel.hash(Tag::Disk, u64::from(node.0), hash);
+        let Counts { bytes, kept, lost, kept_names, lost_names, .. } = counts;
+        if kept + lost + kept_names + lost_names + bytes > 0 {
+            self.record(node, Kind::Disk, |_| {
+                let kept = format!("kept {kept} sectors and {kept_names} changes of names");
+                format!(
+                    "crash lost {bytes} unsynced bytes in {lost} sectors, and {lost_names} changes of names; {kept}"
+                )
+            });
+        }
+    }
+
+    /// The node's disk is replaced by an empty one.
+    pub fn wipe_disk(&mut self, node: NodeId) {
+        self.disk_of(node).wipe();
+        self.kernel.hash(Tag::Disk, u64::from(node.0), u64::MAX);
+    }
+
+    /// The disk of the running node.
+    #[inline]
+    pub fn disk(&mut self) -> &mut Disk {
+        let here = self.kernel.here();
+        self.disk_of(here)
+    }
+
+    /// Puts an operation into digest and trace. `which` and `what` stand for all that it was asked and answered.
+    #[inline]
+    pub fn record_disk_op(&mut self, op: &'static str, which: u64, what: u64, text: impl FnOnce() -> String) {
+        let here = self.kernel.here();
+        self.effects.disk_ops += 1;
+        let hash = fold(which ^ hash_bytes(op.as_bytes()), what ^ SPREAD);
+        self.kernel.hash(Tag::Disk, u64::from(here.0), hash);
+        self.record(here, Kind::Disk, |_| format!("{op} {}", text()).trim_end().to_owned());
+    }
+
+    /// Records a fault of the running node's device in digest and trace.
+    pub fn record_disk_fault(&mut self, what: &'static str) {
+        let here = self.kernel.here();
+        self.kernel.hash(Tag::Disk, u64::from(here.0), hash_bytes(what.as_bytes()));
+        self.record(here, Kind::Disk, |_| what.to_owned());
+    }
+
+    /// Flips one bit in each of some sectors of a disk.
+    pub fn rot(&mut self, node: NodeId, sectors: u64, files: &str) {
+        for (n, bit) in self.disk_of(node).pick(sectors, files) {
+            let hit = self.disk_of(node).corrupt(files, n, bit);
+            self.effects.rotten += 1;
+            self.record_damage(node, "rot", hit);
+        }
+    }
+
+    /// Makes some sectors of a disk unreadable.
+    pub fn spoil(&mut self, node: NodeId, sectors: u64, files: &str) {
+        for (n, _) in self.disk_of(node).pick(sectors, files) {
+            let hit = self.disk_of(node).spoil(files, n);
+            self.effects.bad_sectors += 1;
+            self.record_damage(node, "bad sector", hit);
+        }
+    }
+
+    fn record_damage(&mut self, node: NodeId, what: &'static str, hit: Option<(String, u64)>) {
+        let Some((path, sector)) = hit else { return };
+        let which = hash_bytes(what.as_bytes()) ^ hash_bytes(path.as_bytes()).rotate_left(1) ^ sector.rotate_left(2);
+        self.kernel.hash(Tag::Disk, u64::from(node.0), which);
+        self.record(node, Kind::Disk, |_| format!("{what} {path} sector {sector}"));
+    }
+}

@@ -1,0 +1,156 @@
+//! The loop that performs the kernel's steps.
+
+use std::mem::ManuallyDrop;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::task::{Context, Waker};
+use std::time::Duration;
+
+use super::{World, context, panics, waker, with};
+use crate::base::{Failure, NodeId};
+use crate::kernel::{BoxFuture, Current, Remains, Step, Stop, TaskId};
+use crate::trace::record::Kind;
+
+/// The steps that need the world released.
+enum Next {
+    Poll(BoxFuture, ManuallyDrop<Waker>),
+    Wake(Waker),
+    Bury,
+    Stop(Stop),
+}
+
+/// Runs the world until the clock would reach `horizon` nanoseconds. Each event is before it; a fault scheduled at the
+/// horizon therefore wins the tie against whatever else happens at that nanosecond.
+pub(crate) fn run_to(horizon: u64) -> Stop {
+    with(|world| world.kernel.horizon = horizon);
+    loop {
+        // One `catch_unwind` around the whole loop instead of one around each poll: a panic is rare, a poll is not.
+        match catch_unwind(AssertUnwindSafe(drive)) {
+            Ok(stop) => {
+                with(|world| {
+                    world.kernel.current = Current::HOST;
+                    world.std_clock.set(world.kernel.now);
+                });
+                return stop;
+            }
+            Err(payload) => {
+                panics::in_task(payload);
+                bury();
+            }
+        }
+    }
+}
+
+fn drive() -> Stop {
+    let mut polled = None;
+    loop {
+        match with(|world| world.next(polled.take())) {
+            Next::Poll(mut future, waker) => {
+                let done = future.as_mut().poll(&mut Context::from_waker(&waker)).is_ready();
+                polled = Some((future, done));
+            }
+            Next::Wake(waker) => waker.wake(),
+            Next::Bury => bury(),
+            Next::Stop(stop) => return stop,
+        }
+    }
+}
+
+/// Drops everything in the graveyard, each value as its owner. Destructors may add more.
+pub(crate) fn bury() {
+    let before = with(|world| world.kernel.current);
+    let mut batch = Vec::new();
+    loop {
+        with(|world| std::mem::swap(&mut batch, &mut world.kernel.graveyard));
+        if batch.is_empty() {
+            break;
+        }
+        for remains in batch.drain(..) {
+            let owner = match remains {
+                Remains::Future(owner, _) | Remains::Local(owner, _) => owner,
+                Remains::Waker(_) => before,
+            };
+            with(|world| world.kernel.current = owner);
+            let dropped = catch_unwind(AssertUnwindSafe(|| match remains {
+                Remains::Future(_, future) => drop(future),
+                Remains::Local(_, value) => drop(value),
+                Remains::Waker(waker) => drop(waker),
+            }));
+            if let Err(payload) = dropped {
+                panics::in_destructor(owner, payload);
+            }
+        }
+    }
+    with(|world| {
+        // The panic of a destructor may have killed the node whose poll is in progress.
+        let is_up = world.kernel.live_incarnation(before.node) == Some(before.incarnation);
+        world.kernel.current = Current { alive: before.alive && is_up, ..before };
+    });
+}
+
+impl World {
+    /// Ends the last poll, and performs steps until one needs the world released.
+    #[inline(always)]
+    fn next(&mut self, polled: Option<(BoxFuture, bool)>) -> Next {
+        if let Some((future, done)) = polled {
+            self.kernel.polled(future, done);
+        }
+        loop {
+            match self.kernel.next() {
+                Step::Poll { future, spins } => {
+                    self.observations = 0;
+                    self.std_clock.set(self.kernel.now);
+                    return Next::Poll(future, waker::of_current(&self.kernel, spins));
+                }
+                Step::Deliver(message) => {
+                    if let Some(waker) = self.deliver(message.cast()) {
+                        return Next::Wake(waker);
+                    }
+                }
+                Step::Stalled => self.effects.stalled += 1,
+                Step::Livelock(node, task) => self.livelock(node, task),
+                Step::Wake(waker) => return Next::Wake(waker),
+                Step::Bury => return Next::Bury,
+                Step::Stop(stop) => return Next::Stop(stop),
+            }
+        }
+    }
+
+    #[cold]
+    fn livelock(&mut self, node: NodeId, task: TaskId) {
+        let place = self.kernel.spawned_at(task).map(ToString::to_string).unwrap_or_default();
+        let name = self.nodes[node.index()].name.clone();
+        let polls = self.kernel.livelock_polls;
+        let awaiting = context(|context| context.awaiting.take());
+        let awaiting = awaiting.map_or(String::new(), |place| format!(", which awaits something at {place}"));
+        self.record(node, Kind::Failure, |_| "livelock".into());
+        self.fail(Failure::new(
+            format!("livelock:{}", self.nodes[node.index()].role),
+            self.kernel.now,
+            format!(
+                "{name} was polled {polls} times without once being idle; last by the task spawned at {place}{awaiting}"
+            ),
+        ));
+    }
+}
+
+/// The clock behind std's `Instant` and `SystemTime`, which madsim keeps.
+pub(super) struct StdClock {
+    handle: madsim::time::TimeHandle,
+    /// Its reading, in nanoseconds since the run began.
+    shown: u64,
+}
+
+impl StdClock {
+    pub fn new() -> StdClock {
+        StdClock { handle: madsim::time::TimeHandle::current(), shown: 0 }
+    }
+
+    /// Follows true time, before any code runs that could read the clock.
+    #[inline]
+    fn set(&mut self, now: u64) {
+        if self.shown < now {
+            self.handle.advance(Duration::from_nanos(now - self.shown));
+            self.shown = now;
+        }
+    }
+}

@@ -1,0 +1,168 @@
+//! Observations in the world: an event gets its coordinates, enters digest and trace, and reaches its listeners.
+
+use std::fmt::Debug;
+use std::rc::Rc;
+
+use super::{World, guarded, try_with, with};
+use crate::base::{Failure, GroupId, NodeId, Violation};
+use crate::observation::event::{AnyEvent, Event, EventKind, Moment};
+use crate::observation::listeners::{Scope, Subscription};
+use crate::trace::digest::Tag;
+use crate::trace::record::Kind;
+
+/// A point inside a poll at which a fault can strike: an event, or the invocation of an operation.
+pub(crate) struct Observation {
+    pub moment: Moment,
+    is_struck: bool,
+}
+
+impl Observation {
+    /// Applies the frozen fault with these coordinates, if there is one. The world must be released.
+    pub fn strike_if_due(self) {
+        if self.is_struck
+            && let Some(strike) = with(|world| world.listeners.strike.clone())
+        {
+            strike(&self.moment);
+        }
+    }
+}
+
+impl World {
+    /// Counts an observation of the running node, about `group` or its home group. A crashed node observes nothing.
+    #[inline]
+    pub fn next_observation(&mut self, group: Option<GroupId>) -> Option<Observation> {
+        let node = self.kernel.here();
+        if !self.kernel.current.alive {
+            return None;
+        }
+        self.observations += 1;
+        if let Some(group) = group {
+            self.node(node).join(group);
+        }
+        let moment = self.moment(node, group);
+        Some(Observation { moment, is_struck: self.strike == Some((moment.poll, moment.observation)) })
+    }
+
+    /// The present moment on a node. Its coordinates (poll, observation) let a frozen fault strike at the same place again.
+    #[inline]
+    pub fn moment(&self, node: NodeId, group: Option<GroupId>) -> Moment {
+        Moment {
+            at_ns: self.kernel.now,
+            node,
+            group: group.unwrap_or_else(|| self.nodes[node.index()].home()),
+            incarnation: self.kernel.incarnation(node),
+            poll: self.kernel.polls,
+            observation: if self.kernel.current.node == NodeId::HOST { 0 } else { self.observations },
+        }
+    }
+
+    #[inline]
+    fn record_event(&mut self, kind: &'static EventKind, moment: &Moment, hash: u64, text: Option<String>) {
+        let Moment { node, group, .. } = *moment;
+        self.kernel.hash(Tag::Observe, u64::from(node.0), hash ^ self.probes.count(kind));
+        if let Some(text) = text {
+            self.record(node, Kind::Event, |world| {
+                let is_home = world.nodes[node.index()].home() == group;
+                let of = if is_home { String::new() } else { format!(" of {}", world.group_name(group)) };
+                format!("{}{of} {}", kind.name, world.show(&text)).trim_end().to_owned()
+            });
+        }
+    }
+
+    /// A value's `Debug` text on one line, with nodes by name and without the type's name: `{ view: 3, primary: server-0 }`.
+    fn show(&self, text: &str) -> String {
+        let text = match text.find(" { ") {
+            Some(at) if text[..at].chars().all(char::is_alphanumeric) => &text[at + 1..],
+            _ if text.chars().all(char::is_alphanumeric) => "",
+            _ => text,
+        };
+        // `NodeId` prints as `node 3`.
+        let mut out = String::new();
+        let mut rest = text;
+        while let Some(at) = rest.find("node ") {
+            let digits = rest[at + 5..].bytes().take_while(u8::is_ascii_digit).count();
+            out.push_str(&rest[..at]);
+            match rest[at + 5..at + 5 + digits].parse() {
+                Ok(index) => out.push_str(&self.name_of(NodeId(index))),
+                Err(_) => out.push_str("node "),
+            }
+            rest = &rest[at + 5 + digits..];
+        }
+        out + rest
+    }
+}
+
+/// The text of a value, if a recorder shows lines of this kind. `Debug` is code under test, so it runs with the world released.
+#[inline]
+pub(crate) fn format_if_shown(kind: Kind, value: &dyn Debug) -> Option<String> {
+    try_with(|world| world.kernel.shows(kind))?.then(|| format!("{value:?}"))
+}
+
+/// Calls `listener` at each event of a kind. `owner` names the invariant that a violation belongs to. An [`announce`]d event reaches a
+/// listener of scope [`Scope::Group`] once for each group of the node.
+pub(crate) fn subscribe(
+    kind: &'static EventKind,
+    owner: &'static str,
+    scope: Scope,
+    listener: impl Fn(&Moment, &dyn AnyEvent) -> Result<(), Violation> + 'static,
+) {
+    with(|world| world.listeners.subscribe(kind, Subscription { owner, scope, listener: Rc::new(listener) }));
+}
+
+/// Reports an event of the running node. Does nothing outside of a simulation.
+pub(crate) fn observe(kind: &'static EventKind, group: Option<GroupId>, event: &dyn AnyEvent) {
+    let (hash, text) = (event.hashed(), format_if_shown(Kind::Event, event));
+    let observed = try_with(|world| {
+        let observation = world.next_observation(group)?;
+        world.record_event(kind, &observation.moment, hash, text);
+        Some((observation, world.listeners.of(kind)))
+    });
+    let Some((observation, subscriptions)) = observed.flatten() else { return };
+    if let Some(subscriptions) = subscriptions {
+        publish(&subscriptions, &observation.moment, event, &[observation.moment.group]);
+    }
+    observation.strike_if_due();
+}
+
+/// Reports an event of the simulator about `node`: a boot or a crash.
+pub(super) fn announce<E: Event>(node: NodeId, event: &E) {
+    let (hash, text) = (event.hashed(), format_if_shown(Kind::Event, event));
+    let heard = with(|world| {
+        let moment = world.moment(node, None);
+        world.record_event(E::kind(), &moment, hash, text);
+        Some((world.listeners.of(E::kind())?, moment, world.node(node).groups.clone()))
+    });
+    if let Some((subscriptions, moment, groups)) = heard {
+        publish(&subscriptions, &moment, event, &groups);
+    }
+}
+
+/// Calls the listeners to an event about `groups`. The world is released, since they may resolve selectors and apply faults.
+fn publish(subscriptions: &[Subscription], moment: &Moment, event: &dyn AnyEvent, groups: &[GroupId]) {
+    for Subscription { owner, scope, listener } in subscriptions {
+        let tell = |moment: &Moment| {
+            let found = guarded(&format_args!("`{owner}`, which listens to events,"), || listener(moment, event));
+            if let Some(Err(violation)) = found {
+                fail(owner, *scope, moment, &violation);
+            }
+        };
+        match scope {
+            Scope::System => tell(moment),
+            Scope::Group => groups.iter().for_each(|&group| tell(&Moment { group, ..*moment })),
+        }
+    }
+}
+
+#[cold]
+fn fail(owner: &'static str, scope: Scope, moment: &Moment, violation: &Violation) {
+    with(|world| {
+        let (node, group) = (world.name_of(moment.node), world.group_name(moment.group));
+        // The group of a role's name says nothing that the node's name does not.
+        let is_default =
+            scope == Scope::System || world.nodes.get(moment.node.index()).is_some_and(|node| node.role == group);
+        let of = if is_default { String::new() } else { format!(", of {group}") };
+        let text = format!("{node}{of}: {}", violation.explanation);
+        let failure = Failure::new(violation.signature(owner), moment.at_ns, text);
+        world.fail(Failure { heard: world.listeners.heard_by(owner), ..failure });
+    });
+}

@@ -1,0 +1,113 @@
+//! Boots and crashes of nodes, and the end of a run.
+
+use std::panic::Location;
+
+use super::events::announce;
+use super::{RoleMain, World, bury, with};
+use crate::base::NodeId;
+use crate::kernel::{BoxFuture, Remains};
+use crate::observation::event::{Booted, Crashed};
+use crate::trace::digest::Tag;
+use crate::trace::record::Kind;
+
+/// The kinds of crash.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Crash {
+    /// The process is killed. The page cache keeps its writes.
+    Process,
+    /// The machine loses power, and may lose unsynced writes.
+    Power,
+    /// The machine is lost with its disk.
+    Disk,
+}
+
+impl World {
+    /// Ends the incarnation of a node, if it is up. The order is part of every digest: the digest's own entry, then the tasks in spawn
+    /// order, the node-locals and the sockets.
+    pub(super) fn kill(&mut self, id: NodeId) {
+        let Some(incarnation) = self.kernel.live_incarnation(id) else { return };
+        let node = &mut self.nodes[id.index()];
+        self.kernel.hash(Tag::Kill, u64::from(id.0), u64::from(incarnation));
+        let owner = self.kernel.stop_cpu(id);
+        self.kernel.graveyard.extend(node.locals.drain(..).map(|(_, value)| Remains::Local(owner, value)));
+        node.sockets.close().into_iter().for_each(|waker| self.kernel.discard(Some(waker)));
+    }
+
+    /// Crashes one node, and returns the event to announce. A node that is down can still lose its disk.
+    fn crash(&mut self, node: NodeId, crash: Crash) -> Option<Crashed> {
+        let is_up = self.kernel.is_up(node);
+        let text = match (crash, is_up) {
+            (Crash::Process, true) => "killed",
+            (Crash::Power, true) => "crash",
+            (Crash::Disk, true) => "crash, disk lost",
+            (Crash::Disk, false) => "disk lost",
+            (_, false) => return None,
+        };
+        self.record(node, Kind::Node, |_| text.to_owned());
+        let (killed, wiped) = (crash == Crash::Process, crash == Crash::Disk);
+        if is_up {
+            self.effects.ops_in_flight_at_crash += self.history.in_flight();
+            self.kill(node);
+            if !killed {
+                self.crash_disk(node);
+            }
+        }
+        if wiped {
+            self.wipe_disk(node);
+        }
+        Some(Crashed { incarnation: self.kernel.incarnation(node), killed, wiped })
+    }
+}
+
+/// Sets the code of a node, for its next boot.
+pub(crate) fn set_main(node: NodeId, main: RoleMain) {
+    drop(with(|world| world.node(node).main.replace(main)));
+}
+
+/// Crashes nodes, all at once: listeners get the events when all are down. The futures are dropped now, or at the end of the current
+/// poll if that belongs to one of the nodes.
+pub(crate) fn crash(nodes: &[NodeId], crash: Crash) {
+    let (is_polled, events): (bool, Vec<_>) = with(|world| {
+        let current = world.kernel.current.node;
+        let is_polled = nodes.contains(&current) && world.kernel.is_up(current);
+        (is_polled, nodes.iter().filter_map(|&node| Some((node, world.crash(node, crash)?))).collect())
+    });
+    if !is_polled {
+        bury();
+    }
+    events.iter().for_each(|(node, event)| announce(*node, event));
+}
+
+/// Boots a node, if it is down and has code.
+#[track_caller]
+pub(crate) fn boot(node: NodeId) {
+    let place = Location::caller();
+    let incarnation = with(|world| {
+        let main = world.node(node).main.clone().filter(|_| !world.kernel.is_up(node))?;
+        let incarnation = world.kernel.start_cpu(node);
+        world.kernel.hash(Tag::Boot, u64::from(node.0), u64::from(incarnation));
+        world.record(node, Kind::Node, |_| format!("boot (incarnation {incarnation})"));
+        // The closure is code of the node, so it is called inside the first poll.
+        world.kernel.spawn_on(node, Box::pin(async move { main().await }), place);
+        Some(incarnation)
+    });
+    if let Some(incarnation) = incarnation {
+        announce(node, &Booted { incarnation });
+    }
+}
+
+/// Starts a task on a node that is up, from outside: a workload or an action.
+#[track_caller]
+pub(crate) fn spawn_on(node: NodeId, future: BoxFuture) {
+    let place = Location::caller();
+    with(|world| world.kernel.spawn_on(node, future, place));
+}
+
+/// Drops all values of the code under test, nodes in order. Their destructors find the world released, and have no effect.
+pub(crate) fn end() {
+    with(|world| (0..world.nodes.len() as u16).for_each(|node| world.kill(NodeId(node))));
+    bury();
+    drop(with(|world| std::mem::take(&mut world.listeners)));
+    drop(with(|world| std::mem::take(&mut world.history)));
+    drop(with(|world| world.nodes.iter_mut().filter_map(|node| node.main.take()).collect::<Vec<_>>()));
+}

@@ -1,0 +1,185 @@
+//! The world of one run: the kernel, the devices and the observations, and all that couples them.
+//!
+//! Code on a node reaches the [`World`] through [`with`], which borrows it from the one thread-local of a run. Methods of `World` never
+//! run code under test. The free functions of this module do, and release the world first.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `context` | the thread-local |
+//! | `drive`, `waker` | the loop that performs the kernel's steps |
+//! | `nodes`, `lifecycle` | nodes and groups; boots and crashes |
+//! | `network`, `disks` | the devices, joined to schedule, dose, digest and trace |
+//! | `events`, `log` | events on their way to listeners; log lines on their way to the trace |
+//! | `panics`, `fatal`, `caller` | failures of the code under test, with node, task and source line |
+//!
+//! # Contracts
+//!
+//! Each contract has a test with its name in `sim/tests/it/kernel`.
+//!
+//! - *No user code runs while a kernel structure is borrowed.* Polls, drops, foreign wakers, invariants and selectors
+//!   are all called with the world released; values to drop wait in the graveyard until then.
+//! - *A crash drops all futures of the node at once*, in spawn order. Their destructors run on a crashed node, where sends,
+//!   spawns, sleeps and panics have no effect.
+//! - *A crash at an `observe!` takes effect there*: the rest of that poll has no effect.
+//! - *Nothing of an old incarnation reaches the new one*: no task, timer, socket, mailbox, reply or disk completion.
+//!   (Datagrams that peers sent are the network's, not the incarnation's: they may arrive after a restart.)
+//! - *Timers cancel on drop*, and have nanosecond resolution without a floor.
+//! - *A panic in a task is never lost*: it becomes a failure with node, virtual time and source location, also when the
+//!   task's handle was dropped, also in a destructor on a live node.
+//! - *A livelock ends*: a node that never idles for [`LIVELOCK_POLLS`] polls is a failure.
+//! - *Wakers are safe anywhere*: on another thread and after the run they do nothing.
+//! - *Everything is dropped at the end of a run.*
+
+pub(crate) mod caller;
+mod context;
+mod disks;
+mod drive;
+mod events;
+pub(crate) mod fatal;
+mod lifecycle;
+pub(crate) mod log;
+mod network;
+mod nodes;
+pub(crate) mod panics;
+mod waker;
+
+pub(crate) use context::{Passing, context, enter, try_with, with, with_if_released};
+pub(crate) use drive::{bury, run_to};
+pub(crate) use events::{format_if_shown, observe, subscribe};
+pub(crate) use lifecycle::{Crash, boot, crash, end, set_main, spawn_on};
+pub use nodes::RoleMain;
+pub(crate) use panics::guarded;
+
+use crate::base::seed::Seed;
+use crate::base::{Effects, Failure, NodeId, content};
+use crate::devices::disk::{Disk, DiskConfig};
+use crate::devices::net::{LinkConfig, Net};
+use crate::kernel::{CpuModel, Kernel, LIVELOCK_POLLS, Policy};
+use crate::observation::history::History;
+use crate::observation::listeners::Listeners;
+use crate::observation::probe::Probes;
+use crate::trace::digest::{Tag, hash_bytes};
+use crate::trace::record::{Kind, Recorder};
+use drive::StdClock;
+use nodes::{Group, Node};
+
+/// The settings of a world.
+#[derive(Debug)]
+pub(crate) struct Config {
+    pub seed: Seed,
+    pub policy: Policy,
+    pub cpu: CpuModel,
+    pub livelock_polls: u32,
+    pub network: LinkConfig,
+    pub disks: DiskConfig,
+    /// The known bugs that are on.
+    pub planted: Vec<String>,
+    pub recorder: Option<Recorder>,
+}
+
+impl Default for Config {
+    fn default() -> Config {
+        Config {
+            seed: Seed(0),
+            policy: Policy::default(),
+            cpu: CpuModel::default(),
+            livelock_polls: LIVELOCK_POLLS,
+            network: LinkConfig::default(),
+            disks: DiskConfig::default(),
+            planted: Vec::new(),
+            recorder: None,
+        }
+    }
+}
+
+/// The whole state of one run, except the future that is being polled.
+pub(crate) struct World {
+    pub seed: Seed,
+    pub kernel: Kernel,
+    pub nodes: Vec<Node>,
+    pub groups: Vec<Group>,
+    pub net: Net,
+    /// By node.
+    pub disks: Vec<Disk>,
+    pub probes: Probes,
+    pub history: History,
+    pub listeners: Listeners,
+    pub effects: Effects,
+    pub failures: Vec<Failure>,
+    /// Supervised nodes that have panicked and are not killed yet.
+    pub panicked: Vec<NodeId>,
+    /// Whether each successful operation halts the kernel, because the host waits for progress.
+    pub halts_at_progress: bool,
+    /// The coordinates (poll, observation) of the next frozen fault that strikes in the middle of a poll.
+    pub strike: Option<(u64, u32)>,
+    /// The number of faults applied so far, which is the id of the latest fault.
+    pub injected: u32,
+    /// The number of calls to the machine that were refused after the run had failed.
+    pub refused: u32,
+    /// The number of observations in the current poll.
+    observations: u32,
+    disk_config: DiskConfig,
+    std_clock: StdClock,
+}
+
+impl World {
+    #[inline(never)]
+    fn new(config: Config) -> Box<World> {
+        let mut world = Box::new(World {
+            seed: config.seed,
+            kernel: Kernel::new(config.seed, waker::of_new_run()),
+            nodes: Vec::new(),
+            groups: Vec::new(),
+            net: Net::new(config.seed, config.network),
+            disks: Vec::new(),
+            probes: Probes::new(),
+            history: History::default(),
+            listeners: Listeners::default(),
+            effects: Effects::default(),
+            failures: Vec::new(),
+            panicked: Vec::new(),
+            halts_at_progress: false,
+            strike: None,
+            injected: 0,
+            refused: 0,
+            observations: 0,
+            disk_config: config.disks,
+            std_clock: StdClock::new(),
+        });
+        world.kernel.configure(config.policy, config.cpu);
+        world.kernel.livelock_polls = config.livelock_polls;
+        world.probes.plant(&config.planted);
+        if let Some(recorder) = config.recorder {
+            content::begin();
+            world.kernel.recorder = Some(Box::new(recorder));
+        }
+        world
+    }
+
+    /// Writes a line of trace if a recorder wants it. Otherwise `text` is not called.
+    #[inline]
+    pub fn record(&mut self, node: NodeId, kind: Kind, text: impl FnOnce(&Self) -> String) {
+        if self.kernel.shows(kind) {
+            let text = text(self);
+            self.kernel.write(node, kind, text, None, None);
+        }
+    }
+
+    /// Records a failure. The first one halts the run.
+    pub fn fail(&mut self, failure: Failure) {
+        self.kernel.hash(Tag::Failure, 0, hash_bytes(failure.signature.as_bytes()));
+        self.record(NodeId::HOST, Kind::Failure, |_| format!("{}: {}", failure.signature, failure.explanation));
+        self.failures.push(failure);
+        self.kernel.halted = true;
+    }
+}
+
+/// True time: nanoseconds since the run began.
+pub(crate) fn now() -> u64 {
+    with(|world| world.kernel.now)
+}
+
+/// Whether the run has a failure.
+pub(crate) fn has_failed() -> bool {
+    with(|world| !world.failures.is_empty())
+}

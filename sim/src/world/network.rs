@@ -1,0 +1,111 @@
+//! The network in the world: the kernel schedules its messages, and they enter dose, digest and trace.
+
+use std::task::Waker;
+
+use super::World;
+use crate::base::seed::Draw;
+use crate::base::{Addr, NodeId, content};
+use crate::devices::net::{Arrival, Loss, Message, MessageId};
+use crate::trace::digest::Tag;
+use crate::trace::record::{self, Kind};
+
+impl World {
+    /// Sends a datagram from the running node. On a crashed node it has no effect.
+    pub fn send(&mut self, from_port: u16, to: Addr, payload: Vec<u8>) {
+        let from = self.kernel.here().port(from_port);
+        if !self.kernel.current.alive {
+            return;
+        }
+        assert!(to.node.index() < self.nodes.len(), "sim: sent to {to}, which is no node of the cluster");
+        let mut message = Message::new(from, self.kernel.current.incarnation, to, payload);
+        self.kernel.hash(Tag::Send, route(&message), message.checksum);
+        if let Some(recorder) = &mut self.kernel.recorder {
+            message.number = recorder.next_message();
+            self.record_message(Kind::Send, &message, None);
+        }
+        let now = self.kernel.now;
+        let schedule = |at, order, id: MessageId| self.kernel.deliver_at(at, order, id.cast());
+        if let Err((message, loss)) = self.net.send(now, message, &mut self.effects, schedule) {
+            self.lose(&message, loss);
+        }
+    }
+
+    /// Ends the flight of a message. Returns the receiver's waker if it is foreign.
+    #[inline(never)]
+    pub(super) fn deliver(&mut self, id: MessageId) -> Option<Waker> {
+        match self.net.arrive(id, |node| self.kernel.live_incarnation(node)) {
+            Arrival::Delivered(message) => return self.receive(message),
+            Arrival::Held => self.effects.held += 1,
+            Arrival::Lost(message, loss) => self.lose(&message, loss),
+        }
+        None
+    }
+
+    #[inline]
+    fn receive(&mut self, mut message: Message) -> Option<Waker> {
+        self.kernel.hash(Tag::Deliver, route(&message), message.checksum);
+        let arrival = if message.number == 0 { 0 } else { self.record_arrival(&message) };
+        match self.node(message.to.node).sockets.receive(message.from, message.to.port, message.payload, arrival) {
+            Ok(waker) => self.kernel.wake_waker(waker?),
+            Err(payload) => {
+                message.payload = payload;
+                self.lose(&message, Loss::NotBound);
+                None
+            }
+        }
+    }
+
+    /// Undoes one clog. After the last clog, the held messages arrive in one burst, in their order.
+    pub fn unclog(&mut self, from: NodeId, to: NodeId) {
+        let link = self.net.link(from, to);
+        link.clogged -= 1;
+        if link.clogged == 0 {
+            link.held.drain(..).for_each(|id| self.kernel.deliver_at(self.kernel.now, Draw(0), id.cast()));
+        }
+    }
+
+    fn lose(&mut self, message: &Message, loss: Loss) {
+        *loss.counter(&mut self.effects) += 1;
+        self.kernel.hash(Tag::Drop, route(message), loss as u64);
+        if message.number != 0 {
+            self.record_message(Kind::Drop, message, Some(loss));
+        }
+    }
+
+    /// Returns the number of the record, which the mailbox keeps for the causes of the receiving task.
+    #[cold]
+    fn record_arrival(&mut self, message: &Message) -> u32 {
+        self.record_message(Kind::Recv, message, None);
+        self.kernel.recorder.as_mut().and_then(|recorder| recorder.causes()).map_or(0, |causes| causes.arrival())
+    }
+
+    /// `#17 -> server-0:2 request Put { key: "k", value: "v" }`
+    #[cold]
+    fn record_message(&mut self, kind: Kind, message: &Message, loss: Option<Loss>) {
+        if !self.kernel.shows(kind) {
+            return;
+        }
+        let Message { from, to, number, ref payload, .. } = *message;
+        let (arrow, peer) = if kind == Kind::Recv { ("<-", from) } else { ("->", to) };
+        let said = content::of(payload).filter(|said| !said.text.is_empty());
+        let (name, content) = match said {
+            Some(said) => (said.name.clone(), said.text.clone()),
+            None => (String::new(), format!("{} bytes", payload.len())),
+        };
+        let lost = loss.map(|loss| loss.why().to_owned());
+        let why = lost.as_ref().map_or(String::new(), |why| format!("{why}: "));
+        let text = format!("#{number} {arrow} {}:{} {why}{content}", self.name_of(peer.node), peer.port);
+        let keeps =
+            kind == Kind::Send && self.kernel.recorder.as_ref().is_some_and(|recorder| recorder.wants_payloads());
+        let payload = if keeps { payload.to_vec() } else { Vec::new() };
+        let message = record::Message { number: u64::from(number), from, to, name, content, lost, payload };
+        let node = if kind == Kind::Recv { to.node } else { from.node };
+        self.kernel.write(node, kind, text, Some(message), None);
+    }
+}
+
+/// Sender, receiver and port, as they enter the digest.
+#[inline]
+fn route(message: &Message) -> u64 {
+    u64::from(message.from.node.0) << 32 | u64::from(message.to.node.0) << 16 | u64::from(message.to.port)
+}
