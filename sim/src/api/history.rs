@@ -1,4 +1,4 @@
-//! The history: what clients invoked, and what they were answered.
+//! The history: the invocations of clients, and their outcomes.
 //!
 //! An operation begins with [`invoke`] and ends with one of [`Call::ok`], [`Call::fail`] (it certainly did not happen) and
 //! [`Call::unknown`] (it may have, or may yet). A call that is dropped is unknown. A process (in the sense of

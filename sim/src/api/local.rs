@@ -1,4 +1,4 @@
-//! Per-node state: what a `static` or a `thread_local!` is to a process.
+//! Per-node state: the counterpart of a process's `static` or `thread_local!`.
 
 use std::rc::Rc;
 

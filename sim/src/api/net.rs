@@ -24,7 +24,7 @@ use crate::world::{self, World};
 pub struct Datagram {
     /// The sender's address.
     pub from: Addr,
-    /// Its bytes, checksum verified.
+    /// The bytes, with their checksum verified.
     pub payload: Vec<u8>,
 }
 

@@ -90,7 +90,7 @@ pub mod watch {
     }
 
     impl<T> Sender<T> {
-        /// Sets the value and wakes those who wait.
+        /// Sets the value and wakes the waiting receivers.
         pub fn send(&self, value: T) {
             let old = self.0.value.replace(value);
             self.0.version.set(self.0.version.get() + 1);

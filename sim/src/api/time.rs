@@ -58,12 +58,12 @@ impl Instant {
         self.0.checked_sub(earlier.0).map(Duration::from_nanos)
     }
 
-    /// So much later; `None` after the end of time, 584 years into the run.
+    /// Adds a duration; `None` after the end of time, 584 years into the run.
     pub fn checked_add(self, by: Duration) -> Option<Instant> {
         self.0.checked_add(u64::try_from(by.as_nanos()).ok()?).map(Instant)
     }
 
-    /// So much earlier; `None` before the beginning of the run.
+    /// Subtracts a duration; `None` before the beginning of the run.
     pub fn checked_sub(self, by: Duration) -> Option<Instant> {
         self.0.checked_sub(u64::try_from(by.as_nanos()).ok()?).map(Instant)
     }
@@ -118,7 +118,7 @@ pub struct SystemTime(i64);
 const EPOCH_NS: i64 = 1_767_225_600_000_000_000;
 
 impl SystemTime {
-    /// What the node's wall clock shows now.
+    /// The reading of the node's wall clock.
     pub fn now() -> SystemTime {
         world::with(|world| {
             let error = world.kernel.clock(world.kernel.here()).wall_error(world.kernel.now);
@@ -148,12 +148,12 @@ impl SystemTime {
         SystemTime::now().duration_since(self)
     }
 
-    /// So much later; `None` if that is after the year 2262.
+    /// Adds a duration; `None` after the year 2262.
     pub fn checked_add(self, by: Duration) -> Option<SystemTime> {
         self.0.checked_add(i64::try_from(by.as_nanos()).ok()?).map(SystemTime)
     }
 
-    /// So much earlier; `None` if that is before the year 1677.
+    /// Subtracts a duration; `None` before the year 1677.
     pub fn checked_sub(self, by: Duration) -> Option<SystemTime> {
         self.0.checked_sub(i64::try_from(by.as_nanos()).ok()?).map(SystemTime)
     }
@@ -212,7 +212,7 @@ pub struct Sleep {
 }
 
 impl Sleep {
-    /// When it will complete.
+    /// The time at which the sleep completes.
     pub fn deadline(&self) -> Instant {
         self.deadline
     }
@@ -386,7 +386,7 @@ impl Interval {
         self.sleep.reset(now() + self.period);
     }
 
-    /// Chooses what happens after a late tick.
+    /// Sets the behaviour after a late tick.
     pub fn set_missed_tick_behavior(&mut self, behavior: MissedTickBehavior) {
         self.missed = behavior;
     }

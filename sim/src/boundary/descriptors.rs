@@ -1,7 +1,7 @@
-//! The open files of code that blocks, as the C library tells of them: numbers, positions, directories and locks on top of
-//! [`crate::fs`].
+//! The C library's view of simulated files: descriptors, positions, directories and locks on top of [`crate::fs`].
 //!
-//! A node is one process with one disk, whose root is `/` and the working directory. What a table holds ends with its node's incarnation.
+//! A node is one process with one disk, whose root `/` is the working directory. A descriptor table ends with its node's
+//! incarnation.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -14,17 +14,17 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use crate::fs::{self, File, Metadata, OpenOptions};
 use crate::task::block_on;
 
-/// Numbers from here on are files of a simulated disk: no process has so many of its own.
+/// The first descriptor of a simulated file. No process has that many real files.
 pub(super) const FIRST: c_int = 1 << 20;
 
-/// An open file description: what `dup` shares.
+/// An open file description, which `dup` shares.
 pub(super) struct Open {
     /// None for a directory.
     file: Option<File>,
     path: String,
     flags: Cell<c_int>,
     position: Cell<u64>,
-    /// What is left to be read of a directory, last first.
+    /// The unread entries of a directory, last first.
     entries: RefCell<Vec<Entry>>,
     locks: Rc<Locks>,
 }
@@ -36,7 +36,7 @@ pub(super) struct Entry {
     pub inode: u64,
 }
 
-/// What there is to know of a file.
+/// The metadata of a file.
 pub(super) struct Status {
     pub metadata: Metadata,
     /// The number of the disk.
@@ -50,8 +50,8 @@ struct Table {
     device: u32,
 }
 
-/// Each incarnation has a disk of another number than all others of this process. Libraries keep locks by disk and inode in statics,
-/// and those of a crashed incarnation are never released. Nothing of a run may depend on the number.
+/// Each incarnation gets a device number that is unique in this process. Libraries keep locks by device and inode in statics, and
+/// a crashed incarnation never releases its locks. No run may depend on the number.
 static DEVICES: AtomicU32 = AtomicU32::new(1);
 
 crate::node_local! {
@@ -108,7 +108,7 @@ pub(super) fn open(path: &str, flags: c_int) -> io::Result<c_int> {
         }
         Ok(found) if has(libc::O_DIRECTORY) && found.is_file() => return Err(error(libc::ENOTDIR)),
         _ => {
-            // The simulated disk wants a right to write for what changes the disk, and `Open` knows better.
+            // The simulated disk needs write access to create or truncate. `Open` enforces the caller's access mode.
             let (creates, is_new) = (has(libc::O_CREAT), has(libc::O_CREAT | libc::O_EXCL));
             let options = OpenOptions::new()
                 .read(flags & libc::O_ACCMODE != libc::O_WRONLY)
@@ -175,7 +175,7 @@ pub(super) fn duplicate(open: &Rc<Open>) -> c_int {
 }
 
 pub(super) fn close(number: c_int) -> io::Result<()> {
-    // What it held is dropped with the table released.
+    // The file is dropped with the table released.
     let closed = TABLE.with(|table| table.borrow_mut().open.remove(&number));
     closed.map(drop).ok_or_else(|| error(libc::EBADF))
 }
@@ -300,7 +300,7 @@ impl Open {
 /// A lock of a part of a file, held by an open file: flock(2) and the `F_OFD_` kind of fcntl(2).
 struct Lock {
     inode: u64,
-    /// Those of flock and those of fcntl do not see each other.
+    /// Whether the lock is flock's. Locks of flock and of fcntl do not conflict.
     is_whole: bool,
     range: Range<u64>,
     is_exclusive: bool,
@@ -313,7 +313,7 @@ pub(super) struct Locks {
     released: tokio::sync::Notify,
 }
 
-/// What is asked for.
+/// The requested mode of a lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Hold {
     Nothing,
@@ -322,7 +322,7 @@ pub(super) enum Hold {
 }
 
 impl Open {
-    /// Whether somebody else's lock is in the way.
+    /// Whether a lock of another owner conflicts.
     pub fn is_locked(&self, range: Option<&Range<u64>>, hold: Hold) -> io::Result<bool> {
         let inode = self.status()?.metadata.inode();
         let wanted = range.cloned().unwrap_or(0..u64::MAX);
@@ -360,7 +360,7 @@ impl Open {
         Ok(())
     }
 
-    /// Gives up a range of some of this file's locks; what is before and behind it stays locked.
+    /// Unlocks a range of the selected locks. The bytes before and after the range stay locked.
     fn release(&self, of: impl Fn(&Lock) -> bool, range: &Range<u64>) {
         let mut held = self.locks.held.borrow_mut();
         let mut kept = Vec::new();

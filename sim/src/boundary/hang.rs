@@ -11,12 +11,12 @@ use crate::world::fatal;
 /// The thread of the run that began last; 0 if that has ended.
 static RUN: AtomicUsize = AtomicUsize::new(0);
 
-/// Code that is in the C library is asked again so often, since it may hold the allocator's lock, which the answer needs. What is there
-/// even then waits for something else.
-const AGAIN: u32 = 20;
+/// The number of signals to skip while the code is in the C library, where it may hold the allocator's lock. Code that stays
+/// there longer is blocked on something else.
+const MAX_SKIPPED: u32 = 20;
 
-/// How often it was asked there.
-static ASKED: AtomicU32 = AtomicU32::new(0);
+/// The number of skipped signals.
+static SKIPPED: AtomicU32 = AtomicU32::new(0);
 
 /// From now on this signal ends the process if a run is under way, and names the node, the task and the source line that
 /// runs. The text goes to stderr, in one line. The signal must be sent again and again until the process has ended: code that
@@ -28,7 +28,7 @@ static ASKED: AtomicU32 = AtomicU32::new(0);
 pub fn name_hangs_on(signal: i32) -> std::io::Result<()> {
     // SAFETY: all fields of the struct may be zero.
     let mut action: libc::sigaction = unsafe { std::mem::zeroed() };
-    action.sa_sigaction = asked as *const () as usize;
+    action.sa_sigaction = on_signal as *const () as usize;
     action.sa_flags = libc::SA_RESTART | libc::SA_SIGINFO;
     // SAFETY: the action is whole, and its handler touches nothing but this module's static and the thread's own world.
     match unsafe { libc::sigaction(signal, &raw const action, std::ptr::null_mut()) } {
@@ -37,12 +37,11 @@ pub fn name_hangs_on(signal: i32) -> std::io::Result<()> {
     }
 }
 
-/// Formatting and unwinding are not meant for a signal handler. The process is lost already; whoever asks waits only so long
-/// for the answer.
-extern "C" fn asked(signal: c_int, _: *mut libc::siginfo_t, context: *mut c_void) {
+/// Formatting and unwinding are not async-signal-safe. The process is lost already, and its parent waits for a limited time.
+extern "C" fn on_signal(signal: c_int, _: *mut libc::siginfo_t, context: *mut c_void) {
     if refuse::is_inside() {
         if object_of(interrupted(context)) == object_of(libc::malloc as *const () as usize)
-            && ASKED.fetch_add(1, Ordering::Relaxed) < AGAIN
+            && SKIPPED.fetch_add(1, Ordering::Relaxed) < MAX_SKIPPED
         {
             return;
         }
@@ -55,7 +54,7 @@ extern "C" fn asked(signal: c_int, _: *mut libc::siginfo_t, context: *mut c_void
     }
 }
 
-/// Where the code was that a signal has interrupted; 0 if nobody knows.
+/// The instruction pointer of the interrupted code; 0 on other platforms.
 #[cfg_attr(not(target_os = "linux"), allow(unused_variables))]
 fn interrupted(context: *mut c_void) -> usize {
     // SAFETY: the handler was given a whole context.

@@ -1,7 +1,7 @@
 //! The process boundary: entered once per run, on a thread of its own.
 //!
-//! Code under test is meant to reach the world through `sim` alone. What goes past it would make a run depend on the machine.
-//! Most of that comes through the C library, so the program brings its own version of those functions: madsim defines some,
+//! Code under test is meant to reach the world through `sim` alone. Any other call would make a run depend on the machine. Most
+//! such calls go through the C library, so the program defines its own versions of these functions: madsim defines some,
 //! `intercept` the others. They act on the threads of runs only.
 //!
 //! | what code asks the machine for | answer in a run |
@@ -25,10 +25,10 @@
 //! | environment variables, the time zone, `Thread::id`, addresses of memory, `static` variables that outlive a run (also those of `ahash`, `foldhash`, `fastrand` and the C library's `rand`), the processor's own counters and random numbers, system calls without the C library, `vfork`, C functions with any number of arguments (`execl`, `syslog`) | passed; only `--verify` finds them |
 //! | a lock that another task holds | passed: the run hangs, and the end of it names the place |
 //!
-//! A refused call fails with "permission denied" and is a failure of the run, with the signature `boundary:CALL:FILE`. It names
-//! the node, the task, the call and its caller, and what to call instead. A call that ends the process prints a line that begins
-//! with [`LAST_WORDS`] and says the same. The host program of a test, outside of any node, may use files and the like, but no
-//! threads. The interception is of glibc on Linux; elsewhere only what madsim does is there.
+//! A refused call fails with "permission denied" and is a failure of the run, with the signature `boundary:CALL:FILE`. The
+//! failure names the node, the task, the call, its caller, and the replacement. A call that ends the process prints the same in a
+//! line that begins with [`LAST_WORDS`]. The host program of a test, outside of any node, may use files and the like, but no
+//! threads. Interception needs glibc on Linux; other platforms have only madsim's part.
 //!
 //! The rest follows from how madsim does it:
 //!

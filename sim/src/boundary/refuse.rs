@@ -1,11 +1,11 @@
-//! What becomes of a call that a run must not make.
+//! The refusal of calls that a run must not make.
 
 use crate::base::{Failure, NodeId};
 use crate::trace::record::Kind as Line;
 use crate::world::caller::caller;
 use crate::world::{Passing, World, context, fatal, with_if_released};
 
-/// What a call is of.
+/// The category of a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     Files,
@@ -18,7 +18,7 @@ pub(super) enum Kind {
 }
 
 impl Kind {
-    /// Why it is refused, and what to call instead.
+    /// The reason for the refusal, and the replacement.
     fn help(self) -> &'static str {
         match self {
             Kind::Files => {
@@ -42,8 +42,8 @@ pub(super) fn is_inside() -> bool {
     context(|context| context.entered.get() && !context.passing.get())
 }
 
-/// Whether a call is refused, which fails the run. It passes if the host program makes it, unless it is a thread, and if it
-/// is made to print a backtrace.
+/// Whether a call is refused, which fails the run. Calls that print a backtrace pass. So do calls of the host program, except for
+/// threads.
 #[cold]
 pub(super) fn is_refused(kind: Kind, call: &str, about: Option<&str>) -> bool {
     let _passing = Passing::begin();
@@ -67,7 +67,7 @@ pub(super) fn is_refused(kind: Kind, call: &str, about: Option<&str>) -> bool {
         world.fail(Failure::new(caller.signature(call), world.kernel.now, text));
         true
     };
-    // The kernel itself makes no such call; if it did, there would be nobody to blame.
+    // A call while the world is borrowed comes from the simulator or its recorder, and passes.
     let is_refused = with_if_released(ask).unwrap_or(false);
     if let Some(failure) =
         with_if_released(|world| (world.refused > MAX_REFUSALS).then(|| world.failures[0].clone())).flatten()
@@ -77,7 +77,7 @@ pub(super) fn is_refused(kind: Kind, call: &str, about: Option<&str>) -> bool {
     is_refused
 }
 
-/// So many refusals after the failure, and the code waits for a success that never comes: the process ends.
+/// The process ends after this many further refusals: the code retries for ever.
 const MAX_REFUSALS: u32 = 10_000;
 
 /// How a run ends its process.

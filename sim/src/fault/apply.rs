@@ -56,12 +56,12 @@ pub(crate) fn apply(id: u32, fault: &Resolved, hooks: &dyn SystemHooks) {
     }
 }
 
-/// Wakes what is not the kernel's own, with nothing borrowed.
+/// Wakes foreign wakers, with the world released.
 fn wake(wakers: Vec<Waker>) {
     wakers.into_iter().for_each(Waker::wake);
 }
 
-/// Undoes it. What was crashed is started again, unless it runs or another fault holds it down.
+/// Undoes a fault. A crashed node boots, unless another fault holds it down.
 pub(crate) fn undo(id: u32, fault: &Resolved, hooks: &dyn SystemHooks) {
     world::with(|world| {
         world.kernel.hash(Tag::Undo, u64::from(id), 0);
@@ -80,7 +80,7 @@ pub(crate) fn undo(id: u32, fault: &Resolved, hooks: &dyn SystemHooks) {
     }
 }
 
-/// One that another fault holds down has its new code when it starts again.
+/// A node that another fault holds down gets the new code at its next boot.
 fn restart_with_new_code(nodes: &[NodeId], hooks: &dyn SystemHooks) {
     world::crash(nodes, Crash::Power);
     for &node in nodes {
@@ -130,8 +130,8 @@ fn cuts(fault: &Resolved, all: usize) -> Vec<(NodeId, NodeId)> {
     links
 }
 
-/// Whom the node at a place in a ring of `n` hears: the next, the one before, the next but one, and so on, until with
-/// itself they are a majority. Such a majority is another one for every place.
+/// The peers that a node in a ring of `n` hears: its nearest neighbours, alternating, up to a majority with itself. Each node
+/// gets a different majority.
 fn heard_in_ring(place: usize, n: usize) -> Vec<usize> {
     let by_distance = (1..n).flat_map(|distance| [(place + distance) % n, (place + n - distance) % n]);
     let mut heard: Vec<usize> = Vec::new();
@@ -187,7 +187,7 @@ fn switch(world: &mut World, id: u32, fault: &Resolved, on: bool) -> Vec<Waker> 
             nodes.iter().for_each(|&node| world.rot(node, *sectors, files))
         }
         Fault::BadSectors { nodes, sectors, files } if on => {
-            nodes.iter().for_each(|&node| world.spoil(node, *sectors, files))
+            nodes.iter().for_each(|&node| world.make_unreadable(node, *sectors, files))
         }
         // Damage stays.
         Fault::BitRot { .. } | Fault::BadSectors { .. } => {}

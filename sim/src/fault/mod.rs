@@ -1,8 +1,8 @@
 //! Faults as data: every fault is one value that can be read from a scenario, applied, undone, printed, counted, and
 //! recorded at an exact virtual time.
 //!
-//! The type parameter is how nodes are named: [`crate::scenario::Targets`] in a scenario file, where `"primary"` means
-//! whoever that is when the fault fires; [`NodeId`]s once it is resolved; plain names in a frozen file.
+//! The type parameter names the nodes: [`crate::scenario::Targets`] in a scenario file, where `"primary"` is resolved when the
+//! fault fires; [`NodeId`]s after that; plain names in a frozen file.
 
 mod apply;
 mod describe;
@@ -21,16 +21,14 @@ use crate::base::{Effects, NodeId, Offset, Size, Time};
 use crate::devices::disk::DiskPatch;
 use crate::devices::net::LinkPatch;
 
-/// What a fault does. Each is undone when its `for` is over, and at the latest when the run heals.
+/// A fault. It is undone when its `for` is over, and at the latest when the run heals.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 #[non_exhaustive]
 pub enum Fault<N> {
-    /// The machines lose power, all at the same instant: memory is gone, and what they had not synced. Undone: they
-    /// start again.
+    /// The machines lose power, all at the same instant: memory and unsynced data are lost. Undone: they start again.
     Crash(N),
-    /// The processes are killed; the machines live on, and what they had written without a sync stays. Undone: they
-    /// start again.
+    /// The processes are killed; the machines keep their unsynced data. Undone: the processes start again.
     Kill(N),
     /// The nodes crash and start again at once, a new incarnation each.
     Restart(N),
@@ -42,13 +40,12 @@ pub enum Fault<N> {
     Partition {
         /// The sides.
         groups: Vec<N>,
-        /// What becomes of messages that are under way.
+        /// The fate of messages in flight.
         #[serde(default)]
         in_flight: InFlight,
     },
-    /// The nodes stand in a ring, in this order, and each hears only its nearest neighbours: so many that with itself
-    /// they are a majority, another one for every node (Jepsen calls it majorities-ring). Of three nodes each hears only
-    /// the next one.
+    /// The nodes stand in a ring, in this order. Each node hears only its nearest neighbours, up to a majority with itself
+    /// (Jepsen's majorities-ring). Of three nodes each hears only the next node.
     Ring(N),
     /// Nothing gets from `from` to `to`; the other direction works.
     OneWay {
@@ -56,7 +53,7 @@ pub enum Fault<N> {
         from: N,
         /// The receivers that do not hear them.
         to: N,
-        /// What becomes of messages that are under way.
+        /// The fate of messages in flight.
         #[serde(default)]
         in_flight: InFlight,
     },
@@ -75,14 +72,13 @@ pub enum Fault<N> {
         from: N,
         /// The receivers.
         to: N,
-        /// What changes.
+        /// The changed settings.
         set: LinkPatch,
     },
-    /// The nodes' clocks go wrong: wall clocks are stepped by `offset`, and both clocks run faster or slower by
-    /// `drift_ppm`. Undone: the rate is right again and wall clocks show the time again; a monotonic clock keeps what it
-    /// has gained or lost.
+    /// Skews the nodes' clocks: wall clocks are stepped by `offset`, and both clocks run faster or slower by `drift_ppm`. Undone:
+    /// the rate and the wall clocks are correct again; a monotonic clock keeps its gain or loss.
     Clock {
-        /// Whose clocks.
+        /// The affected nodes.
         nodes: N,
         /// The step of the wall clock, forward or backward.
         #[serde(default, skip_serializing_if = "Offset::is_zero")]
@@ -93,54 +89,53 @@ pub enum Fault<N> {
     },
     /// Each poll on the nodes takes this long.
     SlowCpu {
-        /// Which nodes.
+        /// The affected nodes.
         nodes: N,
         /// The virtual time of one poll.
         poll: Time,
     },
     /// The nodes' disks get other properties.
     Disk {
-        /// Whose disks.
+        /// The affected nodes.
         nodes: N,
-        /// What changes. Large beside the other faults, so it is apart.
+        /// The changed settings.
         set: Box<DiskPatch>,
     },
-    /// No read, write or sync on the nodes' disks comes to its end. Undone: all of them do.
+    /// No read, write or sync on the nodes' disks completes. Undone: the waiting operations complete.
     DiskStall(N),
     /// From now on only so much more fits on the nodes' disks.
     DiskFull {
-        /// Whose disks.
+        /// The affected nodes.
         nodes: N,
         /// How much more fits.
         #[serde(default)]
         free: Size,
     },
-    /// In some sectors of what is durable on the nodes' disks one bit flips. It stays so until the sector is written again.
+    /// One bit flips in each of some durable sectors. The damage stays until the sector is written again.
     BitRot {
-        /// Whose disks.
+        /// The affected nodes.
         nodes: N,
         /// How many sectors on each.
         #[serde(default = "one_sector")]
         sectors: u64,
-        /// Of which files; `*` is any characters.
+        /// The affected files; `*` matches any characters.
         #[serde(default = "all_files")]
         files: String,
     },
-    /// Some sectors of what is durable on the nodes' disks cannot be read any more, until they are written again as a whole
-    /// (latent sector errors).
+    /// Some durable sectors become unreadable until they are overwritten as a whole (latent sector errors).
     BadSectors {
-        /// Whose disks.
+        /// The affected nodes.
         nodes: N,
         /// How many sectors on each.
         #[serde(default = "one_sector")]
         sectors: u64,
-        /// Of which files; `*` is any characters.
+        /// The affected files; `*` matches any characters.
         #[serde(default = "all_files")]
         files: String,
     },
     /// The nodes crash and start again at once with other parameters. Undone: they restart with their former ones.
     Reconfigure {
-        /// Which nodes.
+        /// The affected nodes.
         nodes: N,
         /// Keys of `[system]` and their new values.
         #[schemars(with = "BTreeMap<String, serde_json::Value>")]
@@ -148,13 +143,13 @@ pub enum Fault<N> {
     },
     /// The operator does something that the system offers: adds a server, moves a shard.
     Action {
-        /// Which of the system's actions.
+        /// The name of the system's action.
         name: String,
         /// The action's own arguments.
         #[serde(default, skip_serializing_if = "toml::Table::is_empty")]
         #[schemars(with = "BTreeMap<String, serde_json::Value>")]
         args: toml::Table,
-        /// Which operator: the first of these that is up. Without it, the first of all operators that is up.
+        /// The operators to choose from; all by default. The first one that is up runs the action.
         #[serde(default = "none::<N>", skip_serializing_if = "Option::is_none")]
         on: Option<N>,
     },
@@ -162,7 +157,7 @@ pub enum Fault<N> {
     Buggify(String),
 }
 
-/// Clocks run between half and twice as fast as time: what is beyond is no clock.
+/// Clocks run between half and twice as fast as true time.
 pub(crate) const MOST_DRIFT_PPM: i64 = 1_000_000;
 /// See [`MOST_DRIFT_PPM`].
 pub(crate) const LEAST_DRIFT_PPM: i64 = -500_000;
@@ -183,7 +178,7 @@ fn is_zero(n: &i64) -> bool {
     *n == 0
 }
 
-/// What a partition does to messages that are under way when it begins.
+/// The effect of a partition on the messages in flight at its beginning.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum InFlight {
@@ -194,11 +189,11 @@ pub enum InFlight {
     Deliver,
 }
 
-/// A count that grows when a fault has an effect, and what it means if it did not.
+/// A counter of a fault's effects, and the explanation if the counter does not grow.
 pub(crate) type Evidence = (fn(&Effects) -> u64, &'static str);
 
 impl<N> Fault<N> {
-    /// Its name: the key under `do`, and the name that it is counted under.
+    /// The fault's key under `do`, and its name in the dose.
     pub fn name(&self) -> &'static str {
         match self {
             Fault::Crash(_) => "crash",
@@ -304,12 +299,12 @@ impl<N> Fault<N> {
         }
     }
 
-    /// Whether it is over as soon as it has happened: there is nothing to undo.
+    /// Whether the fault has no duration, and so nothing to undo.
     pub fn is_momentary(&self) -> bool {
         matches!(self, Fault::Restart(_) | Fault::Action { .. } | Fault::BitRot { .. } | Fault::BadSectors { .. })
     }
 
-    /// What its effect is counted by, if that can be counted: how much that is, and what it means if nothing was.
+    /// The counter of the fault's effects, if it has one.
     pub(crate) fn evidence(&self) -> Option<Evidence> {
         match self {
             Fault::Partition { .. } | Fault::Ring(_) | Fault::OneWay { .. } | Fault::Isolate(_) => {
@@ -317,7 +312,7 @@ impl<N> Fault<N> {
             }
             Fault::Clog { .. } => Some((|effects| effects.held, "no message was held")),
             Fault::Pause(_) => Some((|effects| effects.stalled, "nothing was due on the nodes")),
-            // Another latency or bandwidth shows in what the clients see, and in no count.
+            // No counter shows a change of latency or bandwidth.
             Fault::Link { set, .. } if set.latency.is_none() && set.bandwidth.is_none() => Some((
                 |effects| {
                     effects.lost
@@ -367,7 +362,7 @@ impl Fault<Vec<NodeId>> {
         }
     }
 
-    /// The nodes whose disks lose something, or may lose it, though nobody is told.
+    /// The nodes whose disks may lose data silently.
     pub fn damages(&self) -> &[NodeId] {
         match self {
             Fault::Wipe(nodes) | Fault::BitRot { nodes, .. } | Fault::BadSectors { nodes, .. } => nodes,

@@ -1,7 +1,7 @@
-//! Nemeses: what a scenario asks for that comes to several faults, one after another or drawn as one.
+//! Nemeses: patterns that produce several faults in sequence, or draw one fault.
 //!
-//! A nemesis is never applied itself. When its rule fires, its nodes are resolved once, and from then on it deals out
-//! [`Fault`]s: those are counted, refused by the budget, undone and frozen like all others.
+//! A nemesis is never applied itself. Its nodes are resolved once, when its rule fires. Then it produces [`Fault`]s, which are
+//! counted, budgeted, undone and frozen like all others.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -20,7 +20,7 @@ pub enum Nemesis<N> {
     Bridge(N),
     /// The nodes crash, come up, and crash again, for as long as it lasts.
     CrashLoop {
-        /// Which nodes.
+        /// The affected nodes.
         nodes: N,
         /// How long they are up each time.
         up: Time,
@@ -29,7 +29,7 @@ pub enum Nemesis<N> {
     },
     /// The nodes crash and come back one after another, as in an upgrade of the cluster.
     RollingRestart {
-        /// Which nodes, in this order.
+        /// The affected nodes, in this order.
         nodes: N,
         /// How long each is down.
         down: Time,
@@ -42,7 +42,7 @@ pub enum Nemesis<N> {
 }
 
 impl<N> Nemesis<N> {
-    /// Its name: the key under `do`.
+    /// The key under `do`.
     pub fn name(&self) -> &'static str {
         match self {
             Nemesis::Halves(_) => "halves",
@@ -56,7 +56,7 @@ impl<N> Nemesis<N> {
     /// The names of all nemeses.
     pub const NAMES: [&'static str; 5] = ["halves", "bridge", "crash_loop", "rolling_restart", "swizzle"];
 
-    /// Its nodes.
+    /// The affected nodes.
     pub fn nodes(&self) -> &N {
         match self {
             Nemesis::Halves(nodes) | Nemesis::Bridge(nodes) | Nemesis::Swizzle(nodes) => nodes,
@@ -77,12 +77,12 @@ impl<N> Nemesis<N> {
         }
     }
 
-    /// Whether `for` says how long it goes on. One that does not goes on until it is through.
+    /// Whether `for` sets the duration. Otherwise the nemesis ends after its last step.
     pub fn takes_time(&self) -> bool {
         !matches!(self, Nemesis::RollingRestart { .. })
     }
 
-    /// The kind of fault that it deals out, for rules that ask what a scenario may do.
+    /// The kind of fault that the nemesis produces.
     pub fn deals(&self) -> &'static str {
         match self {
             Nemesis::Halves(_) | Nemesis::Bridge(_) => "partition",
@@ -92,11 +92,11 @@ impl<N> Nemesis<N> {
     }
 }
 
-/// One fault that a nemesis deals out.
+/// One fault of a nemesis.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Step {
     pub fault: Fault<Vec<NodeId>>,
-    /// How long it lasts at most; nothing lasts longer than the nemesis.
+    /// The longest duration. No fault outlasts its nemesis.
     pub lasts: u64,
     /// How much later the next step follows; `None` after the last.
     pub then: Option<u64>,
@@ -106,7 +106,7 @@ pub(crate) struct Step {
 #[derive(Clone, Debug)]
 pub(crate) struct Course {
     nemesis: Nemesis<Vec<NodeId>>,
-    /// What a swizzle has still to do, last first: when, whom, how long.
+    /// The remaining steps of a swizzle, last first: time, fault and duration.
     clogs: Vec<(u64, Fault<Vec<NodeId>>, u64)>,
     step: usize,
 }
@@ -146,7 +146,7 @@ impl Course {
         Some(Course { nemesis, clogs, step: 0 })
     }
 
-    /// Whether it comes to one fault, as long as the nemesis itself.
+    /// Whether the nemesis is one fault for its whole duration.
     pub fn is_one_fault(&self) -> bool {
         matches!(self.nemesis, Nemesis::Halves(_) | Nemesis::Bridge(_))
     }
@@ -223,7 +223,7 @@ mod tests {
         })
     }
 
-    /// All steps, at most `most`: when, what, how long.
+    /// At most `most` steps: time, fault and duration.
     fn steps(mut course: Course, most: usize) -> Vec<(u64, Fault<Vec<NodeId>>, u64)> {
         let (mut at, mut all) = (course.first(), Vec::new());
         while all.len() < most {

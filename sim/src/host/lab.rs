@@ -112,7 +112,7 @@ impl<T> fmt::Debug for Job<T> {
     }
 }
 
-/// Why a wait ended without what it was for.
+/// The reason why a wait failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum WaitError {
@@ -149,8 +149,8 @@ impl Sim {
         Job { node, result }
     }
 
-    /// As [`Sim::client`], on a node that there is, beside what it does already: for an experiment that asks much and should not
-    /// need a node for each question. If the node crashes, the code ends there.
+    /// As [`Sim::client`], on an existing node, so that an experiment needs no new node for each request. A crash of the node
+    /// ends the code.
     ///
     /// # Panics
     /// If the node is down.
@@ -180,7 +180,7 @@ impl Sim {
                 world::with(|world| world.kernel.advance_to(deadline));
             }
         }
-        // The job's end is no failure, and if it comes later nobody waits for it: time goes on.
+        // The end of the job is no failure, so time goes on.
         job.result.awaited.set(false);
         world::with(|world| world.kernel.halted = !world.failures.is_empty());
         job.result.value.take().ok_or_else(|| not_done(most))
@@ -217,8 +217,8 @@ impl Sim {
         Ok(())
     }
 
-    /// Cuts nodes into sides: those of one side reach each other and none of another side; nodes on no side reach all. Messages
-    /// under way between sides are lost, and sides without nodes are left out. Heals when the guard is dropped.
+    /// Partitions nodes into sides. Nodes on no side reach all others. Messages in flight between sides are lost, and empty sides
+    /// are ignored. The partition heals when the guard is dropped.
     #[must_use = "the partition heals when the guard is dropped"]
     pub fn partition<Side: Into<Vec<NodeId>>>(&self, sides: impl IntoIterator<Item = Side>) -> Injected {
         let sides = sides.into_iter().map(Into::into);

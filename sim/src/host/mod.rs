@@ -54,7 +54,7 @@ pub struct Sim {
 }
 
 impl Sim {
-    /// Adds a node and boots it. `main` is what it runs, from each boot on; the node stays up when it returns.
+    /// Adds a node and boots it. `main` runs at each boot; the node stays up when `main` returns.
     #[track_caller]
     pub fn node<F, Fut>(&self, name: &str, main: F) -> NodeId
     where
@@ -64,7 +64,7 @@ impl Sim {
         self.node_in_role(name, name, main)
     }
 
-    /// As [`Sim::node`], one of several of a role: those that ask for the nodes of the role find it.
+    /// As [`Sim::node`], in a role: [`of_role`](crate::node::of_role) finds the node.
     #[track_caller]
     pub fn node_in_role<F, Fut>(&self, role: &str, name: &str, main: F) -> NodeId
     where
@@ -179,7 +179,7 @@ impl Drop for Injected {
     }
 }
 
-/// A simulation without a system: nodes have one code each, and nobody offers actions.
+/// A simulation without a system has no parameters and no actions.
 struct NoSystem;
 
 impl SystemHooks for NoSystem {

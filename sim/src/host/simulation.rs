@@ -1,4 +1,4 @@
-//! A simulation of your own: what its world is like, and the program that drives it.
+//! A simulation of your own: the settings of its world, and the program that drives it.
 //!
 //! [`Simulation::builder`] configures a world, and [`Simulation::run`] runs a program in it that adds nodes, lets time pass
 //! and injects faults through a [`Sim`]. [`simulate`] is the short form for a world with the defaults.
@@ -47,7 +47,7 @@ use crate::probe::{PROBES, ProbeKind};
 use crate::trace::record::Recorder;
 use crate::world::{self, Config};
 
-/// What a simulation was, and what its program returned.
+/// The result of a simulation.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct Simulated<R> {
@@ -57,9 +57,9 @@ pub struct Simulated<R> {
     pub digest: u128,
     /// How many events the digest stands for.
     pub events: u64,
-    /// How long it lasted, in virtual nanoseconds.
+    /// The duration in virtual nanoseconds.
     pub virtual_ns: u64,
-    /// What went wrong, in order of occurrence: panics, violations, livelock.
+    /// The failures in order of occurrence: panics, violations, livelock.
     pub failures: Vec<Failure>,
 }
 
@@ -125,13 +125,13 @@ impl Builder {
         self
     }
 
-    /// What every link is like when no fault is in force.
+    /// The settings of every link while no fault is active.
     pub fn network(mut self, network: LinkConfig) -> Builder {
         self.0.network = network;
         self
     }
 
-    /// What every disk is like when no fault is in force.
+    /// The settings of every disk while no fault is active.
     pub fn disks(mut self, disks: DiskConfig) -> Builder {
         self.0.disks = disks;
         self
@@ -149,7 +149,7 @@ impl Builder {
         self
     }
 
-    /// Shows what happens to `recorder`. The digest is the same with and without one.
+    /// Sends the trace to `recorder`. The digest is the same with and without a recorder.
     pub fn recorder(mut self, recorder: Recorder) -> Builder {
         self.0.recorder = Some(recorder);
         self

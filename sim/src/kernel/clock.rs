@@ -1,8 +1,7 @@
 //! A node's two clocks, and how wrong they are.
 //!
-//! The monotonic clock counts nanoseconds since the run began, at a rate that may be off: it never goes back, and keeps
-//! what it has gained or lost. The wall clock is as fast, may be stepped, and shows the time again once nothing is wrong
-//! with its rate any more, as if it were set by a time server.
+//! The monotonic clock counts nanoseconds since the run began, at a rate that may drift. It never goes back, and keeps its gain
+//! or loss. The wall clock has the same rate and may be stepped. It is corrected when the drift ends, as by a time server.
 
 /// A deadline as far away as this, 146 years, never comes.
 pub const NEVER: u64 = u64::MAX / 4;
@@ -16,17 +15,17 @@ const MILLION: i128 = 1_000_000;
 pub(crate) struct Clock {
     /// By how much it runs fast, in millionths.
     drift_ppm: i64,
-    /// True time when that was last changed, and what the monotonic clock showed then.
+    /// The true time of the last change of drift, and the monotonic reading then.
     since: u64,
     shown: u64,
-    /// What steps have added to the wall clock.
+    /// The sum of the wall clock's steps.
     stepped: i64,
-    /// What the wall clock was last corrected by, so that it showed the time.
+    /// The last correction of the wall clock.
     corrected: i64,
 }
 
 impl Clock {
-    /// What the monotonic clock shows at a true time.
+    /// The monotonic reading at a true time.
     #[inline]
     pub fn monotonic(&self, now: u64) -> u64 {
         if self.drift_ppm == 0 && self.since == self.shown { now } else { self.drifted(now) }

@@ -247,7 +247,7 @@ mod tests {
     use crate::kernel::waker::Waiter;
 
     proptest! {
-        /// Against an ordered map, with more entries than the list holds and with fewer, pushed before and after what is there.
+        /// Compares the queue with an ordered map, with more entries than the list holds and with fewer.
         #[test]
         fn events_come_up_by_time_then_priority_then_order(
             steps in proptest::collection::vec((0u64..40, 0u32..3, 0u8..8), 0..900),

@@ -1,4 +1,4 @@
-//! Tasks, and which of them is running.
+//! Tasks: spawning and aborting, and the running task.
 
 use std::any::Any;
 use std::future::Future;

@@ -43,7 +43,7 @@ pub static EVENTS: [EventKind];
 
 /// Something that happened in a system. Implemented by [`crate::event!`].
 pub trait Event: Any + Debug + Hash + Serialize {
-    /// Its catalogue entry.
+    /// The catalogue entry of the type.
     fn kind() -> &'static EventKind;
 }
 
@@ -101,7 +101,7 @@ pub struct Moment {
     pub node: NodeId,
     /// The group that it is about: the node's home group, unless the code that observes names another.
     pub group: GroupId,
-    /// Which incarnation of the node.
+    /// The incarnation of the node.
     pub incarnation: u32,
     /// The number of the current poll, and the index of the observation within that poll, from 1; 0 between polls.
     pub(crate) poll: u64,
@@ -130,11 +130,11 @@ impl<E: Event> AnyEvent for E {
 crate::event! {
     /// A node began a new incarnation.
     "sim.booted" => pub struct Booted {
-        /// Which incarnation of the node: 1 at first.
+        /// The new incarnation: 1 at first.
         pub incarnation: u32,
     }
 
-    /// A node lost its memory, and unless it was killed also what it had not synced. Or it was down already, and lost its disk.
+    /// A node lost its memory, and its unsynced data unless it was killed. Or the node was down already, and lost its disk.
     "sim.crashed" => pub struct Crashed {
         /// The incarnation that ended, now or before.
         pub incarnation: u32,

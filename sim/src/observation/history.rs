@@ -11,11 +11,11 @@ use crate::base::NodeId;
 
 /// A client operation.
 pub trait Op: Clone + Debug + Hash + Serialize + 'static {
-    /// What it returns.
+    /// The type of the result.
     type Ret: Clone + Debug + Hash + 'static;
     /// All kinds, for `when = { op = .. }` and reports.
     const KINDS: &'static [&'static str];
-    /// Which of [`Op::KINDS`] it is. To be implemented where there are several.
+    /// The operation's kind, among [`Op::KINDS`]. A type with several kinds must implement this method.
     fn kind(&self) -> &'static str {
         let [kind] = Self::KINDS else { panic!("`Op::kind` must say which of {:?} {self:?} is", Self::KINDS) };
         kind
@@ -30,7 +30,7 @@ pub enum Ended {
     Ok,
     /// Without effect.
     Failed,
-    /// Nobody knows.
+    /// With an unknown outcome.
     Unknown,
 }
 
@@ -48,10 +48,10 @@ impl Ended {
 /// Why an operation has no result. See [`Client::record`](crate::Client::record).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OpError {
-    /// It certainly had no effect, and never will.
+    /// The operation certainly had no effect, and never will.
     #[error("failed, without effect")]
     Failed,
-    /// It may have had an effect, or may yet.
+    /// The operation may have had an effect, or may have one later.
     #[error("outcome unknown")]
     Unknown,
 }
@@ -63,9 +63,9 @@ pub struct Entry {
     pub process: u32,
     /// The node that the process ran on.
     pub node: NodeId,
-    /// Which kind of operation.
+    /// The kind of operation.
     pub kind: &'static str,
-    /// When it was invoked, in virtual nanoseconds.
+    /// The time of the invocation, in virtual nanoseconds.
     pub invoked: u64,
     /// When and how it ended; `None` if it never did.
     pub ended: Option<(u64, Ended)>,
@@ -78,29 +78,29 @@ pub(crate) trait Value: Any + Debug {}
 
 impl<T: Any + Debug> Value for T {}
 
-/// One operation as text, for those who do not know its type.
+/// One operation as text, for tools that do not know its type.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Line {
     /// The process that invoked it.
     pub process: u32,
     /// The name of the node that the process ran on.
     pub node: String,
-    /// Which kind of operation.
+    /// The kind of operation.
     pub kind: String,
     /// The operation, as `Debug` shows it.
     pub input: String,
     /// How it ended; none if it never did.
     pub outcome: Option<Ended>,
-    /// What it returned, as `Debug` shows it; only if it ended well.
+    /// The result of a successful operation, as `Debug` shows it.
     pub output: Option<String>,
-    /// When it was invoked, in virtual nanoseconds.
+    /// The time of the invocation, in virtual nanoseconds.
     pub invoked_ns: u64,
-    /// When it ended, in virtual nanoseconds.
+    /// The time of the completion, in virtual nanoseconds.
     pub ended_ns: Option<u64>,
 }
 
-/// The processes of a history as Jepsen's checkers number them, one for each line: clients count from 0, and a client goes on as another
-/// process after an outcome that nobody knows, with the number of clients added to its number.
+/// The process of each line, as Jepsen numbers them. Clients count from 0. After an unknown outcome a client continues as a new
+/// process, whose number is higher by the number of clients.
 ///
 /// ```
 /// use sim::history::{Line, jepsen_processes};

@@ -7,7 +7,7 @@ use crate::base::NodeId;
 use crate::base::seed::{Key, Probability, Purpose, Seed};
 use crate::trace::digest::hash_bytes;
 
-/// What a probe is.
+/// The kinds of probe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ProbeKind {
@@ -26,9 +26,9 @@ pub enum ProbeKind {
 /// The catalogue entry of one probe site.
 #[derive(Debug)]
 pub struct Probe {
-    /// What it is.
+    /// The kind of probe.
     pub kind: ProbeKind,
-    /// Its name. Sites may share one.
+    /// The name, which several sites may share.
     pub name: &'static str,
     /// The module that it is in.
     pub module: &'static str,
@@ -123,7 +123,7 @@ impl Probes {
         }
     }
 
-    /// Enables buggify points: those named, or a drawn quarter. Returns the enabled names, sorted.
+    /// Enables the named buggify points, or a drawn quarter. Returns the enabled names, sorted.
     pub fn enable_buggify(&mut self, seed: Seed, named: Option<&[String]>) -> Vec<String> {
         let mut enabled = std::collections::BTreeSet::new();
         for (probe, state) in PROBES.iter().zip(&mut self.buggify) {
@@ -143,7 +143,7 @@ impl Probes {
         enabled.into_iter().collect()
     }
 
-    /// Ends what [`Probes::enable_buggify`] began: the world is healed.
+    /// Undoes [`Probes::enable_buggify`] at the heal.
     pub fn disable_buggify(&mut self) {
         self.buggify.iter_mut().for_each(|point| point.enabled = false);
     }
@@ -158,7 +158,7 @@ impl Probes {
         }
     }
 
-    /// Gives every point of `buggify!` the draws of another seed. Those that are on stay on.
+    /// Gives every buggify point the draws of another seed. Enabled points stay enabled.
     pub fn reseed(&mut self, seed: Seed) {
         for (probe, state) in PROBES.iter().zip(&mut self.buggify) {
             if let Some(key) = &mut state.key {
@@ -167,7 +167,7 @@ impl Probes {
         }
     }
 
-    /// Event counts by name, those above zero.
+    /// The counts of the observed events, by name.
     pub fn event_counts(&self) -> impl Iterator<Item = (&'static str, u64)> {
         EVENTS.iter().zip(&self.events).filter(|(_, count)| **count > 0).map(|(kind, count)| (kind.name, *count))
     }

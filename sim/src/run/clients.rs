@@ -1,4 +1,4 @@
-//! The clients of a run: the workloads of each phase, how they end, and which of them a client begins again when it comes back.
+//! The clients of a run: they start the workloads of each phase, and restart some workloads after a crash.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -23,7 +23,7 @@ pub(super) struct Running {
 struct Done {
     running: Running,
     node: NodeId,
-    /// Whether it came to its end.
+    /// Whether the workload has returned.
     is_over: bool,
 }
 
@@ -47,7 +47,7 @@ struct Work {
     instance: Rc<dyn Instance>,
     table: WorkloadTable,
     node: NodeId,
-    /// Which client it is, of how many.
+    /// The client's index, and the number of clients.
     index: usize,
     count: usize,
     running: Running,
@@ -92,7 +92,7 @@ impl Clients {
         Clients { nodes: nodes.into(), restartable: Rc::default() }
     }
 
-    /// The code of a client node, which has none of its own: it begins again what is to be.
+    /// The code of a client node: it restarts the node's restartable workloads.
     pub fn main(&self, node: NodeId) -> RoleMain {
         let clients = self.clone();
         Rc::new(move || {

@@ -67,7 +67,7 @@ struct Watch {
     sent: Vec<Vec<u64>>,
 }
 
-/// What a client tried of one kind of operation.
+/// A client's operations of one kind.
 #[derive(Default)]
 struct Tried {
     count: u64,
@@ -83,7 +83,7 @@ impl Watch {
         world::with(|world| Watch { since: world.kernel.now, sent: world.net.sent() })
     }
 
-    /// What became of these clients since, a line for each.
+    /// One line for each client: its operations since the watch began.
     fn describe(&self, clients: &[NodeId]) -> String {
         let now = world::with(|world| world.net.sent());
         let mut lines: Vec<String> = clients.iter().take(MOST_CLIENTS).map(|&client| self.line(client, &now)).collect();

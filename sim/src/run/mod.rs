@@ -37,7 +37,7 @@ use reseed::Reseed;
 pub struct RunOptions {
     /// Known bugs to switch on.
     pub planted: Vec<String>,
-    /// Who sees what happens. The digest is the same with and without.
+    /// Gets the trace. The digest is the same with and without a recorder.
     pub recorder: Option<Recorder>,
     /// Whether to write the run down as a frozen scenario.
     pub freeze: bool,
@@ -100,13 +100,12 @@ fn run_until(
     })?
 }
 
-/// Finds what is wrong with a scenario for its system, without running it: parameters, arguments of workloads, and all
-/// names that only the system knows.
+/// Checks a scenario against its system, without running it: parameters, arguments of workloads, and the system's names.
 ///
 /// # Errors
 ///
-/// All that is wrong, with any alternative of any draw and with some seeds. Of a `one_of` with very many alternatives
-/// one that few seeds draw may still be wrong: [`run()`] says so when it comes to it.
+/// All mistakes found with each alternative of each draw, and with some seeds. A rare alternative of a very large `one_of` may
+/// still be wrong: [`run()`] reports it for the seed that draws it.
 pub fn validate(system: &dyn DynSystem, scenario: &Scenario) -> Result<(), ScenarioError> {
     let findings = scenario::examine(scenario.draft(), Some(system)).findings;
     if findings.has_errors() { Err(findings) } else { Ok(()) }

@@ -58,7 +58,7 @@ pub struct Report {
     pub metrics: Metrics,
     /// The names of the `sometimes!` and `reachable!` probes that held.
     pub held_probes: Vec<String>,
-    /// What the system does that was probably not meant, and fails no run: see `run::warnings`. The same text for all seeds.
+    /// Probable mistakes of the system that fail no run. The texts are the same for all seeds.
     pub warnings: Vec<String>,
     /// Values that the scenario drew, by key path.
     pub draws: Vec<(String, String)>,
@@ -70,12 +70,12 @@ pub struct Report {
     pub expect_sweep: BTreeMap<String, Bounds>,
     /// The run as a frozen scenario file, if it was asked for.
     pub frozen: Option<String>,
-    /// What clients invoked and were answered, if it was asked for.
+    /// The client operations, if they were requested.
     pub history: Option<Vec<history::Line>>,
 }
 
 impl Report {
-    /// The report of a run in which nothing happened and nothing failed. Whoever knows more sets the fields.
+    /// The report of an empty, passing run. The caller fills in the known fields.
     pub fn new(scenario: impl Into<String>, system: impl Into<String>, seed: u64) -> Report {
         Report {
             scenario: scenario.into(),

@@ -1,4 +1,4 @@
-//! Other draws from a moment on: what shows whether a failure was inevitable by then.
+//! Reseeding from a moment on, which shows whether a failure was inevitable by then.
 
 use std::fmt;
 use std::str::FromStr;
@@ -14,9 +14,9 @@ use crate::world::World;
 pub struct Reseed {
     /// Virtual nanoseconds since the run began.
     pub at_ns: u64,
-    /// Which of the other seeds: each number gives draws of its own.
+    /// The index of the new seed: each number gives its own draws.
     pub number: u64,
-    /// The only stream that changes; all of them, without.
+    /// The only stream that changes; `None` changes all streams.
     pub only: Option<Stream>,
 }
 
@@ -25,11 +25,11 @@ pub struct Reseed {
 pub enum Stream {
     /// Latency, loss and duplication of messages.
     Network,
-    /// Latency and errors of disks, and what is left after a crash.
+    /// Latency and errors of disks, and the outcomes of crashes.
     Disk,
     /// The order and the delays of task wakes.
     Schedule,
-    /// What faults draw: whom they hit, how long they last, and whether points of `buggify!` fire.
+    /// The targets and durations of faults, and the firing of buggify points.
     Faults,
     /// `sim::rand` on clients and operators: which operations there are, and when.
     Clients,
@@ -42,7 +42,7 @@ impl Stream {
     pub const ALL: [Stream; 6] =
         [Stream::Network, Stream::Disk, Stream::Schedule, Stream::Faults, Stream::Clients, Stream::Servers];
 
-    /// Its name on the command line.
+    /// The stream's name on the command line.
     pub fn name(self) -> &'static str {
         match self {
             Stream::Network => "network",
@@ -81,7 +81,7 @@ impl Reseed {
         self.only.is_none_or(|only| only == stream)
     }
 
-    /// Puts the new draws in the place of the old ones, except those of fault rules. `clients` is the role of the clients.
+    /// Reseeds the world. The director reseeds its rules by itself. `clients` is the role of the clients.
     pub(super) fn apply(self, world: &mut World, original: Seed, clients: Option<&str>) {
         let seed = self.seed(original);
         if self.changes(Stream::Network) {

@@ -1,8 +1,7 @@
-//! What a plan will do, before it is run: as much as the seed alone decides.
+//! The faults of a plan before it runs, as far as the seed alone decides them.
 //!
-//! When a rule that goes by the clock comes up, what it draws and how long that lasts depend on nothing that happens in
-//! the run ([`Rule`]), so they are the same here and there. Whom it hits, and when an event triggers a rule, only the run
-//! can tell.
+//! The times, actions and durations of a timed [`Rule`] do not depend on the run. Only the run can tell the targets, and the
+//! times of rules with a trigger.
 
 use std::collections::BTreeMap;
 use std::sync::mpsc;
@@ -16,18 +15,18 @@ use crate::scenario::{Plan, Scenario, Targets};
 use crate::system::DynSystem;
 use crate::trace::record::{Kind, Record, Recorder};
 
-/// One thing that a rule will do.
+/// One planned occurrence of a rule.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Planned {
     /// The name of the rule.
     pub rule: String,
     /// Virtual nanoseconds since the run began, as in its trace, if that is known.
     pub at_ns: Option<u64>,
-    /// How long it lasts in nanoseconds; to the end of the main phase if not said.
+    /// The duration in nanoseconds; `None` lasts to the end of the main phase.
     pub lasts_ns: Option<u64>,
-    /// What it waits for, if it is not only the clock.
+    /// The trigger or condition, if the rule has one.
     pub waits_for: Option<String>,
-    /// What it does, to whom: targets as the scenario has them.
+    /// The action, with its targets as the scenario names them.
     pub what: String,
 }
 
@@ -52,14 +51,14 @@ pub fn main_begins(system: &dyn DynSystem, scenario: &Scenario, seed: u64) -> Re
     Ok(phases.try_iter().find(|(phase, _)| phase == "main").map(|(_, at)| at))
 }
 
-/// What the rules of a plan will do with that seed: first what the clock brings, in its order, then what waits for an
-/// event, with what it will be the first time. `begins` is when the main phase does: see [`main_begins`].
+/// The planned faults of a seed: timed rules in order of time, then the first occurrence of each triggered rule. `begins` is the
+/// beginning of the main phase: see [`main_begins`].
 pub fn timeline(plan: &Plan, seed: u64, begins: u64) -> Vec<Planned> {
     let seed = plan.frozen.as_ref().map_or(seed, |frozen| frozen.seed);
     let rules = Rule::all(&plan.faults, Seed(seed));
     let main = plan.run.main.nanos();
     let mut times: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
-    // Rules may wait for later ones: as often as there are rules, every chain is through.
+    // A rule may wait for a later rule. One pass for each rule resolves every chain.
     for _ in 0..=rules.len() {
         for rule in &rules {
             let known = known_times(rule, main, &rules, &times);
@@ -81,9 +80,9 @@ pub fn timeline(plan: &Plan, seed: u64, begins: u64) -> Vec<Planned> {
     planned
 }
 
-/// When a rule comes up, as far as the clock says.
+/// The due times of a rule that are known in advance.
 fn known_times(rule: &Rule, main: u64, rules: &[Rule], times: &BTreeMap<&str, Vec<u64>>) -> Vec<u64> {
-    // What another fault makes it pass over does not count: any of its times may be one of those that it fires.
+    // A skipped occurrence does not count, so the rule may fire at any of its times.
     let may_fire = if rule.rule.during.is_some() { u64::MAX } else { rule.times() };
     let most = usize::try_from(may_fire).unwrap_or(MOST).min(MOST);
     let mut known = Vec::new();
@@ -102,14 +101,14 @@ fn known_times(rule: &Rule, main: u64, rules: &[Rule], times: &BTreeMap<&str, Ve
         let starts = times.get(other.name.as_str()).into_iter().flatten().enumerate();
         let ends = starts.filter_map(|(i, at)| Some(at.saturating_add(length(other, i as u64)?)));
         known.extend(ends.map(|at| at.saturating_add(rule.rule.delay.nanos())).filter(|at| *at < main));
-        // What began later may be over sooner.
+        // A later fault may end sooner.
         known.sort_unstable();
         known.truncate(most);
     }
     known
 }
 
-/// How long after its beginning the i-th time of a rule is over for those that wait for it, if that is known.
+/// The duration of a rule's i-th occurrence as waiting rules see it, if that is known.
 fn length(rule: &Rule, i: u64) -> Option<u64> {
     match rule.what(i) {
         What::Fault(fault) if fault.is_momentary() => Some(0),

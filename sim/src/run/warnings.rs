@@ -1,4 +1,4 @@
-//! What a system does that was probably not meant, though nothing fails for it.
+//! Probable mistakes of a system that fail no run.
 
 use std::collections::BTreeSet;
 

@@ -1,6 +1,6 @@
-//! What led to what: the edges between the records of a run.
+//! Causality: the edges between the records of a run.
 //!
-//! Each record is named by its place in the recording. What a task does is one chain of records, over all its polls. Chains meet
+//! A record is named by its position in the recording. The records of a task form one chain, over all its polls. Chains meet
 //! where one task spawns or wakes another, and where a message arrives.
 
 use std::collections::BTreeMap;
@@ -14,13 +14,13 @@ pub(super) type TaskId = Id<()>;
 /// A task as a key: slot and generation.
 type Key = (u32, u32);
 
-/// What is known of the records so far.
+/// The open ends of the causal graph.
 #[derive(Default)]
 pub(crate) struct Causes {
     written: u64,
     /// The last record of each task.
     last: BTreeMap<Key, u64>,
-    /// What the next record of a task follows from, besides its last one.
+    /// The causes of a task's next record, besides its last record.
     pending: BTreeMap<Key, Vec<u64>>,
     /// The last record outside of any task, and when that was: a message that arrives, a timer, a fault.
     outside: Option<(u64, u64)>,

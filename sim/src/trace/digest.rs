@@ -4,7 +4,7 @@ use std::hash::Hasher;
 
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
-/// What kind of event a record in the digest is.
+/// The kind of an event in the digest.
 #[derive(Clone, Copy, Debug)]
 #[repr(u8)]
 pub(crate) enum Tag {
@@ -78,8 +78,8 @@ pub(crate) fn hash_bytes(bytes: &[u8]) -> u64 {
 
 /// A `Hasher` for values that implement `Hash`: events and operations. Deterministic, unlike std's.
 pub(crate) struct ValueHasher {
-    /// What was written so far, as long as it is short: most values are, and the state for a long one takes longer to set up
-    /// than a short one takes to hash.
+    /// The bytes so far, while they are few. Most values are short, and hashing them costs less than setting up a streaming
+    /// hasher.
     short: [u8; SHORT],
     used: usize,
     long: Option<Xxh3>,

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::causes::{Causes, TaskId};
 use crate::base::{Addr, NodeId};
 
-/// What kind of event a line is about.
+/// The kind of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
@@ -59,7 +59,7 @@ impl Kind {
         Kind::Timer,
     ];
 
-    /// Its name in traces and flags.
+    /// The kind's name in traces and flags.
     pub fn name(self) -> &'static str {
         match self {
             Kind::Phase => "phase",
@@ -87,7 +87,7 @@ pub struct Record {
     pub at_ns: u64,
     /// The node that it happened on, if on one.
     pub node: Option<String>,
-    /// What kind of event.
+    /// The kind of a record.
     pub kind: Kind,
     /// The event, on one line.
     pub text: String,
@@ -102,19 +102,19 @@ pub struct Record {
 /// A message, as the three records of its life have it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Message {
-    /// Which message of the run, from 1. Its copies have the same number.
+    /// The message's number in the run, from 1. Duplicates have the same number.
     pub number: u64,
-    /// Who sent it.
+    /// The sender.
     pub from: Addr,
-    /// Who is to receive it.
+    /// The receiver.
     pub to: Addr,
-    /// What kind of message it is, such as `AppendEntries`; empty if it did not come from [`codec`](crate::codec).
+    /// The message type, such as `AppendEntries`; empty if the bytes did not come from [`codec`](crate::codec).
     pub name: String,
-    /// What it says, or how long it is.
+    /// The decoded content, or else the length.
     pub content: String,
-    /// Why it did not arrive.
+    /// The reason for the loss.
     pub lost: Option<String>,
-    /// Its bytes, of a message that is sent. Only with [`Recorder::with_payloads`].
+    /// The bytes of a sent message. Only with [`Recorder::with_payloads`].
     pub payload: Vec<u8>,
 }
 
@@ -123,16 +123,16 @@ pub struct Message {
 pub struct Task {
     /// The incarnation of its node.
     pub incarnation: u32,
-    /// Which task of that incarnation, from 1: its main task.
+    /// The task's number in its incarnation. The main task has 1.
     pub number: u32,
     /// Where it was spawned: file, line and column.
     pub spawned_at: String,
 }
 
-/// Where records go. It runs inside the simulator: it must not call back into it.
+/// Receives the records. A sink runs inside the simulator, and must not call it.
 pub type Sink = Box<dyn FnMut(Record) + Send>;
 
-/// A sink and what it wants to see.
+/// A sink with its filters.
 pub struct Recorder {
     kinds: u16,
     until: u64,
@@ -152,7 +152,7 @@ impl std::fmt::Debug for Recorder {
 }
 
 impl Recorder {
-    /// Records all that happens until the end, but not what only the schedule is made of: polls and timers.
+    /// Records everything except polls and timers.
     pub fn new(sink: Sink) -> Recorder {
         let happens = |kind: &Kind| !matches!(kind, Kind::Poll | Kind::Timer);
         let recorder =
@@ -172,7 +172,7 @@ impl Recorder {
         self
     }
 
-    /// Records everything, polls and timers too, and of each record what led to it:
+    /// Records everything, polls and timers too, with the causes of each record:
     ///
     /// - what its task did before, and who spawned or woke the task;
     /// - the message that woke the task, or that it took from its socket;

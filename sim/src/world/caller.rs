@@ -1,4 +1,4 @@
-//! Who made a call: the innermost code that is neither this module's nor the standard library's.
+//! The caller of a function: the innermost code outside of the simulator and the standard library.
 //!
 //! Code is known by its file. With the debug information that release builds have, many functions have no full name.
 
@@ -52,8 +52,7 @@ pub(super) fn caller_of(files: &[&str]) -> Caller {
     caller
 }
 
-/// The line outside of the simulator that awaits what is being polled: the innermost one that waits for something of the
-/// simulator's.
+/// The innermost source line outside of the simulator that awaits the future being polled.
 pub(super) fn awaiting() -> Option<String> {
     let (mut site, mut is_polled) = (None, false);
     backtrace::trace(|frame| {

@@ -48,7 +48,7 @@ impl World {
         self.disk_of(here)
     }
 
-    /// Puts an operation into digest and trace. `which` and `what` stand for all that it was asked and answered.
+    /// Puts an operation into digest and trace. `which` and `what` are hashes of its arguments and its result.
     #[inline]
     pub fn record_disk_op(&mut self, op: &'static str, which: u64, what: u64, text: impl FnOnce() -> String) {
         let here = self.kernel.here();
@@ -75,9 +75,9 @@ impl World {
     }
 
     /// Makes some sectors of a disk unreadable.
-    pub fn spoil(&mut self, node: NodeId, sectors: u64, files: &str) {
+    pub fn make_unreadable(&mut self, node: NodeId, sectors: u64, files: &str) {
         for (n, _) in self.disk_of(node).pick(sectors, files) {
-            let hit = self.disk_of(node).spoil(files, n);
+            let hit = self.disk_of(node).make_unreadable(files, n);
             self.effects.bad_sectors += 1;
             self.record_damage(node, "bad sector", hit);
         }

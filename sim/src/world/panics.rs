@@ -17,7 +17,7 @@ pub(crate) struct Panic {
     line: u32,
     column: u32,
     text: String,
-    /// The panic before it, if nobody has asked for that: this one may have come while it was unwinding.
+    /// The previous unreported panic, which may still be unwinding.
     before: Option<Box<Panic>>,
 }
 
@@ -27,7 +27,7 @@ impl Display for Panic {
     }
 }
 
-/// What the standard library panics with, at last, when a panic leaves a destructor that runs because of another one. It aborts then.
+/// The standard library's last message when a destructor panics during unwinding. The process aborts after it.
 const IN_CLEANUP: &str = "panic in a destructor during cleanup";
 
 /// From now on panics inside of runs are captured with their location instead of printed.
@@ -49,7 +49,7 @@ pub(crate) fn capture() {
             {
                 return fatal::aborts_for_panics(first, before.as_ref().expect("it was looked at"));
             }
-            // Two are enough to tell of an abort. A program that catches its panics may have any number of them.
+            // Two panics explain an abort. A program that catches its panics may have any number.
             if let Some(before) = &mut before {
                 before.before = None;
             }
@@ -65,7 +65,7 @@ pub(crate) fn capture() {
     });
 }
 
-/// What a panic said.
+/// The message of a panic.
 pub(crate) fn message(payload: &(dyn Any + Send)) -> String {
     payload
         .downcast_ref::<&str>()
@@ -74,7 +74,7 @@ pub(crate) fn message(payload: &(dyn Any + Send)) -> String {
         .unwrap_or_else(|| "a panic with a payload that is not text".to_owned())
 }
 
-/// What a panic said, and where.
+/// The message of a panic, with its source location.
 pub(crate) fn located(payload: &(dyn Any + Send)) -> String {
     let text = message(payload);
     match context(|context| context.last_panic.take()) {
@@ -142,8 +142,8 @@ fn end(world: &mut World, node: NodeId, failure: Failure) {
     world.kill(node);
 }
 
-/// A destructor panicked. On a live node that is a panic like any other; on a dead one it is an artefact, since a
-/// crashed machine runs no destructors: it is counted and shown in the trace, and harms nothing.
+/// A destructor panicked. On a live node that is a panic like any other. On a crashed node it is an artefact, since a crashed
+/// machine runs no destructors: the panic is only counted and traced.
 pub(super) fn in_destructor(current: Current, payload: Box<dyn Any + Send>) {
     with(|world| {
         if current.alive {

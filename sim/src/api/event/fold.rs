@@ -40,7 +40,7 @@ impl<T: Default> Folds<T> {
         step(states[index].get_or_insert_default())
     }
 
-    /// What each state says, in the order of the groups.
+    /// Maps each state, in the order of the groups.
     pub fn each<R>(&self, say: impl FnMut(&T) -> R) -> Vec<R> {
         self.states.borrow().iter().flatten().map(say).collect()
     }
@@ -57,7 +57,7 @@ impl<T: Default + 'static> On<T> {
         On { folds, owner }
     }
 
-    /// Calls `step` at each event of type `E`. It may object.
+    /// Calls `step` at each event of type `E`. An error is a violation.
     pub fn event<E: Event>(&mut self, step: fn(&mut T, &Moment, &E) -> Result<(), Violation>) -> &mut Self {
         let folds = self.folds.clone();
         subscribe(E::kind(), self.owner, folds.scope, move |moment, event| match event.as_any().downcast_ref::<E>() {

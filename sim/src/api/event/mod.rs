@@ -1,4 +1,4 @@
-//! Protocol events: what a system says about itself, and who listens.
+//! Protocol events: the reports of a system about itself, and their listeners.
 //!
 //! An event is a small struct declared with [`crate::event!`] and reported with [`crate::observe!`]. Invariants, selectors,
 //! metrics and scenario triggers subscribe to events by type; nobody looks into a system's private state. An event is hashed into

@@ -123,12 +123,12 @@ impl File {
         Ok(at)
     }
 
-    /// Writes what there is space for at the end. Returns where, and how much.
+    /// Appends as many bytes as fit. Returns their offset and their number.
     pub(crate) async fn append_part(&self, data: &[u8]) -> io::Result<(u64, usize)> {
         self.write_to(data, At::End).await
     }
 
-    /// Writes what there is space for. Returns where, and how much.
+    /// Writes as many bytes as fit. Returns their offset and their number.
     async fn write_to(&self, data: &[u8], at: At) -> io::Result<(u64, usize)> {
         self.access.may_write()?;
         let failed = serving::write().await.err();
@@ -190,8 +190,8 @@ impl File {
         .await
     }
 
-    /// Makes bytes and length durable, also a length that was cut: fdatasync(2) covers a change of size. What it spares on a
-    /// real disk, such as times of modification, does not exist here; so it is [`File::sync_all`].
+    /// Makes bytes and length durable, also after a truncation: fdatasync(2) covers a change of size. The simulated disk has no
+    /// other metadata, so this call equals [`File::sync_all`].
     ///
     /// # Errors
     ///
@@ -214,15 +214,15 @@ impl File {
             Ok(inode.content.borrow_mut().begin_sync(since))
         });
         let bytes = bytes.await?;
-        let _under_way = UnderWay(&self.inode);
+        let _running = RunningSync(&self.inode);
         let synced = serving::sync(bytes).await;
         self.with(|world, inode| {
             let (what, result) = match synced {
-                Synced::Done(strays) if strays.none() => (inode.content.borrow_mut().finish_sync(), Ok(())),
-                Synced::Done(strays) => {
-                    let (written, astray) = world.disk().finish_astray(inode, strays);
-                    world.effects.misdirected += astray;
-                    (written ^ astray << 32, Ok(()))
+                Synced::Done(misdirection) if misdirection.none() => (inode.content.borrow_mut().finish_sync(), Ok(())),
+                Synced::Done(misdirection) => {
+                    let (written, misdirected) = world.disk().finish_misdirected(inode, misdirection);
+                    world.effects.misdirected += misdirected;
+                    (written ^ misdirected << 32, Ok(()))
                 }
                 Synced::Failed(pages, draw) => {
                     let atomic = world.disk().atomic();
@@ -239,16 +239,16 @@ impl File {
         .await
     }
 
-    /// What is known of it.
+    /// The metadata of the file.
     pub async fn metadata(&self) -> io::Result<Metadata> {
         self.with(|_, inode| Ok(inode.metadata())).await
     }
 }
 
 /// A sync in progress. If its future is dropped, the outcome of the sync is uncertain.
-struct UnderWay<'a>(&'a Inode);
+struct RunningSync<'a>(&'a Inode);
 
-impl Drop for UnderWay<'_> {
+impl Drop for RunningSync<'_> {
     fn drop(&mut self) {
         self.0.content.borrow_mut().abandon_sync();
     }

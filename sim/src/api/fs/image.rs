@@ -1,4 +1,4 @@
-//! The crash image: what would be on a node's disk if it lost power now.
+//! The crash image: the contents of a node's disk if it lost power now.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use crate::base::NodeId;
 use crate::devices::disk::Loss;
 use crate::world;
 
-/// What is on a disk after a crash.
+/// The files of a disk after a crash.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CrashImage {
     files: BTreeMap<String, Vec<u8>>,
@@ -24,27 +24,26 @@ impl CrashImage {
     }
 }
 
-/// What would be on the node's disk if it lost power now, or lost it just now if it is down. For checks: it changes nothing.
+/// The files of the node's disk if it lost power now. For checks: the call changes nothing.
 pub fn crash_image(node: NodeId, loss: Loss) -> CrashImage {
     world::with(|world| CrashImage { files: world.disk_of(node).image(loss) })
 }
 
-/// The bytes `from..to` of a file, as far as they are durable: what [`Loss::Everything`] leaves of them. None if the file or
-/// its end is not sure to be there. For checks that look at a few bytes often: an image copies the whole disk.
+/// The durable bytes `from..to` of a file, as [`Loss::Everything`] leaves them. `None` if a crash could lose the file or the end
+/// of the range. For frequent checks of a few bytes: an image copies the whole disk.
 pub fn durable_bytes(node: NodeId, path: &str, from: u64, to: u64) -> Option<Vec<u8>> {
     world::with(|world| world.disk_of(node).durable(path, from, to))
 }
 
-/// Whether a power failure now, whatever it draws, leaves the bytes `from..to` of a file as they are read now, under that
-/// name: none of its sectors, its length and its names on the way there can become another. For checks of what was promised
-/// to be durable: it copies nothing. What a fault has destroyed before is another question: see [`damaged`].
+/// Whether every power failure now leaves the bytes `from..to` of a file unchanged and under this path. For checks of promised
+/// durability: the call copies nothing. See [`damaged`] for bytes that an earlier fault has destroyed.
 pub fn survives(node: NodeId, path: &str, from: u64, to: u64) -> bool {
     world::with(|world| world.disk_of(node).is_certain(path, from, to))
 }
 
-/// Whether a fault destroyed any of the bytes `from..to` of a file, and nothing durable has been written over it since: bit
-/// rot, a sector that cannot be read, a write that went elsewhere. Also true if the disk was wiped, the file had these bytes
-/// before, and no file of that name has so many now. For checks: what a system lost otherwise is its own fault.
+/// Whether a fault destroyed any of the bytes `from..to` of a file, and no durable write has replaced them: bit rot, an
+/// unreadable sector, a misdirected write. Also true if a wipe took these bytes and the file has not regrown to that length. For
+/// checks: any other loss is a bug of the system.
 pub fn damaged(node: NodeId, path: &str, from: u64, to: u64) -> bool {
     world::with(|world| world.disk_of(node).is_damaged_at(path, from, to))
 }
@@ -55,8 +54,8 @@ pub fn damaged_file(node: NodeId, path: &str) -> bool {
     world::with(|world| world.disk_of(node).is_file_damaged(path))
 }
 
-/// Whether a fault destroyed anything on a disk, or may have: a sector is damaged as [`damaged`] says it, a sync lied, the
-/// disk was wiped and nothing was made durable on it since, or its settings let a sync lie or go astray now. For checks that cannot say which bytes they miss.
+/// Whether a fault may have destroyed data on a disk: a sector is [`damaged`], a sync lied, nothing was synced since a wipe, or
+/// the settings allow lying syncs or misdirected writes. For checks that cannot name the missing bytes.
 pub fn damaged_disk(node: NodeId) -> bool {
     world::with(|world| world.disk_of(node).is_damaged())
 }

@@ -98,7 +98,7 @@ pub async fn write(path: impl AsRef<Path>, contents: impl AsRef<[u8]>) -> io::Re
     File::create(path).await?.write_all_at(contents.as_ref(), 0).await
 }
 
-/// What is known of a file or directory.
+/// The metadata of a file or directory.
 pub async fn metadata(path: impl AsRef<Path>) -> io::Result<Metadata> {
     let path = path::text(&path)?;
     on_disk(|world| world.disk().metadata(path)).await
@@ -108,7 +108,7 @@ pub async fn metadata(path: impl AsRef<Path>) -> io::Result<Metadata> {
 ///
 /// # Errors
 ///
-/// Those of the way there: `NotADirectory` if it leads through a file.
+/// The errors of path resolution: `NotADirectory` if the path leads through a file.
 pub async fn try_exists(path: impl AsRef<Path>) -> io::Result<bool> {
     match metadata(path).await {
         Ok(_) => Ok(true),
@@ -130,13 +130,13 @@ pub async fn remove_file(path: impl AsRef<Path>) -> io::Result<()> {
     change("remove", path, "", |disk| disk.remove_file(path)).await
 }
 
-/// Creates a directory. Its name is durable after a [`sync_dir`] of the one above.
+/// Creates a directory. Its name is durable after a [`sync_dir`] of its parent.
 pub async fn create_dir(path: impl AsRef<Path>) -> io::Result<()> {
     let path = path::text(&path)?;
     change("create_dir", path, "", |disk| disk.create_dir(path)).await
 }
 
-/// Creates a directory and those above it. Each name is durable after a [`sync_dir`] of the directory that it is in.
+/// Creates a directory and its missing ancestors. Each name is durable after a [`sync_dir`] of its parent.
 pub async fn create_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
     let path = path::text(&path)?;
     change("create_dir_all", path, "", |disk| disk.create_dir_all(path)).await

@@ -7,7 +7,7 @@ use super::{File, on_disk};
 use crate::devices::disk::{Entry, error, path};
 use crate::trace::digest::hash_bytes;
 
-/// What a handle may be used for.
+/// The access mode of a handle.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Access {
     read: bool,
@@ -90,7 +90,7 @@ impl OpenOptions {
         on_disk(|world| {
             let disk = world.disk();
             if creates && path::names_dir(path) {
-                disk.names().check_way(path)?;
+                disk.names().resolve_parent(path)?;
                 return Err(error::is_a_directory());
             }
             let (inode, is_new) = match disk.names().find(path) {

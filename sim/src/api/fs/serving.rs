@@ -74,7 +74,7 @@ struct InProgress {
     is_listed: bool,
 }
 
-/// Waits until the device is through with an operation, and gives its number.
+/// Waits until the device has completed an operation, and gives the operation's number.
 struct Serving {
     operation: Operation,
     /// On which node, once it has begun.
@@ -115,7 +115,8 @@ impl Serving {
             self.cancel(world);
             return Poll::Ready(number);
         }
-        // Who waits for others or for its bytes may come sooner, and who waits for the end of a stall has no other clock.
+        // A faster device shortens queue and transfer, and the end of a stall has no timer. In both cases the device wakes the
+        // task.
         if stalled || op.timing.passed() > now {
             op.is_listed = true;
             let waiting = Waiting { start: op.timing.start, transfer: op.timing.transfer, waker: waker.clone() };

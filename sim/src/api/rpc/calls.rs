@@ -13,7 +13,7 @@ enum Reply {
     Here(Vec<u8>),
 }
 
-/// The open calls of one incarnation. It is part of each id, so that a reply to a call of an earlier incarnation finds nothing.
+/// The open calls of one incarnation. Each id contains the incarnation, so a reply to an earlier incarnation finds no call.
 #[derive(Default)]
 pub(crate) struct Calls {
     open: Slab<Reply>,

@@ -28,8 +28,8 @@ use serde::de::DeserializeOwned;
 
 /// The two message types of a service.
 pub trait Service: 'static {
-    /// What clients send: usually an enum of all operations.
+    /// The request: usually an enum of all operations.
     type Request: Serialize + DeserializeOwned;
-    /// What the server answers.
+    /// The server's reply.
     type Reply: Serialize + DeserializeOwned;
 }

@@ -20,7 +20,7 @@ pub struct Server<S: Service> {
 pub struct Incoming<S: Service> {
     /// The caller. Replies go through the responder; this is for the protocol.
     pub from: Addr,
-    /// What it asks.
+    /// The decoded request.
     pub request: S::Request,
     /// How to answer it.
     pub responder: Responder<S>,

@@ -59,7 +59,7 @@ pub(super) fn encode<T: Serialize>(frame: Frame, body: &T) -> Result<Vec<u8>, Co
     Ok(bytes)
 }
 
-/// Notes what a message says, for a trace: `request Put { key: "k" }`.
+/// Notes the content of a message for the trace: `request Put { key: "k" }`.
 #[cold]
 fn note(bytes: &[u8]) {
     let Some((frame, body)) = split(bytes) else { return };

@@ -14,17 +14,17 @@ use corosensei::{Coroutine, CoroutineResult, Yielder};
 
 use super::overflow;
 
-/// As much as std gives a thread. What is never touched takes no memory.
+/// The stack size of a std thread. Untouched pages take no memory.
 const STACK: usize = 2 << 20;
 
-/// What the code waits for, and how that is dropped.
+/// The awaited future, and its destructor.
 type Awaited = (*mut (), unsafe fn(*mut ()));
 
-/// What a stack and its task share.
+/// The state that a stack shares with its task.
 struct Fiber {
     /// How the code leaves the stack: set for as long as the code runs.
     yielder: Cell<*const Yielder<(), ()>>,
-    /// Of the poll under way.
+    /// The waker of the current poll.
     waker: RefCell<Waker>,
     /// Set while the code is suspended.
     awaited: Cell<Option<Awaited>>,
@@ -62,9 +62,9 @@ thread_local! {
 ///
 /// # Crashes
 ///
-/// A crash ends the code where it waits. The future that it awaits there is dropped, and nothing else: a machine without power runs no
-/// destructors. So the stack is given back, and what the code had on the heap leaks. `dst` replaces a worker process that has grown.
-/// The same happens when the future is dropped on a node that is up.
+/// A crash ends the code where it waits. Only the awaited future is dropped: a machine without power runs no destructors. So the
+/// stack is freed, and the code's heap memory leaks. `dst` replaces a worker process that has grown. The same happens when the
+/// future is dropped on a node that is up.
 ///
 /// # Panics
 ///
@@ -87,7 +87,7 @@ pub fn blocking<T: 'static>(code: impl FnOnce() -> T + 'static) -> impl Future<O
     let inside = fiber.clone();
     let stack = Coroutine::with_stack(stack, move |yielder, ()| {
         inside.yielder.set(yielder);
-        // What the code owns must not be in a variable that a crash leaks together with `inside`.
+        // A crash would leak this reference with the stack.
         drop(inside);
         code()
     });
@@ -122,7 +122,7 @@ pub fn block_on<F: Future>(future: F) -> F::Output {
 
 /// # Safety
 ///
-/// A future of this type is there, and nobody uses it any more.
+/// The pointer is to a future of this type that is never used again.
 unsafe fn drop_awaited<F>(future: *mut ()) {
     // SAFETY: as the caller says.
     unsafe { std::ptr::drop_in_place(future.cast::<F>()) };

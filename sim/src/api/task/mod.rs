@@ -32,7 +32,7 @@ use crate::world;
 /// Why a task has no result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum JoinError {
-    /// It was aborted, or it panicked (which is a failure of the run, reported by itself).
+    /// The task was aborted, or it panicked. A panic also fails the run.
     #[error("the task was aborted or panicked")]
     Ended,
 }
@@ -129,7 +129,7 @@ impl<T> JoinHandle<T> {
     }
 }
 
-/// Ends a task that somebody else awaits, or nobody.
+/// Aborts a task without owning its result.
 #[derive(Clone, Copy, Debug)]
 pub struct AbortHandle {
     task: Option<TaskId>,

@@ -1,4 +1,4 @@
-//! Names the code that overflows the stack of `task::blocking`. What the standard library knows is the thread's own stack.
+//! Names the code that overflows the stack of `task::blocking`. The standard library guards only the thread's own stack.
 
 #![allow(unsafe_code)]
 
@@ -12,7 +12,7 @@ use crate::world::fatal;
 /// The handler needs a stack, and the standard library's is too small to look for a place in the source.
 const STACK: usize = 512 << 10;
 
-/// What the signal did before.
+/// The previous action of the signal.
 static BEFORE: OnceLock<libc::sigaction> = OnceLock::new();
 
 thread_local! {
@@ -20,8 +20,7 @@ thread_local! {
     static HANDLER: OnceCell<Box<[u8]>> = const { OnceCell::new() };
 }
 
-/// From now on an overflow on this thread ends the process with the name of the node, the task and the source line. It was ended
-/// before, too, without a word.
+/// From now on an overflow on this thread reports node, task and source line before the process ends.
 pub(super) fn name_overflows() {
     HANDLER.with(|stack| stack.get_or_init(take_stack).len());
     BEFORE.get_or_init(|| {

@@ -14,7 +14,7 @@ use super::super::refuse::{Kind, is_inside, is_refused};
 use super::{Function, Word, denied, fail_with, original, random};
 use crate::task;
 
-/// What becomes of a call with a path: an error number, or nothing if the call passes.
+/// The error number for a call with a path; `None` if the call passes.
 ///
 /// # Safety
 ///
@@ -38,7 +38,7 @@ pub(super) unsafe fn on_path(kind: Kind, call: &str, path: *const c_char) -> Opt
     is_refused(kind, call, Some(&String::from_utf8_lossy(path))).then_some(libc::EPERM)
 }
 
-/// The files of random bytes. They can be opened, and what is read from them comes from the seed.
+/// The random devices. Their bytes come from the seed.
 const RANDOM: [&[u8]; 2] = [b"/dev/urandom", b"/dev/random"];
 
 thread_local! {
@@ -46,7 +46,7 @@ thread_local! {
     static RANDOM_FILES: RefCell<Vec<c_int>> = const { RefCell::new(Vec::new()) };
 }
 
-/// Opens a file of random bytes, if that is what the path says.
+/// Opens a random device, if the path names one.
 ///
 /// # Safety
 ///
@@ -70,7 +70,7 @@ fn is_random_file(file: c_int) -> bool {
 
 // ---- the simulated disk of code that blocks -----------------------------------------------------------------------
 
-/// What the C library returns for this.
+/// Converts a result to the C library's convention.
 fn answer<R>(result: io::Result<R>, failed: R) -> R {
     // An error without a number is one of std's own, about an argument.
     result.unwrap_or_else(|error| fail_with(error.raw_os_error().unwrap_or(libc::EINVAL), failed))
@@ -153,11 +153,11 @@ pub(super) unsafe fn opened(name: &str, at: c_int, path: *const c_char, flags: c
     }
 }
 
-/// So much memory of the caller's.
+/// The caller's output buffer as a slice.
 ///
 /// # Safety
 ///
-/// So many bytes can be written there, and nobody else looks at them.
+/// The buffer is writable for its length, and not aliased.
 unsafe fn room<'a>(into: *mut c_void, size: usize) -> &'a mut [u8] {
     // SAFETY: as the caller says; a slice without bytes must not be null either.
     if size == 0 { &mut [] } else { unsafe { std::slice::from_raw_parts_mut(into.cast(), size) } }
@@ -165,7 +165,7 @@ unsafe fn room<'a>(into: *mut c_void, size: usize) -> &'a mut [u8] {
 
 /// # Safety
 ///
-/// So many bytes can be read there.
+/// The buffer is readable for its length.
 unsafe fn bytes<'a>(from: *const c_void, size: usize) -> &'a [u8] {
     // SAFETY: as the caller says.
     if size == 0 { &[] } else { unsafe { std::slice::from_raw_parts(from.cast(), size) } }
@@ -173,7 +173,7 @@ unsafe fn bytes<'a>(from: *const c_void, size: usize) -> &'a [u8] {
 
 /// # Safety
 ///
-/// There are so many parts.
+/// The array has the given length.
 unsafe fn parts<'a>(parts: *const libc::iovec, count: c_int) -> &'a [libc::iovec] {
     // SAFETY: as the caller says.
     if count <= 0 { &[] } else { unsafe { std::slice::from_raw_parts(parts, count as usize) } }
@@ -181,7 +181,7 @@ unsafe fn parts<'a>(parts: *const libc::iovec, count: c_int) -> &'a [libc::iovec
 
 const BLOCK: u64 = 4096;
 
-/// Fills in what `stat` tells. There are no times, owners and rights.
+/// Fills in the result of `stat`. Files have no times, owners or permissions.
 ///
 /// # Safety
 ///
@@ -228,7 +228,7 @@ fn mode(is_dir: bool) -> libc::mode_t {
     if is_dir { libc::S_IFDIR | 0o755 } else { libc::S_IFREG | 0o644 }
 }
 
-/// What a call with a directory and a path looks at. An empty path stands for the directory, or whatever is open there.
+/// The target of a call with a directory and a path. An empty path stands for the descriptor itself.
 ///
 /// # Safety
 ///
@@ -261,7 +261,7 @@ fn range(open: &Open, lock: &libc::flock64) -> io::Result<Range<u64>> {
 ///
 /// # Safety
 ///
-/// The argument is what the operation wants.
+/// The argument has the type that the operation requires.
 pub(super) unsafe fn control(file: c_int, operation: c_int, argument: Word) -> Option<c_int> {
     // SAFETY: the operations that look at it have a lock there.
     let lock = || unsafe { &mut *(argument as *mut libc::flock64) };
@@ -325,7 +325,7 @@ fn file_of(stream: *mut c_void) -> c_int {
 }
 
 thread_local! {
-    /// What `readdir` returned last. Callers copy it.
+    /// The last result of `readdir`. Callers copy it.
     static ENTRY: RefCell<libc::dirent64> = const {
         RefCell::new(libc::dirent64 { d_ino: 0, d_off: 0, d_reclen: 0, d_type: 0, d_name: [0; 256] })
     };
@@ -351,7 +351,7 @@ fn next_entry(open: &Open) -> *mut c_void {
 ///
 /// # Safety
 ///
-/// There is room for so many bytes, or the pointer is null.
+/// The buffer is writable for its length, or the pointer is null.
 unsafe fn put_text(text: &str, into: *mut c_char, size: usize) -> io::Result<*mut c_char> {
     let text = CString::new(text).map_err(|_| io::Error::from_raw_os_error(libc::EINVAL))?;
     let bytes = text.as_bytes_with_nul();
@@ -373,7 +373,7 @@ fn no_links(_: String) -> io::Result<c_int> {
     Err(io::Error::from_raw_os_error(libc::EPERM))
 }
 
-/// What `readlink` finds.
+/// The result of `readlink`: the disk has no links.
 fn is_no_link(path: String) -> io::Result<isize> {
     descriptors::look(&path).and_then(|_| Err(io::Error::from_raw_os_error(libc::EINVAL)))
 }
@@ -419,7 +419,7 @@ unsafe fn looked_at(
     }
 }
 
-/// The lengths of what was read or written, part by part; it ends with a part that was not whole.
+/// Sums the bytes read or written, part by part, up to the first short part.
 fn each<'a>(
     parts: impl IntoIterator<Item = &'a libc::iovec>,
     mut pass: impl FnMut(&libc::iovec) -> io::Result<usize>,
@@ -440,6 +440,6 @@ fn each<'a>(
     Ok(passed)
 }
 
-// Its closures get from the caller what the function of their name wants.
+// The table's closures get the arguments that the C function of their name requires.
 #[expect(clippy::undocumented_unsafe_blocks, reason = "all for this one reason")]
 pub(super) mod table;

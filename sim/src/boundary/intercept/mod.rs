@@ -15,7 +15,7 @@ use std::time::Duration;
 use super::refuse::{End, Kind, ends, is_inside, is_refused};
 use crate::{task, time};
 
-/// Nanoseconds, seconds, pointers and sizes: what a register holds.
+/// One register: a number, a pointer or a size.
 type Word = c_long;
 
 /// Pretends that a call failed because it is not permitted.
@@ -71,7 +71,7 @@ macro_rules! calls {
             }
         )*
 
-        /// The functions above: whoever reaches this has linked them.
+        /// A reference to this list links the functions above.
         pub(in crate::boundary) static LINKED: &[(&str, Function)] = &[$((stringify!($name), Function($name as *const c_void))),*];
     };
 }
@@ -99,7 +99,7 @@ mod refused;
 
 use files::on_path;
 
-/// Whoever calls this has linked the functions.
+/// Makes the linker keep the intercepting functions.
 pub(super) fn link() {
     std::hint::black_box([LINKED, files::table::LINKED, refused::LINKED, refused::paths::LINKED]);
 }
@@ -108,7 +108,7 @@ pub(super) fn link() {
 ///
 /// # Safety
 ///
-/// So many bytes can be written there.
+/// The buffer is writable for `length` bytes.
 unsafe fn random(buffer: *mut c_void, length: usize) -> isize {
     // SAFETY: as the caller says.
     unsafe { libc::getrandom(buffer, length, 0) }
@@ -144,7 +144,7 @@ const TIME_UTC: c_int = 1;
 
 const NO_LIMIT: libc::rlimit = libc::rlimit { rlim_cur: libc::RLIM_INFINITY, rlim_max: libc::RLIM_INFINITY };
 
-/// What `uname` says: the oldest system that std runs on, on a machine with the name that `gethostname` gives.
+/// The result of `uname`: the oldest kernel that std supports, and the name from `gethostname`.
 fn system() -> libc::utsname {
     // SAFETY: all fields of the struct are text, which may be empty.
     let mut system: libc::utsname = unsafe { std::mem::zeroed() };
@@ -165,7 +165,7 @@ fn system() -> libc::utsname {
 }
 
 calls! {
-    // The end of the process, and who it is.
+    // The exit and the identity of the process.
     exit(code: c_int) -> c_int, {
         ends(End::Exit(code));
         None
@@ -213,7 +213,7 @@ calls! {
         Some(0)
     };
 
-    // Time: what blocks is real.
+    // Sleeps and clocks.
     nanosleep(time: *const libc::timespec, left: *mut c_void) -> c_int, {
         // SAFETY: the caller says how long.
         slept(|| unsafe { duration(time) }).or_else(|| refused!(Sleeps, "nanosleep", 0))
@@ -263,7 +263,7 @@ calls! {
         Some((u64::from_ne_bytes(bytes) % u64::from(below.max(1))) as c_uint)
     };
 
-    // Whatever has no function, or is called by its number.
+    // System calls by number.
     syscall(number: Word, a: Word, b: Word, c: Word, d: Word, e: Word, f: Word) -> Word, {
         // SAFETY: the caller passes what the call of this number wants.
         unsafe { by_number(number, [a, b, c, d]) }
@@ -291,7 +291,7 @@ fn slept(duration: impl FnOnce() -> Duration) -> Option<c_int> {
 ///
 /// # Safety
 ///
-/// The arguments are those that the call wants.
+/// The arguments have the types that the system call requires.
 unsafe fn by_number(number: Word, [a, b, c, d]: [Word; 4]) -> Option<Word> {
     let path_of = |path: Word| path as *const c_char;
     match number {

@@ -6,7 +6,7 @@ use super::*;
 /// Defines functions that fail in a run with a result of their own. `KIND => RESULT: NAMES`. A name after `on_path` has a path
 /// as its first argument, which the failure shows.
 ///
-/// All of them take numbers and pointers, at most seven. A function that takes fewer does not look at the others.
+/// The functions take at most seven numbers and pointers. A function with fewer parameters ignores the rest.
 macro_rules! refuse {
     ($($kind:ident => $result:expr, $($name:ident)*;)*) => {
         calls! {
@@ -17,21 +17,21 @@ macro_rules! refuse {
 }
 
 refuse! {
-    // Sockets, pipes and what waits for them.
+    // Sockets, pipes and polling.
     Sockets => -1, socket socketpair pipe pipe2 eventfd signalfd
         poll ppoll select pselect epoll_create epoll_create1 epoll_wait epoll_pwait epoll_pwait2;
-    // What the machine's network is like, and what its name servers say.
+    // Network interfaces and name resolution.
     Sockets => libc::EAI_FAIL, getaddrinfo getaddrinfo_a getnameinfo;
     Sockets => -1, getifaddrs res_query res_search res_nquery res_nsearch;
     Sockets => 0, gethostbyname gethostbyname2 gethostbyaddr if_nameindex if_nametoindex if_indextoname;
 
-    // Other processes, and what is shared with them.
+    // Other processes, and inter-process communication.
     Processes => -1, fork forkpty daemon clone execve execv execvp execvpe execveat fexecve system ptrace kill killpg
         pidfd_open unshare setns process_vm_readv process_vm_writev shmget semget msgget mq_open;
     Processes => 0, popen sem_open openlog vsyslog;
     Processes => libc::EPERM, posix_spawn posix_spawnp;
     Threads => libc::EPERM, pthread_create;
-    // That is `thrd_error`.
+    // 2 is `thrd_error`.
     Threads => 2, thrd_create;
 
     // Waits with an end.
@@ -40,12 +40,12 @@ refuse! {
         pthread_rwlock_timedrdlock pthread_rwlock_timedwrlock pthread_rwlock_clockrdlock pthread_rwlock_clockwrlock
         pthread_timedjoin_np pthread_clockjoin_np;
 
-    // CPU time, signals after some time, and whoever sets the machine's clock.
+    // CPU time, timer signals, and setting the machine's clock.
     Clocks => -1, clock times getrusage timerfd_create timer_create setitimer getitimer clock_settime settimeofday adjtime
         adjtimex clock_adjtime ntp_adjtime ntp_gettime ntp_gettimex;
     Clocks => 0, alarm ualarm;
 
-    // What the machine is like, and how it is set up.
+    // The machine's resources and settings.
     Machine => -1, sysinfo getloadavg get_nprocs get_nprocs_conf get_phys_pages get_avphys_pages gethostid getdomainname
         sethostname setdomainname getpriority setpriority nice sched_setaffinity sched_setscheduler setrlimit setrlimit64
         prlimit prlimit64 setuid setgid getgrouplist;
@@ -69,7 +69,7 @@ macro_rules! refuse_paths {
     };
 }
 
-/// Those of files, by path.
+/// The refused calls on paths.
 pub(super) mod paths {
     use super::*;
 

@@ -1,9 +1,8 @@
-//! Changes of names that are not durable yet, and which of them hang together.
+//! Changes of names that are not durable yet, and their dependencies.
 //!
-//! A change sets some entries of directories, all of them or none: a rename takes one name away, gives another one, and with it what had
-//! that name before. It comes *after* others, without which it cannot be: those that touched the same entries, and those that
-//! a crash must not undo alone, or something would be nowhere. So a crash keeps any set of changes that has with each the ones
-//! before it, and a sync makes durable with each the ones before it.
+//! A change sets some directory entries atomically: a rename removes one name and replaces another. A change depends on the
+//! earlier changes of the same entries, and on changes whose loss would orphan a file. A crash keeps any set of changes that is
+//! closed under these dependencies. A sync makes a change durable together with its dependencies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -13,7 +12,7 @@ use super::inode::Inode;
 /// The number of a directory.
 pub(super) type DirNo = u64;
 
-/// What a name stands for.
+/// The target of a name.
 #[derive(Clone, Debug)]
 pub(crate) enum Entry {
     File(Rc<Inode>),
@@ -21,7 +20,7 @@ pub(crate) enum Entry {
 }
 
 impl Entry {
-    /// Whether it stands for the same.
+    /// Whether both entries have the same target.
     pub fn is(&self, other: &Entry) -> bool {
         match (self, other) {
             (Entry::File(a), Entry::File(b)) => Rc::ptr_eq(a, b),
@@ -62,7 +61,7 @@ const TOLD_APART: usize = 64;
 #[derive(Debug)]
 pub(super) struct Changes {
     list: BTreeMap<u64, Change>,
-    /// When there are so many, chains become one each.
+    /// The number of changes at which each chain is merged into one change.
     merge_at: usize,
 }
 
@@ -97,7 +96,7 @@ impl Changes {
         self.list.clear();
     }
 
-    /// Those for which `wanted` says so and all that they come after, in order.
+    /// The wanted changes and all their dependencies, in order.
     pub fn closure(&self, wanted: impl Fn(&Change) -> bool) -> BTreeSet<u64> {
         let mut found = BTreeSet::new();
         let mut open: Vec<u64> = self.iter().filter(|(_, change)| wanted(change)).map(|(id, _)| id).collect();
@@ -111,7 +110,7 @@ impl Changes {
         found
     }
 
-    /// Those that `keeps` keeps and that are not after one that is lost, in order.
+    /// The changes that `keeps` selects and that depend on no lost change, in order.
     pub fn kept(&self, keeps: impl Fn(u64) -> bool) -> BTreeSet<u64> {
         let mut kept = BTreeSet::new();
         for (id, change) in self.iter() {
@@ -162,7 +161,7 @@ impl Changes {
         }
     }
 
-    /// Forgets names that came and went: a change takes away what is not durable, and no other one touches.
+    /// Forgets short-lived names: this change removes an entry that never was durable and that no other change touches.
     fn forget_idle(&mut self, id: u64, is_durable: impl Fn(&Set) -> bool) {
         let Some(change) = self.list.get(&id) else { return };
         let touched = |set: &Set| self.iter().any(|(other, c)| other != id && c.sets.iter().any(|s| s.is_of(set)));

@@ -47,7 +47,7 @@ pub struct DiskConfig {
     pub non_exhaustive: (),
 }
 
-/// What the page cache shows where a failed sync dropped dirty pages. The pages count as clean in any case.
+/// The contents of the page cache where a failed sync dropped dirty pages. The pages count as clean in any case.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum FailedSync {
@@ -65,8 +65,7 @@ pub enum FailedSync {
 pub enum Lengths {
     /// A `set_len` survives whole or not at all, as journaling file systems do it. Appended data survives in any part.
     Whole,
-    /// Any length between the old and the new one survives, in sectors of 512 bytes. What a `set_len` cut off may be back behind
-    /// it.
+    /// Any length between the old and the new length survives, in sectors of 512 bytes. Truncated bytes may reappear.
     Any,
 }
 
@@ -95,17 +94,17 @@ impl Default for DiskConfig {
     }
 }
 
-/// What is wrong with a key.
+/// An invalid setting.
 pub(crate) struct Problem {
     pub key: &'static str,
-    /// What it is.
+    /// The value found.
     pub title: String,
-    /// What it should be.
+    /// The expected values.
     pub expected: &'static str,
 }
 
 impl DiskConfig {
-    /// What is wrong with the numbers, if something is.
+    /// The first invalid setting.
     pub(crate) fn problem(&self) -> Option<Problem> {
         for (key, value) in [
             ("read_error", self.read_error),
@@ -155,7 +154,7 @@ impl DiskConfig {
         self
     }
 
-    /// What a crash may do.
+    /// The allowed effects of a crash.
     pub(super) fn rules(&self) -> Rules {
         Rules { pieces: self.lengths == Lengths::Any, atomic: usize::from(self.atomic) }
     }

@@ -1,8 +1,8 @@
-//! The bytes of a file: what the page cache shows, and next to that what is durable where it differs.
+//! The bytes of a file: the page cache, and the durable bytes where they differ.
 //!
-//! The cache is one vector, so that reading is copying. A [`Shadow`] exists only for a sector whose cached bytes are not what
-//! is durable; so memory is proportional to the data, however often it is overwritten. A sector without a shadow is durable
-//! as it is cached (one that was never written is a hole: zeros in both).
+//! The cache is one vector, so a read is a copy. A [`Shadow`] exists only for a sector whose cached and durable bytes differ, so
+//! memory stays proportional to the data. A sector without a shadow is durable as cached. A sector that was never written is a
+//! hole: zeros in both.
 //!
 //! The bytes of a sector beyond the end of its file are zeros, cached and durable.
 
@@ -19,22 +19,22 @@ use super::space::Space;
 /// The longest file: files are memory here.
 pub(super) const LONGEST: u64 = 1 << 30;
 
-/// So many are quickly written.
+/// Up to this many zeros are cheaper to write than to allocate.
 const FEW_ZEROS: usize = 1 << 18;
 
-/// What a fault did to a durable sector.
+/// The damage of a durable sector.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Damage {
-    /// It has other bytes.
+    /// The sector has wrong bytes.
     Wrong,
-    /// It cannot be read.
+    /// The sector is unreadable.
     Bad,
 }
 
 /// A sync that is under way.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct UnderWay {
-    /// It covers what was written up to here.
+pub(super) struct RunningSync {
+    /// The sync covers the writes up to this sequence number.
     pub since: u64,
     /// The length then, and whether there was a change of it to write.
     pub len: u64,
@@ -49,9 +49,9 @@ pub(crate) struct Content {
     /// The changes of the length that are still to be written.
     pub(super) lengths: Lengths,
     pub(super) shadows: BTreeMap<u64, Shadow>,
-    /// Of what is durable.
+    /// The damaged durable sectors.
     pub(super) damage: BTreeMap<u64, Damage>,
-    pub(super) syncing: Option<UnderWay>,
+    pub(super) syncing: Option<RunningSync>,
     space: Rc<Space>,
     /// Sectors of the account that are this file's.
     held: u64,
@@ -80,7 +80,7 @@ impl Content {
         wanted.min(self.bytes.len() - offset.min(self.len()) as usize)
     }
 
-    /// Reads what is there of `buf.len()` bytes.
+    /// Reads up to `buf.len()` bytes.
     pub fn read(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
         let from = offset.min(self.len()) as usize;
         let n = self.readable(buf.len(), offset);
@@ -115,11 +115,11 @@ impl Content {
         let data = &data[..(end - offset) as usize];
         if offset > old {
             // Up to the first that is written.
-            self.bring_back(old, sector::start(offset / SECTOR as u64), stamp);
+            self.regrow(old, sector::start(offset / SECTOR as u64), stamp);
         }
         for sector in offset / SECTOR as u64..sector::count(end) {
             let first = sector::start(sector);
-            // What is beyond the end needs no reading either.
+            // Bytes beyond the end need no reading either.
             let whole = offset <= first && (end >= first + SECTOR as u64 || end >= old);
             self.touch(sector, whole, stamp);
         }
@@ -131,7 +131,7 @@ impl Content {
             }
             self.bytes[offset as usize..end as usize].copy_from_slice(data);
         }
-        // A failed sync may have dropped the length; the sync of what is now written beyond the durable one needs it.
+        // A failed sync may have dropped the length. The sync of a write beyond the durable length must write the length again.
         if end > old {
             self.lengths.append(stamp.seq, old, end);
         } else if end > self.durable_len && self.lengths.changed().is_none() {
@@ -178,7 +178,7 @@ impl Content {
                 self.settle_space();
                 return Err(error::no_space());
             }
-            self.bring_back(old, len, stamp);
+            self.regrow(old, len, stamp);
             self.grow(len as usize);
         } else if len < old {
             let tail = len / SECTOR as u64;
@@ -200,7 +200,7 @@ impl Content {
         Ok(())
     }
 
-    /// Zeros up to a length. What is mostly a hole is new memory: its zeros cost nothing until they are written.
+    /// Extends the file with zeros. A large hole gets fresh memory, whose zeros cost nothing until they are written.
     fn grow(&mut self, len: usize) {
         if len < FEW_ZEROS || len / 2 < self.bytes.len() {
             return self.bytes.resize(len, 0);
@@ -229,7 +229,7 @@ impl Content {
         self.shadows.insert(sector, shadow);
     }
 
-    /// A sector is cut off. What it had stays durable until the new length is.
+    /// Truncates a sector. Its bytes stay durable until the new length is durable.
     fn cut(&mut self, sector: u64) {
         let since = self.syncing.map(|under_way| under_way.since);
         match self.shadows.get_mut(&sector) {
@@ -247,15 +247,15 @@ impl Content {
         }
     }
 
-    /// The file grows over sectors that were cut off before: what is durable there has to become zeros.
-    fn bring_back(&mut self, old: u64, len: u64, stamp: Stamp) {
+    /// The file regrows over truncated sectors, whose durable bytes must become zeros.
+    fn regrow(&mut self, old: u64, len: u64, stamp: Stamp) {
         let cut = sector::count(old)..sector::count(len).max(sector::count(old));
         for (_, shadow) in self.shadows.range_mut(cut) {
-            shadow.bring_back(stamp);
+            shadow.regrow(stamp);
         }
     }
 
-    /// What is durable of a sector, if it ever was.
+    /// The durable bytes of a sector, if it was ever synced.
     pub fn on_platter(&self, sector: u64) -> Option<Block> {
         match self.shadows.get(&sector) {
             Some(shadow) => shadow.durable.clone(),
@@ -263,7 +263,7 @@ impl Content {
         }
     }
 
-    /// A part of what is durable; none if the durable file ends before. Sectors that cannot be read have zeros.
+    /// A range of the durable bytes; `None` if the durable file is shorter. Unreadable sectors have zeros.
     pub fn durable_bytes(&self, from: u64, to: u64) -> Option<Vec<u8>> {
         if from > to || to > self.durable_len {
             return None;

@@ -1,11 +1,11 @@
-//! What a crash leaves of a file.
+//! The effect of a crash on one file.
 //!
-//! The page cache may have been written back in any order and at any time since the last sync. So each sector that is dirty
-//! ends as any of its versions since then (as the cache shows it, one in the middle, the one that a sync under way was
-//! writing, or the durable one); see [`super::tear`] for smaller and larger units. The length ends as it was at some moment since
-//! then, and what the file holds agrees with it: nothing that a cut took away shows up behind the cut, nothing that was
-//! written after a cut shows up without the cut, and what `set_len` added is zeros. Only appended data is piecemeal. There, where the
-//! length is there and the data is not, a file shows zeros, garbage, or what was in that place of the disk before (Pillai et al., "All File Systems Are Not Created Equal", OSDI 2014).
+//! The page cache may have been written back in any order and at any time since the last sync. So each dirty sector ends as any
+//! of its versions: the cached, an overwritten, the syncing or the durable version. See [`super::tear`] for smaller and larger
+//! units. The length ends as it was at some moment since the last sync, and the bytes agree with it: truncated bytes do not
+//! reappear, a write after a truncation implies the truncation, and `set_len` adds zeros. Only appended data survives piecemeal.
+//! Where the length survives without the data, a file shows zeros, garbage, or stale bytes of the disk (Pillai et al., "All File
+//! Systems Are Not Created Equal", OSDI 2014).
 //!
 //! Deciding is apart from doing: the same decision makes a crash and an image of one.
 
@@ -16,10 +16,10 @@ use super::sector::{self, Block, SECTOR};
 use super::tear::{Left, Place};
 use crate::base::seed::Draw;
 
-/// What is left of a file.
+/// The surviving state of a file.
 pub(super) struct Survival {
     pub len: u64,
-    /// What each sector holds that had other versions than the durable one.
+    /// The surviving bytes of each dirty sector.
     pub sectors: Vec<(u64, Block, Origin)>,
     pub counts: Counts,
 }
@@ -27,22 +27,22 @@ pub(super) struct Survival {
 /// Where the bytes of a sector came from.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Origin {
-    /// It is as it was durable.
+    /// The durable version.
     Durable,
-    /// It was written back before the crash; whether from damaged bytes.
+    /// A version that was written back before the crash. A tainted version derives from damaged bytes.
     Written { tainted: bool },
-    /// It was never written.
+    /// The sector was never written.
     Void,
 }
 
-/// What a crash did.
+/// The effects of a crash, counted.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Counts {
     /// Bytes that were there and are not.
     pub bytes: u64,
     /// Sectors that were not durable and came through.
     pub kept: u64,
-    /// Those that did not.
+    /// Dirty sectors that did not survive.
     pub lost: u64,
     /// Writes of which a part came through.
     pub torn: u64,
@@ -66,12 +66,12 @@ impl Counts {
 }
 
 impl Content {
-    /// The sequence numbers of what is not durable.
+    /// The sequence numbers of unsynced writes.
     pub fn unsynced(&self) -> impl Iterator<Item = u64> {
         self.shadows.values().filter(|shadow| shadow.dirty).map(|shadow| shadow.seq).chain(self.lengths.changed())
     }
 
-    /// Decides what a crash leaves. `stale` gives what some other sector of the disk holds.
+    /// Draws the surviving state. `stale` gives the bytes of some other sector of the disk.
     pub(super) fn survival(&self, inode: u64, dice: &Dice, stale: &dyn Fn(Draw) -> Option<Block>) -> Survival {
         let moment = self.surviving_len(inode, dice);
         let len = moment.len;
@@ -154,7 +154,7 @@ impl Content {
         moment.unwrap_or(durable)
     }
 
-    /// How long the file was at that moment, as far as anybody can tell.
+    /// The known length of the file at that moment.
     fn written_until(&self, last: u64) -> u64 {
         let kept = self.shadows.iter().filter(|(_, shadow)| shadow.dirty && shadow.seq <= last);
         kept.map(|(&sector, _)| sector::start(sector + 1)).max().unwrap_or(0)
@@ -169,11 +169,11 @@ impl Content {
     }
 
     /// The crash happens.
-    pub(super) fn become_what_survived(&mut self, survival: Survival) {
+    pub(super) fn apply_crash(&mut self, survival: Survival) {
         self.bytes = survived(std::mem::take(&mut self.bytes), &survival);
         for (sector, _, origin) in &survival.sectors {
             match origin {
-                // What a sync wrote elsewhere was never written here: a fault is still why.
+                // A misdirected write never reached this sector, so the sector still counts as damaged.
                 Origin::Durable | Origin::Void => {}
                 Origin::Written { tainted: true } => drop(self.damage.insert(*sector, Damage::Wrong)),
                 Origin::Written { tainted: false } => drop(self.damage.remove(sector)),
@@ -187,7 +187,7 @@ impl Content {
     }
 }
 
-/// The bytes that survived of what the cache showed.
+/// Applies a survival to the cached bytes.
 pub(super) fn survived(mut bytes: Vec<u8>, survival: &Survival) -> Vec<u8> {
     bytes.resize(survival.len as usize, 0);
     for (sector, block, _) in &survival.sectors {

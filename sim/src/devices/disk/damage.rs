@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use super::device::Strays;
+use super::device::Misdirection;
 use super::inode::Inode;
 use super::platter::Place;
 use super::{Disk, path};
@@ -22,7 +22,7 @@ impl Disk {
         for i in 0..sectors.min(all) {
             let draw = self.device.damage_draw(i);
             let mut n = draw.below(all - i);
-            // The n-th of those that are left.
+            // The n-th of the remaining sectors.
             for &other in &picked {
                 n += u64::from(other <= n);
             }
@@ -33,14 +33,13 @@ impl Disk {
         list
     }
 
-    /// A sync wrote sectors, and some of them in the place of others. Returns how many sectors it wrote, and how many of them
-    /// elsewhere.
-    pub fn finish_astray(&mut self, inode: &Inode, strays: Strays) -> (u64, u64) {
-        let (written, astray) = inode.content.borrow_mut().finish_astray(strays);
-        for stray in &astray {
+    /// Completes a sync with misdirected writes. Returns the numbers of written and of misdirected sectors.
+    pub fn finish_misdirected(&mut self, inode: &Inode, misdirection: Misdirection) -> (u64, u64) {
+        let (written, misdirected) = inode.content.borrow_mut().finish_misdirected(misdirection);
+        for stray in &misdirected {
             let places = self.places("*");
             let all: u64 = places.iter().map(|(_, _, sectors)| sectors).sum();
-            // In its own place it would not be astray: the last one stands in for it.
+            // A misdirected write must not hit its own sector: the last sector takes that place.
             let is_own = |place: &Place| place.inode.number == inode.number && place.sector == stray.sector;
             let has_own = places.iter().any(|(_, other, _)| other.number == inode.number)
                 && inode.content.borrow().is_clean(stray.sector);
@@ -53,7 +52,7 @@ impl Disk {
                 place.overwrite(&stray.block);
             }
         }
-        (written, astray.len() as u64)
+        (written, misdirected.len() as u64)
     }
 
     /// The files of a glob that the cache has names of, and how many sectors of each are durable and clean.
@@ -71,17 +70,17 @@ impl Disk {
         self.places(files).iter().map(|(_, _, sectors)| sectors).sum()
     }
 
-    /// Flips a bit in the n-th of them. Returns which sector that is.
+    /// Flips a bit in the n-th durable sector. Returns its file and its number.
     pub fn corrupt(&mut self, files: &str, n: u64, bit: Draw) -> Option<(String, u64)> {
         let place = nth(&self.places(files), n)?;
         place.corrupt(bit);
         Some((place.path, place.sector))
     }
 
-    /// Makes the n-th of them unreadable. Returns which sector that is.
-    pub fn spoil(&mut self, files: &str, n: u64) -> Option<(String, u64)> {
+    /// Makes the n-th durable sector unreadable. Returns its file and its number.
+    pub fn make_unreadable(&mut self, files: &str, n: u64) -> Option<(String, u64)> {
         let place = nth(&self.places(files), n)?;
-        place.spoil();
+        place.make_unreadable();
         Some((place.path, place.sector))
     }
 

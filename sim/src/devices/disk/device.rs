@@ -32,7 +32,7 @@ mod slot {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Synced {
     /// The sectors are durable, except misdirected ones.
-    Done(Strays),
+    Done(Misdirection),
     /// The sync failed with EIO. The draw decides the fate of each sector.
     Failed(FailedSync, Draw),
     /// The sync did nothing and reported success.
@@ -41,13 +41,13 @@ pub(crate) enum Synced {
 
 /// The misdirected sectors of a sync.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Strays {
+pub(crate) struct Misdirection {
     key: Key,
     number: u64,
     misdirect: Probability,
 }
 
-impl Strays {
+impl Misdirection {
     /// Whether no sector can be misdirected.
     pub fn none(&self) -> bool {
         self.misdirect.is_zero()
@@ -56,12 +56,12 @@ impl Strays {
     /// Whether the i-th sector that this sync writes does; the draw is for the place that it lands in.
     pub fn of(&self, i: u64) -> Option<Draw> {
         let slot = slot::SECTORS + 2 * i;
-        let astray = !self.none() && self.key.draw(self.number, slot).chance(self.misdirect);
-        astray.then(|| self.key.draw(self.number, slot + 1))
+        let misdirected = !self.none() && self.key.draw(self.number, slot).chance(self.misdirect);
+        misdirected.then(|| self.key.draw(self.number, slot + 1))
     }
 }
 
-/// What a file system asks of its device, and of how many bytes that is.
+/// An operation of the device, with its size in bytes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Operation {
     Read(u64),
@@ -101,7 +101,7 @@ pub(crate) struct Device {
     sync_error: Probability,
     corrupt_read: Probability,
     misdirect: Probability,
-    /// When it is through with what was asked of it so far, if there is a limit.
+    /// The end of the last queued operation, on a limited device.
     pub(super) busy_until: u64,
     /// How many stalls are in force.
     pub stalls: u32,
@@ -109,11 +109,11 @@ pub(crate) struct Device {
     pub waiting: BTreeMap<u64, Waiting>,
     /// By fault: how many bytes may be in use.
     pub(super) full: Vec<(u32, u64)>,
-    /// How often it was damaged at rest.
+    /// The number of damages at rest.
     pub damages: u64,
-    /// It said that something was durable that was not.
+    /// Whether a sync has reported success without effect.
     lied: bool,
-    /// It was wiped, and nothing was made durable since.
+    /// Whether no sync has succeeded since a wipe.
     pub(super) empty: bool,
 }
 
@@ -121,7 +121,7 @@ pub(crate) struct Device {
 pub(crate) struct Waiting {
     /// When the device comes to it.
     pub start: u64,
-    /// How long its bytes take to pass from then on.
+    /// The duration of the transfer.
     pub transfer: u64,
     pub waker: Waker,
 }
@@ -144,8 +144,8 @@ impl Pace {
 }
 
 impl Waiting {
-    /// What is left of it goes at the new pace, if that is faster.
-    fn hurry(&mut self, now: u64, queue: Pace, bytes: Pace) {
+    /// Speeds up the rest of the operation, if the new pace is faster.
+    fn speed_up(&mut self, now: u64, queue: Pace, bytes: Pace) {
         let passed = now.saturating_sub(self.start).min(self.transfer);
         let left = self.transfer - passed;
         self.transfer = passed + left.min(bytes.rescaled(left));
@@ -191,8 +191,7 @@ impl Device {
         device
     }
 
-    /// Puts the patches in force on top of the base. Returns whom to wake: those in the queue, and those whose bytes are passing,
-    /// which goes faster now.
+    /// Applies the active patches to the base. Returns the wakers of queued and transferring operations, if the pace has changed.
     fn settle(&mut self, now: u64) -> Vec<Waker> {
         let before = self.effective;
         let config = self.patches.iter().fold(self.base, |config, (_, patch)| config.patched(patch));
@@ -209,7 +208,7 @@ impl Device {
             return Vec::new();
         }
         self.busy_until = now.saturating_add(queue.rescaled(self.busy_until.saturating_sub(now)));
-        self.waiting.values_mut().for_each(|waiting| waiting.hurry(now, queue, bytes));
+        self.waiting.values_mut().for_each(|waiting| waiting.speed_up(now, queue, bytes));
         self.wakers()
     }
 
@@ -266,7 +265,7 @@ impl Device {
             Synced::Lied
         } else {
             self.empty = false;
-            Synced::Done(Strays { key: self.key, number, misdirect: self.misdirect })
+            Synced::Done(Misdirection { key: self.key, number, misdirect: self.misdirect })
         }
     }
 
@@ -301,7 +300,7 @@ impl Device {
         full.unwrap_or(u64::MAX).min(self.effective.capacity.bytes())
     }
 
-    /// Whether what it holds, or says that it holds, may be lost or wrong, apart from single sectors.
+    /// Whether data may be lost or wrong, apart from single damaged sectors.
     pub(super) fn is_unreliable(&self) -> bool {
         self.lied || self.empty || self.effective.can_lose_silently()
     }

@@ -1,4 +1,4 @@
-//! What a crash draws: one mode for the disk, and one draw for each sector, length and name.
+//! The draws of a crash: one mode for the disk, and one draw for each sector, length and name.
 
 use crate::base::seed::{Draw, Key, Probability, SPREAD, fold};
 
@@ -7,20 +7,20 @@ pub(super) fn split(draw: Draw, n: u64) -> Draw {
     Draw(fold(draw.0 ^ n.wrapping_mul(SPREAD), 0xA076_1D64_78BD_642F)).again()
 }
 
-/// What a crash leaves of what is not durable.
+/// The part of the unsynced data that survives a crash.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Mode {
     /// Nothing.
     Nothing,
     /// All of it.
     Everything,
-    /// What was written up to that moment (a sequence number of the disk).
+    /// The writes up to this sequence number.
     Until(u64),
     /// Each sector and each change of a name with this probability, whatever the others do.
     Each(Probability),
 }
 
-/// What a draw is about.
+/// The subject of a draw.
 #[derive(Clone, Copy)]
 pub(super) enum About {
     Mode = 1,
@@ -31,7 +31,7 @@ pub(super) enum About {
     Page,
 }
 
-/// What a crash may do.
+/// The allowed effects of a crash.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Rules {
     /// Whether any change of a length is piecemeal, and nothing else follows from it.
@@ -42,7 +42,7 @@ pub(super) struct Rules {
 
 /// The draws of one crash of one disk.
 pub(super) struct Dice {
-    /// None: nothing is drawn, and what was never written reads as zeros.
+    /// Without a key nothing is drawn, and unwritten sectors read as zeros.
     key: Option<Key>,
     crash: u64,
     pub mode: Mode,
@@ -50,8 +50,7 @@ pub(super) struct Dice {
 }
 
 impl Dice {
-    /// Those of the n-th crash of the disk with that key, of which `span` are the first and the last sequence number that are
-    /// not durable.
+    /// The dice of a disk's n-th crash. `span` is the first and the last unsynced sequence number.
     pub fn drawn(key: Key, crash: u64, span: (u64, u64), rules: Rules) -> Dice {
         let mut dice = Dice { key: Some(key), crash, mode: Mode::Nothing, rules };
         let draw = dice.draw(About::Mode, 0, 0);
@@ -59,13 +58,13 @@ impl Dice {
             0..3 => Mode::Nothing,
             3..5 => Mode::Everything,
             5..9 => Mode::Until(draw.again().between(span.0.saturating_sub(1).min(span.1), span.1)),
-            // Not as good as all or nothing: those have had their turn.
+            // Other modes cover all and nothing.
             _ => Mode::Each(Probability::new(0.1 + 0.8 * draw.again().unit())),
         };
         dice
     }
 
-    /// Those of a crash of that mode.
+    /// The dice of a crash with a given mode.
     pub fn fixed(mode: Mode, rules: Rules) -> Dice {
         Dice { key: None, crash: 0, mode, rules }
     }

@@ -33,7 +33,7 @@ pub(super) struct Moment {
 #[derive(Debug, Default)]
 pub(super) struct Lengths {
     changes: Vec<Change>,
-    /// The least length among those that were forgotten.
+    /// The smallest of the forgotten lengths.
     least_forgotten: Option<u64>,
 }
 
@@ -84,7 +84,7 @@ impl Lengths {
         lengths.chain(self.least_forgotten).min().unwrap_or(u64::MAX)
     }
 
-    /// Of the changes that began by `last`, the last one: whether all of it was over then, and from what to what it goes.
+    /// The latest change that began by `last`: its old and new length, and whether it was complete then.
     pub fn at(&self, last: u64) -> Option<At> {
         let change = self.changes.iter().rfind(|change| change.first <= last)?;
         let moment = Moment { len: change.to, seq: change.last };
@@ -112,8 +112,7 @@ impl Lengths {
         undone.map(|cut| cut.to).min()
     }
 
-    /// The least length since the write of that sequence number, by cuts that came before the moment: what was written is gone
-    /// from there on.
+    /// The smallest length that truncations left between the write `seq` and the moment. The write is lost beyond that length.
     pub fn cut_to(&self, seq: u64, moment: Moment) -> Option<u64> {
         let cuts = self.cuts().filter(|cut| seq < cut.last && cut.last <= moment.seq);
         cuts.map(|cut| cut.to).min()

@@ -49,15 +49,15 @@ use sector::Block;
 use shadow::Stamp;
 use space::Space;
 
-/// What becomes of what is not durable.
+/// The fate of unsynced data in a crash image.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Loss {
-    /// All of it is lost, changes too: an old name or old bytes are there that a crash may also replace. What is certain to
-    /// survive, [`survives`](crate::fs::survives) says.
+    /// All unsynced data is lost. The image may have old names and bytes that another crash would replace: see
+    /// [`survives`](crate::fs::survives).
     Everything,
     /// Nothing is lost.
     Nothing,
-    /// One of the outcomes that a crash may have; another number, another one.
+    /// A drawn outcome of a crash. Each number gives its own outcome.
     Drawn(u64),
 }
 
@@ -73,18 +73,18 @@ pub(crate) struct Disk {
     rules: Rules,
     space: Rc<Space>,
     names: Names,
-    /// What a wipe took: how long each file was.
+    /// The lengths of the files that a wipe took.
     wiped: BTreeMap<String, u64>,
 }
 
-/// What a crash makes of a disk.
+/// The outcome of a crash.
 struct Outcome {
     changes: BTreeSet<u64>,
     files: BTreeMap<u64, (Rc<Inode>, Survival)>,
     counts: Counts,
 }
 
-/// Draws about images are apart from those about crashes.
+/// Separates the draws of images from the draws of crashes.
 const OF_IMAGES: u64 = 1 << 48;
 
 impl Disk {
@@ -103,14 +103,14 @@ impl Disk {
         }
     }
 
-    /// The number of what is written next, with a draw.
+    /// The sequence number of the next write, with a draw.
     #[inline]
     pub fn stamp(&mut self) -> Stamp {
         self.sequence += 1;
         Stamp { seq: self.sequence, draw: self.key.draw(0, self.sequence) }
     }
 
-    /// The number of what was written last.
+    /// The sequence number of the last write.
     pub fn written(&self) -> u64 {
         self.sequence
     }
@@ -161,7 +161,7 @@ impl Disk {
         self.names.remove_dir(path, seq)
     }
 
-    /// Creates a directory and those above it that are not there.
+    /// Creates a directory and its missing ancestors.
     pub fn create_dir_all(&mut self, path: &str) -> io::Result<()> {
         let is_dir = |disk: &Disk| disk.names.directory(path).is_ok();
         match self.create_dir(path) {
@@ -175,7 +175,7 @@ impl Disk {
         self.create_dir(path)
     }
 
-    /// Makes durable what was changed in a directory up to `since`.
+    /// Makes a directory's changes up to `since` durable.
     pub fn sync_names(&mut self, dir: u64, since: u64) -> u64 {
         self.names.sync(dir, since)
     }
@@ -217,19 +217,19 @@ impl Disk {
         Outcome { changes, files, counts }
     }
 
-    /// Power is lost. Returns what that did, and a hash of what is left.
+    /// Loses power. Returns the effects, and a hash of the surviving data.
     pub fn crash(&mut self) -> (Counts, u64) {
         self.device.busy_until = 0;
         self.crashes += 1;
         let outcome = self.outcome(|span| Dice::drawn(self.key, self.crashes, span, self.rules));
-        self.names.become_what_survived(&outcome.changes);
+        self.names.apply_crash(&outcome.changes);
         let mut hash = outcome.changes.iter().fold(0, |hash, &id| fold(hash ^ id, SPREAD));
         for (number, (inode, survival)) in outcome.files {
             hash = fold(hash ^ number, survival.len ^ SPREAD);
             for (sector, block, _) in &survival.sectors {
                 hash = fold(hash ^ sector, hash_bytes(&**block) ^ SPREAD);
             }
-            inode.content.borrow_mut().become_what_survived(survival);
+            inode.content.borrow_mut().apply_crash(survival);
         }
         // Handles that are still around count no more.
         self.space = Rc::new(Space::new(self.space.limit()));
@@ -250,7 +250,7 @@ impl Disk {
         self.space = Rc::new(Space::new(self.space.limit()));
     }
 
-    /// What would be there after a crash.
+    /// The files after a crash.
     pub fn image(&self, loss: Loss) -> BTreeMap<String, Vec<u8>> {
         let dice = |span| match loss {
             Loss::Everything | Loss::Nothing => Dice::fixed(Mode::Nothing, self.rules),
@@ -301,7 +301,7 @@ impl Disk {
         wakers
     }
 
-    /// Leaves only so many bytes free for a fault, or ends the fault with `None`.
+    /// Leaves only `free` bytes for a fault, or ends the fault with `None`.
     pub fn fill(&mut self, fault: u32, free: Option<u64>) {
         self.device.full.retain(|(owner, _)| *owner != fault);
         self.device.full.extend(free.map(|free| (fault, self.space.used().saturating_add(free))));

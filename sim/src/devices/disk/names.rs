@@ -75,12 +75,12 @@ impl Names {
         Ok(Spot::At { dir, name, entry: self.dirs[&dir].cached.get(name) })
     }
 
-    /// What is wrong on the way to the last name of a path, if something is.
-    pub fn check_way(&self, path: &str) -> io::Result<()> {
+    /// Resolves a path up to its last name.
+    pub fn resolve_parent(&self, path: &str) -> io::Result<()> {
         self.way_to(path).map(drop)
     }
 
-    /// What a path stands for.
+    /// The target of a path.
     pub fn find(&self, path: &str) -> io::Result<Entry> {
         match self.locate(path)? {
             Spot::Root => Ok(Entry::Dir(ROOT)),
@@ -116,14 +116,14 @@ impl Names {
         self.dirs[&dir].cached.is_empty()
     }
 
-    /// The directory and those above it.
-    fn up_from(&self, dir: DirNo) -> impl Iterator<Item = DirNo> {
+    /// The directory and its ancestors.
+    fn ancestors(&self, dir: DirNo) -> impl Iterator<Item = DirNo> {
         std::iter::successors(Some(dir), |&dir| (dir != ROOT).then(|| self.dirs[&dir].parent))
     }
 
     // ---- changing ---------------------------------------------------------------------------------------------
 
-    /// Does a change in the cache. It comes after the last changes of its entries, and after `others`.
+    /// Applies a change to the cache. The change depends on the last changes of its entries, and on `others`.
     fn change(&mut self, seq: u64, sets: Vec<Set>, others: impl IntoIterator<Item = u64>) {
         let mut after: BTreeSet<u64> = others.into_iter().collect();
         for Set { dir, name, value } in &sets {
@@ -216,7 +216,7 @@ impl Names {
             Spot::At { entry: Some(Entry::Dir(removed)), .. } if !self.is_empty(*removed) => Err(error::not_empty()),
             Spot::At { dir, name, entry: Some(Entry::Dir(removed)) } => {
                 let set = Set { dir, name: name.to_owned(), value: None };
-                // What was moved out of it must not be lost with it.
+                // Entries that were moved out of the directory must not be lost with it.
                 let emptied = self.pending(*removed);
                 self.change(seq, vec![set], emptied);
                 self.has_garbage = true;
@@ -242,12 +242,12 @@ impl Names {
         }
         let mut after = Vec::new();
         if let Entry::Dir(moved) = entry
-            && self.up_from(to_dir).any(|above| above == *moved)
+            && self.ancestors(to_dir).any(|above| above == *moved)
         {
             return Err(error::invalid());
         }
         if let Some(Entry::Dir(over)) = replaced
-            && self.up_from(dir).any(|above| above == *over)
+            && self.ancestors(dir).any(|above| above == *over)
         {
             return Err(error::not_empty());
         }
@@ -266,11 +266,11 @@ impl Names {
             Set { dir: to_dir, name: to_name.to_owned(), value: Some(entry.clone()) },
         ];
         if let Entry::Dir(_) = entry {
-            // After all others: then no order of them makes a circle, or leaves a tree without a root.
+            // A dependency on all other changes prevents cycles and orphaned trees.
             after = self.changes.all();
         } else {
-            // What is moved must not end in a directory that is nowhere.
-            after.extend(self.up_from(to_dir).filter_map(|dir| self.dirs[&dir].linked));
+            // The moved entry must not end in an orphaned directory.
+            after.extend(self.ancestors(to_dir).filter_map(|dir| self.dirs[&dir].linked));
         }
         self.change(seq, sets, after);
         self.has_garbage |= is_garbage;
@@ -279,7 +279,7 @@ impl Names {
 
     // ---- syncs and crashes ------------------------------------------------------------------------------------
 
-    /// Makes durable what was changed in a directory up to `since`. Returns how many changes that were.
+    /// Makes a directory's changes up to `since` durable. Returns their number.
     pub fn sync(&mut self, dir: DirNo, since: u64) -> u64 {
         let wanted = |change: &Change| change.first <= since && change.sets.iter().any(|set| set.dir == dir);
         let closure = self.changes.closure(wanted);
@@ -321,7 +321,7 @@ impl Names {
     }
 
     /// The crash happens: these changes are kept, and no others.
-    pub fn become_what_survived(&mut self, kept: &BTreeSet<u64>) {
+    pub fn apply_crash(&mut self, kept: &BTreeSet<u64>) {
         kept.iter().for_each(|&id| self.commit(id));
         self.changes.take_all();
         for dir in self.dirs.values_mut() {
@@ -406,7 +406,7 @@ impl Names {
             let dir = self.dirs.get(&number)?;
             let entry = dir.cached.get(part)?;
             let is_it = |other: Option<&Entry>| other.is_some_and(|other| other.is(entry));
-            // A change that is not durable may be lost, and those before it as well.
+            // An unsynced change may be lost, and so may its predecessors.
             let mut changed = self.changes.iter().flat_map(|(_, change)| &change.sets);
             let is_touched = dir.pending.contains_key(part)
                 && changed.any(|set| (set.dir, set.name.as_str()) == (number, part) && !is_it(set.value.as_ref()));

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use super::error;
 
-/// What Linux allows.
+/// The limits of Linux.
 const LONGEST_PATH: usize = 4095;
 const LONGEST_NAME: usize = 255;
 
@@ -28,7 +28,7 @@ pub(crate) fn parts(path: &str) -> io::Result<impl Iterator<Item = &str>> {
     Ok(parts)
 }
 
-/// Whether it can only be the path of a directory.
+/// Whether the path can only name a directory.
 pub(crate) fn names_dir(path: &str) -> bool {
     path.ends_with('/')
 }
@@ -42,7 +42,7 @@ pub(crate) fn normal(path: &str) -> String {
     path.split('/').filter(|part| !part.is_empty() && *part != ".").collect::<Vec<_>>().join("/")
 }
 
-/// What is above the last name of a path.
+/// The path without its last name.
 pub(crate) fn parent(path: &str) -> Option<&str> {
     let path = path.trim_end_matches('/');
     if path.is_empty() { None } else { Some(path.rfind('/').map_or("", |at| &path[..at])) }

@@ -1,4 +1,4 @@
-//! What faults do to what is durable.
+//! The effects of faults on durable sectors.
 
 use std::rc::Rc;
 
@@ -15,7 +15,7 @@ pub(super) struct Place {
 }
 
 impl Place {
-    /// One bit is another.
+    /// Flips one bit.
     pub fn corrupt(&self, bit: Draw) {
         let mut content = self.inode.content.borrow_mut();
         // A sector that is read.
@@ -24,8 +24,8 @@ impl Place {
         content.alter(self.sector, Damage::Wrong, |block| block[bit / 8] ^= 1 << (bit % 8));
     }
 
-    /// It cannot be read any more.
-    pub fn spoil(&self) {
+    /// Makes the sector unreadable.
+    pub fn make_unreadable(&self) {
         self.inode.content.borrow_mut().alter(self.sector, Damage::Bad, |block| *block = [0; SECTOR]);
     }
 
@@ -42,12 +42,12 @@ impl Content {
         durable - self.shadows.range(..durable).count() as u64
     }
 
-    /// Whether a sector is one of them.
+    /// Whether a sector is durable and clean.
     pub fn is_clean(&self, sector: u64) -> bool {
         sector::start(sector) < self.durable_len && !self.shadows.contains_key(&sector)
     }
 
-    /// The n-th of them.
+    /// The n-th clean sector.
     pub fn clean_sector(&self, n: u64) -> u64 {
         let mut at = n;
         for &shadowed in self.shadows.keys() {
@@ -59,7 +59,7 @@ impl Content {
         at
     }
 
-    /// Does something to a clean sector. It shows at once: the cache need not hold what is clean.
+    /// Alters a clean sector. Reads see the change at once, since the cache may evict clean pages.
     fn alter(&mut self, sector: u64, damage: Damage, alter: impl FnOnce(&mut [u8; SECTOR])) {
         if self.damage.get(&sector) == Some(&Damage::Bad) {
             return;
@@ -68,7 +68,7 @@ impl Content {
         let mut block = before.clone();
         alter(&mut block);
         sector::put(&mut self.bytes, sector, &block);
-        // What landed in the place of the same bytes has damaged nothing.
+        // A misdirected write of the same bytes is no damage.
         if damage == Damage::Bad || sector::copy(&self.bytes, sector) != before {
             self.damage.insert(sector, damage);
         }

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-/// Bytes of a sector. What is smaller is never torn.
+/// The size of a sector in bytes.
 pub(super) const SECTOR: usize = 512;
 
 /// The content of one sector.

@@ -1,4 +1,4 @@
-//! A sector whose cached bytes are not what is durable.
+//! A sector whose cached and durable bytes differ.
 
 use super::dice::split;
 use super::sector::{self, Block};
@@ -15,29 +15,28 @@ pub(crate) struct Stamp {
 #[derive(Clone, Debug)]
 pub(super) struct Version {
     pub block: Block,
-    /// When it was written.
+    /// The sequence number of the write.
     pub seq: u64,
-    /// Whether it was made from damaged bytes.
+    /// Whether the version derives from damaged bytes.
     pub tainted: bool,
 }
 
 /// The other versions of a sector than the cached one.
 #[derive(Debug)]
 pub(super) struct Shadow {
-    /// What is durable; none if nothing ever was.
+    /// The durable bytes, if the sector was ever synced.
     pub durable: Option<Block>,
     /// Whether the next sync writes the cached bytes. Not so if they are cut off, or if a failed sync dropped them.
     pub dirty: bool,
     /// When the cached bytes were written, and whether they were made from damaged ones.
     pub seq: u64,
     pub tainted: bool,
-    /// How many versions were overwritten since the last sync, and one of them: they all had their chance to be written
-    /// back before the crash.
+    /// The number of versions overwritten since the last sync, and a sample. Any of these versions may have been written back.
     overwritten: u64,
     pub middle: Option<Version>,
-    /// What the sync that is under way writes, if that is no longer what is cached.
+    /// The version that the running sync writes, if the cache has a newer version.
     pub pending: Option<Version>,
-    /// Whether it is beyond the end of the file.
+    /// Whether the sector lies beyond the end of the file.
     is_cut: bool,
 }
 
@@ -62,12 +61,12 @@ impl Shadow {
         self.is_cut && self.durable.is_none() && self.pending.is_none()
     }
 
-    /// It is about to be written; `bytes` are as they were. `since` is when the sync under way began.
+    /// Prepares a write over the old `bytes`. `since` is the beginning of the running sync.
     pub fn write(&mut self, bytes: &[u8], sector: u64, whole: bool, stamp: Stamp, since: Option<u64>) {
         if self.dirty {
             self.stash(bytes, sector, since);
             self.overwritten += 1;
-            // Of all versions overwritten so far each is the one remembered with the same probability.
+            // Reservoir sampling: each overwritten version is kept with the same probability.
             if split(stamp.draw, sector).below(self.overwritten) == 0 {
                 self.middle =
                     Some(Version { block: sector::copy(bytes, sector), seq: self.seq, tainted: self.tainted });
@@ -89,7 +88,7 @@ impl Shadow {
         }
     }
 
-    /// It is about to be cut off.
+    /// Prepares the truncation of the sector.
     pub fn cut(&mut self, bytes: &[u8], sector: u64, since: Option<u64>) {
         self.stash(bytes, sector, since);
         self.dirty = false;
@@ -98,8 +97,8 @@ impl Shadow {
         self.forget_versions();
     }
 
-    /// It was cut off and is in the file again, as zeros.
-    pub fn bring_back(&mut self, stamp: Stamp) {
+    /// Brings a truncated sector back into the file, as zeros.
+    pub fn regrow(&mut self, stamp: Stamp) {
         self.dirty = true;
         self.is_cut = false;
         self.tainted = false;

@@ -25,7 +25,7 @@ impl Space {
         sector::start(self.used.get())
     }
 
-    /// How many bytes may be in use. What is in use beyond that stays.
+    /// The most bytes in use. Data beyond a lowered limit stays.
     pub fn limit(&self) -> u64 {
         self.limit.get()
     }

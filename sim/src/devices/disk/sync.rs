@@ -1,23 +1,21 @@
-//! Syncs: what they cover, and what becomes of it when they succeed, fail, or go astray.
+//! Syncs that succeed, fail, or misdirect writes.
 //!
-//! A sync covers what was written before it began. What is written while it is under way stays dirty; the bytes that it covers
-//! are put by when they are overwritten (copy on write).
+//! A sync covers the writes before its beginning. Later writes stay dirty, and the covered bytes are copied on write.
 //!
-//! A sync that fails writes a drawn part of what it covers and drops the rest, at least one thing. What it dropped counts as clean
-//! from then on, as Linux does it: later syncs have nothing to do there and succeed. The cache goes on showing the new
-//! bytes (ext4, XFS) or shows the old ones again (Btrfs), as [`FailedSync`] says: Rebello et al., "Can Applications Recover from fsync
-//! Failures?", ATC 2020, section 3.
+//! A failed sync writes a drawn part of its data, and drops at least one sector or the length. Dropped pages count as clean, as
+//! on Linux: later syncs skip them and succeed. The cache keeps the new bytes (ext4, XFS) or shows the old bytes again (Btrfs),
+//! as [`FailedSync`] says: Rebello et al., "Can Applications Recover from fsync Failures?", ATC 2020, section 3.
 
 use super::config::FailedSync;
-use super::content::{Content, Damage, UnderWay};
-use super::device::Strays;
+use super::content::{Content, Damage, RunningSync};
+use super::device::Misdirection;
 use super::dice::split;
 use super::sector::{self, Block, SECTOR};
 use super::shadow::{Shadow, Version};
 use crate::base::seed::Draw;
 
 /// A sector that landed in the place of another one.
-pub(super) struct Stray {
+pub(super) struct MisdirectedWrite {
     /// Where it should have landed.
     pub sector: u64,
     pub block: Block,
@@ -28,7 +26,7 @@ pub(super) struct Stray {
 impl Content {
     /// A sync begins. Returns how many bytes it has to write.
     pub fn begin_sync(&mut self, since: u64) -> u64 {
-        self.syncing = Some(UnderWay { since, len: self.len(), len_changed: self.lengths.changed().is_some() });
+        self.syncing = Some(RunningSync { since, len: self.len(), len_changed: self.lengths.changed().is_some() });
         let dirty = self.shadows.values().filter(|shadow| shadow.dirty).count();
         (dirty * SECTOR) as u64
     }
@@ -41,7 +39,7 @@ impl Content {
         }
     }
 
-    /// What the sync covers is durable. Returns how many sectors were written.
+    /// Makes the covered data durable. Returns the number of written sectors.
     pub fn finish_sync(&mut self) -> u64 {
         let Some(under_way) = self.syncing.take() else { return 0 };
         let mut written = 0;
@@ -64,26 +62,26 @@ impl Content {
         written
     }
 
-    /// As [`Content::finish_sync`], where some sectors land elsewhere: they are returned. Their own places keep what they had,
-    /// and so does the cache, which need not hold what it believes to be clean.
-    pub(super) fn finish_astray(&mut self, strays: Strays) -> (u64, Vec<Stray>) {
+    /// As [`Content::finish_sync`], and returns the misdirected sectors. Their own places keep the old bytes, also in the cache,
+    /// which may evict clean pages.
+    pub(super) fn finish_misdirected(&mut self, misdirection: Misdirection) -> (u64, Vec<MisdirectedWrite>) {
         let Some(under_way) = self.syncing else { return (0, Vec::new()) };
-        let mut astray = Vec::new();
+        let mut misdirected = Vec::new();
         for (i, sector) in (0..).zip(self.in_flight(under_way)) {
-            let Some(place) = strays.of(i) else { continue };
+            let Some(place) = misdirection.of(i) else { continue };
             let version = self.take_in_flight(sector);
             self.drop_in_flight(sector, under_way, true);
-            // If it was to become what it is, it is right.
+            // A lost write of the same bytes is no damage.
             if self.on_platter(sector).is_none_or(|durable| durable != version.block) {
                 self.damage.entry(sector).or_insert(Damage::Wrong);
             }
-            astray.push(Stray { sector, block: version.block, place });
-            // What is written into it next joins bytes that are not what was written there.
+            misdirected.push(MisdirectedWrite { sector, block: version.block, place });
+            // The next write to the sector is merged with wrong bytes.
             if let Some(shadow) = self.shadows.get_mut(&sector).filter(|shadow| !shadow.dirty) {
                 shadow.tainted = true;
             }
         }
-        (self.finish_sync() + astray.len() as u64, astray)
+        (self.finish_sync() + misdirected.len() as u64, misdirected)
     }
 
     /// The sync failed. Returns how many sectors were dropped.
@@ -115,7 +113,7 @@ impl Content {
         let len_dropped = under_way.len_changed && is_dropped(sectors.len() as u64);
         if len_dropped {
             // Written it is not, and dirty it is no more.
-            self.syncing = Some(UnderWay { len_changed: false, ..under_way });
+            self.syncing = Some(RunningSync { len_changed: false, ..under_way });
         }
         self.finish_sync();
         if len_dropped {
@@ -125,12 +123,12 @@ impl Content {
     }
 
     /// The change of the length was not written, and counts as written.
-    fn drop_len(&mut self, under_way: UnderWay, reverts: bool) {
+    fn drop_len(&mut self, under_way: RunningSync, reverts: bool) {
         self.lengths.settle(under_way.since, self.durable_len);
         if self.lengths.changed().is_some() {
             return;
         }
-        // What was written meanwhile needs the length, and the next sync has to write it for that.
+        // Later writes need the length, so the next sync must write it.
         if let Some(seq) = self.written_beyond(under_way.since) {
             self.lengths.append(seq, self.durable_len, self.len());
         } else if reverts {
@@ -145,12 +143,12 @@ impl Content {
     }
 
     /// The sectors that the sync under way is to write, in order.
-    fn in_flight(&self, under_way: UnderWay) -> Vec<u64> {
+    fn in_flight(&self, under_way: RunningSync) -> Vec<u64> {
         let is = |shadow: &Shadow| shadow.pending.is_some() || shadow.dirty && shadow.seq <= under_way.since;
         self.shadows.iter().filter(|(_, shadow)| is(shadow)).map(|(&sector, _)| sector).collect()
     }
 
-    /// What the sync under way is to write there.
+    /// The version of a sector that the running sync writes.
     fn take_in_flight(&mut self, sector: u64) -> Version {
         let shadow = self.shadows.get_mut(&sector).expect("what is in flight has a shadow");
         match shadow.pending.take() {
@@ -160,7 +158,7 @@ impl Content {
     }
 
     /// A sector was not written, and the cache believes that it was.
-    fn drop_in_flight(&mut self, sector: u64, under_way: UnderWay, reverts: bool) {
+    fn drop_in_flight(&mut self, sector: u64, under_way: RunningSync, reverts: bool) {
         let Some(shadow) = self.shadows.get_mut(&sector) else { return };
         if shadow.dirty && shadow.seq <= under_way.since {
             shadow.dirty = false;
@@ -178,7 +176,7 @@ impl Content {
     }
 
     /// The length that the sync covers is durable.
-    fn write_len(&mut self, under_way: UnderWay) {
+    fn write_len(&mut self, under_way: RunningSync) {
         let len = under_way.len;
         self.lengths.settle(under_way.since, len);
         let cut = len < self.durable_len;
@@ -203,7 +201,7 @@ impl Content {
         } else {
             self.bytes.resize(len as usize, 0);
             for sector in sector::count(old)..sector::count(len) {
-                // It was cut off, and is not.
+                // The truncation is undone.
                 if let Some(durable) = self.shadows.remove(&sector).and_then(|shadow| shadow.durable) {
                     sector::put(&mut self.bytes, sector, &durable);
                 }

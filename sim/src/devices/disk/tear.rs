@@ -1,4 +1,4 @@
-//! Which version of a sector a crash leaves, and the unit in which the versions differ.
+//! Torn writes: the surviving version of a sector, unit by unit.
 //!
 //! The unit that is never torn is a sector of 512 bytes, or by configuration a page of 4096 bytes, a word of 8 bytes or a byte. A
 //! smaller unit tears within sectors: some units are new, the others old. A larger one keeps sectors together: all sectors of a
@@ -15,13 +15,13 @@ use crate::base::seed::{Draw, Probability};
 /// How often a sector of which several versions exist is torn, if its unit is smaller than a sector.
 const TORN: f64 = 0.25;
 
-/// What a crash leaves of a sector.
+/// A sector after a crash.
 pub(super) struct Left {
     pub block: Block,
     pub origin: Origin,
-    /// Whether that is what the cache shows.
+    /// Whether the bytes equal the cached bytes.
     pub is_newest: bool,
-    /// Whether a part of what the cache shows is there, and a part is not.
+    /// Whether only a part of the cached bytes survived.
     pub is_torn: bool,
 }
 
@@ -43,7 +43,7 @@ pub(super) struct Place<'a> {
     /// The length that the crash leaves.
     pub moment: Moment,
     pub dice: &'a Dice,
-    /// Gives what some other sector of the disk holds.
+    /// Gives the bytes of some other sector of the disk.
     pub stale: &'a dyn Fn(Draw) -> Option<Block>,
 }
 
@@ -65,7 +65,7 @@ impl<'a> Place<'a> {
         }
     }
 
-    /// One of all versions.
+    /// Draws one of the versions.
     fn drawn(&self, draw: Draw) -> Which<'a> {
         let shadow = self.shadow;
         if shadow.dirty && self.dice.keeps(shadow.seq, draw) && self.fits(shadow.seq) {
@@ -112,8 +112,7 @@ impl<'a> Place<'a> {
         }
     }
 
-    /// Whether what was written then may be there: no cut that came before the write, and that the crash undid, took this
-    /// sector.
+    /// Whether the write `seq` may survive. It may not if the crash undid an earlier truncation of this sector.
     fn fits(&self, seq: u64) -> bool {
         let undone = if self.dice.rules.pieces { None } else { self.content.lengths.undone(seq, self.moment) };
         undone.is_none_or(|cut| sector::start(self.sector + 1) <= cut)
@@ -132,11 +131,11 @@ impl<'a> Place<'a> {
                 None => return (self.void(), Origin::Void),
             },
         };
-        self.without_what_was_cut(block, seq, origin)
+        self.zero_truncated(block, seq, origin)
     }
 
-    /// What was cut off since that version was written, by a cut that the crash left, is zeros.
-    fn without_what_was_cut(&self, mut block: Block, seq: u64, origin: Origin) -> (Block, Origin) {
+    /// Zeroes the bytes that a later, surviving truncation took from this version.
+    fn zero_truncated(&self, mut block: Block, seq: u64, origin: Origin) -> (Block, Origin) {
         if self.dice.rules.pieces {
             return (block, origin);
         }
@@ -146,7 +145,7 @@ impl<'a> Place<'a> {
         (block, if keeps == 0 { Origin::Written { tainted: false } } else { origin })
     }
 
-    /// What is there if it was never written.
+    /// The bytes of the sector if it was never written.
     fn void(&self) -> Block {
         let start = sector::start(self.sector);
         if !self.dice.rules.pieces && self.content.lengths.is_extension(start, self.moment) {
@@ -184,7 +183,7 @@ impl<'a> Place<'a> {
     }
 }
 
-/// What is in a sector that belongs to a file and was never written.
+/// The bytes of an allocated sector that was never written.
 fn void(dice: &Dice, inode: u64, sector: u64, stale: &dyn Fn(Draw) -> Option<Block>) -> Block {
     let mut block = sector::zeros();
     if !dice.is_drawn() {

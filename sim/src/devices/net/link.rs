@@ -53,7 +53,7 @@ impl Default for LinkConfig {
 }
 
 impl LinkConfig {
-    /// What is wrong with the numbers, if something is.
+    /// The first invalid setting.
     pub(crate) fn problem(&self) -> Option<String> {
         for (name, value) in
             [("loss", self.loss), ("duplicate", self.duplicate), ("reorder", self.reorder), ("corrupt", self.corrupt)]
@@ -109,8 +109,7 @@ pub struct LinkPatch {
     pub queue: Option<Size>,
 }
 
-/// What happens to one datagram. Each decision has its own draw, made whether or not the others turn out so: switching
-/// duplication on leaves every latency as it was.
+/// The fate of one datagram. Each decision has its own draw, so switching duplication on changes no latency.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Fate {
     pub lost: bool,
@@ -138,10 +137,9 @@ pub(crate) struct Link {
     corrupt: Probability,
     /// When the last datagram that was sent will be on the wire, if there is a bandwidth.
     busy_until: u64,
-    /// How many partitions cut it for what is sent.
+    /// The number of partitions that cut the link.
     pub cut: u16,
-    /// How often what was under way was lost to a partition: what was sent before the latest time never arrives, also
-    /// if the partition is over by then.
+    /// The number of partitions that have dropped messages in flight. A message sent before the latest of them never arrives.
     pub severed: u32,
     /// How many clogs hold it, and the messages they hold, in order of arrival.
     pub clogged: u16,
@@ -149,7 +147,7 @@ pub(crate) struct Link {
 }
 
 impl Link {
-    /// Its draws are those of another key from now on.
+    /// Gives the link the draws of another key.
     pub fn reseed(&mut self, key: Key) {
         self.key = key;
     }
@@ -190,8 +188,8 @@ impl Link {
         self.change(now);
     }
 
-    /// What is in the queue keeps the pace at which it was sent; what comes after it waits for as long as that many bytes
-    /// take from now on. A link that was slow would otherwise be busy, and full, long after it is fast again.
+    /// Queued datagrams keep their arrival times. Later datagrams wait for the queued bytes at the new rate. Otherwise a link
+    /// would stay busy and full long after a slow period.
     fn change(&mut self, now: u64) {
         let waiting = self.effective.bandwidth.bytes_in(self.busy_until.saturating_sub(now));
         self.settle();
@@ -290,11 +288,11 @@ mod tests {
         let mut link = Link::new(Seed(1).key(Purpose::Link, "a->b"), config);
         let slow = LinkPatch { bandwidth: Some(Rate::from_bytes_per_second(1_000)), ..LinkPatch::default() };
         link.patch(0, 1, slow);
-        // Nine seconds' worth, of which one is through when the fault is undone.
+        // Nine seconds of data; one second has passed when the fault is undone.
         assert_eq!(link.enqueue(0, 9_000), Some((9_000_000_000, 0)));
         link.unpatch(1_000_000_000, 1);
         assert_eq!(link.enqueue(1_000_000_000, 1_000), Some((9_000_000, 8_000_000)));
-        // And the other way round: what waits takes longer.
+        // The other way round: the queued bytes take longer.
         link.patch(1_000_000_000, 2, slow);
         assert_eq!(link.enqueue(1_000_000_000, 500), Some((9_500_000_000, 9_000_000_000)));
         assert_eq!(link.enqueue(1_000_000_000, 501), None);

@@ -34,9 +34,9 @@ pub(crate) struct Mailbox {
     pub waker: Option<Waker>,
 }
 
-/// What receives at the reply port of a node in place of a mailbox, such as a table of open calls.
+/// A receiver in place of a mailbox, such as a table of open calls.
 pub(crate) trait Port: Any {
-    /// A datagram has arrived. Returns what waits for it.
+    /// Takes a datagram. Returns the waker of the task that awaits it.
     fn receive(&mut self, payload: Vec<u8>) -> Option<Waker>;
 
     /// The node has crashed: returns all that waits, in order.
@@ -47,7 +47,7 @@ pub(crate) trait Port: Any {
 #[derive(Default)]
 pub(crate) struct Sockets {
     bound: Vec<Mailbox>,
-    /// What has the reply port: nothing until something is asked.
+    /// The receiver at the reply port, from the first call on.
     replies: Option<Box<dyn Port>>,
     /// Datagrams received in this run: the node's share of the load.
     pub received: u64,
@@ -62,7 +62,7 @@ impl Sockets {
         Ok(())
     }
 
-    /// What has the reply port. One kind of it for the whole run.
+    /// The receiver at the reply port. Its type is the same for the whole run.
     #[inline]
     pub fn replies<P: Port + Default>(&mut self) -> &mut P {
         let port = self.replies.get_or_insert_with(|| Box::new(P::default()));

@@ -1,4 +1,4 @@
-//! What is to come: an agenda outside of the scheduler and of every task.
+//! The agenda of future faults, outside of the scheduler and of every task.
 //!
 //! Order at one nanosecond: undoing before applying, faults in the order in which they were applied; then supervisors; then nemeses that
 //! are under way; then rules, in file order.
@@ -24,7 +24,7 @@ pub(super) enum Due {
     Step { firing: u32 },
     /// A nemesis is over.
     Over { firing: u32 },
-    /// A rule comes up. `about` is the node whose doing triggered it.
+    /// A rule is due. `about` is the node that triggered it.
     Fire { rule: usize, sequence: u64, about: Option<NodeId> },
 }
 
@@ -34,7 +34,7 @@ pub(super) struct Active {
     pub fault: Fault<Vec<NodeId>>,
     /// Whether the rule is over with it: not so for one of a nemesis.
     pub ends_rule: bool,
-    /// What had been counted of its kind of effect when it began.
+    /// The counter of the fault's effects at its beginning.
     pub before: u64,
 }
 

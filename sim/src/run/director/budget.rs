@@ -38,7 +38,7 @@ impl Director {
     }
 }
 
-/// What that is protected would be lost for good.
+/// The reason, if the fault would destroy protected data for good.
 fn loses(fault: &Fault<Vec<NodeId>>, protected: &Protected) -> Option<&'static str> {
     let (destroyed, damaged) = (fault.destroys(), fault.damages());
     let dies = |group: &Vec<NodeId>| !group.is_empty() && group.iter().all(|node| destroyed.contains(node));

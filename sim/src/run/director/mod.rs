@@ -1,10 +1,10 @@
-//! The director: decides when faults strike and whom, outside of the scheduler and of every task.
+//! The director decides the times and the targets of faults, outside of the scheduler and of every task.
 //!
 //! Its agenda is asked before the kernel moves time, so a fault wins every tie at its nanosecond. Order on the agenda:
 //! time; undoing before applying; then rules in file order (faults in the order in which they were applied). A fault
 //! triggered by an event strikes at that very `observe!`, inside the poll.
 //!
-//! Whatever was drawn or resolved is written down with its exact moment: that list replays the run without the rules.
+//! Each resolved fault is recorded with its exact moment. That list replays the run without the rules.
 
 mod agenda;
 mod budget;
@@ -99,8 +99,8 @@ impl Director {
             if let Some(after) = rule.first() {
                 state.schedule(now.saturating_add(after), index, None);
             } else if let Some(exact) = rule.rule.exact {
-                // Not earlier: one at the nanosecond at which set-up ends comes after set-up. What strikes inside a poll does
-                // so before the nanosecond is over, or never.
+                // Exact faults are scheduled only now, so a fault at the last nanosecond of set-up follows set-up. A fault inside
+                // a poll strikes within its nanosecond, or falls back to the next.
                 state.schedule(exact.ns.saturating_add(u64::from(exact.observation > 0)), index, None);
             }
         }
@@ -111,7 +111,7 @@ impl Director {
         let ids: Vec<u32> = {
             let mut state = self.state.borrow_mut();
             state.in_main = false;
-            // What a supervisor is about to start again is no fault to undo.
+            // A supervisor's pending restart survives the heal.
             state.agenda.retain(|due| matches!(due.0.1, Due::Restart { .. }));
             state.firings.clear();
             state.strikes.clear();
@@ -182,7 +182,7 @@ impl Director {
             match due {
                 None => return,
                 Some(Due::Undo { id }) => self.undo(id),
-                // One that a fault holds down starts when that is over.
+                // A node that a fault holds down boots at the end of that fault.
                 Some(Due::Restart { node }) if self.is_held_down(node) => {}
                 Some(Due::Restart { node }) => world::boot(node),
                 Some(Due::Step { firing }) => self.step(firing, None),
@@ -198,7 +198,7 @@ impl Director {
         }
     }
 
-    /// Whether a rule that comes up by the clock may fire. One that was triggered by an event was asked when it was.
+    /// Whether a scheduled rule may fire. A rule with a trigger was checked when its event happened.
     fn is_due(&self, index: usize) -> bool {
         let by_event = {
             let mut state = self.state.borrow_mut();

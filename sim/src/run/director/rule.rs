@@ -1,14 +1,14 @@
-//! One `[[fault]]` of the scenario in a run: its draws, and what became of it.
+//! One `[[fault]]` of the scenario in a run: its draws and its counters.
 //!
-//! What a rule draws depends on the seed, on its name and on how often it has come up, and on nothing else that happens:
-//! so a plan can say beforehand when an `every` will fire.
+//! The draws of a rule depend only on the seed, the rule's name, and the number of its occurrence. So a plan can predict when an
+//! `every` fires.
 
 use std::collections::BTreeMap;
 
 use crate::base::seed::{Draw, Key, Purpose, Seed};
 use crate::scenario::plan::{Action, Every, FaultRule, What};
 
-/// Which draw of a rule's stream is for what; targets and nemeses use the slots from `TARGETS` on.
+/// The index of each draw of a rule. Targets and nemeses use the slots from `TARGETS` on.
 pub(super) mod slot {
     pub const EVERY: u64 = 0;
     pub const LASTS: u64 = 1;
@@ -20,17 +20,17 @@ pub(crate) struct Rule {
     pub name: String,
     pub rule: FaultRule,
     pub key: Key,
-    /// How often its trigger matched, its time came, and how many delayed ones are still to come.
+    /// The numbers of matched triggers, of due times, and of pending delayed firings.
     pub matched: u64,
     pub came: u64,
     pub scheduled: u64,
-    /// How often it was tried, how often that led to something, and how many faults that came to.
+    /// The numbers of attempts, of firings, and of resulting faults.
     pub tried: u64,
     pub fired: u64,
     pub happened: u64,
-    /// How often it came up while the fault that it wants to be in force was not.
+    /// The number of times that the rule was due while its `while` fault was not active.
     pub outside: u64,
-    /// How often what happened had no effect that could be counted, and what that means.
+    /// The number of faults without a counted effect, and the explanation.
     pub idle: u64,
     pub idle_means: &'static str,
     /// Why the fault was skipped although its trigger fired, and how often.
@@ -72,7 +72,7 @@ impl Rule {
         }
     }
 
-    /// How long after the beginning of the main phase it comes up for the first time, if a clock says so.
+    /// The first due time of a timed rule, from the beginning of the main phase.
     pub fn first(&self) -> Option<u64> {
         let delay = self.rule.delay.nanos();
         if let Some(at) = &self.rule.at {
@@ -83,17 +83,17 @@ impl Rule {
         }
     }
 
-    /// How much later an `every` comes up again after its i-th time.
+    /// The interval of an `every` after its i-th occurrence.
     pub fn again(&self, i: u64) -> Option<u64> {
         self.rule.every.as_ref().map(|every| self.span(every.get_ref(), slot::EVERY, i).max(1))
     }
 
-    /// How long its i-th fault lasts; to the end of the main phase if not said.
+    /// The duration of the i-th fault; `None` lasts to the end of the main phase.
     pub fn lasts(&self, i: u64) -> Option<u64> {
         self.rule.lasts.as_ref().map(|lasts| self.span(lasts, slot::LASTS, i))
     }
 
-    /// What it does the i-th time.
+    /// The action of the i-th occurrence.
     pub fn what(&self, i: u64) -> &What {
         match self.rule.what.get_ref() {
             Action::Always(what) => what,

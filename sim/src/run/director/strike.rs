@@ -1,4 +1,4 @@
-//! From a rule that comes up to a fault that happens, and to the end of it.
+//! From a due rule to an applied fault, and to its undoing.
 
 use super::agenda::{Active, Due, Firing, Happened};
 use super::rule::slot;
@@ -14,7 +14,7 @@ use crate::system::{OPERATOR, RoleMain, of_role};
 use crate::trace::record::Kind;
 use crate::world;
 
-/// Who asks for a fault.
+/// The origin of a fault.
 struct Cause<'a> {
     rule: usize,
     /// The poll that it strikes in the middle of.
@@ -32,7 +32,7 @@ impl Director {
             if rule.fired >= rule.times() {
                 return;
             }
-            // By the clock a rule draws for the i-th time that it comes up, so that a plan can tell beforehand.
+            // A timed rule draws by the number of its occurrence, so that a plan can predict the draws.
             let i = if rule.rule.when.is_some() { rule.tried } else { rule.came.saturating_sub(1) };
             rule.tried += 1;
             let rule = &state.rules[index];
@@ -103,7 +103,7 @@ impl Director {
             let Some(Firing { rule, course, ends }) = state.firings.get_mut(&firing) else { return };
             (course.next(), *rule, ends.saturating_sub(now), main_ends)
         };
-        // What would go on for longer than the nemesis ends with it; what ends with the main phase needs no end of its own.
+        // No fault outlasts its nemesis. A fault that lasts to the heal needs no end of its own.
         let lasts = Some(lasts.min(left)).filter(|lasts| now.saturating_add(*lasts) < main_ends);
         match targets::hits(fault) {
             Ok(fault) => self.happen(Cause { rule, moment, ends_rule: false }, fault, lasts),
@@ -112,7 +112,7 @@ impl Director {
         let mut state = self.state.borrow_mut();
         match (then, lasts) {
             (Some(then), _) if then < left => state.push(now.saturating_add(then), Due::Step { firing }),
-            // One without an end of its own is over when its last fault is.
+            // A nemesis without a duration ends with its last fault.
             (None, Some(lasts)) if now.saturating_add(left) == main_ends => {
                 state.push(now.saturating_add(lasts), Due::Over { firing });
             }

@@ -1,4 +1,4 @@
-//! Whom a fault hits: names in a scenario become nodes at the moment in which it fires.
+//! The targets of a fault: the names in a scenario become nodes when the fault fires.
 
 use std::collections::BTreeSet;
 
@@ -113,7 +113,7 @@ impl Director {
         }
     }
 
-    /// A selector, or else what the name stands for in the cluster.
+    /// The nodes of a selector, or else of a name in the cluster.
     pub(super) fn named(&self, name: &str) -> Vec<NodeId> {
         if let Some(selector) = self.selectors.iter().find(|selector| selector.name == name) {
             return guarded(&format_args!("the selector `{name}`"), || (selector.nodes)()).unwrap_or_default();
@@ -127,8 +127,7 @@ fn pick<T>(mut pool: Vec<T>, count: Count, draw: Draws<'_>) -> Vec<T> {
     (0..count.of(pool.len())).map(|_| pool.remove(draw().below(pool.len() as u64) as usize)).collect()
 }
 
-/// The fault on those of its nodes that it can hit: what is down cannot be crashed or paused, and where nothing is durable
-/// nothing rots.
+/// Restricts a fault to the nodes that it can hit: a crashed node cannot crash or pause, and an empty disk cannot rot.
 pub(super) fn hits(fault: Fault<Vec<NodeId>>) -> Result<Fault<Vec<NodeId>>, String> {
     let down: std::cell::RefCell<BTreeSet<NodeId>> = std::cell::RefCell::default();
     let up = |nodes: Vec<NodeId>| -> Vec<NodeId> {

@@ -1,4 +1,4 @@
-//! What makes a rule come up besides the clock: events, operations, other faults, and the exact moments of a frozen file.
+//! The triggers of rules: events, operations, other faults, and the exact moments of a frozen file.
 
 use std::cmp::Reverse;
 use std::rc::Rc;
@@ -46,7 +46,7 @@ impl Director {
         let exact = state.rules.iter().enumerate().filter_map(|(i, rule)| Some((rule.rule.exact?, i)));
         let mut exact: Vec<(Exact, usize)> = exact.filter(|(exact, _)| exact.observation > 0).collect();
         if !exact.is_empty() {
-            // Soonest last; those of one moment in file order.
+            // Earliest last; the faults of one moment in file order.
             exact.sort_by_key(|(exact, i)| Reverse((exact.poll, exact.observation, *i)));
             state.strikes = exact;
             state.await_strike();
@@ -94,7 +94,7 @@ impl Director {
         {
             return;
         }
-        // What comes while the other fault is not in force is not counted by `nth`.
+        // `nth` counts only matches while the other fault is active.
         if !self.is_time_for(index) {
             return;
         }

@@ -1,4 +1,4 @@
-//! The table: each call that is about files, and who answers it.
+//! The table of file calls and their handlers.
 
 use super::*;
 
@@ -161,7 +161,7 @@ calls! {
     sendfile64(to: c_int, from: c_int, at: *mut i64, size: usize) -> isize,
         (is_simulated(from) || is_simulated(to)).then(|| fail_with(libc::EINVAL, -1));
 
-    // What a simulated file has not.
+    // Features that simulated files lack.
     mmap(at: *mut c_void, size: usize, rights: c_int, flags: c_int, file: c_int, from: i64) -> *mut c_void,
         missing!("mmap", file, libc::MAP_FAILED);
     mmap64(at: *mut c_void, size: usize, rights: c_int, flags: c_int, file: c_int, from: i64) -> *mut c_void,
