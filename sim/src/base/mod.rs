@@ -5,6 +5,7 @@
 //! | `units` | spans of time, amounts of data and rates as people write them |
 //! | `latency` | how long a link or a disk takes |
 //! | `ids` | nodes, groups and addresses |
+//! | `nodes` | the name, role and group of a node |
 //! | `phase` | the parts of a run |
 //! | `schema` | what the values of `units` look like, for editors |
 //! | `glob` | names with wildcards |
@@ -25,6 +26,7 @@ mod glob;
 pub(crate) mod hash;
 mod ids;
 mod latency;
+mod nodes;
 mod phase;
 mod schema;
 pub mod seed;
@@ -38,5 +40,7 @@ pub use failure::{Failure, Violation};
 pub(crate) use glob::glob_matches;
 pub use ids::{Addr, GroupId, NodeId};
 pub use latency::Latency;
+pub use nodes::{NodeSpec, ZONES};
+pub(crate) use nodes::{OPERATOR, of_role};
 pub use phase::Phase;
 pub use units::{Capacity, Iops, Offset, Rate, Size, Stamp, Time};

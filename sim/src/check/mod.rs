@@ -12,12 +12,11 @@ use std::fmt::Display;
 use std::marker::PhantomData;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use crate::base::NodeId;
 pub use crate::base::{Details, Violation};
+use crate::base::{NodeId, NodeSpec};
 use crate::event::On;
 use crate::history::{History, Op};
 use crate::kernel::{self, panics};
-use crate::system::NodeSpec;
 pub use transactions::Isolated;
 
 /// What a check says of a finished run.

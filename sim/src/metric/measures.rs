@@ -5,10 +5,10 @@ use std::rc::Rc;
 
 use super::{Metrics, Outcomes, SCALE, balance, recovery};
 use crate::base::NodeId;
+use crate::base::{OPERATOR, of_role};
 use crate::check::Finished;
 use crate::event::{self, EventKind, Scope};
 use crate::kernel;
-use crate::system::{OPERATOR, of_role};
 
 /// Everything that watches one run.
 #[derive(Default)]

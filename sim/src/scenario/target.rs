@@ -7,8 +7,9 @@ use serde::de::{Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::error::suggest;
+use crate::base::NodeSpec;
+pub use crate::base::ZONES;
 use crate::base::glob_matches;
-use crate::system::NodeSpec;
 
 /// Some nodes: the union of what each target stands for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,9 +46,6 @@ pub enum Target {
         of: Box<Target>,
     },
 }
-
-/// What zones are drawn from: `random(zone)`.
-pub const ZONES: &str = "zone";
 
 /// How many nodes to draw.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

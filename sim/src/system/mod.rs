@@ -27,6 +27,8 @@ use crate::base::NodeId;
 use crate::event::On;
 use crate::history::{self, Call, Op, OpError};
 
+pub use crate::base::NodeSpec;
+pub(crate) use crate::base::{OPERATOR, of_role};
 pub use description::{Description, EventInfo, Suggested};
 #[doc(hidden)]
 pub use instance::{ClientSlot, Instance};
@@ -55,23 +57,6 @@ pub trait System: Send + Sync + Sized + 'static {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NoArgs {}
-
-/// A node of a cluster.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct NodeSpec {
-    /// Its name, as in `shard-1-0`.
-    pub name: String,
-    /// What it runs: one of the roles that the system declares.
-    pub role: String,
-    /// Its home group: see [`group`](mod@crate::group).
-    pub group: String,
-}
-
-/// The nodes of a role, in order.
-pub(crate) fn of_role(nodes: &[NodeSpec], role: Option<&str>) -> Vec<NodeId> {
-    let numbered = nodes.iter().enumerate();
-    numbered.filter(|(_, node)| Some(&*node.role) == role).map(|(index, _)| NodeId::new(index as u16)).collect()
-}
 
 /// The most nodes of a cluster. Every two nodes have a link each way, of some 300 bytes: more of them would not fit into the memory that
 /// a run has.
@@ -252,9 +237,6 @@ pub struct Protected {
     pub(crate) memories: Vec<Vec<NodeId>>,
     pub(crate) disks: Vec<Vec<NodeId>>,
 }
-
-/// The role of the node that actions run on.
-pub(crate) const OPERATOR: &str = "operator";
 
 /// The client that a workload runs on, or the operator that acts.
 pub struct Client<P> {

@@ -1,7 +1,7 @@
 //! Names: each of the system's nodes, groups, roles, selectors and zones has its own.
 
 use super::{Cluster, Description, MOST_NODES};
-use crate::scenario::target::ZONES;
+use crate::base::ZONES;
 
 /// Words that scenario files have for nodes.
 const RESERVED: [&str; 7] = ["all", "rest", "self", "random", "minority", "majority", ZONES];
