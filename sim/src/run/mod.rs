@@ -13,7 +13,6 @@
 
 mod clients;
 pub(crate) mod director;
-pub(crate) mod dose;
 mod liveness;
 pub(crate) mod report;
 pub(crate) mod reseed;

@@ -7,6 +7,7 @@ mod action;
 mod bounds;
 mod budget;
 mod check;
+pub(crate) mod counters;
 mod draw;
 mod entries;
 mod error;

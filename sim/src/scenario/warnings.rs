@@ -11,6 +11,7 @@ use toml::de::{DeTable, DeValue};
 
 use super::bounds::Bounds;
 use super::budget::Cluster;
+use super::counters::{counted, counted_as};
 use super::entries::phase;
 use super::error::{Diagnostic, suggest};
 use super::locate::{Item, Places, key_at, table_at};
@@ -20,7 +21,6 @@ use crate::base::Phase;
 use crate::event::{EVENTS, EventKind};
 use crate::fault::{Fault, Nemesis};
 use crate::net::LinkPatch;
-use crate::run::dose::{counted, counted_as};
 use crate::system::{Description, EventInfo, Instance};
 
 /// Warnings about one scenario, look by look.

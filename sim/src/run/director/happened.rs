@@ -5,7 +5,7 @@ use super::{Director, Rule};
 use crate::base::{Dose, NodeId, Stamp, Time};
 use crate::fault::{self, Fault};
 use crate::kernel;
-use crate::run::dose::counted_as;
+use crate::scenario::counters::counted_as;
 use crate::scenario::freeze::FrozenFault;
 
 impl Director {

@@ -1,4 +1,4 @@
-//! The dose: which faults a run really had, and what they really did.
+//! The names of the counters that `[expect]` can refer to.
 
 use crate::base::Effects;
 use crate::fault::Fault;
