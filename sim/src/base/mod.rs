@@ -8,6 +8,7 @@
 //! | `nodes` | the name, role and group of a node |
 //! | `phase` | the parts of a run |
 //! | `schema` | what the values of `units` look like, for editors |
+//! | `document` | a parsed TOML file, and its deserializer |
 //! | `glob` | names with wildcards |
 //! | `failure`, `explanation` | what an oracle finds wrong, in words and as data |
 //! | `effects` | what faults really did, counted |
@@ -19,6 +20,7 @@
 
 pub mod codec;
 pub(crate) mod content;
+pub(crate) mod document;
 pub(crate) mod effects;
 mod explanation;
 pub(crate) mod failure;

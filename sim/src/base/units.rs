@@ -59,7 +59,7 @@ impl fmt::Display for Stamp {
     }
 }
 
-const EXPECTED: &str = "expected a duration such as \"200us\", \"50ms\", \"5s\" or \"1m 30s\"";
+const EXAMPLES: &str = "\"200us\", \"50ms\", \"5s\" or \"1m 30s\"";
 
 /// The units that durations are written in.
 pub(super) const UNITS: [(&str, u64); 6] = [
@@ -73,7 +73,7 @@ pub(super) const UNITS: [(&str, u64); 6] = [
 
 /// Not humantime's parser: that takes `M` for a month and panics at some sums.
 fn parse(text: &str) -> Result<Time, String> {
-    let wrong = |why: &str| format!("{EXPECTED}, found {text:?}: {why}");
+    let wrong = |why: &str| format!("{text:?}: {why}");
     let mut nanos = 0_u64;
     let mut rest = text.trim();
     if rest.is_empty() {
@@ -122,7 +122,7 @@ impl std::str::FromStr for Time {
 
     /// As in a scenario: `"200us"`, `"1m 30s"`.
     fn from_str(text: &str) -> Result<Time, String> {
-        parse(text)
+        parse(text).map_err(|found| format!("expected a duration such as {EXAMPLES}, found {found}"))
     }
 }
 
@@ -138,14 +138,21 @@ impl<'de> Deserialize<'de> for Time {
         impl serde::de::Visitor<'_> for Visitor {
             type Value = Time;
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str(&EXPECTED["expected ".len()..])
+                write!(f, "a duration such as {EXAMPLES}")
             }
             fn visit_str<E: Error>(self, text: &str) -> Result<Time, E> {
-                parse(text).map_err(E::custom)
+                parse(text).map_err(|found| not_a_duration(&found))
             }
         }
         deserializer.deserialize_str(Visitor)
     }
+}
+
+fn not_a_duration<E: Error>(found: &str) -> E {
+    let units = UNITS.map(|(name, _)| name).join(", ");
+    E::custom(format!(
+        "not a duration\nlabel: {found}\nhelp: a duration is a number and a unit ({units}), such as {EXAMPLES}"
+    ))
 }
 
 /// A signed span, for clock offsets.
@@ -189,7 +196,7 @@ impl<'de> Deserialize<'de> for Offset {
             Some(rest) => (-1, rest),
             None => (1, text.strip_prefix('+').unwrap_or(&text)),
         };
-        let time = parse(rest.trim()).map_err(D::Error::custom)?;
+        let time = parse(rest.trim()).map_err(|found| not_a_duration(&found))?;
         let nanos = i64::try_from(time.0).map_err(|_| D::Error::custom(format!("{text:?} is more than 292 years")))?;
         Ok(Offset(sign * nanos))
     }

@@ -59,7 +59,7 @@ struct Work {
 
 impl Work {
     /// Starts it. A client that is down runs nothing.
-    fn start(&self) -> Result<(), toml::de::Error> {
+    fn start(&self) -> Result<(), crate::system::ReadError> {
         let Work { table, node, index, count, running, .. } = self;
         let args = table.args.as_ref().map(|args| args.get_ref().clone()).unwrap_or_default();
         let slot = ClientSlot { index: *index, count: *count, stop: running.stop.clone() };

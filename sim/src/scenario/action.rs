@@ -54,13 +54,13 @@ impl What {
 
 impl<'de> Deserialize<'de> for Action {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_map(ActionVisitor)
+        deserializer.deserialize_any(ActionVisitor)
     }
 }
 
 impl<'de> Deserialize<'de> for Weighted {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_map(WeightedVisitor)
+        deserializer.deserialize_any(WeightedVisitor)
     }
 }
 

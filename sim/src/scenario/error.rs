@@ -188,10 +188,8 @@ pub fn suggest<'a>(name: &str, what: &str, known: impl IntoIterator<Item = &'a s
     if known.is_empty() {
         return format!("there are no {what}");
     }
-    // A third of its letters may be wrong: enough for every typo, too few for another word.
-    let allowed = (name.chars().count() / 3).max(1);
     let distance = |known: &str| strsim::damerau_levenshtein(name, known);
-    let nearest = known.iter().copied().min_by_key(|known| distance(known)).filter(|known| distance(known) <= allowed);
+    let nearest = nearest(name, &known);
     known.sort_unstable();
     known.dedup();
     let mut more = String::new();
@@ -205,4 +203,12 @@ pub fn suggest<'a>(name: &str, what: &str, known: impl IntoIterator<Item = &'a s
         Some(nearest) => format!("did you mean `{nearest}`? {what}: {names}{more}"),
         None => format!("{what}: {names}{more}"),
     }
+}
+
+/// The known name of which `name` is probably a misspelling.
+pub(super) fn nearest<'a>(name: &str, known: &[&'a str]) -> Option<&'a str> {
+    // A third of the letters may be wrong: enough for a typo, too few for another word.
+    let allowed = (name.chars().count() / 3).max(1);
+    let distance = |known: &&str| strsim::damerau_levenshtein(name, known);
+    known.iter().copied().min_by_key(distance).filter(|known| distance(known) <= allowed)
 }

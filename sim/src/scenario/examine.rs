@@ -1,23 +1,21 @@
 //! Everything that is wrong with a draft, in one go: its form, and what its system makes of it.
 //!
 //! A draft is looked at many times, with every alternative of its draws in turn and with some seeds. Each look reads as
-//! much as can be read ([`super::tolerant`]), and what could be read is compared with the system: its parameters, the
+//! much as can be read ([`super::recovery`]), and what could be read is compared with the system: its parameters, the
 //! arguments of workloads, and every name. Only a draft without errors is examined for settings without effect
 //! ([`super::warnings`]).
 
 use std::ops::Range;
 
-use toml::Table;
-use toml::de::DeTable;
-
 use super::check::unknown_names;
 use super::draw::Choices;
 use super::error::{Diagnostic, ScenarioError};
 use super::locate::{Places, alternative};
-use super::parse::{Draft, Findings, MOST_PROBES, Reading, Scenario, args_span, keys, unknown_key};
+use super::parse::{Draft, Findings, MOST_PROBES, Reading, Scenario, args_span};
 use super::plan::{Plan, What};
-use super::tolerant::Doubts;
+use super::recovery::Suppressed;
 use super::warnings::Warnings;
+use crate::base::document::{ReadError, Step, Table};
 use crate::fault::Fault;
 use crate::system::{Description, DynSystem, Instance};
 
@@ -42,18 +40,21 @@ pub fn examine(draft: &Draft, system: Option<&dyn DynSystem>) -> Examined {
     let description = system.map(DynSystem::description);
     let mut findings = Findings::default();
     let tree = draft.tree();
-    let places = Places::of(&tree);
-    let mut warnings = Warnings::new(&tree, &places);
+    let places = Places::of(tree);
+    let mut warnings = Warnings::new(tree, &places);
     let mut first = None;
     let mut look = |choices: Choices| {
-        let Reading { plan, mut problems, doubts, widest } = draft.read(choices);
+        let Reading { plan, mut problems, suppressed, widest } = draft.read(choices);
+        if first.is_none() {
+            first.clone_from(&plan);
+        }
         let plan = match &description {
             Some(description) => plan.map(|plan| plan.with_suggested(description)),
             None => plan,
         };
         let mut instance = None;
         if let (Some(plan), Some(system), Some(description)) = (&plan, system, &description) {
-            let asked = Asked { draft, tree: &tree, places: &places, plan, doubts: &doubts };
+            let asked = Asked { draft, tree, places: &places, plan, suppressed: &suppressed };
             instance = asked.system(system, description, &mut problems);
         }
         findings.add(problems);
@@ -61,9 +62,6 @@ pub fn examine(draft: &Draft, system: Option<&dyn DynSystem>) -> Examined {
             && let (Some(plan), Some(description), Some(instance)) = (&plan, &description, &instance)
         {
             warnings.look(plan, description, instance.as_ref());
-        }
-        if first.is_none() {
-            first = plan;
         }
         widest
     };
@@ -77,7 +75,7 @@ pub fn examine(draft: &Draft, system: Option<&dyn DynSystem>) -> Examined {
     if !findings.all.is_empty() {
         return Examined { scenario: None, findings: draft.error(findings.all) };
     }
-    let scenario = first.map(|plan| Scenario::right(draft, &plan));
+    let scenario = first.map(|plan| Scenario::validated(draft, plan));
     let warnings = if system.is_some() { warnings.all() } else { Vec::new() };
     Examined { scenario, findings: draft.error(warnings) }
 }
@@ -85,10 +83,10 @@ pub fn examine(draft: &Draft, system: Option<&dyn DynSystem>) -> Examined {
 /// A plan that is compared with its system.
 struct Asked<'a> {
     draft: &'a Draft,
-    tree: &'a DeTable<'a>,
+    tree: &'a Table,
     places: &'a Places<'a>,
     plan: &'a Plan,
-    doubts: &'a Doubts,
+    suppressed: &'a Suppressed,
 }
 
 impl Asked<'_> {
@@ -101,14 +99,14 @@ impl Asked<'_> {
     ) -> Option<Box<dyn Instance>> {
         let before = problems.len();
         let mut instance = None;
-        self.table(self.plan.system_params(), self.plan.system.span(), problems, self.doubts.system, |params| {
+        self.table(self.plan.system_params(), self.plan.system.span(), problems, self.suppressed.system, |params| {
             instance = Some(system.instantiate(params.clone())?);
             Ok(())
         });
-        let certain = problems.len() == before && !self.doubts.system;
+        let certain = problems.len() == before && !self.suppressed.system;
         let nodes = instance.as_ref().filter(|_| certain).map(|instance| instance.nodes());
         let unknown = unknown_names(self.places, self.plan, description, nodes.as_deref());
-        problems.extend(unknown.into_iter().filter(|problem| self.is_news(problem)));
+        problems.extend(unknown.into_iter().filter(|problem| !self.suppressed.hides(problem)));
         if let Some(instance) = &instance {
             self.workloads(instance.as_ref(), problems);
             self.faults(instance.as_ref(), problems);
@@ -116,14 +114,10 @@ impl Asked<'_> {
         instance
     }
 
-    fn is_news(&self, problem: &Diagnostic) -> bool {
-        problem.span.as_ref().is_none_or(|span| !self.doubts.covers(span))
-    }
-
     fn workloads(&self, instance: &dyn Instance, problems: &mut Vec<Diagnostic>) {
         for workload in &self.plan.workloads {
             let args = workload.args.as_ref().map(|args| args.get_ref().clone()).unwrap_or_default();
-            let damaged = workload.args.as_ref().is_some_and(|args| self.doubts.covers(&args.span()));
+            let damaged = workload.args.as_ref().is_some_and(|args| self.suppressed.covers(&args.span()));
             self.table(args, args_span(workload), problems, damaged, |args| {
                 instance.workload_args(workload.name.get_ref(), args.clone()).map(drop)
             });
@@ -146,12 +140,13 @@ impl Asked<'_> {
                 };
                 match what {
                     What::Fault(Fault::Reconfigure { with, .. }) => {
-                        let read =
-                            |with: &Table| roles.iter().try_for_each(|role| instance.boot(role, Some(with)).map(drop));
+                        let read = |with: &toml::Table| {
+                            roles.iter().try_for_each(|role| instance.boot(role, Some(with)).map(drop))
+                        };
                         self.table(with.clone(), place("reconfigure", "with"), problems, false, read);
                     }
                     What::Fault(Fault::Action { name, args, .. }) => {
-                        let read = |args: &Table| instance.action_args(name, args.clone()).map(drop);
+                        let read = |args: &toml::Table| instance.action_args(name, args.clone()).map(drop);
                         self.table(args.clone(), place("action", "args"), problems, false, read);
                     }
                     _ => {}
@@ -164,23 +159,21 @@ impl Asked<'_> {
     /// something was taken out of it before, so that what it lacks is no news.
     fn table(
         &self,
-        mut table: Table,
+        mut table: toml::Table,
         span: Range<usize>,
         problems: &mut Vec<Diagnostic>,
         mut damaged: bool,
-        mut read: impl FnMut(&Table) -> Result<(), toml::de::Error>,
+        mut read: impl FnMut(&toml::Table) -> Result<(), ReadError>,
     ) {
         for _ in 0..MOST_KEYS {
             let Err(error) = read(&table) else { return };
-            let mut path = keys(&error);
-            path.extend(unknown_key(&error).map(str::to_owned));
-            let lacks = error.message().starts_with("missing field");
+            let lacks = error.missing_key().is_some();
             let problem = self.draft.in_table(span.clone(), &error);
-            if !(lacks && damaged) && self.is_news(&problem) {
+            if !(lacks && damaged) && !self.suppressed.hides(&problem) {
                 problems.push(problem);
             }
             damaged = true;
-            if lacks || !remove(&mut table, &path) {
+            if lacks || !remove(&mut table, &error.path) {
                 return;
             }
         }
@@ -188,11 +181,11 @@ impl Asked<'_> {
 }
 
 /// Takes the value at a path of keys out. False if there is none.
-fn remove(table: &mut Table, path: &[String]) -> bool {
+fn remove(table: &mut toml::Table, path: &[Step]) -> bool {
     match path {
-        [] => false,
-        [key] => table.remove(key).is_some(),
-        [key, rest @ ..] => match table.get_mut(key) {
+        [] | [Step::Index(_), ..] => false,
+        [Step::Key(key)] => table.remove(key).is_some(),
+        [Step::Key(key), rest @ ..] => match table.get_mut(key) {
             Some(toml::Value::Table(inner)) => remove(inner, rest) || table.remove(key).is_some(),
             // An array: all of it goes.
             Some(_) => table.remove(key).is_some(),

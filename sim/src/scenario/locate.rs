@@ -3,16 +3,16 @@
 use std::ops::Range;
 
 use toml::Spanned;
-use toml::de::{DeTable, DeValue};
 
 use super::target::Target;
+use crate::base::document::{Table, Value};
 
 /// The value at a path of keys; list entries by their index in decimal.
-pub(super) fn value_at<'t, 'i>(root: &'t DeTable<'i>, path: &[&str]) -> Option<&'t Spanned<DeValue<'i>>> {
+pub(super) fn value_at<'t>(root: &'t Table, path: &[&str]) -> Option<&'t Spanned<Value>> {
     let (first, rest) = path.split_first()?;
     rest.iter().try_fold(root.get(*first)?, |value, step| match value.get_ref() {
-        DeValue::Table(table) => table.get(*step),
-        DeValue::Array(array) => array.get(step.parse::<usize>().ok()?),
+        Value::Table(table) => table.get(*step),
+        Value::Array(array) => array.get(step.parse::<usize>().ok()?),
         _ => None,
     })
 }
@@ -21,7 +21,7 @@ pub(super) fn value_at<'t, 'i>(root: &'t DeTable<'i>, path: &[&str]) -> Option<&
 pub(super) struct Places<'t>(Vec<(Range<usize>, Item<'t>)>);
 
 impl<'t> Places<'t> {
-    pub fn of(root: &'t DeTable<'_>) -> Places<'t> {
+    pub fn of(root: &'t Table) -> Places<'t> {
         let mut items = Vec::new();
         each(root, &mut |item, span| items.push((span, item)));
         items.sort_by_key(|(span, _)| span.start);
@@ -51,51 +51,47 @@ pub(super) enum Item<'t> {
     Text(&'t str),
 }
 
-fn each<'t>(table: &'t DeTable<'_>, visit: &mut dyn FnMut(Item<'t>, Range<usize>)) {
+fn each<'t>(table: &'t Table, visit: &mut dyn FnMut(Item<'t>, Range<usize>)) {
     for (key, value) in table {
         visit(Item::Key(key.get_ref()), key.span());
         each_value(value, visit);
     }
 }
 
-fn each_value<'t>(value: &'t Spanned<DeValue<'_>>, visit: &mut dyn FnMut(Item<'t>, Range<usize>)) {
+fn each_value<'t>(value: &'t Spanned<Value>, visit: &mut dyn FnMut(Item<'t>, Range<usize>)) {
     match value.get_ref() {
-        DeValue::String(text) => visit(Item::Text(text), value.span()),
-        DeValue::Array(array) => array.iter().for_each(|value| each_value(value, visit)),
-        DeValue::Table(table) => each(table, visit),
+        Value::String(text) => visit(Item::Text(text), value.span()),
+        Value::Array(array) => array.iter().for_each(|value| each_value(value, visit)),
+        Value::Table(table) => each(table, visit),
         _ => {}
     }
 }
 
 /// The table whose span this is.
-pub(super) fn table_at<'t, 'i>(root: &'t DeTable<'i>, span: &Range<usize>) -> Option<&'t DeTable<'i>> {
+pub(super) fn table_at<'t>(root: &'t Table, span: &Range<usize>) -> Option<&'t Table> {
     root.values().find_map(|value| table_in(value, span))
 }
 
 /// The table of one fault under the `do` that stands there: the n-th of a `one_of`, or else the only one.
-pub(super) fn alternative<'t, 'i>(
-    root: &'t DeTable<'i>,
-    action: &Range<usize>,
-    index: usize,
-) -> Option<&'t DeTable<'i>> {
+pub(super) fn alternative<'t>(root: &'t Table, action: &Range<usize>, index: usize) -> Option<&'t Table> {
     let table = table_at(root, action)?;
     match table.get("one_of").map(Spanned::get_ref) {
-        Some(DeValue::Array(choices)) => choices.get(index)?.get_ref().as_table(),
+        Some(Value::Array(choices)) => choices.get(index)?.get_ref().as_table(),
         _ => Some(table),
     }
 }
 
-fn table_in<'t, 'i>(value: &'t Spanned<DeValue<'i>>, span: &Range<usize>) -> Option<&'t DeTable<'i>> {
+fn table_in<'t>(value: &'t Spanned<Value>, span: &Range<usize>) -> Option<&'t Table> {
     match value.get_ref() {
-        DeValue::Table(table) if value.span() == *span => Some(table),
-        DeValue::Table(table) => table_at(table, span),
-        DeValue::Array(array) => array.iter().find_map(|value| table_in(value, span)),
+        Value::Table(table) if value.span() == *span => Some(table),
+        Value::Table(table) => table_at(table, span),
+        Value::Array(array) => array.iter().find_map(|value| table_in(value, span)),
         _ => None,
     }
 }
 
 /// Where the last key of a path stands.
-pub(super) fn key_at(root: &DeTable<'_>, path: &[&str]) -> Option<Range<usize>> {
+pub(super) fn key_at(root: &Table, path: &[&str]) -> Option<Range<usize>> {
     let (last, parents) = path.split_last()?;
     let table = match parents {
         [] => root,

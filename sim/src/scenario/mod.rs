@@ -19,12 +19,12 @@ mod parse;
 mod paths;
 pub mod plan;
 mod read;
+mod recovery;
 pub(crate) mod roster;
 mod rules;
 mod schema;
 mod source;
 pub mod target;
-mod tolerant;
 mod translate;
 mod warnings;
 

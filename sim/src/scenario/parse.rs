@@ -1,28 +1,28 @@
-//! From a text to a [`Plan`]: draw, drop what is not enabled, read, judge.
+//! From a text to a [`Plan`].
 //!
-//! Every stage works on one tree in which each key and value knows its place in the file, so that whatever is wrong is
-//! shown with a caret under it. The text is parsed anew for each plan: the tree borrows from it.
+//! The text is parsed once, into a tree in which each key and value has its span. A plan starts from a copy of that tree: draws are
+//! resolved, disabled entries are removed, and the result is deserialized and validated. A file without draws is planned only once.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
-use toml::de::DeTable;
-
 use super::draw::{self, Choices};
 use super::error::{Diagnostic, ScenarioError};
 use super::plan::{FaultRule, Plan, WorkloadTable};
+use super::recovery::{Recovery, Suppressed};
 use super::source::Source;
-use super::tolerant::{Doubts, Tolerant};
-use super::{entries, locate, rules, translate};
+use super::{entries, locate, paths, rules, translate};
+use crate::base::document::{self, ErrorKind, ReadError, Table};
 
 /// The text of a scenario, right or not.
 #[derive(Clone, Debug)]
 pub struct Draft {
     source: Source,
-    /// Why it could not be read from disk.
-    pub(super) problems: Arc<[Diagnostic]>,
+    tree: Arc<Table>,
+    /// Why the file could not be read or parsed.
+    problems: Arc<[Diagnostic]>,
 }
 
 /// What one look at a draft found.
@@ -32,7 +32,7 @@ pub(super) struct Reading {
     /// All that is wrong.
     pub problems: Vec<Diagnostic>,
     /// What is not known because of that.
-    pub doubts: Doubts,
+    pub suppressed: Suppressed,
     /// How many alternatives there are to probe.
     pub widest: usize,
 }
@@ -44,19 +44,23 @@ pub(super) const MOST_PROBES: usize = 64;
 impl Draft {
     /// This text.
     pub fn new(source: Source) -> Draft {
-        Draft { source, problems: Arc::from([]) }
+        let (tree, problems) = parse(source.text());
+        Draft { source, tree: Arc::new(tree), problems: problems.into() }
     }
 
     /// Reads a scenario file. That it cannot be read is a problem that [`super::examine()`] reports.
     pub fn load(path: &Path) -> Draft {
         let (source, problems) = Source::read(path);
-        Draft { source, problems: problems.into() }
+        if problems.is_empty() {
+            Draft::new(source)
+        } else {
+            Draft { source, tree: Arc::default(), problems: problems.into() }
+        }
     }
 
     /// The name of the system that it is about, and where it stands, if that much can be read.
     pub fn system(&self) -> Option<(String, Range<usize>)> {
-        let tree = self.tree();
-        let name = tree.get("system")?.get_ref().get("name")?;
+        let name = self.tree.get("system")?.get_ref().get("name")?;
         Some((name.get_ref().as_str()?.to_owned(), name.span()))
     }
 
@@ -71,68 +75,51 @@ impl Draft {
 
     /// Makes the choices, and reads on after each mistake.
     pub(super) fn read(&self, choices: Choices) -> Reading {
-        let nothing = |problems| Reading { plan: None, problems, doubts: Doubts::default(), widest: 1 };
         if !self.problems.is_empty() {
-            return nothing(self.problems.to_vec());
+            return Reading {
+                plan: None,
+                problems: self.problems.to_vec(),
+                suppressed: Suppressed::default(),
+                widest: 1,
+            };
         }
-        let (mut tree, problems) = parse(self.source.text());
-        if !problems.is_empty() {
-            return nothing(problems);
-        }
-        let mut tolerant = Tolerant::default();
-        let draws;
-        loop {
-            match draw::make(&mut tree, choices) {
-                Ok(made) => {
-                    draws = made;
-                    break;
-                }
-                Err(problems) => {
-                    if !tolerant.without(&mut tree, problems) {
-                        return nothing(tolerant.problems);
-                    }
-                }
-            }
-        }
-        let made = draw::apply(&mut tree, &draws);
+        let mut tree = Table::clone(&self.tree);
+        let draws = draw::resolve(&mut tree, choices);
+        let mut recovery = Recovery::default();
+        recovery.remove_draws(&mut tree, draws.problems);
         let phases = entries::phases(&tree);
-        tolerant.problems.extend(entries::settle(&mut tree));
-        let mut plan = tolerant.read(&mut tree);
-        let Tolerant { mut problems, doubts, .. } = tolerant;
-        if let Some(plan) = &mut plan {
-            plan.draws = made;
-            plan.phases = phases;
-            let judged = rules::problems(plan, &tree, &doubts);
-            problems.extend(judged.into_iter().filter(|it| it.span.as_ref().is_none_or(|span| !doubts.covers(span))));
+        recovery.problems.extend(entries::remove_disabled(&mut tree));
+        let plan = recovery.read(&mut tree).map(|plan| Plan { draws: draws.made, phases, ..plan });
+        let Recovery { mut problems, suppressed, .. } = recovery;
+        if let Some(plan) = &plan {
+            problems.extend(
+                rules::problems(plan, &tree, &suppressed).into_iter().filter(|problem| !suppressed.hides(problem)),
+            );
         }
-        Reading { plan, problems, doubts, widest: draws.widest }
+        Reading { plan, problems, suppressed, widest: draws.widest }
     }
 
     /// The tree of the text, before any draw.
-    pub(super) fn tree(&self) -> DeTable<'_> {
-        parse(self.source.text()).0
+    pub(super) fn tree(&self) -> &Table {
+        &self.tree
     }
 
-    /// An error that arose when a table of a file was read without its spans: the message tells the key.
-    pub(super) fn in_table(&self, table: Range<usize>, error: &toml::de::Error) -> Diagnostic {
-        let keys = keys(error);
-        let mut keys: Vec<&str> = keys.iter().map(String::as_str).collect();
-        let unknown = unknown_key(error);
-        let root = self.tree();
-        let place = locate::table_at(&root, &table).and_then(|table| match unknown {
-            Some(name) => {
-                keys.push(name);
-                locate::key_at(table, &keys)
-            }
-            None => locate::value_at(table, &keys).map(toml::Spanned::span),
+    /// Locates an error of the table at `span` by its path. Systems read their tables without spans.
+    pub(super) fn in_table(&self, span: Range<usize>, error: &ReadError) -> Diagnostic {
+        let place = locate::table_at(&self.tree, &span).and_then(|table| {
+            let key =
+                paths::key_span(table, &error.path).filter(|_| matches!(*error.kind, ErrorKind::UnknownKey { .. }));
+            // A path into a drawn value leads only as far as the draw.
+            let mut prefixes = (1..=error.path.len()).rev().map(|len| &error.path[..len]);
+            key.or_else(|| prefixes.find_map(|path| paths::value(table, path)).map(toml::Spanned::span))
         });
-        translate::message(error.message()).at(place.unwrap_or(table))
+        translate::diagnostic(error).at(place.unwrap_or(span))
     }
 }
 
 /// The tree of a text, and why the text is no TOML.
-fn parse(text: &str) -> (DeTable<'_>, Vec<Diagnostic>) {
-    let (tree, errors) = DeTable::parse_recoverable(text);
+fn parse(text: &str) -> (Table, Vec<Diagnostic>) {
+    let (tree, errors) = document::parse(text);
     let mut lines = BTreeSet::new();
     let mut problems: Vec<Diagnostic> = errors.iter().map(translate::syntax).collect();
     problems.retain(|problem| {
@@ -140,19 +127,7 @@ fn parse(text: &str) -> (DeTable<'_>, Vec<Diagnostic>) {
         // What follows on the same line is the parser finding its way back.
         lines.insert(text.as_bytes()[..start.min(text.len())].iter().filter(|&&b| b == b'\n').count())
     });
-    (tree.into_inner(), problems)
-}
-
-/// The keys that lead to an error in a table that was read without its spans.
-pub(super) fn keys(error: &toml::de::Error) -> Vec<String> {
-    let text = error.to_string();
-    let keys = text.lines().find_map(|line| line.strip_prefix("in `")?.strip_suffix('`')).unwrap_or_default();
-    keys.split('.').filter(|key| !key.is_empty()).map(str::to_owned).collect()
-}
-
-/// The key that such a table should not have.
-pub(super) fn unknown_key(error: &toml::de::Error) -> Option<&str> {
-    error.message().strip_prefix("unknown field `").and_then(|rest| rest.split('`').next())
+    (tree, problems)
 }
 
 /// A scenario whose form is right. Cheap to clone and to share among threads.
@@ -161,6 +136,8 @@ pub struct Scenario {
     draft: Draft,
     system: Arc<str>,
     description: Arc<str>,
+    /// The plan of every seed, if the file has no draws.
+    fixed: Option<Arc<Plan>>,
 }
 
 impl Scenario {
@@ -193,16 +170,17 @@ impl Scenario {
             findings.add(draft.read(Choices::Probe(probe)).problems);
         }
         match first.plan {
-            Some(plan) if findings.all.is_empty() => Ok(Scenario::right(draft, &plan)),
+            Some(plan) if findings.all.is_empty() => Ok(Scenario::validated(draft, plan)),
             _ => Err(draft.error(findings.all)),
         }
     }
 
     /// The scenario of a draft that has nothing wrong.
-    pub(super) fn right(draft: &Draft, plan: &Plan) -> Scenario {
+    pub(super) fn validated(draft: &Draft, plan: Plan) -> Scenario {
         Scenario {
             system: plan.system_name().into(),
             description: plan.description.as_str().into(),
+            fixed: plan.draws.is_empty().then(|| Arc::new(plan)),
             draft: draft.clone(),
         }
     }
@@ -214,6 +192,9 @@ impl Scenario {
     ///
     /// If what the seed drew does not go together, such as a range whose ends are drawn apart.
     pub fn plan(&self, seed: u64) -> Result<Plan, ScenarioError> {
+        if let Some(plan) = &self.fixed {
+            return Ok(Plan::clone(plan));
+        }
         let reading = self.draft.read(Choices::Seed(seed));
         match reading.plan {
             Some(plan) if reading.problems.is_empty() => Ok(plan),
@@ -247,17 +228,17 @@ impl Scenario {
     }
 
     /// What the system found wrong with its parameters, with a caret.
-    pub fn system_error(&self, plan: &Plan, error: &toml::de::Error) -> ScenarioError {
+    pub fn system_error(&self, plan: &Plan, error: &ReadError) -> ScenarioError {
         self.error(vec![self.draft.in_table(plan.system.span(), error)])
     }
 
     /// What the system found wrong with the arguments of a workload, with a caret.
-    pub fn workload_error(&self, workload: &WorkloadTable, error: &toml::de::Error) -> ScenarioError {
+    pub fn workload_error(&self, workload: &WorkloadTable, error: &ReadError) -> ScenarioError {
         self.error(vec![self.draft.in_table(args_span(workload), error)])
     }
 
     /// What the system found wrong with the parameters that a fault would give it, with a caret.
-    pub fn action_error(&self, rule: &FaultRule, error: &toml::de::Error) -> ScenarioError {
+    pub fn action_error(&self, rule: &FaultRule, error: &ReadError) -> ScenarioError {
         self.error(vec![self.draft.in_table(rule.what.span(), error)])
     }
 

@@ -3,124 +3,82 @@
 use std::ops::Range;
 
 use toml::Spanned;
-use toml::de::{DeArray, DeTable, DeValue};
 
-/// A step of a path through the tree.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Step {
-    /// The value of a key.
-    Key(String),
-    /// An entry of an array.
-    Index(usize),
+use crate::base::document::{Step, Table, Value};
+
+/// The steps of a path as strings to match on. An index is the empty string.
+pub(super) fn keys(path: &[Step]) -> Vec<&str> {
+    path.iter().map(|step| if let Step::Key(key) = step { key } else { "" }).collect()
 }
 
-/// The way to the key or the value that stands exactly there, or else to the smallest value around it.
-pub(super) fn find(tree: &DeTable<'_>, span: &Range<usize>) -> Option<Vec<Step>> {
-    let (mut exact, mut around) = (None, None);
-    search_table(tree, span, &mut Vec::new(), &mut exact, &mut around);
-    exact.or(around.map(|(_, path)| path))
+/// The path to the value with this span.
+pub(super) fn find(table: &Table, span: &Range<usize>) -> Option<Vec<Step>> {
+    table.iter().find_map(|(key, value)| find_under(Step::Key(key.get_ref().clone()), value, span))
 }
 
-type Around = Option<(usize, Vec<Step>)>;
-
-fn search_table(
-    table: &DeTable<'_>,
-    span: &Range<usize>,
-    path: &mut Vec<Step>,
-    exact: &mut Option<Vec<Step>>,
-    around: &mut Around,
-) {
-    for (key, value) in table {
-        path.push(Step::Key(key.get_ref().to_string()));
-        if key.span() == *span {
-            *exact = Some(path.clone());
+fn find_under(step: Step, value: &Spanned<Value>, span: &Range<usize>) -> Option<Vec<Step>> {
+    let inner = match value.get_ref() {
+        Value::Table(table) => find(table, span),
+        Value::Array(array) => {
+            array.iter().enumerate().find_map(|(index, value)| find_under(Step::Index(index), value, span))
         }
-        search(value, span, path, exact, around);
-        path.pop();
-    }
-}
-
-fn search(
-    value: &Spanned<DeValue<'_>>,
-    span: &Range<usize>,
-    path: &mut Vec<Step>,
-    exact: &mut Option<Vec<Step>>,
-    around: &mut Around,
-) {
-    let place = value.span();
-    if place == *span && exact.as_ref().is_none_or(|exact| exact.len() < path.len()) {
-        *exact = Some(path.clone());
-    }
-    if place.start <= span.start && span.end <= place.end && around.as_ref().is_none_or(|(len, _)| place.len() <= *len)
-    {
-        *around = Some((place.len(), path.clone()));
-    }
-    match value.get_ref() {
-        DeValue::Table(table) => search_table(table, span, path, exact, around),
-        DeValue::Array(array) => {
-            for (index, value) in array.iter().enumerate() {
-                path.push(Step::Index(index));
-                search(value, span, path, exact, around);
-                path.pop();
-            }
-        }
-        _ => {}
-    }
+        _ => None,
+    };
+    let mut path = inner.or_else(|| (value.span() == *span).then(Vec::new))?;
+    path.insert(0, step);
+    Some(path)
 }
 
 /// Every place in a value.
-pub(super) fn spans(value: &Spanned<DeValue<'_>>, all: &mut Vec<Range<usize>>) {
+pub(super) fn spans(value: &Spanned<Value>, all: &mut Vec<Range<usize>>) {
     all.push(value.span());
     match value.get_ref() {
-        DeValue::Table(table) => table.iter().for_each(|(key, value)| {
+        Value::Table(table) => table.iter().for_each(|(key, value)| {
             all.push(key.span());
             spans(value, all);
         }),
-        DeValue::Array(array) => array.iter().for_each(|value| spans(value, all)),
+        Value::Array(array) => array.iter().for_each(|value| spans(value, all)),
         _ => {}
     }
 }
 
 /// The value at a path.
-pub(super) fn value<'t, 'i>(tree: &'t DeTable<'i>, path: &[Step]) -> Option<&'t Spanned<DeValue<'i>>> {
+pub(super) fn value<'t>(tree: &'t Table, path: &[Step]) -> Option<&'t Spanned<Value>> {
     let (first, rest) = path.split_first()?;
     let Step::Key(first) = first else { return None };
     rest.iter().try_fold(tree.get(first.as_str())?, |value, step| match (value.get_ref(), step) {
-        (DeValue::Table(table), Step::Key(key)) => table.get(key.as_str()),
-        (DeValue::Array(array), Step::Index(index)) => array.get(*index),
+        (Value::Table(table), Step::Key(key)) => table.get(key.as_str()),
+        (Value::Array(array), Step::Index(index)) => array.get(*index),
         _ => None,
     })
 }
 
 /// The value at a path, to be changed.
-pub(super) fn value_mut<'t, 'i>(tree: &'t mut DeTable<'i>, path: &[Step]) -> Option<&'t mut Spanned<DeValue<'i>>> {
+pub(super) fn value_mut<'t>(tree: &'t mut Table, path: &[Step]) -> Option<&'t mut Spanned<Value>> {
     let (first, rest) = path.split_first()?;
     let Step::Key(first) = first else { return None };
     rest.iter().try_fold(tree.get_mut(first.as_str())?, |value, step| match (value.get_mut(), step) {
-        (DeValue::Table(table), Step::Key(key)) => table.get_mut(key.as_str()),
-        (DeValue::Array(array), Step::Index(index)) => array.get_mut(*index),
+        (Value::Table(table), Step::Key(key)) => table.get_mut(key.as_str()),
+        (Value::Array(array), Step::Index(index)) => array.get_mut(*index),
         _ => None,
     })
 }
 
-/// The table at a path; the root is at none.
-pub(super) fn table_of<'t, 'i>(tree: &'t DeTable<'i>, path: &[Step]) -> Option<&'t DeTable<'i>> {
-    if path.is_empty() { Some(tree) } else { value(tree, path)?.get_ref().as_table() }
+/// The span of the key that a path ends with.
+pub(super) fn key_span(tree: &Table, path: &[Step]) -> Option<Range<usize>> {
+    let (Step::Key(key), parent) = path.split_last()? else { return None };
+    let table = if parent.is_empty() { tree } else { value(tree, parent)?.get_ref().as_table()? };
+    table.get_key_value(key.as_str()).map(|(key, _)| key.span())
 }
 
-/// The table at a path, to be changed.
-pub(super) fn table<'t, 'i>(tree: &'t mut DeTable<'i>, path: &[Step]) -> Option<&'t mut DeTable<'i>> {
-    if path.is_empty() {
-        return Some(tree);
+/// Removes the value at a path from its table or array.
+pub(super) fn remove(tree: &mut Table, path: &[Step]) -> Option<Spanned<Value>> {
+    match path.split_last()? {
+        (Step::Key(key), []) => tree.remove(key.as_str()),
+        (last, parent) => match (value_mut(tree, parent)?.get_mut(), last) {
+            (Value::Table(table), Step::Key(key)) => table.remove(key.as_str()),
+            (Value::Array(array), Step::Index(index)) => Some(array.remove(*index)),
+            _ => None,
+        },
     }
-    match value_mut(tree, path)?.get_mut() {
-        DeValue::Table(table) => Some(table),
-        _ => None,
-    }
-}
-
-/// Arrays of this kind have no `remove`.
-pub(super) fn remove(array: &mut DeArray<'_>, index: usize) {
-    let all = std::mem::replace(array, DeArray::new());
-    *array = all.into_iter().enumerate().filter(|(at, _)| *at != index).map(|(_, value)| value).collect();
 }

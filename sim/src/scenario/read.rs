@@ -1,11 +1,11 @@
 //! Other TOML files than scenarios, with the errors of scenarios: place, caret and remedy.
 
 use serde::de::DeserializeOwned;
-use toml::de::{DeTable, Deserializer};
 
 use super::error::ScenarioError;
 use super::source::Source;
 use super::translate;
+use crate::base::document;
 
 /// Reads the text `source` of the file `path`.
 ///
@@ -13,7 +13,10 @@ use super::translate;
 ///
 /// If it is not TOML, or not a `T`.
 pub fn read<T: DeserializeOwned>(path: &str, source: &str) -> Result<T, ScenarioError> {
-    let wrong = |problem| ScenarioError::new(Source::new(path, source), vec![problem]);
-    let tree = DeTable::parse(source).map_err(|error| wrong(translate::syntax(&error)))?;
-    T::deserialize(Deserializer::from(tree)).map_err(|error| wrong(translate::shape(&error)))
+    let fail = |problem| ScenarioError::new(Source::new(path, source), vec![problem]);
+    let (tree, errors) = document::parse(source);
+    match errors.first() {
+        Some(error) => Err(fail(translate::syntax(error))),
+        None => document::from_table(&tree).map_err(|error| fail(translate::diagnostic(&error))),
+    }
 }

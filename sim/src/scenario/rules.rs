@@ -5,23 +5,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use toml::Spanned;
-use toml::de::{DeTable, DeValue};
 
 use super::error::{Diagnostic, suggest};
 use super::locate::{Item, Places, key_at, value_at};
 use super::plan::{Action, Every, FaultRule, Plan, What, When};
+use super::recovery::Suppressed;
 use super::target::{Target, Targets};
-use super::tolerant::Doubts;
 use crate::base::Time;
+use crate::base::document::{Table, Value};
 use crate::fault::{Fault, LEAST_DRIFT_PPM, MOST_DRIFT_PPM, Nemesis};
 use crate::fs::{DiskConfig, DiskPatch, Problem};
 use crate::net::LinkConfig;
 
 /// All that is wrong with a plan. `tree` is what it was read from: list entries have the same indexes. What follows only
 /// from what could not be read is not said.
-pub(super) fn problems(plan: &Plan, tree: &DeTable<'_>, doubts: &Doubts) -> Vec<Diagnostic> {
+pub(super) fn problems(plan: &Plan, tree: &Table, suppressed: &Suppressed) -> Vec<Diagnostic> {
     let places = &Places::of(tree);
-    let mut rules = Rules { plan, tree, places, doubts, problems: Vec::new() };
+    let mut rules = Rules { plan, tree, places, suppressed, problems: Vec::new() };
     rules.integers();
     rules.system();
     rules.run();
@@ -38,9 +38,9 @@ pub(super) fn problems(plan: &Plan, tree: &DeTable<'_>, doubts: &Doubts) -> Vec<
 
 struct Rules<'a> {
     plan: &'a Plan,
-    tree: &'a DeTable<'a>,
+    tree: &'a Table,
     places: &'a Places<'a>,
-    doubts: &'a Doubts,
+    suppressed: &'a Suppressed,
     problems: Vec<Diagnostic>,
 }
 
@@ -91,7 +91,7 @@ impl Rules<'_> {
         match self.plan.system.get_ref().get("name") {
             Some(toml::Value::String(name)) if !name.is_empty() => {}
             Some(_) => self.say("the name of the system is not a name", self.span(&["system", "name"]), expected, ""),
-            None if self.doubts.system => {}
+            None if self.suppressed.system => {}
             None => self.say(
                 "missing key `name`",
                 self.plan.system.span(),
@@ -197,7 +197,7 @@ impl Rules<'_> {
             if after == name {
                 self.say("a fault waits for itself", after.span(), "expected the name of another fault", "");
             } else if !rules.contains_key(after.get_ref().as_str()) {
-                if self.doubts.names {
+                if self.suppressed.names {
                     continue;
                 }
                 let help = suggest(after.get_ref(), "other faults", others);
@@ -220,7 +220,7 @@ impl Rules<'_> {
                     let help = "let one of them begin without the others";
                     self.say("faults wait for each other", during.span(), "this leads back here", help);
                 }
-            } else if !self.doubts.names {
+            } else if !self.suppressed.names {
                 let others = rules.keys().copied().filter(|known| known != name.get_ref());
                 let help = suggest(during.get_ref(), "other faults", others);
                 self.say(format!("no fault is named `{during}`"), during.span(), "not a fault of this file", &help);
@@ -239,7 +239,7 @@ impl Rules<'_> {
         let given: Vec<&str> = keys.iter().filter(|(_, given)| *given).map(|(key, _)| *key).collect();
         let place = index.to_string();
         match given[..] {
-            [] if self.doubts.trigger(&self.span(&["fault", &place])) => {}
+            [] if self.suppressed.trigger(&self.span(&["fault", &place])) => {}
             [] => self.say(
                 "the fault has no trigger",
                 self.span(&["fault", &place]),
@@ -254,7 +254,7 @@ impl Rules<'_> {
                 self.say(title, span, "expected only one", "write a [[fault]] for each");
             }
         }
-        if rule.exact.is_some() && self.plan.frozen.is_none() && !self.doubts.frozen {
+        if rule.exact.is_some() && self.plan.frozen.is_none() && !self.suppressed.frozen {
             let help = "use `at`, or freeze a run: a frozen file has a table [frozen]";
             self.say("`exact` outside of a frozen file", self.span_in_fault(index, "exact"), "not a trigger", help);
         }
@@ -297,7 +297,7 @@ impl Rules<'_> {
     fn times(&mut self, index: usize, rule: &FaultRule) {
         // If the length of the main phase is drawn, a late fault may happen in some runs and not in others.
         let drawn = self.plan.draws.iter().any(|(path, _)| path == "run" || path.starts_with("run.main"));
-        let main = if drawn || self.doubts.main { Time::from_nanos(u64::MAX) } else { self.plan.run.main };
+        let main = if drawn || self.suppressed.main { Time::from_nanos(u64::MAX) } else { self.plan.run.main };
         let never = |time: Time| format!("{time} is not before the end of the main phase, which lasts {main}");
         if let Some(at) = &rule.at {
             let time = Time::from_nanos(at.get_ref().nanos().saturating_add(rule.delay.nanos()));
@@ -511,13 +511,13 @@ impl Rules<'_> {
     }
 }
 
-fn large_integers(value: &Spanned<DeValue<'_>>, found: &mut Vec<Range<usize>>) {
+fn large_integers(value: &Spanned<Value>, found: &mut Vec<Range<usize>>) {
     match value.get_ref() {
-        DeValue::Integer(integer) if i64::from_str_radix(integer.as_str(), integer.radix()).is_err() => {
+        Value::Integer(integer) if i64::try_from(*integer).is_err() => {
             found.push(value.span());
         }
-        DeValue::Array(array) => array.iter().for_each(|value| large_integers(value, found)),
-        DeValue::Table(table) => table.values().for_each(|value| large_integers(value, found)),
+        Value::Array(array) => array.iter().for_each(|value| large_integers(value, found)),
+        Value::Table(table) => table.values().for_each(|value| large_integers(value, found)),
         _ => {}
     }
 }

@@ -7,7 +7,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use toml::Spanned;
-use toml::de::{DeTable, DeValue};
 
 use super::bounds::Bounds;
 use super::budget::Cluster;
@@ -18,6 +17,7 @@ use super::locate::{Item, Places, key_at, table_at};
 use super::plan::{Action, DECLARED, FaultRule, Plan, What, When};
 use super::target::{Count, Target, Targets};
 use crate::base::Phase;
+use crate::base::document::{Table, Value};
 use crate::event::{EVENTS, EventKind};
 use crate::fault::{Fault, Nemesis};
 use crate::net::LinkPatch;
@@ -25,7 +25,7 @@ use crate::system::{Description, EventInfo, Instance};
 
 /// Warnings about one scenario, look by look.
 pub(super) struct Warnings<'a> {
-    tree: &'a DeTable<'a>,
+    tree: &'a Table,
     places: &'a Places<'a>,
     /// By place and what it is about: what is to be said, or nothing if some look found it well.
     found: BTreeMap<(usize, usize, &'static str), Option<Diagnostic>>,
@@ -43,7 +43,7 @@ struct Look<'w, 'a> {
 }
 
 impl<'a> Warnings<'a> {
-    pub fn new(tree: &'a DeTable<'a>, places: &'a Places<'a>) -> Warnings<'a> {
+    pub fn new(tree: &'a Table, places: &'a Places<'a>) -> Warnings<'a> {
         Warnings { tree, places, found: BTreeMap::new(), suggested: BTreeSet::new(), frozen: false }
     }
 
@@ -80,9 +80,9 @@ impl<'a> Warnings<'a> {
     }
 
     /// The entries of a list.
-    fn entries(&self, list: &str) -> impl Iterator<Item = &'a DeTable<'a>> + use<'a> {
+    fn entries(&self, list: &str) -> impl Iterator<Item = &'a Table> + use<'a> {
         let entries = match self.tree.get(list).map(Spanned::get_ref) {
-            Some(DeValue::Array(entries)) => Some(entries),
+            Some(Value::Array(entries)) => Some(entries),
             _ => None,
         };
         entries.into_iter().flat_map(|entries| entries.iter()).filter_map(|entry| entry.get_ref().as_table())
@@ -98,12 +98,8 @@ impl<'a> Warnings<'a> {
                 }
                 let Some(enabled) = entry.get("enabled") else { continue };
                 let chance = enabled.get_ref().get("chance").map(Spanned::get_ref);
-                let never = enabled.get_ref().as_bool() == Some(false)
-                    || match chance {
-                        Some(DeValue::Integer(zero)) => zero.as_str() == "0",
-                        Some(DeValue::Float(zero)) => zero.as_str().parse() == Ok(0.0),
-                        _ => false,
-                    };
+                let never =
+                    enabled.get_ref().as_bool() == Some(false) || chance.and_then(Value::as_number) == Some(0.0);
                 let warning = Diagnostic::warning(format!("this {list} is never enabled"))
                     .label("no seed enables it")
                     .help("remove it, or give it a chance: enabled = { chance = 0.5 }");
@@ -173,7 +169,7 @@ impl Look<'_, '_> {
         }
         let choices = table_at(tree, &what).and_then(|table| table.get("one_of"));
         let place = |index: usize| match choices.map(Spanned::get_ref) {
-            Some(DeValue::Array(choices)) => choices.get(index).map_or(what.clone(), Spanned::span),
+            Some(Value::Array(choices)) => choices.get(index).map_or(what.clone(), Spanned::span),
             _ => what.clone(),
         };
         for (index, what) in all.iter().enumerate() {
@@ -349,7 +345,7 @@ impl Look<'_, '_> {
             let bad = !group.0.is_empty() && group.0.iter().all(&mut is_taken);
             let place = table_at(self.warnings.tree, within)
                 .and_then(|table| match table.get("partition")?.get_ref().get("groups")?.get_ref() {
-                    DeValue::Array(groups) => groups.get(index).map(Spanned::span),
+                    Value::Array(groups) => groups.get(index).map(Spanned::span),
                     _ => None,
                 })
                 .unwrap_or_else(|| within.clone());

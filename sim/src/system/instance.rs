@@ -7,7 +7,7 @@ use serde::de::Error as _;
 
 use super::manifest::{Manifest, NamedCheck, NamedSelector, Protections, Task};
 use super::read::read;
-use super::{Client, Cluster, Description, NodeSpec, OPERATOR, System, names};
+use super::{Client, Cluster, Description, NodeSpec, OPERATOR, ReadError, System, names};
 use crate::kernel::BoxFuture;
 use crate::metric::Measures;
 
@@ -21,7 +21,7 @@ pub trait DynSystem: sealed::Sealed + Send + Sync {
 
     /// Reads parameters and builds the cluster.
     #[doc(hidden)]
-    fn instantiate(&self, params: toml::Table) -> Result<Box<dyn Instance>, toml::de::Error>;
+    fn instantiate(&self, params: toml::Table) -> Result<Box<dyn Instance>, ReadError>;
 }
 
 mod sealed {
@@ -53,21 +53,20 @@ pub trait Instance: sealed::SealedInstance {
     fn client_role(&self) -> Option<String>;
     /// The code of a role, with the instance's parameters or with some of them replaced.
     #[doc(hidden)]
-    fn boot(&self, role: &str, with: Option<&toml::Table>) -> Result<Option<RoleMain>, toml::de::Error>;
+    fn boot(&self, role: &str, with: Option<&toml::Table>) -> Result<Option<RoleMain>, ReadError>;
     #[doc(hidden)]
-    fn workload(&self, name: &str, client: ClientSlot, args: toml::Table)
-    -> Result<Option<BoxFuture>, toml::de::Error>;
+    fn workload(&self, name: &str, client: ClientSlot, args: toml::Table) -> Result<Option<BoxFuture>, ReadError>;
     /// `None` if there is no such action.
     #[doc(hidden)]
-    fn action(&self, name: &str, args: toml::Table) -> Result<Option<BoxFuture>, toml::de::Error>;
+    fn action(&self, name: &str, args: toml::Table) -> Result<Option<BoxFuture>, ReadError>;
     /// All arguments of a workload, with the defaults of those that `args` leaves out.
     ///
     /// # Errors
     ///
     /// If the workload cannot start with these arguments.
-    fn workload_args(&self, name: &str, args: toml::Table) -> Result<toml::Table, toml::de::Error>;
+    fn workload_args(&self, name: &str, args: toml::Table) -> Result<toml::Table, ReadError>;
     /// As [`Instance::workload_args`], for an action.
-    fn action_args(&self, name: &str, args: toml::Table) -> Result<toml::Table, toml::de::Error>;
+    fn action_args(&self, name: &str, args: toml::Table) -> Result<toml::Table, ReadError>;
     #[doc(hidden)]
     fn install_selectors(&self) -> Vec<NamedSelector>;
     #[doc(hidden)]
@@ -105,7 +104,7 @@ impl<S: System> DynSystem for S {
         Schemas { params: generator.subschema_for::<S::Params>(), workloads, actions }
     }
 
-    fn instantiate(&self, params: toml::Table) -> Result<Box<dyn Instance>, toml::de::Error> {
+    fn instantiate(&self, params: toml::Table) -> Result<Box<dyn Instance>, ReadError> {
         let typed: S::Params = read(params.clone())?;
         let mut cluster = Cluster::default();
         self.build(&typed, &mut cluster);
@@ -115,7 +114,7 @@ impl<S: System> DynSystem for S {
         }
         let refused = cluster.refused.take();
         if let Some(problem) = refused.or_else(|| names::problem(&cluster, &manifest.description)) {
-            return Err(toml::de::Error::custom(problem));
+            return Err(ReadError::custom(problem));
         }
         Ok(Box::new(Typed::<S> { manifest, params, typed: Rc::new(typed), cluster }))
     }
@@ -141,7 +140,7 @@ impl<S: System> Instance for Typed<S> {
         self.manifest.client_role.clone()
     }
 
-    fn boot(&self, role: &str, with: Option<&toml::Table>) -> Result<Option<RoleMain>, toml::de::Error> {
+    fn boot(&self, role: &str, with: Option<&toml::Table>) -> Result<Option<RoleMain>, ReadError> {
         let params = match with {
             None => self.typed.clone(),
             Some(with) => {
@@ -156,26 +155,21 @@ impl<S: System> Instance for Typed<S> {
         }))
     }
 
-    fn workload(
-        &self,
-        name: &str,
-        client: ClientSlot,
-        args: toml::Table,
-    ) -> Result<Option<BoxFuture>, toml::de::Error> {
+    fn workload(&self, name: &str, client: ClientSlot, args: toml::Table) -> Result<Option<BoxFuture>, ReadError> {
         let ClientSlot { index, count, stop } = client;
         let client = Client { params: self.typed.clone(), index, count, stop };
         start(&self.manifest.workloads, name, client, args)
     }
 
-    fn workload_args(&self, name: &str, args: toml::Table) -> Result<toml::Table, toml::de::Error> {
+    fn workload_args(&self, name: &str, args: toml::Table) -> Result<toml::Table, ReadError> {
         complete_args(&self.manifest.workloads, name, args)
     }
 
-    fn action_args(&self, name: &str, args: toml::Table) -> Result<toml::Table, toml::de::Error> {
+    fn action_args(&self, name: &str, args: toml::Table) -> Result<toml::Table, ReadError> {
         complete_args(&self.manifest.actions, name, args)
     }
 
-    fn action(&self, name: &str, args: toml::Table) -> Result<Option<BoxFuture>, toml::de::Error> {
+    fn action(&self, name: &str, args: toml::Table) -> Result<Option<BoxFuture>, ReadError> {
         let client = Client { params: self.typed.clone(), index: 0, count: 1, stop: Rc::default() };
         start(&self.manifest.actions, name, client, args)
     }
@@ -221,11 +215,11 @@ fn start<P>(
     name: &str,
     client: Client<P>,
     args: toml::Table,
-) -> Result<Option<BoxFuture>, toml::de::Error> {
+) -> Result<Option<BoxFuture>, ReadError> {
     tasks.iter().find(|task| task.name == name).map(|task| (task.start)(client, args)).transpose()
 }
 
-fn complete_args<P>(tasks: &[Task<P>], name: &str, args: toml::Table) -> Result<toml::Table, toml::de::Error> {
+fn complete_args<P>(tasks: &[Task<P>], name: &str, args: toml::Table) -> Result<toml::Table, ReadError> {
     match tasks.iter().find(|task| task.name == name) {
         Some(task) => (task.complete_args)(args),
         None => Ok(args),

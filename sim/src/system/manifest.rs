@@ -9,8 +9,8 @@ use serde::de::DeserializeOwned;
 
 use super::description::{Description, EventInfo, Suggested};
 use super::planted::{Planted, PlantedInfo};
-use super::read::complete;
-use super::{Client, OPERATOR, Protect, Protected, Selector, System};
+use super::read::{complete, deserialize};
+use super::{Client, OPERATOR, Protect, Protected, ReadError, Selector, System};
 use crate::base::{NodeId, Phase};
 use crate::check::{Check, Finished, Invariant, Verdict};
 use crate::event::{EVENTS, Event, EventKind, Folds, On, Scope};
@@ -29,12 +29,12 @@ pub(super) struct Task<P> {
     pub name: String,
     pub start: StartTask<P>,
     /// Reads the arguments without starting the task, and adds the defaults.
-    pub complete_args: fn(toml::Table) -> Result<toml::Table, toml::de::Error>,
+    pub complete_args: fn(toml::Table) -> Result<toml::Table, ReadError>,
     /// What the arguments look like.
     pub args_schema: fn(&mut SchemaGenerator) -> Schema,
 }
 
-type StartTask<P> = Rc<dyn Fn(Client<P>, toml::Table) -> Result<BoxFuture, toml::de::Error>>;
+type StartTask<P> = Rc<dyn Fn(Client<P>, toml::Table) -> Result<BoxFuture, ReadError>>;
 
 /// A [`Check`] of the system.
 #[derive(Clone)]
@@ -402,7 +402,7 @@ where
 {
     Task {
         name: name.to_owned(),
-        start: Rc::new(move |client, args| Ok(Box::pin(start(client, args.try_into::<A>()?)))),
+        start: Rc::new(move |client, args| Ok(Box::pin(start(client, deserialize(args)?)))),
         complete_args: complete::<A>,
         args_schema: SchemaGenerator::subschema_for::<A>,
     }

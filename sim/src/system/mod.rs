@@ -28,6 +28,7 @@ use crate::event::On;
 use crate::history::{self, Call, Op, OpError};
 
 pub use crate::base::NodeSpec;
+pub use crate::base::document::ReadError;
 pub(crate) use crate::base::{OPERATOR, of_role};
 pub use description::{Description, EventInfo, Suggested};
 #[doc(hidden)]

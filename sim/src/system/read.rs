@@ -1,12 +1,12 @@
 //! Reads the tables of a scenario that only the system knows: its parameters, and the arguments of its workloads and actions.
 
-use std::fmt;
-
 use schemars::JsonSchema;
 use schemars::generate::SchemaSettings;
 use serde::Serialize;
-use serde::de::{DeserializeOwned, DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
-use serde_json::Value;
+use serde::de::{DeserializeOwned, Error};
+use serde_json::Value as Json;
+
+use crate::base::document::{self, ReadError, Step, Value};
 
 /// Reads a table. Its numbers must be within the bounds of the type's schema, which are those that editors show:
 /// `#[schemars(range(min = 1, max = 100))]`.
@@ -14,11 +14,17 @@ use serde_json::Value;
 /// # Errors
 ///
 /// What serde finds, and `expected 1 to 100, found 0`. Both say which keys lead to the mistake.
-pub(super) fn read<T: DeserializeOwned + JsonSchema>(table: toml::Table) -> Result<T, toml::de::Error> {
-    let typed = table.clone().try_into()?;
+pub(super) fn read<T: DeserializeOwned + JsonSchema>(table: toml::Table) -> Result<T, ReadError> {
+    let table = document::with_span(table.into(), &(0..0));
+    let typed = document::from_value(&table)?;
     let mut generator = SchemaSettings::draft07().with(|it| it.inline_subschemas = true).into_generator();
-    Within(generator.subschema_for::<T>().as_value()).deserialize(table)?;
+    check_bounds(table.get_ref(), generator.subschema_for::<T>().as_value())?;
     Ok(typed)
+}
+
+/// Reads a table whose bounds were checked before.
+pub(super) fn deserialize<T: DeserializeOwned>(table: toml::Table) -> Result<T, ReadError> {
+    document::from_value(&document::with_span(table.into(), &(0..0)))
 }
 
 /// Reads a table, and returns it with the defaults of what it leaves out. A table that TOML cannot say in full stays as it is.
@@ -28,81 +34,42 @@ pub(super) fn read<T: DeserializeOwned + JsonSchema>(table: toml::Table) -> Resu
 /// As [`read`].
 pub(super) fn complete<T: DeserializeOwned + Serialize + JsonSchema>(
     table: toml::Table,
-) -> Result<toml::Table, toml::de::Error> {
+) -> Result<toml::Table, ReadError> {
     let typed: T = read(table.clone())?;
     Ok(toml::Table::try_from(typed).unwrap_or(table))
 }
 
-/// Compares the numbers in a value with a schema. All else was read before.
-#[derive(Clone, Copy)]
-struct Within<'s>(&'s Value);
-
-impl Within<'_> {
-    fn number<E: Error>(self, number: f64, found: impl fmt::Display) -> Result<(), E> {
-        let [least, most] = ["minimum", "maximum"].map(|bound| self.0.get(bound));
-        let is_within = least.and_then(Value::as_f64).is_none_or(|least| number >= least)
-            && most.and_then(Value::as_f64).is_none_or(|most| number <= most);
-        let expected = match (least, most) {
-            _ if is_within => return Ok(()),
-            (Some(least), Some(most)) => format!("{least} to {most}"),
-            (Some(least), None) => format!("{least} or more"),
-            (None, most) => format!("{} or less", most.unwrap_or(&Value::Null)),
-        };
-        Err(E::custom(format!("expected {expected}, found {found}")))
+/// Compares the numbers in a value with the bounds in its schema.
+fn check_bounds(value: &Value, schema: &Json) -> Result<(), ReadError> {
+    match value {
+        Value::Integer(number) => check_number(*number as f64, number, schema),
+        Value::Float(number) => check_number(*number, number, schema),
+        Value::Array(array) => array.iter().enumerate().try_for_each(|(index, value)| {
+            // A tuple has a schema for each element.
+            let items = &schema["items"];
+            check_bounds(value.get_ref(), items.get(index).unwrap_or(items))
+                .map_err(|error| error.under(Step::Index(index)))
+        }),
+        Value::Table(table) => table.iter().try_for_each(|(key, value)| {
+            let key = key.get_ref();
+            check_bounds(value.get_ref(), &schema["properties"][key])
+                .map_err(|error| error.under(Step::Key(key.clone())))
+        }),
+        Value::String(_) | Value::Boolean(_) => Ok(()),
     }
 }
 
-impl<'de> DeserializeSeed<'de> for Within<'_> {
-    type Value = ();
-
-    fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<(), D::Error> {
-        from.deserialize_any(self)
-    }
-}
-
-impl<'de> Visitor<'de> for Within<'_> {
-    type Value = ();
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a value of TOML")
-    }
-
-    fn visit_i64<E: Error>(self, number: i64) -> Result<(), E> {
-        self.number(number as f64, number)
-    }
-
-    fn visit_f64<E: Error>(self, number: f64) -> Result<(), E> {
-        self.number(number, number)
-    }
-
-    fn visit_bool<E: Error>(self, _: bool) -> Result<(), E> {
-        Ok(())
-    }
-
-    fn visit_str<E: Error>(self, _: &str) -> Result<(), E> {
-        Ok(())
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<(), A::Error> {
-        // A tuple has a schema for each element.
-        let of = |index: usize| match &self.0["items"] {
-            Value::Array(each) => each.get(index).unwrap_or(&Value::Null),
-            all => all,
-        };
-        for index in 0.. {
-            if list.next_element_seed(Within(of(index)))?.is_none() {
-                break;
-            }
-        }
-        Ok(())
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut table: A) -> Result<(), A::Error> {
-        while let Some(key) = table.next_key::<String>()? {
-            table.next_value_seed(Within(&self.0["properties"][&key]))?;
-        }
-        Ok(())
-    }
+fn check_number(number: f64, found: impl std::fmt::Display, schema: &Json) -> Result<(), ReadError> {
+    let [min, max] = ["minimum", "maximum"].map(|bound| schema.get(bound));
+    let is_within = min.and_then(Json::as_f64).is_none_or(|min| number >= min)
+        && max.and_then(Json::as_f64).is_none_or(|max| number <= max);
+    let expected = match (min, max) {
+        _ if is_within => return Ok(()),
+        (Some(min), Some(max)) => format!("{min} to {max}"),
+        (Some(min), None) => format!("{min} or more"),
+        (None, max) => format!("{} or less", max.unwrap_or(&Json::Null)),
+    };
+    Err(ReadError::custom(format!("expected {expected}, found {found}")))
 }
 
 #[cfg(test)]
@@ -136,8 +103,7 @@ mod tests {
 
     /// What is wrong, and the keys that lead there.
     fn wrong(text: &str) -> String {
-        let error = read::<Params>(text.parse().expect("it is TOML")).expect_err(text).to_string();
-        error.replace("\nin ", " in ").trim().to_owned()
+        read::<Params>(text.parse().expect("it is TOML")).expect_err(text).to_string()
     }
 
     #[test]
@@ -157,11 +123,11 @@ mod tests {
             ("quorum = 1", "expected 2 or more, found 1 in `quorum`"),
             ("reads = 1.5", "expected 0 to 1, found 1.5 in `reads`"),
             ("inner = { depth = 6 }", "expected 5 or less, found 6 in `inner.depth`"),
-            ("all = [{ depth = 1 }, { depth = 6 }]", "expected 5 or less, found 6 in `all.depth`"),
+            ("all = [{ depth = 1 }, { depth = 6 }]", "expected 5 or less, found 6 in `all[2].depth`"),
         ] {
             assert_eq!(wrong(text), expected);
         }
-        assert!(wrong("servers = true").starts_with("invalid type: boolean"));
+        assert!(wrong("servers = true").starts_with("expected a whole number"));
     }
 
     #[test]

@@ -54,13 +54,12 @@ fn instance(entry: &Entry<'_>) -> Result<(Box<dyn Instance>, Table)> {
             Ok(instance) => return Ok((instance, needed)),
             Err(error) => error,
         };
-        let missing = error.message().strip_prefix("missing field `").and_then(|rest| rest.strip_suffix('`'));
-        match missing {
+        match error.missing_key() {
             // Most parameters are numbers of nodes.
             Some(key) if !needed.contains_key(key) => needed.insert(key.to_owned(), Value::Integer(3)),
             _ => {
                 let name = &entry.description.name;
-                let title = format!("`{name}` has no defaults for its parameters: {}", error.message());
+                let title = format!("`{name}` has no defaults for its parameters: {error}");
                 return Err(BadInput::error(title, "copy a scenario of that system, or give its parameters defaults"));
             }
         };

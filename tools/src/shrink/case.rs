@@ -70,7 +70,7 @@ impl Case {
         let mut params = self.section("system").clone();
         params.remove("name");
         let Ok(instance) = entry.system.instantiate(params) else { return };
-        let drop_from = |task: &mut Table, defaults: &dyn Fn(&str) -> Result<Table, toml::de::Error>| {
+        let drop_from = |task: &mut Table, defaults: &dyn Fn(&str) -> Result<Table, sim::system::ReadError>| {
             let defaults = task.get("name").and_then(Value::as_str).and_then(|name| defaults(name).ok());
             if let (Some(Value::Table(args)), Some(defaults)) = (task.get_mut("args"), defaults) {
                 drop_defaults(args, &defaults);

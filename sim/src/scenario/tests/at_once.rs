@@ -110,6 +110,8 @@ fn one_mistake_is_one_error() {
             fault("name = \"x\"\nat = \"1s\"\ndo = 5\n[[fault]]\nafter = \"x\"\ndo = { pause = \"server\" }"),
             "expected a fault",
         ),
+        (format!("{HEADER}[[workload]]\nname = 5\n"), "expected a string"),
+        (fault("every = { draw = [\"1s\", \"2s\", \"3s\"] }\ndo = { crash = \"server\" }"), "expected an array of 2"),
         ("[sytem]\nname = \"primary_backup\"\n".to_owned(), "unknown key `sytem`"),
         ("[system]\nname = \"primary_backup\"\nservers = \"three\"\n[[fault]]\nat = \"1s\"\ndo = { crash = \"server-7\" }\n".to_owned(), "expected a whole number"),
         ("[system]\nname = \"primary_backup\"\nservers = { draw = [1] }\n[[fault]]\nat = \"1s\"\ndo = { crash = \"server-7\" }\n".to_owned(), "`draw` is not a range"),

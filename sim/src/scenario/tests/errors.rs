@@ -1,6 +1,7 @@
 //! The gallery of errors: every kind of mistake, and what is said about it.
 
 use super::{HEADER, description, nodes, scenario};
+use crate::base::document::{from_value, with_span};
 use crate::scenario::{Diagnostic, Scenario, ScenarioError, Source, check};
 
 fn error(source: &str) -> ScenarioError {
@@ -328,8 +329,9 @@ fn what_the_system_finds_wrong_has_a_caret_too() {
         let inline = lines.replace('\n', ", ");
         let scenario = scenario(&format!("{HEADER}{lines}\n[[workload]]\nname = \"mixed\"\nargs = {{ {inline} }}\n"));
         let plan = scenario.plan(0).unwrap();
-        let system = plan.system_params().try_into::<Params>().unwrap_err();
-        let args = plan.workloads[0].args.clone().unwrap().into_inner().try_into::<Params>().unwrap_err();
+        let error = |table: toml::Table| from_value::<Params>(&with_span(table.into(), &(0..0))).unwrap_err();
+        let system = error(plan.system_params());
+        let args = error(plan.workloads[0].args.clone().unwrap().into_inner());
         let table = &plan.workloads[0];
         format!("{}\n\n{}\n", scenario.system_error(&plan, &system), scenario.workload_error(table, &args))
     };

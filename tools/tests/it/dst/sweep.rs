@@ -291,7 +291,7 @@ fn a_seed_that_draws_an_error_ends_the_sweep_there() {
         ended.expect(Exit::BadInput)
     };
     let (one, four) = (sweep(1), sweep(4));
-    assert!(one.err.contains("unknown key `writes`") || one.err.contains("unknown field `writes`"), "{}", one.err);
+    assert!(one.err.contains("unknown key `writes`"), "{}", one.err);
     assert_eq!(lasting(&one), lasting(&four));
     assert_eq!(one.err, four.err);
     let seed = one.last()["runs"].as_u64().unwrap();
