@@ -58,8 +58,7 @@ thread_local! {
 /// The scratch buffer is kept up to this size.
 const KEPT: usize = 64 * 1024;
 
-/// The bytes that `fill` appends. They are gathered in a buffer that stays, so that they are allocated once and in their size,
-/// instead of moved each time they outgrow one.
+/// The bytes that `fill` appends. A reused buffer collects them, so the result is allocated once, in its final size.
 pub(crate) fn gathered(fill: impl FnOnce(&mut Vec<u8>) -> Result<(), CodecError>) -> Result<Vec<u8>, CodecError> {
     // A nested encoding finds an empty buffer, and so do destructors of thread-locals.
     let mut scratch = SCRATCH.try_with(Cell::take).unwrap_or_default();

@@ -1,8 +1,8 @@
-//! What messages say, for a recorder.
+//! Readable descriptions of encoded messages, for traces.
 //!
-//! The network and the disk carry bytes. While a recorder is on, the codec notes of each encoding what it says, and the trace shows
-//! `Grant { token: 5 }` in place of a number of bytes. Bytes inside a value, such as a command in a log entry, are looked up the
-//! same way. Without a recorder nothing is noted, and an encoding costs one look at a flag more.
+//! The network and the disk carry bytes. While a recorder is on, the codec stores a description of each encoding, and
+//! the trace shows `Grant { token: 5 }` in place of a number of bytes. Bytes inside a value, such as a command in a log
+//! entry, are looked up the same way. Without a recorder, an encoding only tests a flag.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -15,19 +15,19 @@ use xxhash_rust::xxh3::xxh3_64;
 /// A longer text is cut. It bounds the time for a snapshot, too.
 const LIMIT: usize = 600;
 
-/// What some bytes say.
+/// The description of an encoded value.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Content {
-    /// What kind of message it is: `AppendEntries`.
+    /// The kind of message: `AppendEntries`.
     pub name: String,
-    /// All of it, as `Debug` would show it, but for newtypes, which are as what they contain.
+    /// The value as `Debug` would show it, with transparent newtypes.
     pub text: String,
 }
 
 // These belong to one run, and are not in its `World`, because that knows the kernel, and the codec knows neither: imports point
 // downwards. The `World` calls `end` when it is emptied.
 thread_local! {
-    /// Whether anybody will ask. Alone, so that looking at it is one instruction.
+    /// Whether a recorder is on. A separate cell makes the test one instruction.
     static ON: Cell<bool> = const { Cell::new(false) };
     /// By hash, and ordered: a `HashMap` would take keys that the code under test gets otherwise.
     static KNOWN: RefCell<BTreeMap<u64, Rc<Content>>> = const { RefCell::new(BTreeMap::new()) };
@@ -45,7 +45,7 @@ pub(crate) fn end() {
     }
 }
 
-/// Whether anybody will ask what bytes say.
+/// Whether a recorder needs descriptions.
 #[inline]
 pub(crate) fn is_wanted() -> bool {
     ON.get()
@@ -57,12 +57,12 @@ pub(crate) fn note<T: Serialize + ?Sized>(bytes: &[u8], value: &T) {
     remember(bytes, of_value(value));
 }
 
-/// Notes what `bytes` say.
+/// Stores the description of `bytes`.
 pub(crate) fn remember(bytes: &[u8], content: Content) {
     KNOWN.with_borrow_mut(|known| known.insert(xxh3_64(bytes), Rc::new(content)));
 }
 
-/// What `bytes` say, if they are an encoding of this run.
+/// The description of `bytes`, if this run encoded them.
 pub(crate) fn of(bytes: &[u8]) -> Option<Rc<Content>> {
     KNOWN.with_borrow(|known| known.get(&xxh3_64(bytes)).cloned())
 }
@@ -79,13 +79,13 @@ fn of_value<T: Serialize + ?Sized>(value: &T) -> Content {
 #[derive(Default)]
 struct Text {
     out: String,
-    /// The first variant of an enum, or what it wraps: `Execute` of `Client(Execute { .. })`.
+    /// The first enum variant, or the variant inside it: `Execute` of `Client(Execute { .. })`.
     variant: Option<&'static str>,
     /// Whether nothing but that was written since.
     wraps: bool,
     /// The first struct.
     kind: Option<&'static str>,
-    /// If the last value was one: a list of them is bytes.
+    /// The last value, if it was a `u8`. A list of `u8` is shown as bytes.
     byte: Option<u8>,
 }
 
@@ -115,7 +115,7 @@ impl Text {
     }
 
     fn variant(&mut self, name: &'static str) {
-        // These say how it went, not what it is.
+        // These variants name an outcome, not a kind of message.
         if (self.variant.is_none() || self.wraps) && !matches!(name, "Ok" | "Err") {
             self.variant = Some(name);
         }
@@ -142,7 +142,7 @@ struct Parts<'a> {
     text: &'a mut Text,
     close: &'static str,
     any: bool,
-    /// Whether all are of one type: a list of bytes is shown by what it says.
+    /// Whether all elements have one type. A list of bytes is shown by its description.
     is_list: bool,
     start: usize,
     bytes: Vec<u8>,

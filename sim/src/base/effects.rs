@@ -1,18 +1,19 @@
-//! What happened to messages, disks and operations, counted.
+//! Counters of the effects of faults on messages, disks and operations.
 
 use std::collections::BTreeMap;
 
-/// Counts by name: faults applied, effects, events, operations. What `[expect]` is compared with.
+/// The counters of a run by name: faults applied, effects, events and operations. `[expect]` is compared with them.
 pub type Dose = BTreeMap<String, u64>;
 
 macro_rules! effects {
     ($($(#[$doc:meta])* $field:ident => $name:literal,)+) => {
-        /// What happened to messages, disks and operations, counted on the hot path as plain numbers.
+        /// Counters of effects on messages, disks and operations. They are plain fields because the hot path updates
+        /// them.
         #[derive(Clone, Debug, Default)]
         pub(crate) struct Effects { $($(#[$doc])* pub $field: u64,)+ }
 
         impl Effects {
-            /// What is counted.
+            /// The names of the counters.
             pub const NAMES: &[&str] = &[$($name),+];
 
             /// Adds all counts above zero.
@@ -70,7 +71,7 @@ effects! {
     sync_errors => "disk.sync_errors",
     /// Reads that returned a wrong bit.
     corrupt_reads => "disk.corrupt_reads",
-    /// Syncs that did nothing and said that they had.
+    /// Syncs that reported success and wrote nothing.
     lies => "disk.lies",
     /// Sectors that a sync wrote in the place of others.
     misdirected => "disk.misdirected",

@@ -2,16 +2,16 @@
 
 use serde::{Deserialize, Serialize};
 
-/// A violation as data: what a picture of it shows. Texts that are long have their middles left out.
+/// A violation of linearizability as data, for diagrams. Long texts are shortened in the middle.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Explanation {
     /// The model's name.
     pub model: String,
-    /// What the operations are about: `key x`.
+    /// The name of the part of the history: `key x`.
     pub part: String,
     /// By when there was no linearization, in virtual nanoseconds.
     pub at_ns: u64,
-    /// Whether there was one just before.
+    /// Whether the history just before that time is known to be linearizable.
     pub at_is_exact: bool,
     /// Completed operations that have a place in the longest linearizable prefix.
     pub placed: usize,
@@ -19,9 +19,9 @@ pub struct Explanation {
     pub unplaced: usize,
     /// Operations of the prefix before the first one in `operations`.
     pub hidden: usize,
-    /// The state that these leave.
+    /// The state after the omitted operations.
     pub before: String,
-    /// The last operations of the prefix in their order there, then those without a place in order of invocation.
+    /// The last operations of the prefix in linearization order, then the unplaced operations in order of invocation.
     pub operations: Vec<Step>,
     /// The state after the prefix.
     pub state: String,
@@ -30,55 +30,55 @@ pub struct Explanation {
 /// One operation of an [`Explanation`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Step {
-    /// The process that invoked it. After an outcome that nobody knows, a client goes on as another process.
+    /// The invoking process. After an unknown outcome, a client continues as a new process.
     pub process: u32,
     /// The client that the process is, as in `client-3`.
     pub client: String,
-    /// When it was invoked, in virtual nanoseconds.
+    /// The invocation time, in virtual nanoseconds.
     pub invoked_ns: u64,
-    /// When it completed; none if it had not when the violation showed.
+    /// The completion time; `None` if the operation was still open at the violation.
     pub ended_ns: Option<u64>,
-    /// What it was asked to do.
+    /// The operation with its arguments.
     pub input: String,
-    /// What it returned, if it returned something by then.
+    /// The result, if the operation had returned by then.
     pub output: Option<String>,
-    /// Its place in the prefix, from 1; none if it could not be placed.
+    /// The position in the prefix, from 1; `None` for an unplaced operation.
     pub place: Option<usize>,
-    /// The state after it; none if it could not be placed.
+    /// The state after the operation; `None` for an unplaced operation.
     pub state: Option<String>,
-    /// Why it could not be placed.
+    /// Why the operation could not be placed.
     pub why: Option<String>,
-    /// What would have had to hold instead, if only that kept it out.
+    /// The state that the result requires, if only the state ruled the operation out.
     pub needs: Option<String>,
 }
 
-/// Transactions of which each must come before the next, and the last before the first: no order explains them.
+/// A dependency cycle: each transaction must precede the next, and the last must precede the first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cycle {
-    /// What it is: `read skew: a cycle with one anti-dependency`.
+    /// The name of the anomaly: `read skew: a cycle with one anti-dependency`.
     pub title: String,
-    /// The transactions in this order. An anomaly without a cycle has some, too.
+    /// The transactions in cycle order, or the transactions of an anomaly without a cycle.
     pub transactions: Vec<Involved>,
 }
 
 /// One transaction of a [`Cycle`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Involved {
-    /// The process that executed it.
+    /// The executing process.
     pub process: u32,
     /// The client that the process is, as in `client-3`.
     pub client: String,
-    /// When it was invoked, in virtual nanoseconds.
+    /// The invocation time, in virtual nanoseconds.
     pub invoked_ns: u64,
-    /// When it was committed; none if nobody knows.
+    /// The commit time, if known.
     pub ended_ns: Option<u64>,
-    /// What it did, in words.
+    /// The reads and writes, as text.
     pub accesses: String,
-    /// Why it comes before the next one; none if there is no cycle.
+    /// Why this transaction precedes the next; `None` if there is no cycle.
     pub why: Option<String>,
 }
 
-/// What an oracle found wrong, as data: what a picture of it shows.
+/// A violation as data, for diagrams.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Details {

@@ -1,4 +1,4 @@
-//! What an oracle finds wrong, and the failure that the run reports under a name that is the same for the same bug.
+//! Violations that oracles find, and the failures that runs report. The same bug always has the same signature.
 
 use serde::{Deserialize, Serialize};
 
@@ -17,7 +17,8 @@ pub struct Failure {
     /// The explanation as data, if the check provides it. It is available only in the process that made the run.
     #[serde(skip)]
     pub details: Option<Box<Details>>,
-    /// The events that the invariant listens to, if it was one. They are available only there, too.
+    /// The events that the violated invariant subscribes to. Like `details`, they stay in the process that made the
+    /// run.
     #[serde(skip)]
     pub heard: Vec<&'static str>,
 }
@@ -50,7 +51,7 @@ impl Failure {
         }
     }
 
-    /// Whether its signature is `name`, or begins with that and a colon.
+    /// Whether the signature is `name`, or begins with `name` and a colon.
     pub fn is_of(&self, name: &str) -> bool {
         is_of(&self.signature, name)
     }
@@ -61,17 +62,17 @@ pub(crate) fn is_of(signature: &str, name: &str) -> bool {
     signature.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with(':'))
 }
 
-/// What an oracle found wrong.
+/// A property that an oracle found violated.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// What it is about, if the oracle tells bugs apart: part of the failure's signature, so the same for the same bug
-    /// over all seeds. Often empty.
+    /// Distinguishes the bugs that one oracle finds; often empty. As part of the signature, it must not depend on the
+    /// seed.
     pub about: String,
-    /// When it became true, if not now.
+    /// The time of the violation, if not the current time.
     pub at_ns: Option<u64>,
-    /// What happened, for a reader.
+    /// The explanation, for a reader.
     pub explanation: String,
-    /// The same as data, if the oracle has it.
+    /// The explanation as data, if the oracle provides it.
     pub details: Option<Box<Details>>,
 }
 
@@ -81,8 +82,7 @@ impl Violation {
         Violation { about: String::new(), at_ns: None, explanation: explanation.into(), details: None }
     }
 
-    /// A violation that is told apart from the oracle's others: `about` is part of the signature, so it is the same for the same
-    /// bug over all seeds.
+    /// A violation of a certain kind. `about` is part of the signature, so it must not depend on the seed.
     pub fn about(about: impl Into<String>, explanation: impl Into<String>) -> Violation {
         Violation { about: about.into(), ..Violation::new(explanation) }
     }
@@ -93,7 +93,7 @@ impl Violation {
         Violation { at_ns: Some(at_ns), ..self }
     }
 
-    /// The failure's signature: the oracle's name, and what it is about.
+    /// The failure's signature: the oracle's name and `about`.
     pub(crate) fn signature(&self, oracle: &str) -> String {
         if self.about.is_empty() { oracle.to_owned() } else { format!("{oracle}:{}", self.about) }
     }

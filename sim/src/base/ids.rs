@@ -1,4 +1,4 @@
-//! Whom a run is about: nodes, and the addresses of what listens on them.
+//! Identifiers of nodes and groups, and network addresses.
 
 use std::fmt;
 use std::net::Ipv4Addr;
@@ -19,12 +19,12 @@ impl NodeId {
         NodeId(index)
     }
 
-    /// Its position in the order in which nodes were added.
+    /// The node's index, in the order in which nodes were added.
     pub fn index(self) -> usize {
         usize::from(self.0)
     }
 
-    /// Its address, the same in all its incarnations: 10.0.x.y.
+    /// The node's address, the same in all incarnations: 10.0.x.y.
     pub fn ip(self) -> Ipv4Addr {
         let host = self.0 + 1;
         Ipv4Addr::new(10, 0, (host >> 8) as u8, host as u8)
@@ -54,7 +54,7 @@ impl GroupId {
         GroupId(index)
     }
 
-    /// Its position in the order of all groups.
+    /// The group's index.
     pub fn index(self) -> usize {
         usize::from(self.0)
     }
@@ -66,12 +66,12 @@ impl fmt::Debug for GroupId {
     }
 }
 
-/// Where a datagram goes to or came from.
+/// The source or destination of a datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Addr {
     /// The machine.
     pub node: NodeId,
-    /// The service on it. Several services share a node.
+    /// The port of a service on the node.
     pub port: u16,
 }
 

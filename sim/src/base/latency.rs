@@ -18,23 +18,23 @@ pub enum Latency {
     Exponential {
         /// The least.
         min: Time,
-        /// The mean of what comes on top.
+        /// The mean of the random part above the minimum.
         mean: Time,
     },
     /// Log-normal: the shape of a real network's latency, with a long tail.
     LogNormal {
         /// Half of all draws are below.
         median: Time,
-        /// One draw in a hundred is above.
+        /// The 99th percentile.
         p99: Time,
     },
     /// Mostly fast, sometimes slow.
     Bimodal {
         /// The usual latency.
         fast: Time,
-        /// The unusual one.
+        /// The latency of the slow mode.
         slow: Time,
-        /// How often it is the unusual one, 0 to 1.
+        /// The probability of the slow mode, 0 to 1.
         slow_chance: f64,
     },
 }
@@ -66,7 +66,7 @@ impl Latency {
         }
     }
 
-    /// What is wrong with the numbers, if something is.
+    /// Why the parameters are invalid, if they are.
     pub(crate) fn problem(&self) -> Option<String> {
         match *self {
             Latency::Uniform(low, high) if low > high => Some(format!("uniform: {low} is above {high}")),

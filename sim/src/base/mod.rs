@@ -1,22 +1,22 @@
-//! The vocabulary that all else is said in. It knows nothing of what uses it.
+//! Basic types. This module imports nothing else of the crate.
 //!
-//! | file | what |
+//! | file | contents |
 //! |---|---|
 //! | `units` | spans of time, amounts of data and rates as people write them |
 //! | `latency` | how long a link or a disk takes |
 //! | `ids` | nodes, groups and addresses |
 //! | `nodes` | the name, role and group of a node |
 //! | `phase` | the parts of a run |
-//! | `schema` | what the values of `units` look like, for editors |
+//! | `schema` | JSON schemas of `units`, for editors |
 //! | `document` | a parsed TOML file, and its deserializer |
 //! | `glob` | names with wildcards |
-//! | `failure`, `explanation` | what an oracle finds wrong, in words and as data |
-//! | `effects` | what faults really did, counted |
+//! | `failure`, `explanation` | violations, as text and as data |
+//! | `effects` | counters of the effects of faults |
 //! | `hash` | a hash map without a key |
 //! | `slab` | values in slots that are reused, under names that are not |
 //! | [`seed`] | one seed, many keyed streams of draws |
 //! | [`codec`] | the one place where values become bytes |
-//! | `content` | what bytes say, for a recorder |
+//! | `content` | descriptions of encoded messages, for traces |
 
 pub mod codec;
 pub(crate) mod content;

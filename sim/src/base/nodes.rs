@@ -5,11 +5,11 @@ use super::NodeId;
 /// A node of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeSpec {
-    /// Its name, as in `shard-1-0`.
+    /// The name, as in `shard-1-0`.
     pub name: String,
-    /// What it runs: one of the roles that the system declares.
+    /// The role, which determines the code that the node runs.
     pub role: String,
-    /// Its home group: see [`group`](mod@crate::group).
+    /// The home group: see [`group`](mod@crate::group).
     pub group: String,
 }
 

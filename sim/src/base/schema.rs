@@ -7,7 +7,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use super::units::{BITS, SIZES, UNITS};
 use super::{Capacity, Iops, Offset, Rate, Size, Time};
 
-/// Any of these units.
+/// A pattern that matches any unit of `table`.
 fn units(table: &[(&str, u64)]) -> String {
     table.iter().map(|(name, _)| *name).collect::<Vec<_>>().join("|")
 }

@@ -10,7 +10,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
 use xxhash_rust::xxh3::xxh3_128;
 
-/// What a stream of draws is for. The name becomes part of the key, so renaming a purpose changes every run.
+/// The purpose of a stream of draws. The name is part of the key, so renaming a purpose changes every run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
     /// Order and jitter of task wakes.
@@ -19,17 +19,17 @@ pub enum Purpose {
     Link,
     /// Crash outcomes and damage of one node's disk.
     Disk,
-    /// Latency and errors of the device under it.
+    /// Latency and errors of a disk's device.
     Device,
     /// `sim::rand` as seen by the code on one node.
     Node,
-    /// When a fault rule fires and whom it hits.
+    /// The times and targets of a fault rule.
     Nemesis,
     /// A drawn value in a scenario file, named by its key path.
     Scenario,
     /// Which buggify points are enabled, and when they fire.
     Buggify,
-    /// What a program outside of the world chooses.
+    /// Choices of a program outside the simulation.
     Host,
     /// The seeds of draws that replace others from a moment on.
     Reseed,
@@ -94,8 +94,7 @@ impl Key {
     }
 }
 
-/// Draws one after another, for a program outside of the world: what an experiment does at random. Code on a node has
-/// [`sim::rand`](crate::rand).
+/// Sequential draws for a program outside the simulation. Code on a node uses [`sim::rand`](crate::rand).
 ///
 /// ```
 /// use sim::seed::{Seed, Sequence};
@@ -116,7 +115,7 @@ impl Sequence {
         Sequence { key: seed.key(Purpose::Host, ""), drawn: 0 }
     }
 
-    /// The next one.
+    /// The next draw.
     pub fn draw(&mut self) -> Draw {
         self.drawn += 1;
         self.key.draw(0, self.drawn)
@@ -176,7 +175,7 @@ impl Probability {
         if p >= 1.0 { Probability(u64::MAX) } else { Probability((p.max(0.0) * 2f64.powi(64)) as u64) }
     }
 
-    /// Whether it never happens.
+    /// Whether the probability is zero.
     #[inline]
     pub fn is_zero(self) -> bool {
         self.0 == 0

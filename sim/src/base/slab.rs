@@ -3,7 +3,7 @@
 use std::fmt;
 use std::marker::PhantomData;
 
-/// Generations wrap at this: a waker has 24 bits for one.
+/// Generations wrap at this value, because a waker stores a generation in 24 bits.
 const GENERATIONS: u32 = 1 << 24;
 
 /// The name of a value in a [`Slab`]: its slot, and which use of the slot it is. Once the value is removed, it names
@@ -34,7 +34,7 @@ impl<T> Id<T> {
     }
 }
 
-// Derived, these would ask the same of `T`.
+// Derived implementations would require the same traits of `T`.
 impl<T> Clone for Id<T> {
     #[inline]
     fn clone(&self) -> Self {
@@ -60,8 +60,8 @@ struct Slot<T> {
     value: Option<T>,
 }
 
-/// Values by [`Id`]. All operations but those on all values take constant time. The slot that was freed last is used
-/// first, so which slot a value gets depends on the sequence of operations alone.
+/// Values by [`Id`], with access in constant time. The slot that was freed last is reused first, so slots depend only
+/// on the sequence of operations.
 pub(crate) struct Slab<T> {
     slots: Vec<Slot<T>>,
     free: Vec<u32>,
@@ -131,7 +131,7 @@ impl<T> Slab<T> {
             .filter_map(|(slot, entry)| Some((Id::new(slot, entry.generation), entry.value.as_ref()?)))
     }
 
-    /// Takes all values, by slot, and forgets all names: they may be given anew.
+    /// Removes all values, in slot order. Their ids may be issued again.
     pub fn drain(&mut self) -> impl Iterator<Item = T> {
         self.free.clear();
         self.slots.drain(..).filter_map(|slot| slot.value)

@@ -26,15 +26,15 @@ impl Time {
         self.0
     }
 
-    /// As std has it.
+    /// As a [`Duration`].
     pub fn duration(self) -> Duration {
         Duration::from_nanos(self.0)
     }
 }
 
 impl fmt::Display for Time {
-    /// In the largest unit that shows it exactly, so that what is printed can be read back. With `#`, for a reader: what
-    /// is no whole number of microseconds is in seconds, `1.891249949s`.
+    /// Uses the largest exact unit, so that the text parses back. With `#`, a time with a fraction of a microsecond is
+    /// shown in seconds: `1.891249949s`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if f.alternate() && !self.0.is_multiple_of(1_000) {
             return write!(f, "{}.{:09}s", self.0 / 1_000_000_000, self.0 % 1_000_000_000);
@@ -48,8 +48,8 @@ impl fmt::Display for Time {
     }
 }
 
-/// A moment of virtual time in nanoseconds since the run began, as all reports, traces and pictures write it: `6.725263284s`. It has
-/// all nine digits, so that what is copied from one is found in the other, and is a duration that [`Time`] reads back.
+/// Virtual nanoseconds since the run began, in the format of all reports, traces and diagrams: `6.725263284s`. The nine
+/// fixed digits let a reader search a trace for a time from a report. [`Time`] parses this format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stamp(pub u64);
 
@@ -106,7 +106,7 @@ fn parse(text: &str) -> Result<Time, String> {
     Ok(Time(nanos))
 }
 
-/// So many nanoseconds are `0.DECIMALS` of a unit, if it is a whole number of them.
+/// The nanoseconds in `0.DECIMALS` of a unit, if they are a whole number.
 fn fraction(decimals: &str, size: u64) -> Option<u64> {
     let decimals = decimals.trim_end_matches('0');
     if decimals.is_empty() {
@@ -170,7 +170,7 @@ impl Offset {
         Offset(nanos)
     }
 
-    /// Whether it is none.
+    /// Whether the offset is zero.
     pub fn is_zero(&self) -> bool {
         self.0 == 0
     }
@@ -218,7 +218,7 @@ impl Size {
     }
 }
 
-/// How much data goes through in a second.
+/// A bandwidth.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Rate(u64);
 
@@ -231,13 +231,13 @@ impl Rate {
         Rate(bytes)
     }
 
-    /// How many nanoseconds so many bytes take.
+    /// The nanoseconds needed to transfer `bytes`.
     pub fn time_for(self, bytes: u64) -> u64 {
         let nanos = u128::from(bytes) * 1_000_000_000 / u128::from(self.0.max(1));
         u64::try_from(nanos).unwrap_or(u64::MAX)
     }
 
-    /// How many bytes go through in so many nanoseconds.
+    /// The bytes transferred in `nanos` nanoseconds.
     pub fn bytes_in(self, nanos: u64) -> u64 {
         u64::try_from(u128::from(nanos) * u128::from(self.0) / 1_000_000_000).unwrap_or(u64::MAX)
     }
@@ -275,13 +275,13 @@ impl Iops {
         Iops(operations.max(1))
     }
 
-    /// How many nanoseconds it is from one to the next.
+    /// The nanoseconds between two operations.
     pub fn interval(self) -> u64 {
         1_000_000_000 / self.0
     }
 }
 
-/// Units of data, largest first: what is printed is the largest that shows it exactly.
+/// Units of data, largest first. Sizes are printed in the first exact unit.
 pub(super) const SIZES: [(&str, u64); 7] = [
     ("GiB", 1 << 30),
     ("GB", 1_000_000_000),

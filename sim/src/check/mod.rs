@@ -1,4 +1,4 @@
-//! Oracles: what must hold.
+//! Oracles: the properties that a run must satisfy.
 //!
 //! An [`Invariant`] is a fold over observed events and fails the run at the very event that breaks it. A [`Check`] looks
 //! at the finished run: its history. A verdict of `unknown` is never a pass.
@@ -19,12 +19,12 @@ use crate::history::{History, Op};
 use crate::kernel::{self, panics};
 pub use transactions::Isolated;
 
-/// What a check says of a finished run.
+/// The result of a check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// It holds.
+    /// The property holds.
     Pass,
-    /// It does not.
+    /// The property is violated.
     Fail(Violation),
     /// The check gave up, and why. Counts as a failure of its own kind.
     Unknown(String),
@@ -39,9 +39,9 @@ impl From<Result<(), Violation>> for Verdict {
 /// A run that is over.
 #[derive(Clone, Debug)]
 pub struct Finished {
-    /// What clients did and saw.
+    /// The operations of the clients.
     pub history: History,
-    /// When it ended, in virtual nanoseconds.
+    /// The end of the run, in virtual nanoseconds.
     pub end_ns: u64,
     /// When everything was healed; absent if the run did not get so far.
     pub healed_ns: Option<u64>,
@@ -83,7 +83,7 @@ impl Finished {
 /// assert_eq!(AllEnd::check(&idle), Ok(Verdict::Pass));
 /// ```
 pub trait Check: 'static {
-    /// Its name in signatures and `breaks`.
+    /// The name in signatures and `breaks`.
     const NAME: &'static str;
 
     /// Judges the run. An error means that the check itself could not do its work, and is reported as a failure.
@@ -134,10 +134,10 @@ pub trait Check: 'static {
 /// assert_eq!(run.unwrap().failures[0].signature, "election-safety");
 /// ```
 pub trait Invariant: Default + 'static {
-    /// Its name in signatures and `breaks`.
+    /// The name in signatures and `breaks`.
     const NAME: &'static str;
 
-    /// Says which events it folds over.
+    /// Subscribes to the events of the fold.
     fn subscribe(on: &mut On<Self>);
 }
 

@@ -21,12 +21,12 @@ use std::collections::BTreeSet;
 use super::Violation;
 use super::linearizable::{Operation, Outcome};
 
-/// What an operation with a result did to the log.
+/// A completed operation on the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
-    /// It appended an entry, which has this index, from 1.
+    /// Appended the entry with this index, from 1.
     Append(u64),
-    /// It saw the log up to this index; 0 is the empty log.
+    /// Saw the log up to this index; 0 is the empty log.
     Read(u64),
 }
 
@@ -38,11 +38,11 @@ struct Ended {
     is_read: bool,
 }
 
-/// Checks a history. `access` says what an operation did that ended with a result; `None` leaves it out.
+/// Checks a history. `access` interprets a completed operation, or returns `None` to skip it.
 ///
 /// # Errors
-/// The first violation: about `index` if two appends have one index, `order` if an append is not above what had ended before it
-/// began, `stale` if a read is below that.
+/// The first violation: `index` if two appends have the same index, `order` if an append's index is not above that of
+/// an earlier operation, `stale` if a read's index is below it.
 pub fn check<O, R>(history: &[Operation<O, R>], access: impl Fn(&O, &R) -> Option<Access>) -> Result<(), Violation> {
     let ended = history.iter().filter_map(|operation| {
         let Outcome::Ok { at, ret } = &operation.outcome else { return None };

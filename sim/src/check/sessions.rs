@@ -6,10 +6,10 @@
 //!
 //! | guarantee | a read reflects |
 //! |---|---|
-//! | read your writes | what its session has written before |
-//! | monotonic reads | what earlier reads of its session have reflected |
-//! | monotonic writes | with each write, what the session of that write had written before |
-//! | writes follow reads | with each write, what reads of that write's session had reflected before |
+//! | read your writes | the earlier writes of its session |
+//! | monotonic reads | the writes that earlier reads of its session reflected |
+//! | monotonic writes | with each write, the earlier writes of that write's session |
+//! | writes follow reads | with each write, the writes that earlier reads of that write's session reflected |
 //!
 //! The four together are causal consistency of each key (Brzezinski et al., "From Session Causality to Causal Consistency", PDP 2004).
 //!
@@ -30,14 +30,14 @@ use std::collections::BTreeMap;
 use super::Violation;
 use super::linearizable::{Operation, Outcome};
 
-/// What an operation did to a key.
+/// An operation's access to a key.
 #[derive(Clone, Copy, Debug)]
 pub struct Access<'h> {
     /// The key.
     pub key: &'h str,
-    /// What it wrote, if it was a write.
+    /// The write, if the operation is a write.
     pub write: Option<Write<'h>>,
-    /// All values that it returned, if it returned values. Those that nobody has written are left out.
+    /// The returned values, if any. Values that were never written are ignored.
     pub found: Option<&'h [u64]>,
 }
 
@@ -46,17 +46,16 @@ pub struct Access<'h> {
 pub struct Write<'h> {
     /// The value, which no other operation writes.
     pub value: u64,
-    /// The values in whose place it is written. Their writes began before this one.
+    /// The values that this write replaces. Their writes began earlier.
     pub replaces: &'h [u64],
 }
 
-/// Checks a history. `access` says what an operation did, given its result; `None` leaves it out. An operation of unknown outcome may
-/// have written, and its session does not rely on that. A process is a session, and does one operation at a time.
+/// Checks a history. `access` interprets an operation and its result, or returns `None` to skip it. A write with
+/// unknown outcome may have taken effect, but its session does not rely on it. Each process is a sequential session.
 ///
 /// # Errors
 ///
-/// The first operation that does not reflect what it must. The violation is about `read-your-writes`, `monotonic-reads`,
-/// `monotonic-writes` or `writes-follow-reads`.
+/// The first violation: `read-your-writes`, `monotonic-reads`, `monotonic-writes` or `writes-follow-reads`.
 pub fn check<'h, O, R>(
     history: &'h [Operation<O, R>],
     access: impl Fn(&'h O, Option<&'h R>) -> Option<Access<'h>>,
@@ -114,7 +113,7 @@ pub fn check_staleness<'h, O, R>(
         done.entry(access.key).or_default().extend(ended);
     }
     done.values_mut().for_each(|done| done.sort_unstable_by(|one, other| other.cmp(one)));
-    // What reads must reflect by now: reads come as they began.
+    // The writes that reads must reflect by now. Reads come in order of invocation.
     let mut due: BTreeMap<&str, Writes> = BTreeMap::new();
     let mut stale: Vec<Violation> = Vec::new();
     for (_, invoked, ended, access) in &accesses {
@@ -133,7 +132,7 @@ pub fn check_staleness<'h, O, R>(
     stale.into_iter().min_by_key(|violation| violation.at_ns).map_or(Ok(()), Err)
 }
 
-/// What operations did that may have had an effect: session, when it began and when it ended, access. In the order in which they began.
+/// The operations that may have taken effect, in order of invocation: session, invocation and completion times, access.
 fn accesses<'h, O, R>(
     history: &'h [Operation<O, R>],
     access: impl Fn(&'h O, Option<&'h R>) -> Option<Access<'h>>,
@@ -151,16 +150,16 @@ fn accesses<'h, O, R>(
     in_order.into_iter().filter_map(did).collect()
 }
 
-/// What is known of a key. Its writes are numbered as they began.
+/// The writes and sessions of a key. Writes are numbered in order of invocation.
 #[derive(Default)]
 struct Key {
     values: Vec<u64>,
     numbers: BTreeMap<u64, usize>,
-    /// Of each write: itself, and what it has replaced, directly or through others.
+    /// For each write, the writes that it transitively replaces, including itself.
     past: Vec<Writes>,
-    /// Of each write: what its session had seen when the write began.
+    /// For each write, the state of its session at its invocation.
     context: Vec<Seen>,
-    /// What each session has seen by now.
+    /// The current state of each session.
     sessions: BTreeMap<u32, Seen>,
 }
 
@@ -176,7 +175,7 @@ struct Read<'h> {
     at: u64,
     found: &'h [u64],
     reflects: Writes,
-    /// What its session had seen before it.
+    /// The state of the session before the read.
     session: Seen,
 }
 
@@ -212,7 +211,7 @@ impl Key {
         access.found.map(|found| Read { at, found, reflects, session: before })
     }
 
-    /// A value that the read had to reflect, and the guarantee that says so.
+    /// A value that the read fails to reflect, with the violated guarantee.
     fn unreflected(&self, read: &Read) -> Option<(&'static str, u64)> {
         let lacks = |writes: &Writes| writes.beyond(&read.reflects).map(|number| self.values[number]);
         let in_contexts =
@@ -265,7 +264,7 @@ mod tests {
 
     use super::*;
 
-    /// An operation on one key of three: what it wrote with what it replaces, and what it returned.
+    /// An operation on one of three keys: the written value, the replaced values and the result.
     #[derive(Clone, Debug)]
     struct Op {
         key: usize,
@@ -364,7 +363,7 @@ mod tests {
             one < other && ended(one) && one_op.process == other_op.process && one_op.op.key == other_op.op.key
         };
         let is_read = |at: usize| value(at).is_none() && ended(at);
-        // What an operation's session had written, or had seen reflected, before.
+        // Whether the operation's session had made or observed the write before.
         let had_seen = |at: usize, write: usize| {
             before(write, at) || all().any(|read| is_read(read) && before(read, at) && reflects(read, write))
         };
@@ -377,7 +376,7 @@ mod tests {
         all().filter(is_wrong).map(|read| history[read].invoked + 5).collect()
     }
 
-    /// The reads that do not reflect a write which ended so long before.
+    /// The reads that miss a write older than the bound.
     fn stale_by_definition(history: &[Operation<Op, ()>], bound: u64) -> BTreeSet<u64> {
         let ended = |one: &Operation<Op, ()>| if let Outcome::Ok { at, .. } = one.outcome { Some(at) } else { None };
         let is_stale = |read: &&Operation<Op, ()>| {

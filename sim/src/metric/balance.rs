@@ -1,15 +1,15 @@
 //! Load balance: how the work of one run was parted among the nodes that serve.
 //!
-//! Work is the datagrams that reached a node, unless the system declares that it is events of some type, each of which weighs
-//! the same. Nodes that serve are all but clients and the operator; where work is events, only those whose role has observed
-//! any: what never does that work is not out of balance. A run in which there was no work has no balance.
+//! Work is the number of datagrams that reach a node, or of the events that the system declares as work. Clients and
+//! operators do not count. If work is events, only roles that observed such an event count. A run without work has no
+//! balance.
 
 use super::{Balance, Histogram, SCALE};
 
-/// What work is if the system does not say.
+/// The default unit of work.
 pub(super) const MESSAGES: &str = "messages";
 
-/// Of one run. Each node is its role and its work.
+/// The balance of one run, from the role and the work of each node.
 pub(super) fn of(work: &str, nodes: &[(&str, u64)], only_roles_that_work: bool) -> Option<Balance> {
     let role_works = |role: &str| nodes.iter().any(|(of, work)| *of == role && *work > 0);
     let loads = nodes.iter().filter(|(role, _)| !only_roles_that_work || role_works(role));

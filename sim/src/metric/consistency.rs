@@ -1,11 +1,10 @@
-//! Consistency latency: how long it takes until what an operation did is durable and visible everywhere it must be.
+//! Consistency latency: the time until the effect of an operation is durable and visible on all required nodes.
 //!
-//! Only the system knows where that is. It declares a fold over what it observes ([`Consistency`]), which begins a span for
-//! each operation that changes something and ends it when the change is everywhere. [`OnEach`](super::OnEach) is ready made.
+//! Only the system knows the required nodes. It declares a fold over events ([`Consistency`]), which begins a span for
+//! each write and ends the span when the write is visible everywhere. [`OnEach`](super::OnEach) covers the usual case.
 //!
-//! A span begins when the operation was invoked that the node has under way, so a client may well open a session or look for
-//! a leader before it says which operation this is. An operation that failed for certain changed nothing, and does not count;
-//! one that never became visible is counted as that.
+//! A span begins at the invocation of the node's pending operation, so it includes the time to open a session or find a
+//! leader. Operations that certainly failed do not count. Operations that never become visible are counted separately.
 
 use std::any::{Any, TypeId};
 use std::collections::BTreeMap;
@@ -22,9 +21,10 @@ use crate::world::world;
 
 /// Knows when an operation is visible everywhere it must be. A fold over events and notes.
 ///
-/// It must leave no trace in the run: no `sim::rand`, no `HashMap` (std gives each map made on a thread other keys).
+/// The fold must not affect the run: no `sim::rand`, and no `HashMap` (each new map changes the keys of later maps on
+/// the thread).
 pub trait Consistency: Default + 'static {
-    /// Says what it folds over.
+    /// Subscribes to the events of the fold.
     fn subscribe(on: &mut Watch<Self>);
 }
 
@@ -72,7 +72,7 @@ impl<T: Consistency> Watch<T> {
 /// The owner that a panic of a fold is attributed to.
 const OWNER: &str = "consistency";
 
-/// What a fold has measured when the run is over: for each group, if it is declared per group.
+/// Returns the measurements of a fold after the run: one for each group, if the fold is declared per group.
 pub(crate) type Outcomes = Rc<dyn Fn(&History) -> Vec<Visibility>>;
 
 /// Subscribes `C` to the run that is about to begin.
@@ -96,8 +96,8 @@ struct Span {
 }
 
 impl Spans {
-    /// The node begins an operation that has this key: the one that it has invoked last, if that is under way. Does nothing if
-    /// it has begun already.
+    /// Begins the span `key` at the invocation of the node's pending operation, if there is one. Does nothing if the
+    /// span has begun already.
     pub fn begin(&mut self, moment: &Moment, key: u64) {
         let under_way = history::peek(|history| history.under_way(moment.node));
         let began_ns = under_way.map_or(moment.at_ns, |(_, invoked)| invoked);
@@ -116,7 +116,7 @@ impl Spans {
         self.open.contains_key(&key)
     }
 
-    /// What it was in the end.
+    /// The measurements at the end of the run.
     pub(super) fn outcome(&self, history: &History) -> Visibility {
         let failed = |span: &&Span| {
             let entry = span.operation.and_then(|at| history.entries().get(at));
@@ -138,7 +138,7 @@ pub fn note<N: 'static>(note: N) {
     note_in(None, note);
 }
 
-/// As [`note`], about another group than the node's own: a client says so which group its command is for.
+/// As [`note`], for another group than the node's own. A client names the group of its command this way.
 pub fn note_of<N: 'static>(group: GroupId, note: N) {
     note_in(Some(group), note);
 }

@@ -26,7 +26,7 @@ impl Histogram {
         self.put(bucket_of(value), 1);
     }
 
-    /// Adds all values of another one.
+    /// Merges another histogram into this histogram.
     pub fn add(&mut self, other: &Histogram) {
         if let Some(bounds) = other.bounds {
             self.widen(bounds);

@@ -1,4 +1,4 @@
-//! What is set up before a run, and turned into its metrics after it.
+//! Sets up the collectors of metrics before a run, and evaluates them afterwards.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -10,7 +10,7 @@ use crate::check::Finished;
 use crate::event::{self, EventKind, Scope};
 use crate::kernel;
 
-/// Everything that watches one run.
+/// The collectors of one run.
 #[derive(Default)]
 pub struct Measures {
     consistency: Vec<Outcomes>,

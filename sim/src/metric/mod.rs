@@ -42,13 +42,13 @@
 //! # fn main() {}
 //! ```
 //!
-//! | module | what |
+//! | module | contents |
 //! |---|---|
 //! | `consistency` | spans, and the folds that begin and end them |
-//! | `spread` | what "everywhere" usually is |
+//! | `spread` | the usual definitions of "visible everywhere" |
 //! | `recovery`, `balance` | the other two |
 //! | `histogram` | how values are added up |
-//! | `measures` | what is set up before a run, and the result after it |
+//! | `measures` | the collectors of a run |
 
 mod balance;
 mod consistency;
@@ -87,7 +87,7 @@ pub struct Metrics {
 /// When operations became visible.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Visibility {
-    /// How long it took, in virtual nanoseconds.
+    /// The consistency latencies, in virtual nanoseconds.
     pub latency_ns: Histogram,
     /// Operations that were begun and did not become visible until the end of the run.
     pub never: u64,
@@ -96,7 +96,7 @@ pub struct Visibility {
 /// When operations completed again after faults of a kind.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recovery {
-    /// How long it took, in virtual nanoseconds.
+    /// The recovery times, in virtual nanoseconds.
     pub time_ns: Histogram,
     /// Faults after which none did until the end of the run.
     pub unrecovered: u64,
@@ -105,7 +105,7 @@ pub struct Recovery {
 /// How work was parted among nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Balance {
-    /// What work is: `messages`, or the names of events.
+    /// The unit of work: `messages`, or the names of events.
     pub work: String,
     /// Work of the busiest node by the mean, times [`SCALE`], one value a run.
     pub max_over_mean: Histogram,
@@ -114,7 +114,7 @@ pub struct Balance {
 }
 
 impl Metrics {
-    /// Adds those of other runs.
+    /// Merges the metrics of other runs.
     pub fn add(&mut self, other: &Metrics) {
         if let Some(visibility) = &other.consistency {
             self.consistency.get_or_insert_default().add(visibility);
@@ -151,7 +151,7 @@ impl From<&Visibility> for Recovery {
 }
 
 impl Recovery {
-    /// Adds those of other faults.
+    /// Merges the recovery times of other faults.
     pub fn add(&mut self, other: &Recovery) {
         self.time_ns.add(&other.time_ns);
         self.unrecovered += other.unrecovered;

@@ -14,7 +14,8 @@ pub(super) fn of<'a>(
     faults: &[(&'static str, u64)],
     operations: impl DoubleEndedIterator<Item = &'a Entry>,
 ) -> BTreeMap<String, Recovery> {
-    // Those that completed, by invocation, latest first: each with the earliest end of all that were invoked no earlier.
+    // The invocation times of completed operations, latest first, each with the earliest completion among operations
+    // invoked from then on.
     let mut ends: Vec<(u64, u64)> = Vec::new();
     for entry in operations.rev() {
         if let Some((ended, Ended::Ok)) = entry.ended {
@@ -53,7 +54,7 @@ mod tests {
             entry(2, 210, None),
             entry(0, 510, Some((600, Ended::Ok))),
         ];
-        // That which was under way does not count, nor what failed or never ended; the one that began last ended first.
+        // Operations that were pending at the fault, failed or never ended do not count. The last to begin ends first.
         assert_eq!(times(&[("crash", 100)], &operations), [("crash".to_owned(), Some(500), 0)]);
         // An operation invoked at the moment of the fault was not invoked after it.
         assert_eq!(times(&[("crash", 510)], &operations), [("crash".to_owned(), None, 1)]);

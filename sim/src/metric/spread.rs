@@ -1,5 +1,5 @@
-//! The two usual ways in which something becomes visible everywhere: each node has it, or each node has come so far in the
-//! one order of all operations.
+//! The two usual definitions of "visible everywhere": each node has seen the operation, or has reached its position in
+//! a total order.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::marker::PhantomData;
@@ -11,15 +11,15 @@ use crate::node;
 
 /// An event about one operation.
 pub trait Keyed: Event {
-    /// Which operation: the same number in all events about it, another one in those about others.
+    /// The identifier of the operation, the same in all its events.
     fn key(&self) -> u64;
 }
 
-/// The usual [`Consistency`]: a client observes `B` when it begins an operation, and that is visible when each node of a role
-/// has observed `S` for it. The role is the one whose nodes observe `S`. A node that was down when others had it must have
-/// it too; one that had it and lost it is not asked again.
+/// The usual [`Consistency`]: a client observes `B` when it begins an operation, and the operation is visible when each
+/// node of a role has observed `S` for it. That role is the role of the nodes that observe `S`. A node that was down
+/// must catch up; a node that later loses the operation still counts.
 pub struct OnEach<B, S> {
-    /// The nodes that must have it.
+    /// The required nodes.
     must: Vec<NodeId>,
     has: BTreeMap<u64, BTreeSet<NodeId>>,
     events: PhantomData<fn(B, S)>,
@@ -65,13 +65,13 @@ pub struct InOrder {
 }
 
 impl InOrder {
-    /// From now on these nodes must have everything, and others need not.
+    /// Replaces the set of required nodes.
     pub fn must(&mut self, spans: &mut Spans, moment: &Moment, nodes: impl IntoIterator<Item = NodeId>) {
         self.must = nodes.into_iter().collect();
         self.settle(spans, moment);
     }
 
-    /// An operation has this position. If a retried operation has several positions, the first counts.
+    /// Records the position of an operation. If a retried operation has several positions, the first counts.
     pub fn placed(&mut self, spans: &Spans, key: u64, position: u64) {
         if spans.is_open(key) && !self.positions.contains_key(&key) {
             self.positions.insert(key, position);
@@ -91,7 +91,7 @@ impl InOrder {
         }
     }
 
-    /// A node has lost what it had.
+    /// Records that a node has lost its state.
     pub fn lost(&mut self, node: NodeId) {
         if let Some(reached) = self.reached.get_mut(node.index()) {
             *reached = 0;
@@ -139,7 +139,7 @@ mod tests {
         assert_eq!(open(&spans, &[7, 8, 9]), [7, 8, 9]);
         log.reached(&mut spans, &moment(1, 150), 1);
         assert_eq!(open(&spans, &[7, 8, 9]), [8, 9]);
-        // A snapshot takes it to the end at once.
+        // A snapshot takes the node to the end at once.
         log.reached(&mut spans, &moment(1, 300), 5);
         assert_eq!(open(&spans, &[7, 8, 9]), [9]);
         let outcome = spans.outcome(&History::default());
@@ -184,7 +184,7 @@ mod tests {
         log.placed(&spans, 7, 5);
         log.reached(&mut spans, &moment(0, 10), 1);
         assert!(!spans.is_open(7));
-        // Late news of it changes nothing.
+        // A later position of the same operation changes nothing.
         log.placed(&spans, 7, 9);
         log.reached(&mut spans, &moment(0, 99), 9);
         let outcome = spans.outcome(&History::default());

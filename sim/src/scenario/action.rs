@@ -15,7 +15,7 @@ use super::target::Targets;
 use crate::fault::{Fault, Nemesis};
 
 impl Action {
-    /// All that it may be.
+    /// All alternatives.
     pub fn all(&self) -> Vec<&What> {
         match self {
             Action::Always(what) => vec![what],
@@ -25,7 +25,7 @@ impl Action {
 }
 
 impl What {
-    /// Its name: the key under `do`.
+    /// The name: the key under `do`.
     pub fn name(&self) -> &'static str {
         match self {
             What::Fault(fault) => fault.name(),
@@ -33,12 +33,12 @@ impl What {
         }
     }
 
-    /// Whether it is over as soon as it has happened.
+    /// Whether the fault has no duration.
     pub fn is_momentary(&self) -> bool {
         matches!(self, What::Fault(fault) if fault.is_momentary())
     }
 
-    /// All its node lists, in the order in which they are written.
+    /// All targets, in the order of the file.
     pub fn targets(&self) -> Vec<&Targets> {
         match self {
             What::Fault(fault) => fault.targets(),
@@ -64,7 +64,7 @@ impl<'de> Deserialize<'de> for Weighted {
     }
 }
 
-/// A key of the table, and which keys may stand there.
+/// A key of the table under `do`.
 enum Key {
     Fault(&'static str),
     Nemesis(&'static str),
@@ -166,7 +166,7 @@ impl<'de> Visitor<'de> for WeightedVisitor {
     }
 }
 
-/// The table has no fault in it.
+/// The error for a table without a fault.
 fn nothing<E: Error>(expected: &dyn de::Expected) -> E {
     let help = suggest("", "all faults", What::names());
     E::custom(format!("no fault is named here\nlabel: expected {expected}\nhelp: {help}"))
@@ -229,7 +229,7 @@ impl<'de, A: MapAccess<'de>> VariantAccess<'de> for OneKey<'_, A> {
     }
 }
 
-/// What to ask the value's deserializer for.
+/// The shape of a variant's data.
 enum Shape<V> {
     Tuple(usize, V),
     Struct(&'static [&'static str], V),

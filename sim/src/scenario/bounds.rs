@@ -6,7 +6,7 @@ use serde::de::value::MapAccessDeserializer;
 use serde::de::{Error as _, MapAccess, Unexpected, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// How often something must happen: at least so many times, and perhaps at most so many. A number alone is the least.
+/// Bounds on a counter: a minimum and an optional maximum. A bare number is a minimum.
 ///
 /// ```
 /// use sim::scenario::Bounds;
@@ -25,27 +25,27 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 ///
 /// # Errors
 ///
-/// If it is neither a number nor a table, or `least` is more than `most`.
+/// If the value is neither a number nor a table, or `least` exceeds `most`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Bounds {
-    /// At least so often.
+    /// The minimum.
     pub least: u64,
-    /// At most so often, if there is such a bound.
+    /// The maximum, if any.
     pub most: Option<u64>,
 }
 
 impl Bounds {
-    /// At least so often.
+    /// Bounds without a maximum.
     pub fn at_least(least: u64) -> Bounds {
         Bounds { least, most: None }
     }
 
-    /// Whether so often is often enough, and not too often.
+    /// Whether `found` is within the bounds.
     pub fn hold(&self, found: u64) -> bool {
         found >= self.least && !self.is_exceeded(found)
     }
 
-    /// Whether so often is too often. More of the same does not mend it.
+    /// Whether `found` is above the maximum. Further runs cannot change that.
     pub fn is_exceeded(&self, found: u64) -> bool {
         self.most.is_some_and(|most| found > most)
     }
@@ -93,7 +93,7 @@ impl<'de> Deserialize<'de> for Bounds {
     }
 }
 
-/// Bounds as a person writes them.
+/// Deserializes bounds from a scenario.
 struct Written;
 
 impl<'de> Visitor<'de> for Written {

@@ -1,4 +1,4 @@
-//! What names alone say about a cluster before it runs: who is meant, and what the fault budget can never allow.
+//! Static analysis of targets: the nodes that they can match, and the faults that the budget can never allow.
 //!
 //! A selector is resolved when the fault strikes, so its nodes are unknown here.
 
@@ -37,7 +37,8 @@ impl Cluster {
         self.roster.nodes.len()
     }
 
-    /// How many clients the targets hit at most along with other nodes. Who names clients alone means them.
+    /// The most clients that the targets can hit along with other nodes. Targets that name only clients are intentional
+    /// and do not count.
     pub fn hit_along(&self, targets: &Targets) -> usize {
         let is_along = |target: &&Target| {
             let pool = self.pool(target).unwrap_or_default();
@@ -47,7 +48,7 @@ impl Cluster {
         self.clients().count().min(hit)
     }
 
-    /// All nodes that a target may mean, whatever is drawn; none if that depends on the moment.
+    /// All nodes that a target can match with any draw; `None` if that depends on the state of the run.
     fn pool(&self, target: &Target) -> Option<BTreeSet<usize>> {
         match target {
             Target::Random { of, .. } if is_zones(of) => {
@@ -138,7 +139,7 @@ impl Cluster {
         targets.0.iter().map(most).sum()
     }
 
-    /// Why none of these nodes can ever be down, not even alone, if none can.
+    /// The reason, if the budget allows none of these nodes to be down.
     pub fn none_alone(&self, targets: &Targets) -> Option<String> {
         let mut pool = BTreeSet::new();
         for target in &targets.0 {
@@ -155,7 +156,7 @@ impl Cluster {
         refused?.into_iter().next()
     }
 
-    /// Why these nodes can never be down at once, if they cannot.
+    /// The reason, if the budget never allows these nodes to be down together.
     pub fn refusal(&self, targets: &Targets) -> Option<String> {
         let mut least: BTreeMap<&str, usize> = BTreeMap::new();
         let fixed: BTreeSet<usize> = targets.0.iter().filter_map(|target| self.nodes_of(target)).flatten().collect();
@@ -197,7 +198,7 @@ impl Cluster {
             *by_group.entry(&self.node(node).group).or_default() += 1;
         }
         let Target::Random { count, .. } = target else { return by_group };
-        // Of several groups it may draw from any.
+        // A draw over several groups may hit any group.
         if by_group.len() != 1 {
             return BTreeMap::new();
         }

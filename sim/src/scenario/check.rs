@@ -20,8 +20,8 @@ use crate::system::{Description, NodeSpec, OPERATOR};
 ///
 /// # Errors
 ///
-/// All unknown names at once, with what may have been meant. The names in `[expect]` are not among them: those that
-/// never occur count zero, which is a warning of [`super::examine()`].
+/// All unknown names, with suggestions. An unknown name in `[expect]` counts zero, and is only a warning of
+/// [`super::examine()`].
 pub fn check(
     scenario: &Scenario,
     plan: &Plan,
@@ -131,7 +131,7 @@ impl Names<'_> {
         self.say(problem.at(place).label(format!("not {kind} of `{}`", self.description.name)).help(help));
     }
 
-    /// The group of nodes on which an action acts: the one that its argument `group` names, or any of the right role.
+    /// Checks that an action has a group: the group in its argument `group`, or any group of the right role.
     fn acts_on(&mut self, action: &str, args: &Table, within: &Range<usize>) {
         let (Some(roles), Some(nodes)) = (self.description.group_actions.get(action), self.nodes) else { return };
         let mut can = nodes.iter().filter(|node| roles.contains(&node.role)).peekable();
@@ -218,7 +218,8 @@ impl Names<'_> {
         }
     }
 
-    /// One name in a target. `selectors` tells whether those may stand there, `drawn` whether `random` and the like are around it.
+    /// Checks one name in a target. `selectors` allows selectors, and `drawn` means that the name is inside
+    /// `random(..)` or the like.
     fn target(&mut self, target: &Target, name: &str, selectors: bool, drawn: bool, within: &Range<usize>) {
         let Description { roles, selectors: known, .. } = self.description;
         let mut choices: Vec<&str> = vec!["all"];

@@ -3,14 +3,13 @@
 use crate::base::Effects;
 use crate::fault::Fault;
 
-/// What the faults of a rule are counted as. One without a name goes by its position in the file, `fault-1`, which is
-/// nothing to expect by.
+/// The name of a rule's counter. An unnamed rule (`fault-1`) has no counter.
 pub(crate) fn counted_as(rule: &str) -> Option<String> {
     let position = |rest: &str| !rest.is_empty() && rest.bytes().all(|b| b.is_ascii_digit());
     (!rule.strip_prefix("fault-").is_some_and(position)).then(|| format!("rule.{rule}"))
 }
 
-/// All names that a dose may have, but for those of events.
+/// The names of all counters except those of events and rules.
 pub(crate) fn counted(ops: &[String]) -> Vec<String> {
     let mut names: Vec<String> = Fault::<()>::NAMES.iter().chain(Effects::NAMES).map(|&name| name.to_owned()).collect();
     names.extend(["planted", "ops_ok", "ops_failed", "ops_unknown"].map(str::to_owned));

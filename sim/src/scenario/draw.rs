@@ -1,8 +1,8 @@
 //! Draws: `{ draw = [lo, hi] }`, `{ one_of = [..] }` and `{ chance = 0.3 }`, wherever a value may stand.
 //!
-//! Each is replaced in the tree of the file before anything is read from it, by a value that depends only on the seed
-//! and on the draw's own key path: adding, removing or moving one draw changes no other. Left alone is what a fault
-//! draws anew each time it fires: its `every`, its `for`, and the `one_of` at the top of its `do`.
+//! Each draw is replaced in the tree before deserialization. Its value depends only on the seed and on its own key
+//! path, so adding or removing a draw changes no other draw. Three draws stay in the plan, because a fault repeats them
+//! each time it fires: `every`, `for`, and the `one_of` directly under `do`.
 
 use std::ops::Range;
 
@@ -15,13 +15,13 @@ use crate::base::document::{self, Table, Value};
 use crate::base::seed::{Draw, Probability, Purpose, Seed};
 use crate::base::{Offset, Time};
 
-/// Who decides.
+/// The source of the results of draws.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Choices {
     /// The seed.
     Seed(u64),
-    /// Nobody: this is the n-th look at a file that must be right whatever is drawn. Every `one_of` gives its n-th
-    /// alternative, every range one of its ends, and every entry that may be enabled is.
+    /// The n-th validation pass: every `one_of` gives its n-th alternative, every range one of its ends, and every
+    /// entry with a `chance` is enabled.
     Probe(usize),
 }
 
@@ -68,7 +68,7 @@ enum Kind {
     Chance,
 }
 
-/// A table is a draw if the name of one is its only key.
+/// The kind and the argument of a draw, which is a table with `draw`, `one_of` or `chance` as its only key.
 fn parts(value: &Value) -> Option<(Kind, &Spanned<Value>)> {
     let table = value.as_table().filter(|table| table.len() == 1)?;
     [("draw", Kind::Draw), ("one_of", Kind::OneOf), ("chance", Kind::Chance)]
@@ -161,7 +161,7 @@ impl Draws {
     }
 }
 
-/// Makes one draw; also says how many alternatives it has.
+/// Makes one draw. Also returns the number of its alternatives.
 fn draw(
     path: &str,
     span: Range<usize>,
@@ -246,7 +246,7 @@ fn bounds(argument: &Spanned<Value>) -> Result<Bounds, Diagnostic> {
 }
 
 impl Bounds {
-    /// A value between them as TOML; the ends as text if they are the wrong way round.
+    /// Draws a value from the range. Returns the ends as an error if the range is empty.
     fn between(self, draw: Draw) -> Result<Drawn, (String, String)> {
         // Offsets by wrapping, so that the whole range of 64-bit integers may be drawn from.
         let integer = |low: i64, high: i64| low.wrapping_add_unsigned(draw.between(0, high.wrapping_sub(low) as u64));

@@ -1,4 +1,4 @@
-//! `[[fault]]` and `[[workload]]` entries, before they are read: which of them there are in this run, and their names.
+//! Prepares `[[fault]]` and `[[workload]]` entries for deserialization: names faults and removes disabled entries.
 
 use std::collections::BTreeSet;
 
@@ -52,8 +52,7 @@ pub(super) fn remove_disabled(root: &mut Table) -> Vec<Diagnostic> {
     }
 }
 
-/// The phases that the file says the workloads of: those that it has an entry for, be it enabled or not, and all of them if
-/// it says that there are none.
+/// The phases whose workloads the file specifies, also by a disabled entry. An empty list specifies all phases.
 pub(super) fn phases(root: &Table) -> BTreeSet<Phase> {
     match root.get("workload").map(Spanned::get_ref) {
         None => BTreeSet::new(),
@@ -64,7 +63,7 @@ pub(super) fn phases(root: &Table) -> BTreeSet<Phase> {
     }
 }
 
-/// The phase of a workload's entry, if there is one of that name.
+/// The phase of a workload entry, if it is valid.
 pub(super) fn phase(entry: &Table) -> Option<Phase> {
     match entry.get("phase") {
         None => Some(Phase::default()),
@@ -85,7 +84,7 @@ fn name_faults(root: &mut Table) {
     }
 }
 
-/// Keeps the tables of a list that `keep` says yes to. What is not a table is for serde to complain about.
+/// Keeps the tables of a list that satisfy `keep`. Other values stay for the deserializer to report.
 fn retain(root: &mut Table, list: &str, mut keep: impl FnMut(&mut Table) -> bool) {
     let Some(Value::Array(entries)) = root.get_mut(list).map(Spanned::get_mut) else { return };
     entries.retain_mut(|entry| match entry.get_mut() {

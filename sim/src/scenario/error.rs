@@ -11,27 +11,27 @@ use serde::{Deserialize, Serialize};
 
 use super::source::Source;
 
-/// How bad it is.
+/// The severity of a diagnostic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Level {
     /// The scenario cannot be run.
     Error,
-    /// It can, but probably not as it was meant.
+    /// The scenario can run, but probably not as intended.
     Warning,
 }
 
 /// One problem.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Diagnostic {
-    /// How bad it is.
+    /// The severity of a diagnostic.
     pub level: Level,
-    /// What is wrong, in one line.
+    /// The problem, in one line.
     pub title: String,
-    /// The bytes that it is about; none if it is about the file as a whole.
+    /// The byte range of the problem; `None` for the file as a whole.
     pub span: Option<Range<usize>>,
-    /// What stands under the caret: what was expected.
+    /// The text beside the caret, usually the expected value.
     pub label: String,
-    /// What to do next.
+    /// A hint on how to fix the problem.
     pub help: Option<String>,
 }
 
@@ -53,14 +53,14 @@ impl Diagnostic {
         self
     }
 
-    /// Writes this next to the caret.
+    /// Sets the text beside the caret.
     #[must_use]
     pub fn label(mut self, label: impl Into<String>) -> Diagnostic {
         self.label = label.into();
         self
     }
 
-    /// Says what to do next.
+    /// Sets the hint on how to fix the problem.
     #[must_use]
     pub fn help(mut self, help: impl Into<String>) -> Diagnostic {
         self.help = Some(help.into());
@@ -68,12 +68,12 @@ impl Diagnostic {
     }
 }
 
-/// A place as people and editors count: lines and columns from one.
+/// A position in a file. Lines and columns count from one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Place<'a> {
     /// The file.
     pub path: &'a str,
-    /// Its line; none if the diagnostic is about the file as a whole.
+    /// The line; `None` for the file as a whole.
     pub line: Option<usize>,
     /// The character in that line.
     pub column: Option<usize>,
@@ -87,7 +87,7 @@ pub struct ScenarioError {
 }
 
 impl ScenarioError {
-    /// Problems in this file. They are put in the order of the file, each once.
+    /// Sorts the problems of a file by position, and removes duplicates.
     pub fn new(source: Source, mut diagnostics: Vec<Diagnostic>) -> ScenarioError {
         diagnostics.sort_by_key(|diagnostic| diagnostic.span.as_ref().map_or(0, |span| span.start));
         let mut unique: Vec<Diagnostic> = Vec::with_capacity(diagnostics.len());
@@ -179,10 +179,10 @@ impl fmt::Display for ScenarioError {
 
 impl std::error::Error for ScenarioError {}
 
-/// What to say about a name that is none of `known`: the nearest one if it may have been meant, and all there are. If those are
-/// more than eight, the nearest eight; without a name, all in any case.
+/// The help text for an unknown name: the probable spelling and the nearest eight of `known`. An empty name lists all
+/// of `known`.
 pub fn suggest<'a>(name: &str, what: &str, known: impl IntoIterator<Item = &'a str>) -> String {
-    /// How many names one reads.
+    /// Longer lists are hard to read.
     const MOST: usize = 8;
     let mut known: Vec<&str> = known.into_iter().collect();
     if known.is_empty() {

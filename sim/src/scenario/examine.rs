@@ -1,9 +1,8 @@
-//! Everything that is wrong with a draft, in one go: its form, and what its system makes of it.
+//! Full validation of a draft, on its own and against its system.
 //!
-//! A draft is looked at many times, with every alternative of its draws in turn and with some seeds. Each look reads as
-//! much as can be read ([`super::recovery`]), and what could be read is compared with the system: its parameters, the
-//! arguments of workloads, and every name. Only a draft without errors is examined for settings without effect
-//! ([`super::warnings`]).
+//! A draft is sampled many times: with each alternative of its draws, and with some seeds. The readable part of each
+//! sample ([`super::recovery`]) is checked against the system's parameters, arguments and names. Only a draft without
+//! errors gets warnings ([`super::warnings`]).
 
 use std::ops::Range;
 
@@ -19,20 +18,19 @@ use crate::base::document::{ReadError, Step, Table};
 use crate::fault::Fault;
 use crate::system::{Description, DynSystem, Instance};
 
-/// What there is to say about a draft.
+/// The result of validating a draft.
 #[derive(Debug)]
 pub struct Examined {
-    /// The scenario, if nothing is wrong with it.
+    /// The scenario, if the draft has no errors.
     pub scenario: Option<Scenario>,
     /// Errors and, if there are none, warnings.
     pub findings: ScenarioError,
 }
 
-/// How many seeds are planned, besides the looks that see every alternative: ranges whose ends are drawn apart, and all
-/// else that depends on several draws together.
+/// The number of seeds that are sampled besides the probes, to find invalid combinations of draws.
 const SEEDS: u64 = 16;
 
-/// More wrong keys in one table than anybody has.
+/// The limit on errors in one table.
 const MOST_KEYS: usize = 50;
 
 /// Examines a draft. Without a system, only its form is looked at.
@@ -90,7 +88,7 @@ struct Asked<'a> {
 }
 
 impl Asked<'_> {
-    /// What is wrong with a plan for its system; also the system with the plan's parameters, if they can be read.
+    /// Checks the plan against its system. Returns the system's instance if the parameters are readable.
     fn system(
         &self,
         system: &dyn DynSystem,
@@ -155,8 +153,8 @@ impl Asked<'_> {
         }
     }
 
-    /// Reads a table that only the system knows, again and again without what was wrong with it. `damaged` says that
-    /// something was taken out of it before, so that what it lacks is no news.
+    /// Reads a table of the system repeatedly, and removes the wrong key after each error. `damaged` means that a key
+    /// was removed before, so a missing key is a follow-up error.
     fn table(
         &self,
         mut table: toml::Table,
@@ -187,7 +185,7 @@ fn remove(table: &mut toml::Table, path: &[Step]) -> bool {
         [Step::Key(key)] => table.remove(key).is_some(),
         [Step::Key(key), rest @ ..] => match table.get_mut(key) {
             Some(toml::Value::Table(inner)) => remove(inner, rest) || table.remove(key).is_some(),
-            // An array: all of it goes.
+            // An array is removed as a whole.
             Some(_) => table.remove(key).is_some(),
             None => false,
         },

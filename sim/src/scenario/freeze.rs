@@ -1,7 +1,7 @@
 //! A run as a scenario file of its own: every draw pinned, and in place of the rules the faults that happened.
 //!
-//! It is written from the typed plan, not from the text of the original: defaults are pinned too, so that a later change
-//! of a default does not change what the file replays.
+//! The file is written from the typed plan and includes all defaults, so a later change of a default does not change
+//! the replay.
 
 use std::fmt::Write;
 
@@ -20,15 +20,15 @@ use crate::net::LinkConfig;
 pub struct FrozenFault {
     /// The name of its rule, made unique.
     pub name: String,
-    /// What it did, to which nodes.
+    /// The fault, with its resolved targets.
     pub fault: Fault<Vec<String>>,
-    /// When it struck.
+    /// The moment at which the fault struck.
     pub exact: Exact,
     /// For how long, if it was for a time.
     pub lasts: Option<Time>,
 }
 
-/// What is taken over from the plan, in the order of the file.
+/// The tables that are copied from the plan, in the order of the file.
 #[derive(Serialize)]
 struct Kept<'a> {
     #[serde(skip_serializing_if = "str::is_empty")]

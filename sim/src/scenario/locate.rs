@@ -1,4 +1,4 @@
-//! Where in a file a key or a value stands, for carets under what the typed [`super::Plan`] keeps no span of.
+//! Finds the spans of keys and values for which the typed [`super::Plan`] keeps no span.
 
 use std::ops::Range;
 
@@ -17,7 +17,7 @@ pub(super) fn value_at<'t>(root: &'t Table, path: &[&str]) -> Option<&'t Spanned
     })
 }
 
-/// The keys and the strings of a tree, in the order in which they stand in the file.
+/// The keys and the strings of a tree, in the order of the file.
 pub(super) struct Places<'t>(Vec<(Range<usize>, Item<'t>)>);
 
 impl<'t> Places<'t> {
@@ -42,7 +42,7 @@ impl<'t> Places<'t> {
     }
 }
 
-/// What can be searched for.
+/// A searchable part of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Item<'t> {
     /// A key.
@@ -72,7 +72,7 @@ pub(super) fn table_at<'t>(root: &'t Table, span: &Range<usize>) -> Option<&'t T
     root.values().find_map(|value| table_in(value, span))
 }
 
-/// The table of one fault under the `do` that stands there: the n-th of a `one_of`, or else the only one.
+/// The table of a fault in the `do` at span `action`: the alternative `index` of a `one_of`, or the only fault.
 pub(super) fn alternative<'t>(root: &'t Table, action: &Range<usize>, index: usize) -> Option<&'t Table> {
     let table = table_at(root, action)?;
     match table.get("one_of").map(Spanned::get_ref) {
@@ -90,7 +90,7 @@ fn table_in<'t>(value: &'t Spanned<Value>, span: &Range<usize>) -> Option<&'t Ta
     }
 }
 
-/// Where the last key of a path stands.
+/// The span of the last key of a path.
 pub(super) fn key_at(root: &Table, path: &[&str]) -> Option<Range<usize>> {
     let (last, parents) = path.split_last()?;
     let table = match parents {

@@ -16,7 +16,7 @@ pub enum Limit {
     /// Fewer than half of its nodes: none of one or two.
     #[default]
     Minority,
-    /// All of them.
+    /// Any number of nodes.
     All,
     /// At most this many.
     #[serde(untagged)]

@@ -25,30 +25,29 @@ pub struct Draft {
     problems: Arc<[Diagnostic]>,
 }
 
-/// What one look at a draft found.
+/// A draft with one choice for each draw.
 pub(super) struct Reading {
-    /// What could be read, if anything made sense. It may be wrong if there are problems.
+    /// The plan of the readable parts. It may be invalid if there are problems.
     pub plan: Option<Plan>,
-    /// All that is wrong.
+    /// All errors.
     pub problems: Vec<Diagnostic>,
-    /// What is not known because of that.
+    /// The parts that the errors made unreadable.
     pub suppressed: Suppressed,
     /// How many alternatives there are to probe.
     pub widest: usize,
 }
 
-/// How often to look at a file before it is called right. Only a `one_of` with more alternatives has some that are not
-/// read until a seed draws them.
+/// The limit on validation passes. Later alternatives of a longer `one_of` are validated only when a seed draws them.
 pub(super) const MOST_PROBES: usize = 64;
 
 impl Draft {
-    /// This text.
+    /// Parses a text. [`super::examine()`] reports syntax errors.
     pub fn new(source: Source) -> Draft {
         let (tree, problems) = parse(source.text());
         Draft { source, tree: Arc::new(tree), problems: problems.into() }
     }
 
-    /// Reads a scenario file. That it cannot be read is a problem that [`super::examine()`] reports.
+    /// Reads and parses a scenario file. [`super::examine()`] reports an unreadable file.
     pub fn load(path: &Path) -> Draft {
         let (source, problems) = Source::read(path);
         if problems.is_empty() {
@@ -58,7 +57,7 @@ impl Draft {
         }
     }
 
-    /// The name of the system that it is about, and where it stands, if that much can be read.
+    /// The name of the system with its span, if it is readable.
     pub fn system(&self) -> Option<(String, Range<usize>)> {
         let name = self.tree.get("system")?.get_ref().get("name")?;
         Some((name.get_ref().as_str()?.to_owned(), name.span()))
@@ -124,7 +123,7 @@ fn parse(text: &str) -> (Table, Vec<Diagnostic>) {
     let mut problems: Vec<Diagnostic> = errors.iter().map(translate::syntax).collect();
     problems.retain(|problem| {
         let start = problem.span.as_ref().map_or(0, |span| span.start);
-        // What follows on the same line is the parser finding its way back.
+        // Further errors on the same line come from the parser's recovery.
         lines.insert(text.as_bytes()[..start.min(text.len())].iter().filter(|&&b| b == b'\n').count())
     });
     (tree, problems)
@@ -141,13 +140,12 @@ pub struct Scenario {
 }
 
 impl Scenario {
-    /// Parses the text of a scenario; `path` is what errors call it.
+    /// Parses the text of a scenario. `path` names the file in errors.
     ///
     /// # Errors
     ///
-    /// Everything that is wrong whatever the seed: text that is no TOML, unknown keys, values of the wrong kind in any
-    /// alternative of any draw, rules that contradict themselves. Names that only the system knows are for
-    /// [`super::check()`].
+    /// All errors that do not depend on the seed: invalid TOML, unknown keys, wrong types in any alternative of a draw,
+    /// and contradictory rules. [`super::check()`] validates the names that only the system knows.
     pub fn parse(path: &str, source: &str) -> Result<Scenario, ScenarioError> {
         Scenario::of(&Draft::new(Source::new(path, source)))
     }
@@ -161,7 +159,7 @@ impl Scenario {
         Scenario::of(&Draft::load(path))
     }
 
-    /// Looks at a draft often enough to have seen every alternative.
+    /// Validates a draft with every alternative of its draws.
     pub(super) fn of(draft: &Draft) -> Result<Scenario, ScenarioError> {
         let first = draft.read(Choices::Probe(0));
         let mut findings = Findings::default();
@@ -185,12 +183,11 @@ impl Scenario {
         }
     }
 
-    /// The scenario as it is with a seed: every draw made, every value typed. What its system suggests where it says nothing
-    /// is not in it yet: see [`Plan::with_suggested`].
+    /// Makes the draws of a seed. The plan still lacks the system's default workloads: see [`Plan::with_suggested`].
     ///
     /// # Errors
     ///
-    /// If what the seed drew does not go together, such as a range whose ends are drawn apart.
+    /// If the drawn values contradict each other, such as the separately drawn ends of a range.
     pub fn plan(&self, seed: u64) -> Result<Plan, ScenarioError> {
         if let Some(plan) = &self.fixed {
             return Ok(Plan::clone(plan));
@@ -202,17 +199,17 @@ impl Scenario {
         }
     }
 
-    /// The name of the system that it is about.
+    /// The name of the system under test.
     pub fn system(&self) -> &str {
         &self.system
     }
 
-    /// What it is about, in its own words.
+    /// The `description` of the file.
     pub fn description(&self) -> &str {
         &self.description
     }
 
-    /// The file, as errors call it.
+    /// The path of the file, as shown in errors.
     pub fn path(&self) -> &str {
         self.draft.source.path()
     }
@@ -222,22 +219,22 @@ impl Scenario {
         self.draft.source.text()
     }
 
-    /// Its text, as it can be examined.
+    /// The draft, for [`super::examine()`].
     pub fn draft(&self) -> &Draft {
         &self.draft
     }
 
-    /// What the system found wrong with its parameters, with a caret.
+    /// Locates an error in the system's parameters.
     pub fn system_error(&self, plan: &Plan, error: &ReadError) -> ScenarioError {
         self.error(vec![self.draft.in_table(plan.system.span(), error)])
     }
 
-    /// What the system found wrong with the arguments of a workload, with a caret.
+    /// Locates an error in the arguments of a workload.
     pub fn workload_error(&self, workload: &WorkloadTable, error: &ReadError) -> ScenarioError {
         self.error(vec![self.draft.in_table(args_span(workload), error)])
     }
 
-    /// What the system found wrong with the parameters that a fault would give it, with a caret.
+    /// Locates an error in the parameters or arguments of a fault.
     pub fn action_error(&self, rule: &FaultRule, error: &ReadError) -> ScenarioError {
         self.error(vec![self.draft.in_table(rule.what.span(), error)])
     }
@@ -247,8 +244,7 @@ impl Scenario {
     }
 }
 
-/// Problems of several looks at one draft. What stands at one place is said once: drawn values make it read differently
-/// each time.
+/// The problems of several samples of a draft. Each span is reported once, because drawn values vary the message.
 #[derive(Default)]
 pub(super) struct Findings {
     /// All so far.
@@ -256,7 +252,7 @@ pub(super) struct Findings {
 }
 
 impl Findings {
-    /// Adds what another look found.
+    /// Adds the problems of another sample.
     pub fn add(&mut self, problems: Vec<Diagnostic>) {
         let known = |problem: &Diagnostic| match &problem.span {
             Some(span) => self.all.iter().any(|known| known.span.as_ref() == Some(span)),
@@ -267,7 +263,7 @@ impl Findings {
     }
 }
 
-/// Where the arguments of a workload stand.
+/// The span of a workload's arguments, or else of its name.
 pub(super) fn args_span(workload: &WorkloadTable) -> Range<usize> {
     workload.args.as_ref().map_or(workload.name.span(), toml::Spanned::span)
 }

@@ -1,4 +1,4 @@
-//! Paths through the tree of a file: to the place of an error, and from there to what stands around it.
+//! Access to the tree of a file by path.
 
 use std::ops::Range;
 

@@ -1,4 +1,4 @@
-//! What one run of a scenario is: the file with every draw made for one seed.
+//! The plan of one run: a scenario with the draws of one seed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -20,11 +20,11 @@ use crate::kernel::Policy;
 use crate::net::LinkConfig;
 use crate::system::{Description, Instance};
 
-/// A scenario for one seed: nothing is left to draw but whom a fault hits and when an `every` fires.
+/// A scenario for one seed. Only the targets and times of faults are still to be drawn.
 #[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Plan {
-    /// What the scenario is about, for `dst list`.
+    /// A summary of the scenario, for `dst list`.
     #[serde(default)]
     pub description: String,
     /// The system and its parameters, still untyped: the system itself reads them.
@@ -33,29 +33,29 @@ pub struct Plan {
     /// Phases, schedule and budget.
     #[serde(default)]
     pub run: RunTable,
-    /// What every link is like.
+    /// The properties of every link.
     #[serde(default = "default_network")]
     #[schemars(with = "LinkConfig")]
     pub network: Spanned<LinkConfig>,
-    /// What every disk is like.
+    /// The properties of every disk.
     #[serde(default)]
     pub disk: DiskConfig,
-    /// What the clients do.
+    /// The workloads of the clients.
     #[serde(default, rename = "workload")]
     pub workloads: Vec<WorkloadTable>,
-    /// What goes wrong.
+    /// The fault rules.
     #[serde(default, rename = "fault")]
     pub faults: Vec<FaultRule>,
-    /// What must have happened for the run to mean anything.
+    /// Bounds on counters, which show that the runs tested something.
     #[serde(default)]
     pub expect: Expect,
-    /// Only in frozen files: what the original run had drawn.
+    /// Only in frozen files: the identity of the original run.
     #[serde(default)]
     pub frozen: Option<Frozen>,
     /// Every draw that was made: its key path, such as `system.servers` or `fault[cut].at`, and its value as TOML.
     #[serde(skip)]
     pub draws: Vec<(String, String)>,
-    /// The phases that the file says the workloads of, be it that there are none.
+    /// The phases whose workloads the file specifies, possibly as none.
     #[serde(skip)]
     pub phases: BTreeSet<Phase>,
 }
@@ -65,7 +65,7 @@ fn default_network() -> Spanned<LinkConfig> {
 }
 
 impl Plan {
-    /// Which system this is about.
+    /// The name of the system under test.
     pub fn system_name(&self) -> &str {
         self.system.get_ref().get("name").and_then(toml::Value::as_str).unwrap_or_default()
     }
@@ -77,14 +77,15 @@ impl Plan {
         params
     }
 
-    /// With the workloads that the system suggests for the phases that the file says nothing of. A frozen file says all.
+    /// Adds the system's suggested workloads for the phases that the file does not specify. A frozen file specifies all
+    /// phases.
     ///
     /// # Panics
     ///
     /// If the system suggests clients that no scenario could name.
     #[must_use]
     pub fn with_suggested(mut self, system: &Description) -> Plan {
-        // Whatever is wrong with a workload that the file does not have is shown at the system that suggests it.
+        // Errors of a suggested workload point to `[system]`.
         let place = self.system.span();
         for suggested in system.suggested.iter().filter(|_| self.frozen.is_none()) {
             if !self.phases.contains(&suggested.phase) {
@@ -109,7 +110,7 @@ impl Plan {
             let given = workload.args.take();
             let place = given.as_ref().map_or_else(|| workload.name.span(), Spanned::span);
             let given = given.map(Spanned::into_inner).unwrap_or_default();
-            // What cannot be read is an error of the scenario, which others report.
+            // Validation reports unreadable arguments.
             let all = instance.workload_args(workload.name.get_ref(), given.clone()).unwrap_or(given);
             workload.args = (!all.is_empty()).then(|| Spanned::new(place, all));
         }
@@ -134,15 +135,15 @@ pub struct RunTable {
     pub quiet: Time,
     /// How ready tasks are ordered.
     pub schedule: Policy,
-    /// Virtual time of one poll. Zero under `fifo` whatever it says.
+    /// The virtual time of one poll. Always zero under `fifo`.
     pub cpu_poll: Time,
     /// The most by which a delayed wake is late.
     pub wake_jitter: Time,
     /// How many nodes of one group may be down at once.
     pub max_down: MaxDown,
-    /// Whether faults spare the last copy of what the system declares protected.
+    /// Whether faults spare the last copy of the data that the system declares protected.
     pub protect: bool,
-    /// What a panic of the system's code does. Panics of clients and operators fail the run in any case.
+    /// The effect of a panic in the system's code. Panics of clients and operators always fail the run.
     pub panics: Panics,
     /// How many zones the nodes are spread over: the n-th node of each group is in zone n modulo this.
     pub zones: u16,
@@ -172,28 +173,28 @@ impl Default for RunTable {
     }
 }
 
-/// What a panic of the system's code does.
+/// The effect of a panic in the system's code.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Panics {
-    /// It fails the run.
+    /// The run fails.
     #[default]
     Fail,
-    /// It ends the process of its node, which a supervisor starts again 100 ms later: what follows is seen.
+    /// The node's process ends, and a supervisor restarts it 100 ms later.
     Restart,
 }
 
-/// `[[workload]]`: what clients do, and when.
+/// `[[workload]]`: a workload of the clients, and its phase.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct WorkloadTable {
     /// One of the system's workloads.
     #[schemars(with = "String")]
     pub name: Spanned<String>,
-    /// When it runs.
+    /// The phase in which the workload runs.
     #[serde(default)]
     pub phase: Phase,
-    /// Which of the client nodes run it; all by default.
+    /// The clients that run the workload; all by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<Targets>")]
     pub on: Option<Spanned<Targets>>,
@@ -201,17 +202,17 @@ pub struct WorkloadTable {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<schema::Table>")]
     pub args: Option<Spanned<toml::Table>>,
-    /// Whether a client that went down runs it again when it is back, in the phase in which it runs.
+    /// Whether a client that restarts during the phase runs the workload again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub restart: bool,
 }
 
-/// `[[fault]]`: what goes wrong, and when.
+/// `[[fault]]`: a fault and its trigger.
 #[derive(Clone, Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FaultRule {
-    /// For `after`, for reports, and as the name of its stream of draws. If the file gives none, planning puts its
-    /// position in the file here, `fault-1`, which stays the same when an earlier one is not enabled.
+    /// The name for `after`, for reports and for the rule's stream of draws. The default is the position in the file,
+    /// `fault-1`, counting disabled rules too.
     #[serde(default)]
     #[schemars(with = "Option<String>")]
     pub name: Option<Spanned<String>>,
@@ -235,16 +236,16 @@ pub struct FaultRule {
     #[serde(default, rename = "while")]
     #[schemars(with = "Option<String>")]
     pub during: Option<Spanned<String>>,
-    /// This much later than the trigger says.
+    /// The delay between the trigger and the fault.
     #[serde(default)]
     pub delay: Time,
-    /// How long it lasts; to the end of the main phase if absent.
+    /// The duration of the fault; by default until the end of the main phase.
     #[serde(default, rename = "for")]
     pub lasts: Option<Every>,
     /// At most this often; `when` and `after` fire once by default, `every` without limit.
     #[serde(default)]
     pub times: Option<u64>,
-    /// What happens: one fault or nemesis, or `one_of` several, drawn each time it fires.
+    /// One fault or nemesis, or `one_of` several, drawn each time the rule fires.
     #[serde(rename = "do")]
     #[schemars(with = "Action")]
     pub what: Spanned<Action>,
@@ -253,7 +254,7 @@ pub struct FaultRule {
     pub exact: Option<Exact>,
 }
 
-/// A time, or one drawn anew each time: `"2s"` or `{ draw = ["1s", "4s"] }`.
+/// A time that is fixed or drawn at each use: `"2s"` or `{ draw = ["1s", "4s"] }`.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Every {
     /// Always the same.
@@ -266,7 +267,7 @@ pub enum Every {
 }
 
 impl Every {
-    /// The least and the most that it may be.
+    /// The minimum and the maximum.
     pub(super) fn ends(&self) -> (Time, Time) {
         match *self {
             Every::Fixed(time) => (time, time),
@@ -301,7 +302,7 @@ impl<'de> Deserialize<'de> for Every {
     }
 }
 
-/// A trigger on what happens in the run.
+/// A trigger on an event or a client operation.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct When {
@@ -321,16 +322,16 @@ pub struct When {
     pub fields: toml::Table,
 }
 
-/// What a rule does when it fires.
+/// The effect of a rule.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Action {
-    /// Always this.
+    /// The same fault each time.
     Always(What),
-    /// One of these, drawn each time, with weights.
+    /// A weighted choice, drawn each time.
     OneOf(Vec<Weighted>),
 }
 
-/// One fault, or a nemesis that deals out several.
+/// One fault, or a nemesis that injects several faults.
 #[derive(Clone, Debug, PartialEq)]
 pub enum What {
     /// A fault.
@@ -344,7 +345,7 @@ pub enum What {
 pub struct Weighted {
     /// How likely, relative to the others; 1 by default.
     pub weight: u64,
-    /// What it is.
+    /// The fault or nemesis.
     pub what: What,
 }
 
@@ -360,13 +361,13 @@ pub struct Exact {
     pub observation: u32,
 }
 
-/// `[frozen]`: what makes a frozen file the same run as its original.
+/// `[frozen]`: the identity of the run that a frozen file repeats.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Frozen {
     /// The seed of the original run.
     pub seed: u64,
-    /// The file that it was frozen from.
+    /// The path of the original scenario.
     pub scenario: String,
     /// The known bugs that were on.
     #[serde(default)]
@@ -374,7 +375,7 @@ pub struct Frozen {
     /// The buggify points that were on.
     #[serde(default)]
     pub buggify: Vec<String>,
-    /// Its world digest, in hexadecimal: a replay must have the same.
+    /// The world digest of the original run, in hexadecimal. A replay must match it.
     pub world: String,
 }
 
@@ -395,7 +396,7 @@ pub struct Expect {
 pub const DECLARED: &str = "declared_failures";
 
 impl Expect {
-    /// What must have happened over a whole sweep, a declared failure included.
+    /// The bounds for a whole sweep, including the bound on declared failures.
     pub fn over_a_sweep(&self) -> BTreeMap<String, Bounds> {
         let mut all = self.sweep.clone();
         if !self.fails.is_empty() {

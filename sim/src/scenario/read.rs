@@ -11,7 +11,7 @@ use crate::base::document;
 ///
 /// # Errors
 ///
-/// If it is not TOML, or not a `T`.
+/// If the text is not TOML, or not a `T`.
 pub fn read<T: DeserializeOwned>(path: &str, source: &str) -> Result<T, ScenarioError> {
     let fail = |problem| ScenarioError::new(Source::new(path, source), vec![problem]);
     let (tree, errors) = document::parse(source);

@@ -1,5 +1,5 @@
-//! What a plan must satisfy beyond its types, whatever the system: exactly one trigger, ranges the right way round,
-//! rules that can fire at all.
+//! Validation of a plan beyond its types, independent of the system: exactly one trigger, non-empty ranges, rules that
+//! can fire.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -17,8 +17,8 @@ use crate::fault::{Fault, LEAST_DRIFT_PPM, MOST_DRIFT_PPM, Nemesis};
 use crate::fs::{DiskConfig, DiskPatch, Problem};
 use crate::net::LinkConfig;
 
-/// All that is wrong with a plan. `tree` is what it was read from: list entries have the same indexes. What follows only
-/// from what could not be read is not said.
+/// All errors of a plan, without follow-up errors. `tree` is the source of the plan, so list entries have the same
+/// indexes.
 pub(super) fn problems(plan: &Plan, tree: &Table, suppressed: &Suppressed) -> Vec<Diagnostic> {
     let places = &Places::of(tree);
     let mut rules = Rules { plan, tree, places, suppressed, problems: Vec::new() };
@@ -49,7 +49,7 @@ const MOST_FIRINGS: u64 = 1_000_000;
 
 const HOUR_NS: u64 = 3600 * 1_000_000_000;
 
-/// Longer than any run: what is beyond was not meant, and could overflow the clock.
+/// A longer time is a mistake, and could overflow the clock.
 const YEAR_NS: u64 = 365 * 24 * HOUR_NS;
 
 /// The longest phase. A cluster at work costs milliseconds of the machine's time for each virtual second, so a longer one would not
@@ -62,7 +62,7 @@ impl Rules<'_> {
         self.problems.push(if help.is_empty() { problem } else { problem.help(help) });
     }
 
-    /// Where the value at a path of keys stands, or else the first of them.
+    /// The span of the value at a path of keys, or of its nearest ancestor.
     fn span(&self, path: &[&str]) -> Range<usize> {
         let known = (1..=path.len()).rev().find_map(|n| value_at(self.tree, &path[..n]));
         known.map_or(0..0, Spanned::span)
@@ -72,11 +72,11 @@ impl Rules<'_> {
         self.span(&["fault", &index.to_string(), key])
     }
 
-    /// TOML has 64-bit signed integers, and a frozen file must be able to hold what was read here.
+    /// Integers must fit into TOML's `i64`, so that a frozen file can hold them.
     fn integers(&mut self) {
         let mut too_large = Vec::new();
         for (key, value) in self.tree {
-            // The seed is written as what it is, 64 bits without a sign.
+            // The seed is a `u64`.
             if key.get_ref() != "frozen" {
                 large_integers(value, &mut too_large);
             }
@@ -141,7 +141,7 @@ impl Rules<'_> {
         }
     }
 
-    /// A problem of a link begins with the key that it is about, or else it is about its latency.
+    /// The message of an invalid link begins with the wrong key, unless the latency is wrong.
     fn property(&mut self, problem: &str, table: &[&str], latency: &str) {
         let first = problem.split(' ').next().unwrap_or_default();
         let exact = [table, &[first]].concat();
@@ -357,7 +357,7 @@ impl Rules<'_> {
         }
     }
 
-    /// The least and the most that it may be.
+    /// Checks that a range is not empty, and returns its ends.
     fn ordered(&mut self, key: &str, every: &Every, span: Range<usize>) -> (Time, Time) {
         let (low, high) = every.ends();
         if low > high {
@@ -522,7 +522,7 @@ fn large_integers(value: &Spanned<Value>, found: &mut Vec<Range<usize>>) {
     }
 }
 
-/// Whether what a fault waits for, by `after` or by `while`, waits for that fault in the end: then none of them comes first.
+/// Whether the chain of `after` and `while` from `first` leads back to the fault `name`.
 fn in_circle(name: &str, first: &str, rules: &BTreeMap<&str, &FaultRule>) -> bool {
     let (mut seen, mut ahead) = (BTreeSet::new(), vec![first]);
     while let Some(at) = ahead.pop() {

@@ -1,8 +1,8 @@
 //! The scenario format as a JSON schema, for editors: made of the types that scenarios are read into, with their documentation.
 //!
-//! Draft 7, which the language servers for TOML know. They offer keys from `anyOf`, but look into no `then`. So what depends on the
-//! name of the system, a workload or an action stands in both: `then` rejects what is wrong, and `anyOf` with an alternative that
-//! allows everything offers what there is.
+//! The schema uses draft 7, which TOML language servers support. They complete keys from `anyOf`, but not from `then`.
+//! So keys that depend on the name of a system, workload or action appear in both: `then` validates them, and an
+//! `anyOf` with a catch-all alternative completes them.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -65,7 +65,7 @@ pub fn schema(systems: &[&dyn DynSystem]) -> Value {
     root
 }
 
-/// Alternatives that an editor offers, and one that allows everything.
+/// Alternatives for completion, plus a catch-all.
 fn offered<'a>(schemas: impl Iterator<Item = &'a Schema>) -> Value {
     let mut all: Vec<Value> = Vec::new();
     for schema in schemas {
@@ -77,7 +77,7 @@ fn offered<'a>(schemas: impl Iterator<Item = &'a Schema>) -> Value {
     Value::Array(all)
 }
 
-/// What holds for scenarios of one system.
+/// The constraints on scenarios of one system.
 fn of_system(name: &str, schemas: &Schemas) -> Value {
     let workloads = schemas.workloads.iter().map(|(workload, args)| {
         json!({
@@ -100,7 +100,7 @@ fn of_system(name: &str, schemas: &Schemas) -> Value {
     })
 }
 
-/// Lets a value be drawn wherever one may stand.
+/// Allows a draw in place of every value.
 struct Drawable;
 
 /// Keys that have draws of their own, made each time that a fault fires.
@@ -112,7 +112,7 @@ impl Transform for Drawable {
         let values = schema.get_mut("properties").and_then(Value::as_object_mut);
         for (key, value) in values.into_iter().flatten() {
             if let Some(value) = value.as_object_mut().filter(|_| !DRAWN_LATER.contains(&key.as_str())) {
-                // An editor shows them beside the key, whatever the value is.
+                // An editor shows the description and the default beside the key, also for a draw.
                 let about = ["description", "default"].map(|key| value.remove_entry(key));
                 let plain = std::mem::take(value);
                 value.extend(about.into_iter().flatten());
@@ -139,7 +139,7 @@ fn draw() -> Value {
     })
 }
 
-/// Implements [`JsonSchema`] for what is read by hand.
+/// Implements [`JsonSchema`] for types with a hand-written `Deserialize`.
 macro_rules! schemas {
     ($($type:ty, $name:literal, $doc:literal, |$generator:ident| $schema:expr;)*) => {$(
         impl JsonSchema for $type {

@@ -1,4 +1,4 @@
-//! The text of a scenario file, and what errors call it.
+//! The path and the text of a scenario file.
 
 use std::fs;
 use std::path::Path;
@@ -19,7 +19,7 @@ impl Source {
         Source { path: path.into(), text: text.into() }
     }
 
-    /// Reads a scenario file from disk. One that cannot be read is empty, and why comes with it.
+    /// Reads a scenario file. An unreadable file gives an empty text and a diagnostic.
     pub(super) fn read(path: &Path) -> (Source, Vec<Diagnostic>) {
         let name = path.display().to_string();
         match fs::read_to_string(path) {
@@ -32,12 +32,12 @@ impl Source {
         }
     }
 
-    /// What errors call it.
+    /// The path of the file, as shown in errors.
     pub fn path(&self) -> &str {
         &self.path
     }
 
-    /// All of it.
+    /// The text of the file.
     pub fn text(&self) -> &str {
         &self.text
     }

@@ -1,4 +1,4 @@
-//! Whom a fault hits: names as a scenario writes them, resolved when the fault fires.
+//! The targets of faults: expressions over names, resolved when the fault fires.
 
 use std::fmt;
 use std::str::FromStr;
@@ -11,7 +11,7 @@ use crate::base::NodeSpec;
 pub use crate::base::ZONES;
 use crate::base::glob_matches;
 
-/// Some nodes: the union of what each target stands for.
+/// The union of several targets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Targets(pub Vec<Target>);
 
@@ -36,7 +36,7 @@ pub enum Target {
     Name(String),
     /// Every node that is not among these.
     Not(Box<Target>),
-    /// The nodes that all of these stand for, in the order of the first.
+    /// The intersection, in the order of the first target.
     And(Vec<Target>),
     /// Some of the nodes, drawn each time the fault fires.
     Random {
@@ -50,7 +50,7 @@ pub enum Target {
 /// How many nodes to draw.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Count {
-    /// So many, or all if there are fewer.
+    /// This many nodes, or all nodes if there are fewer.
     Nodes(u64),
     /// The largest number that is less than half.
     Minority,
@@ -79,7 +79,7 @@ impl Target {
         }
     }
 
-    /// The target itself, and all that it is made of, outermost first.
+    /// The target and its subexpressions, outermost first.
     pub fn parts(&self) -> Vec<&Target> {
         let mut parts = vec![self];
         match self {
@@ -90,7 +90,7 @@ impl Target {
         parts
     }
 
-    /// All names in it, and whether each is drawn from.
+    /// All names in the target, each with whether it is inside a draw.
     pub(crate) fn names(&self) -> Vec<(&str, bool)> {
         match self {
             Target::Name(name) => vec![(name, false)],
@@ -101,8 +101,8 @@ impl Target {
         }
     }
 
-    /// Whether a node of that name, role and group is among them, as far as names alone can tell: what depends on the moment
-    /// names no node here, with `!` or without.
+    /// Whether the target matches the node by name, role or group. Parts that depend on the state of the run match no
+    /// node, with or without `!`.
     fn has(&self, node: &NodeSpec) -> Option<bool> {
         match self {
             Target::All => Some(true),
@@ -117,13 +117,12 @@ impl Target {
 }
 
 impl Targets {
-    /// The first target that is `part`, or is made of it.
+    /// The first target that contains `part`.
     pub fn mentions(&self, part: &Target) -> Option<&Target> {
         self.0.iter().find(|target| target.parts().contains(&part))
     }
 
-    /// Whether the node is among them, as far as names alone can tell: selectors and draws, which depend on the moment, name
-    /// no node here.
+    /// Whether a target matches the node by name, role or group. Selectors and draws match no node here.
     pub fn names(&self, node: &NodeSpec) -> bool {
         self.0.iter().any(|target| target.has(node).unwrap_or(false))
     }
@@ -134,7 +133,7 @@ const DRAWS: [&str; 3] = ["random", "minority", "majority"];
 impl FromStr for Target {
     type Err = String;
 
-    /// The error is a title, with a line `help: ..` where there is something to say.
+    /// The error is a title, with an optional line `help: ..`.
     fn from_str(text: &str) -> Result<Target, String> {
         let terms =
             split(text, '&').into_iter().map(|term| parse_term(term, text)).collect::<Result<Vec<Target>, String>>()?;

@@ -1,7 +1,7 @@
 //! Warnings: settings of a scenario that can have no effect.
 //!
-//! A warning must be true of every run. So each is judged in every look at the scenario, which see all alternatives of
-//! all draws and some seeds, and given only if no look says otherwise: `random(5, server)` is fine if some seeds have five.
+//! A warning must be true of every run, so it is given only if no sample of the scenario refutes it. The samples cover
+//! all alternatives of all draws, and some seeds: `random(5, server)` is fine if some seeds have five servers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -23,18 +23,18 @@ use crate::fault::{Fault, Nemesis};
 use crate::net::LinkPatch;
 use crate::system::{Description, EventInfo, Instance};
 
-/// Warnings about one scenario, look by look.
+/// The warnings of one scenario, accumulated over samples.
 pub(super) struct Warnings<'a> {
     tree: &'a Table,
     places: &'a Places<'a>,
-    /// By place and what it is about: what is to be said, or nothing if some look found it well.
+    /// The warning for each span and topic; `None` if a sample has refuted it.
     found: BTreeMap<(usize, usize, &'static str), Option<Diagnostic>>,
     /// The phases that the system suggests a workload for.
     suggested: BTreeSet<Phase>,
     frozen: bool,
 }
 
-/// One look.
+/// The linter of one sample.
 struct Look<'w, 'a> {
     warnings: &'w mut Warnings<'a>,
     plan: &'w Plan,
@@ -47,9 +47,9 @@ impl<'a> Warnings<'a> {
         Warnings { tree, places, found: BTreeMap::new(), suggested: BTreeSet::new(), frozen: false }
     }
 
-    /// Looks at the scenario as one seed has it.
+    /// Lints one sample of the scenario.
     pub fn look(&mut self, plan: &Plan, description: &Description, instance: &dyn Instance) {
-        // What happened, happened.
+        // A frozen file records a run, and gets no warnings.
         self.frozen |= plan.frozen.is_some();
         self.suggested.extend(description.suggested.iter().map(|suggested| suggested.phase));
         let cluster = Cluster::new(plan, description, instance);
@@ -70,7 +70,7 @@ impl<'a> Warnings<'a> {
         self.found.into_values().flatten().collect()
     }
 
-    /// Notes how it is in this look: well, or worth a warning.
+    /// Records a warning of this sample, or refutes the warning with `None`.
     fn note(&mut self, place: Range<usize>, about: &'static str, bad: Option<Diagnostic>) {
         let warning = bad.map(|warning| warning.at(place.clone()));
         let found = self.found.entry((place.start, place.end, about)).or_insert_with(|| warning.clone());
@@ -88,11 +88,11 @@ impl<'a> Warnings<'a> {
         entries.into_iter().flat_map(|entries| entries.iter()).filter_map(|entry| entry.get_ref().as_table())
     }
 
-    /// Entries that no seed has. They are in no look.
+    /// Warns of entries that no seed enables, which appear in no sample.
     fn never_enabled(&mut self) {
         for list in ["fault", "workload"] {
             for entry in self.entries(list) {
-                // This is how a scenario says that it wants nothing of what the system suggests.
+                // A disabled entry is the way to turn off a suggested workload.
                 if list == "workload" && phase(entry).is_some_and(|phase| self.suggested.contains(&phase)) {
                     continue;
                 }
@@ -258,7 +258,7 @@ impl Look<'_, '_> {
         }
     }
 
-    /// One that takes clients down along with servers, and their load for good.
+    /// Warns of a fault that takes clients down along with servers, and so ends their workloads.
     fn clients_too(&mut self, name: &str, targets: &Targets, within: &Range<usize>) {
         let hit = self.cluster.hit_along(targets);
         let main = self.plan.workloads.iter().filter(|workload| workload.phase == Phase::Main);
@@ -294,7 +294,7 @@ impl Look<'_, '_> {
         });
     }
 
-    /// One that names too few nodes, or none.
+    /// Warns of a target that matches too few nodes.
     fn target(&mut self, target: &Target, within: &Range<usize>) {
         let place = self.warnings.places.of_target(target, within);
         let base = target.base();
@@ -447,7 +447,7 @@ fn type_of<'e>(event: &'e EventInfo, field: &str) -> Option<&'e str> {
     event.types.get(index).map(String::as_str)
 }
 
-/// Whether a field of that Rust type may have that value. What is not known may.
+/// Whether a field of this Rust type can have the value. An unknown type allows every value.
 fn may_be(kind: &str, value: &toml::Value) -> bool {
     let plain: String = kind.chars().filter(|c| !c.is_whitespace()).collect();
     let plain = plain.strip_prefix("Option<").and_then(|rest| rest.strip_suffix('>')).unwrap_or(&plain);

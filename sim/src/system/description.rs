@@ -1,4 +1,4 @@
-//! What there is to know about a system without running it.
+//! The static description of a system.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,32 +8,32 @@ use super::planted::PlantedInfo;
 use crate::base::Phase;
 use crate::probe::{PROBES, ProbeKind};
 
-/// What there is to know about a system without running it.
+/// The static description of a system.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Description {
-    /// Its name in scenario files.
+    /// The name in scenario files.
     pub name: String,
-    /// One sentence.
+    /// A summary in one sentence.
     pub doc: String,
     /// The roles of its nodes.
     pub roles: Vec<String>,
-    /// Its selectors.
+    /// The names of the selectors.
     pub selectors: Vec<String>,
-    /// Its workloads.
+    /// The names of the workloads.
     pub workloads: Vec<String>,
-    /// What an operator can do to it in the middle of a run.
+    /// The names of the operator actions.
     pub actions: Vec<String>,
     /// The actions on one group of nodes, and the roles of these groups.
     pub group_actions: BTreeMap<String, Vec<String>>,
-    /// Which of them run in the phases that a scenario says nothing of, in the order of the phases.
+    /// The default workloads for phases that a scenario does not specify, in the order of the phases.
     pub suggested: Vec<Suggested>,
     /// The kinds of its client operations.
     pub ops: Vec<String>,
-    /// Its events.
+    /// The declared events.
     pub events: Vec<EventInfo>,
-    /// Its checks and invariants.
+    /// The names of the checks and invariants.
     pub checks: Vec<String>,
-    /// Its known bugs.
+    /// The planted bugs.
     pub planted: Vec<PlantedInfo>,
     /// The fault points ([`buggify!`](crate::buggify!)) of its code and of the libraries that it uses.
     pub buggify: Vec<&'static str>,
@@ -46,7 +46,7 @@ pub struct Suggested {
     pub phase: Phase,
     /// The workload.
     pub workload: String,
-    /// The clients that run it, as in a scenario; all, without.
+    /// The clients that run the workload, as a target; all clients if `None`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub on: Option<String>,
 }
@@ -63,8 +63,8 @@ pub struct EventInfo {
 }
 
 impl Description {
-    /// The fault points of the program that belong to the system: those whose names begin as its own name does, or the name of one of
-    /// its events or known bugs, as in `raft.late-write`; and those whose names have no such prefix.
+    /// The fault points that belong to the system. The prefix of their names, as in `raft.late-write`, matches the
+    /// system, one of its events or one of its planted bugs. Points without a prefix belong to every system.
     pub(super) fn fault_points(&self) -> Vec<&'static str> {
         let prefix = |name: &'_ str| name.split_once('.').map(|(prefix, _)| prefix.to_owned());
         let names = self.events.iter().map(|event| &event.name).chain(self.planted.iter().map(|bug| &bug.name));
@@ -76,8 +76,7 @@ impl Description {
         points.into_iter().collect()
     }
 
-    /// What is wrong with the declarations, in sentences without a full stop; nothing if all is well. A system whose author has
-    /// no test for it is told by `dst check`.
+    /// The errors in the declarations, as sentences without a full stop. `dst check` reports them.
     pub fn mistakes(&self) -> Vec<String> {
         let mut mistakes: Vec<String> = self.planted.iter().flat_map(|bug| bug.mistakes(&self.checks)).collect();
         for (i, bug) in self.planted.iter().enumerate() {

@@ -1,4 +1,4 @@
-//! A system whose parameter type is not known, and one with its parameters, in a run.
+//! Type-erased systems, and their instances with the parameters of a run.
 
 use std::rc::Rc;
 
@@ -11,12 +11,12 @@ use super::{Client, Cluster, Description, NodeSpec, OPERATOR, ReadError, System,
 use crate::kernel::BoxFuture;
 use crate::metric::Measures;
 
-/// A system whose parameter type is not known: what the tools hold. Implemented for every [`System`], and by nobody else.
+/// A type-erased [`System`], as the tools use it. The trait is sealed.
 pub trait DynSystem: sealed::Sealed + Send + Sync {
-    /// What there is to know about it.
+    /// The static description of the system.
     fn description(&self) -> Description;
 
-    /// What a scenario can set of it, with types, defaults and documentation.
+    /// The system's settings, with types, defaults and documentation.
     fn schemas(&self, generator: &mut SchemaGenerator) -> Schemas;
 
     /// Reads parameters and builds the cluster.
@@ -31,7 +31,7 @@ mod sealed {
     impl<S: super::System> SealedInstance for super::Typed<S> {}
 }
 
-/// What scenarios can set of a system, as JSON schemas.
+/// The settings of a system, as JSON schemas.
 #[derive(Clone, Debug)]
 pub struct Schemas {
     /// The keys of `[system]`.
@@ -197,7 +197,7 @@ impl<S: System> Instance for Typed<S> {
     }
 }
 
-/// Puts other values into a table; in tables within it as well, so that what is not named stays.
+/// Merges `with` into `table`, recursively.
 fn overlay(table: &mut toml::Table, with: &toml::Table) {
     for (key, value) in with {
         match (table.get_mut(key), value) {

@@ -1,4 +1,4 @@
-//! The manifest: what a system says that it has.
+//! The manifest: the declarations of a system.
 
 use std::future::Future;
 use std::rc::Rc;
@@ -24,13 +24,13 @@ pub(super) struct Role<P> {
     pub boot: Rc<dyn Fn(Rc<P>) -> BoxFuture>,
 }
 
-/// A workload or an action: what a scenario starts by name, with arguments.
+/// A workload or an action, which a scenario starts by name.
 pub(super) struct Task<P> {
     pub name: String,
     pub start: StartTask<P>,
     /// Reads the arguments without starting the task, and adds the defaults.
     pub complete_args: fn(toml::Table) -> Result<toml::Table, ReadError>,
-    /// What the arguments look like.
+    /// The schema of the arguments.
     pub args_schema: fn(&mut SchemaGenerator) -> Schema,
 }
 
@@ -49,12 +49,12 @@ pub struct NamedSelector {
     pub(crate) nodes: Rc<dyn Fn() -> Vec<NodeId>>,
 }
 
-/// What a [`Protect`] that folds over the events of a run says at a moment.
+/// Queries the current state of a [`Protect`] fold.
 pub(super) type Protections = Rc<dyn Fn() -> Protected>;
 /// Subscribes a fold to the events of the run that is about to begin.
 pub(super) type Install<T> = Rc<dyn Fn() -> T>;
 
-/// Collects what a system has: its roles, workloads, events, selectors, oracles and known bugs.
+/// Collects the roles, workloads, events, selectors, oracles and known bugs of a system.
 ///
 /// ```
 /// use std::time::Duration;
@@ -140,7 +140,7 @@ impl<S: System> Manifest<S> {
         manifest
     }
 
-    /// Its name in scenario files, and one sentence about it.
+    /// Sets the name in scenario files, and a summary in one sentence.
     pub fn name(&mut self, name: &str, doc: &str) -> &mut Self {
         self.description.name = name.to_owned();
         self.description.doc = doc.to_owned();
@@ -203,7 +203,7 @@ impl<S: System> Manifest<S> {
         self
     }
 
-    /// What a fault must not destroy.
+    /// Declares data that faults must not destroy.
     pub fn protected<T: Protect>(&mut self) -> &mut Self {
         self.add_protected::<T>(Scope::System);
         self
@@ -214,7 +214,7 @@ impl<S: System> Manifest<S> {
         PerGroup(self)
     }
 
-    /// What clients can be told to do. The arguments are the scenario's `args`; [`NoArgs`](super::NoArgs) if there are none.
+    /// Declares a workload. Its arguments are the scenario's `args`; use [`NoArgs`](super::NoArgs) if there are none.
     pub fn workload<A, F, Fut>(&mut self, name: &str, start: F) -> &mut Self
     where
         A: Serialize + DeserializeOwned + JsonSchema + 'static,
@@ -226,8 +226,8 @@ impl<S: System> Manifest<S> {
         self
     }
 
-    /// The workload that runs in that phase where a scenario says nothing of it, with its own arguments, on all clients. Where
-    /// the system says nothing either, the first workload runs in the main phase, and none in the others.
+    /// Declares the default workload of a phase, which runs on all clients with default arguments. Without such a
+    /// declaration, the first workload runs in the main phase, and none in the other phases.
     pub fn suggest(&mut self, phase: Phase, workload: &str) -> &mut Self {
         self.description.suggested.push(Suggested { phase, workload: workload.to_owned(), on: None });
         self
@@ -239,9 +239,9 @@ impl<S: System> Manifest<S> {
         self
     }
 
-    /// Something that an operator can do in the middle of a run, when a scenario says so: add a server, move a shard. It
-    /// runs on a node of its own, `operator-0`, which a system with actions has besides its others; [`Cluster::operators`](super::Cluster::operators) makes
-    /// more of them. The arguments are the scenario's `args`.
+    /// Declares an operator action, such as adding a server or moving a shard. A system with actions has the extra node
+    /// `operator-0` to run them; [`Cluster::operators`](super::Cluster::operators) adds more operators. The arguments
+    /// are the scenario's `args`.
     pub fn action<A, F, Fut>(&mut self, name: &str, start: F) -> &mut Self
     where
         A: Serialize + DeserializeOwned + JsonSchema + 'static,
@@ -283,7 +283,7 @@ impl<S: System> Manifest<S> {
         self
     }
 
-    /// When operations are visible everywhere they must be: see [`metric`]. Nothing is measured without it.
+    /// Declares when an operation is visible on all required nodes, which enables consistency latency: see [`metric`].
     pub fn consistency<C: Consistency>(&mut self) -> &mut Self {
         self.add_consistency::<C>(Scope::System);
         self
@@ -296,8 +296,8 @@ impl<S: System> Manifest<S> {
         self
     }
 
-    /// Events that are the work of which the load balance is computed, each of the same weight: see [`metric`]. Without it,
-    /// work is the datagrams that reach a node.
+    /// Declares an event as a unit of work for load balance: see [`metric`]. By default, work is the datagrams that
+    /// reach a node.
     pub fn work<E: Event>(&mut self) -> &mut Self {
         self.work.push(E::kind());
         self
@@ -311,7 +311,7 @@ impl<S: System> Manifest<S> {
 
     /// A known bug: everything about it but its site, which is [`planted!`](crate::planted!) of the same name. See [`Planted`].
     ///
-    /// A bug of a library is declared by the system that shows it, with that system's scenarios. Another one may declare it too.
+    /// Each system that exposes a bug of a library may declare that bug, with its own scenarios.
     pub fn planted(&mut self, name: &str) -> Planted<'_> {
         let bugs = &mut self.description.planted;
         bugs.push(PlantedInfo { name: name.to_owned(), ..PlantedInfo::default() });
@@ -362,13 +362,14 @@ impl<S: System> Manifest<S> {
 /// Declares folds of which each [group](mod@crate::group) of nodes has its own, made at the first event of the group: an invariant that
 /// knows one Raft cluster is so right for many.
 ///
-/// A fold sees the events of its group: those that the nodes of the group observe, unless they name another, and those that other nodes
-/// observe for it. What the simulator announces ([`Booted`](crate::event::Booted), [`Crashed`](crate::event::Crashed)) reaches the folds
-/// of all groups in which the node has been seen, its home group among them. A violation names the group; its signature does not.
+/// A fold sees the events of its group. An event belongs to the observing node's group, unless the node names another
+/// group. The simulator's events ([`Booted`](crate::event::Booted), [`Crashed`](crate::event::Crashed)) reach the
+/// node's home group and all groups in which the node has been seen. A violation names the group; its signature does
+/// not.
 pub struct PerGroup<'m, S: System>(&'m mut Manifest<S>);
 
 impl<S: System> PerGroup<'_, S> {
-    /// As [`Manifest::selector`]. It stands for the nodes that it finds in each group.
+    /// As [`Manifest::selector`]. The selector matches the union of its nodes in all groups.
     pub fn selector<T: Selector>(&mut self) -> &mut Self {
         self.0.add_selector::<T>(Scope::Group);
         self
@@ -386,8 +387,8 @@ impl<S: System> PerGroup<'_, S> {
         self
     }
 
-    /// As [`Manifest::consistency`]. A key of an operation needs to be known in its group only. A client has a group of its own: it says
-    /// with [`metric::note_of`] which group its command is for.
+    /// As [`Manifest::consistency`]. Keys of operations are local to a group. A client names the group of its command
+    /// with [`metric::note_of`].
     pub fn consistency<C: Consistency>(&mut self) -> &mut Self {
         self.0.add_consistency::<C>(Scope::Group);
         self

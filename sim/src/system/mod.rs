@@ -1,9 +1,8 @@
-//! What a system under test implements.
+//! The interface of a system under test.
 //!
-//! [`System::describe`] lists what there is: roles, workloads, events, selectors, oracles, known bugs. It needs no
-//! parameters, so listing, checking a scenario and completion work from it alone. [`System::build`] says which nodes a
-//! cluster of given parameters has. Everything else is the system's own code on its nodes, talking to the world through
-//! `sim::{time, task, net, rpc, fs, rand}`.
+//! [`System::describe`] declares roles, workloads, events, selectors, oracles and known bugs. It needs no parameters,
+//! so it suffices for listing, validation and completion. [`System::build`] creates the nodes for given parameters. The
+//! system's code runs on those nodes and uses `sim::{time, task, net, rpc, fs, rand}`.
 //!
 //! A system has the events that its own lines report, or those of a library that it uses. [`Manifest::events_beside`] adds all
 //! events of a module at once, since a module's events are one vocabulary. A known bug is declared in one place, with everything
@@ -40,17 +39,18 @@ pub use planted::{Planted, PlantedInfo, Search};
 
 /// A system under test.
 pub trait System: Send + Sync + Sized + 'static {
-    /// Its parameters: the keys of a scenario's `[system]` table. Their documentation comments, defaults and bounds are what `dst list`
-    /// and editors show. [`NoArgs`] if there are none.
+    /// The keys of a scenario's `[system]` table, or [`NoArgs`]. `dst list` and editors show their documentation,
+    /// defaults and bounds.
     ///
-    /// A number has bounds by `#[schemars(range(min = 1, max = 100))]`. A scenario with another number is an error at its place in the
-    /// file. The same is true of the arguments of workloads and actions. What depends on several parameters is for [`Cluster::refuse`].
+    /// `#[schemars(range(min = 1, max = 100))]` bounds a number, here and in the arguments of workloads and actions. A
+    /// value outside the bounds is an error of the scenario. Use [`Cluster::refuse`] for constraints over several
+    /// parameters.
     type Params: Serialize + DeserializeOwned + JsonSchema + Clone + 'static;
 
     /// Lists roles, workloads, events, selectors, oracles and known bugs.
     fn describe(manifest: &mut Manifest<Self>);
 
-    /// Says which nodes there are.
+    /// Adds the nodes to the cluster.
     fn build(&self, params: &Self::Params, cluster: &mut Cluster);
 }
 
@@ -59,8 +59,8 @@ pub trait System: Send + Sync + Sized + 'static {
 #[serde(deny_unknown_fields)]
 pub struct NoArgs {}
 
-/// The most nodes of a cluster. Every two nodes have a link each way, of some 300 bytes: more of them would not fit into the memory that
-/// a run has.
+/// The maximum size of a cluster. Each ordered pair of nodes has a link of about 300 bytes, so more nodes would exceed
+/// a run's memory.
 pub const MOST_NODES: usize = 2_000;
 
 /// The nodes of a cluster, in order: at most [`MOST_NODES`].
@@ -79,7 +79,7 @@ pub const MOST_NODES: usize = 2_000;
 pub struct Cluster {
     nodes: Vec<NodeSpec>,
     operators: Option<usize>,
-    /// How many nodes were asked for, those that are too many included.
+    /// The number of requested nodes, which may exceed the maximum.
     asked: usize,
     /// Why there cannot be such a cluster.
     refused: Option<String>,
@@ -105,7 +105,7 @@ impl Cluster {
         self
     }
 
-    /// How many operators there are, named `operator-0` and so on. A system with actions has one if it does not say.
+    /// Sets the number of operators, named `operator-0` and so on. A system with actions has one by default.
     pub fn operators(&mut self, count: usize) -> &mut Self {
         self.operators = Some(count);
         self
@@ -136,7 +136,7 @@ impl Cluster {
     }
 }
 
-/// Finds nodes by what is known of them at a moment: the leader, the primary. A fold over events.
+/// A fold over events that selects nodes by their current state, such as the leader or the primary.
 ///
 /// ```
 /// use sim::NodeId;
@@ -166,20 +166,21 @@ impl Cluster {
 /// }
 /// ```
 ///
-/// A frozen run does not ask it, so it must leave no trace: no `sim::rand`, no `HashMap` (std gives each map made on a
-/// thread other keys).
+/// A frozen run does not call selectors, so they must not affect the run: no `sim::rand`, and no `HashMap` (each new
+/// map changes the keys of later maps on the thread).
 pub trait Selector: Default + 'static {
-    /// Its name in scenario files.
+    /// The name in scenario files.
     const NAME: &'static str;
 
-    /// Says which events it folds over.
+    /// Subscribes to the events of the fold.
     fn subscribe(on: &mut On<Self>);
 
     /// The nodes, in a deterministic order. Empty if there is none at present.
     fn nodes(&self) -> Vec<NodeId>;
 }
 
-/// Knows what a fault must not destroy, because it would be lost for good and by no bug. A fold over events.
+/// A fold over events that tracks the last copies of data. Faults spare them, because even a correct system could not
+/// survive their loss.
 ///
 /// ```
 /// use std::collections::BTreeSet;
@@ -213,26 +214,26 @@ pub trait Selector: Default + 'static {
 /// }
 /// ```
 pub trait Protect: Default + 'static {
-    /// Says which events it folds over.
+    /// Subscribes to the events of the fold.
     fn subscribe(on: &mut On<Self>);
 
     /// Sets of nodes: of each, at least one must keep its memory. A fault that would leave a set without does not
     /// happen.
     fn memories(&self) -> Vec<Vec<NodeId>>;
 
-    /// Sets of nodes: of each, at least one must keep its disk whole. A fault that would leave a set without does not
-    /// happen: a `wipe`, `bit_rot`, `bad_sectors`, and a `disk` that lies about syncs or misdirects writes. A quorum of three
-    /// disks of which two must be whole is the set of each two of them.
+    /// Sets of nodes in each of which at least one disk must stay intact. A fault that would violate this is skipped:
+    /// `wipe`, `bit_rot`, `bad_sectors`, or a `disk` that lies about syncs or misdirects writes. To keep two of three
+    /// disks intact, return all three pairs.
     ///
-    /// The simulator knows which disks are damaged: those with a rotten, bad or misdirected sector that was not written
-    /// again, those that have lied, and those that were wiped, until something is durable on them again. When a wiped disk has all
-    /// that it should have, only the system can tell: it leaves the node out of its sets until then.
+    /// The simulator counts a disk as damaged while it has a rotten, bad or misdirected sector, after a lying sync, and
+    /// from a wipe until the next durable write. Only the system knows when a wiped disk has caught up, so it must omit
+    /// the node from its sets until then.
     fn disks(&self) -> Vec<Vec<NodeId>> {
         Vec::new()
     }
 }
 
-/// What a [`Protect`] says at a moment.
+/// The current sets of a [`Protect`].
 #[derive(Clone, Debug, Default)]
 pub struct Protected {
     pub(crate) memories: Vec<Vec<NodeId>>,
@@ -243,7 +244,7 @@ pub struct Protected {
 pub struct Client<P> {
     /// The system's parameters.
     pub params: Rc<P>,
-    /// Which client this is, from 0, and how many there are.
+    /// The index of this client, from 0.
     pub index: usize,
     /// How many clients run the workload.
     pub count: usize,
@@ -251,13 +252,13 @@ pub struct Client<P> {
 }
 
 impl<P> Client<P> {
-    /// Whether to go on: false once the workload's phase is over and nothing more is asked of it.
+    /// Whether the workload should continue: false once its phase is over.
     pub fn running(&self) -> bool {
         !self.stop.get()
     }
 
-    /// Performs an operation and writes it into the history: it begins now and ends, as it ends, when `work` does. If the
-    /// client crashes before, nobody knows how it ended.
+    /// Runs `work` and records it in the history as the operation `op`. If the client crashes first, the outcome is
+    /// unknown.
     ///
     /// ```
     /// # use sim::{Client, OpError, models::{KvOp, KvRet}};

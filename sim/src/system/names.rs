@@ -6,7 +6,7 @@ use crate::base::ZONES;
 /// Words that scenario files have for nodes.
 const RESERVED: [&str; 7] = ["all", "rest", "self", "random", "minority", "majority", ZONES];
 
-/// What is wrong with the size of a cluster, or with the names in it, if something is. A wrong name is a bug of the system.
+/// The first error in the size or the names of a cluster. A wrong name is a bug of the system.
 pub(super) fn problem(cluster: &Cluster, description: &Description) -> Option<String> {
     if cluster.asked > MOST_NODES {
         return Some(format!("this makes a cluster of {} nodes, and the most are {MOST_NODES}", cluster.asked));

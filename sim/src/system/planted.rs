@@ -1,4 +1,4 @@
-//! Known bugs: what is said of one where it is declared.
+//! The declarations of planted bugs.
 
 use serde::Serialize;
 
@@ -13,8 +13,8 @@ use crate::probe::{PROBES, ProbeKind};
 /// # }
 /// ```
 ///
-/// The bug's site is [`planted!`](crate::planted!) of the same name. Nothing else has to be said of it anywhere: tests and
-/// `dst corpus run` search for it as it is declared.
+/// The bug's site is the [`planted!`](crate::planted!) of the same name. Tests and `dst corpus run` need only this
+/// declaration to search for the bug.
 #[derive(Debug)]
 pub struct Planted<'a>(&'a mut PlantedInfo);
 
@@ -34,9 +34,9 @@ impl<'a> Planted<'a> {
     /// A scenario that finds the bug, and within how many seeds, from seed 0 on. The scenario is named as its file in the
     /// system's own folder is: `reads` of the system `kv` is `scenarios/kv/reads.toml`.
     ///
-    /// Which seed finds the bug may change with the code, but one of so many must. To choose the number, sweep the scenario with
-    /// the bug switched on and see which share of the seeds finds it: five divided by that share misses in fewer than one of a
-    /// hundred such choices of seeds.
+    /// The seed that finds the bug may change with the code, but one of the first `within` seeds must find it. To
+    /// choose `within`, measure the share of seeds that find the bug, and divide five by that share. The search then
+    /// misses with a probability below 1 %.
     pub fn found_by(self, scenario: &str, within: u64) -> Planted<'a> {
         self.0.found_by.push(Search { scenario: scenario.to_owned(), within });
         self
@@ -48,9 +48,9 @@ impl<'a> Planted<'a> {
 pub struct PlantedInfo {
     /// As in `raft.forget-vote`.
     pub name: String,
-    /// The oracles that may report it: a sweep that finds something else has not found it.
+    /// The oracles that may report the bug. Other failures do not count as finding it.
     pub breaks: Vec<String>,
-    /// The scenarios that find it.
+    /// The scenarios that find the bug.
     pub found_by: Vec<Search>,
 }
 
@@ -59,11 +59,11 @@ pub struct PlantedInfo {
 pub struct Search {
     /// The scenario's name in the folder of its system, without `.toml`.
     pub scenario: String,
-    /// How many seeds it may take, from seed 0 on.
+    /// The number of seeds to try, from seed 0.
     pub within: u64,
 }
 
-/// How the signatures begin that the simulator and its tools give by themselves, whatever the system checks.
+/// The prefixes of the signatures that the simulator and the tools report for any system.
 const OWN_SIGNATURES: [&str; 10] =
     ["always", "check-error", "deadlock", "dose", "liveness", "livelock", "panic", "process", "unknown", "vacuous"];
 
@@ -73,8 +73,8 @@ impl PlantedInfo {
         self.breaks.iter().any(|oracle| is_of(signature, oracle))
     }
 
-    /// What is wrong with the declaration, in sentences without a full stop: that nothing can report the bug, or nothing can be
-    /// switched on. `checks` are the system's.
+    /// The errors in the declaration, as sentences without a full stop: the bug has no oracle or no site. `checks` are
+    /// the system's oracles.
     pub fn mistakes(&self, checks: &[String]) -> Vec<String> {
         let mut mistakes = Vec::new();
         let has_site = |kind, name: &str| PROBES.iter().any(|probe| probe.kind == kind && probe.name == name);

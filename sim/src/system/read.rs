@@ -13,7 +13,7 @@ use crate::base::document::{self, ReadError, Step, Value};
 ///
 /// # Errors
 ///
-/// What serde finds, and `expected 1 to 100, found 0`. Both say which keys lead to the mistake.
+/// If a value has the wrong type, or a number is out of bounds.
 pub(super) fn read<T: DeserializeOwned + JsonSchema>(table: toml::Table) -> Result<T, ReadError> {
     let table = document::with_span(table.into(), &(0..0));
     let typed = document::from_value(&table)?;
@@ -27,7 +27,7 @@ pub(super) fn deserialize<T: DeserializeOwned>(table: toml::Table) -> Result<T, 
     document::from_value(&document::with_span(table.into(), &(0..0)))
 }
 
-/// Reads a table, and returns it with the defaults of what it leaves out. A table that TOML cannot say in full stays as it is.
+/// Reads a table and fills in its defaults. A table whose defaults TOML cannot express stays unchanged.
 ///
 /// # Errors
 ///
@@ -101,7 +101,7 @@ mod tests {
         depth: i64,
     }
 
-    /// What is wrong, and the keys that lead there.
+    /// The error message, with its path.
     fn wrong(text: &str) -> String {
         read::<Params>(text.parse().expect("it is TOML")).expect_err(text).to_string()
     }

@@ -15,10 +15,11 @@ use super::{CodecError, LIMIT, gathered, options};
 /// The least length of a piece that is not the last, in bytes.
 const LEAST: usize = 256 * 1024;
 
-/// A piece has this share of what was encoded before it. So a longer value has hardly more pieces, and takes hardly more passes.
+/// A piece has this fraction of the bytes before it, which keeps the number of passes over a long value small.
 const SHARE: usize = 16;
 
-/// The encoding of a value in pieces. One after the other they are what [`encode`](super::encode) returns, without its limit.
+/// The encoding of a value in pieces. Their concatenation equals the result of [`encode`](super::encode), without its
+/// size limit.
 ///
 /// A value below 256 KiB is one piece. Pieces of longer values have 256 KiB, or a 16th of what precedes them, and at most 8 MiB.
 /// Only a single string or byte string is never divided.
@@ -95,7 +96,7 @@ impl<'a, T: Serialize + ?Sized> Pieces<'a, T> {
 ///
 /// # Errors
 ///
-/// If they are not the encoding of such a value.
+/// If the pieces are not the encoding of a `T`.
 pub fn decode_pieces<T: DeserializeOwned>(pieces: Vec<Vec<u8>>) -> Result<T, CodecError> {
     if let [whole] = &*pieces {
         return super::decode(whole);
@@ -159,7 +160,7 @@ impl<'a, 'b> Elements<'a, 'b> {
     fn of(pass: &'a mut Pass<'b>) -> Self {
         let encoded = pass.place.pop();
         if encoded.is_some() && pass.place.is_empty() {
-            // This is the place. What the pass has encoded on its way is in an earlier piece.
+            // The pass resumes here. Its output so far belongs to an earlier piece.
             pass.out.clear();
         }
         Elements { pass, encoded: encoded.unwrap_or(0), count: 0 }
@@ -193,7 +194,7 @@ macro_rules! values {
     )*};
 }
 
-/// Methods for containers. All that `bincode` writes of a container besides its elements comes before them.
+/// Methods for containers. `bincode` writes a header before the elements and nothing after them.
 macro_rules! containers {
     ($($method:ident($($name:ident: $type:ty),*) -> $kind:ident;)*) => {$(
         fn $method(self, $($name: $type),*) -> bincode::Result<Self::$kind> {
@@ -247,7 +248,7 @@ impl<'a, 'b> Serializer for &'a mut Pass<'b> {
         serialize_struct_variant(name: &'static str, index: u32, variant: &'static str, len: usize) -> SerializeStructVariant;
     }
 
-    // A unit takes no bytes, so this writes what precedes the value.
+    // A unit takes no bytes, so this call writes only the header.
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> bincode::Result<()> {
         self.bincode().serialize_some(&())?;
@@ -336,7 +337,7 @@ mod tests {
         })
     }
 
-    /// The pieces of a value, of at least so many bytes each.
+    /// The pieces of a value, each of at least `least` bytes.
     fn pieces<T: Serialize>(value: &T, least: usize) -> Vec<Vec<u8>> {
         let (mut pieces, mut all) = (Pieces { least, ..Pieces::of(value) }, Vec::new());
         while let Some(piece) = pieces.next_piece().unwrap() {

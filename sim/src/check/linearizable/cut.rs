@@ -1,4 +1,4 @@
-//! Prefixes of one key's history, and the earliest of them that is illegal.
+//! Prefixes of one key's history, and the search for the earliest illegal prefix.
 //!
 //! The prefix up to time `t` is the knowledge of an observer at `t`: operations invoked later are missing, and operations that
 //! complete later are open, with unknown results. A linearization of a longer prefix, stopped after the last operation
@@ -17,19 +17,19 @@ use super::{Model, Operation, Outcome};
 /// The step budget of an explanation.
 const EXPLANATION: u64 = 2_000;
 
-/// One operation as a search sees it.
+/// An operation, prepared for a search.
 pub(super) struct Entry<'a, M: Model> {
-    /// Its place in the history.
+    /// The index in the history.
     pub index: usize,
-    /// What it was asked to do.
+    /// The operation with its arguments.
     pub op: &'a M::Op,
-    /// What it returned; `None` while that is unknown.
+    /// The result; `None` while it is unknown.
     pub ret: Option<&'a M::Ret>,
-    /// When it was invoked, in nanoseconds.
+    /// The invocation time, in nanoseconds.
     pub invoked: u64,
-    /// When it completed, in nanoseconds; `None` while it is open, and so may stay unplaced.
+    /// The completion time, in nanoseconds; `None` for an open operation, which may stay unplaced.
     pub at: Option<u64>,
-    /// The keys that it is about.
+    /// The keys that the operation accesses.
     pub keys: KeySet,
 }
 
@@ -59,15 +59,15 @@ pub(super) fn cut<'a, M: Model>(
 
 /// An illegal prefix.
 pub(super) struct IllegalPrefix<'a, M: Model> {
-    /// Where it ends: a completion time, in nanoseconds.
+    /// The end of the prefix: a completion time, in nanoseconds.
     pub at: u64,
     /// Whether every shorter prefix was seen to be legal; otherwise the budget ended before.
     pub exact: bool,
-    /// Its operations.
+    /// The operations of the prefix.
     pub entries: Vec<Entry<'a, M>>,
-    /// How far its search got.
+    /// How far the search of the prefix got.
     pub dead_end: DeadEnd,
-    /// Steps taken to find it.
+    /// The steps taken to find the prefix.
     pub steps: u64,
 }
 
@@ -86,7 +86,7 @@ pub(super) fn earliest<'a, M: Model>(
     completions.dedup();
     let place = |at: u64| completions.partition_point(|&other| other < at);
 
-    // Invariant: the prefix up to `high` is illegal, by `found`; those before `low` are not known to be.
+    // Invariant: `found` shows that the prefix up to `high` is illegal; no prefix before `low` is known to be illegal.
     let mut low = place(dead_end.stuck_at);
     let mut high = completions.len() - 1;
     let mut found = dead_end;
@@ -113,14 +113,13 @@ pub(super) fn earliest<'a, M: Model>(
         }
         probe = low.midpoint(high);
     }
-    // `found` numbers the operations of the prefix it was found in; the whole one and the one up to the last completion
-    // differ in operations that were invoked after it, so they are cut as found.
+    // `found` numbers the operations of its own prefix, so the same prefix is cut again. The whole history differs from
+    // the prefix up to the last completion by the operations invoked later.
     let until = if high + 1 == completions.len() { until } else { completions[high] };
     let entries = cut::<M>(history, part, until);
     extend::<M>(&entries, &mut found.longest);
-    // No order places all, so one that lacks a single operation is as good as any. For others: with foresight a search turns
-    // back before an operation that would still have fitted. What it finds in a few steps is as good to read as what it would
-    // in all.
+    // An order that lacks a single operation is already the longest. Otherwise lookahead may have pruned an operation
+    // that still fits, and a short search without lookahead gives a better explanation.
     let completed = |order: &[u32]| order.iter().filter(|&&number| entries[number as usize].at.is_some()).count();
     if completed(&found.longest) + 1 < entries.iter().filter(|entry| entry.at.is_some()).count() {
         let worth = EXPLANATION.min(budget - steps);
@@ -137,7 +136,7 @@ pub(super) fn earliest<'a, M: Model>(
     IllegalPrefix { at: completions[high], exact, entries, dead_end: found, steps }
 }
 
-/// Places what still fits behind an order of operations: where foresight or the budget ended a search, something may.
+/// Appends the operations that still fit to an order. Lookahead or the budget may have ended the search before them.
 fn extend<M: Model>(entries: &[Entry<'_, M>], order: &mut Vec<u32>) {
     let mut state = M::init();
     let mut is_placed = vec![false; entries.len()];

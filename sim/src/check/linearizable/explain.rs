@@ -1,17 +1,16 @@
 //! A violation in data and in words.
 //!
-//! What a reader needs to see is the point from which there was no way on: the longest order that still
-//! explains the results, the state it leaves, and the completed operations for which it has no place.
-//! That is given for the earliest illegal prefix rather than for the whole history, which after the
-//! first wrong result tends to be wrong in many more places.
+//! An explanation shows the dead end: the longest order that explains the results, its final state, and the completed
+//! operations that cannot be placed. It covers only the earliest illegal prefix, because one wrong result tends to
+//! cause many more.
 
 use super::cut::{Entry, IllegalPrefix};
 use super::partition::{self, Part};
 use super::{Model, Operation, Outcome};
 use crate::base::{Explanation, Stamp, Step};
 
-/// Operations of the longest prefix that the data has, and those that could not be placed: the end of the one and the
-/// beginning of the others is what matters.
+/// An explanation keeps this many operations from the end of the longest prefix, and from the start of the unplaced
+/// operations.
 const KEPT: usize = 20;
 /// Lines of the longest prefix to show in words.
 const SHOWN_PLACED: usize = 6;
@@ -23,23 +22,22 @@ const SHOWN_CHARS: usize = 160;
 /// Why a history is not linearizable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// What the operations that have no linearization are about: `key x`.
+    /// The name of the part without a linearization: `key x`.
     pub part: String,
-    /// Completion time (ns) of the earliest operation by whose completion there was none: what had been
-    /// observed by then is illegal, whatever came later. Failed operations count as never invoked.
+    /// The earliest completion time (ns) at which the history has no linearization. Failed operations count as never
+    /// invoked.
     pub at: u64,
     /// Whether `at` is certainly the earliest; otherwise the budget ended before all earlier times were
     /// excluded.
     pub at_is_exact: bool,
-    /// Of the operations up to `at`, an order which the model accepts and which has as many completed ones
-    /// as the search could place: indexes into the history. Those not completed by `at` are in it if they
-    /// are assumed to have taken effect.
+    /// The longest legal order that the search found for the operations up to `at`, as indexes into the history. It
+    /// includes the open operations that are assumed to have taken effect.
     pub prefix: Vec<usize>,
     /// The state after `prefix`.
     pub state: String,
     /// The operations completed by `at` that are not in `prefix`, in order of invocation; never empty.
     pub unplaced: Vec<Unplaced>,
-    /// All of this in a few lines.
+    /// The violation in a few lines of text.
     pub explanation: String,
     /// The same as data, for a picture.
     pub data: Explanation,
@@ -50,23 +48,22 @@ pub struct Violation {
 /// A completed operation that could not be placed after the longest prefix.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unplaced {
-    /// Its index into the history.
+    /// The index in the history.
     pub index: usize,
-    /// What kept it out.
+    /// Why the operation could not be placed.
     pub reason: Reason,
 }
 
-/// What kept an operation out.
+/// Why an operation could not be placed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reason {
-    /// It cannot have returned what it did in the state after the prefix.
+    /// The result is impossible in the state after the prefix.
     Refused,
-    /// It was invoked after this operation (an index into the history) had completed, which could not be
-    /// placed itself.
+    /// The operation was invoked after the completion of the unplaced operation with this index in the history.
     After(usize),
 }
 
-/// What is known of an illegal prefix without the history that it was found in: indexes are those of the original one.
+/// The analysis of an illegal prefix. Indexes refer to the original history, not to a projection.
 pub(super) struct Illegal {
     part: String,
     pub at: u64,
@@ -77,7 +74,7 @@ pub(super) struct Illegal {
     state: String,
     unplaced: Vec<Unplaced>,
     needs: Vec<Option<String>>,
-    /// The indexes of the operations that it is about, in order.
+    /// The indexes of the relevant operations, ascending.
     concerned: Vec<usize>,
 }
 
@@ -105,7 +102,7 @@ pub(super) fn examine<M: Model>(
         .filter(|(entry, is_placed)| entry.at.is_some() && !**is_placed)
         .map(|(entry, _)| entry)
         .collect();
-    // Of a part with many keys only those are of interest which have no order among themselves.
+    // In a part with many keys, only the keys of the conflict are relevant.
     let conflict = prefix.dead_end.conflict;
     let is_concerned = |entry: &&Entry<M>| entry.keys.meets(conflict);
     let narrows = left.iter().any(is_concerned);
@@ -132,7 +129,7 @@ pub(super) fn examine<M: Model>(
             before = Some(describe_state::<M>(&state));
         }
     }
-    // The one that completed first blocks all the others that anything blocks.
+    // If any unplaced operation blocks another, the first to complete does.
     let first = left
         .iter()
         .min_by_key(|entry| (entry.at, entry.index))
@@ -162,7 +159,7 @@ pub(super) fn examine<M: Model>(
 }
 
 impl Illegal {
-    /// Explains it. `history` is the one that was given to be checked; `client` names the processes.
+    /// Builds the violation. `history` is the original history; `client` names the processes.
     pub fn explain<M: Model>(
         self,
         history: &[Operation<M::Op, M::Ret>],
@@ -271,7 +268,7 @@ fn describe_state<M: Model>(state: &M::State) -> String {
     shorten(&format!("{state:?}"))
 }
 
-/// `text`, its middle left out if it is long: values that grow differ at their end.
+/// Shortens a long text in the middle, because growing values differ at their end.
 fn shorten(text: &str) -> String {
     if text.len() <= SHOWN_CHARS {
         return text.to_string();
@@ -303,7 +300,7 @@ mod tests {
 
     #[test]
     fn an_operation_behind_an_unplaced_one_says_so() {
-        // While the swap is open the reads are fine; that it then claims to have failed leaves them unexplained.
+        // The reads are legal while the swap is open, and become illegal when the swap reports failure.
         let operation = |op, invoked, at, ret| Operation { process: 0, op, invoked, outcome: Outcome::Ok { at, ret } };
         let (expected, new) = (1, 2);
         let swap = RegisterOp::Cas { expected, new };

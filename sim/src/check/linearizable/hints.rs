@@ -1,14 +1,14 @@
-//! What a model may know of its operations beyond the five methods of [`Model`].
+//! Optional knowledge of a model beyond the five methods of [`Model`].
 
 use super::Model;
 use super::object::{Foreseen, Plain};
 use super::search::{Conclusion, Task, search};
 
-/// What a read of several keys and its result say of one key.
+/// Projects a read of several keys, with its result, onto one key.
 type Project<M> =
     fn(&<M as Model>::Op, &<M as Model>::Ret, &<M as Model>::Key) -> Option<(<M as Model>::Op, <M as Model>::Ret)>;
 
-/// What is known of the operations of a [`Model`]: words for explanations, and what makes searches short.
+/// Optional hints of a [`Model`]: texts for explanations, and rules that prune the search.
 ///
 /// ```
 /// use sim::check::linearizable::{Hints, Keys, Model};
@@ -34,7 +34,7 @@ pub struct Hints<M: Model> {
     pub(super) project: Project<M>,
     /// Whether operations on different keys are checked separately. `false` serves to measure the benefit.
     pub(super) apart: bool,
-    /// Searches with what the model knows of its operations.
+    /// The search, specialized for the model.
     pub(super) search: fn(&Task<'_, M>) -> (u64, Conclusion),
 }
 
@@ -77,11 +77,11 @@ pub(super) fn foreseen<M: Foresight>(task: &Task<'_, M>) -> (u64, Conclusion) {
     search(task, &Foreseen { keys: task.keys, entries: task.entries })
 }
 
-/// What a [`Model`] knows of reads that are still to come. It decides histories with many operations of unknown outcome, where a
-/// search that only tries would have to try all subsets of them.
+/// Lookahead: lets a [`Model`] prune states by the reads that are still to come. Without it, a search tries all subsets
+/// of the operations with unknown outcome.
 ///
-/// Each answer must be certain: a wrong `false` makes the check reject or accept what it must not. A model without foresight gets the
-/// same verdicts, or none within the budget; tests can compare the two.
+/// Each answer must be sound: a wrong `false` leads to a wrong verdict. A model without foresight gets the same
+/// verdicts, or none within the budget, so tests can compare the two.
 ///
 /// ```
 /// use sim::check::linearizable::{Foresight, Hints, Keys, Model, Operation, Outcome, Verdict, check};
@@ -134,8 +134,8 @@ pub(super) fn foreseen<M: Foresight>(task: &Task<'_, M>) -> (u64, Conclusion) {
 /// assert!(matches!(check::<Auction>(&history, 10_000), Verdict::Violation(_)));
 /// ```
 pub trait Foresight: Model {
-    /// Whether [`may_return`](Foresight::may_return) is to be asked of such operations: of those that [keep](Model::keeps) the state
-    /// whatever they return, unless the model says otherwise.
+    /// Whether [`may_return`](Foresight::may_return) applies to `op`. By default it applies to operations that
+    /// [keep](Model::keeps) the state with any result.
     fn tells(op: &Self::Op) -> bool {
         Self::keeps(op, None)
     }

@@ -14,7 +14,7 @@ use crate::base::hash::mix;
 /// A row of bits of which only a window is of interest: all words before it are the same, and all behind it are zero.
 struct Words {
     words: Vec<u64>,
-    /// What the words before the window are.
+    /// The value of every word before the window.
     prefix: u64,
     from: usize,
     to: usize,
@@ -58,9 +58,9 @@ impl Words {
 
 /// A set of operation numbers, one bit each.
 ///
-/// It carries a hash of its completed operations, updated with every change (Zobrist 1970), so that hashing a
-/// configuration does not read the whole set. Completed operations are numbered by their invocations, so those that are placed
-/// are all up to some number and few behind it; of the open ones few are placed.
+/// The set carries an incremental hash of its completed operations (Zobrist 1970), so that hashing a configuration does
+/// not read the whole set. Completed operations are numbered by invocation, so the set is a full prefix and a few more.
+/// Few open operations are placed.
 pub(super) struct BitSet {
     completed: Words,
     open: Words,
@@ -100,7 +100,7 @@ impl BitSet {
 /// Words of a configuration before its windows: head, number and next, and the places of the windows.
 const HEADER: usize = 4;
 
-/// What storing a word costs, in words that are compared: the default budget is then 640 MB at most.
+/// The cost of storing a word, in word comparisons. The default budget then allows at most 640 MB.
 const STORED: u64 = 64;
 
 /// The configurations visited so far: an open-addressing table of chains over one flat array. A chain has the configurations
@@ -111,9 +111,9 @@ pub(super) struct Visited {
     configurations: Vec<u64>,
     /// 1 + the place of the first configuration of the chain in this slot; 0 where it is free. A power of two long.
     slots: Vec<u32>,
-    /// Configurations held.
+    /// The number of stored configurations.
     len: usize,
-    /// Chains held.
+    /// The number of hash chains.
     chains: usize,
     /// How many words were compared and stored, as work.
     work: u64,
@@ -130,8 +130,8 @@ impl Visited {
         self.work
     }
 
-    /// Adds the configuration and gives its number. If it was there already, or one with fewer open operations was, the number
-    /// of that one is an error.
+    /// Adds the configuration and returns its number. Returns `Err` with the number of a stored configuration that is
+    /// equal, or has a subset of the open operations.
     pub fn insert(&mut self, placed: &BitSet, state: StateId) -> Result<u32, u32> {
         // Half full at most: probe sequences stay short.
         if (self.chains + 1) * 2 > self.slots.len() {
@@ -183,8 +183,8 @@ impl Visited {
     }
 }
 
-/// Whether a configuration, whose words are the first here, differs from the set only by open operations, and the set has all
-/// that it has. Also how many words were compared.
+/// Whether the configuration at the start of the slice is a subset of `placed` and lacks only open operations. Also
+/// returns the number of words compared.
 fn is_part(configuration: &[u64], placed: &BitSet) -> (bool, u64) {
     let &[_, _, completed, open, ref windows @ ..] = configuration else { return (false, 1) };
     let (length, open_from, open_length) = (completed as u32 as usize, (open >> 32) as usize, open as u32 as usize);

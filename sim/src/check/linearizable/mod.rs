@@ -107,9 +107,9 @@ pub trait Model: Sized + 'static {
     type Key: Ord + Clone + Display;
     /// The name of the model in explanations.
     const NAME: &'static str;
-    /// What a key is called in explanations: `key x`.
+    /// The word for a key in explanations: `key x`.
     const KEY: &'static str = "key";
-    /// What else is known of the operations. Without it, a check may need more steps to its verdict.
+    /// Optional hints. Without them, a check may need more steps.
     const HINTS: Hints<Self> = Hints::NONE;
 
     /// The keys of `op` with the result `ret`. Neither the effect nor the result depends on other keys.
@@ -208,10 +208,10 @@ pub enum Verdict {
 
 /// Checks `history` against the model `M`.
 ///
-/// A step is one attempt to place one operation in one state. The search of each part may take `budget` steps, and the search
-/// for the earliest illegal prefix may take `budget` steps more, so a hard part does not prevent the check of other parts.
-/// What the search remembers and what it looks at ahead counts, too, so that the budget bounds time and memory: ten million steps take
-/// some ten seconds. The memory of a history without concurrency grows with its length alone.
+/// A step is one attempt to place one operation in one state. The search of each part may take `budget` steps, and the
+/// search for the earliest illegal prefix may take `budget` steps more, so a hard part does not prevent the check of
+/// other parts. Memoization and lookahead count too, so the budget bounds time and memory: ten million steps take about
+/// ten seconds. A history without concurrency needs memory linear in its length.
 ///
 /// Only the times of the operations matter, not their order in `history`.
 ///

@@ -1,8 +1,8 @@
-//! The operations of one part as a search sees them: by number.
+//! The interface between a search and the numbered operations of one part.
 //!
-//! A search asks an [`Object`] for the steps from state to state, and for what is certain without trying. An object is made once
-//! for each search, so it can look at all operations first. [`Plain`] is the one of any [`Model`], and is certain of nothing;
-//! [`Foreseen`] is the one of a model that has [`Foresight`]; the others are in the files of their models.
+//! An [`Object`] gives the search its state transitions and its pruning rules. Each search builds its own object, which
+//! can analyse all operations first. [`Plain`] wraps any [`Model`] and prunes nothing, [`Foreseen`] wraps a model with
+//! [`Foresight`], and the other objects are in the files of their models.
 
 use std::fmt::Debug;
 use std::hash::Hash;
@@ -14,22 +14,22 @@ use super::{Foresight, Model};
 
 /// The operations of a part, by their places in a list of entries.
 pub(super) trait Object {
-    /// What they change. Two states may be the same where no operation of the part can tell them apart.
+    /// The state. States that no operation of the part can distinguish may be merged.
     type State: Clone + Eq + Hash + Debug;
 
     /// The state before the first operation.
     fn init(&self) -> Self::State;
 
-    /// The state after an operation, or `None` if it cannot have returned what it did; or if no linearization has it here.
+    /// The state after an operation; `None` if its result is impossible, or no linearization has the operation here.
     fn step(&self, state: &Self::State, number: usize) -> Option<Self::State>;
 
     /// Whether the operation changes no state.
     fn keeps(&self, number: usize) -> bool;
 
-    /// Whether it would change none with any result.
+    /// Whether the operation is read-only with any result.
     fn is_read(&self, number: usize) -> bool;
 
-    /// Whether [`Object::may_return`] knows something of it.
+    /// Whether [`Object::may_return`] applies to the operation.
     fn tells(&self, number: usize) -> bool {
         self.is_read(number)
     }
@@ -37,7 +37,7 @@ pub(super) trait Object {
     /// Whether two operations have the same effects in all states where both are possible.
     fn have_equal_effects(&self, one: usize, other: usize) -> bool;
 
-    /// Whether they also returned the same.
+    /// Whether two operations and their results are equal.
     fn are_equal(&self, one: usize, other: usize) -> bool;
 
     /// Whether an operation can affect the result of a read. `true` is always safe.
@@ -87,14 +87,13 @@ pub(super) trait Object {
         KeySet::default()
     }
 
-    /// Whether some completed operation certainly cannot have returned what it did, in any order of the others. A long search
-    /// asks once.
+    /// Whether the result of some completed operation is impossible in every order. A long search asks once.
     fn is_impossible(&self) -> bool {
         false
     }
 }
 
-/// What the operations of any model do.
+/// The object of any model, without pruning.
 pub(super) struct Plain<'a, M: Model>(pub &'a [Entry<'a, M>]);
 
 impl<M: Model> Object for Plain<'_, M> {
@@ -125,11 +124,11 @@ impl<M: Model> Object for Plain<'_, M> {
     }
 }
 
-/// What the operations of a model with foresight do.
+/// The object of a model with [`Foresight`].
 pub(super) struct Foreseen<'a, M: Model> {
     /// The keys of the part.
     pub keys: &'a [M::Key],
-    /// Its operations.
+    /// The operations of the part.
     pub entries: &'a [Entry<'a, M>],
 }
 
@@ -196,8 +195,8 @@ impl<M: Foresight> Object for Foreseen<'_, M> {
         KeySet::of(refused_by.iter().filter_map(|key| self.keys.binary_search(key).ok()))
     }
 
-    /// A read that no order of the operations explains: a value that nobody wrote, a count that is out of reach. Among many
-    /// concurrent operations a search would try all orders before it knows.
+    /// Looks for a read that no order explains, such as a value that was never written. The search would have to try
+    /// all orders to find it.
     fn is_impossible(&self) -> bool {
         let init = M::init();
         let is_impossible = |read: usize| {
@@ -213,6 +212,5 @@ impl<M: Foresight> Object for Foreseen<'_, M> {
     }
 }
 
-/// So many operations are looked at: each looks at all others. In a longer history the first reads are, and the search finds the
-/// others.
+/// The test is quadratic, so it covers only the first reads of a long history.
 const MOST: usize = 1_000;

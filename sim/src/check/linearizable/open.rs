@@ -1,4 +1,4 @@
-//! Histories with many operations whose outcomes are unknown: what must be decided, and within how many steps.
+//! Histories with many unknown outcomes, and the number of steps within which they must be decided.
 
 use super::models::{Counter, CounterOp, CounterRet, Register, RegisterOp, RegisterRet};
 use super::*;

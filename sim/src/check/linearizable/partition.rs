@@ -1,9 +1,8 @@
 //! The split of a history into parts that can be checked alone.
 //!
-//! Operations on different keys are independent: a history is linearizable exactly when each key's part is. An operation
-//! on a range of keys connects all keys in it, and what it connects is one part: a linearization of each part can be put
-//! together to one of the whole, since no operation belongs to two. Ranges are intervals of the keys in their order, so the
-//! parts are too.
+//! Operations on different keys are independent: a history is linearizable exactly when each key's part is. An
+//! operation on a range joins all keys of the range into one part. No operation belongs to two parts, so their
+//! linearizations combine into a linearization of the history. Like ranges, parts are intervals of keys.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +10,7 @@ use super::{Keys, Model, Operation, Outcome};
 
 /// Operations that must be checked together.
 pub(super) struct Part<K> {
-    /// The keys that they are about, in order.
+    /// The keys of the part, ascending.
     pub keys: Vec<K>,
     /// The operations.
     pub members: Vec<Member>,
@@ -20,9 +19,9 @@ pub(super) struct Part<K> {
 /// An operation of a part.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Member {
-    /// Its index into the history.
+    /// The index in the history.
     pub index: usize,
-    /// The keys that it is about.
+    /// The keys that the operation accesses.
     pub keys: KeySet,
 }
 
@@ -34,7 +33,7 @@ impl KeySet {
     /// All keys.
     pub const ALL: KeySet = KeySet(u64::MAX);
 
-    /// The keys with these places in the part.
+    /// The keys with these indexes in the part.
     pub fn of(places: impl IntoIterator<Item = usize>) -> KeySet {
         KeySet(places.into_iter().fold(0, |bits, place| bits | 1 << (place % 64)))
     }
@@ -44,7 +43,7 @@ impl KeySet {
         KeySet(self.0 | other.0)
     }
 
-    /// Those that are in both.
+    /// The intersection.
     pub fn and(self, other: KeySet) -> KeySet {
         KeySet(self.0 & other.0)
     }
@@ -54,29 +53,29 @@ impl KeySet {
         self.0 & other.0 != 0
     }
 
-    /// Whether it has more than one key.
+    /// Whether the set has more than one key.
     pub fn is_wide(self) -> bool {
         self.0 & self.0.wrapping_sub(1) != 0
     }
 
-    /// Its first key, alone.
+    /// The set of only the first key.
     pub fn first(self) -> KeySet {
         KeySet(self.0 & self.0.wrapping_neg())
     }
 
-    /// Whether the key at this place is one of them.
+    /// Whether the set contains the key with this index.
     pub fn has(self, place: usize) -> bool {
         self.0 >> (place % 64) & 1 == 1
     }
 }
 
-/// What the part with these keys is called in explanations.
+/// The name of the part with these keys, for explanations.
 pub(super) fn name<M: Model>(keys: &[M::Key]) -> String {
     let names: Vec<String> = keys.iter().map(ToString::to_string).collect();
     format!("{}{} {}", M::KEY, if names.len() == 1 { "" } else { "s" }, names.join(", "))
 }
 
-/// The operations that may have taken effect, by part; the smallest part first, and of such the one with the first key.
+/// Partitions the operations that may have taken effect. Parts are sorted by size, then by first key.
 pub(super) fn partition<M: Model>(history: &[Operation<M::Op, M::Ret>]) -> Vec<Part<M::Key>> {
     let mut by_key: BTreeMap<M::Key, Vec<usize>> = BTreeMap::new();
     let (mut ranges, mut of_all) = (Vec::new(), Vec::new());
@@ -100,7 +99,7 @@ pub(super) fn partition<M: Model>(history: &[Operation<M::Op, M::Ret>]) -> Vec<P
         match M::keys(op, ret) {
             Keys::One(key) => by_key.entry(key).or_default().push(index),
             Keys::Range { from, to } => {
-                // It needs a part even where nothing else is about any of its keys.
+                // A range needs a part even if no other operation accesses its keys.
                 by_key.entry(from.clone()).or_default();
                 ranges.push((from, to, index));
             }
@@ -118,7 +117,7 @@ pub(super) fn partition<M: Model>(history: &[Operation<M::Op, M::Ret>]) -> Vec<P
         is_joined[range.start + 1..range.end].fill(true);
     }
     let mut parts: Vec<Part<M::Key>> = Vec::new();
-    // For each key its part, and its place in that.
+    // The part of each key, and the key's index in that part.
     let mut places = Vec::with_capacity(by_key.len());
     for ((key, indexes), is_joined) in by_key.into_iter().zip(is_joined) {
         if !is_joined || parts.is_empty() {

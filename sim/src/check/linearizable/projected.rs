@@ -1,9 +1,8 @@
-//! What a part says of each of its keys alone.
+//! The projections of a part onto its single keys.
 //!
-//! Where a read of several keys connects them, the part is linearizable only if each key is, with of such a read what it saw
-//! of that key. That costs no more than the keys without the read would, and most of what can be wrong with a part shows
-//! there, with one key to blame. What is wrong with no key alone, such as a read that saw two keys at two moments, is for
-//! the search of the part as a whole.
+//! A part with multi-key reads is linearizable only if its projection onto each key is. Projections are cheap to check,
+//! reveal most violations, and name one key. The search of the whole part finds the other violations, such as a read
+//! that saw two keys at different times.
 
 use super::partition::{KeySet, Member, Part};
 use super::{Keys, Model, Operation, Outcome};
@@ -12,7 +11,7 @@ use super::{Keys, Model, Operation, Outcome};
 pub(super) struct Projected<M: Model> {
     /// The key, and all of `operations`.
     pub part: Part<M::Key>,
-    /// What they say of the key.
+    /// The projected operations.
     pub operations: Vec<Operation<M::Op, M::Ret>>,
     /// The index that each has in the history.
     pub indexes: Vec<usize>,

@@ -12,7 +12,8 @@
 //! - Open operations are in a list of their own and are tried after completed operations, because they need not be placed.
 //! - An open operation is not placed if it changes nothing, or if its effect is lost before any operation can see it
 //!   ([`Object::matters`]): the rest of the linearization is possible without it.
-//! - Of equal operations only the one that must come first is tried ([`Twins`]): whatever the others lead to, that leads to, too.
+//! - Among equal operations, only the operation that must come first is tried ([`Twins`]): the other choices are
+//!   symmetric.
 //! - A read, or another operation that changes nothing, is placed where it fits before anything else is tried, and for good: in any
 //!   linearization that has it later, it can move here.
 //!
@@ -41,10 +42,10 @@ use super::partition::KeySet;
 use super::states::{StateId, States};
 use super::timeline::Timeline;
 
-/// After so many steps more than a search without dead ends takes, it is long, and asks whether there is any linearization.
+/// A search is long when it exceeds two steps per operation by this number. It then calls [`Object::is_impossible`].
 const HOPEFUL: u64 = if cfg!(test) { 3 } else { 100 };
 
-/// How many open operations before one are compared with it.
+/// The number of earlier operations that are searched for an equal operation.
 const TWINS: usize = 256;
 
 /// The work of the search's memory, in words compared, that takes as long as a step.
@@ -68,7 +69,7 @@ pub(super) enum Conclusion {
 
 /// How far a search without result got.
 pub(super) struct DeadEnd {
-    /// The latest completion time (ns) that it could not get past: all that completed before it was placed.
+    /// The latest completion time (ns) that the search reached. All operations that completed earlier were placed.
     pub stuck_at: u64,
     /// The first of the sequences it tried that place the most completed operations: numbers of entries.
     pub longest: Vec<u32>,
@@ -78,25 +79,25 @@ pub(super) struct DeadEnd {
 
 /// An operation placed.
 struct Frame {
-    /// Its number.
+    /// The number of the operation.
     number: u32,
-    /// The state it was placed in.
+    /// The state before the operation.
     from: StateId,
-    /// It has no rivals: taking it back means taking back the one before as well.
+    /// The choice has no alternatives, so backtracking continues past this frame.
     for_good: bool,
-    /// The configuration that it led to.
+    /// The configuration after the operation.
     to: u32,
-    /// The conflict of what was tried from where it was placed, before it.
+    /// The conflict of the alternatives that were tried before this operation.
     conflict: KeySet,
-    /// How far down the stack circles lead from what was tried before it.
+    /// The lowest stack index that a cycle from those alternatives reaches.
     circles_to: usize,
 }
 
-/// What is to be searched.
+/// The input of a search.
 pub(super) struct Task<'a, M: Model> {
     /// The keys of the part.
     pub keys: &'a [M::Key],
-    /// Its operations, as [`cut`](super::cut::cut) orders them.
+    /// The operations of the part, in the order of [`cut`](super::cut::cut).
     pub entries: &'a [Entry<'a, M>],
     /// How many steps may be taken.
     pub budget: u64,
@@ -237,13 +238,13 @@ pub(super) fn search<M: Model, O: Object>(part: &Task<'_, M>, object: &O) -> (u6
     (steps, Conclusion::Linearizable)
 }
 
-/// Equal operations, of which one stands in for another.
+/// Symmetry reduction over equal operations.
 ///
-/// Of two that could both come next, the one that must come first goes first: in a linearization where the other one does, they can
-/// change places.
+/// If two equal operations can both come next, only the more urgent is tried. A linearization with the other order
+/// stays valid when the two are swapped.
 struct Twins {
-    /// For each operation an equal one: for an open one the last one invoked before it, for a completed one the last one that
-    /// completed before it.
+    /// The preceding equal operation of each operation: by invocation for open operations, by completion for the
+    /// others.
     before: Vec<Option<u32>>,
 }
 
@@ -267,7 +268,7 @@ impl Twins {
         Twins { before }
     }
 
-    /// Whether an equal operation goes before this one.
+    /// Whether an equal operation must be tried in place of operation `number`.
     fn stand_in<M: Model>(
         &self,
         number: u32,
@@ -290,7 +291,8 @@ impl Twins {
     }
 }
 
-/// Adds what came of placing an operation to the conflict of where it was placed: `true` if that is a dead end by this alone.
+/// Adds the conflict of a failed alternative to `conflict`. Returns `true` if the remaining alternatives need not be
+/// tried.
 fn learn<M: Model>(conflict: &mut KeySet, known: KeySet, entry: &Entry<'_, M>, for_good: bool) -> bool {
     let is_decided = for_good || !known.meets(entry.keys);
     *conflict = if is_decided { known } else { conflict.with(known).with(entry.keys) };

@@ -1,22 +1,20 @@
 //! The states that a search meets, as numbers.
 //!
-//! A queue that grows has as many values in all its states together as the square of its length. So only some states are kept: those
-//! that were made lately, and of the others a share that gets smaller as there are more. A state that was forgotten is made again
-//! from the last one before it that was kept. That costs little where it happens: a search goes back step by step, and what it makes
-//! again on the way to one state are those that it goes back to next.
+//! The states of a growing queue need quadratic memory. So the cache keeps only the recent states and a shrinking
+//! sample of the others. An evicted state is recomputed from its nearest cached ancestor. That is cheap, because
+//! backtracking visits the recomputed states next.
 
 use std::hash::{Hash, Hasher};
 
 use super::object::Object;
 use crate::base::hash::{FixedHasher, FixedMap};
 
-/// A state, by its place in [`States`].
+/// The index of a state in [`States`].
 pub(super) type StateId = u32;
 
 /// The states met in one search, and the steps between them.
 ///
-/// Applying an operation to a large state (a long string, a map) costs far more than looking up what it
-/// did last time, and a search applies the same one to the same state again and again.
+/// A search repeats the same transitions often, and a lookup is much cheaper than an operation on a large state.
 pub(super) struct States<S> {
     met: Vec<Met<S>>,
     /// 1 + the number of the state in this slot; 0 where it is free. A power of two long.
@@ -25,7 +23,7 @@ pub(super) struct States<S> {
     /// How many words the states have that are kept, and may have.
     kept: u64,
     room: u64,
-    /// Of so many states one is kept for good. A power of two.
+    /// One in `stride` states survives eviction. A power of two.
     stride: u64,
     /// How many words were written and hashed.
     work: u64,
@@ -37,12 +35,12 @@ struct Met<S> {
     state: Option<S>,
     words: u64,
     hash: u64,
-    /// The state before it, and the operation that led from there to it.
+    /// The parent state, and the operation that led from the parent to this state.
     from: (StateId, u32),
 }
 
 impl<S: Eq + Hash> States<S> {
-    /// No state but `init`, which gets the number 0. There is room for states of so many words.
+    /// A cache of `room` words that holds only `init`, with the number 0.
     pub fn new(init: S, room: u64) -> Self {
         let (met, slots) = (Vec::new(), vec![0; 32]);
         let mut states = Self { met, slots, steps: FixedMap::default(), kept: 0, room, stride: 1, work: 0 };
@@ -98,7 +96,7 @@ impl<S: Eq + Hash> States<S> {
         self.met[id as usize].state.as_ref().expect("it was recalled")
     }
 
-    /// Makes a state again if it was forgotten, and those before it back to one that was not.
+    /// Recomputes an evicted state and its evicted ancestors.
     fn recall(&mut self, id: StateId, object: &impl Object<State = S>) {
         let (mut way, mut last) = (Vec::new(), id);
         while self.met[last as usize].state.is_none() {
@@ -129,12 +127,12 @@ impl<S: Eq + Hash> States<S> {
         }
     }
 
-    /// Forgets all states but those that are kept for good. If these are too many, fewer are.
+    /// Evicts all states outside the sample, and thins a sample that is too large.
     fn forget(&mut self) {
         loop {
-            // The first state has none before it.
+            // The initial state cannot be recomputed.
             for id in 1..self.met.len() {
-                // The lower half of a hash says where it is in the table.
+                // The table already uses the lower half of the hash.
                 if !(self.met[id].hash >> 32).is_multiple_of(self.stride) {
                     self.drop(id as StateId);
                 }
@@ -267,7 +265,7 @@ mod tests {
             assert_eq!(*states.get(id, &Growing), (0..length).collect::<Vec<_>>());
             assert!(states.kept <= 2 * room + 61, "{} words", states.kept);
         }
-        // The table finds it although only its hash is there.
+        // The table finds an evicted state by its hash.
         states.steps.clear();
         for number in 0..60 {
             assert_eq!(states.step(ids[number as usize], number, &Growing), Some(ids[number as usize + 1]));

@@ -1,4 +1,4 @@
-//! Hand-written histories, each of which the checker must accept or reject, and what it must say.
+//! Hand-written histories with their expected verdicts and explanations.
 
 use super::models::{Kv, KvMap, KvOp, KvRet, Register, RegisterOp, RegisterRet, Store, StoreOp, StoreRet};
 use super::*;
@@ -71,7 +71,7 @@ fn concurrent_operations_may_take_effect_in_either_order() {
         let [a, b] = writes.clone();
         accept(&[a, b, get(2, "x", 40, 50, value)]);
     }
-    // But two readers must agree on it.
+    // But two readers must agree on the order.
     let [a, b] = writes;
     let (one, other) = (get(2, "x", 40, 50, "a"), get(3, "x", 60, 70, "b"));
     reject(&[a, b, one, other], 70);
@@ -192,7 +192,7 @@ fn the_budget_ends_the_search() {
     assert!(matches!(check::<Kv>(&history, 10_000_000), Verdict::Violation(_)));
     assert!(matches!(check::<Kv>(&history[..1], 0), Verdict::Exhausted { steps: 0, .. }));
 
-    // A violation elsewhere outweighs it.
+    // A violation in another part outweighs an undecided part.
     let with = |at| match check::<Kv>(&[&history[..], &[get(0, "z", 0, at, "?")]].concat(), 20) {
         Verdict::Violation(violation) => violation,
         other => panic!("the violation of z was missed: {other:?}"),
@@ -201,7 +201,7 @@ fn the_budget_ends_the_search() {
     assert_eq!((violation.part.as_str(), violation.at), ("key z", 400));
     assert!(violation.steps > 20);
 
-    // The smallest part comes first, and of the others only what came before its violation is looked at.
+    // The smallest part comes first, and the other parts are checked only up to its violation.
     let violation = with(7);
     assert_eq!((violation.part.as_str(), violation.at, violation.steps), ("key z", 7, 1));
 }
@@ -221,7 +221,7 @@ fn and_nonsense(before: impl IntoIterator<Item = KvOperation>) -> Vec<KvOperatio
 
 #[test]
 fn reads_that_fit_are_placed_for_good() {
-    // Otherwise each set of them would be tried: 2^20.
+    // Otherwise all 2^20 subsets would be tried.
     let history = and_nonsense((0..20).map(|process| get(process, "x", 0, 100, "")));
     assert!(steps_to_reject::<Kv>(&history) < 200);
 }
@@ -231,7 +231,7 @@ fn open_operations_are_tried_last_and_not_where_they_change_nothing() {
     let open = |value: &str| (0..20).map(|process| put(process, "x", value, 0, Outcome::Unknown)).collect::<Vec<_>>();
     let done = [append("x", "a", 10, done(20)), get(1, "x", 30, 40, "a")];
     assert_eq!(check::<Kv>(&[&open("b")[..], &done].concat(), BUDGET), Verdict::Linearizable { steps: 2 });
-    // Each set of them would be tried.
+    // Otherwise all subsets would be tried.
     assert!(steps_to_reject::<Kv>(&and_nonsense(open(""))) < 200);
 }
 

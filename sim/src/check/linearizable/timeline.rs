@@ -1,4 +1,4 @@
-//! What is still to be placed, and what that says of the next step.
+//! The unplaced operations in order of time, and the lookahead over them.
 
 use std::cell::Cell;
 
@@ -14,7 +14,7 @@ const LOOK_AHEAD: usize = 512;
 /// The number of invocations and completions that a long search inspects to find more such reads.
 const LONG_LOOK_AHEAD: usize = 64;
 
-/// How many nodes are looked at in the time that it takes to see whether an operation fits a state.
+/// The cost of trying an operation in a state, in visited list nodes.
 const TRY: u64 = 8;
 
 /// The invocations and completions of the operations not yet placed, in order of time.
@@ -31,7 +31,7 @@ pub(super) struct Timeline {
     completed: u32,
     /// All operations.
     operations: u32,
-    /// How many nodes were looked at to see what a step would lead to.
+    /// The number of list nodes that lookahead has visited.
     looked_at: Cell<u64>,
 }
 
@@ -141,8 +141,8 @@ impl Timeline {
         node
     }
 
-    /// Whether the next operation to complete that [tells](Object::tells) of the state and that `placed` concerns could not return
-    /// what it did any more, if that led to `state`; or, in a long search, one of those soon after it.
+    /// Whether placing `placed`, which leads to `state`, makes the result of the next relevant [read](Object::tells)
+    /// impossible. A long search also tests some later reads.
     pub fn hides_a_read<M: Model, O: Object>(
         &self,
         placed: u32,
@@ -162,7 +162,7 @@ impl Timeline {
         telling(LOOK_AHEAD).next().is_some_and(is_hidden) || is_long && telling(LONG_LOOK_AHEAD).skip(1).any(is_hidden)
     }
 
-    /// Whether it matters that `placed`, which is open, leads from one state to another.
+    /// Whether the state change by the open operation `placed` can affect a later operation.
     pub fn matters<M: Model, O: Object>(
         &self,
         placed: u32,
@@ -174,7 +174,7 @@ impl Timeline {
         let by = &entries[placed as usize];
         let until = match self.coming(placed, entries, object, |read| object.is_read(read), LOOK_AHEAD).next() {
             Some(read) => self.time[read as usize],
-            // There is none, or it is too far away to tell.
+            // No read follows within the lookahead.
             None if self.chain(self.completed_head()).nth(LOOK_AHEAD).is_none() => u64::MAX,
             None => return true,
         };
@@ -204,7 +204,7 @@ impl Timeline {
         false
     }
 
-    /// The completions of the next such operations to complete that `by` concerns, as far as so many nodes ahead.
+    /// The completions of the next matching operations that `by` concerns, within a bounded lookahead.
     fn coming<'a, M: Model>(
         &'a self,
         by: u32,
@@ -227,8 +227,8 @@ impl Timeline {
         until(self.completed_head()).chain(until(self.open_head())).filter(|&node| self.is_invocation(node))
     }
 
-    /// The conflict of a dead end where nothing fits `state`: the keys of the operation that must come next, and of what else
-    /// could have come before it. `conflict` is that of the operations that were tried and led no further.
+    /// The conflict of a dead end in `state`: the keys of the operation that must come next, and of its possible
+    /// predecessors. `conflict` comes from the failed alternatives.
     pub fn conflict<M: Model, O: Object>(
         &self,
         entries: &[Entry<'_, M>],
@@ -242,8 +242,8 @@ impl Timeline {
         if !next.keys.is_wide() {
             conflict = conflict.with(next.keys);
         }
-        // An operation on one key was kept out by that key. One on several may be by any of them, so it adds what is needed to
-        // keep it out where it has to do with the conflict; and that may bring the next one in.
+        // A single-key operation was ruled out by its key. A multi-key operation that touches the conflict adds the
+        // keys that rule it out. Those keys may touch further operations, so the loop runs to a fixed point.
         let mut before = None;
         while has_wide && before != Some(conflict) {
             before = Some(conflict);
@@ -257,7 +257,7 @@ impl Timeline {
                         (true, Some(_)) if states.step(state, number, object).is_none() => {
                             object.refused_by(states.get(state, object), number as usize).and(entry.keys)
                         }
-                        // What it led to is in the conflict already.
+                        // The conflict already includes the result of this alternative.
                         (true, _) => conflict,
                         _ => entry.keys,
                     };
@@ -274,7 +274,7 @@ impl Timeline {
         conflict
     }
 
-    /// What is linked behind a list's head, in order.
+    /// The nodes of the list with this head, in order.
     fn chain(&self, head: u32) -> impl Iterator<Item = u32> + Clone + '_ {
         let first = self.next[head as usize];
         let next = |&node: &u32| {
@@ -292,7 +292,7 @@ impl Timeline {
         }
     }
 
-    /// Puts operation `number` back; the last one taken out goes first.
+    /// Links operation `number` again. Calls must come in the reverse order of `lift`.
     pub fn unlift(&mut self, number: u32) {
         if number < self.completed {
             self.relink(self.operations + number);

@@ -1,7 +1,7 @@
 //! Cycles of dependencies: no order of the transactions explains them.
 //!
-//! Each isolation level forbids cycles of a certain form ([`Form`]). Strongly connected components tell for each form whether there is a
-//! cycle, in linear time. Then a short one is searched for, since a reader has to follow it.
+//! Each isolation level forbids cycles of a certain [`Form`]. Strongly connected components detect each form in linear
+//! time. A search then finds a short cycle for the explanation.
 
 use std::collections::VecDeque;
 
@@ -44,7 +44,7 @@ impl Form {
     }
 }
 
-/// For each level that a cycle violates, one that it forbids.
+/// Finds a forbidden cycle for each violated level.
 pub(super) fn find(index: &Index, graph: &Graph, budget: u64) -> Vec<Found> {
     let widest = FORMS[4].walks(Order::RealTime);
     let suspects = Components::find(graph, widest, &|_| true);
@@ -66,7 +66,7 @@ pub(super) fn find(index: &Index, graph: &Graph, budget: u64) -> Vec<Found> {
     found
 }
 
-/// A short cycle of such walks. There is one.
+/// A short cycle of such walks. The caller knows that a cycle exists.
 fn shortest(index: &Index, graph: &Graph, walks: Walks, components: &Components, order: Order, budget: u64) -> Found {
     let mut search =
         Search { graph, walks, components, steps: 0, before: vec![None; 2 * graph.nodes()], reached: Vec::new() };
@@ -108,7 +108,7 @@ struct Search<'g> {
     walks: Walks,
     components: &'g Components,
     steps: u64,
-    /// The state before each that was reached, and the edge between them.
+    /// The predecessor of each reached state, with the edge from it.
     before: Vec<Option<(State, Kind)>>,
     reached: Vec<State>,
 }

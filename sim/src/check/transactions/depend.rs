@@ -18,7 +18,7 @@ pub(super) fn dependencies(index: &Index) -> Graph {
 }
 
 fn lists(index: &Index, edges: &mut Edges) {
-    // Who has read all that is known of a list, by key: whatever else is written to it comes later.
+    // By key, the transactions that read the longest known list. All unread writes come after them.
     let mut readers: Vec<(KeyId, (Node, Kind))> = Vec::new();
     let mut late: Vec<(KeyId, Node)> = Vec::new();
     for (node, transaction) in index.committed() {
@@ -58,14 +58,14 @@ fn lists(index: &Index, edges: &mut Edges) {
     each_key(readers, late, |sources, targets| edges.add_all(sources, targets));
 }
 
-/// A version of a register, and who has to do with it.
+/// A version of a register: its key and its value.
 type Version = (KeyId, Option<Value>);
 
 fn registers(index: &Index, edges: &mut Edges) {
     let mut readers: Vec<(Version, (Node, Kind))> = Vec::new();
     let mut writers: Vec<(Version, Node)> = Vec::new();
     for (node, transaction) in index.committed() {
-        // What it has read, as far as the loop is, and not written since.
+        // The versions that the transaction has read so far and not overwritten.
         let mut last: Vec<Version> = Vec::new();
         for access in &transaction.accesses {
             match access {
@@ -83,7 +83,7 @@ fn registers(index: &Index, edges: &mut Edges) {
                 }
                 Access::Write { key, .. } => {
                     let key = index.id(*key);
-                    // Every write comes after the state without a value, and after what its transaction has read.
+                    // Every write follows the initial state and the version that its transaction has read.
                     writers.push(((key, None), node));
                     writers.extend(last.iter().filter(|(of, _)| *of == key).map(|version| (*version, node)));
                     last.retain(|(of, _)| *of != key);

@@ -30,7 +30,7 @@ pub(super) enum Phenomenon {
 }
 
 impl Phenomenon {
-    /// As Adya, Elle and Bailis have it.
+    /// The name in Adya, Elle and Bailis.
     fn name(self) -> &'static str {
         match self {
             Phenomenon::Duplicate => "duplicate-value",
@@ -52,7 +52,7 @@ impl Phenomenon {
         }
     }
 
-    /// What the name means.
+    /// The meaning of the name.
     fn title(self) -> &'static str {
         match self {
             Phenomenon::Duplicate => "a value is there twice",
@@ -74,7 +74,7 @@ impl Phenomenon {
         }
     }
 
-    /// The isolation levels that forbid it. `is_phantom` tells whether it needs a key that a scan did not find.
+    /// Whether `level` forbids the phenomenon. `is_phantom` means that it involves a key which a scan did not find.
     fn is_forbidden_by(self, level: Isolation, is_phantom: bool) -> bool {
         use Isolation::{MonotonicAtomicView, ReadCommitted, RepeatableRead, Serializable};
         match self {
@@ -110,14 +110,14 @@ pub(super) struct Step {
 #[derive(Clone, Debug)]
 pub(super) struct Found {
     pub phenomenon: Phenomenon,
-    /// The weakest order that it needs.
+    /// The weakest order under which the anomaly exists.
     pub order: Order,
     /// The transactions; of a cycle, each comes before the next, and the last before the first.
     pub steps: Vec<Step>,
-    /// What it is about, if it is no cycle.
+    /// The key of an anomaly without a cycle.
     pub key: Key,
     pub value: Value,
-    /// Whether it needs a key that a scan did not find.
+    /// Whether the anomaly involves a key that a scan did not find.
     pub is_phantom: bool,
 }
 
@@ -150,16 +150,16 @@ impl Found {
     }
 }
 
-/// What an anomaly is.
+/// The kind of an anomaly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Id(Phenomenon, Order, bool);
 
-/// An anomaly: what no order of transactions explains that the forbidden levels allow.
+/// A pattern of transactions that some isolation levels forbid.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Anomaly {
     /// When the last of its transactions was committed, in nanoseconds.
     pub at: u64,
-    /// Its transactions, by their places in the history.
+    /// The indexes of the transactions in the history.
     pub transactions: Vec<usize>,
     /// The anomaly in a few lines.
     pub explanation: String,
@@ -169,7 +169,7 @@ pub struct Anomaly {
 }
 
 impl Anomaly {
-    /// Its usual name: `G-single`, `lost-update`, `G2-item-realtime`.
+    /// The usual name: `G-single`, `lost-update`, `G2-item-realtime`.
     pub fn name(&self) -> String {
         let order = match self.found.1 {
             Order::Any => "",
@@ -263,7 +263,7 @@ impl Words<'_> {
         format!("{}, {} {end}: {accesses}", (self.name)(transaction.process), Stamp(transaction.invoked))
     }
 
-    /// What an anomaly without a cycle is about.
+    /// Describes an anomaly without a cycle.
     fn plain(&self) -> String {
         let (key, value) = (self.found.key, self.found.value);
         match self.found.phenomenon {
@@ -307,7 +307,7 @@ impl Words<'_> {
         }
     }
 
-    /// What a transaction has read: the last value of each list or register.
+    /// The versions that a transaction has read: the last value of each list or register.
     fn versions(&self, node: Node) -> Vec<(Key, Option<Value>)> {
         let mut versions = Vec::new();
         for access in &self.index.history[node as usize].accesses {

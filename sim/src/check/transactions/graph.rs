@@ -3,24 +3,24 @@
 /// Why the first of two transactions comes before the second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
-    /// The second one overwrites what the first wrote: a write dependency (ww).
+    /// A write dependency (ww): the target overwrites a write of the source.
     Writes,
-    /// The second one reads what the first wrote: a read dependency (wr).
+    /// A read dependency (wr): the target reads a write of the source.
     Reads,
-    /// The second one overwrites what the first read: an anti-dependency (rw).
+    /// An anti-dependency (rw): the target overwrites a version that the source read.
     Overwrites,
-    /// The second one writes a key that the first did not find in a scan: a predicate anti-dependency.
+    /// A predicate anti-dependency: the target writes a key that a scan of the source did not find.
     Appears,
     /// One process executed both.
     Session,
-    /// The first one was committed before the second began.
+    /// The source committed before the target began.
     RealTime,
     /// The end of a dependency that is spread over several edges.
     Goes,
 }
 
 impl Kind {
-    /// Whether it is an anti-dependency.
+    /// Whether the edge is an anti-dependency.
     pub fn is_anti(self) -> bool {
         matches!(self, Kind::Overwrites | Kind::Appears)
     }
@@ -200,7 +200,7 @@ struct Tarjan<'g> {
     walks: Walks,
     /// When each state was reached, from 1; 0 if it was not.
     order: Vec<u32>,
-    /// The earliest open state that can be reached from it; `CLOSED` when its component is known.
+    /// Tarjan's lowlink of each state; `CLOSED` when the state's component is known.
     low: Vec<u32>,
     next: u32,
     open: Vec<State>,

@@ -17,7 +17,7 @@ pub(super) struct Write {
     pub is_seen: bool,
 }
 
-/// A history, with what its reads say about the order of writes.
+/// A history with the version order that its reads imply.
 pub(super) struct Index<'h> {
     pub history: &'h [Transaction],
     ids: FixedMap<Key, KeyId>,
@@ -27,9 +27,9 @@ pub(super) struct Index<'h> {
     names: Vec<Key>,
     /// The longest read of each key's list, and the transaction that read it.
     pub orders: Vec<(&'h [Value], Node)>,
-    /// How many values of each order, from the first, somebody wrote.
+    /// For each order, the length of the prefix whose values have a writer.
     written: Vec<usize>,
-    /// Whether some transaction read a list of the key that its order does not begin with. Where none did, nobody has to compare again.
+    /// For each key, whether some read is no prefix of its order. The reads of other keys need no second comparison.
     is_odd: Vec<bool>,
     /// The writes of each key by their values, in order.
     writes: Vec<Vec<(Value, Write)>>,
@@ -87,7 +87,7 @@ impl<'h> Index<'h> {
         self.ids[&key]
     }
 
-    /// Who wrote a value, if somebody did.
+    /// The write of a value, if any.
     pub fn write(&self, key: KeyId, value: Value) -> Option<&Write> {
         let writes = &self.writes[key as usize];
         writes.binary_search_by_key(&value, |(value, _)| *value).ok().map(|at| &writes[at].1)
@@ -120,7 +120,7 @@ impl<'h> Index<'h> {
         }
     }
 
-    /// Numbers the keys, and notes who wrote what.
+    /// Numbers the keys and indexes the writes.
     fn read_history(&mut self) {
         // The last transaction that wrote each key, as far as the loop is: from the end of each transaction to its beginning.
         let mut last: Vec<Node> = Vec::new();
@@ -236,7 +236,7 @@ impl<'h> Index<'h> {
         }
     }
 
-    /// Judges what a committed transaction has read.
+    /// Checks the reads of a committed transaction.
     fn judge(&mut self, reader: Node) {
         let transaction = &self.history[reader as usize];
         if !matches!(transaction.status, Status::Committed { .. }) {
@@ -300,7 +300,7 @@ impl<'h> Index<'h> {
         }
     }
 
-    /// A transaction reads only what is committed, and its own writes.
+    /// A transaction may read only committed writes and its own writes.
     fn judge_version(&mut self, reader: Node, id: KeyId, value: Value) {
         let Some(&Write { by, is_final, .. }) = self.write(id, value) else { return };
         if by == reader {

@@ -5,14 +5,14 @@ use std::fmt::{self, Display};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// What concurrent transactions may see of each other. Each level allows less than those before, except that repeatable read and
-/// snapshot isolation do not imply each other.
+/// An isolation level. Each level is stronger than the preceding levels, except that repeatable read and snapshot
+/// isolation are incomparable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Isolation {
     /// Writes of different transactions are not interleaved (Adya, PL-1).
     ReadUncommitted,
-    /// Transactions read only what is committed, in its final version (PL-2).
+    /// Transactions read only the final writes of committed transactions (PL-2).
     ReadCommitted,
     /// A transaction that has seen one write of another one sees all its writes from then on (Bailis et al., "Highly Available
     /// Transactions", VLDB 2014).
@@ -32,7 +32,7 @@ impl Isolation {
         Level { isolation: self, order }
     }
 
-    /// Whether each history that it allows is allowed by `other`, too.
+    /// Whether this level is at least as strong as `other`.
     fn implies(self, other: Isolation) -> bool {
         self >= other && (self, other) != (Isolation::SnapshotIsolation, Isolation::RepeatableRead)
     }
@@ -53,7 +53,7 @@ impl Isolation {
 pub enum Order {
     /// None.
     Any,
-    /// The order of each process: it sees what it did before ("strong session").
+    /// Process order: a transaction sees the earlier transactions of its process ("strong session").
     Session,
     /// Real time: a transaction sees all that was committed before it began ("strong", or "strict" serializability).
     RealTime,
@@ -62,9 +62,9 @@ pub enum Order {
 /// An isolation level, with the order that it respects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Level {
-    /// What transactions may see of each other.
+    /// The isolation of concurrent transactions.
     pub isolation: Isolation,
-    /// Which order they respect.
+    /// The order that transactions must respect.
     pub order: Order,
 }
 

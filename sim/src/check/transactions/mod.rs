@@ -15,7 +15,7 @@
 //! - Of *registers* ([`Access::Write`], [`Access::Read`]) a read tells one value. The order of two writes is known only if the second
 //!   transaction has read what the first wrote, so there are violations that the checker cannot see.
 //!
-//! What it reports is a violation in any case.
+//! The checker has no false positives.
 //!
 //! # Steps
 //!
@@ -70,7 +70,7 @@ pub type Key = u64;
 /// A value, unique among those that are written to its key.
 pub type Value = u64;
 
-/// An access of a transaction to its data. The result of a read is `None` if nobody knows it.
+/// A read or write of a transaction. The result of a read is `None` if it is unknown.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Access {
     /// Appends a value to the list of a key.
@@ -87,13 +87,13 @@ pub enum Access {
         /// All values, oldest first.
         found: Option<Vec<Value>>,
     },
-    /// Reads the lists of all keys in a range that have one.
+    /// Reads all non-empty lists in a range of keys.
     Scan {
         /// The first key of the range.
         from: Key,
         /// The first key after the range.
         to: Key,
-        /// The keys in order, each with its values, which are at least one.
+        /// The keys in order, each with its non-empty list.
         found: Option<Vec<(Key, Vec<Value>)>>,
     },
     /// Replaces the value of a register.
@@ -122,7 +122,7 @@ impl Access {
     }
 }
 
-/// As Jepsen writes it, but for its keywords: `["append", 3, 1]`, `["r", 3, [1, 2]]`, `["w", 4, 5]`.
+/// Jepsen's notation, with strings for keywords: `["append", 3, 1]`, `["r", 3, [1, 2]]`, `["w", 4, 5]`.
 impl Debug for Access {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut list = f.debug_list();
@@ -158,31 +158,32 @@ impl Display for Access {
 /// A transaction of a history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Transaction {
-    /// The process that executed it. A process executes one transaction after another.
+    /// The executing process. A process executes one transaction at a time.
     pub process: u32,
     /// The time of the invocation, in nanoseconds.
     pub invoked: u64,
-    /// What it did, in order.
+    /// The reads and writes, in order.
     pub accesses: Vec<Access>,
-    /// How it ended.
+    /// The outcome.
     pub status: Status,
 }
 
 /// How a transaction ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Status {
-    /// It is committed.
+    /// The transaction committed.
     Committed {
         /// The time of the completion, in nanoseconds.
         at: u64,
     },
-    /// It is aborted: none of its writes has an effect.
+    /// The transaction aborted, and its writes have no effect.
     Aborted,
-    /// It may be committed or aborted, now or later. It counts as committed if a committed transaction has read a write of it.
+    /// The outcome is unknown. The transaction counts as committed if a committed transaction has read one of its
+    /// writes.
     Unknown,
 }
 
-/// What [`check`] found.
+/// The result of [`check`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Report {
     /// The anomalies: the most severe of each kind of order first.
@@ -215,18 +216,18 @@ pub(crate) fn check_of(history: &[Transaction], name: &dyn Fn(u32) -> String, bu
     let graph = depend::dependencies(&index);
     let mut found = index.anomalies.clone();
     found.extend(cycles::find(&index, &graph, budget));
-    // Stable: what was found first stays first among equals.
+    // The sort is stable, so anomalies of equal rank stay in order of discovery.
     found.sort_by_key(explain::Found::rank);
     Report { anomalies: found.into_iter().map(|found| found.explain(&index, name)).collect() }
 }
 
-/// A client operation: a transaction whose accesses are known when it begins. Its result is the same accesses with what the reads
-/// found.
+/// A client operation: a transaction whose accesses are known in advance. It returns the same accesses with the results
+/// of the reads.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Txn {
     /// The level that the client asks for.
     pub level: Level,
-    /// What it does, in order. Reads have no results yet.
+    /// The reads and writes, in order. Reads have no results yet.
     pub accesses: Vec<Access>,
 }
 

@@ -1,4 +1,4 @@
-//! Anomalies of two transactions that have a name of their own. Each implies a cycle, and says more than that.
+//! Named anomalies of two transactions. Each implies a cycle, but is more specific.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ pub(super) fn find(index: &Index, is_suspect: &dyn Fn(Node) -> bool) -> Vec<Foun
 fn lost_update(index: &Index, is_suspect: &dyn Fn(Node) -> bool) -> Option<Found> {
     let mut updated: BTreeMap<(KeyId, Option<Value>), (Node, bool)> = BTreeMap::new();
     for (node, transaction) in index.committed().filter(|(node, _)| is_suspect(*node)) {
-        // What it has read, and whether a scan did not find the key.
+        // The versions read, each with whether a scan did not find the key.
         let mut seen: Vec<(KeyId, Option<Value>, bool)> = Vec::new();
         for access in &transaction.accesses {
             index.each_list(access, |read| seen.push((read.key, read.list.last().copied(), read.is_missing)));
@@ -37,7 +37,7 @@ fn lost_update(index: &Index, is_suspect: &dyn Fn(Node) -> bool) -> Option<Found
     None
 }
 
-/// A transaction has read one write of another, and later does not see another write of it.
+/// A transaction observes one write of another transaction, and later misses a second write of that transaction.
 fn vanished(index: &Index, is_suspect: &dyn Fn(Node) -> bool) -> Option<Found> {
     for (node, transaction) in index.committed().filter(|(node, _)| is_suspect(*node)) {
         let mut observed: Vec<Node> = Vec::new();

@@ -15,12 +15,12 @@ use super::*;
 
 const KEYS: std::ops::Range<Key> = 1..3;
 
-/// What a store does about isolation.
+/// The isolation mechanism of a store.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Store {
     /// Nothing: each access sees and changes the only state.
     Shared,
-    /// Reads come from a snapshot, writes are applied at the end; nobody looks for conflicts.
+    /// Reads come from a snapshot, and writes are applied at the end without conflict detection.
     Snapshots,
     /// Reads come from the state, writes are applied at the end.
     Deferred,
@@ -28,7 +28,7 @@ enum Store {
 
 type Lists = BTreeMap<Key, Vec<Value>>;
 
-/// What a transaction is to do, how it ends, and its process.
+/// The accesses, the outcome and the process of a transaction.
 type Plan = (Vec<(u8, Key)>, u8, u32);
 
 /// A transaction that is being made.
@@ -144,7 +144,7 @@ fn forget(access: &mut Access) {
     }
 }
 
-/// Whether a transaction returns what it read when it is executed in this state, and the state after it.
+/// Executes a transaction in `state`. Returns the next state if the reads match.
 fn execute(state: &Lists, transaction: &Transaction) -> Option<Lists> {
     let mut state = state.clone();
     for access in &transaction.accesses {
@@ -204,7 +204,7 @@ fn is_serializable(history: &[Transaction], order: Order) -> bool {
     choices(history).iter().any(|choice| extend(&Lists::new(), choice, order))
 }
 
-/// A start or a commit: some order of all of them explains the history.
+/// Whether some order of all starts and commits explains the history.
 fn is_snapshot_isolated(history: &[Transaction], order: Order) -> bool {
     struct Search<'a> {
         all: &'a [&'a Transaction],
@@ -374,7 +374,7 @@ fn histories(registers: bool, of: std::ops::Range<usize>) -> impl Strategy<Value
         .prop_map(move |(store, plans, turns)| history(store, registers, plans, turns))
 }
 
-/// Calls `judge` with so many histories, and returns how often each level was violated and how often not.
+/// Calls `judge` with `cases` histories, and returns how often each level was violated and satisfied.
 fn compare(cases: u32, histories: impl Strategy<Value = Vec<Transaction>>, is_exact: bool) {
     let config = Config { cases, failure_persistence: None, ..Config::default() };
     let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &[7; 32]);

@@ -1,4 +1,4 @@
-//! All mistakes are shown at once, each once, in the order of the file, and nothing that only follows from them.
+//! All mistakes are reported together, in the order of the file, without duplicates or follow-up errors.
 
 use super::warnings::System;
 use super::{FULL, HEADER};
@@ -80,7 +80,7 @@ fn everything_is_said_at_once() {
     assert!(places.is_sorted());
 }
 
-/// One mistake, one error: nothing follows from it.
+/// A mistake causes no follow-up error.
 #[test]
 fn one_mistake_is_one_error() {
     let fault = |lines: &str| format!("{HEADER}[[fault]]\n{lines}\n");
@@ -126,7 +126,7 @@ fn one_mistake_is_one_error() {
     }
 }
 
-/// What one mistake hides is not what stands beside it.
+/// A mistake does not hide its neighbours.
 #[test]
 fn independent_mistakes_are_all_said() {
     let two = [

@@ -15,7 +15,7 @@ fn lines(plan: &Plan) -> String {
 
 #[test]
 fn draws_are_pinned() {
-    // A change here is a change of what every seed means.
+    // A change of this snapshot changes the run of every seed.
     let plans: Vec<String> = [1, 42].iter().map(|&seed| lines(&scenario(FULL).plan(seed).unwrap())).collect();
     let plans = plans.join("\n\n");
     insta::assert_snapshot!(plans);

@@ -1,4 +1,4 @@
-//! The gallery of errors: every kind of mistake, and what is said about it.
+//! The gallery of errors: every kind of mistake with its message.
 
 use super::{HEADER, description, nodes, scenario};
 use crate::base::document::{from_value, with_span};
@@ -178,7 +178,7 @@ fn triggers() {
     insta::assert_snapshot!(said);
 }
 
-/// What a fault does, and to whom.
+/// Faults and their targets.
 #[test]
 fn actions() {
     let said = faults(&[
@@ -230,7 +230,7 @@ fn actions() {
     insta::assert_snapshot!(said);
 }
 
-/// Disks, and what a fault does to them.
+/// Disks and disk faults.
 #[test]
 fn disks() {
     let mut said = with_header(&[

@@ -104,7 +104,7 @@ fn a_frozen_file_is_the_same_plan_with_any_seed() {
                 assert_eq!(read.map(|targets| -> Vec<String> { named(&targets) }), fault.fault);
             }
             check(&again, &replayed, &description(), &nodes()).unwrap();
-            // Freezing what is frozen changes nothing.
+            // Freezing is idempotent.
             assert_eq!(again.plan(0).unwrap().frozen, Some(frozen()));
         }
     }

@@ -1,4 +1,4 @@
-//! Tests of scenario files as a whole: what is accepted, what is said about the rest, what a seed makes of them.
+//! Tests of whole scenario files: validation, diagnostics and draws.
 
 mod at_once;
 mod draws;
@@ -13,7 +13,7 @@ mod warnings;
 use super::Scenario;
 use crate::system::{Cluster, Description, EventInfo, NodeSpec};
 
-/// The least that a scenario must say.
+/// The smallest valid scenario.
 const HEADER: &str = "[system]\nname = \"primary_backup\"\n";
 
 /// A scenario with something of everything.

@@ -1,5 +1,5 @@
-//! Whatever is done to a scenario, it is right or there are errors that say where: no panic, no caret out of the file, nothing
-//! twice, and not without end.
+//! A mutated scenario is valid or has well-formed errors: no panic, no span outside the file, no duplicates, and a
+//! bounded number.
 
 use std::fs;
 use std::path::PathBuf;
@@ -11,7 +11,7 @@ use super::warnings::System;
 use super::{FULL, HEADER, description, nodes};
 use crate::scenario::{Draft, Scenario, ScenarioError, Source, check, examine};
 
-/// No more than this is shown of one scenario: a limit of the reader, and of draws, rules and names beside it.
+/// A bound on the errors of one scenario, from all stages together.
 const MOST_ERRORS: usize = 500;
 
 fn judge(source: Source) -> Result<(), TestCaseError> {
@@ -86,7 +86,7 @@ fn changes() -> impl Strategy<Value = Vec<Change>> {
     prop::collection::vec((any::<bool>(), 0u8..5, any::<usize>(), any::<usize>()), 1..4)
 }
 
-/// A change of what a value is, so that the text is still TOML: the mistakes that people make.
+/// Replaces a value and keeps the text valid TOML, as typical mistakes do.
 fn retype(source: &str, at: usize, value: &str) -> String {
     let places: Vec<usize> = source.match_indices("= ").map(|(at, _)| at + 2).collect();
     let Some(&start) = places.get(at % places.len().max(1)) else { return source.to_owned() };

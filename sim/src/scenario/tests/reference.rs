@@ -35,7 +35,7 @@ fn every_fault_has_an_example() {
         assert!(inline.iter().any(|code| code.starts_with(&format!("do = {{ {name} = "))), "no example of {name}");
     }
     for code in inline {
-        // What takes time says how long.
+        // A swizzle needs a duration.
         let lasts = if code.contains("swizzle") { "for = \"2s\"\n" } else { "" };
         scenario(&format!("{HEADER}[[fault]]\nat = \"1s\"\n{lasts}{code}\n"));
     }
@@ -49,7 +49,7 @@ fn the_defaults_are_the_real_ones() {
     assert_eq!(*scenario(&whole(example)).plan(0).unwrap().network.get_ref(), LinkConfig::default());
     let example = fences().find(|example| example.starts_with("[disk]\nread")).expect("an example with all of [disk]");
     assert_eq!(scenario(&whole(example)).plan(0).unwrap().disk, DiskConfig::default());
-    // All of it: what is left out has its default too.
+    // The reference must list every key with its default.
     let keys = toml::Table::try_from(DiskConfig::default()).unwrap();
     assert!(keys.keys().all(|key| example.contains(&format!("\n{key} = "))), "{keys}");
 }

@@ -1,4 +1,4 @@
-//! The gallery of warnings, and what is none.
+//! The gallery of warnings, and similar scenarios that must get none.
 
 use std::rc::Rc;
 
@@ -13,7 +13,7 @@ use crate::scenario::{Draft, Level, ScenarioError, Source, examine};
 use crate::system::Selector;
 use crate::{Client, Cluster, Manifest};
 
-/// A system that is only asked what it is.
+/// A system that is described but never run.
 pub(super) struct System;
 
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]

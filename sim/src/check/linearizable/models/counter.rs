@@ -16,19 +16,19 @@ pub struct Counter;
 pub enum CounterOp {
     /// Returns the count: [`CounterRet::Value`].
     Read,
-    /// Adds to it: [`CounterRet::Done`].
+    /// Adds to the counter: [`CounterRet::Done`].
     Add {
         /// How much; less than zero to subtract.
         by: i64,
     },
-    /// Adds to it, and returns what it was before: [`CounterRet::Value`].
+    /// Adds to the counter and returns the previous value: [`CounterRet::Value`].
     FetchAdd {
         /// How much; less than zero to subtract.
         by: i64,
     },
 }
 
-/// What a [`CounterOp`] returned.
+/// The result of a [`CounterOp`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum CounterRet {
     /// A read or a fetch-and-add: the count.
@@ -90,7 +90,7 @@ impl Foresight for Counter {
         !matches!(op, CounterOp::Add { .. })
     }
 
-    /// All that is added at most, and all that is subtracted, are the bounds of what it may come to.
+    /// The sums of all positive and of all negative additions bound the reachable values.
     fn may_return<'a>(
         state: &i64,
         _: &CounterOp,
@@ -104,7 +104,7 @@ impl Foresight for Counter {
                 *if *by < 0 { &mut least } else { &mut most } += i128::from(*by);
             }
         }
-        // Where it may wrap around, it may come to anything.
+        // A counter that may wrap around can reach any value.
         i64::try_from(least).is_err() || i64::try_from(most).is_err() || (least..=most).contains(&i128::from(*value))
     }
 }

@@ -19,7 +19,7 @@ pub struct Keyed<M>(PhantomData<M>);
 pub struct At<O> {
     /// Which object.
     pub key: String,
-    /// The operation on it.
+    /// The operation on the object.
     pub op: O,
 }
 

@@ -33,20 +33,20 @@ pub enum KvOp {
     Append {
         /// Whose value.
         key: String,
-        /// What is added.
+        /// The text to append.
         value: String,
     },
 }
 
 impl KvOp {
-    /// The key that it is about.
+    /// The key that the operation accesses.
     pub fn key(&self) -> &str {
         let (KvOp::Get { key } | KvOp::Put { key, .. } | KvOp::Append { key, .. }) = self;
         key
     }
 }
 
-/// What a [`KvOp`] returned.
+/// The result of a [`KvOp`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum KvRet {
     /// A get: the value, empty where there is none.
@@ -115,7 +115,7 @@ fn act<'a>(op: &'a KvOp, ret: Option<&'a KvRet>) -> Act<'a> {
     }
 }
 
-/// The map of a [`Kv`] as one object. Slower than that; it shows what partition by key is worth.
+/// The map of a [`Kv`] as one object. It is slower to check, and shows the benefit of partitioning by key.
 pub struct KvMap;
 
 impl Model for KvMap {

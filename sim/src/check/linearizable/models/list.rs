@@ -28,9 +28,9 @@ pub enum ListOp {
         /// The value.
         value: i64,
     },
-    /// Adds a value before another one: [`ListRet::Done`].
+    /// Inserts a value at an index: [`ListRet::Done`].
     Insert {
-        /// How many values come before it; at the end if there are not so many.
+        /// The index; an index beyond the end appends.
         at: usize,
         /// The value.
         value: i64,
@@ -39,7 +39,7 @@ pub enum ListOp {
     Pop,
 }
 
-/// What a [`ListOp`] returned.
+/// The result of a [`ListOp`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum ListRet {
     /// A read: all values.
@@ -123,7 +123,7 @@ fn needs(_: &ListOp, ret: &ListRet) -> Option<String> {
 }
 
 impl Foresight for List {
-    /// A list that is only appended to begins with what it is now.
+    /// If only appends follow, the current list is a prefix of every later list.
     fn may_return<'a>(
         state: &Vec<i64>,
         _: &ListOp,
@@ -135,15 +135,15 @@ impl Foresight for List {
     }
 }
 
-/// A value, by the operation that added it; one that nobody found is [`UNSEEN`].
+/// A value, identified by the operation that added it. A value that no operation observed is [`UNSEEN`].
 type Added = u32;
 
 const UNSEEN: Added = u32::MAX;
 
-/// What was found and nobody added.
+/// A value that was observed but never added.
 const NOBODYS: Added = u32::MAX - 1;
 
-/// What an operation does, and what it found.
+/// An operation with its result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Step {
     Read(Option<Vec<Added>>),
@@ -152,15 +152,14 @@ enum Step {
     Pop(Option<Option<Added>>),
 }
 
-/// The operations on a list to which each value was added once, as a search sees them: what was found tells in which order values
-/// came and went.
+/// The operations on a list with unique values. Their results reveal the order in which values were added and removed.
 struct Tracked {
     steps: Vec<Step>,
     /// For each operation that adds a value the completed ones that found it in the list, the last one first.
     found_by: Vec<Vec<u32>>,
-    /// For each operation that adds a value what must come before it.
+    /// The required predecessors of each operation that adds a value.
     after: Vec<Vec<u32>>,
-    /// Something was found that nobody added.
+    /// A value was observed but never added.
     is_impossible: bool,
 }
 
@@ -203,7 +202,7 @@ impl Tracked {
         }
         for &adds in added.values() {
             let Some(&first) = found_by[adds as usize].last() else { continue };
-            // Who read the list before somebody found the value there, and did not find it, came before it.
+            // A read that lacks the value and precedes an observation of the value also precedes its addition.
             let from = order.partition_point(|(at, _)| *at < entries[adds as usize].invoked);
             let until = order.partition_point(|(at, _)| *at < entries[first as usize].invoked);
             let reads = order[from..until.max(from)].iter().map(|(_, number)| *number as u32);
@@ -226,8 +225,8 @@ impl Tracked {
         Some(Tracked { steps, found_by, after, is_impossible })
     }
 
-    /// Whether these operations can take all the values away: what no completed pop got was taken by one of which nobody knows the
-    /// result.
+    /// Whether the operations can pop all the values. A value that no completed pop returned needs a pop with unknown
+    /// outcome.
     fn may_pop(&self, operations: impl Iterator<Item = usize>, values: &[Added]) -> bool {
         let (mut known, mut unknown) = (Vec::new(), 0);
         for number in operations {
@@ -290,8 +289,8 @@ impl Object for Tracked {
         self.steps[one] == self.steps[other]
     }
 
-    /// What was read has the values of the list in their order, and others between them that were inserted. What it does not
-    /// have must be popped, and all that is behind.
+    /// The read must return the list's values in order, possibly with inserted values between them. A missing value
+    /// must be popped, along with all values behind it.
     fn may_return(
         &self,
         state: &Vec<Added>,
@@ -321,8 +320,8 @@ impl Object for Tracked {
         true
     }
 
-    /// A value that nobody found is gone again before the next read, with all that is behind it. So it matters only to a pop of
-    /// what was behind it, if it moved where something was inserted there.
+    /// An unobserved value is popped before the next read, along with all values behind it. It matters only to the pops
+    /// of those values, by shifting the position of an insert.
     fn matters(
         &self,
         _: &Vec<Added>,
@@ -349,7 +348,7 @@ impl Object for Tracked {
 
     fn may_follow(&self, from: &Vec<Added>, number: usize, to: &Vec<Added>, placed: &BitSet) -> bool {
         let is_placed = |number: &u32| placed.contains(*number);
-        // What was popped does not come back.
+        // A popped value does not come back.
         let popped = if to.len() < from.len() { from.last().filter(|value| **value != UNSEEN) } else { None };
         self.after[number].iter().all(is_placed)
             && popped.is_none_or(|value| self.found_by[*value as usize].iter().all(is_placed))

@@ -8,7 +8,7 @@ use super::super::{Hints, Keys, Model};
 use super::wrong_type;
 use crate::history::Op;
 
-/// A lock that one owner holds at a time, initially free. Who holds it cannot acquire it once more.
+/// A lock with one owner at a time, initially free and not reentrant.
 ///
 /// Unknown outcomes: an acquire may have taken effect, or may yet, or never: but only while the lock is free. A release may
 /// have freed the lock, if its owner held it.
@@ -19,22 +19,22 @@ pub struct Lock;
 pub enum LockOp {
     /// Takes the lock, as soon as it is free: [`LockRet::Done`].
     Acquire {
-        /// For whom.
+        /// The new owner.
         owner: u32,
     },
     /// Takes the lock if it is free: [`LockRet::Was`].
     TryAcquire {
-        /// For whom.
+        /// The new owner.
         owner: u32,
     },
     /// Frees the lock if its owner holds it: [`LockRet::Was`].
     Release {
-        /// Whose it must be.
+        /// The expected owner.
         owner: u32,
     },
 }
 
-/// What a [`LockOp`] returned.
+/// The result of a [`LockOp`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum LockRet {
     /// An acquire.
@@ -100,7 +100,7 @@ impl Model for Lock {
         }
     }
 
-    /// What failed left the lock as it was.
+    /// A failed operation leaves the lock unchanged.
     fn keeps(_: &LockOp, ret: Option<&LockRet>) -> bool {
         ret == Some(&LockRet::Was(false))
     }

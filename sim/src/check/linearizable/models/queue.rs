@@ -30,7 +30,7 @@ pub enum QueueOp {
     Dequeue,
 }
 
-/// What a [`QueueOp`] returned.
+/// The result of a [`QueueOp`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum QueueRet {
     /// An enqueue.
@@ -95,17 +95,18 @@ fn needs(_: &QueueOp, ret: &QueueRet) -> Option<String> {
     }
 }
 
-/// The operations on a queue, as a search sees them.
+/// The operations on a queue, prepared for a search.
 ///
-/// Values that nobody dequeued are all the same. If each of the others was enqueued once, then the order of the dequeues tells
-/// that of the enqueues.
+/// Values that were never dequeued are interchangeable. If the other values are unique, the order of the dequeues gives
+/// the order of the enqueues.
 struct Line<'a> {
     entries: &'a [Entry<'a, Queue>],
-    /// For each operation that enqueues a value which somebody dequeued, what must come before it.
+    /// The required predecessors of each enqueue whose value was dequeued.
     after: BTreeMap<usize, Vec<u32>>,
-    /// What must come before a value that stays: the enqueues of all that was dequeued, and whoever found the queue empty.
+    /// The required predecessors of a value that stays in the queue: the enqueues of all dequeued values, and the
+    /// dequeues that found the queue empty.
     before_staying: Vec<u32>,
-    /// The dequeues of which nobody knows what they returned.
+    /// The dequeues with unknown outcome.
     open: Vec<u32>,
     /// Each value that was dequeued was enqueued once.
     is_unique: bool,
@@ -140,7 +141,7 @@ impl<'a> Line<'a> {
         line
     }
 
-    /// Finds out what must come before what. `dequeues` are those with a result, each with the time of its completion and its number.
+    /// Infers the required order. `dequeues` are the completed dequeues, each with its completion time and its number.
     fn look_at(
         &mut self,
         dequeues: &[(u64, usize, Option<i64>)],
@@ -148,7 +149,7 @@ impl<'a> Line<'a> {
         stays: impl Fn(&i64) -> bool,
     ) {
         let entries = self.entries;
-        // Whoever found the queue empty stands for itself.
+        // A dequeue that found the queue empty has no enqueue, and is itself the predecessor.
         let guard = |&(_, number, value): &(u64, usize, Option<i64>)| value.map_or(number, &enqueue) as u32;
         self.before_staying = dequeues.iter().map(guard).collect();
         let empty: Vec<(u64, usize)> =
@@ -172,12 +173,13 @@ impl<'a> Line<'a> {
             let Some(value) = value else { continue };
             let invoked = entries[number].invoked;
             let earlier = dequeues.partition_point(|(at, ..)| *at < invoked);
-            // What came before one of these had to come before that.
+            // Earlier predecessors follow by transitivity.
             let latest =
                 dequeues[..earlier].iter().rev().take(LATEST).map(|(_, other, _)| entries[*other].invoked).max();
             let first = dequeues[..earlier].partition_point(|(at, ..)| Some(*at) < latest);
             let mut after = self.before_staying[first..earlier].to_vec();
-            // From this dequeue on others fill the queue for some time: whoever found it empty by the end of that did so before.
+            // Other values keep the queue non-empty from this dequeue on. A dequeue that found it empty by the end of
+            // that interval came earlier.
             let until = there.filled_until(invoked);
             let while_filled =
                 empty.partition_point(|(at, _)| *at < invoked)..empty.partition_point(|(at, _)| *at < until);
@@ -187,9 +189,9 @@ impl<'a> Line<'a> {
     }
 }
 
-/// When values certainly are in the queue: from the completion of their enqueues to the invocation of their dequeues. (Of a queue to
-/// which each value was added once, and of which all outcomes are known, this says whether it is linearizable: Henzinger, Sezgin &
-/// Vafeiadis, "Aspect-oriented linearizability proofs", CONCUR 2013.)
+/// The intervals in which values are certainly in the queue: from the completion of the enqueue to the invocation of
+/// the dequeue. With unique values and known outcomes, these intervals decide linearizability (Henzinger, Sezgin &
+/// Vafeiadis, "Aspect-oriented linearizability proofs", CONCUR 2013).
 struct There {
     /// In order of the completions of the enqueues: the completion, and the latest invocation of a dequeue so far.
     longest: Vec<(u64, u64)>,
@@ -226,11 +228,11 @@ impl There {
     }
 }
 
-/// Of so many dequeues before one the last to begin is looked for.
+/// The number of preceding dequeues that are searched for the latest invocation.
 const LATEST: usize = 64;
 
 impl Object for Line<'_> {
-    /// The values; none for one that nobody dequeued.
+    /// The values; `None` for a value that was never dequeued.
     type State = VecDeque<Option<i64>>;
 
     fn init(&self) -> Self::State {
@@ -242,11 +244,11 @@ impl Object for Line<'_> {
         match (op, ret) {
             (QueueOp::Enqueue { value }, _) => {
                 let is_seen = !self.is_unique || self.after.contains_key(&number);
-                // Nobody needs a value that may never have come.
+                // An open enqueue of an unobserved value need not be placed.
                 (is_seen || ret.is_some()).then(|| state.iter().copied().chain([is_seen.then_some(*value)]).collect())
             }
             (QueueOp::Dequeue, Some(QueueRet::Value(None))) => state.is_empty().then(VecDeque::new),
-            // What somebody got cannot go to somebody else.
+            // An open dequeue cannot take a value that a completed dequeue returned.
             (QueueOp::Dequeue, None) if self.is_unique && state.front().is_some_and(Option::is_some) => None,
             (QueueOp::Dequeue, Some(QueueRet::Value(value))) if state.front() != Some(value) => None,
             (QueueOp::Dequeue, _) => Some(state.iter().skip(1).copied().collect()),
@@ -283,7 +285,7 @@ impl Object for Line<'_> {
             Some(_) => false,
             None => self.before_staying.iter().rev().all(is_placed),
         };
-        // Before what is still to be dequeued there must be no more that stays than somebody may have taken away.
+        // Open dequeues must be able to remove all unobserved values in front of a value that is still to be dequeued.
         let staying = to.iter().filter(|value| value.is_none()).count();
         is_last || staying <= self.open.iter().filter(|number| !is_placed(number)).count()
     }

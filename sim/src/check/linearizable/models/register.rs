@@ -10,8 +10,8 @@ use crate::history::Op;
 
 /// One register of integers with compare-and-set, initially empty.
 ///
-/// Unknown outcomes: a write or compare-and-set may have taken effect, or may yet, or never; a compare-and-set swaps if it
-/// finds then what it expects. A read without a result says nothing.
+/// Unknown outcomes: a write or compare-and-set may take effect at any later time, or never. A compare-and-set swaps if
+/// it then finds the expected value. A read without a result is ignored.
 pub struct Register;
 
 /// An operation on a [`Register`].
@@ -26,14 +26,14 @@ pub enum RegisterOp {
     },
     /// Replaces the value if it is the expected one.
     Cas {
-        /// The value it must have.
+        /// The expected value.
         expected: i64,
-        /// The value it then gets.
+        /// The new value.
         new: i64,
     },
 }
 
-/// What a [`RegisterOp`] returned.
+/// The result of a [`RegisterOp`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum RegisterRet {
     /// A read: the value, `None` while there is none.
@@ -44,7 +44,7 @@ pub enum RegisterRet {
     Swapped(bool),
 }
 
-/// What a [`Register`] holds.
+/// The value of a [`Register`].
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Held(Option<i64>);
 
@@ -122,8 +122,8 @@ impl Foresight for Register {
         held.0 == *value || others.any(sets)
     }
 
-    /// While the register is as `placed` left it, a read of that value or a swap from it could not do without it, and neither
-    /// could a swap that failed on what was there before. All others could, until the value is lost.
+    /// Until the value is overwritten, three kinds of operation depend on `placed`: a read of its value, a swap from
+    /// its value, and a failed swap from the previous value.
     fn matters<'a>(
         before: &Held,
         _: &RegisterOp,

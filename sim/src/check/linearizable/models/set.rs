@@ -37,12 +37,12 @@ pub enum SetOp {
     Read,
 }
 
-/// What a [`SetOp`] returned.
+/// The result of a [`SetOp`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum SetRet {
     /// Whether the value was in, before the operation.
     Was(bool),
-    /// An addition or a removal that does not say.
+    /// An addition or a removal that does not report the previous membership.
     Done,
     /// A read: all values.
     Values(BTreeSet<i64>),
@@ -114,7 +114,7 @@ impl Model for Set {
     fn keeps(op: &SetOp, ret: Option<&SetRet>) -> bool {
         match op {
             SetOp::Contains { .. } | SetOp::Read => true,
-            // It was as it should be.
+            // The set was already in the requested state.
             SetOp::Add { .. } => ret == Some(&SetRet::Was(true)),
             SetOp::Remove { .. } => ret == Some(&SetRet::Was(false)),
         }
@@ -152,7 +152,7 @@ impl Foresight for Set {
         state.contains(&value) == seen || others.any(may_become)
     }
 
-    /// An operation that says that the value is as `placed` left it may need that. All others could do without.
+    /// Only an operation that observes the membership which `placed` left can depend on `placed`.
     fn matters<'a>(
         _: &BTreeSet<i64>,
         placed: &SetOp,

@@ -15,8 +15,8 @@ use crate::history::Op;
 /// together. So a scan of few keys costs little, and without scans each key is checked alone. A scan that its limit ended is
 /// about the keys up to the last one that it returned, and says nothing of later ones.
 ///
-/// Unknown outcomes: a put, append, compare-and-set or delete may have taken effect, or may yet, or never; of a
-/// compare-and-set this means that it swaps if it finds then what it expects. A get or scan without a result says nothing.
+/// Unknown outcomes: a put, append, compare-and-set or delete may take effect at any later time, or never. A
+/// compare-and-set swaps if it then finds the expected value. A get or scan without a result is ignored.
 pub struct Store;
 
 /// An operation on a [`Store`].
@@ -38,16 +38,16 @@ pub enum StoreOp {
     Append {
         /// Whose value.
         key: String,
-        /// What is added.
+        /// The text to append.
         value: String,
     },
     /// Replaces the value if it is the expected one: [`StoreRet::Swapped`].
     Cas {
         /// Whose value.
         key: String,
-        /// The value it must have; `None` if the key must not be there.
+        /// The expected value; `None` if the key must be absent.
         expected: Option<String>,
-        /// The value it then gets.
+        /// The new value.
         new: String,
     },
     /// Takes the key away: [`StoreRet::Deleted`].
@@ -61,12 +61,12 @@ pub enum StoreOp {
         from: String,
         /// The first key behind the range.
         to: String,
-        /// How many keys it returns at most.
+        /// The maximum number of keys to return.
         limit: usize,
     },
 }
 
-/// What a [`StoreOp`] returned.
+/// The result of a [`StoreOp`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum StoreRet {
     /// A get: the value, `None` if the key is not there.
@@ -82,7 +82,7 @@ pub enum StoreRet {
 }
 
 impl StoreOp {
-    /// The one key that it is about; none for a scan.
+    /// The key that the operation accesses; `None` for a scan.
     pub fn key(&self) -> Option<&str> {
         match self {
             StoreOp::Get { key }
@@ -237,7 +237,7 @@ fn is_sound(op: &StoreOp, pairs: &[(String, String)]) -> bool {
     pairs.len() <= *limit && pairs.iter().all(is_in_range) && pairs.is_sorted_by(|a, b| a.0 < b.0)
 }
 
-/// Whether a scan returned as many keys as it may, so that there may have been more.
+/// Whether a scan reached its limit, so that more keys may exist.
 fn is_cut(pairs: &[(String, String)], limit: usize) -> bool {
     pairs.len() >= limit
 }
@@ -336,7 +336,7 @@ mod tests {
         ];
         let history: Vec<_> = (0u64..).zip(turns).map(|(i, (op, ret))| ok(op, 10 * i, 10 * i + 5, ret)).collect();
         assert_eq!(illegal(&history), None);
-        // No result but its own is right.
+        // Every other result must be rejected.
         let others = |ret: &StoreRet| match ret {
             Value(_) => vec![value("2"), Value(None)],
             Done => vec![],

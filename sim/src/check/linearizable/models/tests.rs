@@ -1,4 +1,4 @@
-//! For each model a history that it must accept and one that it must reject, and what is said of that.
+//! For each model, a history to accept and a history to reject, with the explanation.
 
 use std::fmt::Write;
 
@@ -18,7 +18,7 @@ fn verdict<M: Model>(lines: &[Line<M>]) -> Verdict {
     check::<M>(&(1..).zip(lines).map(operation).collect::<Vec<_>>(), 10_000)
 }
 
-/// The first history must be accepted, the second rejected: what is said of that.
+/// Asserts that the first history is accepted and the second rejected. Returns the explanation.
 fn judged<M: Model>(right: &[Line<M>], wrong: &[Line<M>]) -> String {
     assert!(matches!(verdict::<M>(right), Verdict::Linearizable { .. }), "{:#?}", verdict::<M>(right));
     let Verdict::Violation(violation) = verdict::<M>(wrong) else { panic!("{}: accepted", M::NAME) };

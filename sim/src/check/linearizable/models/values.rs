@@ -1,4 +1,4 @@
-//! What the keys of a map hold, as a model's state.
+//! A map from keys to values, as the state of a model.
 //!
 //! A search makes thousands of states, each of which differs from another one in one key. So they share their texts, and
 //! carry a hash that follows each change, so that none is ever hashed as a whole.

@@ -1,4 +1,4 @@
-//! Families of histories, as fault injection makes them: clients of one true object, some of whose answers are lost.
+//! Families of histories like those of fault injection: clients use one correct object, and some replies are lost.
 //!
 //! A family is a model, a number of clients and a loss. Every second history is that of the true object, and so linearizable. In the
 //! others one operation has the answer that another one got.
@@ -14,15 +14,15 @@ use sim::models::*;
 pub struct Family {
     /// How many clients there are.
     pub clients: u64,
-    /// Of so many in a hundred operations the answer is lost.
+    /// The percentage of lost replies.
     pub loss: u64,
     /// How many operations each client makes, one after the other.
     pub each: u64,
 }
 
-/// What is done with each history.
+/// A visitor of histories.
 pub trait Visit {
-    /// Looks at one; `is_true` if it is that of a true object.
+    /// Visits a history. `is_true` means that a correct object produced it.
     fn visit<M: Model<Op: Send + Sync, Ret: Send + Sync, State: Send + Sync>>(
         &mut self,
         history: &[Operation<M::Op, M::Ret>],
@@ -30,7 +30,7 @@ pub trait Visit {
     );
 }
 
-/// The models that there are families of.
+/// The models that have families.
 pub const MODELS: [&str; 8] = ["register", "kv", "store", "counter", "queue", "set", "lock", "list"];
 
 /// Makes the first histories of a family of this model.
@@ -75,7 +75,8 @@ impl Random {
     }
 }
 
-/// Clients of one true object. Of the operations whose answers are lost half have no effect, and the others may have a late one.
+/// A history of one correct object. Half of the operations with a lost reply have no effect, and the others may take
+/// effect late.
 fn lossy<O: Clone, R>(
     seed: u64,
     Family { clients, loss, each }: Family,
@@ -110,7 +111,7 @@ fn lossy<O: Clone, R>(
     done.collect()
 }
 
-/// Gives an operation of the middle the answer that a later one of its kind got.
+/// Gives an operation in the middle the result of a later operation of the same kind.
 fn mix_up<O, R: Clone + PartialEq>(history: &mut [Operation<O, R>]) {
     let half = history.len() / 2;
     for one in half..history.len() {

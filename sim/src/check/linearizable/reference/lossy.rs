@@ -1,4 +1,4 @@
-//! The checker on families of histories: what its models know beforehand changes no verdict, and leads to one.
+//! The checker on families of histories: hints change no verdict, and lead to a verdict within the budget.
 
 use super::super::cut::cut;
 use super::super::object::Plain;
@@ -8,10 +8,10 @@ use super::super::{Model, Operation, Verdict, check};
 
 use super::families::{Family, MODELS, Visit, visit};
 
-/// Compares the search of a model with one that knows nothing of it.
+/// Compares the search with hints against the search without.
 #[derive(Default)]
 struct Compare {
-    /// Of the parts those that have a linearization, those that have none, and those of which one of the two does not know.
+    /// The numbers of parts that are linearizable, not linearizable, and undecided by one of the searches.
     counts: [u64; 3],
 }
 
@@ -56,7 +56,7 @@ fn hints_change_no_verdict() {
 /// Histories of each family.
 const CASES: u64 = 80;
 
-/// Counts what is decided within a twentieth of the budget that scenarios have by default.
+/// Counts the histories that are decided within a twentieth of the default budget.
 #[derive(Default)]
 struct Decide {
     decided: u64,
@@ -85,7 +85,7 @@ fn histories_of_many_clients_with_loss_are_decided() {
             println!("{model}, {clients} clients, {loss} % lost: {} undecided", decide.undecided - before);
         }
         let Decide { decided, undecided } = decide;
-        // One history in forty can be bad luck, even if a hundred times as many have one in a hundred.
+        // One undecided history in a sample of forty is consistent with a rate of 1 %.
         assert!(undecided <= 1.max(decided / 99), "{model}: {undecided} of {} are undecided", decided + undecided);
     }
 }

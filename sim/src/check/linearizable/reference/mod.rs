@@ -1,10 +1,10 @@
-//! The checker against a brute-force one: the definition, word for word, over every permutation.
+//! The checker against a brute-force reference, which applies the definition to every permutation.
 //!
 //! The histories are of two kinds, both for every model: operations with arbitrary results, and those of a true object,
 //! some of whose results are made wrong.
 //!
-//! The reference knows no parts, no prefixes, no memory and no order of trial, so it shares none of the
-//! checker's shortcuts. The histories are short and their values few: then about half of them are legal.
+//! The reference has no partitioning, prefixes, memoization or heuristics. The histories are short and have few values,
+//! so about half of them are legal.
 
 mod families;
 mod lossy;
@@ -113,13 +113,13 @@ fn verify<M: Object>(history: &History<M>, violation: &Violation) -> Result<(), 
     prop_assert!(!is_linearizable::<M>(history, violation.at));
     prop_assert!(violation.at == 0 || is_linearizable::<M>(history, violation.at - 1));
 
-    // `prefix` is an order that the model accepts of the part's operations; `unplaced` is what it lacks.
+    // `prefix` is a legal order of operations of the part, and `unplaced` has the rest.
     let parts = partition::partition::<M>(history);
     let first = violation.unplaced[0].index;
     let of = |part: &Part<M::Key>, index| part.members.iter().any(|member| member.index == index);
     let part = parts.iter().find(|part| of(part, first)).expect("it is in some part");
     let whole = verify_order::<M>(history, violation, |i| of(part, i));
-    // If one key of several is to blame, it may be about what the operations say of that alone.
+    // A violation of a single key may refer to the projection onto that key.
     let keys = projected::project::<M>(history, part).into_iter().flatten();
     let Some(key) = keys.into_iter().find(|key| partition::name::<M>(&key.part.keys) == violation.part) else {
         return whole;
@@ -131,7 +131,7 @@ fn verify<M: Object>(history: &History<M>, violation: &Violation) -> Result<(), 
     whole.or_else(|_| verify_order::<M>(&said, violation, |i| key.indexes.contains(&i)))
 }
 
-/// What a violation claims about an order of the operations that are in its part.
+/// Verifies the order that a violation reports.
 fn verify_order<M: Object>(
     said: &History<M>,
     violation: &Violation,
@@ -184,15 +184,15 @@ fn operation<O: Debug + Clone, R: Debug + Clone>(
     })
 }
 
-/// An operation of a history that is simulated: what, with some result; invocation, and how long until it takes effect and
-/// then until it completes; how it ends; and whether it returns that result instead of the right one.
+/// A planned operation: process, operation with an arbitrary result, invocation time, delays until effect and
+/// completion, outcome, and whether the arbitrary result replaces the correct one.
 type Planned<O, R> = (u32, (O, R), u64, (u64, u64), u32, bool);
 
 fn planned<O: Debug + Clone, R: Debug + Clone>(
     what: impl Strategy<Value = (O, R)> + Clone,
     operations: RangeInclusive<usize>,
 ) -> impl Strategy<Value = Vec<Planned<O, R>>> {
-    // Of some histories half the outcomes are unknown: what may be left out has the most places to go then.
+    // In some histories half of the outcomes are unknown, which gives open operations the most positions.
     prop_oneof![Just(16u32), Just(7)].prop_flat_map(move |endings| {
         let mutated = prop::bool::weighted(0.5);
         prop::collection::vec(
@@ -202,7 +202,7 @@ fn planned<O: Debug + Clone, R: Debug + Clone>(
     })
 }
 
-/// Lets `real`, a true object, execute what is planned, each operation at its moment. `None` is what it cannot do.
+/// Executes the planned operations on the correct object `real`, which returns `None` for an impossible operation.
 fn simulate<O: Clone, R: Clone + PartialEq>(
     plan: &[Planned<O, R>],
     mut real: impl FnMut(&O) -> Option<R>,
@@ -219,7 +219,7 @@ fn simulate<O: Clone, R: Clone + PartialEq>(
         let at = moment(planned) + after;
         let outcome = match ending {
             0 => Outcome::Failed { at },
-            // It took effect, late or in time, and nobody heard of it.
+            // The operation took effect, possibly late, and its reply was lost.
             1 | 2 => {
                 real(&op);
                 Outcome::Unknown
@@ -239,8 +239,8 @@ fn simulate<O: Clone, R: Clone + PartialEq>(
     (history, is_right)
 }
 
-/// Both: histories whose results are arbitrary, and those of a true object, with and without wrong results. Brute force must
-/// say the same of all, and what a true object did must be accepted.
+/// Asserts that the checker agrees with brute force on arbitrary, correct and corrupted histories, and accepts the
+/// correct histories.
 fn agree<M: Object, F: FnMut(&M::Op) -> Option<M::Ret>>(
     what: impl Strategy<Value = (M::Op, M::Ret)> + Clone,
     real: impl Fn() -> F,

@@ -1,4 +1,4 @@
-//! The models with their true objects: what makes histories for the brute force.
+//! A correct implementation of each model, to generate histories for the brute-force comparison.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -150,8 +150,7 @@ fn real_store() -> impl FnMut(&StoreOp) -> Option<StoreRet> {
     }
 }
 
-/// A store of which nobody knows that its keys are independent. Its histories are checked without partition and without
-/// backjumping.
+/// A store that hides the independence of its keys, so it is checked without partitioning and backjumping.
 struct Whole;
 
 impl Model for Whole {
@@ -178,7 +177,7 @@ impl Model for Whole {
     }
 }
 
-/// Of more operations than brute force can take: what is skipped by backjumping has no way on either.
+/// Backjumping skips only dead ends, also in histories too long for brute force.
 #[test]
 fn backjumping_changes_no_verdict() {
     let mut verdicts = [0; 2];

@@ -1,10 +1,10 @@
-//! What is known of the values of one key before any order is tried.
+//! The analysis of one key's values, before the search.
 
 use std::ops::Range;
 
 use super::super::super::memo::BitSet;
 
-/// What became of a value: the range of the values seen that begin with it, and its length.
+/// A value, represented by its length and the range of the observed values that begin with it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(in super::super) struct Value {
     from: u32,
@@ -15,7 +15,7 @@ pub(in super::super) struct Value {
 
 /// The key is not there.
 pub(super) const ABSENT: Value = Value { from: 0, to: 0, len: u32::MAX };
-/// The key has a value that nobody saw, and none that somebody saw can become of it.
+/// A value that is no prefix of any observed value.
 pub(super) const LOST: Value = Value { from: 0, to: 0, len: u32::MAX - 1 };
 
 impl Value {
@@ -23,7 +23,7 @@ impl Value {
         self.len < LOST.len
     }
 
-    /// Whether appends can lead from here to the other value, which is another one.
+    /// Whether appends can turn this value into the different value `other`.
     pub fn may_grow_to(self, other: Value) -> bool {
         other.is_text() && (self == ABSENT || self.len < other.len && (self.from..self.to).contains(&other.from))
     }
@@ -34,22 +34,22 @@ struct Written<'a> {
     text: &'a str,
     /// The operation, if it is the only one that wrote this text, and when it was invoked.
     only: Option<(u32, u64)>,
-    /// All of them are appends.
+    /// All writes of this text are appends.
     is_appended: bool,
-    /// Some value that was seen has it.
+    /// An observed value contains this text.
     is_seen: bool,
 }
 
-/// What is known of the values of one key.
+/// The observed values and the written texts of one key.
 #[derive(Default)]
 pub(super) struct Known<'a> {
     /// The values that results speak of, in order.
     seen: Vec<&'a str>,
-    /// For each of them the completed operations that found it there.
+    /// For each observed value, the completed operations that observed it.
     by: Vec<Vec<u32>>,
     /// The completed operations that found the key absent.
     absent_for: Vec<u32>,
-    /// For each of `seen` the length from which it cannot be made once more.
+    /// For each value of `seen`, the length from which its prefixes cannot be rebuilt.
     anchors: Vec<u32>,
     written: Vec<Written<'a>>,
     /// Something may take the key away, or make its value empty.
@@ -62,9 +62,9 @@ pub(super) struct Known<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Text {
     Empty,
-    /// Its place in [`Known::written`].
+    /// An index into [`Known::written`].
     Written(u32),
-    /// Nobody saw it.
+    /// No observed value contains the text.
     Unseen,
 }
 
@@ -89,7 +89,7 @@ impl<'a> Known<'a> {
         self.is_emptied = true;
     }
 
-    /// Sorts what was said: only then are there [values](Value).
+    /// Sorts the collected texts. [Values](Value) are available only afterwards.
     pub fn sort(&mut self) {
         self.seen.sort();
         self.seen.dedup();
@@ -161,10 +161,10 @@ impl<'a> Known<'a> {
         }
     }
 
-    /// Finds out which operations wrote the values that were seen, where only some can have. `at` says when an operation
-    /// completed, and `is_here` is told of each operation that alone can have written its text, with the value that it made.
+    /// Infers which operations wrote the observed values. `at` gives the completion time of an operation. `is_here` is
+    /// called with each operation that is the only writer of its text, and with the resulting value.
     ///
-    /// A value tells of what it is made if no text that was written begins with another one. Clients mostly write such texts.
+    /// A value splits uniquely into written texts if those are prefix-free, as they usually are.
     pub fn prove(&mut self, at: impl Fn(u32) -> u64, mut is_here: impl FnMut(u32, Value)) {
         self.anchors = vec![u32::MAX; self.seen.len()];
         if self.seen.first() == Some(&"") && !self.is_emptied {
@@ -220,7 +220,7 @@ impl<'a> Known<'a> {
         }
     }
 
-    /// Whether an operation that is not in `placed` found what cannot be any more once the value has gone `from` here `to` there.
+    /// Whether the step from `from` to `to` makes the result of an operation outside `placed` impossible.
     pub fn is_left_too_early(&self, from: Value, to: Value, placed: &BitSet) -> bool {
         let is_missing = |numbers: &[u32]| numbers.iter().any(|&number| !placed.contains(number));
         let (range, len) = match from {
@@ -241,13 +241,13 @@ impl<'a> Known<'a> {
 
 /// A text in a value that was seen.
 struct Piece {
-    /// Where it ends there.
+    /// The offset at which the text ends in the value.
     end: usize,
-    /// Its place in [`Known::written`].
+    /// An index into [`Known::written`].
     written: usize,
     /// The first value that has it there.
     from: usize,
-    /// When the first operation completed that found it.
+    /// The earliest completion of an operation that observed the text.
     found_at: Earliest,
 }
 

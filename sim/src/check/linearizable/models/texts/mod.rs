@@ -1,12 +1,12 @@
-//! Texts under keys, as a search sees them.
+//! String values under keys, prepared for a search.
 //!
-//! What matters of a value is which of the values that somebody saw it may yet become. Those are sorted; a text that some of them
-//! begin with is their range, and its length. All others are one state, in which a value is lost. So a value of many kilobytes
-//! is three numbers, and appends in an order that nobody saw lead to one state.
+//! The search needs to know only which observed values a value can still become. Observed values are sorted, so a
+//! prefix is represented by a range of them and a length. All other values share the state `LOST`. A value of many
+//! kilobytes is thus three numbers, and all unobserved orders of appends lead to one state.
 //!
-//! Clients mostly write texts that can be told apart. Then a value tells which operations made it, and in which order. What only
-//! one operation can have written is placed where it was seen, and nowhere else; and no value that cannot be made once more is
-//! left before all that saw it are placed.
+//! Clients usually write distinct texts, so a value reveals its writers and their order. The only writer of a text is
+//! placed only where that text was observed. A value that cannot be rebuilt is not replaced until all its observers are
+//! placed.
 
 mod known;
 
@@ -20,25 +20,25 @@ use super::super::search::Task;
 use super::super::{Keys, Model};
 use known::{ABSENT, Known, Text, Value};
 
-/// What an operation on texts does, and what it says of values. No value is that of a key that is not there.
+/// An operation on texts with its result, if known. The value `None` is an absent key.
 pub(super) enum Act<'a> {
-    /// Says what the value is, if it says something.
+    /// Reads the value.
     Get(Option<Option<&'a str>>),
     /// Replaces the value.
     Put(&'a str),
     /// Extends the value at its end.
     Append(&'a str),
-    /// Replaces the value if it is the expected one, and says whether it was.
+    /// Replaces the value if it equals `expected`.
     Cas { expected: Option<&'a str>, new: &'a str, swapped: Option<bool> },
-    /// Takes the key away, and says whether it was there.
+    /// Removes the key, and returns whether it was present.
     Delete(Option<bool>),
-    /// Says what the values of some keys in a row are, if it says something. Those that it does not mention are not there.
+    /// Reads a range of keys. Keys that the result omits are absent.
     Scan(Option<&'a [(String, String)]>),
-    /// Says what cannot be, whatever the values are.
+    /// Has a result that is impossible in every state.
     Nonsense,
 }
 
-/// What an operation does, with values by their numbers.
+/// An [`Act`] with interned values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Step {
     Get(Option<Value>),
@@ -52,25 +52,25 @@ enum Step {
 
 /// The operations on the keys of a part.
 pub(super) struct Texts<'a> {
-    /// What is known of the values of each key.
+    /// The analysis of each key.
     keys: Vec<Known<'a>>,
-    /// The keys of each operation, by their places, and what it does.
+    /// Each operation, with the indexes of its keys.
     steps: Vec<(Range<usize>, Step)>,
-    /// Of an operation that alone can have written its text, the value that it made.
+    /// The resulting value of each operation that is the only writer of its text.
     made: Vec<Option<Made>>,
     init: Vec<Value>,
 }
 
-/// What an operation made.
+/// The value that an operation produced.
 #[derive(Clone, Copy)]
 enum Made {
     This(Value),
-    /// Its text was seen in several places.
+    /// The text was observed at several positions.
     TooMuch,
 }
 
 impl<'a> Texts<'a> {
-    /// The operations of `task`, which do what `act` says. A key that was never written holds `init`.
+    /// Analyses the operations of `task`, as `act` interprets them. A key that was never written holds `init`.
     pub fn new<M: Model<Key = String>>(
         task: &Task<'a, M>,
         init: Option<&str>,
@@ -166,7 +166,7 @@ impl<'a> Texts<'a> {
         Texts { keys, steps, made, init }
     }
 
-    /// What a read says of a key: nothing if that is not one of its keys.
+    /// The value that a read observed for a key; `None` if the read does not cover the key.
     fn says(&self, read: usize, key: usize) -> Option<Value> {
         let (range, step) = &self.steps[read];
         match step {
@@ -257,7 +257,7 @@ impl Object for Texts<'_> {
         self.steps[read].0.contains(&self.key(by))
     }
 
-    /// A value grows by appends, or begins anew.
+    /// A value grows by appends, or is replaced.
     fn may_return(
         &self,
         state: &Vec<Value>,
@@ -279,8 +279,8 @@ impl Object for Texts<'_> {
             })
     }
 
-    /// It does if one of them needs what only follows from the new value, or cannot have what could follow from the old one.
-    /// What replaces a value ends what follows from the one before.
+    /// The step matters if an operation needs a successor of the new value, or rules out a successor of the old value.
+    /// A replacement ends the successors of a value.
     fn matters(
         &self,
         before: &Vec<Value>,
