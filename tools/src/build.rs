@@ -1,4 +1,4 @@
-//! Which build this is: shards of a sweep are added up only if they come from the same one.
+//! The identity of this build. Shards of a sweep can be merged only if they come from the same build.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -8,13 +8,13 @@ use std::sync::LazyLock;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
-/// What a commit or an executable is called that could not be found out.
+/// The placeholder for an unknown commit or executable.
 const UNKNOWN: &str = "unknown";
 
 /// Two programs with the same one do the same with the same seed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Build {
-    /// The git commit of this crate; with `-dirty` if there were changes that are not in it, `unknown` without git.
+    /// The git commit of this crate: with `-dirty` if there were uncommitted changes, `unknown` without git.
     pub commit: String,
     /// XXH3-128 of the file that runs.
     pub executable: String,
@@ -32,7 +32,7 @@ impl Build {
         self.commit != UNKNOWN && !self.commit.ends_with("-dirty")
     }
 
-    /// Why the other is not the same build, or cannot be told to be.
+    /// Why `other` is not known to be the same build.
     pub fn difference(&self, other: &Build) -> Option<String> {
         if self.commit != other.commit {
             return Some(format!("expected commit {}, found {}", self.commit, other.commit));
@@ -51,7 +51,7 @@ impl Build {
 }
 
 fn executable() -> io::Result<String> {
-    // The path may lead to another file by now, after a new build; this leads to the one that runs.
+    // A rebuild may have replaced the executable, but this link still leads to the running file.
     let running = PathBuf::from("/proc/self/exe");
     let mut file = File::open(if running.exists() { running } else { std::env::current_exe()? })?;
     let mut hasher = Xxh3::new();

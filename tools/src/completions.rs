@@ -1,4 +1,4 @@
-//! `dst completions`: what a shell completes, with the names of the systems and their known bugs.
+//! `dst completions`: a completion script that includes the names of systems and planted bugs.
 
 use anyhow::Result;
 use clap::builder::PossibleValuesParser;
@@ -28,7 +28,7 @@ pub fn run(args: &CompletionsArgs, registry: &Registry<'_>, console: &Console) -
     Ok(Exit::Passed)
 }
 
-/// The command without those below it that help does not show either.
+/// The command without its hidden subcommands.
 fn visible(command: &Command) -> Command {
     let shown = command.get_subcommands().filter(|command| !command.is_hide_set());
     Command::new(command.get_name().to_owned())
@@ -38,7 +38,7 @@ fn visible(command: &Command) -> Command {
         .subcommands(shown)
 }
 
-/// The command and all below it, where arguments of these names have these values only.
+/// Sets the possible values of the named arguments, in the command and all subcommands.
 fn with_values(command: Command, known: &[(&str, &[String])]) -> Command {
     let command = command.mut_args(|arg| match known.iter().find(|(name, _)| arg.get_id() == name) {
         Some((_, values)) if !values.is_empty() => arg.value_parser(PossibleValuesParser::new(values.iter().cloned())),

@@ -1,4 +1,4 @@
-//! Where text goes. What is asked for goes to stdout, everything else to stderr.
+//! Terminal output. Results go to stdout, and everything else to stderr.
 //!
 //! Text is written with colours. The streams strip the colours if the output is not a terminal, or `NO_COLOR` is set. A closed
 //! pipe (`| head`) is not an error: the command continues without output, because its exit code still matters.
@@ -17,7 +17,7 @@ use crate::text::WIDTH;
 
 type Stream = AutoStream<Box<dyn Write + Send>>;
 
-/// Stdout and stderr, or what stands in for them. Cheap to clone and to share among threads.
+/// Stdout and stderr, or substitutes for them. Cheap to clone and to share among threads.
 #[derive(Clone)]
 pub struct Console {
     out: Arc<Mutex<Stream>>,
@@ -32,8 +32,8 @@ pub struct Console {
 const LEAST_WIDTH: usize = 40;
 
 impl Console {
-    /// The process's own. From here on only the console writes to stdout: what the code of a system prints goes to stderr, and
-    /// cannot come between the lines of a machine's reader.
+    /// The console of the process. It redirects all other writes to stdout, such as a system's `println!`, to stderr,
+    /// so that they cannot corrupt JSON output.
     ///
     /// # Errors
     ///
@@ -49,7 +49,7 @@ impl Console {
         Ok(Console { live, width, ..Console::with(Box::new(own), out_color, Box::new(err), err_color) })
     }
 
-    /// For a worker process, which prints nothing of its own: all that it prints is a system's.
+    /// The console of a worker process, whose only output comes from the system under test.
     pub fn of_worker() -> Console {
         Console::new(io::stdout(), io::stderr())
     }

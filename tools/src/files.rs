@@ -38,7 +38,7 @@ pub fn write(file: &Path, content: impl AsRef<[u8]>, force: bool) -> io::Result<
 ///
 /// # Errors
 ///
-/// If it is there, or its folder is not.
+/// If the file exists, or its folder does not.
 pub fn check_free(file: &Path, force: bool) -> Result<()> {
     if file.is_dir() {
         return Err(BadInput::error(format!("`{}` is a folder", file.display()), "name a file in it"));
@@ -51,11 +51,11 @@ pub fn check_free(file: &Path, force: bool) -> Result<()> {
     if file.exists() && !force { Err(taken(file)) } else { Ok(()) }
 }
 
-/// Writes a file that [`check_free`] allowed: `what` it is, for errors.
+/// Writes a file that [`check_free`] allowed. `what` names the file in errors.
 ///
 /// # Errors
 ///
-/// If it is there by now, or cannot be written.
+/// If the file has appeared since the check, or cannot be written.
 pub fn create(file: &Path, content: impl AsRef<[u8]>, force: bool, what: &str) -> Result<()> {
     let cannot = || format!("cannot write {what} to `{}`", file.display());
     match write(file, content, force).with_context(cannot)? {
@@ -77,7 +77,7 @@ pub fn folder(file: &Path) -> &Path {
 fn beside(file: &Path) -> io::Result<NamedTempFile> {
     let mut builder = tempfile::Builder::new();
     builder.prefix(".dst-").suffix(".tmp");
-    // A temporary file is for its owner's eyes; what it becomes is a file like any other.
+    // A temporary file is private by default, but the result needs ordinary permissions.
     #[cfg(unix)]
     builder.permissions(std::os::unix::fs::PermissionsExt::from_mode(0o666));
     builder.tempfile_in(folder(file))
@@ -92,7 +92,7 @@ impl Place {
     ///
     /// # Errors
     ///
-    /// If it cannot.
+    /// If the file cannot be written.
     pub fn check(file: &Path) -> Result<Place> {
         let name = file.display();
         if file.is_dir() {
@@ -113,7 +113,7 @@ impl Place {
         }
     }
 
-    /// Writes it whole; what is there already is only replaced with `force`.
+    /// Writes the file atomically. Only `force` replaces an existing file.
     ///
     /// # Errors
     ///

@@ -16,8 +16,8 @@
 //! | [`shrink`] | `dst shrink`: finds the smallest scenario that fails alike |
 //! | [`diff`] | `dst diff`: shows the first difference between two runs |
 //! | [`likelihood`] | `dst likelihood`: shows from which moment on a failure was inevitable |
-//! | `origin` | the run that a command is about, and what is kept of the run |
-//! | `story` | what was observed in a run |
+//! | `origin` | resolves the arguments of a command to a run |
+//! | `story` | the observed events of a run |
 //! | `progress` | the progress of searches that make many runs |
 //! | `batch` | a list of runs, made several at a time |
 //! | [`compare`] | `dst compare`: runs a scenario with two systems |
@@ -34,8 +34,8 @@
 //!
 //! # A `dst` of your own
 //!
-//! `cargo dst new system NAME` writes a crate that is complete: a small lock service with its clients, an invariant, scenarios and
-//! a known bug, in some 200 lines to be replaced by a system of your own. What it is made of:
+//! `cargo dst new system NAME` writes a complete crate of about 200 lines to start from: a lock service with clients,
+//! an invariant, scenarios and a known bug. The rest of this section explains its parts.
 //!
 //! A system implements [`sim::System`]. A binary that passes the system to [`main()`] has all commands:
 //!
@@ -61,8 +61,8 @@
 //! }
 //! ```
 //!
-//! It depends on this crate with `default-features = false`, which leaves the project's own systems out. Three more steps
-//! complete the setup:
+//! The binary depends on this crate with `default-features = false`, which leaves the project's own systems out. Three
+//! more steps complete the setup:
 //!
 //! 1. `.cargo/config.toml` sets the flag that `sim` needs, and the alias that the printed replay lines use:
 //!

@@ -1,4 +1,4 @@
-//! `dst merge`: the shards of a sweep, added up to what one sweep over all runs would have said.
+//! `dst merge`: merges the shards of a sweep into the summary of the whole sweep.
 //!
 //! Shards are written on different machines and at different times, so nothing is taken on trust: a shard that is missing, is
 //! there twice, or comes from another build, other seeds, scenarios or planted bugs is refused.
@@ -39,7 +39,7 @@ pub fn run(args: &MergeArgs, registry: &Registry<'_>, console: &Console) -> Resu
         let help = "give each shard `--planted NAME`, or leave out --expect-found";
         return Err(BadInput::error("these shards searched for no planted bug", help));
     }
-    // What cannot be written must not hide what was found.
+    // A write error must not hide the summary.
     let paged = pages.write(&summary);
     if args.json {
         console.json(&summary)?;
@@ -50,7 +50,7 @@ pub fn run(args: &MergeArgs, registry: &Registry<'_>, console: &Console) -> Resu
     for line in &unfinished {
         console.say(&format!("not complete: {line}\n"));
     }
-    // What was not run may be broken: the shards that stopped early must not add up to a pass.
+    // Shards that stopped early must not add up to a pass.
     let exit = if args.expect_found { summary.exit_if_found() } else { summary.exit() };
     Ok(if exit == Exit::Passed && !unfinished.is_empty() { Exit::HarnessFailed } else { exit })
 }
@@ -100,7 +100,7 @@ impl Part {
         BadInput::error(format!("`{}` does not belong to this sweep: {what}", self.file.display()), help)
     }
 
-    /// How much of it was not run.
+    /// Describes the missing runs of an incomplete shard.
     fn unfinished(&self) -> Option<String> {
         let Summary { counts, harness_failures, complete, .. } = self.summary;
         let asked = self.summary.asked().unwrap_or_default();
@@ -109,7 +109,7 @@ impl Part {
         (!complete).then(|| format!("{} (`{name}`) made {done} of its {}", self.shard, text::count(asked, "run")))
     }
 
-    /// Refuses a shard of another sweep than `first` is one of.
+    /// Rejects a shard that belongs to another sweep than `first`.
     fn check_like(&self, first: &Part) -> Result<()> {
         let (ours, other) = (&self.summary, &first.summary);
         let than = format!("as in `{}`", first.file.display());
@@ -158,7 +158,7 @@ impl Part {
     }
 }
 
-/// Refuses what does not make up one whole sweep.
+/// Rejects shards that do not form exactly one sweep.
 fn check(parts: &[Part]) -> Result<()> {
     let Some((first, others)) = parts.split_first() else { return Ok(()) };
     for part in others {

@@ -1,7 +1,7 @@
-//! Metrics as they are shown: percentiles for machines, a few lines for readers.
+//! The presentation of metrics: percentiles in JSON, and a table for readers.
 //!
-//! What they are is in [`sim::metric`]. Of operations and faults the percentiles are over all of them in all runs, of
-//! balances over the runs.
+//! [`sim::metric`] defines the metrics. Percentiles cover all operations or faults of all runs; a balance has one value
+//! per run.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +20,7 @@ pub struct Percentiles<T> {
     pub p50: T,
     /// Nine in ten are no greater.
     pub p90: T,
-    /// All but one in a hundred are no greater.
+    /// The 99th percentile.
     pub p99: T,
     /// The greatest.
     pub max: T,
@@ -79,7 +79,7 @@ pub struct Recovered {
 /// Load balance.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Balance {
-    /// What work is: `messages`, or the names of events.
+    /// The unit of work: `messages`, or the names of events.
     pub work: String,
     /// Work of the busiest node by the mean.
     pub max_over_mean: Percentiles<f64>,
@@ -133,7 +133,7 @@ pub struct Line {
 const SLOWEST: usize = 3;
 
 impl Figures {
-    /// A line for each metric, and none for what was not measured.
+    /// A line for each measured metric.
     pub fn lines(&self) -> Vec<Line> {
         let mut lines: Vec<Line> = self.consistency_line().into_iter().collect();
         if !self.recovery.is_empty() {

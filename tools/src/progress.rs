@@ -19,7 +19,7 @@ pub struct Progress<'a> {
 }
 
 impl<'a> Progress<'a> {
-    /// Begins, with this limit on the number of runs.
+    /// Starts to show progress towards `limit` runs.
     pub fn new(console: &'a Console, limit: u64) -> Progress<'a> {
         let bar = console.is_live().then(|| {
             let style = ProgressStyle::with_template("{bar:30.green} {wide_msg}").expect("a valid template");
@@ -29,13 +29,13 @@ impl<'a> Progress<'a> {
         Progress { console, bar, last_line: Instant::now(), made: 0, what: String::new() }
     }
 
-    /// So many more runs were judged.
+    /// Counts finished runs.
     pub fn made(&mut self, runs: u64) {
         self.made += runs;
         self.show();
     }
 
-    /// What is left of the case.
+    /// Sets the status message.
     pub fn now(&mut self, what: String) {
         self.what = what;
         self.show();

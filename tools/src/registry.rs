@@ -6,7 +6,7 @@ use sim::system::{Description, PlantedInfo};
 
 use crate::exit::BadInput;
 
-/// All systems that there are, each with its description.
+/// All systems with their descriptions.
 pub struct Registry<'a> {
     entries: Vec<Entry<'a>>,
 }
@@ -45,8 +45,7 @@ impl<'a> Registry<'a> {
     ///
     /// # Errors
     ///
-    /// The first such name, with what may have been meant. Or the first that nothing can switch on or report: the declaration is
-    /// wrong.
+    /// The first unknown name, with a suggestion, or the first bug without a site or an oracle.
     pub fn check_planted(&self, names: &[String]) -> anyhow::Result<()> {
         let known = || self.entries.iter().flat_map(|entry| &entry.description.planted);
         match names.iter().find(|name| known().all(|planted| planted.name != **name)) {
@@ -60,7 +59,7 @@ impl<'a> Registry<'a> {
 }
 
 impl Entry<'_> {
-    /// Those of the names that are known bugs of this system.
+    /// The subset of `names` that are planted bugs of this system.
     pub fn planted(&self, names: &[String]) -> Vec<String> {
         names.iter().filter(|name| self.planted_info(name).is_some()).cloned().collect()
     }
@@ -69,7 +68,7 @@ impl Entry<'_> {
     ///
     /// # Errors
     ///
-    /// The first such name, with what may have been meant.
+    /// The first unknown name, with a suggestion.
     pub fn check_planted(&self, names: &[String]) -> anyhow::Result<()> {
         let description = &self.description;
         match names.iter().find(|name| self.planted_info(name).is_none()) {

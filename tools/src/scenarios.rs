@@ -24,7 +24,7 @@ const LARGE: &str = "large";
 pub enum Below {
     /// All.
     All,
-    /// Those that are not in a folder named `large` below it.
+    /// The scenarios outside subfolders named `large`.
     Ordinary,
 }
 
@@ -42,13 +42,13 @@ pub fn has(system: &str) -> bool {
 pub struct Loaded<'a> {
     /// The file.
     pub scenario: Scenario,
-    /// Its system.
+    /// The system under test.
     pub entry: &'a Entry<'a>,
-    /// What a frozen file pins; none for an ordinary scenario.
+    /// The `[frozen]` table; `None` for an ordinary scenario.
     pub frozen: Option<Frozen>,
-    /// What a whole sweep of it must have seen, and how often.
+    /// The bounds on counters over a whole sweep.
     pub expect_sweep: std::collections::BTreeMap<String, sim::scenario::Bounds>,
-    /// Failures that it is there to show.
+    /// The failures that the scenario declares.
     pub fails: Vec<String>,
 }
 
@@ -98,7 +98,7 @@ pub fn find(named: &[PathBuf], below: Below) -> Result<Vec<PathBuf>> {
 ///
 /// # Errors
 ///
-/// If it cannot be read.
+/// If the folder is unreadable.
 pub fn are_here() -> Result<bool> {
     let (folder, mut found) = (Path::new(FOLDER), BTreeSet::new());
     if folder.is_dir() {
@@ -129,7 +129,7 @@ fn walk(folder: &Path, below: Below, found: &mut BTreeSet<PathBuf>) -> Result<()
 ///
 /// # Errors
 ///
-/// Everything that is wrong with any of them.
+/// All errors of all files.
 pub fn load<'a>(paths: &[PathBuf], registry: &'a Registry<'_>) -> Result<Vec<Loaded<'a>>, BadScenarios> {
     let mut errors = Vec::new();
     let mut loaded = Vec::new();
@@ -146,7 +146,7 @@ pub fn load<'a>(paths: &[PathBuf], registry: &'a Registry<'_>) -> Result<Vec<Loa
 ///
 /// # Errors
 ///
-/// Everything that is wrong with it.
+/// All errors of the file.
 pub fn load_one<'a>(path: &Path, registry: &'a Registry<'_>) -> Result<Loaded<'a>, ScenarioError> {
     load_draft(&Draft::load(path), registry)
 }
@@ -176,9 +176,9 @@ fn load_draft<'a>(draft: &Draft, registry: &'a Registry<'_>) -> Result<Loaded<'a
     }
 }
 
-/// What there is to say about a scenario file.
+/// The result of validating a scenario file.
 pub struct Examined<'a> {
-    /// Its system, if there is one of that name.
+    /// The scenario's system, if it exists.
     pub entry: Option<&'a Entry<'a>>,
     /// The scenario, if nothing is wrong with its form.
     pub scenario: Option<Scenario>,
@@ -186,7 +186,7 @@ pub struct Examined<'a> {
     pub findings: ScenarioError,
 }
 
-/// Reads a scenario file, compares it with its system, and says all that is wrong with it.
+/// Reads a scenario file and validates it against its system.
 pub fn examine<'a>(path: &Path, registry: &'a Registry<'_>) -> Examined<'a> {
     examine_draft(&Draft::load(path), registry)
 }

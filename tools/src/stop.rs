@@ -32,19 +32,19 @@ impl Stop {
             if signal == SIGHUP && is_ignored(signal) {
                 continue;
             }
-            // In this order: the first signal sets the flag by which the second one kills.
+            // The order matters: the first signal sets the flag that makes the second signal fatal.
             flag::register_conditional_default(signal, stop.interrupted.clone()).context("cannot catch signals")?;
             flag::register(signal, stop.interrupted.clone()).context("cannot catch signals")?;
         }
         Ok(stop)
     }
 
-    /// Whether a signal said so: no new run begins.
+    /// Whether a signal has arrived, after which no new run begins.
     pub fn is_interrupted(&self) -> bool {
         self.interrupted.load(Ordering::Relaxed)
     }
 
-    /// What stops the work that is left after this has been stopped: the next signal, not the last one.
+    /// A fresh `Stop` for the remaining work, which reacts only to the next signal.
     pub fn renewed(&self) -> Stop {
         let interrupted = if self.is_interrupted() { Arc::default() } else { self.interrupted.clone() };
         Stop { interrupted, ..Stop::default() }
@@ -82,7 +82,7 @@ mod tests {
 
     #[test]
     fn what_is_ignored_is_known() {
-        // Rust's start-up code ignores this one.
+        // Rust's runtime ignores SIGPIPE.
         assert!(is_ignored(signal_hook::consts::SIGPIPE));
         assert!(!is_ignored(SIGTERM));
     }

@@ -7,7 +7,7 @@ pub const WIDTH: usize = 110;
 pub fn short(ns: u64) -> String {
     const UNITS: [(u64, &str); 4] = [(1_000_000_000, "s"), (1_000_000, "ms"), (1_000, "us"), (1, "ns")];
     let value = |per: u64| ns as f64 / per as f64;
-    // What would be rounded up to a thousand is one of the next unit.
+    // A value that would round up to 1000 uses the next unit.
     let (per, unit) = UNITS.into_iter().find(|(per, _)| value(*per) >= 0.9995).unwrap_or(UNITS[3]);
     let decimals = match value(per) {
         _ if per == 1 => 0,
@@ -28,7 +28,7 @@ pub fn planted_flags(planted: &[String]) -> String {
     planted.iter().map(|name| format!(" --planted {}", quoted(name))).collect()
 }
 
-/// A word as a shell reads it.
+/// Quotes a word for the shell, if necessary.
 pub fn quoted(word: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-./=:@%+,".contains(c);
     if !word.is_empty() && word.chars().all(is_plain) {

@@ -1,4 +1,4 @@
-//! What systems declare: each oracle and each scenario that a planted bug names must be there.
+//! Validates the declarations of systems: each oracle and scenario that a planted bug names must exist.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -11,7 +11,7 @@ use sim::system::PlantedInfo;
 use crate::registry::{Entry, Registry};
 use crate::scenarios;
 
-/// What is wrong, a list for each system with a mistake.
+/// The errors of each system that has any.
 pub fn mistakes(registry: &Registry<'_>) -> Vec<ScenarioError> {
     registry.entries().iter().filter_map(of_system).chain(of_sites(registry)).collect()
 }

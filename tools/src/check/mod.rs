@@ -28,7 +28,7 @@ pub fn run(args: &CheckArgs, registry: &Registry<'_>, console: &Console) -> Resu
     }
     let paths = scenarios::find(&args.scenarios, Below::All)?;
     let mut sum = Sum { scenarios: paths.len(), ..Sum::default() };
-    // What systems declare is no scenario's, and checked with all of them.
+    // Declarations belong to no scenario, so only a check of all scenarios includes them.
     let declared = if args.scenarios.is_empty() { declared::mistakes(registry) } else { Vec::new() };
     for findings in paths.iter().map(|path| scenarios::examine(path, registry).findings).chain(declared) {
         sum.add(&findings);

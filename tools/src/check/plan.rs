@@ -1,4 +1,4 @@
-//! `dst check --plan`: what a seed will do to a scenario, as far as the seed alone decides.
+//! `dst check --plan`: the draws and the scheduled faults of a seed.
 //!
 //! Times count from the start of the run, as in traces and reports. Only the run shows when its main phase begins, so the setup phase is
 //! run.
@@ -19,7 +19,7 @@ use crate::scenarios::{self, Below, Loaded};
 ///
 /// # Errors
 ///
-/// If not one scenario is named, it is wrong, or the output cannot be written.
+/// If the arguments do not name exactly one valid scenario, or the output cannot be written.
 pub fn run(
     paths: &[std::path::PathBuf],
     seed: u64,
@@ -119,7 +119,7 @@ fn workload(table: &WorkloadTable) -> String {
     }
 }
 
-/// What the clock brings, then what waits for something else.
+/// Lists the timed rules, then the rules with other triggers.
 fn rules(planned: &[Planned]) -> String {
     let width = planned.iter().map(|planned| planned.rule.chars().count()).max().unwrap_or(0);
     let mut text = String::new();

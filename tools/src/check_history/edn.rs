@@ -16,7 +16,7 @@ pub struct History {
     operations: Vec<Invoked>,
 }
 
-/// An operation as the file has it.
+/// An operation as read from the file.
 pub struct Invoked {
     /// The line of its invocation.
     line: usize,
@@ -28,7 +28,7 @@ pub struct Invoked {
     ended: Option<(u64, String, Edn<'static>)>,
 }
 
-/// An operation of a model: what was asked, when, by whom, and how it ended.
+/// An operation of a model, with its time, process and outcome.
 pub struct Read<R> {
     /// The process.
     pub process: u32,
@@ -64,7 +64,7 @@ pub fn name(value: &Edn<'_>) -> Option<String> {
 ///
 /// # Errors
 ///
-/// If it cannot be read, is no EDN, or has something else than maps with `:type`.
+/// If the file is unreadable, is not EDN, or has values other than maps with `:type`.
 pub fn read(file: &Path) -> Result<History> {
     let name = file.display().to_string();
     let text = fs::read_to_string(file)
@@ -91,7 +91,7 @@ pub fn read(file: &Path) -> Result<History> {
     paired(name, maps)
 }
 
-/// Finds the completion of each invocation: the next one of its process.
+/// Pairs each invocation with the next completion of its process.
 fn paired(file: String, maps: Vec<(usize, Edn<'static>)>) -> Result<History> {
     let mut history = History { file, operations: Vec::new() };
     let mut open: BTreeMap<Option<i64>, usize> = BTreeMap::new();
@@ -133,7 +133,7 @@ impl History {
     ///
     /// # Errors
     ///
-    /// What `model` says of an operation that it does not know.
+    /// The error of `model` for an unknown operation.
     pub fn read<T>(&self, model: impl Fn(&Read<Edn<'static>>) -> Result<T, String>) -> Result<Vec<T>> {
         let read = |operation: &Invoked| {
             let outcome = match &operation.ended {

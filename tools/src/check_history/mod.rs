@@ -1,4 +1,4 @@
-//! `dst check-history`: histories of other programs, judged by the checks of this one.
+//! `dst check-history`: checks histories that other programs have recorded.
 
 mod edn;
 mod models;
@@ -17,7 +17,7 @@ use crate::exit::{BadInput, Exit};
 ///
 /// # Errors
 ///
-/// If it cannot be read, or does not fit the model.
+/// If the history is unreadable or does not fit the model.
 pub fn run(args: &CheckHistoryArgs, console: &Console) -> Result<Exit> {
     let events = edn::read(&args.file)?;
     let judged = match args.model {
@@ -35,7 +35,7 @@ pub fn run(args: &CheckHistoryArgs, console: &Console) -> Result<Exit> {
     Ok(if judged.holds { Exit::Passed } else { Exit::BugFound })
 }
 
-/// What was found, for people and for machines.
+/// The verdict, as text and as JSON.
 struct Judged {
     holds: bool,
     text: String,
@@ -83,7 +83,7 @@ fn transactions(history: &[Transaction], level: Level, budget: u64) -> Judged {
     Judged { holds, text, json }
 }
 
-/// The levels that hold, without those that another one of them implies.
+/// The strongest levels that hold.
 fn strongest(report: &Report) -> Vec<Level> {
     let held: Vec<Level> = Level::all().filter(|level| report.holds(*level)).collect();
     let is_implied = |level: &Level| held.iter().any(|other| other != level && other.common(*level) == *level);

@@ -1,4 +1,4 @@
-//! What the operations of each model look like in EDN.
+//! The EDN format of each model's operations.
 
 use clojure_reader::edn::Edn;
 use sim::check::linearizable::{Operation, Outcome};

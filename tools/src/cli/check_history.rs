@@ -25,7 +25,7 @@ pub struct CheckHistoryArgs {
     pub json: bool,
 }
 
-/// What a history is about.
+/// The data type of a history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Model {
     /// Transactions that append to lists and read them: `[[:append 3 1] [:r 4 [1 2]]]`, `[[:scan [3 5] [[4 [1 2]]]]]`

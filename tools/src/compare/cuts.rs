@@ -28,19 +28,19 @@ struct Cut {
     to: u64,
 }
 
-/// What a run tells of its partitions.
+/// Collects the partitions of a run.
 #[derive(Clone, Default)]
 pub struct Heard(Arc<Mutex<Cuts>>);
 
 impl Heard {
-    /// All of them, when the run is over.
+    /// Takes the partitions after the run.
     pub fn take(&self) -> Cuts {
         mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }
 
 impl Cuts {
-    /// What hears of the partitions of a run.
+    /// A collector, and the recorder that feeds it.
     pub fn recorder() -> (Heard, Recorder) {
         let heard = Heard::default();
         let cuts = heard.clone();
@@ -77,7 +77,7 @@ impl Cuts {
     }
 }
 
-/// The clients on the side of one of them: `partition {node-0 client-0 | node-1 client-1 client-2}`.
+/// The clients on the side of `client` in a partition such as `partition {node-0 client-0 | node-1 client-1 client-2}`.
 fn clients(cut: &str, client: &str, history: &[Line]) -> Vec<String> {
     let sides = cut.trim_start_matches("partition {").split('}').next().unwrap_or_default().split(" | ");
     let side = sides.map(|side| side.split(' ').collect::<BTreeSet<&str>>()).find(|side| side.contains(client));

@@ -1,6 +1,6 @@
 //! `dst compare`: runs a scenario with two systems, and shows what clients of each saw before, during and after a partition.
 //!
-//! | module | what |
+//! | module | contents |
 //! |---|---|
 //! | `cuts` | when the network was partitioned, and which clients were on which side |
 //! | `reads` | which reads were stale, and which writes are lost |
@@ -27,7 +27,7 @@ use crate::worker::RunResult;
 use crate::worker::task::{self, Task};
 use cuts::{Cuts, Place};
 
-/// What clients of one system saw.
+/// The results of one system.
 pub struct Side {
     /// The system.
     pub system: String,
@@ -37,14 +37,14 @@ pub struct Side {
     pub seen: BTreeMap<Place, Seen>,
 }
 
-/// What clients saw at one place in the runs.
+/// The statistics of the operations in one phase and on one side of the partition.
 #[derive(Default, Serialize)]
 pub struct Seen {
     /// Operations that were invoked.
     pub ops: u64,
-    /// Those of them that ended with a result.
+    /// The number of successful operations.
     pub ok: u64,
-    /// How long these took, in virtual nanoseconds.
+    /// The latencies of successful operations, in virtual nanoseconds.
     #[serde(skip)]
     pub latency_ns: Histogram,
     /// Reads that returned only values which had been replaced before.

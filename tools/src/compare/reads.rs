@@ -1,5 +1,4 @@
-//! Which reads were stale, and which writes are lost, judged by real time alone: for systems that keep one value, and for those that keep
-//! several.
+//! Finds stale reads and lost writes by real-time order alone, for single-value and multi-value stores.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +16,7 @@ pub struct Wrong {
     pub lost: BTreeSet<usize>,
 }
 
-/// A write: when it began, and when it was acknowledged if it was.
+/// The invocation and acknowledgement times of a write.
 #[derive(Clone, Copy)]
 struct Write {
     place: usize,
@@ -34,11 +33,11 @@ impl Write {
 #[derive(Default)]
 struct Key {
     writes: BTreeMap<String, Write>,
-    /// The reads with a result: place, when it was invoked, and what it returned.
+    /// The completed reads: index, invocation time and returned values.
     reads: Vec<(usize, u64, Vec<String>)>,
 }
 
-/// The key that an operation is about, if it is a read or a write of one.
+/// The key of a single-key read or write.
 pub fn key(line: &Line) -> Option<String> {
     Some(text(value::parse(&line.input).get("key")?))
 }
@@ -76,13 +75,13 @@ impl Key {
         wrong.lost.extend(acknowledged.filter(|write| self.is_older(found, write)).map(|write| write.place));
     }
 
-    /// Whether all these values are older than a write. One that nobody is known to have written is not.
+    /// Whether all the values are older than a write. A value without a known writer is not older.
     fn is_older(&self, values: &[String], than: &Write) -> bool {
         values.iter().all(|value| self.writes.get(value).is_some_and(|write| write.is_older(than)))
     }
 }
 
-/// All that a read returned: nothing, a value, or several.
+/// The values that a read returned.
 fn values(output: &Value) -> Vec<String> {
     match output {
         Value::Null => Vec::new(),
@@ -116,13 +115,13 @@ mod tests {
         let get = |at, found: &str| line(at, "Get { key: \"x\" }", found);
         let stale = |history: &[Line]| Vec::from_iter(wrong(history).stale);
         assert_eq!(stale(&[put(0, 1), put(10, 2), get(20, "[1]"), get(30, "[2]")]), [2]);
-        // One of two values is new, and so is one whose write was under way.
+        // A read is fresh if one of its values is new, or was written concurrently.
         assert_eq!(stale(&[put(0, 1), put(10, 2), get(20, "[1, 2]"), get(30, "[2]")]), [0; 0]);
         assert_eq!(stale(&[put(0, 1), put(3, 2), get(20, "[1]")]), [0; 0]);
         assert_eq!(stale(&[put(0, 1), get(3, "[]"), get(20, "[]")]), [2]);
         let unknown = Line { outcome: Some(Ended::Unknown), output: None, ..put(10, 2) };
         assert_eq!(stale(&[put(0, 1), unknown, get(20, "[1]")]), [0; 0]);
-        // As a store with one value says it.
+        // The format of a single-value store.
         let put = |at, value: &str| line(at, &format!("Put {{ key: \"x\", value: {value:?} }}"), "Done");
         assert_eq!(
             stale(&[put(0, "1"), put(10, "2"), get(20, "Value(Some(\"1\"))"), get(30, "Value(Some(\"2\"))")]),

@@ -80,7 +80,8 @@ pub fn refresh(files: &[PathBuf], registry: &Registry<'_>, console: &Console, wo
         let checked = check::run(&entry, 0, &mut *runners.runner(&stop))?;
         let word = match (checked.status, &checked.report) {
             (Status::Drifted, Some(report)) => {
-                // Only the digests: what somebody wrote around them stays as it is. The later place first.
+                // Only the digests are replaced, which preserves comments. The later span comes first, so the earlier
+                // span stays valid.
                 let mut text = entry.source().to_owned();
                 let mut places = [(entry.digest.span(), &report.digest), (entry.world.span(), &report.world)];
                 places.sort_by_key(|(span, _)| std::cmp::Reverse(span.start));
@@ -101,7 +102,7 @@ pub fn refresh(files: &[PathBuf], registry: &Registry<'_>, console: &Console, wo
     Ok(exit)
 }
 
-/// The path as it is seen from the current folder: entries are read on other machines, too.
+/// The path relative to the current folder, because other machines read the entry too.
 fn from_here(path: &Path) -> PathBuf {
     let here = std::env::current_dir().unwrap_or_default();
     let path = path.strip_prefix(&here).unwrap_or(path);
@@ -124,7 +125,7 @@ fn plain(name: &str) -> Result<String> {
     Ok(name.to_owned())
 }
 
-/// What the entry is about, in letters, digits and dashes.
+/// A name for the entry, in letters, digits and dashes.
 fn default_name(system: &str, scenario: &Path, seed: u64, planted: &[String]) -> String {
     let stem = scenario.file_stem().unwrap_or_default().to_string_lossy();
     let mut name = format!("{system}-{stem}-{seed}");

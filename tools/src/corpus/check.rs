@@ -1,4 +1,4 @@
-//! Whether what is expected holds: of a run that is kept, or of a search.
+//! Checks a corpus entry or a search against its expectation.
 
 use anyhow::Result;
 use serde::Serialize;
@@ -10,7 +10,7 @@ use crate::sweep::planted;
 use crate::text;
 use crate::worker::{self, Run, Runner};
 
-/// What can be expected.
+/// A corpus entry, or the search for a planted bug.
 pub enum Case<'a> {
     /// That a run ends as it did.
     Run(Entry),
@@ -19,7 +19,7 @@ pub enum Case<'a> {
 }
 
 impl Case<'_> {
-    /// What it is called in a line of output: the file, or bug and scenario.
+    /// The name in the output: the file, or the bug and its scenario.
     pub fn name(&self) -> String {
         match self {
             Case::Run(entry) => entry.path.clone(),
@@ -28,25 +28,25 @@ impl Case<'_> {
     }
 }
 
-/// What became of an entry.
+/// The result of the check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Status {
-    /// All is as it was.
+    /// The outcome and the digests match.
     Held,
-    /// What is expected holds, but the run is another one.
+    /// The outcome matches, but a digest has changed.
     Drifted,
-    /// What is expected does not hold.
+    /// The outcome does not match.
     Broken,
 }
 
 /// An entry that was checked.
 pub struct Checked {
-    /// What became of it.
+    /// The result of the check.
     pub status: Status,
     /// The same in words.
     pub what: String,
-    /// How the run ended that says so: [`PASS`] or a signature. None if a search found nothing.
+    /// The outcome of the deciding run: [`PASS`] or a signature. `None` if a search found nothing.
     pub found: Option<String>,
     /// That run's seed.
     pub seed: Option<u64>,
@@ -54,13 +54,13 @@ pub struct Checked {
     pub report: Option<Box<Report>>,
 }
 
-/// How a run ended, as entries write it. That a scenario declares a failure does not make it none: an entry of such a run is
-/// kept to see it again.
+/// The outcome of a run, as entries store it. A declared failure counts as a failure, because the entry exists to
+/// reproduce it.
 pub fn ending(report: &Report) -> &str {
     report.violations().next().map_or(PASS, |failure| &failure.signature)
 }
 
-/// Makes the entry's run, or as many as it takes to find the bug. `task` is what `runner` knows its scenario by.
+/// Runs the entry, or runs seeds until the bug is found. `task` is the index of the scenario in `runner`.
 ///
 /// # Errors
 ///
@@ -115,7 +115,7 @@ fn search(search: &Search<'_>, task: usize, runner: &mut dyn Runner) -> Result<C
     Ok(Checked { status: Status::Broken, what, found: None, seed: None, report: None })
 }
 
-/// Whether a run is what the entry expects, and that in words.
+/// Compares a run with the entry's expectation, and describes the result.
 pub fn judge(entry: &Entry, report: &Report) -> (Status, String) {
     let (ending, expect, world, digest) =
         (ending(report), &entry.expect, entry.world.get_ref(), entry.digest.get_ref());

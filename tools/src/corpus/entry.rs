@@ -1,4 +1,4 @@
-//! A run that is kept: a small TOML file that says which it is, and what is expected of it.
+//! A corpus entry: a small TOML file that identifies a run and its expected outcome.
 
 use std::fs;
 use std::path::Path;
@@ -13,10 +13,10 @@ use crate::scenarios;
 use crate::sweep::Target;
 use crate::text;
 
-/// What an entry says that expects all to hold.
+/// The expected outcome of a passing run.
 pub const PASS: &str = "pass";
 
-/// The file as it is written.
+/// The format of the file.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Table {
@@ -36,30 +36,30 @@ pub struct Entry {
     /// The file.
     pub path: String,
     source: Arc<str>,
-    /// Why it is kept.
+    /// Why the run is in the corpus.
     pub note: String,
     scenario: Spanned<String>,
     /// The seed.
     pub seed: u64,
     planted: Vec<Spanned<String>>,
-    /// How its run must end: [`PASS`] or a signature.
+    /// The expected outcome: [`PASS`] or a signature.
     pub expect: String,
     /// The digest of the run that was recorded.
     pub digest: Spanned<String>,
-    /// The digest of what the system could notice in it.
+    /// The world digest, which covers everything that the system can observe.
     pub world: Spanned<String>,
 }
 
 /// Why an entry cannot be run.
 pub enum Unready {
-    /// Its scenario is not there any more.
+    /// The scenario no longer exists.
     Gone(ScenarioError),
-    /// It is wrong, or its scenario is.
+    /// The entry or its scenario is invalid.
     Wrong(ScenarioError),
 }
 
 impl Unready {
-    /// What is wrong.
+    /// The underlying error.
     pub fn into_error(self) -> ScenarioError {
         let (Unready::Gone(error) | Unready::Wrong(error)) = self;
         error
@@ -71,7 +71,7 @@ impl Entry {
     ///
     /// # Errors
     ///
-    /// If it cannot be read, or its form is not right.
+    /// If the file is unreadable or malformed.
     pub fn load(path: &Path) -> Result<Entry, ScenarioError> {
         let name = path.display().to_string();
         match fs::read_to_string(path) {
@@ -88,7 +88,7 @@ impl Entry {
     ///
     /// # Errors
     ///
-    /// If its form is not right.
+    /// If the text is malformed.
     pub fn parse(path: &str, source: &str) -> Result<Entry, ScenarioError> {
         let Table { note, scenario, seed, planted, expect, digest, world } = scenario::read(path, source)?;
         for text in [&digest, &world] {
@@ -128,7 +128,7 @@ impl Entry {
     ///
     /// # Errors
     ///
-    /// If one of them is not there, or the scenario is wrong.
+    /// If the scenario or a planted bug does not exist, or the scenario is invalid.
     pub fn ready<'a>(&self, registry: &'a Registry<'_>) -> Result<Target<'a>, Unready> {
         let error = |problem| ScenarioError::new(Source::new(&self.path, &self.source), vec![problem]);
         let at_scenario = |title: String| Diagnostic::error(title).at(self.scenario.span());

@@ -1,5 +1,5 @@
-//! The seeds that found planted bugs. The same code finds a bug with the same seed again, so a search tries that one first, and one
-//! run is enough. No search depends on it: where the code has changed, or the file is missing, all declared seeds are tried.
+//! A cache of the seeds that found planted bugs. A search tries the cached seed first, so unchanged code needs one run.
+//! If that seed misses, or the file is absent, the search tries all declared seeds.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -13,7 +13,7 @@ use super::search::Search;
 use crate::exit::BadScenarios;
 use crate::files::Place;
 
-/// Its name in the folder of the corpus. It ends otherwise than entries do, and is generated and committed like `Cargo.lock`.
+/// The file's name in the corpus folder. The file is generated and committed like `Cargo.lock`.
 const NAME: &str = "found.lock";
 
 const HEAD: &str = "\
@@ -26,16 +26,16 @@ const HEAD: &str = "\
 pub struct Found(BTreeMap<String, BTreeMap<String, u64>>);
 
 impl Found {
-    /// Where it is: in the corpus of the current folder.
+    /// The file's path in the corpus of the current folder.
     pub fn path() -> PathBuf {
         Path::new(super::FOLDER).join(NAME)
     }
 
-    /// Reads what was recorded: nothing, if there is no such file.
+    /// Reads the cache, which is empty if the file does not exist.
     ///
     /// # Errors
     ///
-    /// If it cannot be read, or was edited and is not of this form any more.
+    /// If the file is unreadable or malformed.
     pub fn load() -> Result<Found> {
         let path = Found::path();
         let text = match fs::read_to_string(&path) {
@@ -47,13 +47,13 @@ impl Found {
         Ok(Found(read.map_err(BadScenarios::from)?))
     }
 
-    /// The seed that found the bug. One that the declaration does not allow any more proves nothing.
+    /// The cached seed of a search, if it is within the declared range.
     pub fn seed(&self, search: &Search<'_>) -> Option<u64> {
         let seed = *self.0.get(&search.scenario)?.get(&search.bug.name)?;
         (seed < search.within).then_some(seed)
     }
 
-    /// Keeps what is declared, and nothing of what was.
+    /// Removes the seeds of searches that are no longer declared.
     pub fn retain(&mut self, declared: &[Search<'_>]) {
         let old = std::mem::take(self);
         for search in declared {
@@ -70,11 +70,11 @@ impl Found {
         };
     }
 
-    /// Writes it whole, sorted.
+    /// Writes the sorted file atomically.
     ///
     /// # Errors
     ///
-    /// If it cannot be written.
+    /// If the file cannot be written.
     pub fn write(&self, place: &Place) -> Result<()> {
         let known: BTreeMap<_, _> = self.0.iter().filter(|(_, bugs)| !bugs.is_empty()).collect();
         place.write(&format!("{HEAD}\n{}", toml::to_string(&known)?), true)?;

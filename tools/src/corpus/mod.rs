@@ -1,12 +1,12 @@
-//! `dst corpus`: runs worth keeping, and whether they still do what they did; and whether planted bugs are still found.
+//! `dst corpus`: regression tests of recorded runs, and searches for planted bugs.
 //!
-//! An `entry` is a small file that says which run it is and what is expected of it. Runs are their seed only as long as
-//! the code is the same, so an entry has digests, too: when they do not match any more, it has drifted. What must survive
-//! every change is no single seed: that a planted bug is found is expected of a number of seeds. Such a `search` has no file,
-//! it follows from the declaration of the bug. It tries the seed first that `found` the bug last time.
+//! An `entry` is a small file that identifies a run and its expected outcome. A seed gives the same run only with the
+//! same code, so an entry also stores digests, and has *drifted* when they differ. A `search` must survive changes of
+//! the code, so it covers a range of seeds. It follows from the declaration of a planted bug, and first tries the seed
+//! that `found` the bug last time.
 //!
-//! `add` makes entries, `run` makes their runs and all searches and `check`s them, `prune` finds entries that say nothing any
-//! more. `dst replay` takes an entry in place of scenario and seed.
+//! `add` creates entries, `run` executes and `check`s entries and searches, and `prune` finds obsolete entries.
+//! `dst replay` accepts an entry in place of a scenario and a seed.
 
 mod add;
 pub(crate) mod check;
@@ -41,7 +41,7 @@ use entry::Entry;
 /// Where the corpus is when nothing is named.
 pub const FOLDER: &str = "seeds";
 
-/// Does it.
+/// Runs a subcommand of `dst corpus`.
 ///
 /// # Errors
 ///
@@ -92,7 +92,7 @@ fn entries_in(folder: &Path) -> Result<Vec<PathBuf>> {
     Ok(found)
 }
 
-/// Reads entries, and shows all that is wrong with any of them.
+/// Reads entries, and reports the errors of all entries together.
 fn load(paths: &[PathBuf]) -> Result<Vec<Entry>> {
     let (mut entries, mut errors) = (Vec::new(), Vec::new());
     for path in paths {
@@ -104,7 +104,7 @@ fn load(paths: &[PathBuf]) -> Result<Vec<Entry>> {
     if errors.is_empty() { Ok(entries) } else { Err(BadScenarios(errors).into()) }
 }
 
-/// Checks them, several at the same time, and hands them over in their order, until `take` fails.
+/// Checks the cases in parallel, and passes the results to `take` in order until it fails.
 fn check_all(
     ready: &[(Case<'_>, Target<'_>)],
     jobs: Option<u16>,

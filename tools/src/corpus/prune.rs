@@ -1,4 +1,4 @@
-//! `dst corpus prune`: entries that say nothing any more.
+//! `dst corpus prune`: finds obsolete entries.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -16,7 +16,7 @@ use crate::worker::Workers;
 
 const DRIFTED: &str = "drifted";
 
-/// Lists them, and deletes them if told to.
+/// Lists obsolete entries, and deletes them with `--yes`.
 pub fn run(args: &PruneArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
     let entries = super::load(&super::find(&args.entries)?)?;
     let mut useless: BTreeMap<String, String> = BTreeMap::new();
@@ -44,7 +44,7 @@ pub fn run(args: &PruneArgs, registry: &Registry<'_>, console: &Console, workers
         }
         Ok(())
     })?;
-    // Only one that stays makes another one useless.
+    // An entry is redundant only if its duplicate stays.
     let mut kept: Vec<&Entry> = Vec::new();
     let entries = ready.iter().filter_map(|(case, _)| match case {
         Case::Run(entry) => Some(entry),

@@ -1,4 +1,4 @@
-//! `dst corpus run`: whether all entries do what is expected of them, and all planted bugs are found.
+//! `dst corpus run`: checks the entries and searches for the planted bugs.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -21,7 +21,7 @@ use crate::scenarios;
 use crate::text;
 use crate::worker::Workers;
 
-/// Makes the runs of entries, and searches for planted bugs: of those that are named, or all.
+/// Runs the named entries and searches, or all by default.
 pub fn run(args: &RunArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
     let (entries, searches) = named(args, registry, console)?;
     let (mut ready, mut errors) = (Vec::new(), Vec::new());
@@ -51,7 +51,7 @@ pub fn run(args: &RunArgs, registry: &Registry<'_>, console: &Console, workers: 
             let shows = !args.entries.is_empty();
             if args.json { console.json(&object(case, &checked)) } else { console.print(&line(case, &checked, shows)) }
         }
-        // It says nothing about the other entries.
+        // The other entries can still be checked.
         Err(error) => {
             counts.errors += 1;
             worst = worst.max(exit::explain(&error, console));
@@ -87,7 +87,7 @@ fn place_for(searches: &[Search<'_>]) -> Result<Place> {
     Place::check(&Found::path())
 }
 
-/// What was asked for: files and folders are entries, everything else is a planted bug.
+/// Interprets the arguments: files and folders are entries, and other names are planted bugs.
 fn named<'a>(args: &RunArgs, registry: &'a Registry<'_>, console: &Console) -> Result<(Vec<Entry>, Vec<Search<'a>>)> {
     if args.entries.is_empty() {
         let (searches, elsewhere) = search::here(registry);
@@ -112,7 +112,7 @@ fn named<'a>(args: &RunArgs, registry: &'a Registry<'_>, console: &Console) -> R
     Ok((entries, searches))
 }
 
-/// Entries by what became of them. The machine contract: fields are added, never renamed.
+/// The number of entries by status. In JSON, fields are added but never renamed.
 #[derive(Default, Serialize)]
 #[serde(tag = "type", rename = "corpus")]
 struct Counts {
@@ -123,7 +123,7 @@ struct Counts {
     errors: u64,
     /// Planted bugs that were found with the recorded seed.
     found_as_recorded: u64,
-    /// Those that took a search.
+    /// The bugs that the cached seed did not find, but a search did.
     found_by_search: u64,
 }
 
@@ -144,7 +144,7 @@ impl Counts {
     }
 }
 
-/// One line, and below it what to do if something is wrong. What was searched for by name is shown in any case.
+/// The result in one line, followed by advice if the check failed or the search was requested by name.
 fn line(case: &Case<'_>, checked: &Checked, shows: bool) -> String {
     let word = match checked.status {
         Status::Held => "held   ".green().to_string(),
@@ -165,7 +165,7 @@ fn line(case: &Case<'_>, checked: &Checked, shows: bool) -> String {
     text
 }
 
-/// The command that shows it.
+/// The command that replays the run.
 fn replay(case: &Case<'_>, checked: &Checked) -> String {
     match case {
         Case::Run(entry) => entry.replay(),

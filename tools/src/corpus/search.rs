@@ -1,6 +1,6 @@
 //! Searches: a planted bug must be found by the scenarios that its declaration names, within a number of seeds.
 //!
-//! Which seed finds it may change with the code; that one does must not.
+//! The seed that finds the bug may change with the code, but some seed in the range must find it.
 
 use anyhow::Result;
 use sim::scenario::suggest;
@@ -20,13 +20,13 @@ pub struct Search<'a> {
     pub bug: &'a PlantedInfo,
     /// The scenario file.
     pub scenario: String,
-    /// How many seeds it may take, from seed 0 on.
+    /// The number of seeds to try, from seed 0.
     pub within: u64,
-    /// One of them that is known to have found it: it is tried first.
+    /// The cached seed, which is tried first.
     pub known: Option<u64>,
 }
 
-/// All that the systems declare which have a folder of scenarios here, in their order; and the other systems.
+/// The searches of the systems that have a scenario folder here, and the names of the other systems.
 pub fn here<'a>(registry: &'a Registry<'_>) -> (Vec<Search<'a>>, Vec<&'a str>) {
     let (here, elsewhere): (Vec<_>, Vec<_>) =
         all(registry).into_iter().partition(|search| scenarios::has(&search.entry.description.name));
@@ -35,7 +35,7 @@ pub fn here<'a>(registry: &'a Registry<'_>) -> (Vec<Search<'a>>, Vec<&'a str>) {
     (here, elsewhere)
 }
 
-/// All that the systems declare, in their order.
+/// All declared searches, in order.
 pub fn all<'a>(registry: &'a Registry<'_>) -> Vec<Search<'a>> {
     let bugs =
         registry.entries().iter().flat_map(|entry| entry.description.planted.iter().map(move |bug| (entry, bug)));
@@ -51,7 +51,7 @@ pub fn all<'a>(registry: &'a Registry<'_>) -> Vec<Search<'a>> {
     .collect()
 }
 
-/// Those for one bug.
+/// The searches for one bug.
 ///
 /// # Errors
 ///
@@ -71,12 +71,12 @@ pub fn of_bug<'a>(name: &str, registry: &'a Registry<'_>) -> Result<Vec<Search<'
 }
 
 impl<'a> Search<'a> {
-    /// What is shown of it in place of a file.
+    /// The name of the search in the output.
     pub fn name(&self) -> String {
         format!("{} in {}", self.bug.name, self.scenario)
     }
 
-    /// The command that shows the run of that seed; if none has found the bug, all that were made.
+    /// The command that replays `seed`, or repeats the whole search if no seed found the bug.
     pub fn replay(&self, seed: Option<u64>) -> String {
         let planted = [self.bug.name.clone()];
         match seed {
@@ -92,7 +92,7 @@ impl<'a> Search<'a> {
     ///
     /// # Errors
     ///
-    /// If it is not there, wrong, of another system, or one frozen run.
+    /// If the scenario is missing, invalid, frozen, or for another system.
     pub fn ready(&self, registry: &'a Registry<'_>) -> Result<Target<'a>> {
         let path = std::path::Path::new(&self.scenario);
         let (bug, system) = (&self.bug.name, &self.entry.description.name);

@@ -1,4 +1,4 @@
-//! `dst list`: systems with all that scenarios can set of them, scenarios and faults.
+//! `dst list`: systems with their settings, scenarios and faults.
 
 mod settings;
 
@@ -40,7 +40,7 @@ struct ScenarioLine {
     description: String,
 }
 
-/// Lists what there is. A scenario file that is no scenario is an error, but does not hide the others.
+/// Prints the listing. An invalid scenario is an error, but does not hide the other scenarios.
 ///
 /// # Errors
 ///
@@ -76,7 +76,7 @@ pub fn run(args: &ListArgs, registry: &Registry<'_>, console: &Console) -> Resul
 /// Where the values of a listed thing begin.
 const COLUMN: usize = 14;
 
-/// Longer defaults and types move what follows them to the right, in their own lines only.
+/// A longer default or type shifts only the rest of its own row.
 const MOST_DEFAULT: usize = 14;
 const MOST_KIND: usize = 18;
 
@@ -95,7 +95,7 @@ fn human(listing: &Listing<'_>, width: usize) -> String {
         row("checks", system.checks.clone());
         row("events", system.events.iter().map(event).collect());
         if !system.planted.is_empty() {
-            // What is said of a bug may be longer than a line.
+            // The description of a bug may be longer than a line.
             let planted = system.planted.iter().map(planted).collect::<Vec<_>>().join(", ");
             text += &text::list(width, "planted", COLUMN, planted.split(' ').map(str::to_owned), " ");
         }
@@ -110,7 +110,7 @@ fn human(listing: &Listing<'_>, width: usize) -> String {
         text += &format!("\n  none: there is no folder `{}` here\n", scenarios::FOLDER);
     }
     for name in listing.systems.iter().map(|system| Some(&system.description.name)).chain([None]) {
-        // Last come those whose system is not known: `sweep` will complain, but here they are.
+        // Scenarios of unknown systems come last.
         let is_here = |line: &&ScenarioLine| match name {
             Some(name) => line.system == *name,
             None => listing.systems.iter().all(|system| system.description.name != line.system),

@@ -1,4 +1,4 @@
-//! What scenarios can set of a system, as `dst list` shows it: read from the schemas of the types themselves.
+//! The settings of a system for `dst list`, derived from the schemas of their types.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use serde::Serialize;
 use serde_json::Value;
 use sim::DynSystem;
 
-/// What scenarios can set of a system.
+/// The parameters and arguments of a system.
 #[derive(Serialize)]
 pub struct Settings {
     /// The keys of `[system]`.
@@ -22,25 +22,25 @@ pub struct Settings {
 /// A key that a scenario can set.
 #[derive(Serialize)]
 pub struct Setting {
-    /// The key, with those of the tables around it: `raft.tick_ms`.
+    /// The dotted key: `raft.tick_ms`.
     pub name: String,
-    /// As in `integer`, or the values that there are: `"log" | "index"`.
+    /// The type, such as `integer`, or the allowed values: `"log" | "index"`.
     #[serde(rename = "type")]
     pub kind: String,
-    /// Its value where a scenario says nothing; `null` if there is none.
+    /// The default value; `null` if there is none.
     pub default: Value,
-    /// The least number that it can be, if there is one.
+    /// The minimum, if any.
     #[serde(skip_serializing_if = "Value::is_null")]
     pub least: Value,
-    /// The greatest number that it can be, if there is one.
+    /// The maximum, if any.
     #[serde(skip_serializing_if = "Value::is_null")]
     pub most: Value,
-    /// Its documentation.
+    /// The documentation of the key.
     pub doc: String,
 }
 
 impl Settings {
-    /// Those of a system.
+    /// Collects the settings of a system.
     pub fn of(system: &dyn DynSystem) -> Settings {
         let mut generator = SchemaSettings::draft07().with(|it| it.inline_subschemas = true).into_generator();
         let schemas = system.schemas(&mut generator);
@@ -60,7 +60,7 @@ fn settings(schema: &Schema) -> Vec<Setting> {
     all
 }
 
-/// Adds the keys of a table, and those of the tables in it.
+/// Adds the keys of a table, recursively.
 fn add(all: &mut Vec<Setting>, prefix: &str, table: &Value, defaults: Option<&Value>) {
     for (key, value) in table["properties"].as_object().into_iter().flatten() {
         let name = format!("{prefix}{key}");
@@ -77,7 +77,7 @@ fn add(all: &mut Vec<Setting>, prefix: &str, table: &Value, defaults: Option<&Va
     }
 }
 
-/// What may stand there, in a few words.
+/// A short name for the type of a schema.
 fn kind(schema: &Value) -> String {
     let alternatives = |all: &[Value]| {
         let mut kinds: Vec<String> = all.iter().map(kind).filter(|kind| kind != "null").collect();

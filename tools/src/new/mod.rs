@@ -17,11 +17,11 @@ use crate::registry::Registry;
 use crate::scenarios;
 use crate::text;
 
-/// Writes what was asked for.
+/// Writes a new scenario or system.
 ///
 /// # Errors
 ///
-/// If it cannot be made, is there already, or cannot be written.
+/// If the files cannot be generated or written, or exist already.
 pub fn run(args: &NewArgs, registry: &Registry<'_>, console: &Console) -> Result<Exit> {
     match &args.what {
         NewWhat::Scenario(args) => scenario(args, registry, console),
@@ -82,7 +82,7 @@ fn system(args: &NewSystemArgs, console: &Console) -> Result<Exit> {
         ));
     }
     fs::create_dir_all(files::folder(&place)).with_context(cannot)?;
-    // All of it, or nothing.
+    // The folder appears atomically.
     let new = tempfile::Builder::new().prefix(".dst-").tempdir_in(files::folder(&place)).with_context(cannot)?;
     let crate_folder = new.path().join("crate");
     for (file, text) in system::files(name, source) {

@@ -46,7 +46,7 @@ pub fn text(entry: &Entry<'_>, name: &str) -> Result<String> {
     Ok(text)
 }
 
-/// The system with its defaults, and those parameters that have none.
+/// Instantiates the system with its defaults. Also returns the values chosen for parameters without a default.
 fn instance(entry: &Entry<'_>) -> Result<(Box<dyn Instance>, Table)> {
     let mut needed = Table::new();
     loop {
@@ -157,7 +157,7 @@ fn target(instance: &dyn Instance) -> String {
     let count = |role: &String| nodes.iter().filter(|node| node.role == *role).count();
     let mut roles: Vec<&String> =
         nodes.iter().map(|node| &node.role).filter(|role| Some(*role) != clients.as_ref()).collect();
-    // Among equals the first one.
+    // The first role wins a tie.
     roles.reverse();
     roles.into_iter().max_by_key(|role| count(role)).cloned().unwrap_or_else(|| "all".to_owned())
 }

@@ -1,6 +1,6 @@
 //! The crate that `dst new system` writes: a small system, outside of this workspace, that builds and sweeps as it is.
 //!
-//! Its source is the example `first_lock` of this crate, so that it is compiled with it.
+//! The template is the example `first_lock`, so the build of this crate checks it.
 
 /// The name of the system in the example.
 const NAME: &str = "first_lock";
@@ -19,7 +19,7 @@ const FILES: [(&str, &str); 8] = [
     ("scenarios/first_lock/swarm.toml", include_str!("../../examples/first_lock/scenarios/first_lock/swarm.toml")),
 ];
 
-/// Whether it can name a crate and a system.
+/// Whether `name` is valid for both a crate and a system.
 pub fn is_name(name: &str) -> bool {
     let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_';
     name.starts_with(|c: char| c.is_ascii_lowercase())

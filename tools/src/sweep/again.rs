@@ -1,5 +1,5 @@
-//! Makes the run that shows a bug best once more, in a fresh process, before its replay line is printed: a replay is made in
-//! one, too. What does not repeat depends on more than its seed.
+//! Repeats the best example of each bug in a fresh process before its replay line is printed. A run that differs
+//! depends on more than its seed, so a replay would not reproduce it.
 
 use sim::{Outcome, Report};
 
@@ -11,10 +11,10 @@ use crate::worker::process::Side;
 use crate::worker::runners::Runners;
 use crate::worker::{Run, RunResult, Runner, death};
 
-/// So many other runs are made before the one that is compared with the run of a fresh process.
+/// The number of runs that warm up a process before the comparison with a fresh process.
 const BEFORE: u64 = 3;
 
-/// Makes the run of each bug again. Counts those that do not repeat as nondeterministic.
+/// Repeats the run of each bug, and counts differing runs as nondeterministic.
 pub fn confirm(tally: &mut Tally<'_>, runners: &Runners<'_>, stop: &Stop) {
     let bugs = tally.bugs.by_signature.iter().map(|((_, signature), bug)| {
         let run = Run { scenario: bug.best.scenario, seed: bug.best.seed };
@@ -50,12 +50,12 @@ fn differs(signature: &str, best: &Example, run: Run, runners: &Runners<'_>, sto
     Some(format!("it does not repeat: in the sweep it failed with {signature}; in a fresh process {what}"))
 }
 
-/// Whether a run died of what came from outside, and has nothing to repeat.
+/// Whether the run's process was killed from outside, which cannot be reproduced.
 fn from_outside(signature: &str) -> bool {
     ["process:signal-9", "process:signal-15"].contains(&signature)
 }
 
-/// What the run of a fresh process did otherwise.
+/// How the run in a fresh process differs.
 fn compare(signature: &str, best: &Example, again: &Report) -> Option<String> {
     match again.violations().next() {
         None if again.outcome == Outcome::Pass => Some("it passed".to_owned()),

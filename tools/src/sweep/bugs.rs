@@ -1,4 +1,4 @@
-//! Distinct bugs: failures of the same system with the same signature are one.
+//! Distinct bugs: failures are grouped by system and signature.
 
 use std::collections::BTreeMap;
 
@@ -22,13 +22,13 @@ pub struct Example {
     pub scenario: usize,
     /// The seed.
     pub seed: u64,
-    /// How much there is to read in it.
+    /// The number of events, a measure of the length of the trace.
     pub events: u64,
     /// The digest of the run.
     pub digest: String,
     /// When the failure came.
     pub at_ns: u64,
-    /// What the check said.
+    /// The oracle's explanation.
     pub explanation: String,
 }
 
@@ -40,7 +40,7 @@ pub const EXAMPLES: usize = 5;
 pub struct Bugs {
     /// By system and signature.
     pub by_signature: BTreeMap<(String, String), Bug>,
-    /// Violations that came only after another one of the same run, by system and signature: how many runs.
+    /// The number of runs with each secondary violation, by system and signature.
     pub also: BTreeMap<(String, String), u64>,
 }
 

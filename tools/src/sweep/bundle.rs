@@ -1,8 +1,9 @@
 //! `--out DIR`: a folder for each distinct failure, with everything about the run that shows it best.
 //!
-//! That run is made once more, with a recorder, by a worker like all others. Each folder is made beside its place and renamed, and replaces an older one
-//! of the same failure as a whole: its name depends on the system and the signature alone, and on the scenario if only a whole sweep shows it.
-//! Folders that an earlier sweep made bear its mark, and are removed at the end; nothing else is.
+//! A worker repeats that run with a recorder. Each folder is written under a temporary name, and then replaces the
+//! older folder of the same failure. Its name depends only on the system and the signature, and for a failure of a
+//! whole sweep on the scenario. Folders of earlier sweeps have a marker file and are removed at the end; other files
+//! stay.
 
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -22,7 +23,7 @@ use crate::worker::bundle::{DETAILS, FILES, PAGE};
 use crate::worker::remains::REMAINS;
 use crate::worker::{Run, Runner};
 
-/// How the signatures of runs begin that ended their process: here they would end this one.
+/// The signature prefix of runs that end their process. Such runs must not be repeated in this process.
 const PROCESS: &str = "process:";
 
 /// The most letters of a signature that go into a folder's name.
@@ -34,10 +35,10 @@ const MINIMAL: &str = "minimal.toml";
 /// How often a folder is put in its place when other sweeps put theirs there.
 const ATTEMPTS: u32 = 100;
 
-/// The file that tells a bundle from a folder of somebody else's.
+/// The marker file that distinguishes a bundle from other folders.
 const MARK: &str = ".dst-bundle";
 
-/// The mark of one bundle: the number of its file, and when that was made.
+/// The identity of a marker file: its inode number and its timestamp.
 type Mark = (u64, i64, i64);
 
 /// Where the bundles go.
@@ -48,11 +49,11 @@ pub struct Out {
 }
 
 impl Out {
-    /// Makes sure that folders can be made in it, before anything runs. It is made itself if need be.
+    /// Creates the folder if necessary, and checks before the sweep that it is writable.
     ///
     /// # Errors
     ///
-    /// If they cannot.
+    /// If the folder is not writable.
     pub fn check(folder: &Path) -> Result<Out> {
         let name = folder.display();
         let made = fs::create_dir_all(folder).and_then(|()| beside(folder));
@@ -65,8 +66,9 @@ impl Out {
         }
     }
 
-    /// Writes a bundle for each failure, its run made in a fresh process, and notes in the summary where it is. Those of earlier
-    /// sweeps are removed, unless this one is a shard or was interrupted. Returns what did not come out the same again, one line each.
+    /// Writes a bundle for each failure from a run in a fresh process, and records its path in the summary. Removes the
+    /// bundles of earlier sweeps, unless this sweep is a shard or was interrupted. Returns a line for each run that did
+    /// not repeat.
     ///
     /// # Errors
     ///
@@ -94,17 +96,17 @@ impl Out {
             }
             failure.bundle = Some(place.display().to_string());
         }
-        // A shard, or half a sweep, does not replace a whole one.
+        // A partial sweep does not replace the results of a complete sweep.
         if summary.shard.is_none() && !summary.interrupted {
             self.remove_earlier()?;
         }
         Ok(differing)
     }
 
-    /// What was replaced since, by this sweep or by another one, has another mark.
+    /// Removes the bundles of earlier sweeps. A bundle that was replaced meanwhile has a new marker, and stays.
     fn remove_earlier(&self) -> Result<()> {
         for (place, _) in self.earlier.iter().filter(|(place, mark)| mark_of(place).as_ref() == Some(mark)) {
-            // It is out of the way at once, and whole until then.
+            // The rename makes the removal atomic.
             let aside = beside(&self.folder)?;
             match fs::rename(place, aside.path().join("old")) {
                 Err(error) if error.kind() != ErrorKind::NotFound => {
@@ -132,7 +134,7 @@ fn mark_of(place: &Path) -> Option<Mark> {
 /// The name of a failure's folder: readable, and different for different failures.
 fn name(failure: &Failure) -> String {
     let Failure { system, signature, scenario, seed, .. } = failure;
-    // What only a whole sweep shows is another failure in each scenario.
+    // Failures of a whole sweep are distinct for each scenario.
     let whole = if seed.is_none() { format!("\0{scenario}") } else { String::new() };
     let words = signature.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
     let slug: String = words.collect::<Vec<_>>().join("-").to_lowercase().chars().take(LONGEST_SLUG).collect();
@@ -141,7 +143,7 @@ fn name(failure: &Failure) -> String {
     format!("{slug}-{hash:08x}")
 }
 
-/// Writes one. Returns how the run was another one the second time.
+/// Writes one bundle. Returns the difference if the run did not repeat.
 fn bundle(
     out: &Path,
     place: &Path,
@@ -253,7 +255,7 @@ fn readme(failure: &Failure, place: &Path, folder: &Path, note: Option<&str>, ha
 fn beside(out: &Path) -> io::Result<TempDir> {
     let mut builder = tempfile::Builder::new();
     builder.prefix(".dst-").suffix(".tmp");
-    // A temporary folder is for its owner's eyes; what it becomes is a folder like any other.
+    // A temporary folder is private by default, but the result needs ordinary permissions.
     #[cfg(unix)]
     builder.permissions(std::os::unix::fs::PermissionsExt::from_mode(0o777));
     builder.tempdir_in(out)
@@ -264,7 +266,7 @@ fn replace(new: TempDir, place: &Path, out: &Path) -> io::Result<()> {
     for attempt in 1.. {
         let aside = beside(out)?;
         let old = aside.path().join("old");
-        // Another sweep may write to the same folder: what it takes away or puts there meanwhile is no error.
+        // Concurrent changes by another sweep are no error.
         let had_old = match fs::rename(place, &old) {
             Ok(()) if mark_of(&old).is_none() => {
                 fs::rename(&old, place)?;
@@ -286,7 +288,7 @@ fn replace(new: TempDir, place: &Path, out: &Path) -> io::Result<()> {
             }
         }
     }
-    // It is not where it would be deleted any more.
+    // The folder has moved, so nothing is left to clean up.
     let _ = new.keep();
     Ok(())
 }

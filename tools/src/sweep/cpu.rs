@@ -1,11 +1,11 @@
-//! CPU time: what a sweep really costs, however many jobs share the machine.
+//! CPU time, which measures the cost of a sweep independently of the machine's load.
 
 use std::time::Duration;
 
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::TimeValLike;
 
-/// What this process and its children that have ended have used so far.
+/// The CPU time of this process and its terminated children.
 pub fn used() -> Duration {
     [UsageWho::RUSAGE_SELF, UsageWho::RUSAGE_CHILDREN]
         .into_iter()

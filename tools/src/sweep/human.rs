@@ -16,11 +16,11 @@ use crate::metrics;
 use crate::registry::Registry;
 use crate::text::{self, count};
 
-/// More scenarios than these, and those in which all held are summed up in one line.
+/// Above this number of scenarios, the passing scenarios share one line.
 const MOST_SCENARIOS: usize = 24;
 /// More distinct bugs than these are left to `--json`.
 const MOST_BUGS: usize = 8;
-/// More probes that never held than these are left to `--json`.
+/// The limit on listed probes that never held; `--json` has all.
 const MOST_PROBES: usize = 8;
 /// Where the values of the dose begin.
 const COLUMN: usize = 14;
@@ -98,7 +98,7 @@ fn bug(failure: &Failure, width: usize) -> String {
         }
         None => ("the sweep as a whole".to_owned(), scenario.clone()),
     };
-    // Why too little happened stands at the end.
+    // The reason for an unmet expectation is at the end, so the text is not truncated.
     let explanation = match signature.starts_with("dose:") {
         true => text::list(width, "", 4, failure.explanation.split(' ').map(str::to_owned), " "),
         false => format!("    {}\n", text::one_line(width - 4, &failure.explanation)),
@@ -150,7 +150,7 @@ fn dose(summary: &Summary, registry: &Registry<'_>, width: usize) -> String {
             "ops_ok" | "ops_failed" | "ops_unknown" => 2,
             // Already among the faults and in `ops_ok`; `--json` has them apart.
             name if name.starts_with("op.") || name.starts_with("rule.") => continue,
-            // They have lines of their own.
+            // Declared failures have their own section.
             DECLARED => continue,
             _ => 1,
         };
@@ -173,7 +173,7 @@ fn performance(summary: &Summary) -> String {
     if table.is_empty() { table } else { format!("\n{}\n{table}", metrics::head("metrics").bold()) }
 }
 
-/// What a reader should know, but nothing fails for.
+/// Findings that do not fail the sweep.
 fn notes(summary: &Summary) -> String {
     let mut text = String::new();
     let declared = summary.scenarios.iter().filter_map(|row| Some((&row.path, row.declared()?)));

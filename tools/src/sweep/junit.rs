@@ -1,4 +1,4 @@
-//! The summary as a JUnit report: what CI shows as tests. A system is a test suite, a scenario is a test case.
+//! The summary as a JUnit report for CI. A system is a test suite, and a scenario is a test case.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::text::{self, count};
 ///
 /// # Errors
 ///
-/// If it cannot be written as XML.
+/// If the report cannot be serialized.
 pub fn report(summary: &Summary) -> Result<String> {
     let mut report = Report::new("dst sweep");
     report.set_time(Duration::try_from_secs_f64(summary.wall_seconds).unwrap_or_default());
@@ -75,7 +75,7 @@ fn failed(kind: NonSuccessKind, what: &str, message: &str, texts: &[String]) -> 
     status
 }
 
-/// When it happens, if anybody saw it.
+/// The time of the failure, if known.
 pub(super) fn at(failure: &Failure) -> String {
     failure.at_ns.map_or(String::new(), |at_ns| format!(", at {}", Stamp(at_ns)))
 }

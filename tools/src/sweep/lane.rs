@@ -1,4 +1,4 @@
-//! What a thread of the pool works with: one runner, or two whose results are compared.
+//! The runners of one pool thread: a single runner, or two whose results are compared.
 
 use super::pool::{Done, Pipeline};
 use super::schedule::Job;
@@ -10,7 +10,7 @@ use crate::worker::{RunResult, Runner};
 
 /// Makes the runs of one thread.
 pub enum Lane<'a> {
-    /// A worker, which knows its next run before it has done the last one.
+    /// A worker that receives its next request before it finishes the current run.
     Pipelined(Box<Remote<'a>>, Vec<Job>),
     /// One run at a time.
     Sequential(Box<dyn Runner + 'a>, Option<Job>),

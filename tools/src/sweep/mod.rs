@@ -66,7 +66,7 @@ pub(crate) struct Target<'a> {
 }
 
 impl<'a> Target<'a> {
-    /// What a worker must know of it.
+    /// The task that a worker needs to run this scenario.
     pub(crate) fn task(&self) -> Task<'a> {
         let Target { loaded: Loaded { scenario, entry, .. }, planted } = self;
         Task { scenario: scenario.clone(), system: entry.system, planted: planted.clone(), reseed: None }
@@ -133,7 +133,7 @@ pub fn run(args: &SweepArgs, registry: &Registry<'_>, console: &Console, workers
     let interrupted = stop.is_interrupted() && tally.counts.runs + tally.broken.count < plan.total();
     let cost = Cost { jobs, cpu: cpu::used().saturating_sub(cpu_before), interrupted };
     let mut summary = Summary::new(tally, &plan, &targets, registry, &cost);
-    // What cannot be written must not hide what was found.
+    // A write error must not hide the summary.
     let bundles = match out {
         Some(out) => {
             let stop = stop.renewed();
@@ -173,7 +173,7 @@ pub fn run(args: &SweepArgs, registry: &Registry<'_>, console: &Console, workers
     Ok(exit)
 }
 
-/// The scenarios that were asked for, all of them known to be right.
+/// Loads and validates the requested scenarios.
 fn targets<'a>(
     args: &SweepArgs,
     planted: &[String],
@@ -238,7 +238,7 @@ impl pool::Consumer<RunResult> for Sweep<'_> {
     }
 }
 
-/// A run that did not pass, as a line of JSON. The command that replays it stands in the summary alone, once the run was made again.
+/// A failed run as a line of JSON. Only the summary has the replay command, because the run must be confirmed first.
 fn failure_line(report: &Report) -> serde_json::Value {
     let failure = report.failure.as_ref();
     let also: Vec<&str> = report.later_failures.iter().map(|failure| failure.signature.as_str()).collect();

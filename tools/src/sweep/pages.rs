@@ -1,4 +1,4 @@
-//! What other programs show of a sweep: a JUnit report and a Markdown page.
+//! Reports of a sweep for other programs: JUnit and Markdown.
 
 use anyhow::Result;
 
@@ -18,17 +18,17 @@ impl Pages {
     ///
     /// # Errors
     ///
-    /// If one cannot.
+    /// If a file cannot be written.
     pub fn check(args: &cli::Pages) -> Result<Pages> {
         let place = |file: &Option<std::path::PathBuf>| file.as_deref().map(Place::check).transpose();
         Ok(Pages { junit: place(&args.junit)?, markdown: place(&args.markdown)? })
     }
 
-    /// Writes them.
+    /// Writes the requested reports.
     ///
     /// # Errors
     ///
-    /// If one cannot be written any more.
+    /// If a file cannot be written.
     pub fn write(&self, summary: &Summary) -> Result<()> {
         if let Some(place) = &self.junit {
             place.write(&junit::report(summary)?, true)?;

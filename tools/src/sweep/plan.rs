@@ -36,7 +36,7 @@ impl Plan {
         }
     }
 
-    /// These seeds of so many scenarios, within a time if there is one.
+    /// A plan for `seeds` of each scenario, with an optional time budget.
     pub fn of(scenarios: usize, seeds: Range<u64>, budget: Option<Duration>) -> Plan {
         Plan { only: vec![None; scenarios], seeds, has_seeds: true, shard: None, budget, began: Instant::now() }
     }
@@ -77,7 +77,7 @@ impl Plan {
         self.only[scenario].unwrap_or_else(|| self.seeds.start + n)
     }
 
-    /// How many seeds a scenario has seen when it has seen this one.
+    /// The number of seeds of a scenario up to and including this run.
     pub fn seeds_until(&self, Run { scenario, seed }: Run) -> u64 {
         self.only[scenario].map_or_else(|| seed - self.seeds.start + 1, |_| 1)
     }
@@ -87,7 +87,7 @@ impl Plan {
         self.budget.is_some_and(|budget| self.began.elapsed() >= budget)
     }
 
-    /// The time that it may take, if that is limited.
+    /// The time budget, if any.
     pub fn budget(&self) -> Option<Duration> {
         self.budget
     }
@@ -102,7 +102,7 @@ impl Plan {
         self.shard
     }
 
-    /// Since it began.
+    /// The time since the sweep began.
     pub fn elapsed(&self) -> Duration {
         self.began.elapsed()
     }

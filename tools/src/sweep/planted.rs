@@ -8,16 +8,16 @@ use super::Target;
 use super::plan::Plan;
 use crate::worker::{Run, death};
 
-/// What became of the search for one known bug.
+/// The result of the search for one planted bug.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Search {
     /// The known bug.
     pub name: String,
-    /// Whether an oracle that it declares in `breaks` reported it.
+    /// Whether an oracle in the bug's `breaks` reported a failure.
     pub found: bool,
     /// After how many seeds of a scenario that was.
     pub after_seeds: Option<u64>,
-    /// The run that found it; if none did, the first that failed in another way.
+    /// The run that found the bug, or else the first run with another failure.
     pub first: Option<Hit>,
 }
 
@@ -28,9 +28,9 @@ pub struct Hit {
     pub scenario: String,
     /// The seed.
     pub seed: u64,
-    /// How it failed.
+    /// The signature of the failure.
     pub signature: String,
-    /// The command that shows it.
+    /// The command that replays the run.
     pub replay: String,
 }
 
@@ -40,7 +40,7 @@ impl Search {
         Search { name: name.to_owned(), found: false, after_seeds: None, first: None }
     }
 
-    /// Looks at a run.
+    /// Records the result of a run.
     pub fn see(&mut self, plan: &Plan, target: &Target<'_>, run: Run, report: &Report) {
         if self.found || !target.planted.contains(&self.name) {
             return;
@@ -62,8 +62,8 @@ impl Search {
     }
 }
 
-/// The failure by which a run shows a bug that was on. Where no planted line was reached, a failure is something else's doing; of
-/// a run that took its process with it nobody knows what it reached.
+/// The failure by which a run exposes an enabled bug. A failure counts only if the run reached a planted site, or ended
+/// its process and so left no counters.
 pub fn shown_by<'r>(bug: &PlantedInfo, report: &'r Report) -> Option<&'r Failure> {
     let is_reached = report.dose.get("planted").is_some_and(|&count| count > 0) || death::is_death(report);
     report.violations().find(|failure| is_reached && bug.is_broken_by(&failure.signature))

@@ -23,17 +23,17 @@ const TICK: Duration = Duration::from_millis(200);
 pub struct Done<R> {
     /// Which.
     pub job: Job,
-    /// What came of it.
+    /// The result of the job.
     pub result: R,
-    /// How long it took.
+    /// The duration of the job.
     pub took: Duration,
 }
 
 /// Works on jobs, one after the other.
 pub trait Pipeline<R> {
-    /// Whether it has no job.
+    /// Whether no job is in flight.
     fn is_idle(&self) -> bool;
-    /// Whether it takes one more job now.
+    /// Whether the pipeline accepts another job now.
     fn has_room(&self) -> bool;
     /// Takes a job.
     fn begin(&mut self, job: Job);
@@ -41,7 +41,7 @@ pub trait Pipeline<R> {
     fn finish(&mut self) -> Option<Done<R>>;
 }
 
-/// What the calling thread does meanwhile.
+/// Receives the results on the calling thread.
 pub trait Consumer<R> {
     /// Takes the next result; break to want no more.
     fn take(&mut self, done: Done<R>) -> ControlFlow<()>;
@@ -101,7 +101,7 @@ pub fn in_order<R: Send, W: Pipeline<R>>(
     });
 }
 
-/// What the threads share.
+/// The state that the threads share.
 struct Gate<'a> {
     state: Mutex<State<'a>>,
     moved: Condvar,
@@ -137,8 +137,8 @@ impl<'a> Gate<'a> {
         Some(done)
     }
 
-    /// The next job. Far ahead of the slowest there is none for now; only who has nothing else to do may wait for it, since
-    /// his own job may be the slowest.
+    /// The next job, unless it is too far ahead of the slowest job. Only an idle thread may wait, because a busy thread
+    /// may hold the slowest job.
     fn next_job(&self, may_wait: bool) -> Option<Job> {
         let is_over = || self.stop.is_over() || self.stop.is_interrupted();
         let is_ahead =

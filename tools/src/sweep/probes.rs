@@ -12,7 +12,7 @@ pub struct Never {
     pub name: String,
     /// `sometimes` or `reachable`.
     pub kind: String,
-    /// Where it is: file and line.
+    /// The file and line of the site.
     pub at: String,
 }
 

@@ -13,7 +13,7 @@ use crate::worker::Run;
 pub struct Job {
     /// The sweep's runs are numbered from 0.
     pub index: u64,
-    /// What to run.
+    /// The scenario and the seed.
     pub run: Run,
 }
 
@@ -24,7 +24,7 @@ pub struct Schedule<'a> {
     shares: Vec<Share>,
 }
 
-/// What a scenario has had.
+/// The runs and the time that a scenario has received.
 #[derive(Clone, Default)]
 struct Share {
     begun: u64,
@@ -33,11 +33,11 @@ struct Share {
 }
 
 impl Share {
-    /// The time that it has had, with what its runs in flight will probably take.
+    /// The time used, plus an estimate for the runs in flight.
     fn charged(&self) -> Duration {
         let in_flight = u32::try_from(self.begun - self.ended).unwrap_or(u32::MAX);
         match u32::try_from(self.ended).unwrap_or(u32::MAX) {
-            // Nothing is known of it yet: it waits for its first run.
+            // There is no estimate until the first run ends.
             0 if in_flight > 0 => Duration::MAX,
             0 => Duration::ZERO,
             ended => self.used.saturating_add(self.used / ended * in_flight),
@@ -63,7 +63,7 @@ impl<'a> Schedule<'a> {
         (self.begun < self.plan.total()).then(|| self.plan.run(self.begun))
     }
 
-    /// The next seed of the scenario that has had the least time; of those that are equal the first.
+    /// The next seed of the scenario with the least time used. The first scenario wins a tie.
     fn neediest(&self) -> Option<Run> {
         let open = self.shares.iter().enumerate().filter(|(index, share)| share.begun < self.plan.seeds_of(*index));
         let (scenario, share) = open.min_by_key(|(_, share)| (share.charged(), share.begun))?;

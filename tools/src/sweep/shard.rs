@@ -1,8 +1,8 @@
 //! Shards: a sweep in several parts, each with a summary of its own, and their sum.
 //!
-//! The n-th of N shards makes every N-th run of the plan, the n-th first. What the sum says is what one sweep over all
-//! runs would have said: counts are added, of examples the cheapest or the first are kept, and expectations on the whole
-//! sweep are judged only here.
+//! The n-th of N shards makes every N-th run of the plan, starting with the n-th. The merged summary equals that of an
+//! unsharded sweep: counts are added, the cheapest or first examples are kept, and expectations on the whole sweep are
+//! evaluated last.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -19,7 +19,7 @@ use super::tally::{Counts, KEPT};
 /// One of several parts of a sweep.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Shard {
-    /// Which one, from 1.
+    /// The index of the shard, from 1.
     pub index: u64,
     /// Of how many.
     pub of: u64,
@@ -121,7 +121,7 @@ impl Summary {
         self.counts += counts;
         self.virtual_ns += virtual_ns;
         self.virtual_seconds = seconds(self.virtual_ns);
-        // They ran side by side, as the jobs of one sweep do.
+        // Shards run in parallel.
         self.wall_seconds = self.wall_seconds.max(wall_seconds);
         self.cpu_seconds += cpu_seconds;
         self.jobs += jobs;
@@ -207,7 +207,7 @@ impl Failure {
 }
 
 impl Search {
-    /// Takes what another shard found, if it came sooner.
+    /// Merges the result of another shard. The earlier hit wins.
     fn add(&mut self, other: Search, order: &[&str]) {
         let soon = |search: &Search| {
             let place = |path: &str| order.iter().position(|known| *known == path);
@@ -251,7 +251,7 @@ mod tests {
         }
     }
 
-    /// A summary with only what a test is about.
+    /// A summary with only the fields that a test needs.
     fn summary(index: u64, about: serde_json::Value) -> Summary {
         let row = |path: &str| {
             serde_json::json!({

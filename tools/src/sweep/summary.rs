@@ -1,4 +1,4 @@
-//! What a sweep found out: the last line of `--json`, and what the screen at the end is made of.
+//! The summary of a sweep: the last line of `--json`, and the source of all reports.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -22,11 +22,11 @@ use crate::registry::Registry;
 use crate::text;
 use crate::worker::death;
 
-/// Tells this line of JSON from others.
+/// The tag that identifies this line of JSON.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Kind {
-    /// It is a summary.
+    /// The line is a summary.
     Summary,
 }
 
@@ -36,7 +36,7 @@ pub struct Summary {
     #[serde(rename = "type")]
     pub(super) kind: Kind,
     pub(super) version: String,
-    /// What ran.
+    /// The build that made the runs.
     pub build: Build,
     /// The seeds that were asked for, from the first to before the last; none if only time limits the sweep.
     pub seeds: Option<[u64; 2]>,
@@ -63,19 +63,19 @@ pub struct Summary {
     pub failures: Vec<Failure>,
     /// Violations that came only after another one of the same run.
     pub only_later: Vec<Later>,
-    /// What happened, over all runs.
+    /// The counters, summed over the runs.
     pub dose: Dose,
     /// In how many runs each `sometimes!` and `reachable!` held.
     pub sometimes: BTreeMap<String, u64>,
-    /// Those that never held.
+    /// The probes that never held.
     pub never: Vec<Never>,
-    /// What systems do that was probably not meant, and fails no run.
+    /// Suspicious behaviour of systems that fails no run.
     #[serde(default)]
     pub warnings: BTreeSet<Warning>,
     /// Sweep-level expectations that are not met, but that this sweep does not fail for: it was not complete, or
     /// runs of the scenario failed anyhow.
     pub not_yet: Vec<Unmet>,
-    /// One row each.
+    /// One row for each scenario.
     pub scenarios: Vec<ScenarioRow>,
     /// How well the systems did, by name.
     pub systems: BTreeMap<String, SystemRow>,
@@ -148,7 +148,7 @@ pub struct Failure {
     pub repeats: bool,
     /// In how many runs of each scenario.
     pub scenarios: BTreeMap<String, u64>,
-    /// The first few runs that show it.
+    /// The first few runs that show the bug.
     pub examples: Vec<Example>,
     /// The folder with everything about that run, if bundles were asked for.
     pub bundle: Option<String>,
@@ -158,14 +158,15 @@ pub struct Failure {
 }
 
 impl Failure {
-    /// The commands that lead from the failure to its cause: what replays or finds the smallest scenario, and what explains the run.
+    /// The commands for debugging the failure: to replay or find the smallest scenario, and to explain the run.
     pub fn next_steps(&self) -> Vec<String> {
         let shrink = self.shrink();
         let explain = shrink.as_ref().map(|shrink| shrink.replacen("cargo dst shrink ", "cargo dst explain ", 1));
         self.minimal.clone().or(shrink).into_iter().chain(explain).collect()
     }
 
-    /// The command that finds the smallest scenario that fails alike. None for what is no run, ends its process or tests nothing.
+    /// The command that shrinks the run. `None` for a failure of a whole sweep, an ended process or an unmet
+    /// expectation.
     pub fn shrink(&self) -> Option<String> {
         let is_bug = !["process:", "vacuous:", "unknown:", "dose:"].iter().any(|kind| self.signature.starts_with(kind));
         let is_run = self.seed.is_some() && self.repeats && is_bug;
@@ -211,7 +212,7 @@ pub struct Later {
 pub struct Warning {
     /// The system.
     pub system: String,
-    /// What it does.
+    /// The text of the warning.
     pub text: String,
 }
 
@@ -220,53 +221,53 @@ pub struct Warning {
 pub struct Unmet {
     /// The scenario.
     pub scenario: String,
-    /// What was to happen.
+    /// The name of the counter.
     pub name: String,
     /// How often.
     pub expected: Bounds,
-    /// How often it did.
+    /// The value of the counter.
     pub found: u64,
 }
 
-/// What one scenario's runs add up to.
+/// The totals of one scenario.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ScenarioRow {
     /// The file.
     pub path: String,
-    /// XXH3-128 of its text.
+    /// XXH3-128 of the scenario's text.
     pub hash: String,
     /// The system.
     pub system: String,
     /// The known bugs that were on.
     pub planted: Vec<String>,
-    /// How they ended.
+    /// The number of runs by outcome.
     #[serde(flatten)]
     pub counts: Counts,
-    /// How many of them the harness failed in.
+    /// The number of runs in which the harness failed.
     pub harness_failures: u64,
-    /// How long they lasted in their own time.
+    /// The total virtual time of the runs.
     pub virtual_seconds: f64,
     /// The same, to the nanosecond.
     pub virtual_ns: u64,
-    /// How long they took in ours, one after the other.
+    /// The total real time of the runs.
     pub run_seconds: f64,
-    /// What happened in them.
+    /// The counters, summed over the runs.
     pub dose: Dose,
     /// How well the system did.
     pub metrics: Figures,
-    /// The same, as it can be added up; only of a shard, and before the conclusions are drawn.
+    /// The metrics in mergeable form. A finished summary has them only if it is a shard.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub histograms: Option<Metrics>,
-    /// What must have happened, and how often, over all seeds.
+    /// The bounds on counters over a whole sweep.
     pub expect: BTreeMap<String, Bounds>,
     /// Failures that the scenario is there to show: a run that fails so has passed.
     pub fails: Vec<String>,
 }
 
-/// What the runs of all scenarios of a system add up to.
+/// The totals of all scenarios of a system.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SystemRow {
-    /// How well it did.
+    /// The metrics of the system.
     pub metrics: Figures,
 }
 
@@ -329,15 +330,15 @@ impl Summary {
         summary
     }
 
-    /// Compares with what the scenarios expect of a whole sweep, which a shard is not, and puts the failures in order: by
-    /// the scenario and seed that show them best, and after all that one run shows what only a whole sweep does.
+    /// Evaluates the expectations on the whole sweep, except in a shard. Sorts the failures by scenario and seed, with
+    /// failures of the whole sweep last.
     pub(super) fn judge(&mut self) {
         self.measure();
         for row in self.scenarios.iter().filter(|_| self.shard.is_none()) {
             for unmet in row.unmet() {
-                // A run that failed ended early: what is missing after that is no second bug. What is too much stays so.
+                // A failed run ends early, so a low count is no second bug. An exceeded maximum is final.
                 let is_final = unmet.expected.is_exceeded(unmet.found) || self.complete && row.counts.failed == 0;
-                // However long a sweep is: what must never happen has happened.
+                // A maximum of zero applies to a sweep of any length.
                 let made = || (unmet.expected.most == Some(0)).then_some([0, row.counts.runs + row.harness_failures]);
                 match self.seeds.or_else(made).filter(|_| is_final) {
                     Some(seeds) => self.failures.push(not_as_expected(unmet, seeds, row)),
@@ -375,7 +376,7 @@ impl Summary {
         Some(self.shard.map_or(all, |shard| shard.part_of(all)))
     }
 
-    /// What came of it, in a few words, and how much of what was asked for was done.
+    /// The verdict in a few words, and the number of completed runs.
     pub(super) fn verdict(&self) -> (String, String) {
         // A sweep may fail without a run that does, so the word does not follow from the counts.
         let word = match self.exit() {
@@ -392,7 +393,7 @@ impl Summary {
         (word, if self.interrupted { format!("interrupted: {ran}") } else { ran })
     }
 
-    /// What the exit code says.
+    /// The exit code.
     pub fn exit(&self) -> Exit {
         if self.nondeterministic + self.harness_failures > 0 {
             Exit::HarnessFailed
@@ -401,14 +402,14 @@ impl Summary {
         } else if !self.failures.is_empty() {
             Exit::BugFound
         } else if self.interrupted {
-            // It says less than was asked.
+            // The sweep is incomplete.
             Exit::HarnessFailed
         } else {
             Exit::Passed
         }
     }
 
-    /// The exit code where the planted bugs are to be found: their failures are what was expected.
+    /// The exit code under `--expect-found`, where the failures of planted bugs are expected.
     pub fn exit_if_found(&self) -> Exit {
         match self.exit() {
             Exit::Passed | Exit::BugFound if self.planted.iter().all(|search| search.found) => Exit::Passed,
@@ -419,7 +420,7 @@ impl Summary {
 }
 
 impl ScenarioRow {
-    /// Whether all held, in at least one run.
+    /// Whether there were runs, and all passed.
     pub fn held(&self) -> bool {
         self.counts.passed == self.counts.runs && self.counts.runs > 0 && self.harness_failures == 0
     }
@@ -441,7 +442,7 @@ impl ScenarioRow {
         })
     }
 
-    /// What is known about why too little happened.
+    /// The known reasons for a low count.
     fn why(&self) -> String {
         let faults = self.dose.iter().filter(|(name, _)| sim::fault::Fault::<()>::NAMES.contains(&name.as_str()));
         let faults: Vec<String> = faults.map(|(name, times)| format!("{name} {times}")).collect();
@@ -460,7 +461,7 @@ impl ScenarioRow {
     }
 }
 
-/// Nanoseconds as they are written down. A sum that does not fit stands for centuries.
+/// Converts nanoseconds for the summary, saturating at 584 years.
 fn nanos(virtual_ns: u128) -> u64 {
     u64::try_from(virtual_ns).unwrap_or(u64::MAX)
 }
@@ -495,8 +496,8 @@ fn failure(system: String, signature: String, bug: Bug, targets: &[Target<'_>]) 
     }
 }
 
-/// A complete sweep in which too little happened says too little, and one in which something happened too often found a bug
-/// that no single run shows: that is a failure of its own.
+/// The failure of a sweep whose counter is out of bounds. A low count means that the sweep tested too little, and a
+/// high count is a bug that no single run shows.
 fn not_as_expected(unmet: Unmet, [first, end]: [u64; 2], row: &ScenarioRow) -> Failure {
     let Unmet { scenario, name, expected, found } = unmet;
     let flags = text::planted_flags(&row.planted);

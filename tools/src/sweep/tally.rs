@@ -1,4 +1,4 @@
-//! What a sweep adds up while it goes on. Nothing of it grows with the number of runs.
+//! The running totals of a sweep. Their size does not grow with the number of runs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
@@ -16,16 +16,16 @@ use super::summary::Warning;
 use crate::text;
 use crate::worker::{Run, RunResult};
 
-/// Runs by how they ended.
+/// The number of runs by outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Counts {
-    /// All that ended.
+    /// All finished runs.
     pub runs: u64,
-    /// Those in which all held.
+    /// Runs without a violation.
     pub passed: u64,
-    /// Those in which something did not hold.
+    /// Runs with a violation.
     pub failed: u64,
-    /// Those in which a check gave up.
+    /// Runs in which a check gave up.
     pub unknown: u64,
 }
 
@@ -46,20 +46,20 @@ impl Counts {
     }
 }
 
-/// What one scenario's runs add up to.
+/// The totals of one scenario.
 #[derive(Default)]
 pub struct Row {
-    /// How they ended.
+    /// The number of runs by outcome.
     pub counts: Counts,
-    /// How long they lasted, in virtual nanoseconds.
+    /// The total virtual time of the runs, in nanoseconds.
     pub virtual_ns: u128,
-    /// How long they took, in real time.
+    /// The total real time of the runs.
     pub took: Duration,
-    /// What happened in them.
+    /// The counters, summed over the runs.
     pub dose: Dose,
     /// How well the system did.
     pub metrics: Metrics,
-    /// How many of them the harness failed in.
+    /// The number of runs in which the harness failed.
     pub harness: u64,
 }
 
@@ -110,17 +110,17 @@ pub struct Tally<'a> {
     pub counts: Counts,
     /// By scenario.
     pub rows: Vec<Row>,
-    /// What broke.
+    /// The distinct bugs.
     pub bugs: Bugs,
     /// In how many runs each `sometimes!` and `reachable!` held.
     pub sometimes: BTreeMap<String, u64>,
-    /// What systems do that was probably not meant.
+    /// Suspicious behaviour of systems that fails no run.
     pub warnings: BTreeSet<Warning>,
     /// The known bugs that are on.
     pub searches: Vec<Search>,
     /// Seeds that ran differently the second time.
     pub differing: Faults,
-    /// Those that are known by scenario and seed, so that no seed is counted twice.
+    /// The nondeterministic runs by scenario and seed, so that none is counted twice.
     pub unrepeated: BTreeSet<(usize, u64)>,
     /// Runs that the harness could not make.
     pub broken: Faults,
@@ -133,16 +133,16 @@ pub struct Tally<'a> {
 /// When a sweep ends before its last run.
 #[derive(Clone, Copy, Debug)]
 pub enum Enough {
-    /// It does not.
+    /// The sweep never stops early.
     Never,
-    /// After so many runs that did not pass.
+    /// After this many runs that did not pass.
     Failures(u64),
     /// When every planted bug is found.
     Found,
 }
 
 impl<'a> Tally<'a> {
-    /// An empty one.
+    /// An empty tally.
     pub fn new(plan: &'a Plan, targets: &'a [Target<'a>], planted: &[String], enough: Enough) -> Tally<'a> {
         Tally {
             plan,
@@ -170,8 +170,8 @@ impl<'a> Tally<'a> {
         }
     }
 
-    /// Takes a run, and how long it took. `failed` is called with each that did not pass, and with whether its bug is a new one. Breaks
-    /// if the sweep is to end.
+    /// Counts a run and its duration. Calls `failed` for a run that did not pass, with whether its bug is new. Returns
+    /// `Break` if the sweep must end.
     pub fn add(
         &mut self,
         run: Run,

@@ -1,9 +1,9 @@
 //! `--verify`: makes each run twice, in two processes, and compares the reports. If the reports differ, both processes repeat
 //! the run with a recorder, to name the first event that differs.
 //!
-//! The two processes differ in all that must not matter. The second one makes the runs of a batch in reverse, and its
-//! environment, locale, time zone, working directory, threads and addresses are others: what a run leaves behind for the next
-//! one of its process, or finds of the machine, comes to light.
+//! The second process makes the runs of a batch in reverse, with another environment, locale, time zone, working
+//! directory, thread count and address layout. The comparison thus exposes state that leaks between runs or from the
+//! machine.
 
 use std::collections::VecDeque;
 
@@ -14,13 +14,13 @@ use super::schedule::Job;
 use crate::diff::parting::{Parting, Trace};
 use crate::worker::{Run, RunResult, Runner, death};
 
-/// Lines of trace before the one that differs.
+/// The lines of context before the first difference of two traces.
 const BEFORE: usize = 3;
 
-/// So many runs are made in order by the first and in reverse by the second.
+/// The number of runs in a batch, which the second process makes in reverse.
 const BATCH: usize = 8;
 
-/// Two who make the same runs, one after the other, so that a pair is never more than one core.
+/// Two runners that make the same runs in turn, so that a pair uses one core.
 pub struct Pair<'a> {
     first: Box<dyn Runner + 'a>,
     second: Box<dyn Runner + 'a>,
@@ -51,7 +51,7 @@ impl<'a> Pair<'a> {
         self.jobs.push(job);
     }
 
-    /// Makes the batch if it is not made yet, and hands over the next of it. `None` if the sweep was stopped.
+    /// Runs the batch if necessary, and returns its next result. `None` if the sweep was stopped.
     pub fn finish(&mut self) -> Option<Done<RunResult>> {
         if self.done.is_empty() {
             let jobs = std::mem::take(&mut self.jobs);
@@ -103,7 +103,7 @@ pub fn how(first: &mut dyn Runner, second: &mut dyn Runner, run: Run, one: &Repo
     }
 }
 
-/// A dead worker's report has no digest, so two deaths are the same if their signatures are.
+/// The report of a crashed worker has no digest, so such reports are compared by signature.
 pub fn is_same(one: &Report, other: &Report) -> bool {
     one == other || death::is_death(one) && death::is_death(other) && signature(one) == signature(other)
 }
@@ -112,7 +112,7 @@ fn signature(report: &Report) -> &str {
     report.violations().next().map_or("it passed", |failure| &failure.signature)
 }
 
-/// What two reports of the same seed disagree about, the most telling first.
+/// The differences between two reports of the same seed, the most informative first.
 fn difference(one: &Report, other: &Report) -> String {
     if death::is_death(one) || death::is_death(other) {
         return format!("it did not end in the same way: {}, then {}", signature(one), signature(other));
@@ -131,7 +131,7 @@ fn difference(one: &Report, other: &Report) -> String {
 ///
 /// # Errors
 ///
-/// What to say instead, if that is not known.
+/// An explanation, if the first differing event cannot be found.
 pub fn first_event(first: &mut dyn Runner, second: &mut dyn Runner, run: Run) -> Result<String, String> {
     let cannot = |why: String| format!("which event differs is not known: {why}");
     let mut one = Trace::record(first, run).map_err(cannot)?;

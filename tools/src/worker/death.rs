@@ -1,4 +1,4 @@
-//! What the death of a worker says about the run that it made: a failure, under a signature that tells how.
+//! Turns the abnormal end of a worker into a failure of its run. The signature names the cause.
 
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
@@ -11,7 +11,7 @@ use sim::{Failure, Outcome, Report};
 
 use super::task::Task;
 
-/// What the signatures of all such failures begin with.
+/// The prefix of the signatures of such failures.
 pub const PREFIX: &str = "process:";
 
 /// The messages of Rust's runtime for a stack overflow and for exhausted memory.
@@ -32,7 +32,7 @@ pub enum Death {
     Hung(Duration),
 }
 
-/// The failure that a death is. `output` is what the run printed last: the messages of Rust's runtime are in it.
+/// The failure for an abnormal end. `output` has the run's last lines, including the messages of Rust's runtime.
 pub fn failure(death: Death, output: &[String]) -> Failure {
     let says = |text: &str| output.iter().any(|line| line.contains(text));
     let (mut how, mut text) = match death {
@@ -76,7 +76,7 @@ pub fn failure(death: Death, output: &[String]) -> Failure {
     Failure::new(format!("{PREFIX}{how}"), 0, text)
 }
 
-/// What a run said about the end of its process: the signature and the explanation.
+/// Parses the signature and the explanation that a run prints before it ends its process.
 fn last_words(line: &str) -> Option<(&str, &str)> {
     line.strip_prefix(LAST_WORDS)?.split_once("] ")
 }

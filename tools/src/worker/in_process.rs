@@ -14,7 +14,7 @@ use super::remains::write_remains;
 use super::task::{self, Task};
 use super::{Run, RunResult, Runner};
 
-/// How many lines of a trace are kept: what differs later than that stays without a name.
+/// The limit on stored trace lines. A later difference cannot be located.
 const MOST_LINES: usize = 1_000_000;
 
 /// Makes runs of these tasks.
@@ -29,7 +29,7 @@ impl<'a> InProcess<'a> {
         InProcess { tasks, kept: Vec::new() }
     }
 
-    /// Repeats a run that ends or stops this process, and writes to a folder what happens until then.
+    /// Repeats a run that ends or hangs this process, and writes its partial trace to a folder.
     ///
     /// # Errors
     ///

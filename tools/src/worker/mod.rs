@@ -3,13 +3,13 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `task` | a scenario to run, and one run of it; every run goes through it |
+//! | `task` | a scenario to run, and the entry point of every run |
 //! | `runners` | the runners of a command: in worker processes or in this process |
 //! | `in_process` | a runner in this process |
 //! | `remote` | a runner in a worker, which it replaces when the worker dies |
 //! | `bundle` | makes a run and writes its trace, history and report to files |
 //! | `serve` | the worker, `dst worker`: a runner `in_process` that sends its results |
-//! | `remains` | what is left of a run that ends its process |
+//! | `remains` | the partial trace and history of a run that ends its process |
 //! | `protocol` | the messages between a worker and its parent |
 //! | `process` | the parent's handle of a worker |
 //! | `death` | turns the death of a worker into the failure of its run |
@@ -97,8 +97,8 @@ pub trait Runner {
     /// If the run cannot be made, or a file cannot be written.
     fn write_bundle(&mut self, run: Run, folder: &Path) -> Result<Report, String>;
 
-    /// Repeats a run that ends or stops its process, and writes to a folder what happens until then. `false` if that would be this
-    /// process.
+    /// Repeats a run that ends or hangs its process, and writes its partial trace to a folder. Returns `false` if the
+    /// runner has no separate process.
     fn write_remains(&mut self, run: Run, folder: &Path) -> bool {
         let _ = (run, folder);
         false

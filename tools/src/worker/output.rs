@@ -11,7 +11,7 @@ use std::time::Duration;
 use super::death;
 use crate::console::Console;
 
-/// A worker writes this line before each run: what follows is the run's. No text contains it.
+/// The ASCII record separator, which a worker prints before the output of each run.
 pub const MARK: u8 = 0x1e;
 
 /// Lines that all workers together may put on the console.
@@ -21,7 +21,7 @@ const KEPT: usize = 8;
 /// Bytes of a line that are shown and kept.
 const WIDTH: usize = 1000;
 
-/// Where the output of all workers goes.
+/// The shared destination of the output of all workers.
 pub struct Shown {
     console: Console,
     left: AtomicUsize,
@@ -50,7 +50,7 @@ pub struct Output {
 }
 
 impl Output {
-    /// Reads it on a thread of its own until the end.
+    /// Starts a thread that reads the pipe to its end.
     pub fn read(mut pipe: PipeReader, shown: Arc<Shown>) -> Output {
         let tail: Arc<Mutex<VecDeque<String>>> = Arc::default();
         let (lines, (end, ended)) = (tail.clone(), mpsc::channel());
@@ -67,8 +67,8 @@ impl Output {
         Output { tail, ended }
     }
 
-    /// Waits until all is read. To be called after the worker's end; what it started may live on and hold the pipe, and is
-    /// not waited for.
+    /// Waits for the remaining output after the worker has ended. Does not wait for children of the worker that keep
+    /// the pipe open.
     pub fn wait(&self) {
         let _ = self.ended.recv_timeout(Duration::from_secs(1));
     }
@@ -86,7 +86,7 @@ fn lock(tail: &Mutex<VecDeque<String>>) -> MutexGuard<'_, VecDeque<String>> {
 
 fn take(line: &[u8], tail: &Mutex<VecDeque<String>>, shown: &Shown) {
     let mut tail = lock(tail);
-    // Something printed without a newline may stand before it.
+    // Output without a final newline may precede the mark.
     let (line, is_mark) = match line.split_last() {
         Some((&MARK, before)) => (before, true),
         _ => (line, false),
@@ -124,7 +124,7 @@ impl Splitter {
                     each(&self.line);
                     self.line.clear();
                 }
-                // One is kept even if the line is too long already.
+                // A mark is kept even in a truncated line.
                 MARK if self.line.len() <= WIDTH => self.line.push(MARK),
                 _ if self.line.len() < WIDTH => self.line.push(byte),
                 _ => {}
@@ -156,7 +156,7 @@ mod tests {
         }
     }
 
-    /// What is kept, and what is shown.
+    /// Returns the stored lines and the forwarded output.
     fn read(text: &[u8]) -> (Vec<String>, String) {
         let (pipe, mut writer) = io::pipe().unwrap();
         let screen = Buffer::default();
@@ -190,7 +190,7 @@ mod tests {
         let (kept, shown) = read(&b"a line\n".repeat(10_000));
         assert_eq!(kept.len(), KEPT);
         assert_eq!(shown.lines().count(), SHOWN + 1);
-        // A backtrace does not push out what it is about.
+        // A backtrace does not evict its error message.
         let (kept, _) = read(format!("a\nmemory allocation of 9 bytes failed\n{}", "b\n".repeat(100)).as_bytes());
         assert!(kept[0].starts_with("memory allocation") && kept.len() == KEPT, "{kept:?}");
         let (kept, _) = read(&b"x".repeat(1 << 20));

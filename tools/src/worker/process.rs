@@ -1,4 +1,4 @@
-//! A worker as its parent sees it: started, asked, waited for within limits, and never left over.
+//! The parent's handle of a worker process: start, requests, timeouts and cleanup.
 
 use std::io::{self, ErrorKind};
 use std::os::fd::OwnedFd;
@@ -22,29 +22,29 @@ use crate::stop::Stop;
 
 /// How long a worker may take until it is ready.
 const START: Duration = Duration::from_secs(60);
-/// How often a parent that waits looks whether the sweep goes on.
+/// The interval at which a waiting parent checks for a stop.
 const SLICE: Duration = Duration::from_millis(50);
-/// The shortest that it waits: a read that waits for no time at all is an error.
+/// The minimum read timeout, because a timeout of zero is an error.
 const LEAST: Duration = Duration::from_millis(1);
 
-/// How long a worker may look for the place where its run hangs. It reads its own debug information for that, which takes
-/// seconds on a busy machine.
+/// The time that a worker gets to locate a hang. It reads its debug information, which takes seconds on a busy machine.
 const ANSWER: Duration = Duration::from_secs(10);
 
 /// The signal that asks a worker where its run hangs.
 pub const NAME_HANG: Signal = Signal::SIGUSR2;
 
-/// What a worker is like in everything that must not matter to its runs.
+/// The environment of a worker, which must not affect its runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Side {
-    /// Like its parent.
+    /// The parent's environment.
     #[default]
     First,
-    /// Unlike its parent: in its environment, locale, time zone, working directory, number of threads and addresses.
+    /// Other variables, locale, time zone, working directory, thread count and addresses than the parent's.
     Second,
 }
 
-/// The environment of the second side, beside what the dynamic linker needs. The last makes the allocator reuse memory in another order.
+/// The variables of the second side, besides those of the dynamic linker. The last variable changes the order in which
+/// the allocator reuses memory.
 const SECOND: [(&str, &str); 7] = [
     ("TZ", "Pacific/Chatham"),
     ("LANG", "tr_TR.UTF-8"),
@@ -58,7 +58,7 @@ const SECOND: [(&str, &str); 7] = [
 /// How to start a worker.
 pub struct Launch {
     program: PathBuf,
-    /// What the worker is told first, on either side.
+    /// The encoded setup request of each side.
     setups: [Vec<u8>; 2],
     shown: Arc<Shown>,
     /// How long a run may take.
@@ -68,11 +68,11 @@ pub struct Launch {
 }
 
 impl Launch {
-    /// This program again, to run these tasks with at most so much memory.
+    /// Prepares to start this program as a worker for `tasks`, with a memory limit.
     ///
     /// # Errors
     ///
-    /// If this program cannot be found, or the tasks are too large to be told.
+    /// If the executable cannot be found, or the tasks are too large to encode.
     pub fn new(tasks: &[Task<'_>], memory: Option<u64>, timeout: Duration, console: &Console) -> Result<Launch> {
         // The link still leads to this program when its file has been replaced, as by a build during the sweep.
         let link = Path::new("/proc/self/exe");
@@ -92,7 +92,7 @@ impl Launch {
     }
 }
 
-/// A running worker. It dies when dropped.
+/// A running worker, which is killed on drop.
 pub struct Process {
     child: Child,
     stream: UnixStream,
@@ -102,7 +102,7 @@ pub struct Process {
     slice: Duration,
 }
 
-/// What came of waiting.
+/// The result of waiting for a reply.
 pub enum Received {
     /// An answer.
     Reply(Reply),
@@ -119,22 +119,22 @@ pub enum Received {
 /// The memory of a process, in bytes.
 #[derive(Clone, Copy, Debug)]
 pub struct Memory {
-    /// What counts against the limit.
+    /// The size of the address space, to which the limit applies.
     pub address_space: u64,
-    /// What is there.
+    /// The resident set size.
     pub resident: u64,
 }
 
 impl Process {
-    /// Starts one and waits until it is ready; none if the sweep ended meanwhile.
+    /// Starts a worker and waits until it is ready. `None` if the sweep ended meanwhile.
     ///
     /// # Errors
     ///
-    /// If it cannot be started, dies or says something else.
+    /// If the worker does not start, exits, or sends an unexpected reply.
     pub fn start(launch: &Launch, side: Side, stop: &Stop) -> Result<Option<Process>, String> {
         let failed = |error: io::Error| format!("cannot start a worker process: {error}");
         let mut process = spawn(launch, side).map_err(failed)?;
-        // What there is to run may be more than the socket holds, and the worker may not read it.
+        // The write can block: the setup may exceed the socket's buffer, and the worker may never read.
         let (setup, mut stream) = (launch.setups[side as usize].clone(), process.stream.try_clone().map_err(failed)?);
         thread::spawn(move || io::Write::write_all(&mut stream, &setup));
         let why = match process.receive(Instant::now() + START, stop) {
@@ -153,12 +153,12 @@ impl Process {
         Err(format!("a worker process did not begin to work: {why}"))
     }
 
-    /// Asks. If the worker is gone, [`Process::receive`] will say so.
+    /// Sends a request. If the worker is gone, [`Process::receive`] reports that.
     pub fn send(&mut self, request: &Request) {
         let _ = send(&self.stream, request);
     }
 
-    /// Waits for the next answer. What has arrived by `deadline` counts, however late it is read.
+    /// Waits for the next reply. A reply that arrived by `deadline` counts, even if it is read later.
     pub fn receive(&mut self, deadline: Instant, stop: &Stop) -> Received {
         loop {
             match self.inbox.next() {
@@ -186,12 +186,12 @@ impl Process {
         }
     }
 
-    /// Whether it ended by itself.
+    /// Whether the worker has exited.
     pub fn is_dead(&mut self) -> bool {
         !matches!(self.child.try_wait(), Ok(None))
     }
 
-    /// How much memory it has; none if the system does not say.
+    /// The worker's memory use, if the operating system reports it.
     pub fn memory(&self) -> Option<Memory> {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.child.id())).ok()?;
         let bytes = |key: &str| {
@@ -201,13 +201,13 @@ impl Process {
         Some(Memory { address_space: bytes("VmSize:")?, resident: bytes("VmRSS:")? })
     }
 
-    /// Sees it die, or kills it if it does not. Returns how it ended and what it printed last.
+    /// Waits for the worker to exit, and kills it after a timeout. Returns its exit status and its last output.
     ///
     /// # Errors
     ///
-    /// If it cannot be waited for.
+    /// If waiting for the process fails.
     pub fn end(mut self) -> io::Result<(ExitStatus, Vec<String>)> {
-        // The socket closes before the process has ended; its end is what is to be known.
+        // The socket closes shortly before the process exits, and an early kill would hide the real exit status.
         let patience = Instant::now() + Duration::from_secs(10);
         while self.child.try_wait()?.is_none() && Instant::now() < patience {
             thread::sleep(Duration::from_millis(1));
@@ -216,7 +216,7 @@ impl Process {
         Ok((self.child.wait()?, self.output.last_lines()))
     }
 
-    /// Kills it because its run hangs, after a question where that is. Returns what it printed last.
+    /// Asks a hanging worker for the location of the hang, then kills it. Returns its last output.
     pub fn kill(mut self) -> Vec<String> {
         let patience = Instant::now() + ANSWER;
         while !self.is_dead() && Instant::now() < patience {
@@ -232,8 +232,7 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // It works on nothing any more. Waiting is what adds its CPU time to this process's account, and lets all be seen
-        // that it printed.
+        // Reaping the worker adds its CPU time to this process, and completes its output.
         let _ = self.child.kill();
         let _ = self.child.wait();
         self.output.wait();
@@ -250,10 +249,10 @@ fn spawn(launch: &Launch, side: Side) -> io::Result<Process> {
         let linked = std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"LD_"));
         command.env_clear().envs(linked).envs(SECOND).current_dir("/");
     }
-    // A Ctrl-C at the terminal is for the sweep, which ends its workers when it has dealt with it.
+    // Ctrl-C must reach only the sweep, which then ends its workers.
     command.process_group(0);
     let child = command.spawn()?;
-    // It holds the worker's ends of socket and pipe; with them the end of the worker would not be seen.
+    // The command holds the worker's ends of the socket and the pipe, which would prevent EOF.
     drop(command);
     let output = Output::read(pipe, launch.shown.clone());
     Ok(Process { child, stream, inbox: Inbox::default(), output, slice: SLICE })

@@ -1,8 +1,7 @@
-//! What a worker and its parent say to each other: frames of a length and a value in the simulator's own encoding.
+//! The protocol between a worker and its parent: length-prefixed frames in the simulator's encoding.
 //!
-//! The parent sends what there is to run once, as the texts that it read itself: a file that is edited during a sweep
-//! changes nothing. Then it asks, and the worker answers in the order of the questions. Both are the same program, so
-//! there are no versions.
+//! The parent sends the texts of the scenarios once, so editing a file during a sweep has no effect. The worker then
+//! answers requests in order. Both are the same executable, so the protocol has no versions.
 
 use std::io::{self, Read, Write};
 use std::ops::Range;
@@ -12,21 +11,21 @@ use serde::{Deserialize, Serialize};
 use sim::scenario::Diagnostic;
 use sim::{Report, Reseed};
 
-/// What the worker must know before it can run anything.
+/// The configuration of a worker.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Setup {
-    /// The most address space that it may take, in bytes.
+    /// The limit on the address space, in bytes.
     pub memory: Option<u64>,
-    /// Whether it is the second side of a comparison: then it has more threads and other addresses.
+    /// Whether the worker is the second side of a comparison, with more threads and other addresses.
     pub is_second: bool,
-    /// What there is to run.
+    /// The scenarios to run.
     pub tasks: Vec<TaskText>,
 }
 
 /// A task, as text.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct TaskText {
-    /// The scenario's file, as errors call it.
+    /// The path of the file, as shown in errors.
     pub path: String,
     /// The text of the scenario.
     pub scenario: String,
@@ -36,10 +35,10 @@ pub struct TaskText {
     pub reseed: Option<(u64, Reseed)>,
 }
 
-/// What the parent asks.
+/// A request of the parent.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Request {
-    /// The first thing that it says; the answer is `Ready`.
+    /// The first request; the reply is `Ready`.
     Setup(Setup),
     /// Make a run; the answer is `RunResult`.
     Run {
@@ -64,7 +63,7 @@ pub enum Request {
         /// The bytes of the folder's path.
         folder: Vec<u8>,
     },
-    /// Make a run that ends or stops the worker, and write to a folder what happens until then; no answer is expected.
+    /// Make a run that ends or hangs the worker, and write its partial trace to a folder. No reply is expected.
     WriteRemains {
         /// The task, by its index.
         task: usize,
@@ -77,18 +76,18 @@ pub enum Request {
     Lines(Range<usize>),
 }
 
-/// What the worker answers.
+/// A reply of the worker.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Reply {
-    /// It can begin.
+    /// The setup is complete.
     Ready,
-    /// What became of a run.
+    /// A run has ended.
     Ran {
         /// The run's seed, to be sure.
         seed: u64,
-        /// How long it took, in nanoseconds of real time.
+        /// The duration of the run, in nanoseconds of real time.
         took_ns: u64,
-        /// What became of it.
+        /// The outcome of the run.
         end: End,
     },
     /// A hash for each line of a trace.
@@ -97,11 +96,11 @@ pub enum Reply {
     Bundle(Box<Report>),
     /// Lines of a trace.
     Lines(Vec<String>),
-    /// It cannot do what it was asked to.
+    /// The request failed, for this reason.
     Cannot(String),
 }
 
-/// How a run ended, as far as the worker lived to see it.
+/// The outcome of a run that the worker survived.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum End {
     /// With a report.
@@ -116,7 +115,7 @@ pub enum End {
 ///
 /// # Errors
 ///
-/// If it is larger than the codec allows.
+/// If the value exceeds the codec's limit.
 pub fn frame(value: &impl Serialize) -> io::Result<Vec<u8>> {
     let mut bytes = vec![0; 4];
     sim::codec::encode_into(&mut bytes, value).map_err(io::Error::other)?;
@@ -144,11 +143,11 @@ impl Inbox {
         Ok(read)
     }
 
-    /// The next value, if all of it is there.
+    /// The next value, if its frame is complete.
     ///
     /// # Errors
     ///
-    /// If it is not one.
+    /// If the frame cannot be decoded.
     pub fn next<T: DeserializeOwned>(&mut self) -> Result<Option<T>, String> {
         let Some((length, rest)) = self.bytes.split_first_chunk::<4>() else { return Ok(None) };
         let length = u32::from_le_bytes(*length) as usize;

@@ -1,4 +1,4 @@
-//! What is left of a run that ends or stops its process: its trace up to there, and its history if a check did it.
+//! The partial output of a run that ends or hangs its process: the trace, and the history if a check was the cause.
 
 use std::fs::File;
 use std::io::{self, BufWriter, LineWriter, Write};
@@ -17,7 +17,7 @@ use crate::replay;
 /// The files that may be left.
 pub const REMAINS: [&str; 2] = ["trace.txt", "history.jsonl"];
 
-/// Makes the run, which is not expected to come back, and writes to a folder what happens meanwhile.
+/// Makes a run that is not expected to return, and streams its trace to a folder.
 ///
 /// # Errors
 ///
@@ -25,7 +25,7 @@ pub const REMAINS: [&str; 2] = ["trace.txt", "history.jsonl"];
 pub fn write_remains(task: &Task<'_>, seed: u64, folder: &Path) -> Result<()> {
     let names = replay::nodes(task.system, &task.scenario.plan(seed)?)?;
     let width = names.iter().map(|name| name.chars().count()).max().unwrap_or(0);
-    // A line is in the file before the next one happens. What cannot be written is missing: nobody is left to be told.
+    // Each line is flushed at once. Write errors are ignored, because the process will not survive to report them.
     let mut trace = LineWriter::new(File::create(folder.join(REMAINS[0]))?);
     let recorder = Recorder::new(Box::new(move |record: Record| {
         if is_shown(record.kind) {

@@ -16,23 +16,23 @@ use super::task::Task;
 use super::{Run, RunResult, Runner};
 use crate::stop::Stop;
 
-/// After so many runs a worker is replaced by a new one, so that what a system leaks cannot add up for ever. The simulator
-/// leaks nothing: a worker has the same 6 MB after ten runs and after ten thousand.
+/// A worker is replaced after this many runs, which bounds the memory leaks of a system. The simulator does not leak: a
+/// worker has 6 MB after ten runs and after ten thousand.
 const RUNS: u64 = 10_000;
-/// A worker is also replaced when it has grown to this share of the memory that a run may take, or to so many bytes if there is no
-/// limit: the next run, which is innocent, would have to do with the rest.
+/// A worker is also replaced when it reaches this share of the memory limit, or a fixed size without a limit. Otherwise
+/// the next run could be blamed for earlier leaks.
 const GROWN: f64 = 0.5;
 const GROWN_BYTES: u64 = 1 << 30;
-/// After so many runs it is asked how large it is.
+/// The number of runs between two measurements of a worker's memory.
 const MEASURED: u64 = 16;
-/// A run that took longer is not worth a second request ahead: the worker's waiting is nothing against it.
+/// Longer runs are not pipelined, because the round trip is negligible beside them.
 const SHORT: Duration = Duration::from_millis(100);
 /// With a recorder a run may take this many times longer.
 const RECORDED: u32 = 4;
-/// So many workers that say something senseless one after the other, and the sweep ends.
+/// The sweep ends after this many protocol errors in a row.
 const PATIENCE: u32 = 3;
 
-/// One worker at a time.
+/// A runner that uses one worker process at a time.
 pub struct Remote<'a> {
     launch: &'a Launch,
     side: Side,
@@ -84,7 +84,7 @@ impl<'a> Remote<'a> {
     /// Asks for a run.
     pub fn begin(&mut self, run: Run) {
         if self.asked.is_empty() {
-            // Who died without a run in flight is not missed.
+            // A worker that exited while idle is replaced silently.
             if self.is_worn || self.process.as_mut().is_some_and(Process::is_dead) {
                 self.process = None;
             }
@@ -117,8 +117,8 @@ impl<'a> Remote<'a> {
         }
     }
 
-    /// Whether a run may have died of what is not its own: somebody killed its process, such as the kernel when the machine had
-    /// no memory left, or other runs of the process took the memory.
+    /// Whether the failure may have a cause outside the run: an external kill, such as by the OOM killer, or memory
+    /// that earlier runs leaked.
     fn may_be_innocent(&self, failure: &Failure) -> bool {
         match failure.signature.as_str() {
             // SIGHUP, SIGKILL, SIGTERM: nothing in a run sends them.
@@ -161,8 +161,7 @@ impl<'a> Remote<'a> {
         Some((ran, since.elapsed()))
     }
 
-    /// If the last worker is gone, starts a new one with all that was asked for. There is none after it if the sweep
-    /// ended meanwhile.
+    /// Starts a worker if none is running, and sends it the pending requests. Starts none if the sweep has ended.
     fn start(&mut self) -> Result<(), String> {
         if self.process.is_none() {
             self.process = Process::start(self.launch, self.side, self.stop)?;
@@ -189,7 +188,7 @@ impl<'a> Remote<'a> {
         }
     }
 
-    /// A worker that cannot be understood is of no use; neither is the next one that is not, or the one after that.
+    /// Discards a worker after a protocol error. Repeated errors end the sweep.
     fn senseless(&mut self, what: &str) -> RunResult {
         self.process = None;
         self.nonsense += 1;
@@ -244,7 +243,7 @@ impl Runner for Remote<'_> {
     fn write_remains(&mut self, run: Run, folder: &Path) -> bool {
         let folder = folder.as_os_str().as_bytes().to_vec();
         let request = Request::WriteRemains { task: run.scenario, seed: run.seed, folder };
-        // Whatever comes of it: what was written until then is there.
+        // The partial files are useful with any outcome.
         let _ = self.ask_within(self.launch.timeout, &request);
         self.process = None;
         true

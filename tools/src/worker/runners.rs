@@ -56,17 +56,17 @@ impl<'a> Runners<'a> {
         Ok(Runners { tasks, launch })
     }
 
-    /// One more worker process, if there are any.
+    /// A new runner in a worker process, if processes are used.
     pub fn remote<'b>(&'b self, stop: &'b Stop) -> Option<Remote<'b>> {
         self.launch.as_ref().map(|launch| Remote::new(launch, Side::First, self.tasks, stop))
     }
 
-    /// One more runner.
+    /// A new runner.
     pub fn runner<'b>(&'b self, stop: &'b Stop) -> Box<dyn Runner + 'b> {
         self.runner_on(Side::First, stop)
     }
 
-    /// One more runner, on this side of a comparison.
+    /// A new runner for one side of a comparison.
     pub fn runner_on<'b>(&'b self, side: Side, stop: &'b Stop) -> Box<dyn Runner + 'b> {
         match &self.launch {
             Some(launch) => Box::new(Remote::new(launch, side, self.tasks, stop)),

@@ -1,7 +1,7 @@
 //! The worker: `dst worker`, a process that makes runs for a sweep.
 //!
-//! One thread reads requests, another one works on them. When the parent is gone, the reader ends the process, whatever
-//! the run in flight does.
+//! One thread reads requests, and another thread executes them. When the parent is gone, the reader ends the process,
+//! even during a run.
 
 use std::ffi::OsStr;
 use std::fs::File;
@@ -31,7 +31,7 @@ use crate::registry::Registry;
 ///
 /// # Errors
 ///
-/// If nobody started it who could talk to it, or the connection fails.
+/// If no sweep started this process, or the connection fails.
 pub fn run(registry: &Registry<'_>) -> Result<Exit> {
     let stream = connection()?;
     #[cfg(target_os = "linux")]
@@ -63,7 +63,7 @@ pub fn run(registry: &Registry<'_>) -> Result<Exit> {
     Ok(Exit::Passed)
 }
 
-/// Threads and memory that do nothing: what a run finds of them must not matter.
+/// Adds idle threads and memory, to expose runs that depend on thread ids or addresses.
 fn be_different() {
     for _ in 0..IDLE_THREADS {
         thread::spawn(|| {
@@ -75,12 +75,12 @@ fn be_different() {
     std::mem::forget(vec![1_u8; IDLE_BYTES]);
 }
 
-/// How many threads the second side of a comparison has besides those that work.
+/// The number of idle threads on the second side of a comparison.
 const IDLE_THREADS: usize = 3;
-/// How much memory it has in the way.
+/// The size of the allocation that shifts addresses.
 const IDLE_BYTES: usize = 100_000;
 
-/// The socket that the parent put in the place of stdin. Stdin itself is empty from now on: nobody else reads requests.
+/// Takes the socket that the parent passed as stdin. Stdin is empty afterwards, so a system cannot consume requests.
 fn connection() -> Result<UnixStream> {
     let not_for_people =
         || BadInput::error("`dst worker` is started by `dst sweep`", "to run scenarios: cargo dst sweep");
@@ -90,7 +90,7 @@ fn connection() -> Result<UnixStream> {
     Ok(stream)
 }
 
-/// Reads them on a thread of its own, which ends the process when there are no more.
+/// Reads requests on a separate thread, which ends the process at EOF.
 fn read_requests(stream: UnixStream) -> Receiver<Request> {
     let (sender, requests) = mpsc::channel();
     thread::spawn(move || {
@@ -130,7 +130,7 @@ fn answer(request: Request, runner: &mut InProcess<'_>) -> Reply {
         Request::Run { task, seed } => {
             mark();
             let made = runner.run(Run { scenario: task, seed });
-            // What is printed without a newline would else be the next run's, or nobody's.
+            // Output without a final newline would otherwise be lost, or attributed to the next run.
             let _ = io::stdout().flush();
             match made {
                 Some((ran, took)) => Reply::Ran { seed, took_ns: took.as_nanos() as u64, end: end(ran) },

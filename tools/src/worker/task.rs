@@ -11,7 +11,7 @@ use super::RunResult;
 pub struct Task<'a> {
     /// The scenario.
     pub scenario: Scenario,
-    /// Its system.
+    /// The system under test.
     pub system: &'a dyn DynSystem,
     /// The known bugs that are on.
     pub planted: Vec<String>,
