@@ -11,7 +11,7 @@ use sim::metric::{Histogram, Recovery, SCALE};
 
 use crate::text::{count, short};
 
-/// Percentiles of many values, within one percent; the greatest one exactly. All of none are zero.
+/// Percentiles within one percent, and the exact maximum. All are zero without samples.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Percentiles<T> {
     /// How many values there are.

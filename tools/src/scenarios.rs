@@ -13,7 +13,7 @@ use xxhash_rust::xxh3::xxh3_128;
 use crate::exit::{BadInput, BadScenarios};
 use crate::registry::{Entry, Registry};
 
-/// Where scenarios are when nothing is named.
+/// The default folder of scenarios.
 pub const FOLDER: &str = "scenarios";
 
 /// The name of folders with scenarios whose runs are large.
@@ -22,7 +22,7 @@ const LARGE: &str = "large";
 /// Which of the scenarios below a folder are meant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Below {
-    /// All.
+    /// All scenarios.
     All,
     /// The scenarios outside subfolders named `large`.
     Ordinary,

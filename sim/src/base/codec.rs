@@ -56,7 +56,7 @@ thread_local! {
 }
 
 /// The scratch buffer is kept up to this size.
-const KEPT: usize = 64 * 1024;
+const MAX_RETAINED: usize = 64 * 1024;
 
 /// The bytes that `fill` appends. A reused buffer collects them, so the result is allocated once, in its final size.
 pub(crate) fn gathered(fill: impl FnOnce(&mut Vec<u8>) -> Result<(), CodecError>) -> Result<Vec<u8>, CodecError> {
@@ -64,7 +64,7 @@ pub(crate) fn gathered(fill: impl FnOnce(&mut Vec<u8>) -> Result<(), CodecError>
     let mut scratch = SCRATCH.try_with(Cell::take).unwrap_or_default();
     scratch.clear();
     fill(&mut scratch)?;
-    if scratch.len() > KEPT {
+    if scratch.len() > MAX_RETAINED {
         return Ok(scratch);
     }
     let bytes = scratch.as_slice().to_vec();

@@ -92,20 +92,20 @@ struct Text {
 /// The text is long enough.
 #[derive(Debug, thiserror::Error)]
 #[error("cut")]
-struct Cut;
+struct Truncated;
 
-impl ser::Error for Cut {
+impl ser::Error for Truncated {
     fn custom<T: std::fmt::Display>(_: T) -> Self {
-        Cut
+        Truncated
     }
 }
 
 impl Text {
-    fn put(&mut self, text: std::fmt::Arguments<'_>) -> Result<(), Cut> {
+    fn put(&mut self, text: std::fmt::Arguments<'_>) -> Result<(), Truncated> {
         self.byte = None;
         self.wraps = false;
-        self.out.write_fmt(text).map_err(|_| Cut)?;
-        if self.out.len() > LIMIT { Err(Cut) } else { Ok(()) }
+        self.out.write_fmt(text).map_err(|_| Truncated)?;
+        if self.out.len() > LIMIT { Err(Truncated) } else { Ok(()) }
     }
 
     fn cut(&mut self) {
@@ -121,7 +121,7 @@ impl Text {
         }
     }
 
-    fn bytes(&mut self, bytes: &[u8]) -> Result<(), Cut> {
+    fn bytes(&mut self, bytes: &[u8]) -> Result<(), Truncated> {
         let is_text = |bytes: &[u8]| !bytes.is_empty() && bytes.iter().all(|byte| matches!(byte, b' '..=b'~'));
         match of(bytes) {
             Some(known) => self.put(format_args!("{}", known.text)),
@@ -130,7 +130,7 @@ impl Text {
         }
     }
 
-    fn open<'a>(&'a mut self, name: &str, open: &str, close: &'static str) -> Result<Parts<'a>, Cut> {
+    fn open<'a>(&'a mut self, name: &str, open: &str, close: &'static str) -> Result<Parts<'a>, Truncated> {
         self.put(format_args!("{name}{open}"))?;
         let start = self.out.len();
         Ok(Parts { text: self, close, any: false, is_list: false, start, bytes: Vec::new() })
@@ -149,13 +149,13 @@ struct Parts<'a> {
 }
 
 impl Parts<'_> {
-    fn part<T: Serialize + ?Sized>(&mut self, before: &str, value: &T) -> Result<(), Cut> {
+    fn part<T: Serialize + ?Sized>(&mut self, before: &str, value: &T) -> Result<(), Truncated> {
         let separator = if std::mem::replace(&mut self.any, true) { ", " } else { "" };
         self.text.put(format_args!("{separator}{before}"))?;
         value.serialize(&mut *self.text)
     }
 
-    fn element<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Cut> {
+    fn element<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Truncated> {
         self.part("", value)?;
         if let Some(byte) = self.text.byte.take().filter(|_| self.is_list) {
             self.bytes.push(byte);
@@ -164,7 +164,7 @@ impl Parts<'_> {
         Ok(())
     }
 
-    fn close(self) -> Result<(), Cut> {
+    fn close(self) -> Result<(), Truncated> {
         let Parts { text, close, bytes, start, .. } = self;
         if !bytes.is_empty() {
             text.out.truncate(start - 1);
@@ -177,7 +177,7 @@ impl Parts<'_> {
 
 macro_rules! shown {
     ($($method:ident: $type:ty),* $(,)?) => {$(
-        fn $method(self, value: $type) -> Result<(), Cut> {
+        fn $method(self, value: $type) -> Result<(), Truncated> {
             self.put(format_args!("{value:?}"))
         }
     )*};
@@ -185,7 +185,7 @@ macro_rules! shown {
 
 impl<'a> ser::Serializer for &'a mut Text {
     type Ok = ();
-    type Error = Cut;
+    type Error = Truncated;
     type SerializeSeq = Parts<'a>;
     type SerializeTuple = Parts<'a>;
     type SerializeTupleStruct = Parts<'a>;
@@ -200,36 +200,36 @@ impl<'a> ser::Serializer for &'a mut Text {
         serialize_char: char, serialize_str: &str,
     }
 
-    fn serialize_u8(self, value: u8) -> Result<(), Cut> {
+    fn serialize_u8(self, value: u8) -> Result<(), Truncated> {
         self.put(format_args!("{value}"))?;
         self.byte = Some(value);
         Ok(())
     }
-    fn serialize_bytes(self, value: &[u8]) -> Result<(), Cut> {
+    fn serialize_bytes(self, value: &[u8]) -> Result<(), Truncated> {
         self.bytes(value)
     }
-    fn serialize_none(self) -> Result<(), Cut> {
+    fn serialize_none(self) -> Result<(), Truncated> {
         self.put(format_args!("None"))
     }
-    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<(), Cut> {
+    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<(), Truncated> {
         let wraps = self.wraps;
         self.put(format_args!("Some("))?;
         self.wraps = wraps;
         value.serialize(&mut *self)?;
         self.put(format_args!(")"))
     }
-    fn serialize_unit(self) -> Result<(), Cut> {
+    fn serialize_unit(self) -> Result<(), Truncated> {
         self.put(format_args!("()"))
     }
-    fn serialize_unit_struct(self, name: &'static str) -> Result<(), Cut> {
+    fn serialize_unit_struct(self, name: &'static str) -> Result<(), Truncated> {
         self.kind.get_or_insert(name);
         self.put(format_args!("{name}"))
     }
-    fn serialize_unit_variant(self, _: &'static str, _: u32, name: &'static str) -> Result<(), Cut> {
+    fn serialize_unit_variant(self, _: &'static str, _: u32, name: &'static str) -> Result<(), Truncated> {
         self.variant(name);
         self.put(format_args!("{name}"))
     }
-    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &'static str, value: &T) -> Result<(), Cut> {
+    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, name: &'static str, value: &T) -> Result<(), Truncated> {
         self.kind.get_or_insert(name);
         value.serialize(&mut *self)
     }
@@ -239,7 +239,7 @@ impl<'a> ser::Serializer for &'a mut Text {
         _: u32,
         name: &'static str,
         value: &T,
-    ) -> Result<(), Cut> {
+    ) -> Result<(), Truncated> {
         let is_first = self.variant.is_none() || self.wraps;
         self.variant(name);
         self.put(format_args!("{name}("))?;
@@ -247,28 +247,40 @@ impl<'a> ser::Serializer for &'a mut Text {
         value.serialize(&mut *self)?;
         self.put(format_args!(")"))
     }
-    fn serialize_seq(self, _: Option<usize>) -> Result<Parts<'a>, Cut> {
+    fn serialize_seq(self, _: Option<usize>) -> Result<Parts<'a>, Truncated> {
         Ok(Parts { is_list: true, ..self.open("", "[", "]")? })
     }
-    fn serialize_tuple(self, _: usize) -> Result<Parts<'a>, Cut> {
+    fn serialize_tuple(self, _: usize) -> Result<Parts<'a>, Truncated> {
         self.open("", "(", ")")
     }
-    fn serialize_tuple_struct(self, name: &'static str, _: usize) -> Result<Parts<'a>, Cut> {
+    fn serialize_tuple_struct(self, name: &'static str, _: usize) -> Result<Parts<'a>, Truncated> {
         self.kind.get_or_insert(name);
         self.open(name, "(", ")")
     }
-    fn serialize_tuple_variant(self, _: &'static str, _: u32, name: &'static str, _: usize) -> Result<Parts<'a>, Cut> {
+    fn serialize_tuple_variant(
+        self,
+        _: &'static str,
+        _: u32,
+        name: &'static str,
+        _: usize,
+    ) -> Result<Parts<'a>, Truncated> {
         self.variant(name);
         self.open(name, "(", ")")
     }
-    fn serialize_map(self, _: Option<usize>) -> Result<Parts<'a>, Cut> {
+    fn serialize_map(self, _: Option<usize>) -> Result<Parts<'a>, Truncated> {
         self.open("", "{", "}")
     }
-    fn serialize_struct(self, name: &'static str, _: usize) -> Result<Parts<'a>, Cut> {
+    fn serialize_struct(self, name: &'static str, _: usize) -> Result<Parts<'a>, Truncated> {
         self.kind.get_or_insert(name);
         self.open(name, " { ", "}")
     }
-    fn serialize_struct_variant(self, _: &'static str, _: u32, name: &'static str, _: usize) -> Result<Parts<'a>, Cut> {
+    fn serialize_struct_variant(
+        self,
+        _: &'static str,
+        _: u32,
+        name: &'static str,
+        _: usize,
+    ) -> Result<Parts<'a>, Truncated> {
         self.variant(name);
         self.open(name, " { ", "}")
     }
@@ -278,11 +290,11 @@ macro_rules! parts {
     ($($of:ident $method:ident),* $(,)?) => {$(
         impl ser::$of for Parts<'_> {
             type Ok = ();
-            type Error = Cut;
-            fn $method<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Cut> {
+            type Error = Truncated;
+            fn $method<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Truncated> {
                 self.element(value)
             }
-            fn end(self) -> Result<(), Cut> {
+            fn end(self) -> Result<(), Truncated> {
                 self.close()
             }
         }
@@ -298,11 +310,11 @@ macro_rules! fields {
     ($($of:ident),*) => {$(
         impl ser::$of for Parts<'_> {
             type Ok = ();
-            type Error = Cut;
-            fn serialize_field<T: Serialize + ?Sized>(&mut self, key: &'static str, value: &T) -> Result<(), Cut> {
+            type Error = Truncated;
+            fn serialize_field<T: Serialize + ?Sized>(&mut self, key: &'static str, value: &T) -> Result<(), Truncated> {
                 self.part(&format!("{key}: "), value)
             }
-            fn end(self) -> Result<(), Cut> {
+            fn end(self) -> Result<(), Truncated> {
                 self.close()
             }
         }
@@ -313,15 +325,15 @@ fields!(SerializeStruct, SerializeStructVariant);
 
 impl ser::SerializeMap for Parts<'_> {
     type Ok = ();
-    type Error = Cut;
-    fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), Cut> {
+    type Error = Truncated;
+    fn serialize_key<T: Serialize + ?Sized>(&mut self, key: &T) -> Result<(), Truncated> {
         self.part("", key)
     }
-    fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Cut> {
+    fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Truncated> {
         self.text.put(format_args!(": "))?;
         value.serialize(&mut *self.text)
     }
-    fn end(self) -> Result<(), Cut> {
+    fn end(self) -> Result<(), Truncated> {
         self.close()
     }
 }

@@ -6,8 +6,7 @@ use std::marker::PhantomData;
 /// Generations wrap at this value, because a waker stores a generation in 24 bits.
 const GENERATIONS: u32 = 1 << 24;
 
-/// The name of a value in a [`Slab`]: its slot, and which use of the slot it is. Once the value is removed, it names
-/// nothing.
+/// The key of a value in a [`Slab`]: a slot and its generation. The key is invalid once the value is removed.
 pub(crate) struct Id<T> {
     slot: u32,
     generation: u32,

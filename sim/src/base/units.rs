@@ -223,7 +223,7 @@ impl Size {
 pub struct Rate(u64);
 
 impl Rate {
-    /// As much as there is.
+    /// No limit.
     pub const UNLIMITED: Rate = Rate(u64::MAX);
 
     /// From bytes a second.
@@ -243,12 +243,12 @@ impl Rate {
     }
 }
 
-/// How much fits somewhere.
+/// A storage capacity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Capacity(u64);
 
 impl Capacity {
-    /// As much as there is.
+    /// No limit.
     pub const UNLIMITED: Capacity = Capacity(u64::MAX);
 
     /// From bytes.
@@ -267,7 +267,7 @@ impl Capacity {
 pub struct Iops(u64);
 
 impl Iops {
-    /// As many as there are.
+    /// No limit.
     pub const UNLIMITED: Iops = Iops(u64::MAX);
 
     /// From operations a second; at least one.

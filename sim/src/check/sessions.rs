@@ -196,7 +196,8 @@ impl Key {
         self.context.push(Seen::default());
     }
 
-    /// Adds the next operation of a session, which ended at `at` if it did. Returns it if it can be judged.
+    /// Adds the next operation of a session, with its completion time `at`. Returns the operation if it is a read to
+    /// check.
     fn follow<'h>(&mut self, process: u32, at: Option<u64>, access: &Access<'h>) -> Option<Read<'h>> {
         let before = self.sessions.get(&process).cloned().unwrap_or_default();
         let number = access.write.map(|write| self.numbers[&write.value]);

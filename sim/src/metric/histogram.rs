@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 /// Buckets of a power of two, as a power of two.
 const BITS: u32 = 6;
 
-/// How often which value came.
+/// A distribution of values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Histogram {
     /// The least and the greatest value, exactly.

@@ -102,7 +102,7 @@ pub struct Recovery {
     pub unrecovered: u64,
 }
 
-/// How work was parted among nodes.
+/// The distribution of work among nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Balance {
     /// The unit of work: `messages`, or the names of events.

@@ -135,12 +135,12 @@ impl<'de> Visitor<'de> for ActionVisitor {
         let mut action = None;
         while let Some(key) = map.next_key_seed(KeySeed { alternative: false, taken: action.is_some() })? {
             action = Some(match key {
-                Key::Fault(name) => Action::Always(What::Fault(one(name, &mut map)?)),
-                Key::Nemesis(name) => Action::Always(What::Nemesis(one(name, &mut map)?)),
+                Key::Fault(name) => Action::Always(What::Fault(read_variant(name, &mut map)?)),
+                Key::Nemesis(name) => Action::Always(What::Nemesis(read_variant(name, &mut map)?)),
                 Key::OneOf | Key::Weight => Action::OneOf(map.next_value()?),
             });
         }
-        action.ok_or_else(|| nothing(&self))
+        action.ok_or_else(|| no_fault(&self))
     }
 }
 
@@ -157,23 +157,23 @@ impl<'de> Visitor<'de> for WeightedVisitor {
         let (mut weight, mut what) = (1, None);
         while let Some(key) = map.next_key_seed(KeySeed { alternative: true, taken: what.is_some() })? {
             match key {
-                Key::Fault(name) => what = Some(What::Fault(one(name, &mut map)?)),
-                Key::Nemesis(name) => what = Some(What::Nemesis(one(name, &mut map)?)),
+                Key::Fault(name) => what = Some(What::Fault(read_variant(name, &mut map)?)),
+                Key::Nemesis(name) => what = Some(What::Nemesis(read_variant(name, &mut map)?)),
                 Key::Weight | Key::OneOf => weight = map.next_value()?,
             }
         }
-        Ok(Weighted { weight, what: what.ok_or_else(|| nothing(&self))? })
+        Ok(Weighted { weight, what: what.ok_or_else(|| no_fault(&self))? })
     }
 }
 
 /// The error for a table without a fault.
-fn nothing<E: Error>(expected: &dyn de::Expected) -> E {
+fn no_fault<E: Error>(expected: &dyn de::Expected) -> E {
     let help = suggest("", "all faults", What::names());
     E::custom(format!("no fault is named here\nlabel: expected {expected}\nhelp: {help}"))
 }
 
 /// Reads the value that `map` is at as the variant of that name.
-fn one<'de, T: Deserialize<'de>, A: MapAccess<'de>>(name: &'static str, map: &mut A) -> Result<T, A::Error> {
+fn read_variant<'de, T: Deserialize<'de>, A: MapAccess<'de>>(name: &'static str, map: &mut A) -> Result<T, A::Error> {
     T::deserialize(OneKey { name, map })
 }
 

@@ -86,7 +86,7 @@ impl Serialize for Bounds {
 impl<'de> Deserialize<'de> for Bounds {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Bounds, D::Error> {
         if from.is_human_readable() {
-            return from.deserialize_any(Written);
+            return from.deserialize_any(BoundsVisitor);
         }
         let (least, most) = Deserialize::deserialize(from)?;
         Ok(Bounds { least, most })
@@ -94,9 +94,9 @@ impl<'de> Deserialize<'de> for Bounds {
 }
 
 /// Deserializes bounds from a scenario.
-struct Written;
+struct BoundsVisitor;
 
-impl<'de> Visitor<'de> for Written {
+impl<'de> Visitor<'de> for BoundsVisitor {
     type Value = Bounds;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -39,12 +39,12 @@ impl Cluster {
 
     /// The most clients that the targets can hit along with other nodes. Targets that name only clients are intentional
     /// and do not count.
-    pub fn hit_along(&self, targets: &Targets) -> usize {
+    pub fn collateral_clients(&self, targets: &Targets) -> usize {
         let is_along = |target: &&Target| {
             let pool = self.pool(target).unwrap_or_default();
             pool.iter().any(|&node| !self.is_client(node) && self.node(node).role != OPERATOR)
         };
-        let hit = targets.0.iter().filter(is_along).map(|target| self.most_clients(target)).sum();
+        let hit = targets.0.iter().filter(is_along).map(|target| self.max_clients(target)).sum();
         self.clients().count().min(hit)
     }
 
@@ -63,7 +63,7 @@ impl Cluster {
     }
 
     /// How many clients a target means at most.
-    fn most_clients(&self, target: &Target) -> usize {
+    fn max_clients(&self, target: &Target) -> usize {
         let clients = |nodes: &mut dyn Iterator<Item = usize>| nodes.filter(|&node| self.is_client(node)).count();
         let all = self.pool(target).map_or(0, |pool| clients(&mut pool.into_iter()));
         match target {
@@ -74,7 +74,7 @@ impl Cluster {
                 zones.into_iter().take(count.of(self.roster.zones().len())).sum()
             }
             Target::Random { count, of } => count.of(self.pool(of).map_or(0, |pool| pool.len())).min(all),
-            Target::And(terms) => terms.iter().map(|term| self.most_clients(term)).fold(all, usize::min),
+            Target::And(terms) => terms.iter().map(|term| self.max_clients(term)).fold(all, usize::min),
             _ => all,
         }
     }
@@ -140,7 +140,7 @@ impl Cluster {
     }
 
     /// The reason, if the budget allows none of these nodes to be down.
-    pub fn none_alone(&self, targets: &Targets) -> Option<String> {
+    pub fn refusal_of_each(&self, targets: &Targets) -> Option<String> {
         let mut pool = BTreeSet::new();
         for target in &targets.0 {
             pool.extend(self.nodes_of(target.base())?);

@@ -78,13 +78,13 @@ impl Names<'_> {
             let system = &self.description.name;
             let help = suggest(name, &format!("{many} of `{system}`"), known.iter().map(String::as_str));
             let problem = Diagnostic::error(format!("unknown {one} `{name}`"));
-            self.say(problem.at(span).label(format!("not one of the {many} of `{system}`")).help(help));
+            self.report(problem.at(span).label(format!("not one of the {many} of `{system}`")).help(help));
         }
         is_known
     }
 
     /// The same name may be drawn or written twice; one place is shown once.
-    fn say(&mut self, problem: Diagnostic) {
+    fn report(&mut self, problem: Diagnostic) {
         if !self.problems.contains(&problem) {
             self.problems.push(problem);
         }
@@ -104,7 +104,7 @@ impl Names<'_> {
                     let help = suggest(field, "its fields", info.fields.iter().map(String::as_str));
                     let problem = Diagnostic::error(format!("the event `{event}` has no field `{field}`"));
                     let place = self.find(span, Item::Key(field));
-                    self.say(problem.at(place).label("not a field of this event").help(help));
+                    self.report(problem.at(place).label("not a field of this event").help(help));
                 }
             }
         }
@@ -128,7 +128,7 @@ impl Names<'_> {
         let place = self.find(within, Item::Text(name));
         let help = suggest(name, "groups", nodes.map(|node| &*node.group).collect::<BTreeSet<&str>>());
         let problem = Diagnostic::error(format!("unknown group `{name}`"));
-        self.say(problem.at(place).label(format!("not {kind} of `{}`", self.description.name)).help(help));
+        self.report(problem.at(place).label(format!("not {kind} of `{}`", self.description.name)).help(help));
     }
 
     /// Checks that an action has a group: the group in its argument `group`, or any group of the right role.
@@ -140,7 +140,7 @@ impl Names<'_> {
             let problem = Diagnostic::error(format!("there is no group for `{action}` to act on"));
             let place = self.find(within, Item::Text(action));
             let help = "the parameters in [system] decide which groups there are";
-            self.say(problem.at(place).label(format!("expected a group of the role `{roles}`")).help(help));
+            self.report(problem.at(place).label(format!("expected a group of the role `{roles}`")).help(help));
         } else if let Some(group) = args.get("group").and_then(Value::as_str)
             && !can.clone().any(|node| node.group == group)
         {
@@ -164,7 +164,7 @@ impl Names<'_> {
                     let help = suggest(points, "fault points", known);
                     let problem = Diagnostic::error(format!("no fault point is named `{points}`"));
                     let span = self.find(within, Item::Text(points));
-                    self.say(problem.at(span).label("no `buggify!` in the code has this name").help(help));
+                    self.report(problem.at(span).label("no `buggify!` in the code has this name").help(help));
                 }
             }
             _ => {}
@@ -182,7 +182,7 @@ impl Names<'_> {
             let operators: Vec<&str> = nodes.iter().filter(is_operator).map(|node| node.name.as_str()).collect();
             let problem = Diagnostic::error(format!("`{other}` is not an operator, and only operators run actions"));
             let help = format!("the operators of `{}` are {}", self.description.name, operators.join(", "));
-            self.say(problem.at(self.places.of_target(target, within)).label("not an operator").help(help));
+            self.report(problem.at(self.places.of_target(target, within)).label("not an operator").help(help));
         }
     }
 
@@ -202,7 +202,7 @@ impl Names<'_> {
                 .collect();
             let problem = Diagnostic::error(format!("`max_down` has a limit for `{pattern}`, which is no group"));
             let help = suggest(pattern, "groups and roles", groups);
-            self.say(problem.at(place).label(format!("no group or role of `{}`", self.description.name)).help(help));
+            self.report(problem.at(place).label(format!("no group or role of `{}`", self.description.name)).help(help));
         }
     }
 
@@ -245,10 +245,10 @@ impl Names<'_> {
         if !name.contains('*') {
             let kinds = if selectors { "a node, group, role, zone or selector" } else { "a node, group or role" };
             let problem = Diagnostic::error(format!("unknown target `{name}`"));
-            self.say(problem.at(span).label(format!("not {kinds} of `{}`", self.description.name)).help(help));
+            self.report(problem.at(span).label(format!("not {kinds} of `{}`", self.description.name)).help(help));
         } else if !nodes.iter().any(|node| glob_matches(name, &node.name)) {
             let problem = Diagnostic::error(format!("`{name}` matches no node"));
-            self.say(problem.at(span).label("no node has such a name").help(help));
+            self.report(problem.at(span).label("no node has such a name").help(help));
         }
     }
 }

@@ -104,7 +104,7 @@ impl ScenarioError {
         self.count(Level::Error) > 0
     }
 
-    /// How many problems are so bad.
+    /// The number of problems with this severity.
     pub fn count(&self, level: Level) -> usize {
         self.diagnostics.iter().filter(|diagnostic| diagnostic.level == level).count()
     }
@@ -183,7 +183,7 @@ impl std::error::Error for ScenarioError {}
 /// of `known`.
 pub fn suggest<'a>(name: &str, what: &str, known: impl IntoIterator<Item = &'a str>) -> String {
     /// Longer lists are hard to read.
-    const MOST: usize = 8;
+    const MAX_LISTED: usize = 8;
     let mut known: Vec<&str> = known.into_iter().collect();
     if known.is_empty() {
         return format!("there are no {what}");
@@ -193,10 +193,10 @@ pub fn suggest<'a>(name: &str, what: &str, known: impl IntoIterator<Item = &'a s
     known.sort_unstable();
     known.dedup();
     let mut more = String::new();
-    if known.len() > MOST && !name.is_empty() {
-        more = format!(" and {} more", known.len() - MOST);
+    if known.len() > MAX_LISTED && !name.is_empty() {
+        more = format!(" and {} more", known.len() - MAX_LISTED);
         known.sort_by_key(|known| distance(known));
-        known.truncate(MOST);
+        known.truncate(MAX_LISTED);
     }
     let names = known.iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", ");
     match nearest {

@@ -10,7 +10,7 @@ use super::check::unknown_names;
 use super::draw::Choices;
 use super::error::{Diagnostic, ScenarioError};
 use super::locate::{Places, alternative};
-use super::parse::{Draft, Findings, MOST_PROBES, Reading, Scenario, args_span};
+use super::parse::{Draft, Findings, MAX_PROBES, Sample, Scenario, args_span};
 use super::plan::{Plan, What};
 use super::recovery::Suppressed;
 use super::warnings::Warnings;
@@ -31,7 +31,7 @@ pub struct Examined {
 const SEEDS: u64 = 16;
 
 /// The limit on errors in one table.
-const MOST_KEYS: usize = 50;
+const MAX_ERRORS: usize = 50;
 
 /// Examines a draft. Without a system, only its form is looked at.
 pub fn examine(draft: &Draft, system: Option<&dyn DynSystem>) -> Examined {
@@ -41,8 +41,8 @@ pub fn examine(draft: &Draft, system: Option<&dyn DynSystem>) -> Examined {
     let places = Places::of(tree);
     let mut warnings = Warnings::new(tree, &places);
     let mut first = None;
-    let mut look = |choices: Choices| {
-        let Reading { plan, mut problems, suppressed, widest } = draft.read(choices);
+    let mut lint = |choices: Choices| {
+        let Sample { plan, mut problems, suppressed, widest } = draft.read(choices);
         if first.is_none() {
             first.clone_from(&plan);
         }
@@ -52,23 +52,23 @@ pub fn examine(draft: &Draft, system: Option<&dyn DynSystem>) -> Examined {
         };
         let mut instance = None;
         if let (Some(plan), Some(system), Some(description)) = (&plan, system, &description) {
-            let asked = Asked { draft, tree, places: &places, plan, suppressed: &suppressed };
-            instance = asked.system(system, description, &mut problems);
+            let check = SystemCheck { draft, tree, places: &places, plan, suppressed: &suppressed };
+            instance = check.system(system, description, &mut problems);
         }
         findings.add(problems);
         if findings.all.is_empty()
             && let (Some(plan), Some(description), Some(instance)) = (&plan, &description, &instance)
         {
-            warnings.look(plan, description, instance.as_ref());
+            warnings.lint(plan, description, instance.as_ref());
         }
         widest
     };
-    let widest = look(Choices::Probe(0)).min(MOST_PROBES);
+    let widest = lint(Choices::Probe(0)).min(MAX_PROBES);
     (1..widest).for_each(|probe| {
-        look(Choices::Probe(probe));
+        lint(Choices::Probe(probe));
     });
     (0..SEEDS).for_each(|seed| {
-        look(Choices::Seed(seed));
+        lint(Choices::Seed(seed));
     });
     if !findings.all.is_empty() {
         return Examined { scenario: None, findings: draft.error(findings.all) };
@@ -79,7 +79,7 @@ pub fn examine(draft: &Draft, system: Option<&dyn DynSystem>) -> Examined {
 }
 
 /// A plan that is compared with its system.
-struct Asked<'a> {
+struct SystemCheck<'a> {
     draft: &'a Draft,
     tree: &'a Table,
     places: &'a Places<'a>,
@@ -87,7 +87,7 @@ struct Asked<'a> {
     suppressed: &'a Suppressed,
 }
 
-impl Asked<'_> {
+impl SystemCheck<'_> {
     /// Checks the plan against its system. Returns the system's instance if the parameters are readable.
     fn system(
         &self,
@@ -163,7 +163,7 @@ impl Asked<'_> {
         mut damaged: bool,
         mut read: impl FnMut(&toml::Table) -> Result<(), ReadError>,
     ) {
-        for _ in 0..MOST_KEYS {
+        for _ in 0..MAX_ERRORS {
             let Err(error) = read(&table) else { return };
             let lacks = error.missing_key().is_some();
             let problem = self.draft.in_table(span.clone(), &error);

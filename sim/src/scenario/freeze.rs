@@ -24,13 +24,13 @@ pub struct FrozenFault {
     pub fault: Fault<Vec<String>>,
     /// The moment at which the fault struck.
     pub exact: Exact,
-    /// For how long, if it was for a time.
+    /// The duration, if the fault had one.
     pub lasts: Option<Time>,
 }
 
 /// The tables that are copied from the plan, in the order of the file.
 #[derive(Serialize)]
-struct Kept<'a> {
+struct Tables<'a> {
     #[serde(skip_serializing_if = "str::is_empty")]
     description: &'a str,
     system: &'a toml::Table,
@@ -43,7 +43,7 @@ struct Kept<'a> {
 
 /// Writes a scenario that is this one run. Planned with any seed it gives `plan` with `faults` for its rules.
 pub fn freeze(scenario: &Scenario, plan: &Plan, frozen: &Frozen, faults: &[FrozenFault]) -> String {
-    let kept = Kept {
+    let tables = Tables {
         description: &plan.description,
         system: plan.system.get_ref(),
         run: &plan.run,
@@ -58,7 +58,7 @@ pub fn freeze(scenario: &Scenario, plan: &Plan, frozen: &Frozen, faults: &[Froze
         scenario.path().escape_debug(),
         frozen.seed,
     );
-    text += &toml::to_string(&kept).expect("what was read from TOML can be written as TOML");
+    text += &toml::to_string(&tables).expect("what was read from TOML can be written as TOML");
     text += &frozen_table(frozen);
     faults.iter().for_each(|fault| text += &fault_table(fault));
     text

@@ -26,7 +26,7 @@ pub struct Draft {
 }
 
 /// A draft with one choice for each draw.
-pub(super) struct Reading {
+pub(super) struct Sample {
     /// The plan of the readable parts. It may be invalid if there are problems.
     pub plan: Option<Plan>,
     /// All errors.
@@ -38,7 +38,7 @@ pub(super) struct Reading {
 }
 
 /// The limit on validation passes. Later alternatives of a longer `one_of` are validated only when a seed draws them.
-pub(super) const MOST_PROBES: usize = 64;
+pub(super) const MAX_PROBES: usize = 64;
 
 impl Draft {
     /// Parses a text. [`super::examine()`] reports syntax errors.
@@ -73,9 +73,9 @@ impl Draft {
     }
 
     /// Makes the choices, and reads on after each mistake.
-    pub(super) fn read(&self, choices: Choices) -> Reading {
+    pub(super) fn read(&self, choices: Choices) -> Sample {
         if !self.problems.is_empty() {
-            return Reading {
+            return Sample {
                 plan: None,
                 problems: self.problems.to_vec(),
                 suppressed: Suppressed::default(),
@@ -95,7 +95,7 @@ impl Draft {
                 rules::problems(plan, &tree, &suppressed).into_iter().filter(|problem| !suppressed.hides(problem)),
             );
         }
-        Reading { plan, problems, suppressed, widest: draws.widest }
+        Sample { plan, problems, suppressed, widest: draws.widest }
     }
 
     /// The tree of the text, before any draw.
@@ -164,7 +164,7 @@ impl Scenario {
         let first = draft.read(Choices::Probe(0));
         let mut findings = Findings::default();
         findings.add(first.problems);
-        for probe in 1..first.widest.min(MOST_PROBES) {
+        for probe in 1..first.widest.min(MAX_PROBES) {
             findings.add(draft.read(Choices::Probe(probe)).problems);
         }
         match first.plan {
@@ -192,10 +192,10 @@ impl Scenario {
         if let Some(plan) = &self.fixed {
             return Ok(Plan::clone(plan));
         }
-        let reading = self.draft.read(Choices::Seed(seed));
-        match reading.plan {
-            Some(plan) if reading.problems.is_empty() => Ok(plan),
-            _ => Err(self.error(reading.problems)),
+        let sample = self.draft.read(Choices::Seed(seed));
+        match sample.plan {
+            Some(plan) if sample.problems.is_empty() => Ok(plan),
+            _ => Err(self.error(sample.problems)),
         }
     }
 
@@ -247,7 +247,7 @@ impl Scenario {
 /// The problems of several samples of a draft. Each span is reported once, because drawn values vary the message.
 #[derive(Default)]
 pub(super) struct Findings {
-    /// All so far.
+    /// The problems so far.
     pub all: Vec<Diagnostic>,
 }
 

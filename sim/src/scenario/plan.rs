@@ -357,7 +357,7 @@ pub struct Exact {
     pub ns: u64,
     /// The poll that was under way, or the number of polls before if none was.
     pub poll: u64,
-    /// Which observation of that poll it struck at; 0 if it struck between polls.
+    /// The index of the observation within that poll, from 1; 0 between polls.
     pub observation: u32,
 }
 

@@ -45,7 +45,7 @@ struct Rules<'a> {
 }
 
 /// A fault that happens more often than this in a run leaves no time for anything else.
-const MOST_FIRINGS: u64 = 1_000_000;
+const MAX_FIRINGS: u64 = 1_000_000;
 
 const HOUR_NS: u64 = 3600 * 1_000_000_000;
 
@@ -57,7 +57,7 @@ const YEAR_NS: u64 = 365 * 24 * HOUR_NS;
 const DAY_NS: u64 = 24 * HOUR_NS;
 
 impl Rules<'_> {
-    fn say(&mut self, title: impl Into<String>, span: Range<usize>, label: impl Into<String>, help: &str) {
+    fn report(&mut self, title: impl Into<String>, span: Range<usize>, label: impl Into<String>, help: &str) {
         let problem = Diagnostic::error(title).at(span).label(label);
         self.problems.push(if help.is_empty() { problem } else { problem.help(help) });
     }
@@ -82,7 +82,7 @@ impl Rules<'_> {
             }
         }
         for span in too_large {
-            self.say("the number is too large", span, format!("expected at most {}", i64::MAX), "");
+            self.report("the number is too large", span, format!("expected at most {}", i64::MAX), "");
         }
     }
 
@@ -90,9 +90,11 @@ impl Rules<'_> {
         let expected = "expected the name of a system";
         match self.plan.system.get_ref().get("name") {
             Some(toml::Value::String(name)) if !name.is_empty() => {}
-            Some(_) => self.say("the name of the system is not a name", self.span(&["system", "name"]), expected, ""),
+            Some(_) => {
+                self.report("the name of the system is not a name", self.span(&["system", "name"]), expected, "")
+            }
             None if self.suppressed.system => {}
-            None => self.say(
+            None => self.report(
                 "missing key `name`",
                 self.plan.system.span(),
                 expected,
@@ -107,28 +109,33 @@ impl Rules<'_> {
             [("setup", run.setup, false), ("main", run.main, true), ("quiet", run.quiet, true)]
         {
             if must_pass && time.nanos() == 0 {
-                self.say(format!("`{key}` is zero"), self.span(&["run", key]), "expected some time", "");
+                self.report(format!("`{key}` is zero"), self.span(&["run", key]), "expected some time", "");
             }
             if time.nanos() > DAY_NS {
                 let help = "no run comes to the end of a longer phase: let faults come more often instead";
-                self.say(format!("`{key}` is more than a day"), self.span(&["run", key]), "expected at most 24h", help);
+                self.report(
+                    format!("`{key}` is more than a day"),
+                    self.span(&["run", key]),
+                    "expected at most 24h",
+                    help,
+                );
             }
         }
         for (key, time) in [("cpu_poll", run.cpu_poll), ("wake_jitter", run.wake_jitter)] {
             self.within_a_year(key, time, self.span(&["run", key]));
         }
         if run.zones == 0 {
-            self.say("`zones` is zero", self.span(&["run", "zones"]), "expected at least 1", "");
+            self.report("`zones` is zero", self.span(&["run", "zones"]), "expected at least 1", "");
         }
         if run.check_budget == 0 {
             let help = "leave it out for the default";
-            self.say("`check_budget` is zero", self.span(&["run", "check_budget"]), "expected some steps", help);
+            self.report("`check_budget` is zero", self.span(&["run", "check_budget"]), "expected some steps", help);
         }
     }
 
     fn within_a_year(&mut self, key: &str, time: Time, span: Range<usize>) {
         if time.nanos() > YEAR_NS {
-            self.say(format!("`{key}` is more than a year"), span, "expected less", "");
+            self.report(format!("`{key}` is more than a year"), span, "expected less", "");
         }
     }
 
@@ -137,7 +144,7 @@ impl Rules<'_> {
             self.property(&problem, &["network"], "latency");
         }
         if let Some(Problem { key, title, expected }) = self.plan.disk.problem() {
-            self.say(title, self.span(&["disk", key]), expected, "");
+            self.report(title, self.span(&["disk", key]), expected, "");
         }
     }
 
@@ -148,7 +155,7 @@ impl Rules<'_> {
         let key = if value_at(self.tree, &exact).is_some() { first } else { latency };
         let span = self.span(&[table, &[key]].concat());
         let (title, label) = problem.split_once(", ").unwrap_or((problem, ""));
-        self.say(title, span, label, "");
+        self.report(title, span, label, "");
     }
 
     fn workloads(&mut self) {
@@ -166,14 +173,14 @@ impl Rules<'_> {
             let moves = |part: &&Target| matches!(part, Target::Rest | Target::This | Target::Random { .. });
             if target.parts().iter().any(moves) {
                 let span = self.span_of(target, &within);
-                self.say(format!("`{target}` cannot stand here"), span, "expected nodes or roles", "");
+                self.report(format!("`{target}` cannot stand here"), span, "expected nodes or roles", "");
             }
         }
     }
 
     fn not_empty(&mut self, targets: &Targets, span: Range<usize>) {
         if targets.0.is_empty() {
-            self.say("no target is given", span, "expected at least one", "");
+            self.report("no target is given", span, "expected at least one", "");
         }
     }
 
@@ -188,42 +195,42 @@ impl Rules<'_> {
             let Some(name) = &rule.name else { continue };
             if rules.insert(name.get_ref(), rule).is_some() {
                 let help = "give each fault a name of its own; one without a name has its position, such as `fault-1`";
-                self.say(format!("a second fault named `{name}`"), name.span(), "this name is taken", help);
+                self.report(format!("a second fault named `{name}`"), name.span(), "this name is taken", help);
             }
         }
         for rule in &self.plan.faults {
             let (Some(name), Some(after)) = (&rule.name, &rule.after) else { continue };
             let others = rules.keys().copied().filter(|known| known != name.get_ref());
             if after == name {
-                self.say("a fault waits for itself", after.span(), "expected the name of another fault", "");
+                self.report("a fault waits for itself", after.span(), "expected the name of another fault", "");
             } else if !rules.contains_key(after.get_ref().as_str()) {
                 if self.suppressed.names {
                     continue;
                 }
                 let help = suggest(after.get_ref(), "other faults", others);
-                self.say(format!("no fault is named `{after}`"), after.span(), "not a fault of this file", &help);
-            } else if in_circle(name.get_ref(), after.get_ref(), &rules) {
+                self.report(format!("no fault is named `{after}`"), after.span(), "not a fault of this file", &help);
+            } else if in_cycle(name.get_ref(), after.get_ref(), &rules) {
                 let help = "let one of them begin with `at`, `every` or `when`";
-                self.say("faults wait for each other", after.span(), "this leads back here", help);
+                self.report("faults wait for each other", after.span(), "this leads back here", help);
             }
         }
         for rule in &self.plan.faults {
             let (Some(name), Some(during)) = (&rule.name, &rule.during) else { continue };
             let other = rules.get(during.get_ref().as_str());
             if during == name {
-                self.say("a fault waits for itself", during.span(), "expected the name of another fault", "");
+                self.report("a fault waits for itself", during.span(), "expected the name of another fault", "");
             } else if let Some(other) = other {
                 if other.what.get_ref().all().iter().all(|what| what.is_momentary()) {
                     let title = format!("`{during}` is never in force: it is over when it has happened");
-                    self.say(title, during.span(), "expected a fault that lasts", "use `after` to follow it");
-                } else if in_circle(name.get_ref(), during.get_ref(), &rules) {
+                    self.report(title, during.span(), "expected a fault that lasts", "use `after` to follow it");
+                } else if in_cycle(name.get_ref(), during.get_ref(), &rules) {
                     let help = "let one of them begin without the others";
-                    self.say("faults wait for each other", during.span(), "this leads back here", help);
+                    self.report("faults wait for each other", during.span(), "this leads back here", help);
                 }
             } else if !self.suppressed.names {
                 let others = rules.keys().copied().filter(|known| known != name.get_ref());
                 let help = suggest(during.get_ref(), "other faults", others);
-                self.say(format!("no fault is named `{during}`"), during.span(), "not a fault of this file", &help);
+                self.report(format!("no fault is named `{during}`"), during.span(), "not a fault of this file", &help);
             }
         }
     }
@@ -240,7 +247,7 @@ impl Rules<'_> {
         let place = index.to_string();
         match given[..] {
             [] if self.suppressed.trigger(&self.span(&["fault", &place])) => {}
-            [] => self.say(
+            [] => self.report(
                 "the fault has no trigger",
                 self.span(&["fault", &place]),
                 "expected one of `at`, `every`, `when`, `after`",
@@ -251,12 +258,12 @@ impl Rules<'_> {
                 let span =
                     key_at(self.tree, &["fault", &place, second]).unwrap_or_else(|| self.span_in_fault(index, second));
                 let title = format!("the fault has two triggers, `{first}` and `{second}`");
-                self.say(title, span, "expected only one", "write a [[fault]] for each");
+                self.report(title, span, "expected only one", "write a [[fault]] for each");
             }
         }
         if rule.exact.is_some() && self.plan.frozen.is_none() && !self.suppressed.frozen {
             let help = "use `at`, or freeze a run: a frozen file has a table [frozen]";
-            self.say("`exact` outside of a frozen file", self.span_in_fault(index, "exact"), "not a trigger", help);
+            self.report("`exact` outside of a frozen file", self.span_in_fault(index, "exact"), "not a trigger", help);
         }
         if let Some(when) = &rule.when {
             self.when(when);
@@ -269,14 +276,14 @@ impl Rules<'_> {
         match (&when.event, &when.op) {
             (None, None) => {
                 let help = "name an event or an operation, for example: when = { event = \"pb.became_primary\" }";
-                self.say("`when` waits for nothing", span.clone(), "expected `event` or `op`", help);
+                self.report("`when` waits for nothing", span.clone(), "expected `event` or `op`", help);
             }
             (Some(_), Some(_)) => {
                 let help = "write a [[fault]] for each";
-                self.say("`when` waits for two things", key("op"), "expected `event` or `op`, not both", help);
+                self.report("`when` waits for two things", key("op"), "expected `event` or `op`, not both", help);
             }
             (None, Some(_)) if !when.fields.is_empty() => {
-                self.say(
+                self.report(
                     "only events have fields",
                     key("where"),
                     "not with `op`",
@@ -286,7 +293,7 @@ impl Rules<'_> {
             _ => {}
         }
         if when.nth == Some(0) {
-            self.say("`nth` counts from one", key("nth"), "expected at least 1", "");
+            self.report("`nth` counts from one", key("nth"), "expected at least 1", "");
         }
         if let Some(node) = &when.node {
             self.fixed(node, span.clone());
@@ -303,11 +310,11 @@ impl Rules<'_> {
             let time = Time::from_nanos(at.get_ref().nanos().saturating_add(rule.delay.nanos()));
             if time >= main {
                 let help = "times count from the beginning of the main phase; make `main` in [run] longer";
-                self.say("the fault would never happen", at.span(), never(time), help);
+                self.report("the fault would never happen", at.span(), never(time), help);
             }
         } else if rule.delay >= main {
             let span = self.span_in_fault(index, "delay");
-            self.say("the fault would never happen", span, never(rule.delay), "");
+            self.report("the fault would never happen", span, never(rule.delay), "");
         }
         if let Some(every) = &rule.every {
             self.every(rule, every, main);
@@ -321,11 +328,11 @@ impl Rules<'_> {
         match rule.times {
             Some(0) => {
                 let help = "leave the fault out, or give it enabled = false";
-                self.say("`times` is zero", span, "expected at least 1", help);
+                self.report("`times` is zero", span, "expected at least 1", help);
             }
             Some(_) if rule.at.is_some() || rule.exact.is_some() => {
                 let help = "use `every` for a fault that comes again";
-                self.say("`times` with a fault that happens once", span, "not with `at`", help);
+                self.report("`times` with a fault that happens once", span, "not with `at`", help);
             }
             _ => {}
         }
@@ -333,14 +340,14 @@ impl Rules<'_> {
 
     fn every(&mut self, rule: &FaultRule, every: &Spanned<Every>, main: Time) {
         let (low, high) = self.ordered("every", every.get_ref(), every.span());
-        let is_limited = rule.times.is_some_and(|times| times <= MOST_FIRINGS);
+        let is_limited = rule.times.is_some_and(|times| times <= MAX_FIRINGS);
         if high.nanos() == 0 {
-            self.say("`every` is zero", every.span(), "expected some time", "");
+            self.report("`every` is zero", every.span(), "expected some time", "");
         } else if low >= main {
             let label = format!("{low} is not before the end of the main phase, which lasts {main}");
-            self.say("the fault would never happen", every.span(), label, "");
+            self.report("the fault would never happen", every.span(), label, "");
         } else if !is_limited {
-            self.bearable(
+            self.check_frequency(
                 high,
                 self.plan.run.main,
                 every.span(),
@@ -349,11 +356,11 @@ impl Rules<'_> {
         }
     }
 
-    /// Not more often within this time than a run can bear.
-    fn bearable(&mut self, every: Time, within: Time, span: Range<usize>, help: &str) {
-        if within.nanos() / every.nanos().max(1) > MOST_FIRINGS {
-            let label = format!("more than {MOST_FIRINGS} times in {within}");
-            self.say("the fault would happen more often than any run can bear", span, label, help);
+    /// Rejects a fault that would fire too often in `within`.
+    fn check_frequency(&mut self, every: Time, within: Time, span: Range<usize>, help: &str) {
+        if within.nanos() / every.nanos().max(1) > MAX_FIRINGS {
+            let label = format!("more than {MAX_FIRINGS} times in {within}");
+            self.report("the fault would happen more often than any run can bear", span, label, help);
         }
     }
 
@@ -362,7 +369,7 @@ impl Rules<'_> {
         let (low, high) = every.ends();
         if low > high {
             let title = format!("the range of `{key}` is empty: {low} is above {high}");
-            self.say(title, span, "expected [lowest, highest]", "");
+            self.report(title, span, "expected [lowest, highest]", "");
         }
         (low, high)
     }
@@ -373,11 +380,11 @@ impl Rules<'_> {
             let total = choices.iter().try_fold(0u64, |total, choice| total.checked_add(choice.weight));
             match total {
                 Some(0) if choices.is_empty() => {
-                    self.say("`one_of` has nothing to choose from", span.clone(), "expected at least one fault", "");
+                    self.report("`one_of` has nothing to choose from", span.clone(), "expected at least one fault", "");
                 }
-                Some(0) => self.say("all weights are zero", span.clone(), "nothing could be drawn", ""),
+                Some(0) => self.report("all weights are zero", span.clone(), "nothing could be drawn", ""),
                 Some(_) => {}
-                None => self.say("the weights are too large", span.clone(), "their sum overflows", ""),
+                None => self.report("the weights are too large", span.clone(), "their sum overflows", ""),
             }
         }
         for what in rule.what.get_ref().all() {
@@ -386,7 +393,7 @@ impl Rules<'_> {
                     && let Some(target) = targets.mentions(&Target::This)
                 {
                     let help = "`self` is the node that observed the event, or invoked the operation, of `when`";
-                    self.say("`self` without `when`", self.span_of(target, &span), "which node?", help);
+                    self.report("`self` without `when`", self.span_of(target, &span), "which node?", help);
                 }
                 if self.plan.frozen.is_none() {
                     let key = self.places.find(&span, |item| item == Item::Key(what.name()));
@@ -405,17 +412,17 @@ impl Rules<'_> {
         if let Some(rest) = nemesis.nodes().mentions(&Target::Rest) {
             let help = "`rest` is what is left over by the other groups of a partition";
             let title = format!("`rest` in the fault `{}`", nemesis.name());
-            self.say(title, self.span_of(rest, within), "expected nodes", help);
+            self.report(title, self.span_of(rest, within), "expected nodes", help);
         }
         if rule.lasts.is_some() && !nemesis.takes_time() {
             let title = format!("`for` with `{}`", nemesis.name());
-            self.say(title, key(nemesis.name()), "goes on until it is through", "leave `for` out");
+            self.report(title, key(nemesis.name()), "goes on until it is through", "leave `for` out");
         }
         match nemesis {
             Nemesis::CrashLoop { up, down, .. } => {
                 for (name, time) in [("up", *up), ("down", *down)] {
                     if time.nanos() == 0 {
-                        self.say(format!("`{name}` is zero"), key(name), "expected some time", "");
+                        self.report(format!("`{name}` is zero"), key(name), "expected some time", "");
                     }
                     self.within_a_year(name, time, key(name));
                 }
@@ -423,7 +430,7 @@ impl Rules<'_> {
                     rule.lasts.as_ref().map_or(self.plan.run.main, |lasts| lasts.ends().1).min(self.plan.run.main);
                 let (both, help) = (up.nanos().saturating_add(down.nanos()), "let the nodes be up or down for longer");
                 if both > 0 {
-                    self.bearable(Time::from_nanos(both), lasts, key("up"), help);
+                    self.check_frequency(Time::from_nanos(both), lasts, key("up"), help);
                 }
             }
             Nemesis::RollingRestart { down, pause, .. } => {
@@ -432,7 +439,7 @@ impl Rules<'_> {
             }
             Nemesis::Swizzle(_) if rule.lasts.is_none() => {
                 let help = "say how long it takes from the first clog to the last release, for example: for = \"4s\"";
-                self.say("`swizzle` without `for`", key("swizzle"), "how long does it take?", help);
+                self.report("`swizzle` without `for`", key("swizzle"), "how long does it take?", help);
             }
             _ => {}
         }
@@ -445,20 +452,20 @@ impl Rules<'_> {
             let (earlier, last) = groups.split_at(groups.len().saturating_sub(1));
             if groups.len() < 2 && self.plan.frozen.is_none() {
                 let help = "the second may be \"rest\": groups = [[\"primary\"], [\"rest\"]]";
-                self.say("a partition with one side", key("groups"), "expected at least two groups", help);
+                self.report("a partition with one side", key("groups"), "expected at least two groups", help);
             }
             if let Some(rest) = earlier.iter().find_map(|group| group.mentions(&Target::Rest)) {
                 let help = "`rest` is every node that no group before it has";
-                self.say("`rest` before the last group", self.span_of(rest, within), "put it last", help);
+                self.report("`rest` before the last group", self.span_of(rest, within), "put it last", help);
             }
             if last.iter().any(|group| group.0.contains(&Target::All)) {
                 let help = "write \"rest\" for all that are not in the groups before";
-                self.say("`all` as one side", self.span_of(&Target::All, within), "includes the other sides", help);
+                self.report("`all` as one side", self.span_of(&Target::All, within), "includes the other sides", help);
             }
         } else if let Some(rest) = fault.targets().into_iter().find_map(|targets| targets.mentions(&Target::Rest)) {
             let help = "`rest` is what is left over by the other groups of a partition";
             let title = format!("`rest` in the fault `{name}`");
-            self.say(title, self.span_of(rest, within), "expected nodes", help);
+            self.report(title, self.span_of(rest, within), "expected nodes", help);
         }
         match fault {
             Fault::Link { set, .. } => {
@@ -466,44 +473,49 @@ impl Rules<'_> {
                     let word = problem.split(' ').next().unwrap_or_default();
                     let span = self.places.find(within, |item| item == Item::Key(word)).unwrap_or_else(|| key("set"));
                     let (title, label) = problem.split_once(", ").unwrap_or((&problem, ""));
-                    self.say(title, span, label, "");
+                    self.report(title, span, label, "");
                 }
             }
             Fault::Disk { set, .. } => {
                 if **set == DiskPatch::default() {
                     let help = "say what they are like meanwhile, for example: set = { sync_error = 0.1 }";
-                    self.say("`disk` changes nothing", key("set"), "expected a property of a disk", help);
+                    self.report("`disk` changes nothing", key("set"), "expected a property of a disk", help);
                 } else if let Some(problem) = DiskConfig::default().patched(set).problem() {
-                    self.say(problem.title, key(problem.key), problem.expected, "");
+                    self.report(problem.title, key(problem.key), problem.expected, "");
                 }
             }
             Fault::BitRot { sectors, files, .. } | Fault::BadSectors { sectors, files, .. } => {
                 if *sectors == 0 {
-                    self.say("`sectors` is zero", key("sectors"), "expected at least 1", "leave it out for one");
+                    self.report("`sectors` is zero", key("sectors"), "expected at least 1", "leave it out for one");
                 }
                 if files.is_empty() {
                     let help = "leave it out for all files, or use * for any characters: \"wal/*\"";
-                    self.say("`files` names no file", key("files"), "expected a path", help);
+                    self.report("`files` names no file", key("files"), "expected a path", help);
                 }
             }
             Fault::Reconfigure { with, .. } if with.contains_key("name") => {
-                self.say("a node cannot change to another system", key("with"), "not `name`", "");
+                self.report("a node cannot change to another system", key("with"), "not `name`", "");
             }
             Fault::Clock { offset, drift_ppm, .. } => {
                 if offset.is_zero() && *drift_ppm == 0 {
-                    self.say("nothing is wrong with the clock", key("clock"), "expected `offset` or `drift_ppm`", "");
+                    self.report(
+                        "nothing is wrong with the clock",
+                        key("clock"),
+                        "expected `offset` or `drift_ppm`",
+                        "",
+                    );
                 } else if !(LEAST_DRIFT_PPM..=MOST_DRIFT_PPM).contains(drift_ppm) {
                     let label = format!("expected {LEAST_DRIFT_PPM} to {MOST_DRIFT_PPM} millionths");
                     let help = "a real clock is off by less than 500; half and twice as fast are the limits here";
-                    self.say(format!("`drift_ppm` is {drift_ppm}"), key("drift_ppm"), label, help);
+                    self.report(format!("`drift_ppm` is {drift_ppm}"), key("drift_ppm"), label, help);
                 }
             }
             Fault::Action { name, .. } if name.is_empty() => {
-                self.say("the action has no name", key("name"), "expected one of the system's actions", "");
+                self.report("the action has no name", key("name"), "expected one of the system's actions", "");
             }
             Fault::Buggify(points) if points.is_empty() => {
                 let help = "name a fault point, or use * for any characters: \"kv.*\"";
-                self.say("no fault point is named", key("buggify"), "expected a name", help);
+                self.report("no fault point is named", key("buggify"), "expected a name", help);
             }
             Fault::SlowCpu { poll, .. } => self.within_a_year("poll", *poll, key("poll")),
             _ => {}
@@ -523,7 +535,7 @@ fn large_integers(value: &Spanned<Value>, found: &mut Vec<Range<usize>>) {
 }
 
 /// Whether the chain of `after` and `while` from `first` leads back to the fault `name`.
-fn in_circle(name: &str, first: &str, rules: &BTreeMap<&str, &FaultRule>) -> bool {
+fn in_cycle(name: &str, first: &str, rules: &BTreeMap<&str, &FaultRule>) -> bool {
     let (mut seen, mut ahead) = (BTreeSet::new(), vec![first]);
     while let Some(at) = ahead.pop() {
         if at == name {

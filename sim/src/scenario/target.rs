@@ -40,7 +40,7 @@ pub enum Target {
     And(Vec<Target>),
     /// Some of the nodes, drawn each time the fault fires.
     Random {
-        /// How many.
+        /// The number of nodes to draw.
         count: Count,
         /// Of which. Of [`ZONES`], all nodes of that many zones.
         of: Box<Target>,

@@ -35,7 +35,7 @@ pub(super) struct Warnings<'a> {
 }
 
 /// The linter of one sample.
-struct Look<'w, 'a> {
+struct Linter<'w, 'a> {
     warnings: &'w mut Warnings<'a>,
     plan: &'w Plan,
     description: &'w Description,
@@ -48,17 +48,17 @@ impl<'a> Warnings<'a> {
     }
 
     /// Lints one sample of the scenario.
-    pub fn look(&mut self, plan: &Plan, description: &Description, instance: &dyn Instance) {
+    pub fn lint(&mut self, plan: &Plan, description: &Description, instance: &dyn Instance) {
         // A frozen file records a run, and gets no warnings.
         self.frozen |= plan.frozen.is_some();
         self.suggested.extend(description.suggested.iter().map(|suggested| suggested.phase));
         let cluster = Cluster::new(plan, description, instance);
-        let mut look = Look { warnings: self, plan, description, cluster };
-        look.workloads();
-        look.buggify();
-        plan.faults.iter().for_each(|rule| look.rule(rule));
-        look.expectations("run", &plan.expect.run);
-        look.expectations("sweep", &plan.expect.sweep);
+        let mut lint = Linter { warnings: self, plan, description, cluster };
+        lint.workloads();
+        lint.buggify();
+        plan.faults.iter().for_each(|rule| lint.rule(rule));
+        lint.expectations("run", &plan.expect.run);
+        lint.expectations("sweep", &plan.expect.sweep);
     }
 
     /// All warnings.
@@ -109,7 +109,7 @@ impl<'a> Warnings<'a> {
     }
 }
 
-impl Look<'_, '_> {
+impl Linter<'_, '_> {
     /// Fault points in the code, of which there may be none.
     fn buggify(&mut self) {
         let Some(place) = key_at(self.warnings.tree, &["run", "buggify"]).filter(|_| self.plan.run.buggify) else {
@@ -198,10 +198,10 @@ impl Look<'_, '_> {
         match fault {
             Fault::Crash(targets) | Fault::Kill(targets) | Fault::Wipe(targets) => {
                 self.budget(fault.name(), targets, within);
-                self.clients_too(fault.name(), targets, within);
+                self.client_loss(fault.name(), targets, within);
             }
             Fault::Restart(targets) | Fault::Reconfigure { nodes: targets, .. } => {
-                self.clients_too(fault.name(), targets, within);
+                self.client_loss(fault.name(), targets, within);
             }
             Fault::OneWay { from, to, .. } | Fault::Clog { from, to } | Fault::Link { from, to, .. } => {
                 let same = match (self.cluster.fixed(from), self.cluster.fixed(to)) {
@@ -237,30 +237,30 @@ impl Look<'_, '_> {
                 });
             }
             Fault::Partition { groups, .. } => self.partition(groups, within),
-            Fault::Ring(targets) => self.enough("ring", targets, 3, within),
+            Fault::Ring(targets) => self.min_nodes("ring", targets, 3, within),
             _ => {}
         }
     }
 
     fn nemesis(&mut self, nemesis: &Nemesis<Targets>, within: &Range<usize>) {
         match nemesis {
-            Nemesis::Halves(targets) => self.enough("halves", targets, 2, within),
-            Nemesis::Bridge(targets) => self.enough("bridge", targets, 3, within),
+            Nemesis::Halves(targets) => self.min_nodes("halves", targets, 2, within),
+            Nemesis::Bridge(targets) => self.min_nodes("bridge", targets, 3, within),
             Nemesis::CrashLoop { nodes, .. } => {
                 self.budget(nemesis.name(), nodes, within);
-                self.clients_too(nemesis.name(), nodes, within);
+                self.client_loss(nemesis.name(), nodes, within);
             }
             Nemesis::RollingRestart { nodes, .. } => {
-                self.one_by_one(nodes, within);
-                self.clients_too(nemesis.name(), nodes, within);
+                self.rolling_restart(nodes, within);
+                self.client_loss(nemesis.name(), nodes, within);
             }
             Nemesis::Swizzle(_) => {}
         }
     }
 
     /// Warns of a fault that takes clients down along with servers, and so ends their workloads.
-    fn clients_too(&mut self, name: &str, targets: &Targets, within: &Range<usize>) {
-        let hit = self.cluster.hit_along(targets);
+    fn client_loss(&mut self, name: &str, targets: &Targets, within: &Range<usize>) {
+        let hit = self.cluster.collateral_clients(targets);
         let main = self.plan.workloads.iter().filter(|workload| workload.phase == Phase::Main);
         let mut ends = main.filter(|workload| !workload.restart);
         let all = self.cluster.clients().count();
@@ -275,8 +275,8 @@ impl Look<'_, '_> {
     }
 
     /// A rolling restart of nodes none of which may be down even alone.
-    fn one_by_one(&mut self, targets: &Targets, within: &Range<usize>) {
-        let why = self.cluster.none_alone(targets);
+    fn rolling_restart(&mut self, targets: &Targets, within: &Range<usize>) {
+        let why = self.cluster.refusal_of_each(targets);
         self.note(within.clone(), "budget", why.is_some(), || {
             Diagnostic::warning("the `rolling_restart` never happens: the fault budget does not allow it")
                 .label(why.unwrap_or_default())
@@ -285,7 +285,7 @@ impl Look<'_, '_> {
     }
 
     /// A shape that takes more nodes than it is given.
-    fn enough(&mut self, name: &str, targets: &Targets, least: usize, within: &Range<usize>) {
+    fn min_nodes(&mut self, name: &str, targets: &Targets, least: usize, within: &Range<usize>) {
         let Some(have) = self.cluster.most(targets) else { return };
         self.note(within.clone(), "enough", have < least, || {
             Diagnostic::warning(format!("`{name}` needs {least} nodes, but there are {have}"))
@@ -423,7 +423,7 @@ impl Look<'_, '_> {
                     .help(suggest(name, "counts", known.iter().map(String::as_str)))
             });
             let is_fault = Fault::<Targets>::NAMES.contains(&name.as_str());
-            let bad = is_fault && actions().all(|what| !deals(what, name));
+            let bad = is_fault && actions().all(|what| !injects(what, name));
             self.note(place, "absent", bad, || {
                 Diagnostic::warning(format!("no fault of this scenario is a `{name}`"))
                     .label("the count is always 0, so the expectation says nothing, or is never met")
@@ -434,7 +434,7 @@ impl Look<'_, '_> {
 }
 
 /// Whether that is a fault of that name, or a nemesis that deals out such faults.
-fn deals(what: &What, name: &str) -> bool {
+fn injects(what: &What, name: &str) -> bool {
     match what {
         What::Fault(fault) => fault.name() == name,
         What::Nemesis(nemesis) => nemesis.deals() == name,

@@ -176,7 +176,7 @@ impl<S: System> Manifest<S> {
     /// its own, so that no system has an event which none of its lines reports.
     pub fn events_beside<E: Event>(&mut self) -> &mut Self {
         let module = E::kind().module;
-        // Where the linker has put them must not show.
+        // The order must not depend on the linker.
         let mut beside: Vec<&EventKind> = EVENTS.iter().filter(|kind| kind.module == module).collect();
         beside.sort_unstable_by_key(|kind| kind.name);
         beside.into_iter().fold(self, Self::event_kind)

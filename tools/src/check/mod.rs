@@ -27,24 +27,24 @@ pub fn run(args: &CheckArgs, registry: &Registry<'_>, console: &Console) -> Resu
         return plan::run(&args.scenarios, args.seed.unwrap_or(0), args.json, registry, console);
     }
     let paths = scenarios::find(&args.scenarios, Below::All)?;
-    let mut sum = Sum { scenarios: paths.len(), ..Sum::default() };
+    let mut totals = Totals { scenarios: paths.len(), ..Totals::default() };
     // Declarations belong to no scenario, so only a check of all scenarios includes them.
     let declared = if args.scenarios.is_empty() { declared::mistakes(registry) } else { Vec::new() };
     for findings in paths.iter().map(|path| scenarios::examine(path, registry).findings).chain(declared) {
-        sum.add(&findings);
+        totals.add(&findings);
         if args.json {
             lines(&findings).iter().try_for_each(|line| console.json(line))?;
         } else if !findings.diagnostics().is_empty() {
             console.print(&format!("{}\n\n", findings.render(true)))?;
         }
     }
-    let denied = args.deny_warnings && sum.warnings > 0;
-    let exit = if sum.errors > 0 || denied { Exit::BadInput } else { Exit::Passed };
+    let denied = args.deny_warnings && totals.warnings > 0;
+    let exit = if totals.errors > 0 || denied { Exit::BadInput } else { Exit::Passed };
     if args.json {
-        console.json(&sum.line())?;
+        console.json(&totals.line())?;
     } else {
-        console.print(&format!("{}\n", sum.text()))?;
-        if denied && sum.errors == 0 {
+        console.print(&format!("{}\n", totals.text()))?;
+        if denied && totals.errors == 0 {
             console.say("warnings fail the command: --deny-warnings\n");
         }
     }
@@ -53,7 +53,7 @@ pub fn run(args: &CheckArgs, registry: &Registry<'_>, console: &Console) -> Resu
 
 /// The counts over all files.
 #[derive(Default)]
-struct Sum {
+struct Totals {
     scenarios: usize,
     errors: usize,
     with_errors: usize,
@@ -61,7 +61,7 @@ struct Sum {
     with_warnings: usize,
 }
 
-impl Sum {
+impl Totals {
     fn add(&mut self, findings: &ScenarioError) {
         let (errors, warnings) = (findings.count(Level::Error), findings.count(Level::Warning));
         self.errors += errors;

@@ -30,9 +30,9 @@ struct Cut {
 
 /// Collects the partitions of a run.
 #[derive(Clone, Default)]
-pub struct Heard(Arc<Mutex<Cuts>>);
+pub struct CutRecorder(Arc<Mutex<Cuts>>);
 
-impl Heard {
+impl CutRecorder {
     /// Takes the partitions after the run.
     pub fn take(&self) -> Cuts {
         mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner))
@@ -41,8 +41,8 @@ impl Heard {
 
 impl Cuts {
     /// A collector, and the recorder that feeds it.
-    pub fn recorder() -> (Heard, Recorder) {
-        let heard = Heard::default();
+    pub fn recorder() -> (CutRecorder, Recorder) {
+        let heard = CutRecorder::default();
         let cuts = heard.clone();
         let sink = move |record: Record| {
             if record.node.is_none() {

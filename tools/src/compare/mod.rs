@@ -34,12 +34,12 @@ pub struct Side {
     /// How many runs failed.
     pub failed: u64,
     /// By place in the run.
-    pub seen: BTreeMap<Place, Seen>,
+    pub seen: BTreeMap<Place, Stats>,
 }
 
 /// The statistics of the operations in one phase and on one side of the partition.
 #[derive(Default, Serialize)]
-pub struct Seen {
+pub struct Stats {
     /// Operations that were invoked.
     pub ops: u64,
     /// The number of successful operations.
@@ -69,7 +69,7 @@ pub fn run(args: &CompareArgs, registry: &Registry<'_>, console: &Console) -> Re
         return Err(BadInput::error(title, "name another system"));
     }
     let other = scenarios::load_as(&args.scenario, &args.with, registry).map_err(BadScenarios::from)?;
-    let sides = [look(&own, args.seeds)?, look(&other, args.seeds)?];
+    let sides = [measure(&own, args.seeds)?, measure(&other, args.seeds)?];
     if let Some(side) = sides.iter().find(|side| !side.seen.keys().any(|place| matches!(place, Place::During(_)))) {
         let title =
             format!("no client of `{}` read or wrote a key in a partition: there is nothing to compare", side.system);
@@ -87,7 +87,7 @@ pub fn run(args: &CompareArgs, registry: &Registry<'_>, console: &Console) -> Re
 }
 
 /// Runs a system with all seeds.
-fn look(loaded: &Loaded<'_>, seeds: u64) -> Result<Side> {
+fn measure(loaded: &Loaded<'_>, seeds: u64) -> Result<Side> {
     let task =
         Task { scenario: loaded.scenario.clone(), system: loaded.entry.system, planted: Vec::new(), reseed: None };
     let mut side = Side { system: loaded.entry.description.name.clone(), failed: 0, seen: BTreeMap::new() };

@@ -9,7 +9,7 @@ use crate::export::value;
 
 /// Operations, by their places in the history.
 #[derive(Debug, Default, PartialEq)]
-pub struct Wrong {
+pub struct Anomalies {
     /// Reads that returned only values which an acknowledged write had replaced before the read began.
     pub stale: BTreeSet<usize>,
     /// Acknowledged writes after which the last read of the key returned only older values.
@@ -43,7 +43,7 @@ pub fn key(line: &Line) -> Option<String> {
 }
 
 /// Judges a history.
-pub fn wrong(history: &[Line]) -> Wrong {
+pub fn wrong(history: &[Line]) -> Anomalies {
     let mut keys: BTreeMap<String, Key> = BTreeMap::new();
     for (place, line) in history.iter().enumerate() {
         let op = value::parse(&line.input);
@@ -56,13 +56,13 @@ pub fn wrong(history: &[Line]) -> Wrong {
             key.reads.push((place, line.invoked_ns, values(&value::parse(output))));
         }
     }
-    let mut wrong = Wrong::default();
+    let mut wrong = Anomalies::default();
     keys.values().for_each(|key| key.judge(&mut wrong));
     wrong
 }
 
 impl Key {
-    fn judge(&self, wrong: &mut Wrong) {
+    fn judge(&self, wrong: &mut Anomalies) {
         for (place, invoked, found) in &self.reads {
             let is_replaced =
                 |write: &Write| write.ended.is_some_and(|ended| ended < *invoked) && self.is_older(found, write);

@@ -4,7 +4,7 @@ use comfy_table::{CellAlignment, Table, presets};
 use serde_json::{Value, json};
 
 use super::cuts::Place;
-use super::{Seen, Side};
+use super::{Side, Stats};
 use crate::cli::CompareArgs;
 use crate::text::{count, short};
 
@@ -43,14 +43,14 @@ fn words(place: &Place) -> String {
 }
 
 /// The share of operations that ended with a result, and how long these took.
-fn figures(seen: &Seen) -> [String; 3] {
+fn figures(seen: &Stats) -> [String; 3] {
     let at = |percent| seen.latency_ns.percentile(percent).map_or("-".to_owned(), short);
     [format!("{:.1} %", 100.0 * seen.ok as f64 / seen.ops as f64), at(50), at(99)]
 }
 
 /// For programs.
 pub fn json(sides: &[Side], args: &CompareArgs) -> Value {
-    let row = |(place, seen): (&Place, &Seen)| {
+    let row = |(place, seen): (&Place, &Stats)| {
         let (phase, clients) = match place {
             Place::Before => ("before", None),
             Place::During(clients) => ("partition", Some(clients)),

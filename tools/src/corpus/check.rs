@@ -44,7 +44,7 @@ pub enum Status {
 pub struct Checked {
     /// The result of the check.
     pub status: Status,
-    /// The same in words.
+    /// A description of the result.
     pub what: String,
     /// The outcome of the deciding run: [`PASS`] or a signature. `None` if a search found nothing.
     pub found: Option<String>,

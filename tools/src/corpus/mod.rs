@@ -38,7 +38,7 @@ use crate::worker::task::Task;
 use check::{Case, Checked};
 use entry::Entry;
 
-/// Where the corpus is when nothing is named.
+/// The default folder of the corpus.
 pub const FOLDER: &str = "seeds";
 
 /// Runs a subcommand of `dst corpus`.

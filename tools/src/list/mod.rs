@@ -77,8 +77,8 @@ pub fn run(args: &ListArgs, registry: &Registry<'_>, console: &Console) -> Resul
 const COLUMN: usize = 14;
 
 /// A longer default or type shifts only the rest of its own row.
-const MOST_DEFAULT: usize = 14;
-const MOST_KIND: usize = 18;
+const MAX_DEFAULT_WIDTH: usize = 14;
+const MAX_TYPE_WIDTH: usize = 18;
 
 fn human(listing: &Listing<'_>, width: usize) -> String {
     let mut text = format!("{}\n", "systems".bold());
@@ -141,8 +141,8 @@ fn table(title: &str, settings: &[Setting], width: usize) -> String {
     };
     let column = |of: &dyn Fn(&Setting) -> usize| settings.iter().map(of).max().unwrap_or(0);
     let names = column(&|setting| setting.name.chars().count());
-    let defaults = column(&|setting| default(setting).chars().count()).min(MOST_DEFAULT);
-    let kinds = column(&|setting| setting.kind.chars().count()).min(MOST_KIND);
+    let defaults = column(&|setting| default(setting).chars().count()).min(MAX_DEFAULT_WIDTH);
+    let kinds = column(&|setting| setting.kind.chars().count()).min(MAX_TYPE_WIDTH);
     let mut text = format!("  {title}\n");
     for setting in settings {
         let line = format!(

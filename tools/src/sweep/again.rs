@@ -12,7 +12,7 @@ use crate::worker::runners::Runners;
 use crate::worker::{Run, RunResult, Runner, death};
 
 /// The number of runs that warm up a process before the comparison with a fresh process.
-const BEFORE: u64 = 3;
+const WARM_UP_RUNS: u64 = 3;
 
 /// Repeats the run of each bug, and counts differing runs as nondeterministic.
 pub fn confirm(tally: &mut Tally<'_>, runners: &Runners<'_>, stop: &Stop) {
@@ -28,7 +28,7 @@ pub fn confirm(tally: &mut Tally<'_>, runners: &Runners<'_>, stop: &Stop) {
 
 /// How the run differs in a fresh process, if it does.
 fn differs(signature: &str, best: &Example, run: Run, runners: &Runners<'_>, stop: &Stop) -> Option<String> {
-    if from_outside(signature) {
+    if was_killed_externally(signature) {
         return None;
     }
     let mut fresh = runners.runner_on(Side::First, stop);
@@ -51,7 +51,7 @@ fn differs(signature: &str, best: &Example, run: Run, runners: &Runners<'_>, sto
 }
 
 /// Whether the run's process was killed from outside, which cannot be reproduced.
-fn from_outside(signature: &str) -> bool {
+fn was_killed_externally(signature: &str) -> bool {
     ["process:signal-9", "process:signal-15"].contains(&signature)
 }
 
@@ -69,7 +69,7 @@ fn compare(signature: &str, best: &Example, again: &Report) -> Option<String> {
 /// The first event that differs between a process that made other runs before and a fresh one.
 fn first_event(fresh: &mut dyn Runner, run: Run, runners: &Runners<'_>, stop: &Stop) -> Result<String, String> {
     let mut worn = runners.runner_on(Side::First, stop);
-    for before in 1..=BEFORE {
+    for before in 1..=WARM_UP_RUNS {
         let seed = run.seed.checked_sub(before).unwrap_or(run.seed.saturating_add(before));
         worn.run(Run { seed, ..run }).ok_or("the sweep has ended")?;
     }

@@ -261,7 +261,7 @@ fn beside(out: &Path) -> io::Result<TempDir> {
     builder.tempdir_in(out)
 }
 
-/// Puts the new folder where the old one was. A folder cannot be renamed over another, so the old one steps aside first.
+/// Replaces a folder. A rename cannot overwrite a folder, so the old folder is moved aside first.
 fn replace(new: TempDir, place: &Path, out: &Path) -> io::Result<()> {
     for attempt in 1.. {
         let aside = beside(out)?;

@@ -17,11 +17,11 @@ use crate::registry::Registry;
 use crate::text::{self, count};
 
 /// Above this number of scenarios, the passing scenarios share one line.
-const MOST_SCENARIOS: usize = 24;
+const MAX_SCENARIOS: usize = 24;
 /// More distinct bugs than these are left to `--json`.
-const MOST_BUGS: usize = 8;
+const MAX_BUGS: usize = 8;
 /// The limit on listed probes that never held; `--json` has all.
-const MOST_PROBES: usize = 8;
+const MAX_PROBES: usize = 8;
 /// Where the values of the dose begin.
 const COLUMN: usize = 14;
 
@@ -40,7 +40,7 @@ pub fn screen(summary: &Summary, registry: &Registry<'_>, width: usize) -> Strin
 
 fn scenarios(rows: &[ScenarioRow]) -> String {
     let held = ScenarioRow::held;
-    let is_long = rows.len() > MOST_SCENARIOS;
+    let is_long = rows.len() > MAX_SCENARIOS;
     let mut table = Table::new();
     table.load_style(presets::NOTHING).enforce_styling().style_text_only();
     let titles = ["scenario", "runs", "pass", "fail", "unknown"];
@@ -75,10 +75,10 @@ fn bugs(summary: &Summary, width: usize) -> String {
     }
     let title = count(summary.failures.len() as u64, "distinct bug");
     let mut text = format!("\n{}\n", title.red().bold());
-    for failure in summary.failures.iter().take(MOST_BUGS) {
+    for failure in summary.failures.iter().take(MAX_BUGS) {
         text += &bug(failure, width);
     }
-    if let Some(more) = summary.failures.len().checked_sub(MOST_BUGS).filter(|more| *more > 0) {
+    if let Some(more) = summary.failures.len().checked_sub(MAX_BUGS).filter(|more| *more > 0) {
         text += &format!("\n  and {more} more: `--json` has them all\n");
     }
     text
@@ -166,7 +166,7 @@ fn dose(summary: &Summary, registry: &Registry<'_>, width: usize) -> String {
     text
 }
 
-/// How well the systems did.
+/// The table of metrics.
 fn performance(summary: &Summary) -> String {
     let groups = summary.systems.iter().map(|(name, row)| (name.as_str(), row.metrics.lines()));
     let table = metrics::table(groups);
@@ -186,10 +186,10 @@ fn notes(summary: &Summary) -> String {
     }
     if !summary.never.is_empty() {
         text += &format!("\n{}\n", "never held in any run".yellow().bold());
-        for never in summary.never.iter().take(MOST_PROBES) {
+        for never in summary.never.iter().take(MAX_PROBES) {
             text += &format!("  {}! {}  {}\n", never.kind, never.name, never.at);
         }
-        if let Some(more) = summary.never.len().checked_sub(MOST_PROBES).filter(|more| *more > 0) {
+        if let Some(more) = summary.never.len().checked_sub(MAX_PROBES).filter(|more| *more > 0) {
             text += &format!("  and {more} more: `--json` has them all\n");
         }
     }

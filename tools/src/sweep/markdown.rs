@@ -8,7 +8,7 @@ use crate::metrics::COLUMNS;
 use crate::text::{self, count};
 
 /// How many lines of an explanation are shown; the bundle has all.
-const MOST_LINES: usize = 40;
+const MAX_LINES: usize = 40;
 
 /// The whole page.
 pub fn page(summary: &Summary) -> String {
@@ -60,8 +60,8 @@ fn bugs(summary: &Summary) -> String {
         text += &format!("\n### {} in {}\n\n{place}\n\n", code(signature), code(system));
         let commands = std::iter::once(failure.how_to_repeat().to_owned()).chain(failure.next_steps());
         text += &block("console", &commands.collect::<Vec<_>>().join("\n"));
-        let cut = explanation.lines().count() > MOST_LINES;
-        let lines: Vec<&str> = explanation.lines().take(MOST_LINES).chain(cut.then_some("...")).collect();
+        let cut = explanation.lines().count() > MAX_LINES;
+        let lines: Vec<&str> = explanation.lines().take(MAX_LINES).chain(cut.then_some("...")).collect();
         text += &format!("\n{}", block("text", &lines.join("\n")));
         if let Some(bundle) = &failure.bundle {
             text += &format!("\nEverything about that run is in {}.\n", code(bundle));

@@ -56,7 +56,7 @@ use pool::Done;
 use progress::Progress;
 use schedule::{Job, Schedule};
 use summary::{Cost, Summary};
-use tally::{Enough, Tally};
+use tally::{StopAfter, Tally};
 use verify::Pair;
 
 /// A scenario, and the known bugs that are on in its runs.
@@ -99,10 +99,10 @@ pub fn run(args: &SweepArgs, registry: &Registry<'_>, console: &Console, workers
         Some(jobs) => usize::from(jobs),
         None => thread::available_parallelism().map_or(1, Into::into),
     };
-    let enough = match args.max_failures {
-        _ if args.expect_found => Enough::Found,
-        _ if args.fail_fast => Enough::Failures(1),
-        most => most.map_or(Enough::Never, |most| Enough::Failures(most.into())),
+    let stop_after = match args.max_failures {
+        _ if args.expect_found => StopAfter::Found,
+        _ if args.fail_fast => StopAfter::Failures(1),
+        most => most.map_or(StopAfter::Never, |most| StopAfter::Failures(most.into())),
     };
     let tasks: Vec<Task<'_>> = targets.iter().map(Target::task).collect();
     let runners = Runners::new(workers, &tasks, &args.limits, console)?;
@@ -111,7 +111,7 @@ pub fn run(args: &SweepArgs, registry: &Registry<'_>, console: &Console, workers
     let plan = Plan::new(args, frozen.collect());
     let cpu_before = cpu::used();
     let mut sweep = Sweep {
-        tally: Tally::new(&plan, &targets, &planted, enough),
+        tally: Tally::new(&plan, &targets, &planted, stop_after),
         progress: Progress::new(console, &plan),
         targets: &targets,
         console,

@@ -7,7 +7,7 @@ use super::{junit, markdown};
 use crate::cli;
 use crate::files::Place;
 
-/// Where the pages go that were asked for.
+/// The destinations of the requested reports.
 pub struct Pages {
     junit: Option<Place>,
     markdown: Option<Place>,

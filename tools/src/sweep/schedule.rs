@@ -53,18 +53,18 @@ impl<'a> Schedule<'a> {
 
     /// The next run, if there is one to begin now. Every scenario has its first seed, however late it is.
     pub fn next(&mut self) -> Option<Job> {
-        let run = if self.plan.budget().is_some() { self.neediest()? } else { self.in_turn()? };
+        let run = if self.plan.budget().is_some() { self.least_served()? } else { self.round_robin()? };
         self.shares[run.scenario].begun += 1;
         self.begun += 1;
         Some(Job { index: self.begun - 1, run })
     }
 
-    fn in_turn(&self) -> Option<Run> {
+    fn round_robin(&self) -> Option<Run> {
         (self.begun < self.plan.total()).then(|| self.plan.run(self.begun))
     }
 
     /// The next seed of the scenario with the least time used. The first scenario wins a tie.
-    fn neediest(&self) -> Option<Run> {
+    fn least_served(&self) -> Option<Run> {
         let open = self.shares.iter().enumerate().filter(|(index, share)| share.begun < self.plan.seeds_of(*index));
         let (scenario, share) = open.min_by_key(|(_, share)| (share.charged(), share.begun))?;
         let late = share.begun > 0 && self.plan.is_late();

@@ -21,7 +21,7 @@ use super::tally::{Counts, KEPT};
 pub struct Shard {
     /// The index of the shard, from 1.
     pub index: u64,
-    /// Of how many.
+    /// The number of shards.
     pub of: u64,
 }
 

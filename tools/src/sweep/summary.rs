@@ -45,11 +45,11 @@ pub struct Summary {
     /// All runs.
     #[serde(flatten)]
     pub counts: Counts,
-    /// How long the runs lasted in their own time.
+    /// The total virtual time of the runs.
     pub virtual_seconds: f64,
-    /// The same, to the nanosecond.
+    /// The total virtual time, in nanoseconds.
     pub virtual_ns: u64,
-    /// How long the sweep lasted in ours.
+    /// The wall-clock time of the sweep.
     pub wall_seconds: f64,
     /// How much CPU time the sweep took, with all its processes.
     pub cpu_seconds: f64,
@@ -77,7 +77,7 @@ pub struct Summary {
     pub not_yet: Vec<Unmet>,
     /// One row for each scenario.
     pub scenarios: Vec<ScenarioRow>,
-    /// How well the systems did, by name.
+    /// The metrics of each system, by name.
     pub systems: BTreeMap<String, SystemRow>,
     /// Known bugs that were switched on.
     pub planted: Vec<Search>,
@@ -223,7 +223,7 @@ pub struct Unmet {
     pub scenario: String,
     /// The name of the counter.
     pub name: String,
-    /// How often.
+    /// The bounds on the counter.
     pub expected: Bounds,
     /// The value of the counter.
     pub found: u64,
@@ -247,13 +247,13 @@ pub struct ScenarioRow {
     pub harness_failures: u64,
     /// The total virtual time of the runs.
     pub virtual_seconds: f64,
-    /// The same, to the nanosecond.
+    /// The total virtual time, in nanoseconds.
     pub virtual_ns: u64,
     /// The total real time of the runs.
     pub run_seconds: f64,
     /// The counters, summed over the runs.
     pub dose: Dose,
-    /// How well the system did.
+    /// The metrics of the system.
     pub metrics: Figures,
     /// The metrics in mergeable form. A finished summary has them only if it is a shard.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -57,7 +57,7 @@ pub struct Row {
     pub took: Duration,
     /// The counters, summed over the runs.
     pub dose: Dose,
-    /// How well the system did.
+    /// The metrics of the system.
     pub metrics: Metrics,
     /// The number of runs in which the harness failed.
     pub harness: u64,
@@ -79,7 +79,7 @@ pub struct Fault {
 /// Harness failures: how many, and the first few.
 #[derive(Default)]
 pub struct Faults {
-    /// How many.
+    /// The number of failures.
     pub count: u64,
     /// The first few.
     pub first: Vec<Fault>,
@@ -105,7 +105,7 @@ fn fault(target: &Target<'_>, seed: u64, what: String) -> Fault {
 pub struct Tally<'a> {
     plan: &'a Plan,
     targets: &'a [Target<'a>],
-    enough: Enough,
+    stop_after: StopAfter,
     /// All runs.
     pub counts: Counts,
     /// By scenario.
@@ -132,7 +132,7 @@ pub struct Tally<'a> {
 
 /// When a sweep ends before its last run.
 #[derive(Clone, Copy, Debug)]
-pub enum Enough {
+pub enum StopAfter {
     /// The sweep never stops early.
     Never,
     /// After this many runs that did not pass.
@@ -143,11 +143,11 @@ pub enum Enough {
 
 impl<'a> Tally<'a> {
     /// An empty tally.
-    pub fn new(plan: &'a Plan, targets: &'a [Target<'a>], planted: &[String], enough: Enough) -> Tally<'a> {
+    pub fn new(plan: &'a Plan, targets: &'a [Target<'a>], planted: &[String], stop_after: StopAfter) -> Tally<'a> {
         Tally {
             plan,
             targets,
-            enough,
+            stop_after,
             counts: Counts::default(),
             rows: targets.iter().map(|_| Row::default()).collect(),
             bugs: Bugs::default(),
@@ -231,10 +231,10 @@ impl<'a> Tally<'a> {
             failed(&report, is_new);
         }
         let failures = self.counts.failed + self.counts.unknown;
-        self.enough_failures = match self.enough {
-            Enough::Never => false,
-            Enough::Failures(most) => failures >= most,
-            Enough::Found => self.searches.iter().all(|search| search.found),
+        self.enough_failures = match self.stop_after {
+            StopAfter::Never => false,
+            StopAfter::Failures(most) => failures >= most,
+            StopAfter::Found => self.searches.iter().all(|search| search.found),
         };
         if self.enough_failures { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     }

@@ -15,7 +15,7 @@ use crate::diff::parting::{Parting, Trace};
 use crate::worker::{Run, RunResult, Runner, death};
 
 /// The lines of context before the first difference of two traces.
-const BEFORE: usize = 3;
+const CONTEXT_LINES: usize = 3;
 
 /// The number of runs in a batch, which the second process makes in reverse.
 const BATCH: usize = 8;
@@ -142,7 +142,7 @@ pub fn first_event(first: &mut dyn Runner, second: &mut dyn Runner, run: Run) ->
         second.run(run).ok_or("the sweep has ended")?;
         other = Trace::record(second, run).map_err(cannot)?;
     }
-    match Parting::find(&mut one, &mut other, BEFORE, 0).map_err(cannot)? {
+    match Parting::find(&mut one, &mut other, CONTEXT_LINES, 0).map_err(cannot)? {
         Some(parting) => Ok(parting.text().trim_end().to_owned()),
         None => {
             let same = one.events();

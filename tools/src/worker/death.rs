@@ -19,7 +19,7 @@ const OVERFLOW: &str = "has overflowed its stack";
 const NO_MEMORY: &str = "memory allocation of";
 
 /// Whether a line of output explains the death of its process.
-pub fn is_telling(line: &str) -> bool {
+pub fn explains_exit(line: &str) -> bool {
     line.contains(OVERFLOW) || line.contains(NO_MEMORY) || line.starts_with(LAST_WORDS)
 }
 
@@ -58,15 +58,15 @@ pub fn failure(death: Death, output: &[String]) -> Failure {
             }
         },
     };
-    // The run itself knows best why it ends its process, and where it hangs.
-    if let Some((signature, explanation)) = output.iter().rev().find_map(|line| last_words(line)) {
+    // The run's own explanation of an exit or a hang is the most precise.
+    if let Some((signature, explanation)) = output.iter().rev().find_map(|line| parse_exit_message(line)) {
         if matches!(death, Death::Ended(_)) && !says(OVERFLOW) && !says(NO_MEMORY) {
             (how, text) = (signature.to_owned(), String::new());
         }
         text = format!("{text}{}{explanation}", if text.is_empty() { "" } else { "\n" });
     }
     let output: Vec<&String> =
-        output.iter().filter(|line| !line.trim().is_empty() && last_words(line).is_none()).collect();
+        output.iter().filter(|line| !line.trim().is_empty() && parse_exit_message(line).is_none()).collect();
     if !output.is_empty() {
         text += "\nits last output:";
         for line in output {
@@ -77,7 +77,7 @@ pub fn failure(death: Death, output: &[String]) -> Failure {
 }
 
 /// Parses the signature and the explanation that a run prints before it ends its process.
-fn last_words(line: &str) -> Option<(&str, &str)> {
+fn parse_exit_message(line: &str) -> Option<(&str, &str)> {
     line.strip_prefix(LAST_WORDS)?.split_once("] ")
 }
 

@@ -15,7 +15,7 @@ use super::task::{self, Task};
 use super::{Run, RunResult, Runner};
 
 /// The limit on stored trace lines. A later difference cannot be located.
-const MOST_LINES: usize = 1_000_000;
+const MAX_LINES: usize = 1_000_000;
 
 /// Makes runs of these tasks.
 pub struct InProcess<'a> {
@@ -50,7 +50,7 @@ impl Runner for InProcess<'_> {
         let kept = lines.clone();
         let sink = move |record: Record| {
             let mut lines = kept.lock().unwrap_or_else(PoisonError::into_inner);
-            if lines.len() < MOST_LINES {
+            if lines.len() < MAX_LINES {
                 lines.push(line(&record));
             }
         };

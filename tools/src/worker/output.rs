@@ -104,7 +104,7 @@ fn keep(line: &[u8], tail: &mut VecDeque<String>, shown: &Shown) {
     shown.line(&line);
     if tail.len() < KEPT {
         tail.push_back(line);
-    } else if tail.front().is_some_and(|first| !death::is_telling(first)) {
+    } else if tail.front().is_some_and(|first| !death::explains_exit(first)) {
         tail.pop_front();
         tail.push_back(line);
     }

@@ -21,14 +21,14 @@ use crate::console::Console;
 use crate::stop::Stop;
 
 /// How long a worker may take until it is ready.
-const START: Duration = Duration::from_secs(60);
+const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// The interval at which a waiting parent checks for a stop.
-const SLICE: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The minimum read timeout, because a timeout of zero is an error.
-const LEAST: Duration = Duration::from_millis(1);
+const MIN_READ_TIMEOUT: Duration = Duration::from_millis(1);
 
 /// The time that a worker gets to locate a hang. It reads its debug information, which takes seconds on a busy machine.
-const ANSWER: Duration = Duration::from_secs(10);
+const HANG_REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The signal that asks a worker where its run hangs.
 pub const NAME_HANG: Signal = Signal::SIGUSR2;
@@ -45,7 +45,7 @@ pub enum Side {
 
 /// The variables of the second side, besides those of the dynamic linker. The last variable changes the order in which
 /// the allocator reuses memory.
-const SECOND: [(&str, &str); 7] = [
+const SECOND_ENVIRONMENT: [(&str, &str); 7] = [
     ("TZ", "Pacific/Chatham"),
     ("LANG", "tr_TR.UTF-8"),
     ("LC_ALL", "tr_TR.UTF-8"),
@@ -137,13 +137,13 @@ impl Process {
         // The write can block: the setup may exceed the socket's buffer, and the worker may never read.
         let (setup, mut stream) = (launch.setups[side as usize].clone(), process.stream.try_clone().map_err(failed)?);
         thread::spawn(move || io::Write::write_all(&mut stream, &setup));
-        let why = match process.receive(Instant::now() + START, stop) {
+        let why = match process.receive(Instant::now() + START_TIMEOUT, stop) {
             Received::Reply(Reply::Ready) => return Ok(Some(process)),
             Received::Stopped => return Ok(None),
             Received::Reply(Reply::Cannot(why)) => why,
             Received::Reply(_) => "it answers what nobody asked".to_owned(),
             Received::Nonsense(why) => why,
-            Received::TimedOut => format!("it was not ready within {}", humantime::format_duration(START)),
+            Received::TimedOut => format!("it was not ready within {}", humantime::format_duration(START_TIMEOUT)),
             Received::Closed => {
                 let (status, lines) = process.end().map_err(failed)?;
                 let lines: String = lines.iter().map(|line| format!("\n  {line}")).collect();
@@ -169,7 +169,7 @@ impl Process {
             if stop.drops_runs() {
                 return Received::Stopped;
             }
-            let left = deadline.saturating_duration_since(Instant::now()).clamp(LEAST, SLICE);
+            let left = deadline.saturating_duration_since(Instant::now()).clamp(MIN_READ_TIMEOUT, POLL_INTERVAL);
             if left != self.slice && self.stream.set_read_timeout(Some(left)).is_ok() {
                 self.slice = left;
             }
@@ -187,7 +187,7 @@ impl Process {
     }
 
     /// Whether the worker has exited.
-    pub fn is_dead(&mut self) -> bool {
+    pub fn has_exited(&mut self) -> bool {
         !matches!(self.child.try_wait(), Ok(None))
     }
 
@@ -208,8 +208,8 @@ impl Process {
     /// If waiting for the process fails.
     pub fn end(mut self) -> io::Result<(ExitStatus, Vec<String>)> {
         // The socket closes shortly before the process exits, and an early kill would hide the real exit status.
-        let patience = Instant::now() + Duration::from_secs(10);
-        while self.child.try_wait()?.is_none() && Instant::now() < patience {
+        let deadline = Instant::now() + Duration::from_secs(10);
+        while self.child.try_wait()?.is_none() && Instant::now() < deadline {
             thread::sleep(Duration::from_millis(1));
         }
         self.child.kill()?;
@@ -218,8 +218,8 @@ impl Process {
 
     /// Asks a hanging worker for the location of the hang, then kills it. Returns its last output.
     pub fn kill(mut self) -> Vec<String> {
-        let patience = Instant::now() + ANSWER;
-        while !self.is_dead() && Instant::now() < patience {
+        let deadline = Instant::now() + HANG_REPORT_TIMEOUT;
+        while !self.has_exited() && Instant::now() < deadline {
             // Now and then the run is where it cannot answer.
             let _ = nix::sys::signal::kill(nix::unistd::Pid::from_raw(self.child.id() as i32), NAME_HANG);
             thread::sleep(Duration::from_millis(10));
@@ -241,13 +241,13 @@ impl Drop for Process {
 
 fn spawn(launch: &Launch, side: Side) -> io::Result<Process> {
     let (stream, theirs) = UnixStream::pair()?;
-    stream.set_read_timeout(Some(SLICE))?;
+    stream.set_read_timeout(Some(POLL_INTERVAL))?;
     let (pipe, writer) = io::pipe()?;
     let mut command = Command::new(&launch.program);
     command.arg(cli::WORKER).stdin(OwnedFd::from(theirs)).stdout(writer.try_clone()?).stderr(writer);
     if side == Side::Second {
         let linked = std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"LD_"));
-        command.env_clear().envs(linked).envs(SECOND).current_dir("/");
+        command.env_clear().envs(linked).envs(SECOND_ENVIRONMENT).current_dir("/");
     }
     // Ctrl-C must reach only the sweep, which then ends its workers.
     command.process_group(0);
@@ -255,5 +255,5 @@ fn spawn(launch: &Launch, side: Side) -> io::Result<Process> {
     // The command holds the worker's ends of the socket and the pipe, which would prevent EOF.
     drop(command);
     let output = Output::read(pipe, launch.shown.clone());
-    Ok(Process { child, stream, inbox: Inbox::default(), output, slice: SLICE })
+    Ok(Process { child, stream, inbox: Inbox::default(), output, slice: POLL_INTERVAL })
 }

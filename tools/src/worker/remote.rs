@@ -18,19 +18,19 @@ use crate::stop::Stop;
 
 /// A worker is replaced after this many runs, which bounds the memory leaks of a system. The simulator does not leak: a
 /// worker has 6 MB after ten runs and after ten thousand.
-const RUNS: u64 = 10_000;
+const MAX_RUNS: u64 = 10_000;
 /// A worker is also replaced when it reaches this share of the memory limit, or a fixed size without a limit. Otherwise
 /// the next run could be blamed for earlier leaks.
-const GROWN: f64 = 0.5;
-const GROWN_BYTES: u64 = 1 << 30;
+const MAX_MEMORY_SHARE: f64 = 0.5;
+const MAX_MEMORY_BYTES: u64 = 1 << 30;
 /// The number of runs between two measurements of a worker's memory.
-const MEASURED: u64 = 16;
+const MEASURE_EVERY: u64 = 16;
 /// Longer runs are not pipelined, because the round trip is negligible beside them.
-const SHORT: Duration = Duration::from_millis(100);
+const SHORT_RUN: Duration = Duration::from_millis(100);
 /// With a recorder a run may take this many times longer.
 const RECORDED: u32 = 4;
 /// The sweep ends after this many protocol errors in a row.
-const PATIENCE: u32 = 3;
+const MAX_PROTOCOL_ERRORS: u32 = 3;
 
 /// A runner that uses one worker process at a time.
 pub struct Remote<'a> {
@@ -43,18 +43,18 @@ pub struct Remote<'a> {
     asked: VecDeque<Run>,
     /// When the worker began with the oldest.
     since: Instant,
-    /// How long the last one took.
+    /// The duration of the last run.
     last: Duration,
     made: u64,
     /// Whether the worker is to be replaced before the next run.
-    is_worn: bool,
+    needs_replacement: bool,
     /// Whether the oldest is made a second time.
     is_again: bool,
     nonsense: u32,
 }
 
 impl<'a> Remote<'a> {
-    /// None is started yet.
+    /// A runner that starts its worker on first use.
     pub fn new(launch: &'a Launch, side: Side, tasks: &'a [Task<'a>], stop: &'a Stop) -> Remote<'a> {
         Remote {
             launch,
@@ -66,7 +66,7 @@ impl<'a> Remote<'a> {
             since: Instant::now(),
             last: Duration::ZERO,
             made: 0,
-            is_worn: false,
+            needs_replacement: false,
             is_again: false,
             nonsense: 0,
         }
@@ -76,7 +76,7 @@ impl<'a> Remote<'a> {
     pub fn has_room(&self) -> bool {
         match self.asked.len() {
             0 => true,
-            1 => self.last < SHORT && !self.is_worn,
+            1 => self.last < SHORT_RUN && !self.needs_replacement,
             _ => false,
         }
     }
@@ -85,7 +85,7 @@ impl<'a> Remote<'a> {
     pub fn begin(&mut self, run: Run) {
         if self.asked.is_empty() {
             // A worker that exited while idle is replaced silently.
-            if self.is_worn || self.process.as_mut().is_some_and(Process::is_dead) {
+            if self.needs_replacement || self.process.as_mut().is_some_and(Process::has_exited) {
                 self.process = None;
             }
             self.since = Instant::now();
@@ -104,7 +104,9 @@ impl<'a> Remote<'a> {
         self.since = Instant::now();
         self.last = took;
         self.is_again = false;
-        self.is_worn = self.made + 1 >= RUNS || self.is_worn || self.made.is_multiple_of(MEASURED) && self.has_grown();
+        self.needs_replacement = self.made + 1 >= MAX_RUNS
+            || self.needs_replacement
+            || self.made.is_multiple_of(MEASURE_EVERY) && self.has_grown();
         Some((ran, took))
     }
 
@@ -112,14 +114,14 @@ impl<'a> Remote<'a> {
     fn has_grown(&self) -> bool {
         let Some(memory) = self.process.as_ref().and_then(Process::memory) else { return false };
         match self.launch.memory {
-            Some(limit) => memory.address_space as f64 > limit as f64 * GROWN,
-            None => memory.resident > GROWN_BYTES,
+            Some(limit) => memory.address_space as f64 > limit as f64 * MAX_MEMORY_SHARE,
+            None => memory.resident > MAX_MEMORY_BYTES,
         }
     }
 
     /// Whether the failure may have a cause outside the run: an external kill, such as by the OOM killer, or memory
     /// that earlier runs leaked.
-    fn may_be_innocent(&self, failure: &Failure) -> bool {
+    fn may_have_external_cause(&self, failure: &Failure) -> bool {
         match failure.signature.as_str() {
             // SIGHUP, SIGKILL, SIGTERM: nothing in a run sends them.
             "process:signal-1" | "process:signal-9" | "process:signal-15" => true,
@@ -145,7 +147,7 @@ impl<'a> Remote<'a> {
             Received::Closed => match self.process.take()?.end() {
                 Ok((status, output)) => {
                     let failure = death::failure(Death::Ended(status), &output);
-                    if !self.is_again && self.may_be_innocent(&failure) {
+                    if !self.is_again && self.may_have_external_cause(&failure) {
                         self.is_again = true;
                         return self.wait(run);
                     }
@@ -154,9 +156,9 @@ impl<'a> Remote<'a> {
                 Err(error) => RunResult::Broken(format!("cannot wait for a worker process: {error}")),
             },
             Received::TimedOut => died(death::failure(Death::Hung(limit), &self.process.take()?.kill())),
-            Received::Reply(Reply::Cannot(why)) => self.senseless(&why),
-            Received::Reply(_) => self.senseless("an answer to another question"),
-            Received::Nonsense(why) => self.senseless(&why),
+            Received::Reply(Reply::Cannot(why)) => self.protocol_error(&why),
+            Received::Reply(_) => self.protocol_error("an answer to another question"),
+            Received::Nonsense(why) => self.protocol_error(&why),
         };
         Some((ran, since.elapsed()))
     }
@@ -170,7 +172,7 @@ impl<'a> Remote<'a> {
                 process.send(&Request::Run { task: run.scenario, seed: run.seed });
             }
             self.made = 0;
-            self.is_worn = false;
+            self.needs_replacement = false;
             self.since = Instant::now();
         }
         Ok(())
@@ -189,11 +191,11 @@ impl<'a> Remote<'a> {
     }
 
     /// Discards a worker after a protocol error. Repeated errors end the sweep.
-    fn senseless(&mut self, what: &str) -> RunResult {
+    fn protocol_error(&mut self, what: &str) -> RunResult {
         self.process = None;
         self.nonsense += 1;
         let why = format!("the answer of a worker process makes no sense: {what}");
-        if self.nonsense < PATIENCE { RunResult::Broken(why) } else { RunResult::NoWorker(why) }
+        if self.nonsense < MAX_PROTOCOL_ERRORS { RunResult::Broken(why) } else { RunResult::NoWorker(why) }
     }
 
     /// Asks for something else than a run, while none is asked for.

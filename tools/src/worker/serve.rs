@@ -49,7 +49,7 @@ pub fn run(registry: &Registry<'_>) -> Result<Exit> {
         }
     };
     if setup.is_second {
-        be_different();
+        perturb_process();
     }
     send(&stream, &Reply::Ready)?;
     let mut runner = InProcess::new(&tasks);
@@ -64,7 +64,7 @@ pub fn run(registry: &Registry<'_>) -> Result<Exit> {
 }
 
 /// Adds idle threads and memory, to expose runs that depend on thread ids or addresses.
-fn be_different() {
+fn perturb_process() {
     for _ in 0..IDLE_THREADS {
         thread::spawn(|| {
             loop {

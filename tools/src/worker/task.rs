@@ -15,8 +15,8 @@ pub struct Task<'a> {
     pub system: &'a dyn DynSystem,
     /// The known bugs that are on.
     pub planted: Vec<String>,
-    /// For runs of one seed, this one, that have other draws from a moment on. What else is the seed of a run is then the number
-    /// of its other draws.
+    /// Branches the runs from this base seed: the draws differ from a given moment on, and the seed of a run selects
+    /// the branch.
     pub reseed: Option<(u64, Reseed)>,
 }
 

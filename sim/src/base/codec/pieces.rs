@@ -13,7 +13,7 @@ use serde::{Serialize, Serializer, ser};
 use super::{CodecError, LIMIT, gathered, options};
 
 /// The least length of a piece that is not the last, in bytes.
-const LEAST: usize = 256 * 1024;
+const MIN_PIECE: usize = 256 * 1024;
 
 /// A piece has this fraction of the bytes before it, which keeps the number of passes over a long value small.
 const SHARE: usize = 16;
@@ -50,7 +50,7 @@ pub struct Pieces<'a, T: ?Sized> {
 impl<'a, T: Serialize + ?Sized> Pieces<'a, T> {
     /// Begins to encode a value.
     pub fn of(value: &'a T) -> Self {
-        Pieces { value, place: Vec::new(), encoded: 0, is_complete: false, least: LEAST }
+        Pieces { value, place: Vec::new(), encoded: 0, is_complete: false, least: MIN_PIECE }
     }
 
     /// Whether there is no further piece.
@@ -102,7 +102,7 @@ pub fn decode_pieces<T: DeserializeOwned>(pieces: Vec<Vec<u8>>) -> Result<T, Cod
         return super::decode(whole);
     }
     let len = pieces.iter().map(Vec::len).sum::<usize>() as u64;
-    let mut unread = Unread { pieces: pieces.into(), used: 0 };
+    let mut unread = PieceReader { pieces: pieces.into(), used: 0 };
     let value = options().with_limit(len).deserialize_from(&mut unread);
     let value = value.map_err(|error| CodecError(error.to_string()))?;
     match unread.read(&mut [0]) {
@@ -111,13 +111,13 @@ pub fn decode_pieces<T: DeserializeOwned>(pieces: Vec<Vec<u8>>) -> Result<T, Cod
     }
 }
 
-struct Unread {
+struct PieceReader {
     pieces: VecDeque<Vec<u8>>,
     /// The number of bytes that were read of the first piece.
     used: usize,
 }
 
-impl Read for Unread {
+impl Read for PieceReader {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         while let Some(piece) = self.pieces.front() {
             let n = (&piece[self.used..]).read(into)?;
@@ -360,7 +360,7 @@ mod tests {
     #[test]
     fn a_value_above_the_limit_is_encoded_in_short_pieces() {
         let value: Vec<(u64, String)> = (0..700_000).map(|n| (n, "some text".to_owned())).collect();
-        let all = pieces(&value, LEAST);
+        let all = pieces(&value, MIN_PIECE);
         let len = all.iter().map(Vec::len).sum::<usize>();
         assert!(len as u64 > LIMIT && encode(&value).is_err(), "{len} bytes");
         assert!(all.iter().all(|piece| piece.len() <= len / SHARE), "{:?}", all.iter().map(Vec::len).max());

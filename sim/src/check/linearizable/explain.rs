@@ -11,7 +11,7 @@ use crate::base::{Explanation, Stamp, Step};
 
 /// An explanation keeps this many operations from the end of the longest prefix, and from the start of the unplaced
 /// operations.
-const KEPT: usize = 20;
+const MAX_OPERATIONS: usize = 20;
 /// Lines of the longest prefix to show in words.
 const SHOWN_PLACED: usize = 6;
 /// Lines of unplaced operations to show in words.
@@ -104,7 +104,7 @@ pub(super) fn examine<M: Model>(
         .collect();
     // In a part with many keys, only the keys of the conflict are relevant.
     let conflict = prefix.dead_end.conflict;
-    let is_concerned = |entry: &&Entry<M>| entry.keys.meets(conflict);
+    let is_concerned = |entry: &&Entry<M>| entry.keys.intersects(conflict);
     let narrows = left.iter().any(is_concerned);
     let is_of_interest = |entry: &&Entry<M>| !narrows || is_concerned(entry);
     let keys: Vec<M::Key> = part
@@ -115,7 +115,7 @@ pub(super) fn examine<M: Model>(
         .map(|(_, key)| key.clone())
         .collect();
 
-    let hidden = order.iter().filter(|entry| is_of_interest(entry)).count().saturating_sub(KEPT);
+    let hidden = order.iter().filter(|entry| is_of_interest(entry)).count().saturating_sub(MAX_OPERATIONS);
     let mut state = M::init();
     let mut before = (hidden == 0).then(|| describe_state::<M>(&state));
     let (mut placed, mut seen) = (Vec::new(), 0);
@@ -203,7 +203,7 @@ impl Illegal {
             ..step(placed.index, placed.is_open)
         });
         let left = || self.unplaced.iter().zip(&self.needs).filter(|(unplaced, _)| is_concerned(&unplaced.index));
-        let kept_out = left().take(KEPT).map(|(unplaced, needs)| {
+        let kept_out = left().take(MAX_OPERATIONS).map(|(unplaced, needs)| {
             let why = match unplaced.reason {
                 Reason::Refused => "not possible in this state".to_owned(),
                 Reason::After(first) => {

@@ -11,7 +11,7 @@
 use super::states::StateId;
 use crate::base::hash::mix;
 
-/// A row of bits of which only a window is of interest: all words before it are the same, and all behind it are zero.
+/// A bit vector with a window: all words before the window are equal, and all words after it are zero.
 struct Words {
     words: Vec<u64>,
     /// The value of every word before the window.
@@ -50,7 +50,7 @@ impl Words {
         &self.words[self.from..self.to]
     }
 
-    /// Where the window is, and how long: the two in one word.
+    /// The start and the length of the window, packed into one word.
     fn place(&self) -> u64 {
         (self.from as u64) << 32 | (self.to - self.from) as u64
     }
@@ -77,7 +77,7 @@ impl BitSet {
         Self { completed, open, hash: 0, first_open }
     }
 
-    /// Puts `number` in if it is out, and takes it out if it is in.
+    /// Flips the membership of `number`.
     pub fn toggle(&mut self, number: u32) {
         match number.checked_sub(self.first_open) {
             Some(open) => self.open.toggle(open),
@@ -101,7 +101,7 @@ impl BitSet {
 const HEADER: usize = 4;
 
 /// The cost of storing a word, in word comparisons. The default budget then allows at most 640 MB.
-const STORED: u64 = 64;
+const STORE_COST: u64 = 64;
 
 /// The configurations visited so far: an open-addressing table of chains over one flat array. A chain has the configurations
 /// whose completed operations and state have the same hash.
@@ -144,9 +144,9 @@ impl Visited {
         let mut next = first;
         while next != 0 {
             let other = &self.configurations[next as usize - 1..];
-            let (is_part, compared) = is_part(other, placed);
+            let (subsumes, compared) = subsumes(other, placed);
             self.work += compared;
-            if is_part {
+            if subsumes {
                 return Err((other[1] >> 32) as u32);
             }
             next = other[1] as u32;
@@ -160,7 +160,7 @@ impl Visited {
         self.configurations.extend([head, u64::from(number) << 32 | u64::from(first), places[0], places[1]]);
         self.configurations.extend_from_slice(placed.completed.window());
         self.configurations.extend_from_slice(placed.open.window());
-        self.work += (self.configurations.len() - at) as u64 * STORED;
+        self.work += (self.configurations.len() - at) as u64 * STORE_COST;
         Ok(number)
     }
 
@@ -185,7 +185,7 @@ impl Visited {
 
 /// Whether the configuration at the start of the slice is a subset of `placed` and lacks only open operations. Also
 /// returns the number of words compared.
-fn is_part(configuration: &[u64], placed: &BitSet) -> (bool, u64) {
+fn subsumes(configuration: &[u64], placed: &BitSet) -> (bool, u64) {
     let &[_, _, completed, open, ref windows @ ..] = configuration else { return (false, 1) };
     let (length, open_from, open_length) = (completed as u32 as usize, (open >> 32) as usize, open as u32 as usize);
     let compared = (HEADER + length) as u64;
@@ -194,8 +194,8 @@ fn is_part(configuration: &[u64], placed: &BitSet) -> (bool, u64) {
     }
     let fewer = &windows[length..length + open_length];
     let more = |at: usize| placed.open.words[at];
-    let is_part = fewer.iter().enumerate().all(|(at, &fewer)| fewer & !more(open_from + at) == 0);
-    (is_part, compared + open_length as u64)
+    let subsumes = fewer.iter().enumerate().all(|(at, &fewer)| fewer & !more(open_from + at) == 0);
+    (subsumes, compared + open_length as u64)
 }
 
 #[cfg(test)]

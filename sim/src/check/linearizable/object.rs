@@ -208,9 +208,9 @@ impl<M: Foresight> Object for Foreseen<'_, M> {
                 self.entries.iter().enumerate().filter(|(other, entry)| *other != read && entry.invoked <= *at);
             !M::may_return(&init, op, (op, ret), others.map(|(_, entry)| entry.op))
         };
-        (0..self.entries.len().min(MOST)).any(is_impossible)
+        (0..self.entries.len().min(MAX_READS)).any(is_impossible)
     }
 }
 
 /// The test is quadratic, so it covers only the first reads of a long history.
-const MOST: usize = 1_000;
+const MAX_READS: usize = 1_000;

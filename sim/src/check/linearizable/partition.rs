@@ -49,12 +49,12 @@ impl KeySet {
     }
 
     /// Whether the two have a key in common.
-    pub fn meets(self, other: KeySet) -> bool {
+    pub fn intersects(self, other: KeySet) -> bool {
         self.0 & other.0 != 0
     }
 
     /// Whether the set has more than one key.
-    pub fn is_wide(self) -> bool {
+    pub fn is_multi_key(self) -> bool {
         self.0 & self.0.wrapping_sub(1) != 0
     }
 

@@ -12,7 +12,7 @@
 //! - Open operations are in a list of their own and are tried after completed operations, because they need not be placed.
 //! - An open operation is not placed if it changes nothing, or if its effect is lost before any operation can see it
 //!   ([`Object::matters`]): the rest of the linearization is possible without it.
-//! - Among equal operations, only the operation that must come first is tried ([`Twins`]): the other choices are
+//! - Among equal operations, only the operation that must come first is tried ([`Symmetry`]): the other choices are
 //!   symmetric.
 //! - A read, or another operation that changes nothing, is placed where it fits before anything else is tried, and for good: in any
 //!   linearization that has it later, it can move here.
@@ -28,8 +28,8 @@
 //! constraint satisfaction problem", 1993). This is sound: the operations on the keys of the conflict, taken from a
 //! linearization of all operations, would be a linearization of the conflict.
 //!
-//! Open operations may lead back to a configuration that is still on the stack. Such a *circle* is in no conflict of that
-//! configuration, because the shortest continuation has no circles. The configurations visited on the circle are known to have
+//! Open operations may lead back to a configuration that is still on the stack. Such a *cycle* is in no conflict of that
+//! configuration, because the shortest continuation has no cycles. The configurations visited on the cycle are known to have
 //! no continuation only if that configuration turns out to have none.
 //!
 //! The search uses a loop with a stack of frames instead of recursion, because histories are longer than call stacks.
@@ -43,25 +43,25 @@ use super::states::{StateId, States};
 use super::timeline::Timeline;
 
 /// A search is long when it exceeds two steps per operation by this number. It then calls [`Object::is_impossible`].
-const HOPEFUL: u64 = if cfg!(test) { 3 } else { 100 };
+const LONG_SEARCH_STEPS: u64 = if cfg!(test) { 3 } else { 100 };
 
 /// The number of earlier operations that are searched for an equal operation.
-const TWINS: usize = 256;
+const SYMMETRY_WINDOW: usize = 256;
 
 /// The work of the search's memory, in words compared, that takes as long as a step.
-const WORK: u64 = 512;
+const WORDS_PER_STEP: u64 = 512;
 
-/// How many words the states may have that are kept.
-const ROOM: u64 = 1 << 21;
+/// The capacity of the state cache, in words.
+const CACHE_WORDS: u64 = 1 << 21;
 
 /// How many operations are looked at in the time that a step takes.
-const LOOKS: u64 = 128;
+const NODES_PER_STEP: u64 = 128;
 
 /// The conclusion of a search.
 pub(super) enum Conclusion {
     /// There is a linearization.
     Linearizable,
-    /// There is none.
+    /// There is no linearization.
     Illegal(DeadEnd),
     /// The budget ended first.
     Exhausted(DeadEnd),
@@ -84,13 +84,13 @@ struct Frame {
     /// The state before the operation.
     from: StateId,
     /// The choice has no alternatives, so backtracking continues past this frame.
-    for_good: bool,
+    is_forced: bool,
     /// The configuration after the operation.
     to: u32,
     /// The conflict of the alternatives that were tried before this operation.
     conflict: KeySet,
     /// The lowest stack index that a cycle from those alternatives reaches.
-    circles_to: usize,
+    cycles_to: usize,
 }
 
 /// The input of a search.
@@ -103,18 +103,18 @@ pub(super) struct Task<'a, M: Model> {
     pub budget: u64,
 }
 
-/// Searches for a linearization of operations that do what `object` says; gives the steps taken as well.
+/// Searches for a linearization with the transitions of `object`. Also returns the number of steps taken.
 pub(super) fn search<M: Model, O: Object>(part: &Task<'_, M>, object: &O) -> (u64, Conclusion) {
     let &Task { keys, entries, budget } = part;
     let completed = entries.iter().filter(|entry| entry.at.is_some()).count();
-    let has_wide = keys.len() > 1 && entries.iter().any(|entry| entry.keys.is_wide());
+    let has_multi_key = keys.len() > 1 && entries.iter().any(|entry| entry.keys.is_multi_key());
     // In short searches tests see to it that states are forgotten.
-    let mut states = States::new(object.init(), if cfg!(test) && entries.len() < 10 { 0 } else { ROOM });
+    let mut states = States::new(object.init(), if cfg!(test) && entries.len() < 10 { 0 } else { CACHE_WORDS });
     let mut visited = Visited::new();
     // Of each configuration; none while the search is behind it.
     let mut conflicts: Vec<Option<KeySet>> = Vec::new();
     let mut timeline = Timeline::new(entries, completed);
-    let twins = Twins::new(entries, object, completed);
+    let symmetry = Symmetry::new(entries, object, completed);
 
     let mut state: StateId = 0;
     let mut placed = BitSet::new(entries.len(), completed);
@@ -122,11 +122,11 @@ pub(super) fn search<M: Model, O: Object>(part: &Task<'_, M>, object: &O) -> (u6
     let mut placed_completed = 0;
     // Of what was tried from where the search stands.
     let mut conflict = KeySet::default();
-    // The lowest place in the stack that a circle from there leads to.
-    let mut circles_to = usize::MAX;
+    // The lowest place in the stack that a cycle from there leads to.
+    let mut cycles_to = usize::MAX;
 
     let mut steps = 0;
-    let hopeless = 2 * entries.len() as u64 + HOPEFUL;
+    let hopeless = 2 * entries.len() as u64 + LONG_SEARCH_STEPS;
     // Tests have few operations, so their limit is low.
     let long = if cfg!(test) { 3 } else { hopeless };
     let mut stuck_at = 0;
@@ -137,11 +137,15 @@ pub(super) fn search<M: Model, O: Object>(part: &Task<'_, M>, object: &O) -> (u6
     while placed_completed < completed {
         let mut is_decided = false;
         if let Some(number) = timeline.candidate(cursor) {
-            if steps.max(visited.work().max(states.work()) / WORK).max(timeline.looked_at() / LOOKS) >= budget {
+            if steps
+                .max(visited.work().max(states.work()) / WORDS_PER_STEP)
+                .max(timeline.nodes_visited() / NODES_PER_STEP)
+                >= budget
+            {
                 let conflict = KeySet::ALL;
                 return (steps, Conclusion::Exhausted(DeadEnd { stuck_at, longest, conflict }));
             }
-            if twins.stand_in(number, entries, &placed, timeline.first_completion()) {
+            if symmetry.is_redundant(number, entries, &placed, timeline.first_completion()) {
                 cursor = timeline.after(cursor);
                 continue;
             }
@@ -156,7 +160,7 @@ pub(super) fn search<M: Model, O: Object>(part: &Task<'_, M>, object: &O) -> (u6
                 continue;
             };
             let is_vain = |(before, after): (&O::State, &O::State)| {
-                timeline.hides_a_read(number, entries, object, after, steps > long)
+                timeline.rules_out_a_read(number, entries, object, after, steps > long)
                     || entry.at.is_none() && !timeline.matters(number, entries, object, before, after)
             };
             if to != state && is_vain(states.both(state, to, object)) {
@@ -167,7 +171,7 @@ pub(super) fn search<M: Model, O: Object>(part: &Task<'_, M>, object: &O) -> (u6
                 cursor = timeline.after(cursor);
                 continue;
             }
-            let for_good = object.keeps(number as usize);
+            let is_forced = object.keeps(number as usize);
             placed.toggle(number);
             let may_follow =
                 |(before, after): (&O::State, &O::State)| object.may_follow(before, number as usize, after, &placed);
@@ -179,9 +183,9 @@ pub(super) fn search<M: Model, O: Object>(part: &Task<'_, M>, object: &O) -> (u6
             let known = match visited.insert(&placed, to) {
                 Ok(new) => {
                     conflicts.push(None);
-                    stack.push(Frame { number, from: state, for_good, to: new, conflict, circles_to });
+                    stack.push(Frame { number, from: state, is_forced, to: new, conflict, cycles_to });
                     conflict = KeySet::default();
-                    circles_to = usize::MAX;
+                    cycles_to = usize::MAX;
                     timeline.lift(number);
                     placed_completed += usize::from(entry.at.is_some());
                     state = to;
@@ -192,10 +196,10 @@ pub(super) fn search<M: Model, O: Object>(part: &Task<'_, M>, object: &O) -> (u6
             };
             placed.toggle(number);
             match conflicts[known as usize] {
-                Some(known) => is_decided = learn(&mut conflict, known, entry, for_good),
+                Some(known) => is_decided = learn(&mut conflict, known, entry, is_forced),
                 None => {
                     let place = stack.iter().rposition(|frame| frame.to == known).expect("the search is behind it");
-                    circles_to = circles_to.min(place);
+                    cycles_to = cycles_to.min(place);
                 }
             }
             if !is_decided {
@@ -213,7 +217,7 @@ pub(super) fn search<M: Model, O: Object>(part: &Task<'_, M>, object: &O) -> (u6
         if keys.len() <= 1 {
             conflict = KeySet::ALL;
         } else if !is_decided {
-            conflict = conflict.with(timeline.conflict(entries, object, &mut states, state, conflict, has_wide));
+            conflict = conflict.with(timeline.conflict(entries, object, &mut states, state, conflict, has_multi_key));
         }
         loop {
             let Some(frame) = stack.pop() else {
@@ -224,12 +228,12 @@ pub(super) fn search<M: Model, O: Object>(part: &Task<'_, M>, object: &O) -> (u6
             placed.toggle(frame.number);
             placed_completed -= usize::from(entry.at.is_some());
             state = frame.from;
-            // Its circles end here, unless they lead further down: then nothing is certain yet.
-            let is_certain = circles_to >= stack.len();
+            // Its cycles end here, unless they lead further down: then nothing is certain yet.
+            let is_certain = cycles_to >= stack.len();
             conflicts[frame.to as usize] = Some(if is_certain { conflict } else { KeySet::ALL });
-            circles_to = frame.circles_to.min(if is_certain { usize::MAX } else { circles_to });
+            cycles_to = frame.cycles_to.min(if is_certain { usize::MAX } else { cycles_to });
             let known = std::mem::replace(&mut conflict, frame.conflict);
-            if !learn(&mut conflict, known, entry, frame.for_good) {
+            if !learn(&mut conflict, known, entry, frame.is_forced) {
                 cursor = timeline.after(frame.number);
                 break;
             }
@@ -242,16 +246,16 @@ pub(super) fn search<M: Model, O: Object>(part: &Task<'_, M>, object: &O) -> (u6
 ///
 /// If two equal operations can both come next, only the more urgent is tried. A linearization with the other order
 /// stays valid when the two are swapped.
-struct Twins {
+struct Symmetry {
     /// The preceding equal operation of each operation: by invocation for open operations, by completion for the
     /// others.
     before: Vec<Option<u32>>,
 }
 
-impl Twins {
+impl Symmetry {
     fn new<M: Model>(entries: &[Entry<'_, M>], object: &impl Object, completed: usize) -> Self {
         let open = |number: usize| {
-            let earlier = completed.max(number.saturating_sub(TWINS))..number;
+            let earlier = completed.max(number.saturating_sub(SYMMETRY_WINDOW))..number;
             earlier.rev().find(|&earlier| object.are_equal(earlier, number)).map(|twin| twin as u32)
         };
         let mut before = vec![None; completed];
@@ -260,16 +264,19 @@ impl Twins {
         order.sort_by_key(|&number| entries[number].at);
         for (place, &number) in order.iter().enumerate() {
             let entry = &entries[number];
-            let overlapping =
-                order[..place].iter().rev().take(TWINS).take_while(|&&other| entries[other].at >= Some(entry.invoked));
+            let overlapping = order[..place]
+                .iter()
+                .rev()
+                .take(SYMMETRY_WINDOW)
+                .take_while(|&&other| entries[other].at >= Some(entry.invoked));
             let twin = overlapping.copied().find(|&other| object.are_equal(other, number));
             before[number] = twin.map(|twin| twin as u32);
         }
-        Twins { before }
+        Symmetry { before }
     }
 
     /// Whether an equal operation must be tried in place of operation `number`.
-    fn stand_in<M: Model>(
+    fn is_redundant<M: Model>(
         &self,
         number: u32,
         entries: &[Entry<'_, M>],
@@ -293,8 +300,8 @@ impl Twins {
 
 /// Adds the conflict of a failed alternative to `conflict`. Returns `true` if the remaining alternatives need not be
 /// tried.
-fn learn<M: Model>(conflict: &mut KeySet, known: KeySet, entry: &Entry<'_, M>, for_good: bool) -> bool {
-    let is_decided = for_good || !known.meets(entry.keys);
+fn learn<M: Model>(conflict: &mut KeySet, known: KeySet, entry: &Entry<'_, M>, is_forced: bool) -> bool {
+    let is_decided = is_forced || !known.intersects(entry.keys);
     *conflict = if is_decided { known } else { conflict.with(known).with(entry.keys) };
     is_decided
 }

@@ -16,13 +16,13 @@ pub(super) type StateId = u32;
 ///
 /// A search repeats the same transitions often, and a lookup is much cheaper than an operation on a large state.
 pub(super) struct States<S> {
-    met: Vec<Met<S>>,
+    records: Vec<Record<S>>,
     /// 1 + the number of the state in this slot; 0 where it is free. A power of two long.
     slots: Vec<StateId>,
     steps: FixedMap<u64, Option<StateId>>,
     /// How many words the states have that are kept, and may have.
     kept: u64,
-    room: u64,
+    capacity: u64,
     /// One in `stride` states survives eviction. A power of two.
     stride: u64,
     /// How many words were written and hashed.
@@ -30,7 +30,7 @@ pub(super) struct States<S> {
 }
 
 /// A state that the search met.
-struct Met<S> {
+struct Record<S> {
     /// The state itself, unless it was forgotten.
     state: Option<S>,
     words: u64,
@@ -40,12 +40,12 @@ struct Met<S> {
 }
 
 impl<S: Eq + Hash> States<S> {
-    /// A cache of `room` words that holds only `init`, with the number 0.
-    pub fn new(init: S, room: u64) -> Self {
-        let (met, slots) = (Vec::new(), vec![0; 32]);
-        let mut states = Self { met, slots, steps: FixedMap::default(), kept: 0, room, stride: 1, work: 0 };
+    /// A cache of `capacity` words that holds only `init`, with the number 0.
+    pub fn new(init: S, capacity: u64) -> Self {
+        let (records, slots) = (Vec::new(), vec![0; 32]);
+        let mut states = Self { records, slots, steps: FixedMap::default(), kept: 0, capacity, stride: 1, work: 0 };
         let (hash, words) = measure(&init);
-        states.add(Met { state: Some(init), words, hash, from: (0, 0) });
+        states.add(Record { state: Some(init), words, hash, from: (0, 0) });
         states
     }
 
@@ -83,37 +83,37 @@ impl<S: Eq + Hash> States<S> {
 
     /// Two states by their numbers.
     pub fn both(&mut self, one: StateId, other: StateId, object: &impl Object<State = S>) -> (&S, &S) {
-        let is_there = |id: StateId| self.met[id as usize].state.is_some();
-        if self.kept > self.room && !(is_there(one) && is_there(other)) {
-            self.forget();
+        let is_cached = |id: StateId| self.records[id as usize].state.is_some();
+        if self.kept > self.capacity && !(is_cached(one) && is_cached(other)) {
+            self.evict();
         }
-        self.recall(one, object);
-        self.recall(other, object);
+        self.recompute(one, object);
+        self.recompute(other, object);
         (self.kept(one), self.kept(other))
     }
 
     fn kept(&self, id: StateId) -> &S {
-        self.met[id as usize].state.as_ref().expect("it was recalled")
+        self.records[id as usize].state.as_ref().expect("it was recalled")
     }
 
     /// Recomputes an evicted state and its evicted ancestors.
-    fn recall(&mut self, id: StateId, object: &impl Object<State = S>) {
+    fn recompute(&mut self, id: StateId, object: &impl Object<State = S>) {
         let (mut way, mut last) = (Vec::new(), id);
-        while self.met[last as usize].state.is_none() {
+        while self.records[last as usize].state.is_none() {
             way.push(last);
-            last = self.met[last as usize].from.0;
+            last = self.records[last as usize].from.0;
         }
         way.reverse();
         let mut first = 0;
         for (place, &id) in way.iter().enumerate() {
-            let (from, number) = self.met[id as usize].from;
+            let (from, number) = self.records[id as usize].from;
             let state = object.step(self.kept(from), number as usize).expect("it was possible before");
-            let met = &mut self.met[id as usize];
-            met.state = Some(state);
-            self.kept += met.words;
-            self.work += met.words;
-            // Of a long way only the end is kept.
-            while self.kept > 2 * self.room && first < place {
+            let records = &mut self.records[id as usize];
+            records.state = Some(state);
+            self.kept += records.words;
+            self.work += records.words;
+            // Only the end of a long path stays in the cache.
+            while self.kept > 2 * self.capacity && first < place {
                 self.drop(way[first]);
                 first += 1;
             }
@@ -121,24 +121,24 @@ impl<S: Eq + Hash> States<S> {
     }
 
     fn drop(&mut self, id: StateId) {
-        let met = &mut self.met[id as usize];
-        if met.state.take().is_some() {
-            self.kept -= met.words;
+        let records = &mut self.records[id as usize];
+        if records.state.take().is_some() {
+            self.kept -= records.words;
         }
     }
 
     /// Evicts all states outside the sample, and thins a sample that is too large.
-    fn forget(&mut self) {
+    fn evict(&mut self) {
         loop {
             // The initial state cannot be recomputed.
-            for id in 1..self.met.len() {
+            for id in 1..self.records.len() {
                 // The table already uses the lower half of the hash.
-                if !(self.met[id].hash >> 32).is_multiple_of(self.stride) {
+                if !(self.records[id].hash >> 32).is_multiple_of(self.stride) {
                     self.drop(id as StateId);
                 }
             }
-            self.work += self.met.len() as u64;
-            if self.kept <= self.room / 2 || self.stride > u64::from(u32::MAX) {
+            self.work += self.records.len() as u64;
+            if self.kept <= self.capacity / 2 || self.stride > u64::from(u32::MAX) {
                 return;
             }
             self.stride *= 2;
@@ -150,30 +150,30 @@ impl<S: Eq + Hash> States<S> {
         self.work += words;
         let mut slot = self.slot(hash);
         while let Some(other) = self.slots[slot].checked_sub(1) {
-            if self.met[other as usize].hash == hash && *self.get(other, object) == state {
+            if self.records[other as usize].hash == hash && *self.get(other, object) == state {
                 return other;
             }
             slot = self.next_slot(slot);
         }
-        if self.kept + words > self.room {
-            self.forget();
+        if self.kept + words > self.capacity {
+            self.evict();
         }
-        self.add(Met { state: Some(state), words, hash, from })
+        self.add(Record { state: Some(state), words, hash, from })
     }
 
     /// Adds a state that is new.
-    fn add(&mut self, met: Met<S>) -> StateId {
-        self.kept += met.words;
-        self.met.push(met);
-        let all = StateId::try_from(self.met.len()).expect("fewer than 2^32 model states");
+    fn add(&mut self, records: Record<S>) -> StateId {
+        self.kept += records.words;
+        self.records.push(records);
+        let all = StateId::try_from(self.records.len()).expect("fewer than 2^32 model states");
         // Half full at most: probe sequences stay short.
         let mut place = all..=all;
-        if self.met.len() * 2 > self.slots.len() {
+        if self.records.len() * 2 > self.slots.len() {
             self.slots = vec![0; self.slots.len() * 2];
             place = 1..=all;
         }
         for number in place {
-            let mut slot = self.slot(self.met[number as usize - 1].hash);
+            let mut slot = self.slot(self.records[number as usize - 1].hash);
             while self.slots[slot] != 0 {
                 slot = self.next_slot(slot);
             }
@@ -252,18 +252,18 @@ mod tests {
 
     #[test]
     fn a_state_that_was_forgotten_is_made_again_and_has_its_number() {
-        let room = 100;
-        let mut states = States::new(Growing.init(), room);
+        let capacity = 100;
+        let mut states = States::new(Growing.init(), capacity);
         let mut ids = vec![0];
         for number in 0..60 {
             ids.push(states.step(ids[number as usize], number, &Growing).expect("a new number"));
-            assert!(states.kept <= room + 61, "{} words", states.kept);
+            assert!(states.kept <= capacity + 61, "{} words", states.kept);
         }
-        let forgotten = states.met.iter().filter(|met| met.state.is_none()).count();
+        let forgotten = states.records.iter().filter(|records| records.state.is_none()).count();
         assert!(forgotten > 40, "{forgotten}");
         for (length, &id) in ids.iter().enumerate().rev() {
             assert_eq!(*states.get(id, &Growing), (0..length).collect::<Vec<_>>());
-            assert!(states.kept <= 2 * room + 61, "{} words", states.kept);
+            assert!(states.kept <= 2 * capacity + 61, "{} words", states.kept);
         }
         // The table finds an evicted state by its hash.
         states.steps.clear();

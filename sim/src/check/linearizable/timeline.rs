@@ -15,7 +15,7 @@ const LOOK_AHEAD: usize = 512;
 const LONG_LOOK_AHEAD: usize = 64;
 
 /// The cost of trying an operation in a state, in visited list nodes.
-const TRY: u64 = 8;
+const STEP_COST: u64 = 8;
 
 /// The invocations and completions of the operations not yet placed, in order of time.
 ///
@@ -32,7 +32,7 @@ pub(super) struct Timeline {
     /// All operations.
     operations: u32,
     /// The number of list nodes that lookahead has visited.
-    looked_at: Cell<u64>,
+    nodes_visited: Cell<u64>,
 }
 
 impl Timeline {
@@ -48,7 +48,7 @@ impl Timeline {
             time,
             completed: completed as u32,
             operations,
-            looked_at: Cell::new(0),
+            nodes_visited: Cell::new(0),
         };
         let mut order: Vec<u32> = (0..timeline.completed).chain(operations..operations + timeline.completed).collect();
         // Invocations first where times are equal: such operations are concurrent.
@@ -69,8 +69,8 @@ impl Timeline {
     }
 
     /// The work of looking ahead so far, in nodes looked at.
-    pub fn looked_at(&self) -> u64 {
-        self.looked_at.get()
+    pub fn nodes_visited(&self) -> u64 {
+        self.nodes_visited.get()
     }
 
     fn completed_head(&self) -> u32 {
@@ -95,7 +95,7 @@ impl Timeline {
         let mut cursor = self.first();
         while let Some(number) = self.candidate(cursor).filter(|&number| number < self.completed) {
             if object.keeps(number as usize) {
-                self.looked_at.set(self.looked_at.get() + TRY);
+                self.nodes_visited.set(self.nodes_visited.get() + STEP_COST);
                 if states.step(state, number, object).is_some() {
                     return cursor;
                 }
@@ -143,7 +143,7 @@ impl Timeline {
 
     /// Whether placing `placed`, which leads to `state`, makes the result of the next relevant [read](Object::tells)
     /// impossible. A long search also tests some later reads.
-    pub fn hides_a_read<M: Model, O: Object>(
+    pub fn rules_out_a_read<M: Model, O: Object>(
         &self,
         placed: u32,
         entries: &[Entry<'_, M>],
@@ -155,10 +155,11 @@ impl Timeline {
         let is_hidden = |node: u32| {
             let number = node - self.operations;
             let others = self.until(self.time[node as usize]).filter(|&other| other != placed && other != number);
-            let others = others.map(|other| other as usize).filter(|&other| entries[other].keys.meets(by.keys));
+            let others = others.map(|other| other as usize).filter(|&other| entries[other].keys.intersects(by.keys));
             !object.may_return(state, placed as usize, number as usize, others)
         };
-        let telling = |look_ahead| self.coming(placed, entries, object, move |read| object.tells(read), look_ahead);
+        let telling =
+            |look_ahead| self.next_completions(placed, entries, object, move |read| object.tells(read), look_ahead);
         telling(LOOK_AHEAD).next().is_some_and(is_hidden) || is_long && telling(LONG_LOOK_AHEAD).skip(1).any(is_hidden)
     }
 
@@ -172,14 +173,15 @@ impl Timeline {
         after: &O::State,
     ) -> bool {
         let by = &entries[placed as usize];
-        let until = match self.coming(placed, entries, object, |read| object.is_read(read), LOOK_AHEAD).next() {
+        let until = match self.next_completions(placed, entries, object, |read| object.is_read(read), LOOK_AHEAD).next()
+        {
             Some(read) => self.time[read as usize],
             // No read follows within the lookahead.
             None if self.chain(self.completed_head()).nth(LOOK_AHEAD).is_none() => u64::MAX,
             None => return true,
         };
         let others = self.until(until).filter(|&other| other != placed);
-        let others = others.map(|other| other as usize).filter(|&other| entries[other].keys.meets(by.keys));
+        let others = others.map(|other| other as usize).filter(|&other| entries[other].keys.intersects(by.keys));
         object.matters(before, placed as usize, after, others)
     }
 
@@ -205,7 +207,7 @@ impl Timeline {
     }
 
     /// The completions of the next matching operations that `by` concerns, within a bounded lookahead.
-    fn coming<'a, M: Model>(
+    fn next_completions<'a, M: Model>(
         &'a self,
         by: u32,
         entries: &'a [Entry<'_, M>],
@@ -215,7 +217,10 @@ impl Timeline {
     ) -> impl Iterator<Item = u32> {
         let by = by as usize;
         let is_next = move |other: usize| {
-            other != by && is_such(other) && entries[other].keys.meets(entries[by].keys) && object.concerns(by, other)
+            other != by
+                && is_such(other)
+                && entries[other].keys.intersects(entries[by].keys)
+                && object.concerns(by, other)
         };
         let is_concerned = move |node: &u32| !self.is_invocation(*node) && is_next((*node - self.operations) as usize);
         self.chain(self.completed_head()).take(look_ahead).filter(is_concerned)
@@ -236,22 +241,22 @@ impl Timeline {
         states: &mut States<O::State>,
         state: StateId,
         mut conflict: KeySet,
-        has_wide: bool,
+        has_multi_key: bool,
     ) -> KeySet {
         let next = &entries[(self.first_completion_node() - self.operations) as usize];
-        if !next.keys.is_wide() {
+        if !next.keys.is_multi_key() {
             conflict = conflict.with(next.keys);
         }
         // A single-key operation was ruled out by its key. A multi-key operation that touches the conflict adds the
         // keys that rule it out. Those keys may touch further operations, so the loop runs to a fixed point.
         let mut before = None;
-        while has_wide && before != Some(conflict) {
+        while has_multi_key && before != Some(conflict) {
             before = Some(conflict);
             let mut cursor = self.first();
             while let Some(number) = self.candidate(cursor) {
                 let entry = &entries[number as usize];
                 let is_next = entry.index == next.index;
-                if entry.keys.is_wide() && (is_next || entry.keys.meets(conflict)) {
+                if entry.keys.is_multi_key() && (is_next || entry.keys.intersects(conflict)) {
                     let is_read = object.is_read(number as usize);
                     let refused_by = match (is_read, entry.ret) {
                         (true, Some(_)) if states.step(state, number, object).is_none() => {
@@ -264,7 +269,7 @@ impl Timeline {
                     conflict = match () {
                         () if refused_by == KeySet::default() => conflict.with(entry.keys),
                         () if !is_read => conflict.with(refused_by),
-                        () if refused_by.meets(conflict) => conflict,
+                        () if refused_by.intersects(conflict) => conflict,
                         () => conflict.with(refused_by.first()),
                     };
                 }
@@ -278,7 +283,7 @@ impl Timeline {
     fn chain(&self, head: u32) -> impl Iterator<Item = u32> + Clone + '_ {
         let first = self.next[head as usize];
         let next = |&node: &u32| {
-            self.looked_at.set(self.looked_at.get() + 1);
+            self.nodes_visited.set(self.nodes_visited.get() + 1);
             Some(self.next[node as usize])
         };
         std::iter::successors(Some(first), next).take_while(move |&node| node != head)

@@ -143,7 +143,7 @@ impl Found {
             Status::Aborted | Status::Unknown => None,
         };
         let at = self.steps.iter().filter_map(committed).max().unwrap_or_default();
-        let words = Words { index, found: &self, name };
+        let words = Explainer { index, found: &self, name };
         let (explanation, cycle) = (words.all(), words.cycle());
         let transactions = self.steps.iter().map(|step| step.node as usize).collect();
         Anomaly { at, transactions, explanation, cycle, found: Id(self.phenomenon, self.order, self.is_phantom) }
@@ -191,13 +191,13 @@ const SHOWN: usize = 8;
 /// The most characters of a transaction that are shown.
 const CHARS: usize = 200;
 
-struct Words<'a> {
+struct Explainer<'a> {
     index: &'a Index<'a>,
     found: &'a Found,
     name: &'a dyn Fn(u32) -> String,
 }
 
-impl Words<'_> {
+impl Explainer<'_> {
     fn all(&self) -> String {
         let Found { phenomenon, steps, .. } = self.found;
         let mut text = phenomenon.title().to_owned();

@@ -143,7 +143,7 @@ pub(super) struct Walks {
     pub adjacent: bool,
 }
 
-/// A node, and whether the last dependency on the way to it was an anti-dependency; the latter only if it matters.
+/// A node, and whether the walk reached it by an anti-dependency. Only some forms track the flag.
 pub(super) type State = (Node, bool);
 
 impl Walks {

@@ -30,7 +30,7 @@ pub(super) struct Index<'h> {
     /// For each order, the length of the prefix whose values have a writer.
     written: Vec<usize>,
     /// For each key, whether some read is no prefix of its order. The reads of other keys need no second comparison.
-    is_odd: Vec<bool>,
+    has_divergent_read: Vec<bool>,
     /// The writes of each key by their values, in order.
     writes: Vec<Vec<(Value, Write)>>,
     /// Whether each transaction is committed, as far as reads tell.
@@ -58,7 +58,7 @@ impl<'h> Index<'h> {
             names: Vec::new(),
             orders: Vec::new(),
             written: Vec::new(),
-            is_odd: Vec::new(),
+            has_divergent_read: Vec::new(),
             writes: Vec::new(),
             committed: history.iter().map(|t| matches!(t.status, Status::Committed { .. })).collect(),
             has_registers: false,
@@ -69,7 +69,7 @@ impl<'h> Index<'h> {
         index.find_orders();
         index.find_committed();
         for reader in 0..history.len() as Node {
-            index.judge(reader);
+            index.check_reads(reader);
         }
         index
     }
@@ -95,7 +95,7 @@ impl<'h> Index<'h> {
 
     /// Whether a list that a committed transaction has read is in the order of its key.
     pub fn is_in_order(&self, key: KeyId, list: &[Value]) -> bool {
-        !self.is_odd[key as usize] || self.orders[key as usize].0.starts_with(list)
+        !self.has_divergent_read[key as usize] || self.orders[key as usize].0.starts_with(list)
     }
 
     /// The first committed transaction of which the list has a value after the first `length`.
@@ -149,7 +149,7 @@ impl<'h> Index<'h> {
         self.keys.sort_unstable();
         self.orders = vec![(&[], 0); self.names.len()];
         self.written = vec![0; self.names.len()];
-        self.is_odd = vec![false; self.names.len()];
+        self.has_divergent_read = vec![false; self.names.len()];
     }
 
     /// The number of a key, which is the next one if the key is new.
@@ -205,7 +205,7 @@ impl<'h> Index<'h> {
                     self.note(Phenomenon::Duplicate, &[reader], key, *value);
                 }
             }
-            self.judge_order(key, id);
+            self.check_order(key, id);
         }
         if !self.has_registers {
             return;
@@ -222,7 +222,7 @@ impl<'h> Index<'h> {
     }
 
     /// No committed write may be built on an aborted one.
-    fn judge_order(&mut self, key: Key, id: KeyId) {
+    fn check_order(&mut self, key: Key, id: KeyId) {
         let writers = self.orders[id as usize].0.iter().filter_map(|value| Some((*value, self.write(id, *value)?.by)));
         let mut aborted = None;
         for (value, by) in writers {
@@ -237,7 +237,7 @@ impl<'h> Index<'h> {
     }
 
     /// Checks the reads of a committed transaction.
-    fn judge(&mut self, reader: Node) {
+    fn check_reads(&mut self, reader: Node) {
         let transaction = &self.history[reader as usize];
         if !matches!(transaction.status, Status::Committed { .. }) {
             return;
@@ -256,24 +256,24 @@ impl<'h> Index<'h> {
             self.each_list(access, |read| reads.push((read.key, read.list)));
             for (id, list) in reads {
                 let written = own.iter().filter(|(key, _)| *key == id).map(|(_, value)| *value);
-                self.judge_list(reader, id, list, written.collect());
+                self.check_list(reader, id, list, written.collect());
             }
             if let Access::Read { key, found: Some(found) } = access {
                 let id = self.id(*key);
                 let written = own.iter().rfind(|(key, _)| *key == id).map(|(_, value)| *value);
-                self.judge_register(reader, (*key, id), *found, written);
+                self.check_register(reader, (*key, id), *found, written);
             }
         }
     }
 
-    fn judge_list(&mut self, reader: Node, id: KeyId, list: &[Value], own: Vec<Value>) {
+    fn check_list(&mut self, reader: Node, id: KeyId, list: &[Value], own: Vec<Value>) {
         let (longest, other) = self.orders[id as usize];
         if !list.ends_with(&own) {
             self.note(Phenomenon::Internal, &[reader], self.key(id), own.last().copied().unwrap_or_default());
         }
         let is_in_order = longest.starts_with(list);
         if !is_in_order {
-            self.is_odd[id as usize] = true;
+            self.has_divergent_read[id as usize] = true;
             let differs = list.iter().zip(longest).find(|(a, b)| a != b).map_or(0, |(value, _)| *value);
             self.note(Phenomenon::IncompatibleOrder, &[reader, other], self.key(id), differs);
         }
@@ -285,23 +285,23 @@ impl<'h> Index<'h> {
             self.note(Phenomenon::Unwritten, &[reader], self.key(id), *value);
         }
         if let Some(last) = list.last() {
-            self.judge_version(reader, id, *last);
+            self.check_version(reader, id, *last);
         }
     }
 
-    fn judge_register(&mut self, reader: Node, (key, id): (Key, KeyId), found: Option<Value>, own: Option<Value>) {
+    fn check_register(&mut self, reader: Node, (key, id): (Key, KeyId), found: Option<Value>, own: Option<Value>) {
         if own.is_some() && own != found {
             self.note(Phenomenon::Internal, &[reader], key, own.unwrap_or_default());
         }
         let Some(value) = found else { return };
         match self.write(id, value) {
-            Some(_) => self.judge_version(reader, id, value),
+            Some(_) => self.check_version(reader, id, value),
             None => self.note(Phenomenon::Unwritten, &[reader], key, value),
         }
     }
 
     /// A transaction may read only committed writes and its own writes.
-    fn judge_version(&mut self, reader: Node, id: KeyId, value: Value) {
+    fn check_version(&mut self, reader: Node, id: KeyId, value: Value) {
         let Some(&Write { by, is_final, .. }) = self.write(id, value) else { return };
         if by == reader {
             return;

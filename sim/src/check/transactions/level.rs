@@ -51,7 +51,7 @@ impl Isolation {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Order {
-    /// None.
+    /// No order is required.
     Any,
     /// Process order: a transaction sees the earlier transactions of its process ("strong session").
     Session,

@@ -32,7 +32,7 @@ type Lists = BTreeMap<Key, Vec<Value>>;
 type Plan = (Vec<(u8, Key)>, u8, u32);
 
 /// A transaction that is being made.
-struct Maker {
+struct Pending {
     plan: Vec<(u8, Key)>,
     status: u8,
     process: u32,
@@ -49,9 +49,9 @@ fn is_register(registers: bool, access: u8) -> bool {
 /// A history of transactions whose accesses are interleaved as `turns` says.
 fn history(store: Store, registers: bool, plans: Vec<Plan>, turns: Vec<usize>) -> Vec<Transaction> {
     let mut state: Lists = KEYS.map(|key| (key, Vec::new())).collect();
-    let mut makers: Vec<Maker> = plans
+    let mut pending: Vec<Pending> = plans
         .into_iter()
-        .map(|(plan, status, process)| Maker {
+        .map(|(plan, status, process)| Pending {
             plan,
             status,
             process,
@@ -63,34 +63,34 @@ fn history(store: Store, registers: bool, plans: Vec<Plan>, turns: Vec<usize>) -
         .collect();
     let mut value = 0;
     for (now, turn) in (1..).zip(turns.into_iter().chain(0..).take(200)) {
-        let open: Vec<usize> = (0..makers.len()).filter(|i| makers[*i].times.1 == 0).collect();
+        let open: Vec<usize> = (0..pending.len()).filter(|i| pending[*i].times.1 == 0).collect();
         let Some(&at) = open.get(turn % open.len().max(1)) else { break };
         // A process executes one transaction after another.
-        let at = open.iter().copied().find(|i| makers[*i].process == makers[at].process).unwrap_or(at);
-        let maker = &mut makers[at];
-        if maker.times.0 == 0 {
-            maker.times.0 = now * 10;
-            maker.snapshot = (store == Store::Snapshots).then(|| state.clone());
+        let at = open.iter().copied().find(|i| pending[*i].process == pending[at].process).unwrap_or(at);
+        let txn = &mut pending[at];
+        if txn.times.0 == 0 {
+            txn.times.0 = now * 10;
+            txn.snapshot = (store == Store::Snapshots).then(|| state.clone());
         }
-        if maker.made.len() == maker.plan.len() {
-            maker.times.1 = now * 10 + 5;
-            if store != Store::Shared && maker.status != 1 {
-                maker.own.iter().for_each(|(key, value)| state.get_mut(key).unwrap().push(*value));
+        if txn.made.len() == txn.plan.len() {
+            txn.times.1 = now * 10 + 5;
+            if store != Store::Shared && txn.status != 1 {
+                txn.own.iter().for_each(|(key, value)| state.get_mut(key).unwrap().push(*value));
             }
             continue;
         }
-        let (access, key) = maker.plan[maker.made.len()];
+        let (access, key) = txn.plan[txn.made.len()];
         let seen = |key: Key| {
-            let mut list = maker.snapshot.as_ref().unwrap_or(&state)[&key].clone();
+            let mut list = txn.snapshot.as_ref().unwrap_or(&state)[&key].clone();
             if store != Store::Shared {
-                list.extend(maker.own.iter().filter(|(of, _)| *of == key).map(|(_, value)| value));
+                list.extend(txn.own.iter().filter(|(of, _)| *of == key).map(|(_, value)| value));
             }
             list
         };
         let made = match access {
             0 | 1 => {
                 value += 1;
-                maker.own.push((key, value));
+                txn.own.push((key, value));
                 if store == Store::Shared {
                     state.get_mut(&key).unwrap().push(value);
                 }
@@ -104,22 +104,22 @@ fn history(store: Store, registers: bool, plans: Vec<Plan>, turns: Vec<usize>) -
                 Access::Scan { from: KEYS.start, to: KEYS.end, found: Some(found.collect()) }
             }
         };
-        maker.made.push(made);
+        txn.made.push(made);
     }
     let end = 10_000;
-    let mut history: Vec<Transaction> = makers
+    let mut history: Vec<Transaction> = pending
         .into_iter()
-        .map(|maker| {
-            let status = match maker.status {
+        .map(|txn| {
+            let status = match txn.status {
                 1 => Status::Aborted,
                 2 => Status::Unknown,
-                _ => Status::Committed { at: maker.times.1 },
+                _ => Status::Committed { at: txn.times.1 },
             };
-            let mut accesses = maker.made;
+            let mut accesses = txn.made;
             if !matches!(status, Status::Committed { .. }) {
                 accesses.iter_mut().for_each(forget);
             }
-            Transaction { process: maker.process, invoked: maker.times.0, accesses, status }
+            Transaction { process: txn.process, invoked: txn.times.0, accesses, status }
         })
         .collect();
     let last = KEYS.map(|key| match registers {

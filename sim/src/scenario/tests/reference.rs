@@ -1,4 +1,4 @@
-//! The reference of the format is true: every example in it is accepted, and it names all there is.
+//! The reference of the format is accurate: every example is valid, and no key is missing.
 
 use super::{HEADER, scenario};
 use crate::fs::DiskConfig;

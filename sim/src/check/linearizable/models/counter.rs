@@ -18,12 +18,12 @@ pub enum CounterOp {
     Read,
     /// Adds to the counter: [`CounterRet::Done`].
     Add {
-        /// How much; less than zero to subtract.
+        /// The amount to add, which may be negative.
         by: i64,
     },
     /// Adds to the counter and returns the previous value: [`CounterRet::Value`].
     FetchAdd {
-        /// How much; less than zero to subtract.
+        /// The amount to add, which may be negative.
         by: i64,
     },
 }

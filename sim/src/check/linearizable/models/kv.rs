@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::super::search::search;
 use super::super::{Hints, Keys, Model};
-use super::texts::{Act, Texts};
+use super::texts::{TextOp, Texts};
 use super::values::Values;
 use super::wrong_type;
 use crate::history::Op;
@@ -106,12 +106,12 @@ fn needs(op: &KvOp, ret: &KvRet) -> Option<String> {
     }
 }
 
-fn act<'a>(op: &'a KvOp, ret: Option<&'a KvRet>) -> Act<'a> {
+fn act<'a>(op: &'a KvOp, ret: Option<&'a KvRet>) -> TextOp<'a> {
     match (op, ret) {
-        (KvOp::Get { .. }, Some(KvRet::Value(value))) => Act::Get(Some(Some(value))),
-        (KvOp::Get { .. }, _) => Act::Get(None),
-        (KvOp::Put { value, .. }, _) => Act::Put(value),
-        (KvOp::Append { value, .. }, _) => Act::Append(value),
+        (KvOp::Get { .. }, Some(KvRet::Value(value))) => TextOp::Get(Some(Some(value))),
+        (KvOp::Get { .. }, _) => TextOp::Get(None),
+        (KvOp::Put { value, .. }, _) => TextOp::Put(value),
+        (KvOp::Append { value, .. }, _) => TextOp::Append(value),
     }
 }
 

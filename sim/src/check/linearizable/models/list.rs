@@ -107,7 +107,7 @@ impl Model for List {
 }
 
 fn list(task: &Task<'_, List>) -> (u64, Conclusion) {
-    match Tracked::new(task.entries) {
+    match ListObject::new(task.entries) {
         Some(tracked) => search(task, &tracked),
         None => foreseen(task),
     }
@@ -141,7 +141,7 @@ type Added = u32;
 const UNSEEN: Added = u32::MAX;
 
 /// A value that was observed but never added.
-const NOBODYS: Added = u32::MAX - 1;
+const NEVER_ADDED: Added = u32::MAX - 1;
 
 /// An operation with its result.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -153,7 +153,7 @@ enum Step {
 }
 
 /// The operations on a list with unique values. Their results reveal the order in which values were added and removed.
-struct Tracked {
+struct ListObject {
     steps: Vec<Step>,
     /// For each operation that adds a value the completed ones that found it in the list, the last one first.
     found_by: Vec<Vec<u32>>,
@@ -163,7 +163,7 @@ struct Tracked {
     is_impossible: bool,
 }
 
-impl Tracked {
+impl ListObject {
     /// None if some value was added twice.
     fn new(entries: &[Entry<'_, List>]) -> Option<Self> {
         let mut added: BTreeMap<i64, Added> = BTreeMap::new();
@@ -211,7 +211,7 @@ impl Tracked {
         let name = |value: &i64| match added.get(value) {
             Some(&adds) if found_by[adds as usize].is_empty() => UNSEEN,
             Some(&adds) => adds,
-            None => NOBODYS,
+            None => NEVER_ADDED,
         };
         let step = |entry: &Entry<'_, List>| match (entry.op, entry.ret) {
             (ListOp::Append { value }, _) => Step::Append(name(value)),
@@ -222,7 +222,7 @@ impl Tracked {
             (ListOp::Pop, _) => Step::Pop(None),
         };
         let steps = entries.iter().map(step).collect();
-        Some(Tracked { steps, found_by, after, is_impossible })
+        Some(ListObject { steps, found_by, after, is_impossible })
     }
 
     /// Whether the operations can pop all the values. A value that no completed pop returned needs a pop with unknown
@@ -247,7 +247,7 @@ impl Tracked {
     }
 }
 
-impl Object for Tracked {
+impl Object for ListObject {
     type State = Vec<Added>;
 
     fn init(&self) -> Vec<Added> {

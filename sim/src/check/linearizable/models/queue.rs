@@ -47,7 +47,7 @@ impl Model for Queue {
     const NAME: &'static str = "queue";
     const KEY: &'static str = "the";
     const HINTS: Hints<Queue> =
-        Hints { search: |task| search(task, &Line::new(task.entries)), ..Hints::NONE.needs(needs) };
+        Hints { search: |task| search(task, &QueueObject::new(task.entries)), ..Hints::NONE.needs(needs) };
 
     fn keys(_: &QueueOp, _: Option<&QueueRet>) -> Keys<&'static str> {
         Keys::One("queue")
@@ -99,7 +99,7 @@ fn needs(_: &QueueOp, ret: &QueueRet) -> Option<String> {
 ///
 /// Values that were never dequeued are interchangeable. If the other values are unique, the order of the dequeues gives
 /// the order of the enqueues.
-struct Line<'a> {
+struct QueueObject<'a> {
     entries: &'a [Entry<'a, Queue>],
     /// The required predecessors of each enqueue whose value was dequeued.
     after: BTreeMap<usize, Vec<u32>>,
@@ -113,7 +113,7 @@ struct Line<'a> {
     is_impossible: bool,
 }
 
-impl<'a> Line<'a> {
+impl<'a> QueueObject<'a> {
     fn new(entries: &'a [Entry<'a, Queue>]) -> Self {
         let (mut enqueues, mut dequeues, mut open) = (BTreeMap::<i64, Vec<usize>>::new(), Vec::new(), Vec::new());
         for (number, entry) in entries.iter().enumerate() {
@@ -132,17 +132,17 @@ impl<'a> Line<'a> {
         let is_impossible = dequeued.iter().any(|(value, &count)| times(value) < count);
         let is_unique = !is_impossible && dequeued.keys().all(|value| times(value) == 1);
         let (after, before_staying) = (BTreeMap::new(), Vec::new());
-        let mut line = Line { entries, after, before_staying, open, is_unique, is_impossible };
+        let mut line = QueueObject { entries, after, before_staying, open, is_unique, is_impossible };
         if is_unique {
             let enqueue = |value: i64| enqueues[&value][0];
             let stays = |value: &i64| !dequeued.contains_key(value);
-            line.look_at(&dequeues, enqueue, stays);
+            line.infer_order(&dequeues, enqueue, stays);
         }
         line
     }
 
     /// Infers the required order. `dequeues` are the completed dequeues, each with its completion time and its number.
-    fn look_at(
+    fn infer_order(
         &mut self,
         dequeues: &[(u64, usize, Option<i64>)],
         enqueue: impl Fn(i64) -> usize,
@@ -155,18 +155,18 @@ impl<'a> Line<'a> {
         let empty: Vec<(u64, usize)> =
             dequeues.iter().filter(|(.., value)| value.is_none()).map(|&(at, number, _)| (at, number)).collect();
 
-        let mut there: Vec<(u64, u64)> = dequeues
+        let mut occupancy: Vec<(u64, u64)> = dequeues
             .iter()
             .filter_map(|&(_, number, value)| Some((entries[enqueue(value?)].at?, entries[number].invoked)))
             .collect();
         if self.open.is_empty() {
             let stays = |entry: &&Entry<'_, Queue>| matches!(entry.op, QueueOp::Enqueue { value } if stays(value));
-            there.extend(entries.iter().filter(stays).filter_map(|entry| Some((entry.at?, u64::MAX))));
+            occupancy.extend(entries.iter().filter(stays).filter_map(|entry| Some((entry.at?, u64::MAX))));
         }
-        let there = There::new(there);
+        let occupancy = Occupancy::new(occupancy);
         self.is_impossible = dequeues.iter().any(|&(at, number, value)| match value {
-            Some(value) => there.stays_longest(entries[enqueue(value)].invoked) > at,
-            None => there.filled_until(entries[number].invoked) > at,
+            Some(value) => occupancy.stays_longest(entries[enqueue(value)].invoked) > at,
+            None => occupancy.filled_until(entries[number].invoked) > at,
         });
 
         for &(_, number, value) in dequeues {
@@ -174,13 +174,17 @@ impl<'a> Line<'a> {
             let invoked = entries[number].invoked;
             let earlier = dequeues.partition_point(|(at, ..)| *at < invoked);
             // Earlier predecessors follow by transitivity.
-            let latest =
-                dequeues[..earlier].iter().rev().take(LATEST).map(|(_, other, _)| entries[*other].invoked).max();
+            let latest = dequeues[..earlier]
+                .iter()
+                .rev()
+                .take(PREDECESSOR_WINDOW)
+                .map(|(_, other, _)| entries[*other].invoked)
+                .max();
             let first = dequeues[..earlier].partition_point(|(at, ..)| Some(*at) < latest);
             let mut after = self.before_staying[first..earlier].to_vec();
             // Other values keep the queue non-empty from this dequeue on. A dequeue that found it empty by the end of
             // that interval came earlier.
-            let until = there.filled_until(invoked);
+            let until = occupancy.filled_until(invoked);
             let while_filled =
                 empty.partition_point(|(at, _)| *at < invoked)..empty.partition_point(|(at, _)| *at < until);
             after.extend(empty[while_filled].iter().map(|(_, number)| *number as u32));
@@ -192,14 +196,14 @@ impl<'a> Line<'a> {
 /// The intervals in which values are certainly in the queue: from the completion of the enqueue to the invocation of
 /// the dequeue. With unique values and known outcomes, these intervals decide linearizability (Henzinger, Sezgin &
 /// Vafeiadis, "Aspect-oriented linearizability proofs", CONCUR 2013).
-struct There {
+struct Occupancy {
     /// In order of the completions of the enqueues: the completion, and the latest invocation of a dequeue so far.
     longest: Vec<(u64, u64)>,
     /// When the queue has a value: between two times (ns), not at these themselves.
     filled: Vec<(u64, u64)>,
 }
 
-impl There {
+impl Occupancy {
     fn new(mut values: Vec<(u64, u64)>) -> Self {
         values.sort_unstable();
         let mut longest: Vec<(u64, u64)> = Vec::new();
@@ -212,7 +216,7 @@ impl There {
                 _ => {}
             }
         }
-        There { longest, filled }
+        Occupancy { longest, filled }
     }
 
     /// When the dequeue began that was the last to begin of all values that were there before `time`; 0 if there were none.
@@ -229,9 +233,9 @@ impl There {
 }
 
 /// The number of preceding dequeues that are searched for the latest invocation.
-const LATEST: usize = 64;
+const PREDECESSOR_WINDOW: usize = 64;
 
-impl Object for Line<'_> {
+impl Object for QueueObject<'_> {
     /// The values; `None` for a value that was never dequeued.
     type State = VecDeque<Option<i64>>;
 

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::super::search::search;
 use super::super::{Hints, Keys, Model};
-use super::texts::{Act, Texts};
+use super::texts::{TextOp, Texts};
 use super::values::Values;
 use super::wrong_type;
 use crate::history::Op;
@@ -106,7 +106,7 @@ impl Model for Store {
 
     fn keys(op: &StoreOp, ret: Option<&StoreRet>) -> Keys<String> {
         match (op, ret) {
-            (StoreOp::Scan { from, limit, .. }, Some(StoreRet::Pairs(pairs))) if is_cut(pairs, *limit) => {
+            (StoreOp::Scan { from, limit, .. }, Some(StoreRet::Pairs(pairs))) if is_truncated(pairs, *limit) => {
                 // The first string behind the last key.
                 let to = pairs.last().map_or(from.clone(), |(key, _)| format!("{key}\0"));
                 Keys::Range { from: from.clone(), to }
@@ -191,7 +191,7 @@ fn needs(op: &StoreOp, ret: &StoreRet) -> Option<String> {
         | (StoreOp::Delete { key }, StoreRet::Deleted(true)) => format!("{key} must be there"),
         (StoreOp::Scan { from, to, limit }, StoreRet::Pairs(pairs)) => {
             let pairs_shown: Vec<String> = pairs.iter().map(|(key, value)| format!("{key}: {value:?}")).collect();
-            match (pairs.last(), is_cut(pairs, *limit)) {
+            match (pairs.last(), is_truncated(pairs, *limit)) {
                 (Some((last, _)), true) => {
                     format!("from {from} up to {last} there must be {{{}}}", pairs_shown.join(", "))
                 }
@@ -212,21 +212,21 @@ fn project(op: &StoreOp, ret: &StoreRet, key: &String) -> Option<(StoreOp, Store
     Some((StoreOp::Get { key: key.clone() }, StoreRet::Value(value)))
 }
 
-fn act<'a>(op: &'a StoreOp, ret: Option<&'a StoreRet>) -> Act<'a> {
+fn act<'a>(op: &'a StoreOp, ret: Option<&'a StoreRet>) -> TextOp<'a> {
     let yes = match ret {
         Some(StoreRet::Swapped(yes) | StoreRet::Deleted(yes)) => Some(*yes),
         _ => None,
     };
     match (op, ret) {
-        (StoreOp::Get { .. }, Some(StoreRet::Value(value))) => Act::Get(Some(value.as_deref())),
-        (StoreOp::Get { .. }, _) => Act::Get(None),
-        (StoreOp::Put { value, .. }, _) => Act::Put(value),
-        (StoreOp::Append { value, .. }, _) => Act::Append(value),
-        (StoreOp::Cas { expected, new, .. }, _) => Act::Cas { expected: expected.as_deref(), new, swapped: yes },
-        (StoreOp::Delete { .. }, _) => Act::Delete(yes),
-        (StoreOp::Scan { .. }, Some(StoreRet::Pairs(pairs))) if !is_sound(op, pairs) => Act::Nonsense,
-        (StoreOp::Scan { .. }, Some(StoreRet::Pairs(pairs))) => Act::Scan(Some(pairs)),
-        (StoreOp::Scan { .. }, _) => Act::Scan(None),
+        (StoreOp::Get { .. }, Some(StoreRet::Value(value))) => TextOp::Get(Some(value.as_deref())),
+        (StoreOp::Get { .. }, _) => TextOp::Get(None),
+        (StoreOp::Put { value, .. }, _) => TextOp::Put(value),
+        (StoreOp::Append { value, .. }, _) => TextOp::Append(value),
+        (StoreOp::Cas { expected, new, .. }, _) => TextOp::Cas { expected: expected.as_deref(), new, swapped: yes },
+        (StoreOp::Delete { .. }, _) => TextOp::Delete(yes),
+        (StoreOp::Scan { .. }, Some(StoreRet::Pairs(pairs))) if !is_sound(op, pairs) => TextOp::Impossible,
+        (StoreOp::Scan { .. }, Some(StoreRet::Pairs(pairs))) => TextOp::Scan(Some(pairs)),
+        (StoreOp::Scan { .. }, _) => TextOp::Scan(None),
     }
 }
 
@@ -238,7 +238,7 @@ fn is_sound(op: &StoreOp, pairs: &[(String, String)]) -> bool {
 }
 
 /// Whether a scan reached its limit, so that more keys may exist.
-fn is_cut(pairs: &[(String, String)], limit: usize) -> bool {
+fn is_truncated(pairs: &[(String, String)], limit: usize) -> bool {
     pairs.len() >= limit
 }
 

@@ -1,7 +1,7 @@
 //! A map from keys to values, as the state of a model.
 //!
-//! A search makes thousands of states, each of which differs from another one in one key. So they share their texts, and
-//! carry a hash that follows each change, so that none is ever hashed as a whole.
+//! A search makes thousands of states that differ in one key. So states share their texts and carry an incremental
+//! hash.
 
 use std::fmt::{self, Debug};
 use std::hash::{Hash, Hasher};
@@ -12,7 +12,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 /// Keys with their values, in order of the keys. A key without a value is not there.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Values {
-    /// Of the values together.
+    /// The hash of all entries.
     hash: u64,
     values: Vec<(Arc<str>, Arc<str>)>,
 }
@@ -47,7 +47,7 @@ impl Values {
         pairs.take_while(move |(key, _)| *key < to)
     }
 
-    /// The same with another value of `key`, or none.
+    /// A copy in which `key` is set or removed.
     pub fn with(&self, key: &str, value: Option<&str>) -> Values {
         let mut values = self.values.clone();
         let place = self.place(key);

@@ -1,7 +1,7 @@
 //! Families of histories like those of fault injection: clients use one correct object, and some replies are lost.
 //!
-//! A family is a model, a number of clients and a loss. Every second history is that of the true object, and so linearizable. In the
-//! others one operation has the answer that another one got.
+//! A family is a model, a number of clients and a loss rate. Every second history comes from the correct object. In the
+//! others, one operation has the result of another operation.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::mem::discriminant;

@@ -169,7 +169,7 @@ fn verify_order<M: Object>(
     Ok(())
 }
 
-/// An operation with its outcome if it gets one: times of invocation and duration, and how it ends.
+/// An operation with a random invocation time, duration and outcome.
 fn operation<O: Debug + Clone, R: Debug + Clone>(
     what: impl Strategy<Value = (O, R)>,
 ) -> impl Strategy<Value = Operation<O, R>> {

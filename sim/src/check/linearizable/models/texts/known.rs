@@ -32,7 +32,7 @@ impl Value {
 /// A text that was written.
 struct Written<'a> {
     text: &'a str,
-    /// The operation, if it is the only one that wrote this text, and when it was invoked.
+    /// The only writer of this text, if unique, with its invocation time.
     only: Option<(u32, u64)>,
     /// All writes of this text are appends.
     is_appended: bool,
@@ -42,7 +42,7 @@ struct Written<'a> {
 
 /// The observed values and the written texts of one key.
 #[derive(Default)]
-pub(super) struct Known<'a> {
+pub(super) struct KeyAnalysis<'a> {
     /// The values that results speak of, in order.
     seen: Vec<&'a str>,
     /// For each observed value, the completed operations that observed it.
@@ -62,20 +62,20 @@ pub(super) struct Known<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Text {
     Empty,
-    /// An index into [`Known::written`].
+    /// An index into [`KeyAnalysis::written`].
     Written(u32),
     /// No observed value contains the text.
     Unseen,
 }
 
-impl<'a> Known<'a> {
+impl<'a> KeyAnalysis<'a> {
     /// A result speaks of this value.
-    pub fn speaks_of(&mut self, value: Option<&'a str>) {
+    pub fn add_value(&mut self, value: Option<&'a str>) {
         self.seen.extend(value);
     }
 
     /// Operation `number`, invoked at `invoked`, writes this text.
-    pub fn writes(&mut self, text: &'a str, number: usize, invoked: u64, is_appended: bool) {
+    pub fn add_write(&mut self, text: &'a str, number: usize, invoked: u64, is_appended: bool) {
         match text.is_empty() {
             true => self.is_emptied |= !is_appended,
             false => {
@@ -85,7 +85,7 @@ impl<'a> Known<'a> {
     }
 
     /// Something takes the key away.
-    pub fn deletes(&mut self) {
+    pub fn add_delete(&mut self) {
         self.is_emptied = true;
     }
 
@@ -161,11 +161,11 @@ impl<'a> Known<'a> {
         }
     }
 
-    /// Infers which operations wrote the observed values. `at` gives the completion time of an operation. `is_here` is
+    /// Infers which operations wrote the observed values. `at` gives the completion time of an operation. `on_writer` is
     /// called with each operation that is the only writer of its text, and with the resulting value.
     ///
     /// A value splits uniquely into written texts if those are prefix-free, as they usually are.
-    pub fn prove(&mut self, at: impl Fn(u32) -> u64, mut is_here: impl FnMut(u32, Value)) {
+    pub fn infer_writers(&mut self, at: impl Fn(u32) -> u64, mut on_writer: impl FnMut(u32, Value)) {
         self.anchors = vec![u32::MAX; self.seen.len()];
         if self.seen.first() == Some(&"") && !self.is_emptied {
             self.anchors[0] = 0;
@@ -190,7 +190,7 @@ impl<'a> Known<'a> {
                     continue;
                 };
                 self.is_impossible |= invoked > found_at;
-                is_here(number, Value { from: piece.from as u32, to: place as u32, len: piece.end as u32 });
+                on_writer(number, Value { from: piece.from as u32, to: place as u32, len: piece.end as u32 });
             }
             let Some(seen) = self.seen.get(place) else { return };
             let found_at = Earliest(self.by[place].iter().map(|&number| at(number)).min());
@@ -243,7 +243,7 @@ impl<'a> Known<'a> {
 struct Piece {
     /// The offset at which the text ends in the value.
     end: usize,
-    /// An index into [`Known::written`].
+    /// An index into [`KeyAnalysis::written`].
     written: usize,
     /// The first value that has it there.
     from: usize,

@@ -18,10 +18,10 @@ use super::super::object::Object;
 use super::super::partition::KeySet;
 use super::super::search::Task;
 use super::super::{Keys, Model};
-use known::{ABSENT, Known, Text, Value};
+use known::{ABSENT, KeyAnalysis, Text, Value};
 
 /// An operation on texts with its result, if known. The value `None` is an absent key.
-pub(super) enum Act<'a> {
+pub(super) enum TextOp<'a> {
     /// Reads the value.
     Get(Option<Option<&'a str>>),
     /// Replaces the value.
@@ -35,10 +35,10 @@ pub(super) enum Act<'a> {
     /// Reads a range of keys. Keys that the result omits are absent.
     Scan(Option<&'a [(String, String)]>),
     /// Has a result that is impossible in every state.
-    Nonsense,
+    Impossible,
 }
 
-/// An [`Act`] with interned values.
+/// An [`TextOp`] with interned values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Step {
     Get(Option<Value>),
@@ -47,26 +47,26 @@ enum Step {
     Cas { expected: Value, new: Value, swapped: Option<bool> },
     Delete(Option<bool>),
     Scan(Option<Vec<Value>>),
-    Nonsense,
+    Impossible,
 }
 
 /// The operations on the keys of a part.
 pub(super) struct Texts<'a> {
     /// The analysis of each key.
-    keys: Vec<Known<'a>>,
+    keys: Vec<KeyAnalysis<'a>>,
     /// Each operation, with the indexes of its keys.
     steps: Vec<(Range<usize>, Step)>,
     /// The resulting value of each operation that is the only writer of its text.
-    made: Vec<Option<Made>>,
+    produced: Vec<Option<Produced>>,
     init: Vec<Value>,
 }
 
 /// The value that an operation produced.
 #[derive(Clone, Copy)]
-enum Made {
-    This(Value),
+enum Produced {
+    Unique(Value),
     /// The text was observed at several positions.
-    TooMuch,
+    Conflicting,
 }
 
 impl<'a> Texts<'a> {
@@ -74,7 +74,7 @@ impl<'a> Texts<'a> {
     pub fn new<M: Model<Key = String>>(
         task: &Task<'a, M>,
         init: Option<&str>,
-        act: fn(&'a M::Op, Option<&'a M::Ret>) -> Act<'a>,
+        act: fn(&'a M::Op, Option<&'a M::Ret>) -> TextOp<'a>,
     ) -> Self {
         let place = |key: &str| task.keys.partition_point(|other| **other < *key);
         let range = |entry: &Entry<'a, M>| match M::keys(entry.op, entry.ret) {
@@ -84,47 +84,48 @@ impl<'a> Texts<'a> {
         };
         let act = |entry: &Entry<'a, M>| match act(entry.op, entry.ret) {
             // Nothing ever wrote such a key.
-            Act::Scan(Some(pairs)) if pairs.iter().any(|(key, _)| task.keys.binary_search(key).is_err()) => {
-                Act::Nonsense
+            TextOp::Scan(Some(pairs)) if pairs.iter().any(|(key, _)| task.keys.binary_search(key).is_err()) => {
+                TextOp::Impossible
             }
             act => act,
         };
-        let acts: Vec<(Range<usize>, Act<'a>)> = task.entries.iter().map(|entry| (range(entry), act(entry))).collect();
-        let mut keys: Vec<Known<'a>> = task.keys.iter().map(|_| Known::default()).collect();
+        let acts: Vec<(Range<usize>, TextOp<'a>)> =
+            task.entries.iter().map(|entry| (range(entry), act(entry))).collect();
+        let mut keys: Vec<KeyAnalysis<'a>> = task.keys.iter().map(|_| KeyAnalysis::default()).collect();
         for (number, (range, act)) in acts.iter().enumerate() {
             let invoked = task.entries[number].invoked;
-            if let Act::Scan(pairs) = act {
+            if let TextOp::Scan(pairs) = act {
                 for (key, value) in pairs.unwrap_or_default() {
                     if let Ok(place) = task.keys.binary_search(key) {
-                        keys[place].speaks_of(Some(value));
+                        keys[place].add_value(Some(value));
                     }
                 }
                 continue;
             }
             let Some(key) = keys.get_mut(range.start) else { continue };
             match *act {
-                Act::Get(value) => key.speaks_of(value.flatten()),
-                Act::Put(text) => key.writes(text, number, invoked, false),
-                Act::Append(text) => key.writes(text, number, invoked, true),
-                Act::Cas { expected, new, swapped } => {
-                    key.speaks_of(expected);
+                TextOp::Get(value) => key.add_value(value.flatten()),
+                TextOp::Put(text) => key.add_write(text, number, invoked, false),
+                TextOp::Append(text) => key.add_write(text, number, invoked, true),
+                TextOp::Cas { expected, new, swapped } => {
+                    key.add_value(expected);
                     if swapped != Some(false) {
-                        key.writes(new, number, invoked, false);
+                        key.add_write(new, number, invoked, false);
                     }
                 }
-                Act::Delete(_) => key.deletes(),
-                Act::Scan(_) | Act::Nonsense => {}
+                TextOp::Delete(_) => key.add_delete(),
+                TextOp::Scan(_) | TextOp::Impossible => {}
             }
         }
-        keys.iter_mut().for_each(Known::sort);
+        keys.iter_mut().for_each(KeyAnalysis::sort);
 
-        let found = |(range, act): &(Range<usize>, Act<'a>)| -> Vec<Value> {
+        let found = |(range, act): &(Range<usize>, TextOp<'a>)| -> Vec<Value> {
             let value = |key: usize, text| keys[key].value(text);
             match act {
-                Act::Get(Some(text)) => vec![value(range.start, *text)],
-                Act::Cas { expected, swapped: Some(true), .. } => vec![value(range.start, *expected)],
-                Act::Delete(Some(false)) => vec![ABSENT],
-                Act::Scan(Some(pairs)) => {
+                TextOp::Get(Some(text)) => vec![value(range.start, *text)],
+                TextOp::Cas { expected, swapped: Some(true), .. } => vec![value(range.start, *expected)],
+                TextOp::Delete(Some(false)) => vec![ABSENT],
+                TextOp::Scan(Some(pairs)) => {
                     let text = |key| pairs.iter().find(|(other, _)| *other == task.keys[key]).map(|(_, text)| &**text);
                     range.clone().map(|key| value(key, text(key))).collect()
                 }
@@ -137,37 +138,37 @@ impl<'a> Texts<'a> {
                 keys[key].found(value, number);
             }
         }
-        let mut made: Vec<Option<Made>> = vec![None; acts.len()];
+        let mut produced: Vec<Option<Produced>> = vec![None; acts.len()];
         let at = |number: u32| task.entries[number as usize].at.unwrap_or(u64::MAX);
         for key in &mut keys {
-            key.prove(at, |number, value| {
-                let made = &mut made[number as usize];
-                *made = Some(if made.is_none() { Made::This(value) } else { Made::TooMuch });
+            key.infer_writers(at, |number, value| {
+                let produced = &mut produced[number as usize];
+                *produced = Some(if produced.is_none() { Produced::Unique(value) } else { Produced::Conflicting });
             });
         }
 
-        let step = |((range, act), found): ((Range<usize>, Act<'a>), Vec<Value>)| {
+        let step = |((range, act), found): ((Range<usize>, TextOp<'a>), Vec<Value>)| {
             let key = range.start;
             let step = match act {
-                Act::Get(_) => Step::Get(found.first().copied()),
-                Act::Put(text) => Step::Put(keys[key].value(Some(text))),
-                Act::Append(text) => Step::Append(keys[key].text(text)),
-                Act::Cas { expected, new, swapped } => {
+                TextOp::Get(_) => Step::Get(found.first().copied()),
+                TextOp::Put(text) => Step::Put(keys[key].value(Some(text))),
+                TextOp::Append(text) => Step::Append(keys[key].text(text)),
+                TextOp::Cas { expected, new, swapped } => {
                     Step::Cas { expected: keys[key].value(expected), new: keys[key].value(Some(new)), swapped }
                 }
-                Act::Delete(was_there) => Step::Delete(was_there),
-                Act::Scan(pairs) => Step::Scan(pairs.map(|_| found)),
-                Act::Nonsense => Step::Nonsense,
+                TextOp::Delete(was_there) => Step::Delete(was_there),
+                TextOp::Scan(pairs) => Step::Scan(pairs.map(|_| found)),
+                TextOp::Impossible => Step::Impossible,
             };
             (range, step)
         };
         let steps = acts.into_iter().zip(found).map(step).collect();
         let init = keys.iter().map(|key| key.value(init)).collect();
-        Texts { keys, steps, made, init }
+        Texts { keys, steps, produced, init }
     }
 
     /// The value that a read observed for a key; `None` if the read does not cover the key.
-    fn says(&self, read: usize, key: usize) -> Option<Value> {
+    fn observed(&self, read: usize, key: usize) -> Option<Value> {
         let (range, step) = &self.steps[read];
         match step {
             Step::Get(value) if range.start == key => *value,
@@ -194,7 +195,7 @@ impl Object for Texts<'_> {
         let fits = |fits: bool| fits.then(|| state.clone());
         let key = range.start;
         let to = match *step {
-            Step::Nonsense => return None,
+            Step::Impossible => return None,
             Step::Scan(ref values) => {
                 return fits(values.as_ref().is_none_or(|values| state[range.clone()] == **values));
             }
@@ -218,9 +219,9 @@ impl Object for Texts<'_> {
                 ABSENT
             }
         };
-        match self.made[number] {
-            Some(Made::TooMuch) => return None,
-            Some(Made::This(value)) if value != to => return None,
+        match self.produced[number] {
+            Some(Produced::Conflicting) => return None,
+            Some(Produced::Unique(value)) if value != to => return None,
             _ => {}
         }
         let mut state = state.clone();
@@ -234,7 +235,7 @@ impl Object for Texts<'_> {
     }
 
     fn is_read(&self, number: usize) -> bool {
-        matches!(self.steps[number].1, Step::Get(_) | Step::Scan(_) | Step::Nonsense)
+        matches!(self.steps[number].1, Step::Get(_) | Step::Scan(_) | Step::Impossible)
     }
 
     fn have_equal_effects(&self, one: usize, other: usize) -> bool {
@@ -266,7 +267,7 @@ impl Object for Texts<'_> {
         mut others: impl Iterator<Item = usize> + Clone,
     ) -> bool {
         let key = self.key(placed);
-        let (now, Some(wanted)) = (state[key], self.says(read, key)) else { return true };
+        let (now, Some(wanted)) = (state[key], self.observed(read, key)) else { return true };
         let may_grow = now.may_grow_to(wanted);
         let leads = |value: Value| value == wanted || value.may_grow_to(wanted);
         now == wanted
@@ -292,7 +293,7 @@ impl Object for Texts<'_> {
         let (before, after) = (before[key], after[key]);
         let leads = |from: Value, to: Value| from == to || from.may_grow_to(to);
         others.any(|other| match self.steps[other].1 {
-            Step::Get(_) | Step::Scan(_) => self.says(other, key).is_some_and(|value| leads(after, value)),
+            Step::Get(_) | Step::Scan(_) => self.observed(other, key).is_some_and(|value| leads(after, value)),
             _ if self.key(other) != key => false,
             Step::Cas { expected, swapped: Some(false), .. } => leads(before, expected),
             Step::Cas { expected, .. } => leads(after, expected),
@@ -308,11 +309,11 @@ impl Object for Texts<'_> {
     }
 
     fn refused_by(&self, state: &Vec<Value>, read: usize) -> KeySet {
-        let is_refused = |key: &usize| self.says(read, *key).is_some_and(|value| value != state[*key]);
+        let is_refused = |key: &usize| self.observed(read, *key).is_some_and(|value| value != state[*key]);
         KeySet::of(self.steps[read].0.clone().filter(is_refused))
     }
 
     fn is_impossible(&self) -> bool {
-        self.keys.iter().any(|key| key.is_impossible) || self.steps.iter().any(|(_, step)| *step == Step::Nonsense)
+        self.keys.iter().any(|key| key.is_impossible) || self.steps.iter().any(|(_, step)| *step == Step::Impossible)
     }
 }
