@@ -105,141 +105,215 @@ pub(super) struct Task<'a, M: Model> {
 
 /// Searches for a linearization with the transitions of `object`. Also returns the number of steps taken.
 pub(super) fn search<M: Model, O: Object>(part: &Task<'_, M>, object: &O) -> (u64, Conclusion) {
-    let &Task { keys, entries, budget } = part;
-    let completed = entries.iter().filter(|entry| entry.at.is_some()).count();
-    let has_multi_key = keys.len() > 1 && entries.iter().any(|entry| entry.keys.is_multi_key());
-    // In short searches tests see to it that states are forgotten.
-    let mut states = States::new(object.init(), if cfg!(test) && entries.len() < 10 { 0 } else { CACHE_WORDS });
-    let mut visited = Visited::new();
-    // Of each configuration; none while the search is behind it.
-    let mut conflicts: Vec<Option<KeySet>> = Vec::new();
-    let mut timeline = Timeline::new(entries, completed);
-    let symmetry = Symmetry::new(entries, object, completed);
+    let mut search = Search::new(part, object);
+    let conclusion = search.run();
+    (search.steps, conclusion)
+}
 
-    let mut state: StateId = 0;
-    let mut placed = BitSet::new(entries.len(), completed);
-    let mut stack: Vec<Frame> = Vec::new();
-    let mut placed_completed = 0;
-    // Of what was tried from where the search stands.
-    let mut conflict = KeySet::default();
-    // The lowest place in the stack that a cycle from there leads to.
-    let mut cycles_to = usize::MAX;
+/// The state of a depth-first search.
+struct Search<'a, M: Model, O: Object> {
+    task: &'a Task<'a, M>,
+    object: &'a O,
+    /// The number of completed operations, all of which must be placed.
+    completed: usize,
+    has_multi_key: bool,
+    states: States<O::State>,
+    visited: Visited,
+    /// The conflict of each configuration; `None` while the configuration is on the stack.
+    conflicts: Vec<Option<KeySet>>,
+    timeline: Timeline,
+    symmetry: Symmetry,
 
-    let mut steps = 0;
-    let hopeless = 2 * entries.len() as u64 + LONG_SEARCH_STEPS;
-    // Tests have few operations, so their limit is low.
-    let long = if cfg!(test) { 3 } else { hopeless };
-    let mut stuck_at = 0;
-    let mut longest = Vec::new();
-    let mut longest_completed = 0;
+    state: StateId,
+    placed: BitSet,
+    placed_completed: usize,
+    stack: Vec<Frame>,
+    /// The conflict of the alternatives that have failed in the current configuration.
+    conflict: KeySet,
+    /// The lowest stack index that a cycle from those alternatives reaches.
+    cycles_to: usize,
 
-    let mut cursor = timeline.first_of(object, &mut states, state);
-    while placed_completed < completed {
-        let mut is_decided = false;
-        if let Some(number) = timeline.candidate(cursor) {
-            if steps
-                .max(visited.work().max(states.work()) / WORDS_PER_STEP)
-                .max(timeline.nodes_visited() / NODES_PER_STEP)
-                >= budget
-            {
-                let conflict = KeySet::ALL;
-                return (steps, Conclusion::Exhausted(DeadEnd { stuck_at, longest, conflict }));
-            }
-            if symmetry.is_redundant(number, entries, &placed, timeline.first_completion()) {
-                cursor = timeline.after(cursor);
-                continue;
-            }
-            steps += 1;
-            if steps == hopeless && object.is_impossible() {
-                return (steps, Conclusion::Illegal(DeadEnd { stuck_at, longest, conflict: KeySet::ALL }));
-            }
-            let entry = &entries[number as usize];
-            let to = states.step(state, number, object);
-            let Some(to) = to.filter(|&to| entry.at.is_some() || to != state) else {
-                cursor = timeline.after(cursor);
-                continue;
-            };
-            let is_vain = |(before, after): (&O::State, &O::State)| {
-                timeline.rules_out_a_read(number, entries, object, after, steps > long)
-                    || entry.at.is_none() && !timeline.matters(number, entries, object, before, after)
-            };
-            if to != state && is_vain(states.both(state, to, object)) {
-                cursor = timeline.after(cursor);
-                continue;
-            }
-            if entry.at.is_none() && timeline.completed_twin(number, object, &mut states, state, to) {
-                cursor = timeline.after(cursor);
-                continue;
-            }
-            let is_forced = object.keeps(number as usize);
-            placed.toggle(number);
-            let may_follow =
-                |(before, after): (&O::State, &O::State)| object.may_follow(before, number as usize, after, &placed);
-            if to != state && !may_follow(states.both(state, to, object)) {
-                placed.toggle(number);
-                cursor = timeline.after(cursor);
-                continue;
-            }
-            let known = match visited.insert(&placed, to) {
-                Ok(new) => {
-                    conflicts.push(None);
-                    stack.push(Frame { number, from: state, is_forced, to: new, conflict, cycles_to });
-                    conflict = KeySet::default();
-                    cycles_to = usize::MAX;
-                    timeline.lift(number);
-                    placed_completed += usize::from(entry.at.is_some());
-                    state = to;
-                    cursor = timeline.first_of(object, &mut states, state);
-                    continue;
-                }
-                Err(known) => known,
-            };
-            placed.toggle(number);
-            match conflicts[known as usize] {
-                Some(known) => is_decided = learn(&mut conflict, known, entry, is_forced),
+    steps: u64,
+    stuck_at: u64,
+    longest: Vec<u32>,
+    longest_completed: usize,
+}
+
+/// The result of trying a candidate.
+enum Attempt {
+    Placed,
+    /// The next candidate must be tried.
+    Rejected,
+    /// The current configuration is a dead end for all candidates, and its conflict is complete.
+    Refuted,
+}
+
+impl<'a, M: Model, O: Object> Search<'a, M, O> {
+    fn new(task: &'a Task<'a, M>, object: &'a O) -> Self {
+        let entries = task.entries;
+        let completed = entries.iter().filter(|entry| entry.at.is_some()).count();
+        Search {
+            task,
+            object,
+            completed,
+            has_multi_key: task.keys.len() > 1 && entries.iter().any(|entry| entry.keys.is_multi_key()),
+            // Tests force eviction in short searches.
+            states: States::new(object.init(), if cfg!(test) && entries.len() < 10 { 0 } else { CACHE_WORDS }),
+            visited: Visited::new(),
+            conflicts: Vec::new(),
+            timeline: Timeline::new(entries, completed),
+            symmetry: Symmetry::new(entries, object, completed),
+            state: 0,
+            placed: BitSet::new(entries.len(), completed),
+            placed_completed: 0,
+            stack: Vec::new(),
+            conflict: KeySet::default(),
+            cycles_to: usize::MAX,
+            steps: 0,
+            stuck_at: 0,
+            longest: Vec::new(),
+            longest_completed: 0,
+        }
+    }
+
+    fn run(&mut self) -> Conclusion {
+        let mut cursor = self.timeline.first_of(self.object, &mut self.states, self.state);
+        while self.placed_completed < self.completed {
+            let attempt = match self.timeline.candidate(cursor) {
                 None => {
-                    let place = stack.iter().rposition(|frame| frame.to == known).expect("the search is behind it");
-                    cycles_to = cycles_to.min(place);
+                    self.complete_conflict();
+                    Attempt::Refuted
                 }
-            }
-            if !is_decided {
-                cursor = timeline.after(cursor);
-                continue;
-            }
-        }
-
-        // Nothing fits: the way here is a dead end.
-        stuck_at = stuck_at.max(timeline.first_completion());
-        if placed_completed > longest_completed {
-            longest_completed = placed_completed;
-            longest = stack.iter().map(|frame| frame.number).collect();
-        }
-        if keys.len() <= 1 {
-            conflict = KeySet::ALL;
-        } else if !is_decided {
-            conflict = conflict.with(timeline.conflict(entries, object, &mut states, state, conflict, has_multi_key));
-        }
-        loop {
-            let Some(frame) = stack.pop() else {
-                return (steps, Conclusion::Illegal(DeadEnd { stuck_at, longest, conflict }));
+                Some(_) if self.cost() >= self.task.budget => return Conclusion::Exhausted(self.dead_end(KeySet::ALL)),
+                Some(number) if self.is_redundant(number) => Attempt::Rejected,
+                Some(number) => {
+                    self.steps += 1;
+                    if self.steps == self.long_search_steps() && self.object.is_impossible() {
+                        return Conclusion::Illegal(self.dead_end(KeySet::ALL));
+                    }
+                    self.successor(number).map_or(Attempt::Rejected, |to| self.place(number, to))
+                }
             };
-            let entry = &entries[frame.number as usize];
-            timeline.unlift(frame.number);
-            placed.toggle(frame.number);
-            placed_completed -= usize::from(entry.at.is_some());
-            state = frame.from;
-            // Its cycles end here, unless they lead further down: then nothing is certain yet.
-            let is_certain = cycles_to >= stack.len();
-            conflicts[frame.to as usize] = Some(if is_certain { conflict } else { KeySet::ALL });
-            cycles_to = frame.cycles_to.min(if is_certain { usize::MAX } else { cycles_to });
-            let known = std::mem::replace(&mut conflict, frame.conflict);
-            if !learn(&mut conflict, known, entry, frame.is_forced) {
-                cursor = timeline.after(frame.number);
-                break;
+            cursor = match attempt {
+                Attempt::Placed => self.timeline.first_of(self.object, &mut self.states, self.state),
+                Attempt::Rejected => self.timeline.after(cursor),
+                Attempt::Refuted => match self.backjump() {
+                    Some(number) => self.timeline.after(number),
+                    None => return Conclusion::Illegal(self.dead_end(self.conflict)),
+                },
+            };
+        }
+        Conclusion::Linearizable
+    }
+
+    /// The used part of the budget, in steps.
+    fn cost(&self) -> u64 {
+        let memory = self.visited.work().max(self.states.work()) / WORDS_PER_STEP;
+        self.steps.max(memory).max(self.timeline.nodes_visited() / NODES_PER_STEP)
+    }
+
+    fn long_search_steps(&self) -> u64 {
+        2 * self.task.entries.len() as u64 + LONG_SEARCH_STEPS
+    }
+
+    fn is_redundant(&self, number: u32) -> bool {
+        self.symmetry.is_redundant(number, self.task.entries, &self.placed, self.timeline.first_completion())
+    }
+
+    fn dead_end(&mut self, conflict: KeySet) -> DeadEnd {
+        DeadEnd { stuck_at: self.stuck_at, longest: std::mem::take(&mut self.longest), conflict }
+    }
+
+    /// The state after operation `number`, unless the model rejects the operation or lookahead prunes it.
+    fn successor(&mut self, number: u32) -> Option<StateId> {
+        let (entries, object, from) = (self.task.entries, self.object, self.state);
+        let is_open = entries[number as usize].at.is_none();
+        let to = self.states.step(from, number, object)?;
+        if to == from {
+            return (!is_open).then_some(to);
+        }
+        // Tests have few operations, so their limit is low.
+        let is_long = self.steps > if cfg!(test) { 3 } else { self.long_search_steps() };
+        let (before, after) = self.states.both(from, to, object);
+        let is_pruned = self.timeline.rules_out_a_read(number, entries, object, after, is_long)
+            || is_open
+                && (!self.timeline.matters(number, entries, object, before, after)
+                    || self.timeline.completed_twin(number, object, &mut self.states, from, to));
+        (!is_pruned).then_some(to)
+    }
+
+    /// Places operation `number`, unless it violates a required order or leads to a visited configuration.
+    fn place(&mut self, number: u32, to: StateId) -> Attempt {
+        let (entry, from) = (&self.task.entries[number as usize], self.state);
+        let is_forced = self.object.keeps(number as usize);
+        self.placed.toggle(number);
+        if to != from {
+            let (before, after) = self.states.both(from, to, self.object);
+            if !self.object.may_follow(before, number as usize, after, &self.placed) {
+                self.placed.toggle(number);
+                return Attempt::Rejected;
+            }
+        }
+        match self.visited.insert(&self.placed, to) {
+            Ok(new) => {
+                let conflict = std::mem::take(&mut self.conflict);
+                let cycles_to = std::mem::replace(&mut self.cycles_to, usize::MAX);
+                self.conflicts.push(None);
+                self.stack.push(Frame { number, from, is_forced, to: new, conflict, cycles_to });
+                self.timeline.lift(number);
+                self.placed_completed += usize::from(entry.at.is_some());
+                self.state = to;
+                Attempt::Placed
+            }
+            Err(known) => {
+                self.placed.toggle(number);
+                let Some(conflict) = self.conflicts[known as usize] else {
+                    let index = self.stack.iter().rposition(|frame| frame.to == known);
+                    self.cycles_to = self.cycles_to.min(index.expect("the configuration is on the stack"));
+                    return Attempt::Rejected;
+                };
+                if learn(&mut self.conflict, conflict, entry, is_forced) { Attempt::Refuted } else { Attempt::Rejected }
             }
         }
     }
-    (steps, Conclusion::Linearizable)
+
+    /// Adds the keys that ruled out the candidates, after all candidates have failed.
+    fn complete_conflict(&mut self) {
+        if self.task.keys.len() > 1 {
+            let Search { task, object, state, conflict, has_multi_key, .. } = *self;
+            let keys = self.timeline.conflict(task.entries, object, &mut self.states, state, conflict, has_multi_key);
+            self.conflict = conflict.with(keys);
+        }
+    }
+
+    /// Records a dead end, and takes back operations until one has alternatives that may resolve the conflict.
+    /// Returns that operation.
+    fn backjump(&mut self) -> Option<u32> {
+        self.stuck_at = self.stuck_at.max(self.timeline.first_completion());
+        if self.placed_completed > self.longest_completed {
+            self.longest_completed = self.placed_completed;
+            self.longest = self.stack.iter().map(|frame| frame.number).collect();
+        }
+        if self.task.keys.len() <= 1 {
+            self.conflict = KeySet::ALL;
+        }
+        loop {
+            let frame = self.stack.pop()?;
+            let entry = &self.task.entries[frame.number as usize];
+            self.timeline.unlift(frame.number);
+            self.placed.toggle(frame.number);
+            self.placed_completed -= usize::from(entry.at.is_some());
+            self.state = frame.from;
+            // The conflict is not certain while a cycle leads further down the stack.
+            let is_certain = self.cycles_to >= self.stack.len();
+            self.conflicts[frame.to as usize] = Some(if is_certain { self.conflict } else { KeySet::ALL });
+            self.cycles_to = frame.cycles_to.min(if is_certain { usize::MAX } else { self.cycles_to });
+            let known = std::mem::replace(&mut self.conflict, frame.conflict);
+            if !learn(&mut self.conflict, known, entry, frame.is_forced) {
+                return Some(frame.number);
+            }
+        }
+    }
 }
 
 /// Symmetry reduction over equal operations.
