@@ -167,7 +167,8 @@ impl SystemCheck<'_> {
             let Err(error) = read(&table) else { return };
             let lacks = error.missing_key().is_some();
             let problem = self.draft.in_table(span.clone(), &error);
-            if !(lacks && damaged) && !self.suppressed.hides(&problem) {
+            let is_follow_up = (lacks && damaged) || self.suppressed.hides(&problem);
+            if !is_follow_up {
                 problems.push(problem);
             }
             damaged = true;

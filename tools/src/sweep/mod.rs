@@ -2,7 +2,7 @@
 //!
 //! `plan` determines the extent of the sweep, and `schedule` the order of the runs. `pool` has several threads, each with a
 //! `lane` that makes runs (`verify` makes each of them twice), and delivers the results in the order of the runs. `tally` counts
-//! the results (`bugs`, `planted`), and `again` makes the run of each bug once more. `summary` draws conclusions (`probes`, `cpu`).
+//! the results (`bugs`, `planted`), and `again` makes the run of each bug once more. `summary` draws conclusions (`failure`, `probes`, `cpu`).
 //! `human` prints them, and `pages` writes them for other programs (`junit`, `markdown`). `bundle` writes a folder for each distinct failure. `shard`
 //! splits a sweep and merges its parts. Because results are counted in a fixed order, the summary does not depend on the number
 //! of threads, except for the times; neither does the run at which a sweep stops.
@@ -11,6 +11,7 @@ mod again;
 mod bugs;
 mod bundle;
 pub(crate) mod cpu;
+mod failure;
 pub(crate) mod human;
 mod junit;
 pub(crate) mod lane;
@@ -35,6 +36,7 @@ use anyhow::Result;
 use owo_colors::OwoColorize;
 use serde_json::json;
 use sim::Report;
+use sim::scenario::ScenarioError;
 
 use crate::batch::Batch;
 use crate::cli::SweepArgs;
@@ -99,11 +101,6 @@ pub fn run(args: &SweepArgs, registry: &Registry<'_>, console: &Console, workers
         Some(jobs) => usize::from(jobs),
         None => thread::available_parallelism().map_or(1, Into::into),
     };
-    let stop_after = match args.max_failures {
-        _ if args.expect_found => StopAfter::Found,
-        _ if args.fail_fast => StopAfter::Failures(1),
-        most => most.map_or(StopAfter::Never, |most| StopAfter::Failures(most.into())),
-    };
     let tasks: Vec<Task<'_>> = targets.iter().map(Target::task).collect();
     let runners = Runners::new(workers, &tasks, &args.limits, console)?;
     let stop = if workers == Workers::Processes { Stop::on_signals()? } else { Stop::default() };
@@ -111,7 +108,7 @@ pub fn run(args: &SweepArgs, registry: &Registry<'_>, console: &Console, workers
     let plan = Plan::new(args, frozen.collect());
     let cpu_before = cpu::used();
     let mut sweep = Sweep {
-        tally: Tally::new(&plan, &targets, &planted, stop_after),
+        tally: Tally::new(&plan, &targets, &planted, stop_after(args)),
         progress: Progress::new(console, &plan),
         targets: &targets,
         console,
@@ -156,11 +153,29 @@ pub fn run(args: &SweepArgs, registry: &Registry<'_>, console: &Console, workers
         console.print(&human::screen(&summary, registry, console.width()))?;
     }
     paged?;
-    let differing = bundles?;
-    for note in &differing {
+    Ok(conclude(args, &summary, &bundles?, bad_scenario, console))
+}
+
+fn stop_after(args: &SweepArgs) -> StopAfter {
+    match args.max_failures {
+        _ if args.expect_found => StopAfter::Found,
+        _ if args.fail_fast => StopAfter::Failures(1),
+        most => most.map_or(StopAfter::Never, |most| StopAfter::Failures(most.into())),
+    }
+}
+
+/// Reports the runs that did not repeat and an invalid scenario, and returns the exit code.
+fn conclude(
+    args: &SweepArgs,
+    summary: &Summary,
+    differing: &[String],
+    bad_scenario: Option<(u64, Box<ScenarioError>)>,
+    console: &Console,
+) -> Exit {
+    for note in differing {
         console.say(&format!("{} {note}\n", "harness error:".red().bold()));
     }
-    let exit = match bad_scenario {
+    match bad_scenario {
         None if !differing.is_empty() => Exit::HarnessFailed,
         None if args.expect_found => summary.exit_if_found(),
         None => summary.exit(),
@@ -169,8 +184,7 @@ pub fn run(args: &SweepArgs, registry: &Registry<'_>, console: &Console, workers
             console.say(&format!("stopped: with seed {seed} the scenario is invalid (see above)\n"));
             error.max(summary.exit())
         }
-    };
-    Ok(exit)
+    }
 }
 
 /// Loads and validates the requested scenarios.

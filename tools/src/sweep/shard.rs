@@ -13,8 +13,8 @@ use serde::{Deserialize, Serialize};
 
 use super::bugs::EXAMPLES;
 use super::planted::Search;
-use super::summary::{Failure, HarnessKind, Later, ScenarioRow, Summary, seconds};
-use super::tally::{Counts, KEPT};
+use super::summary::{Failure, Harness, HarnessKind, Later, ScenarioRow, Summary, seconds};
+use super::tally::{Counts, Fault, KEPT};
 
 /// One of several parts of a sweep.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -153,8 +153,13 @@ impl Summary {
         self.warnings.extend(warnings);
         self.nondeterministic += nondeterministic;
         self.harness_failures += harness_failures;
+        self.add_harness_failures(harness, bad_scenario);
+    }
+
+    /// Keeps the harness failures and the invalid scenario that an unsharded sweep would have met first.
+    fn add_harness_failures(&mut self, harness: Vec<Harness>, bad_scenario: Option<Fault>) {
+        let order: Vec<&str> = self.scenarios.iter().map(|row| row.path.as_str()).collect();
         self.harness.extend(harness);
-        // Each shard ended at its first: the first of all is where one sweep would have ended.
         let place = |path: &str, seed: u64| (seed, order.iter().position(|known| *known == path));
         let wrong = self.bad_scenario.take().into_iter().chain(bad_scenario);
         self.bad_scenario = wrong.min_by_key(|wrong| place(&wrong.scenario, wrong.seed));

@@ -84,6 +84,21 @@ struct Placed {
     state: Option<String>,
 }
 
+/// The completed operations that the longest order lacks.
+fn unplaced<'p, 'a, M: Model>(prefix: &'p IllegalPrefix<'a, M>) -> Vec<&'p Entry<'a, M>> {
+    let entries = &prefix.entries;
+    let mut is_placed = vec![false; entries.len()];
+    for &number in &prefix.dead_end.longest {
+        is_placed[number as usize] = true;
+    }
+    entries
+        .iter()
+        .zip(&is_placed)
+        .filter(|(entry, is_placed)| entry.at.is_some() && !**is_placed)
+        .map(|(entry, _)| entry)
+        .collect()
+}
+
 /// Finds out why `prefix` is illegal.
 pub(super) fn examine<M: Model>(
     part: &Part<M::Key>,
@@ -92,16 +107,7 @@ pub(super) fn examine<M: Model>(
 ) -> Illegal {
     let entries = &prefix.entries;
     let order: Vec<&Entry<M>> = prefix.dead_end.longest.iter().map(|&number| &entries[number as usize]).collect();
-    let mut is_placed = vec![false; entries.len()];
-    for &number in &prefix.dead_end.longest {
-        is_placed[number as usize] = true;
-    }
-    let left: Vec<&Entry<M>> = entries
-        .iter()
-        .zip(&is_placed)
-        .filter(|(entry, is_placed)| entry.at.is_some() && !**is_placed)
-        .map(|(entry, _)| entry)
-        .collect();
+    let left = unplaced(prefix);
     // In a part with many keys, only the keys of the conflict are relevant.
     let conflict = prefix.dead_end.conflict;
     let is_concerned = |entry: &&Entry<M>| entry.keys.intersects(conflict);

@@ -106,6 +106,11 @@ fn history(store: Store, registers: bool, plans: Vec<Plan>, turns: Vec<usize>) -
         };
         txn.made.push(made);
     }
+    finish(pending, &state, registers)
+}
+
+/// Gives the transactions their outcomes, and appends a read of the final state.
+fn finish(pending: Vec<Pending>, state: &Lists, registers: bool) -> Vec<Transaction> {
     let end = 10_000;
     let mut history: Vec<Transaction> = pending
         .into_iter()
@@ -253,25 +258,12 @@ fn is_snapshot_isolated(history: &[Transaction], order: Order) -> bool {
 /// The weaker levels, by Adya's phenomena. The last transaction has read the whole order of each key.
 fn shows_no_phenomenon(history: &[Transaction], level: Level) -> bool {
     let Some(Transaction { accesses, .. }) = history.last() else { return true };
-    let orders: Lists = accesses
-        .iter()
-        .filter_map(|access| match access {
-            Access::List { key, found: Some(found) } => Some((*key, found.clone())),
-            _ => None,
-        })
-        .collect();
+    let orders = final_lists(accesses);
     let writer = |key: Key, value: Value| {
         history.iter().position(|t| t.accesses.iter().any(|access| access.written() == Some((key, value))))
     };
-    let is_seen = |t: &Transaction| {
-        t.accesses.iter().filter_map(Access::written).any(|(key, value)| orders[&key].contains(&value))
-    };
-    let committed: Vec<bool> = history
-        .iter()
-        .map(|t| matches!(t.status, Status::Committed { .. }) || t.status == Status::Unknown && is_seen(t))
-        .collect();
+    let committed: Vec<bool> = history.iter().map(|t| is_committed(t, &orders)).collect();
     let n = history.len();
-    // Dependencies, and whether each is an anti-dependency on a key that a scan did not find.
     let mut depends = vec![vec![false; n]; n];
     let add = |depends: &mut Vec<Vec<bool>>, a: usize, b: usize| depends[a][b] |= a != b;
     for (key, order) in &orders {
@@ -291,21 +283,10 @@ fn shows_no_phenomenon(history: &[Transaction], level: Level) -> bool {
         let mut own: Lists = Lists::new();
         let mut observed: Vec<usize> = Vec::new();
         for access in &transaction.accesses {
-            let reads: Vec<(Key, Vec<Value>, bool)> = match access {
-                Access::Append { key, value } => {
-                    own.entry(*key).or_default().push(*value);
-                    vec![]
-                }
-                Access::List { key, found: Some(found) } => vec![(*key, found.clone(), false)],
-                Access::Scan { found: Some(found), .. } => KEYS
-                    .map(|key| {
-                        let list = found.iter().find(|(of, _)| *of == key).map(|(_, list)| list.clone());
-                        (key, list.clone().unwrap_or_default(), list.is_none())
-                    })
-                    .collect(),
-                _ => vec![],
-            };
-            for (key, list, is_missing) in reads {
+            if let Access::Append { key, value } = access {
+                own.entry(*key).or_default().push(*value);
+            }
+            for (key, list, is_missing) in reads(access) {
                 let fits = orders[&key].starts_with(&list) || level.isolation == Isolation::ReadUncommitted;
                 if !fits || !list.ends_with(own.get(&key).map_or(&[][..], |own| own)) {
                     return false;
@@ -340,6 +321,45 @@ fn shows_no_phenomenon(history: &[Transaction], level: Level) -> bool {
             }
         }
     }
+    is_acyclic(depends, history, &committed, level)
+}
+
+fn final_lists(accesses: &[Access]) -> Lists {
+    accesses
+        .iter()
+        .filter_map(|access| match access {
+            Access::List { key, found: Some(found) } => Some((*key, found.clone())),
+            _ => None,
+        })
+        .collect()
+}
+
+fn is_committed(transaction: &Transaction, orders: &Lists) -> bool {
+    let mut writes = transaction.accesses.iter().filter_map(Access::written);
+    match transaction.status {
+        Status::Committed { .. } => true,
+        Status::Unknown => writes.any(|(key, value)| orders[&key].contains(&value)),
+        Status::Aborted => false,
+    }
+}
+
+/// The lists that an access has read, each with whether a scan did not find its key.
+fn reads(access: &Access) -> Vec<(Key, Vec<Value>, bool)> {
+    match access {
+        Access::List { key, found: Some(found) } => vec![(*key, found.clone(), false)],
+        Access::Scan { found: Some(found), .. } => KEYS
+            .map(|key| {
+                let list = found.iter().find(|(of, _)| *of == key).map(|(_, list)| list.clone());
+                (key, list.clone().unwrap_or_default(), list.is_none())
+            })
+            .collect(),
+        _ => vec![],
+    }
+}
+
+/// Whether the dependencies, together with the order that `level` requires, have no cycle.
+fn is_acyclic(mut depends: Vec<Vec<bool>>, history: &[Transaction], committed: &[bool], level: Level) -> bool {
+    let n = history.len();
     for a in 0..n {
         for b in 0..n {
             if a != b && committed[a] && committed[b] && precedes(level.order, &history[a], &history[b]) {

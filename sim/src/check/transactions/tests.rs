@@ -50,16 +50,17 @@ fn explained(mut history: Vec<Transaction>) -> String {
     format!("{}\n{weakest}{first}", names.join(", "))
 }
 
-#[test]
-fn each_anomaly_is_explained() {
-    let aborted = |accesses: &[Access]| Transaction {
-        process: 0,
-        invoked: 0,
-        accesses: accesses.to_vec(),
-        status: Status::Aborted,
-    };
-    let after = |accesses: &[Access]| committed((100, 110), accesses);
-    let cases = [
+fn aborted(accesses: &[Access]) -> Transaction {
+    Transaction { process: 0, invoked: 0, accesses: accesses.to_vec(), status: Status::Aborted }
+}
+
+fn after(accesses: &[Access]) -> Transaction {
+    committed((100, 110), accesses)
+}
+
+/// A correct history, and the anomalies that read committed forbids.
+fn read_committed_anomalies() -> Vec<(&'static str, Vec<Transaction>)> {
+    vec![
         ("nothing wrong", vec![committed((0, 10), [append(1, 1)]), after(&[list(1, &[1])])]),
         ("duplicate", vec![committed((0, 10), [append(1, 1)]), after(&[list(1, &[1, 1])])]),
         ("unwritten", vec![committed((0, 10), [append(1, 1)]), after(&[list(1, &[1, 2])])]),
@@ -105,6 +106,12 @@ fn each_anomaly_is_explained() {
             "G1c",
             vec![committed((0, 10), [append(1, 1), list(2, &[2])]), committed((0, 10), [append(2, 2), list(1, &[1])])],
         ),
+    ]
+}
+
+/// The anomalies that only stronger levels forbid.
+fn stronger_anomalies() -> Vec<(&'static str, Vec<Transaction>)> {
+    vec![
         (
             "observed transaction vanishes",
             vec![committed((0, 10), [append(1, 1), append(2, 2)]), committed((0, 10), [list(1, &[1]), list(2, &[])])],
@@ -162,7 +169,12 @@ fn each_anomaly_is_explained() {
                 after(&[read(1, Some(2))]),
             ],
         ),
-    ];
+    ]
+}
+
+#[test]
+fn each_anomaly_is_explained() {
+    let cases = [read_committed_anomalies(), stronger_anomalies()].concat();
     let texts: Vec<String> =
         cases.into_iter().map(|(name, history)| format!("# {name}\n{}\n", explained(history))).collect();
     insta::assert_snapshot!(texts.join("\n"));

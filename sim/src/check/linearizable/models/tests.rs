@@ -27,10 +27,18 @@ fn judged<M: Model>(right: &[Line<M>], wrong: &[Line<M>]) -> String {
 
 #[test]
 fn each_model_accepts_what_is_right_and_says_what_is_wrong() {
-    let text = |text: &str| text.to_owned();
     let mut said = String::new();
-    let mut say = |explanation: String| writeln!(said, "{explanation}\n").expect("a string");
+    for models in [registers, stores, collections, counters_and_locks] {
+        models(&mut |explanation| writeln!(said, "{explanation}\n").expect("a string takes any text"));
+    }
+    insta::assert_snapshot!("said", said);
+}
 
+fn text(text: &str) -> String {
+    text.to_owned()
+}
+
+fn registers(say: &mut dyn FnMut(String)) {
     let write = |value| RegisterOp::Write { value };
     let swap = RegisterOp::Cas { expected: 1, new: 2 };
     let read = |value, from, to| (RegisterOp::Read, RegisterRet::Value(value), from, to);
@@ -46,7 +54,9 @@ fn each_model_accepts_what_is_right_and_says_what_is_wrong() {
         &[(swap.clone(), RegisterRet::Swapped(false), 10, 20), read(None, 30, 40)],
         &[(swap, RegisterRet::Swapped(true), 10, 20)],
     ));
+}
 
+fn stores(say: &mut dyn FnMut(String)) {
     let put = |key: &str, value: &str, from, to| {
         (StoreOp::Put { key: text(key), value: text(value) }, StoreRet::Done, from, to)
     };
@@ -75,7 +85,9 @@ fn each_model_accepts_what_is_right_and_says_what_is_wrong() {
         &[put("a", "1", 10, 20), put("b", "1", 10, 20), scan(&[("a", "1"), ("b", "1")], 30, 40)],
         &[put("a", "1", 10, 20), put("b", "1", 10, 20), scan(&[("b", "1")], 30, 40)],
     ));
+}
 
+fn collections(say: &mut dyn FnMut(String)) {
     let append = |value, from, to| (ListOp::Append { value }, ListRet::Done, from, to);
     let read = |values: &[i64], from, to| (ListOp::Read, ListRet::Values(values.to_vec()), from, to);
     say(judged::<List>(
@@ -102,7 +114,9 @@ fn each_model_accepts_what_is_right_and_says_what_is_wrong() {
         ],
         &[enqueue(1, 10, 20), enqueue(2, 30, 40), dequeue(Some(2), 50, 60), dequeue(None, 70, 80)],
     ));
+}
 
+fn counters_and_locks(say: &mut dyn FnMut(String)) {
     let read = |value, from, to| (CounterOp::Read, CounterRet::Value(value), from, to);
     let add = |by, from, to| (CounterOp::Add { by }, CounterRet::Done, from, to);
     let fetch_add = |by, value, from, to| (CounterOp::FetchAdd { by }, CounterRet::Value(value), from, to);
@@ -129,5 +143,4 @@ fn each_model_accepts_what_is_right_and_says_what_is_wrong() {
         &[at("x", acquire(1, 10, 20)), at("y", acquire(1, 30, 40))],
         &[at("x", acquire(1, 10, 20)), at("y", attempt(2, true, 10, 20)), at("y", attempt(3, true, 30, 40))],
     ));
-    insta::assert_snapshot!("said", said);
 }

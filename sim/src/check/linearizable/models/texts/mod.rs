@@ -69,6 +69,41 @@ enum Produced {
     Conflicting,
 }
 
+/// Collects the observed values and the written texts of each key.
+fn collect_texts<'a, M: Model<Key = String>>(
+    task: &Task<'a, M>,
+    acts: &[(Range<usize>, TextOp<'a>)],
+) -> Vec<KeyAnalysis<'a>> {
+    let mut keys: Vec<KeyAnalysis<'a>> = task.keys.iter().map(|_| KeyAnalysis::default()).collect();
+    for (number, (range, act)) in acts.iter().enumerate() {
+        let invoked = task.entries[number].invoked;
+        if let TextOp::Scan(pairs) = act {
+            for (key, value) in pairs.unwrap_or_default() {
+                if let Ok(place) = task.keys.binary_search(key) {
+                    keys[place].add_value(Some(value));
+                }
+            }
+            continue;
+        }
+        let Some(key) = keys.get_mut(range.start) else { continue };
+        match *act {
+            TextOp::Get(value) => key.add_value(value.flatten()),
+            TextOp::Put(text) => key.add_write(text, number, invoked, false),
+            TextOp::Append(text) => key.add_write(text, number, invoked, true),
+            TextOp::Cas { expected, new, swapped } => {
+                key.add_value(expected);
+                if swapped != Some(false) {
+                    key.add_write(new, number, invoked, false);
+                }
+            }
+            TextOp::Delete(_) => key.add_delete(),
+            TextOp::Scan(_) | TextOp::Impossible => {}
+        }
+    }
+    keys.iter_mut().for_each(KeyAnalysis::sort);
+    keys
+}
+
 impl<'a> Texts<'a> {
     /// Analyses the operations of `task`, as `act` interprets them. A key that was never written holds `init`.
     pub fn new<M: Model<Key = String>>(
@@ -91,33 +126,7 @@ impl<'a> Texts<'a> {
         };
         let acts: Vec<(Range<usize>, TextOp<'a>)> =
             task.entries.iter().map(|entry| (range(entry), act(entry))).collect();
-        let mut keys: Vec<KeyAnalysis<'a>> = task.keys.iter().map(|_| KeyAnalysis::default()).collect();
-        for (number, (range, act)) in acts.iter().enumerate() {
-            let invoked = task.entries[number].invoked;
-            if let TextOp::Scan(pairs) = act {
-                for (key, value) in pairs.unwrap_or_default() {
-                    if let Ok(place) = task.keys.binary_search(key) {
-                        keys[place].add_value(Some(value));
-                    }
-                }
-                continue;
-            }
-            let Some(key) = keys.get_mut(range.start) else { continue };
-            match *act {
-                TextOp::Get(value) => key.add_value(value.flatten()),
-                TextOp::Put(text) => key.add_write(text, number, invoked, false),
-                TextOp::Append(text) => key.add_write(text, number, invoked, true),
-                TextOp::Cas { expected, new, swapped } => {
-                    key.add_value(expected);
-                    if swapped != Some(false) {
-                        key.add_write(new, number, invoked, false);
-                    }
-                }
-                TextOp::Delete(_) => key.add_delete(),
-                TextOp::Scan(_) | TextOp::Impossible => {}
-            }
-        }
-        keys.iter_mut().for_each(KeyAnalysis::sort);
+        let mut keys = collect_texts(task, &acts);
 
         let found = |(range, act): &(Range<usize>, TextOp<'a>)| -> Vec<Value> {
             let value = |key: usize, text| keys[key].value(text);

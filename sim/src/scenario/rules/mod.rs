@@ -1,6 +1,8 @@
 //! Validation of a plan beyond its types, independent of the system: exactly one trigger, non-empty ranges, rules that
 //! can fire.
 
+mod actions;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
@@ -8,14 +10,12 @@ use toml::Spanned;
 
 use super::error::{Diagnostic, suggest};
 use super::locate::{Item, Places, key_at, value_at};
-use super::plan::{Action, Every, FaultRule, Plan, What, When};
+use super::plan::{Every, FaultRule, Plan, When};
 use super::recovery::Suppressed;
 use super::target::{Target, Targets};
 use crate::base::Time;
 use crate::base::document::{Table, Value};
-use crate::fault::{Fault, LEAST_DRIFT_PPM, MOST_DRIFT_PPM, Nemesis};
-use crate::fs::{DiskConfig, DiskPatch, Problem};
-use crate::net::LinkConfig;
+use crate::fs::Problem;
 
 /// All errors of a plan, without follow-up errors. `tree` is the source of the plan, so list entries have the same
 /// indexes.
@@ -372,154 +372,6 @@ impl Rules<'_> {
             self.report(title, span, "expected [lowest, highest]", "");
         }
         (low, high)
-    }
-
-    fn action(&mut self, rule: &FaultRule) {
-        let span = rule.what.span();
-        if let Action::OneOf(choices) = rule.what.get_ref() {
-            let total = choices.iter().try_fold(0u64, |total, choice| total.checked_add(choice.weight));
-            match total {
-                Some(0) if choices.is_empty() => {
-                    self.report("`one_of` has nothing to choose from", span.clone(), "expected at least one fault", "");
-                }
-                Some(0) => self.report("all weights are zero", span.clone(), "nothing could be drawn", ""),
-                Some(_) => {}
-                None => self.report("the weights are too large", span.clone(), "their sum overflows", ""),
-            }
-        }
-        for what in rule.what.get_ref().all() {
-            for targets in what.targets() {
-                if rule.when.is_none()
-                    && let Some(target) = targets.mentions(&Target::This)
-                {
-                    let help = "`self` is the node that observed the event, or invoked the operation, of `when`";
-                    self.report("`self` without `when`", self.span_of(target, &span), "which node?", help);
-                }
-                if self.plan.frozen.is_none() {
-                    let key = self.places.find(&span, |item| item == Item::Key(what.name()));
-                    self.not_empty(targets, key.unwrap_or_else(|| span.clone()));
-                }
-            }
-            match what {
-                What::Fault(fault) => self.fault(fault, &span),
-                What::Nemesis(nemesis) => self.nemesis(nemesis, rule, &span),
-            }
-        }
-    }
-
-    fn nemesis(&mut self, nemesis: &Nemesis<Targets>, rule: &FaultRule, within: &Range<usize>) {
-        let key = |key| self.places.find(within, |item| item == Item::Key(key)).unwrap_or_else(|| within.clone());
-        if let Some(rest) = nemesis.nodes().mentions(&Target::Rest) {
-            let help = "`rest` is what is left over by the other groups of a partition";
-            let title = format!("`rest` in the fault `{}`", nemesis.name());
-            self.report(title, self.span_of(rest, within), "expected nodes", help);
-        }
-        if rule.lasts.is_some() && !nemesis.takes_time() {
-            let title = format!("`for` with `{}`", nemesis.name());
-            self.report(title, key(nemesis.name()), "goes on until it is through", "leave `for` out");
-        }
-        match nemesis {
-            Nemesis::CrashLoop { up, down, .. } => {
-                for (name, time) in [("up", *up), ("down", *down)] {
-                    if time.nanos() == 0 {
-                        self.report(format!("`{name}` is zero"), key(name), "expected some time", "");
-                    }
-                    self.within_a_year(name, time, key(name));
-                }
-                let lasts =
-                    rule.lasts.as_ref().map_or(self.plan.run.main, |lasts| lasts.ends().1).min(self.plan.run.main);
-                let (both, help) = (up.nanos().saturating_add(down.nanos()), "let the nodes be up or down for longer");
-                if both > 0 {
-                    self.check_frequency(Time::from_nanos(both), lasts, key("up"), help);
-                }
-            }
-            Nemesis::RollingRestart { down, pause, .. } => {
-                self.within_a_year("down", *down, key("down"));
-                self.within_a_year("pause", *pause, key("pause"));
-            }
-            Nemesis::Swizzle(_) if rule.lasts.is_none() => {
-                let help = "say how long it takes from the first clog to the last release, for example: for = \"4s\"";
-                self.report("`swizzle` without `for`", key("swizzle"), "how long does it take?", help);
-            }
-            _ => {}
-        }
-    }
-
-    fn fault(&mut self, fault: &Fault<Targets>, within: &Range<usize>) {
-        let name = fault.name();
-        let key = |key| self.places.find(within, |item| item == Item::Key(key)).unwrap_or_else(|| within.clone());
-        if let Fault::Partition { groups, .. } = fault {
-            let (earlier, last) = groups.split_at(groups.len().saturating_sub(1));
-            if groups.len() < 2 && self.plan.frozen.is_none() {
-                let help = "the second may be \"rest\": groups = [[\"primary\"], [\"rest\"]]";
-                self.report("a partition with one side", key("groups"), "expected at least two groups", help);
-            }
-            if let Some(rest) = earlier.iter().find_map(|group| group.mentions(&Target::Rest)) {
-                let help = "`rest` is every node that no group before it has";
-                self.report("`rest` before the last group", self.span_of(rest, within), "put it last", help);
-            }
-            if last.iter().any(|group| group.0.contains(&Target::All)) {
-                let help = "write \"rest\" for all that are not in the groups before";
-                self.report("`all` as one side", self.span_of(&Target::All, within), "includes the other sides", help);
-            }
-        } else if let Some(rest) = fault.targets().into_iter().find_map(|targets| targets.mentions(&Target::Rest)) {
-            let help = "`rest` is what is left over by the other groups of a partition";
-            let title = format!("`rest` in the fault `{name}`");
-            self.report(title, self.span_of(rest, within), "expected nodes", help);
-        }
-        match fault {
-            Fault::Link { set, .. } => {
-                if let Some(problem) = LinkConfig::default().patched(set).problem() {
-                    let word = problem.split(' ').next().unwrap_or_default();
-                    let span = self.places.find(within, |item| item == Item::Key(word)).unwrap_or_else(|| key("set"));
-                    let (title, label) = problem.split_once(", ").unwrap_or((&problem, ""));
-                    self.report(title, span, label, "");
-                }
-            }
-            Fault::Disk { set, .. } => {
-                if **set == DiskPatch::default() {
-                    let help = "say what they are like meanwhile, for example: set = { sync_error = 0.1 }";
-                    self.report("`disk` changes nothing", key("set"), "expected a property of a disk", help);
-                } else if let Some(problem) = DiskConfig::default().patched(set).problem() {
-                    self.report(problem.title, key(problem.key), problem.expected, "");
-                }
-            }
-            Fault::BitRot { sectors, files, .. } | Fault::BadSectors { sectors, files, .. } => {
-                if *sectors == 0 {
-                    self.report("`sectors` is zero", key("sectors"), "expected at least 1", "leave it out for one");
-                }
-                if files.is_empty() {
-                    let help = "leave it out for all files, or use * for any characters: \"wal/*\"";
-                    self.report("`files` names no file", key("files"), "expected a path", help);
-                }
-            }
-            Fault::Reconfigure { with, .. } if with.contains_key("name") => {
-                self.report("a node cannot change to another system", key("with"), "not `name`", "");
-            }
-            Fault::Clock { offset, drift_ppm, .. } => {
-                if offset.is_zero() && *drift_ppm == 0 {
-                    self.report(
-                        "nothing is wrong with the clock",
-                        key("clock"),
-                        "expected `offset` or `drift_ppm`",
-                        "",
-                    );
-                } else if !(LEAST_DRIFT_PPM..=MOST_DRIFT_PPM).contains(drift_ppm) {
-                    let label = format!("expected {LEAST_DRIFT_PPM} to {MOST_DRIFT_PPM} millionths");
-                    let help = "a real clock is off by less than 500; half and twice as fast are the limits here";
-                    self.report(format!("`drift_ppm` is {drift_ppm}"), key("drift_ppm"), label, help);
-                }
-            }
-            Fault::Action { name, .. } if name.is_empty() => {
-                self.report("the action has no name", key("name"), "expected one of the system's actions", "");
-            }
-            Fault::Buggify(points) if points.is_empty() => {
-                let help = "name a fault point, or use * for any characters: \"kv.*\"";
-                self.report("no fault point is named", key("buggify"), "expected a name", help);
-            }
-            Fault::SlowCpu { poll, .. } => self.within_a_year("poll", *poll, key("poll")),
-            _ => {}
-        }
     }
 }
 
