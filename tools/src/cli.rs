@@ -42,7 +42,8 @@ pub use sweep::{Pages, SweepArgs};
 
 /// Deterministic simulation testing: one seed is one execution.
 #[derive(Debug, Parser)]
-#[command(name = "dst", bin_name = "cargo dst", version, max_term_width = 110, after_help = EXAMPLES)]
+// clap's own wrapping is off, because it would break the example commands.
+#[command(name = "dst", bin_name = "cargo dst", version, term_width = 0, after_help = EXAMPLES)]
 pub struct Cli {
     /// The command.
     #[command(subcommand)]

@@ -24,7 +24,7 @@ pub fn run(args: &CompletionsArgs, registry: &Registry<'_>, console: &Console) -
     let mut script = Vec::new();
     let name = command.get_name().to_owned();
     clap_complete::generate(args.shell, &mut command, name, &mut script);
-    console.print(&String::from_utf8_lossy(&script))?;
+    console.print_verbatim(&String::from_utf8_lossy(&script))?;
     Ok(Exit::Passed)
 }
 

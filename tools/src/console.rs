@@ -14,6 +14,7 @@ use indicatif::ProgressBar;
 use serde::Serialize;
 
 use crate::text::WIDTH;
+use crate::wrap::wrap;
 
 type Stream = AutoStream<Box<dyn Write + Send>>;
 
@@ -25,11 +26,17 @@ pub struct Console {
     /// On screen at present; it steps aside when something is written.
     bar: Arc<Mutex<Option<ProgressBar>>>,
     live: bool,
-    width: usize,
+    /// The widths of the streams that are terminals. Pipes and files get whole lines, for `grep`.
+    out_columns: Option<usize>,
+    err_columns: Option<usize>,
 }
 
-/// No text makes sense in fewer columns.
-const LEAST_WIDTH: usize = 40;
+/// Text is never wrapped to fewer columns.
+const MIN_COLUMNS: usize = 40;
+
+fn columns_of(stream: impl AsFd) -> Option<usize> {
+    terminal_size::terminal_size_of(stream).map(|(columns, _)| usize::from(columns.0).max(MIN_COLUMNS))
+}
 
 impl Console {
     /// The console of the process. It redirects all other writes to stdout, such as a system's `println!`, to stderr,
@@ -44,9 +51,13 @@ impl Console {
         let live = err.is_terminal();
         let own = File::from(out.as_fd().try_clone_to_owned().context("cannot keep stdout apart")?);
         nix::unistd::dup2_stdout(&err).context("cannot keep stdout apart")?;
-        let columns = terminal_size::terminal_size_of(&own).map(|(columns, _)| usize::from(columns.0));
-        let width = columns.map_or(WIDTH, |columns| columns.clamp(LEAST_WIDTH, WIDTH));
-        Ok(Console { live, width, ..Console::with(Box::new(own), out_color, Box::new(err), err_color) })
+        let (out_columns, err_columns) = (columns_of(&own), columns_of(&err));
+        Ok(Console {
+            live,
+            out_columns,
+            err_columns,
+            ..Console::with(Box::new(own), out_color, Box::new(err), err_color)
+        })
     }
 
     /// The console of a worker process, whose only output comes from the system under test.
@@ -71,7 +82,8 @@ impl Console {
             err: shared(err, err_color),
             bar: Arc::default(),
             live: false,
-            width: WIDTH,
+            out_columns: None,
+            err_columns: None,
         }
     }
 
@@ -80,17 +92,43 @@ impl Console {
         self.live
     }
 
-    /// How many columns text for stdout may have: those of the terminal, if it is one.
-    pub fn width(&self) -> usize {
-        self.width
+    /// Treats both streams as terminals of this width.
+    #[must_use]
+    pub fn with_columns(self, columns: usize) -> Console {
+        let columns = Some(columns.max(MIN_COLUMNS));
+        Console { out_columns: columns, err_columns: columns, ..self }
     }
 
-    /// Writes to stdout at once.
+    /// The width of stdout, if it is a terminal.
+    pub fn columns(&self) -> Option<usize> {
+        self.out_columns
+    }
+
+    /// The width of stderr, if it is a terminal.
+    pub fn error_columns(&self) -> Option<usize> {
+        self.err_columns
+    }
+
+    /// The width for paragraphs and lists on stdout.
+    pub fn width(&self) -> usize {
+        self.out_columns.map_or(WIDTH, |columns| columns.min(WIDTH))
+    }
+
+    /// Writes text for a reader to stdout, wrapped if stdout is a terminal.
+    ///
+    /// # Errors
+    ///
+    /// As [`Console::print_verbatim`].
+    pub fn print(&self, text: &str) -> Result<()> {
+        self.print_verbatim(&fit(text, self.out_columns))
+    }
+
+    /// Writes to stdout without wrapping: for JSON, scripts, scenarios and traces.
     ///
     /// # Errors
     ///
     /// If the text cannot be written, except to a closed pipe.
-    pub fn print(&self, text: &str) -> Result<()> {
+    pub fn print_verbatim(&self, text: &str) -> Result<()> {
         match self.beside_bar(|| write(&self.out, text)) {
             Err(error) if error.kind() != ErrorKind::BrokenPipe => Err(error).context("cannot write to stdout"),
             _ => Ok(()),
@@ -104,12 +142,12 @@ impl Console {
     /// As [`Console::print`].
     pub fn json(&self, value: &impl Serialize) -> Result<()> {
         let line = serde_json::to_string(value).context("cannot write this as JSON")?;
-        self.print(&(line + "\n"))
+        self.print_verbatim(&(line + "\n"))
     }
 
     /// Writes to stderr. There is nowhere to complain if that fails.
     pub fn say(&self, text: &str) {
-        let _ = self.beside_bar(|| write(&self.err, text));
+        let _ = self.beside_bar(|| write(&self.err, &fit(text, self.err_columns)));
     }
 
     /// Shows a progress bar from now on, or none.
@@ -123,6 +161,10 @@ impl Console {
             None => write(),
         }
     }
+}
+
+fn fit(text: &str, columns: Option<usize>) -> String {
+    columns.map_or_else(|| text.to_owned(), |columns| wrap(text, columns))
 }
 
 fn write(stream: &Mutex<Stream>, text: &str) -> io::Result<()> {

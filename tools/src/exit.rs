@@ -85,7 +85,8 @@ pub fn explain(error: &anyhow::Error, console: &Console) -> Exit {
     let (text, exit) = if let Some(Usage(usage)) = error.downcast_ref() {
         (usage.render().ansi().to_string(), Exit::BadInput)
     } else if let Some(BadScenarios(errors)) = error.downcast_ref() {
-        let each: Vec<String> = errors.iter().map(|error| error.render(true) + "\n").collect();
+        let each: Vec<String> =
+            errors.iter().map(|error| error.render_within(true, console.error_columns()) + "\n").collect();
         (each.join("\n"), Exit::BadInput)
     } else if let Some(BadInput { title, help }) = error.downcast_ref() {
         (format!("{} {title}\n  {} {help}\n", "error:".red().bold(), "help:".cyan().bold()), Exit::BadInput)

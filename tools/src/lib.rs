@@ -29,6 +29,7 @@
 //! | [`metrics`] | the metrics of systems, in percentiles |
 //! | [`build`] | identifies the build |
 //! | [`console`] | terminal output: colour, progress, closed pipes |
+//! | `wrap` | fits text to the width of the terminal |
 //! | [`files`] | atomic file replacement |
 //! | [`exit`] | exit codes |
 //!
@@ -121,6 +122,7 @@ mod story;
 pub mod sweep;
 mod text;
 pub mod worker;
+mod wrap;
 
 use std::ffi::OsString;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -161,7 +163,9 @@ where
     let done = match cli::Cli::try_parse_from(args) {
         // clap reports help and version as errors and knows their output stream.
         Err(error) if error.use_stderr() => Err(exit::Usage(error).into()),
-        Err(help) => console.print(&help.render().ansi().to_string()).map(|()| Exit::Passed),
+        Err(help) => console
+            .print_verbatim(&wrap::wrap(&help.render().ansi().to_string(), console.width()))
+            .map(|()| Exit::Passed),
         // `describe` or `build` of a system may panic. The panic's message is printed by then.
         Ok(cli) => catch_unwind(AssertUnwindSafe(|| dispatch(cli.command, systems, console, workers)))
             .unwrap_or_else(|_| Err(anyhow!("a panic outside of any run; its message is above"))),

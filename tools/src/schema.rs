@@ -15,6 +15,6 @@ use crate::registry::Registry;
 pub fn run(registry: &Registry<'_>, console: &Console) -> Result<Exit> {
     let systems: Vec<&dyn DynSystem> = registry.entries().iter().map(|entry| entry.system).collect();
     let schema = sim::scenario::schema(&systems);
-    console.print(&(serde_json::to_string_pretty(&schema).context("cannot write the schema")? + "\n"))?;
+    console.print_verbatim(&(serde_json::to_string_pretty(&schema).context("cannot write the schema")? + "\n"))?;
     Ok(Exit::Passed)
 }

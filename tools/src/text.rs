@@ -1,5 +1,7 @@
 //! Small pieces of text that several commands print.
 
+use comfy_table::{ContentArrangement, Table};
+
 /// How wide a block of text is at most: files are so wide, and a terminal if it is not narrower.
 pub const WIDTH: usize = 110;
 
@@ -61,6 +63,12 @@ pub fn list(
         column += length;
     }
     text.trim_end().to_owned() + "\n"
+}
+
+/// The lines of a table. If the table is wider than `width`, its cells wrap.
+pub fn table(mut table: Table, width: usize) -> String {
+    table.set_content_arrangement(ContentArrangement::Dynamic).set_width(u16::try_from(width).unwrap_or(u16::MAX));
+    table.lines().map(|line| line.trim_end().to_owned() + "\n").collect()
 }
 
 /// The first line, cut to `width`.

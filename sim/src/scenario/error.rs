@@ -6,6 +6,7 @@
 use std::fmt;
 use std::ops::Range;
 
+use annotate_snippets::renderer::DEFAULT_TERM_WIDTH;
 use annotate_snippets::{AnnotationKind, Group, Level as Style, Origin, Renderer, Snippet};
 use serde::{Deserialize, Serialize};
 
@@ -134,7 +135,13 @@ impl ScenarioError {
 
     /// All problems as text for a terminal, with or without colour.
     pub fn render(&self, color: bool) -> String {
+        self.render_within(color, None)
+    }
+
+    /// As [`ScenarioError::render`], with the excerpts trimmed to the columns of a terminal.
+    pub fn render_within(&self, color: bool, columns: Option<usize>) -> String {
         let renderer = if color { Renderer::styled() } else { Renderer::plain() };
+        let renderer = renderer.term_width(columns.unwrap_or(DEFAULT_TERM_WIDTH));
         let reports: Vec<String> =
             self.diagnostics.iter().map(|diagnostic| renderer.render(&[self.group(diagnostic)])).collect();
         reports.join("\n\n")

@@ -35,7 +35,7 @@ pub fn run(args: &CheckArgs, registry: &Registry<'_>, console: &Console) -> Resu
         if args.json {
             lines(&findings).iter().try_for_each(|line| console.json(line))?;
         } else if !findings.diagnostics().is_empty() {
-            console.print(&format!("{}\n\n", findings.render(true)))?;
+            console.print(&format!("{}\n\n", findings.render_within(true, console.columns())))?;
         }
     }
     let denied = args.deny_warnings && totals.warnings > 0;

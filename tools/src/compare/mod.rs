@@ -81,7 +81,7 @@ pub fn run(args: &CompareArgs, registry: &Registry<'_>, console: &Console) -> Re
     if args.json {
         console.json(&table::json(&sides, args))?;
     } else {
-        console.print(&table::text(&sides, args.seeds))?;
+        console.print(&table::text(&sides, args.seeds, console.width()))?;
     }
     Ok(if sides.iter().any(|side| side.failed > 0) { Exit::BugFound } else { Exit::Passed })
 }

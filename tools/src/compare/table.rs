@@ -6,10 +6,10 @@ use serde_json::{Value, json};
 use super::cuts::Place;
 use super::{Side, Stats};
 use crate::cli::CompareArgs;
-use crate::text::{count, short};
+use crate::text::{self, count, short};
 
 /// For a terminal.
-pub fn text(sides: &[Side], seeds: u64) -> String {
+pub fn text(sides: &[Side], seeds: u64, width: usize) -> String {
     let mut table = Table::new();
     table.load_style(presets::NOTHING).enforce_styling().style_text_only();
     table.set_header(["system", "", "available", "p50", "p99", "stale reads", "lost writes"]);
@@ -26,8 +26,7 @@ pub fn text(sides: &[Side], seeds: u64) -> String {
         column.set_padding((if i == 0 { 0 } else { 2 }, 0));
         column.set_cell_alignment(if i < 2 { CellAlignment::Left } else { CellAlignment::Right });
     }
-    let lines: Vec<String> = table.lines().map(|line| line.trim_end().to_owned()).collect();
-    let mut text = format!("{}\n\n{} of each system", lines.join("\n"), count(seeds, "run"));
+    let mut text = format!("{}\n{} of each system", text::table(table, width), count(seeds, "run"));
     for side in sides.iter().filter(|side| side.failed > 0) {
         text += &format!(", {} of {} failed", side.failed, side.system);
     }

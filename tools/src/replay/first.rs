@@ -65,7 +65,7 @@ pub fn show_trace(limits: &Limits, console: &Console) -> Result<()> {
     let (over, watch) = watch(child, limits.run_time());
     let mut written = Ok(());
     for line in BufReader::new(output).split(b'\n').map_while(Result::ok) {
-        written = written.and_then(|()| console.print(&(String::from_utf8_lossy(&line).into_owned() + "\n")));
+        written = written.and_then(|()| console.print_verbatim(&(String::from_utf8_lossy(&line).into_owned() + "\n")));
     }
     drop(over);
     let _ = watch.join();

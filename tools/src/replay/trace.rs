@@ -40,7 +40,11 @@ pub fn recorder(args: &ReplayArgs, nodes: &[String], console: &Console) -> (Opti
     let sink = move |record: Record| {
         let is_wanted = wanted.is_empty() || record.node.as_ref().is_some_and(|node| wanted.contains(node));
         if is_wanted {
-            notes.note(if json { console.json(&object(&record)) } else { console.print(&line(&record, width)) });
+            notes.note(if json {
+                console.json(&object(&record))
+            } else {
+                console.print_verbatim(&line(&record, width))
+            });
         }
     };
     let mut recorder = Recorder::new(Box::new(sink));

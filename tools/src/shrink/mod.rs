@@ -70,7 +70,7 @@ pub fn run(args: &ShrinkArgs, registry: &Registry<'_>, console: &Console, worker
         }
         None if args.json => console.json(&page.json(None))?,
         None => {
-            console.print(&page.scenario(None))?;
+            console.print_verbatim(&page.scenario(None))?;
             console.say(&page.summary(None));
         }
     }

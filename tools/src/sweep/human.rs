@@ -27,7 +27,7 @@ const COLUMN: usize = 14;
 
 /// Everything that a reader needs in `width` columns, the verdict last.
 pub fn screen(summary: &Summary, registry: &Registry<'_>, width: usize) -> String {
-    let mut text = scenarios(&summary.scenarios);
+    let mut text = scenarios(&summary.scenarios, width);
     text += &bugs(summary, width);
     text += &planted(&summary.planted);
     text += &dose(summary, registry, width);
@@ -38,11 +38,12 @@ pub fn screen(summary: &Summary, registry: &Registry<'_>, width: usize) -> Strin
     text
 }
 
-fn scenarios(rows: &[ScenarioRow]) -> String {
+fn scenarios(rows: &[ScenarioRow], width: usize) -> String {
     let held = ScenarioRow::held;
     let is_long = rows.len() > MAX_SCENARIOS;
     let mut table = Table::new();
     table.load_style(presets::NOTHING).enforce_styling().style_text_only();
+    table.set_delimiter('/');
     let titles = ["scenario", "runs", "pass", "fail", "unknown"];
     table.set_header(titles.map(|title| Cell::new(title).add_attribute(Attribute::Bold)));
     for row in rows.iter().filter(|row| !is_long || !held(row)) {
@@ -59,7 +60,7 @@ fn scenarios(rows: &[ScenarioRow]) -> String {
         column.set_padding((if i == 0 { 0 } else { 2 }, 0));
         column.set_cell_alignment(if i == 0 { CellAlignment::Left } else { CellAlignment::Right });
     }
-    let mut text: String = table.lines().map(|line| line.trim_end().to_owned() + "\n").collect();
+    let mut text = text::table(table, width);
     if is_long {
         let others: Vec<&ScenarioRow> = rows.iter().filter(|row| held(row)).collect();
         let runs: u64 = others.iter().map(|row| row.counts.runs).sum();

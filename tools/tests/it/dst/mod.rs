@@ -15,6 +15,7 @@ mod shrink;
 mod sweep;
 mod system;
 mod usage;
+mod width;
 
 use std::io::{self, Write};
 use std::sync::{Arc, Mutex};
