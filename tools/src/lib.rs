@@ -16,8 +16,8 @@
 //! | [`shrink`] | `dst shrink`: finds the smallest scenario that fails alike |
 //! | [`diff`] | `dst diff`: shows the first difference between two runs |
 //! | [`likelihood`] | `dst likelihood`: shows from which moment on a failure was inevitable |
-//! | `origin` | the run that a command is about, and what is kept of the run |
-//! | `story` | what was observed in a run |
+//! | `origin` | resolves the arguments of a command to a run |
+//! | `story` | the observed events of a run |
 //! | `progress` | the progress of searches that make many runs |
 //! | `batch` | a list of runs, made several at a time |
 //! | [`compare`] | `dst compare`: runs a scenario with two systems |
@@ -29,13 +29,14 @@
 //! | [`metrics`] | the metrics of systems, in percentiles |
 //! | [`build`] | identifies the build |
 //! | [`console`] | terminal output: colour, progress, closed pipes |
+//! | `wrap` | fits text to the width of the terminal |
 //! | [`files`] | atomic file replacement |
 //! | [`exit`] | exit codes |
 //!
 //! # A `dst` of your own
 //!
-//! `cargo dst new system NAME` writes a crate that is complete: a small lock service with its clients, an invariant, scenarios and
-//! a known bug, in some 200 lines to be replaced by a system of your own. What it is made of:
+//! `cargo dst new system NAME` writes a complete crate of about 200 lines to start from: a lock service with clients,
+//! an invariant, scenarios and a known bug. The rest of this section explains its parts.
 //!
 //! A system implements [`sim::System`]. A binary that passes the system to [`main()`] has all commands:
 //!
@@ -61,8 +62,8 @@
 //! }
 //! ```
 //!
-//! It depends on this crate with `default-features = false`, which leaves the project's own systems out. Three more steps
-//! complete the setup:
+//! The binary depends on this crate with `default-features = false`, which leaves the project's own systems out. Three
+//! more steps complete the setup:
 //!
 //! 1. `.cargo/config.toml` sets the flag that `sim` needs, and the alias that the printed replay lines use:
 //!
@@ -121,6 +122,7 @@ mod story;
 pub mod sweep;
 mod text;
 pub mod worker;
+mod wrap;
 
 use std::ffi::OsString;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -161,7 +163,9 @@ where
     let done = match cli::Cli::try_parse_from(args) {
         // clap reports help and version as errors and knows their output stream.
         Err(error) if error.use_stderr() => Err(exit::Usage(error).into()),
-        Err(help) => console.print(&help.render().ansi().to_string()).map(|()| Exit::Passed),
+        Err(help) => console
+            .print_verbatim(&wrap::wrap(&help.render().ansi().to_string(), console.width()))
+            .map(|()| Exit::Passed),
         // `describe` or `build` of a system may panic. The panic's message is printed by then.
         Ok(cli) => catch_unwind(AssertUnwindSafe(|| dispatch(cli.command, systems, console, workers)))
             .unwrap_or_else(|_| Err(anyhow!("a panic outside of any run; its message is above"))),

@@ -3,11 +3,10 @@
 use std::fmt;
 use std::marker::PhantomData;
 
-/// Generations wrap at this: a waker has 24 bits for one.
+/// Generations wrap at this value, because a waker stores a generation in 24 bits.
 const GENERATIONS: u32 = 1 << 24;
 
-/// The name of a value in a [`Slab`]: its slot, and which use of the slot it is. Once the value is removed, it names
-/// nothing.
+/// The key of a value in a [`Slab`]: a slot and its generation. The key is invalid once the value is removed.
 pub(crate) struct Id<T> {
     /// The generation in the upper half, the slot in the lower half. One word is stored and loaded whole: a load of two separately
     /// stored halves stalls the processor.
@@ -41,7 +40,7 @@ impl<T> Id<T> {
     }
 }
 
-// Derived, these would ask the same of `T`.
+// Derived implementations would require the same traits of `T`.
 impl<T> Clone for Id<T> {
     #[inline]
     fn clone(&self) -> Self {
@@ -67,8 +66,8 @@ struct Slot<T> {
     value: Option<T>,
 }
 
-/// Values by [`Id`]. All operations but those on all values take constant time. The slot that was freed last is used
-/// first, so which slot a value gets depends on the sequence of operations alone.
+/// Values by [`Id`], with access in constant time. The slot that was freed last is reused first, so slots depend only
+/// on the sequence of operations.
 pub(crate) struct Slab<T> {
     slots: Vec<Slot<T>>,
     free: Vec<u32>,
@@ -137,7 +136,7 @@ impl<T> Slab<T> {
             .filter_map(|(slot, entry)| Some((Id::new(slot, entry.generation), entry.value.as_ref()?)))
     }
 
-    /// Takes all values, by slot, and forgets all names: they may be given anew.
+    /// Removes all values, in slot order. Their ids may be issued again.
     pub fn drain(&mut self) -> impl Iterator<Item = T> {
         self.free.clear();
         self.slots.drain(..).filter_map(|slot| slot.value)

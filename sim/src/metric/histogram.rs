@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 /// Buckets of a power of two, as a power of two.
 const BITS: u32 = 6;
 
-/// How often which value came.
+/// A distribution of values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Histogram {
     /// The least and the greatest value, exactly.
@@ -26,7 +26,7 @@ impl Histogram {
         self.put(bucket_of(value), 1);
     }
 
-    /// Adds all values of another one.
+    /// Merges another histogram into this histogram.
     pub fn add(&mut self, other: &Histogram) {
         if let Some(bounds) = other.bounds {
             self.widen(bounds);

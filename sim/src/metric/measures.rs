@@ -1,16 +1,16 @@
-//! What is set up before a run, and turned into its metrics after it.
+//! Sets up the collectors of metrics before a run, and evaluates them afterwards.
 
 use std::cell::RefCell;
 use std::rc::Rc;
 
 use super::{Metrics, Outcomes, SCALE, balance, recovery};
 use crate::base::NodeId;
+use crate::base::{OPERATOR, of_role};
 use crate::check::Finished;
 use crate::event::{EventKind, Scope};
-use crate::system::{OPERATOR, of_role};
 use crate::world;
 
-/// Everything that watches one run.
+/// The collectors of one run.
 #[derive(Default)]
 pub struct Measures {
     consistency: Vec<Outcomes>,

@@ -11,7 +11,6 @@
 
 mod clients;
 pub(crate) mod director;
-pub(crate) mod dose;
 mod judge;
 mod liveness;
 mod phases;

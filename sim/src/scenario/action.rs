@@ -15,7 +15,7 @@ use super::target::Targets;
 use crate::fault::{Fault, Nemesis};
 
 impl Action {
-    /// All that it may be.
+    /// All alternatives.
     pub fn all(&self) -> Vec<&What> {
         match self {
             Action::Always(what) => vec![what],
@@ -25,7 +25,7 @@ impl Action {
 }
 
 impl What {
-    /// Its name: the key under `do`.
+    /// The name: the key under `do`.
     pub fn name(&self) -> &'static str {
         match self {
             What::Fault(fault) => fault.name(),
@@ -33,12 +33,12 @@ impl What {
         }
     }
 
-    /// Whether it is over as soon as it has happened.
+    /// Whether the fault has no duration.
     pub fn is_momentary(&self) -> bool {
         matches!(self, What::Fault(fault) if fault.is_momentary())
     }
 
-    /// All its node lists, in the order in which they are written.
+    /// All targets, in the order of the file.
     pub fn targets(&self) -> Vec<&Targets> {
         match self {
             What::Fault(fault) => fault.targets(),
@@ -54,17 +54,17 @@ impl What {
 
 impl<'de> Deserialize<'de> for Action {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_map(ActionVisitor)
+        deserializer.deserialize_any(ActionVisitor)
     }
 }
 
 impl<'de> Deserialize<'de> for Weighted {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_map(WeightedVisitor)
+        deserializer.deserialize_any(WeightedVisitor)
     }
 }
 
-/// A key of the table, and which keys may stand there.
+/// A key of the table under `do`.
 enum Key {
     Fault(&'static str),
     Nemesis(&'static str),
@@ -135,12 +135,12 @@ impl<'de> Visitor<'de> for ActionVisitor {
         let mut action = None;
         while let Some(key) = map.next_key_seed(KeySeed { alternative: false, taken: action.is_some() })? {
             action = Some(match key {
-                Key::Fault(name) => Action::Always(What::Fault(one(name, &mut map)?)),
-                Key::Nemesis(name) => Action::Always(What::Nemesis(one(name, &mut map)?)),
+                Key::Fault(name) => Action::Always(What::Fault(read_variant(name, &mut map)?)),
+                Key::Nemesis(name) => Action::Always(What::Nemesis(read_variant(name, &mut map)?)),
                 Key::OneOf | Key::Weight => Action::OneOf(map.next_value()?),
             });
         }
-        action.ok_or_else(|| nothing(&self))
+        action.ok_or_else(|| no_fault(&self))
     }
 }
 
@@ -157,23 +157,23 @@ impl<'de> Visitor<'de> for WeightedVisitor {
         let (mut weight, mut what) = (1, None);
         while let Some(key) = map.next_key_seed(KeySeed { alternative: true, taken: what.is_some() })? {
             match key {
-                Key::Fault(name) => what = Some(What::Fault(one(name, &mut map)?)),
-                Key::Nemesis(name) => what = Some(What::Nemesis(one(name, &mut map)?)),
+                Key::Fault(name) => what = Some(What::Fault(read_variant(name, &mut map)?)),
+                Key::Nemesis(name) => what = Some(What::Nemesis(read_variant(name, &mut map)?)),
                 Key::Weight | Key::OneOf => weight = map.next_value()?,
             }
         }
-        Ok(Weighted { weight, what: what.ok_or_else(|| nothing(&self))? })
+        Ok(Weighted { weight, what: what.ok_or_else(|| no_fault(&self))? })
     }
 }
 
-/// The table has no fault in it.
-fn nothing<E: Error>(expected: &dyn de::Expected) -> E {
+/// The error for a table without a fault.
+fn no_fault<E: Error>(expected: &dyn de::Expected) -> E {
     let help = suggest("", "all faults", What::names());
     E::custom(format!("no fault is named here\nlabel: expected {expected}\nhelp: {help}"))
 }
 
 /// Reads the value that `map` is at as the variant of that name.
-fn one<'de, T: Deserialize<'de>, A: MapAccess<'de>>(name: &'static str, map: &mut A) -> Result<T, A::Error> {
+fn read_variant<'de, T: Deserialize<'de>, A: MapAccess<'de>>(name: &'static str, map: &mut A) -> Result<T, A::Error> {
     T::deserialize(OneKey { name, map })
 }
 
@@ -229,7 +229,7 @@ impl<'de, A: MapAccess<'de>> VariantAccess<'de> for OneKey<'_, A> {
     }
 }
 
-/// What to ask the value's deserializer for.
+/// The shape of a variant's data.
 enum Shape<V> {
     Tuple(usize, V),
     Struct(&'static [&'static str], V),

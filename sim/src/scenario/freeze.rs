@@ -1,7 +1,7 @@
 //! A run as a scenario file of its own: every draw pinned, and in place of the rules the faults that happened.
 //!
-//! It is written from the typed plan, not from the text of the original: defaults are pinned too, so that a later change
-//! of a default does not change what the file replays.
+//! The file is written from the typed plan and includes all defaults, so a later change of a default does not change
+//! the replay.
 
 use std::fmt::Write;
 
@@ -20,17 +20,17 @@ use crate::net::LinkConfig;
 pub struct FrozenFault {
     /// The name of its rule, made unique.
     pub name: String,
-    /// What it did, to which nodes.
+    /// The fault, with its resolved targets.
     pub fault: Fault<Vec<String>>,
-    /// When it struck.
+    /// The moment at which the fault struck.
     pub exact: Exact,
-    /// For how long, if it was for a time.
+    /// The duration, if the fault had one.
     pub lasts: Option<Time>,
 }
 
-/// What is taken over from the plan, in the order of the file.
+/// The tables that are copied from the plan, in the order of the file.
 #[derive(Serialize)]
-struct Kept<'a> {
+struct Tables<'a> {
     #[serde(skip_serializing_if = "str::is_empty")]
     description: &'a str,
     system: &'a toml::Table,
@@ -43,7 +43,7 @@ struct Kept<'a> {
 
 /// Writes a scenario that is this one run. Planned with any seed it gives `plan` with `faults` for its rules.
 pub fn freeze(scenario: &Scenario, plan: &Plan, frozen: &Frozen, faults: &[FrozenFault]) -> String {
-    let kept = Kept {
+    let tables = Tables {
         description: &plan.description,
         system: plan.system.get_ref(),
         run: &plan.run,
@@ -58,7 +58,7 @@ pub fn freeze(scenario: &Scenario, plan: &Plan, frozen: &Frozen, faults: &[Froze
         scenario.path().escape_debug(),
         frozen.seed,
     );
-    text += &toml::to_string(&kept).expect("what was read from TOML can be written as TOML");
+    text += &toml::to_string(&tables).expect("what was read from TOML can be written as TOML");
     text += &frozen_table(frozen);
     faults.iter().for_each(|fault| text += &fault_table(fault));
     text

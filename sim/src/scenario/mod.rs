@@ -1,4 +1,4 @@
-//! Scenario files: what to run, and what goes wrong.
+//! Scenario files: a system, its workloads and its faults.
 //!
 //! A file is parsed once ([`Scenario::parse`]) and planned for each seed ([`Scenario::plan`]): planning makes every draw
 //! and gives a typed [`Plan`]. Errors carry file, line, column and caret.
@@ -7,6 +7,7 @@ mod action;
 mod bounds;
 mod budget;
 mod check;
+pub(crate) mod counters;
 mod draw;
 mod entries;
 mod error;
@@ -18,12 +19,12 @@ mod parse;
 mod paths;
 pub mod plan;
 mod read;
+mod recovery;
 pub(crate) mod roster;
 mod rules;
 mod schema;
 mod source;
 pub mod target;
-mod tolerant;
 mod translate;
 mod warnings;
 

@@ -1,41 +1,41 @@
 //! Warnings: settings of a scenario that can have no effect.
 //!
-//! A warning must be true of every run. So each is judged in every look at the scenario, which see all alternatives of
-//! all draws and some seeds, and given only if no look says otherwise: `random(5, server)` is fine if some seeds have five.
+//! A warning must be true of every run, so it is given only if no sample of the scenario refutes it. The samples cover
+//! all alternatives of all draws, and some seeds: `random(5, server)` is fine if some seeds have five servers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use toml::Spanned;
-use toml::de::{DeTable, DeValue};
 
 use super::bounds::Bounds;
 use super::budget::Cluster;
+use super::counters::{counted, counted_as};
 use super::entries::phase;
 use super::error::{Diagnostic, suggest};
 use super::locate::{Item, Places, key_at, table_at};
 use super::plan::{Action, DECLARED, FaultRule, Plan, What, When};
 use super::target::{Count, Target, Targets};
 use crate::base::Phase;
+use crate::base::document::{Table, Value};
 use crate::event::{EVENTS, EventKind};
 use crate::fault::{Fault, Nemesis};
 use crate::net::LinkPatch;
-use crate::run::dose::{counted, counted_as};
 use crate::system::{Description, EventInfo, Instance};
 
-/// Warnings about one scenario, look by look.
+/// The warnings of one scenario, accumulated over samples.
 pub(super) struct Warnings<'a> {
-    tree: &'a DeTable<'a>,
+    tree: &'a Table,
     places: &'a Places<'a>,
-    /// By place and what it is about: what is to be said, or nothing if some look found it well.
+    /// The warning for each span and topic; `None` if a sample has refuted it.
     found: BTreeMap<(usize, usize, &'static str), Option<Diagnostic>>,
     /// The phases that the system suggests a workload for.
     suggested: BTreeSet<Phase>,
     frozen: bool,
 }
 
-/// One look.
-struct Look<'w, 'a> {
+/// The linter of one sample.
+struct Linter<'w, 'a> {
     warnings: &'w mut Warnings<'a>,
     plan: &'w Plan,
     description: &'w Description,
@@ -43,22 +43,22 @@ struct Look<'w, 'a> {
 }
 
 impl<'a> Warnings<'a> {
-    pub fn new(tree: &'a DeTable<'a>, places: &'a Places<'a>) -> Warnings<'a> {
+    pub fn new(tree: &'a Table, places: &'a Places<'a>) -> Warnings<'a> {
         Warnings { tree, places, found: BTreeMap::new(), suggested: BTreeSet::new(), frozen: false }
     }
 
-    /// Looks at the scenario as one seed has it.
-    pub fn look(&mut self, plan: &Plan, description: &Description, instance: &dyn Instance) {
-        // What happened, happened.
+    /// Lints one sample of the scenario.
+    pub fn lint(&mut self, plan: &Plan, description: &Description, instance: &dyn Instance) {
+        // A frozen file records a run, and gets no warnings.
         self.frozen |= plan.frozen.is_some();
         self.suggested.extend(description.suggested.iter().map(|suggested| suggested.phase));
         let cluster = Cluster::new(plan, description, instance);
-        let mut look = Look { warnings: self, plan, description, cluster };
-        look.workloads();
-        look.buggify();
-        plan.faults.iter().for_each(|rule| look.rule(rule));
-        look.expectations("run", &plan.expect.run);
-        look.expectations("sweep", &plan.expect.sweep);
+        let mut lint = Linter { warnings: self, plan, description, cluster };
+        lint.workloads();
+        lint.buggify();
+        plan.faults.iter().for_each(|rule| lint.rule(rule));
+        lint.expectations("run", &plan.expect.run);
+        lint.expectations("sweep", &plan.expect.sweep);
     }
 
     /// All warnings.
@@ -70,7 +70,7 @@ impl<'a> Warnings<'a> {
         self.found.into_values().flatten().collect()
     }
 
-    /// Notes how it is in this look: well, or worth a warning.
+    /// Records a warning of this sample, or refutes the warning with `None`.
     fn note(&mut self, place: Range<usize>, about: &'static str, bad: Option<Diagnostic>) {
         let warning = bad.map(|warning| warning.at(place.clone()));
         let found = self.found.entry((place.start, place.end, about)).or_insert_with(|| warning.clone());
@@ -80,30 +80,26 @@ impl<'a> Warnings<'a> {
     }
 
     /// The entries of a list.
-    fn entries(&self, list: &str) -> impl Iterator<Item = &'a DeTable<'a>> + use<'a> {
+    fn entries(&self, list: &str) -> impl Iterator<Item = &'a Table> + use<'a> {
         let entries = match self.tree.get(list).map(Spanned::get_ref) {
-            Some(DeValue::Array(entries)) => Some(entries),
+            Some(Value::Array(entries)) => Some(entries),
             _ => None,
         };
         entries.into_iter().flat_map(|entries| entries.iter()).filter_map(|entry| entry.get_ref().as_table())
     }
 
-    /// Entries that no seed has. They are in no look.
+    /// Warns of entries that no seed enables, which appear in no sample.
     fn never_enabled(&mut self) {
         for list in ["fault", "workload"] {
             for entry in self.entries(list) {
-                // This is how a scenario says that it wants nothing of what the system suggests.
+                // A disabled entry is the way to turn off a suggested workload.
                 if list == "workload" && phase(entry).is_some_and(|phase| self.suggested.contains(&phase)) {
                     continue;
                 }
                 let Some(enabled) = entry.get("enabled") else { continue };
                 let chance = enabled.get_ref().get("chance").map(Spanned::get_ref);
-                let never = enabled.get_ref().as_bool() == Some(false)
-                    || match chance {
-                        Some(DeValue::Integer(zero)) => zero.as_str() == "0",
-                        Some(DeValue::Float(zero)) => zero.as_str().parse() == Ok(0.0),
-                        _ => false,
-                    };
+                let never =
+                    enabled.get_ref().as_bool() == Some(false) || chance.and_then(Value::as_number) == Some(0.0);
                 let warning = Diagnostic::warning(format!("this {list} is never enabled"))
                     .label("no seed enables it")
                     .help("remove it, or give it a chance: enabled = { chance = 0.5 }");
@@ -113,7 +109,7 @@ impl<'a> Warnings<'a> {
     }
 }
 
-impl Look<'_, '_> {
+impl Linter<'_, '_> {
     /// Fault points in the code, of which there may be none.
     fn buggify(&mut self) {
         let Some(place) = key_at(self.warnings.tree, &["run", "buggify"]).filter(|_| self.plan.run.buggify) else {
@@ -173,7 +169,7 @@ impl Look<'_, '_> {
         }
         let choices = table_at(tree, &what).and_then(|table| table.get("one_of"));
         let place = |index: usize| match choices.map(Spanned::get_ref) {
-            Some(DeValue::Array(choices)) => choices.get(index).map_or(what.clone(), Spanned::span),
+            Some(Value::Array(choices)) => choices.get(index).map_or(what.clone(), Spanned::span),
             _ => what.clone(),
         };
         for (index, what) in all.iter().enumerate() {
@@ -202,10 +198,10 @@ impl Look<'_, '_> {
         match fault {
             Fault::Crash(targets) | Fault::Kill(targets) | Fault::Wipe(targets) => {
                 self.budget(fault.name(), targets, within);
-                self.clients_too(fault.name(), targets, within);
+                self.client_loss(fault.name(), targets, within);
             }
             Fault::Restart(targets) | Fault::Reconfigure { nodes: targets, .. } => {
-                self.clients_too(fault.name(), targets, within);
+                self.client_loss(fault.name(), targets, within);
             }
             Fault::OneWay { from, to, .. } | Fault::Clog { from, to } | Fault::Link { from, to, .. } => {
                 let same = match (self.cluster.fixed(from), self.cluster.fixed(to)) {
@@ -241,30 +237,30 @@ impl Look<'_, '_> {
                 });
             }
             Fault::Partition { groups, .. } => self.partition(groups, within),
-            Fault::Ring(targets) => self.enough("ring", targets, 3, within),
+            Fault::Ring(targets) => self.min_nodes("ring", targets, 3, within),
             _ => {}
         }
     }
 
     fn nemesis(&mut self, nemesis: &Nemesis<Targets>, within: &Range<usize>) {
         match nemesis {
-            Nemesis::Halves(targets) => self.enough("halves", targets, 2, within),
-            Nemesis::Bridge(targets) => self.enough("bridge", targets, 3, within),
+            Nemesis::Halves(targets) => self.min_nodes("halves", targets, 2, within),
+            Nemesis::Bridge(targets) => self.min_nodes("bridge", targets, 3, within),
             Nemesis::CrashLoop { nodes, .. } => {
                 self.budget(nemesis.name(), nodes, within);
-                self.clients_too(nemesis.name(), nodes, within);
+                self.client_loss(nemesis.name(), nodes, within);
             }
             Nemesis::RollingRestart { nodes, .. } => {
-                self.one_by_one(nodes, within);
-                self.clients_too(nemesis.name(), nodes, within);
+                self.rolling_restart(nodes, within);
+                self.client_loss(nemesis.name(), nodes, within);
             }
             Nemesis::Swizzle(_) => {}
         }
     }
 
-    /// One that takes clients down along with servers, and their load for good.
-    fn clients_too(&mut self, name: &str, targets: &Targets, within: &Range<usize>) {
-        let hit = self.cluster.hit_along(targets);
+    /// Warns of a fault that takes clients down along with servers, and so ends their workloads.
+    fn client_loss(&mut self, name: &str, targets: &Targets, within: &Range<usize>) {
+        let hit = self.cluster.collateral_clients(targets);
         let main = self.plan.workloads.iter().filter(|workload| workload.phase == Phase::Main);
         let mut ends = main.filter(|workload| !workload.restart);
         let all = self.cluster.clients().count();
@@ -279,8 +275,8 @@ impl Look<'_, '_> {
     }
 
     /// A rolling restart of nodes none of which may be down even alone.
-    fn one_by_one(&mut self, targets: &Targets, within: &Range<usize>) {
-        let why = self.cluster.none_alone(targets);
+    fn rolling_restart(&mut self, targets: &Targets, within: &Range<usize>) {
+        let why = self.cluster.refusal_of_each(targets);
         self.note(within.clone(), "budget", why.is_some(), || {
             Diagnostic::warning("the `rolling_restart` never happens: the fault budget does not allow it")
                 .label(why.unwrap_or_default())
@@ -289,7 +285,7 @@ impl Look<'_, '_> {
     }
 
     /// A shape that takes more nodes than it is given.
-    fn enough(&mut self, name: &str, targets: &Targets, least: usize, within: &Range<usize>) {
+    fn min_nodes(&mut self, name: &str, targets: &Targets, least: usize, within: &Range<usize>) {
         let Some(have) = self.cluster.most(targets) else { return };
         self.note(within.clone(), "enough", have < least, || {
             Diagnostic::warning(format!("`{name}` needs {least} nodes, but there are {have}"))
@@ -298,7 +294,7 @@ impl Look<'_, '_> {
         });
     }
 
-    /// One that names too few nodes, or none.
+    /// Warns of a target that matches too few nodes.
     fn target(&mut self, target: &Target, within: &Range<usize>) {
         let place = self.warnings.places.of_target(target, within);
         let base = target.base();
@@ -349,7 +345,7 @@ impl Look<'_, '_> {
             let bad = !group.0.is_empty() && group.0.iter().all(&mut is_taken);
             let place = table_at(self.warnings.tree, within)
                 .and_then(|table| match table.get("partition")?.get_ref().get("groups")?.get_ref() {
-                    DeValue::Array(groups) => groups.get(index).map(Spanned::span),
+                    Value::Array(groups) => groups.get(index).map(Spanned::span),
                     _ => None,
                 })
                 .unwrap_or_else(|| within.clone());
@@ -427,7 +423,7 @@ impl Look<'_, '_> {
                     .help(suggest(name, "counts", known.iter().map(String::as_str)))
             });
             let is_fault = Fault::<Targets>::NAMES.contains(&name.as_str());
-            let bad = is_fault && actions().all(|what| !deals(what, name));
+            let bad = is_fault && actions().all(|what| !injects(what, name));
             self.note(place, "absent", bad, || {
                 Diagnostic::warning(format!("no fault of this scenario is a `{name}`"))
                     .label("the count is always 0, so the expectation says nothing, or is never met")
@@ -438,7 +434,7 @@ impl Look<'_, '_> {
 }
 
 /// Whether that is a fault of that name, or a nemesis that deals out such faults.
-fn deals(what: &What, name: &str) -> bool {
+fn injects(what: &What, name: &str) -> bool {
     match what {
         What::Fault(fault) => fault.name() == name,
         What::Nemesis(nemesis) => nemesis.deals() == name,
@@ -451,7 +447,7 @@ fn type_of<'e>(event: &'e EventInfo, field: &str) -> Option<&'e str> {
     event.types.get(index).map(String::as_str)
 }
 
-/// Whether a field of that Rust type may have that value. What is not known may.
+/// Whether a field of this Rust type can have the value. An unknown type allows every value.
 fn may_be(kind: &str, value: &toml::Value) -> bool {
     let plain: String = kind.chars().filter(|c| !c.is_whitespace()).collect();
     let plain = plain.strip_prefix("Option<").and_then(|rest| rest.strip_suffix('>')).unwrap_or(&plain);

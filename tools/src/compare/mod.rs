@@ -1,6 +1,6 @@
 //! `dst compare`: runs a scenario with two systems, and shows what clients of each saw before, during and after a partition.
 //!
-//! | module | what |
+//! | module | contents |
 //! |---|---|
 //! | `cuts` | when the network was partitioned, and which clients were on which side |
 //! | `reads` | which reads were stale, and which writes are lost |
@@ -27,24 +27,24 @@ use crate::worker::RunResult;
 use crate::worker::task::{self, Task};
 use cuts::{Cuts, Place};
 
-/// What clients of one system saw.
+/// The results of one system.
 pub struct Side {
     /// The system.
     pub system: String,
     /// How many runs failed.
     pub failed: u64,
     /// By place in the run.
-    pub seen: BTreeMap<Place, Seen>,
+    pub seen: BTreeMap<Place, Stats>,
 }
 
-/// What clients saw at one place in the runs.
+/// The statistics of the operations in one phase and on one side of the partition.
 #[derive(Default, Serialize)]
-pub struct Seen {
+pub struct Stats {
     /// Operations that were invoked.
     pub ops: u64,
-    /// Those of them that ended with a result.
+    /// The number of successful operations.
     pub ok: u64,
-    /// How long these took, in virtual nanoseconds.
+    /// The latencies of successful operations, in virtual nanoseconds.
     #[serde(skip)]
     pub latency_ns: Histogram,
     /// Reads that returned only values which had been replaced before.
@@ -69,7 +69,7 @@ pub fn run(args: &CompareArgs, registry: &Registry<'_>, console: &Console) -> Re
         return Err(BadInput::error(title, "name another system"));
     }
     let other = scenarios::load_as(&args.scenario, &args.with, registry).map_err(BadScenarios::from)?;
-    let sides = [look(&own, args.seeds)?, look(&other, args.seeds)?];
+    let sides = [measure(&own, args.seeds)?, measure(&other, args.seeds)?];
     if let Some(side) = sides.iter().find(|side| !side.seen.keys().any(|place| matches!(place, Place::During(_)))) {
         let title =
             format!("no client of `{}` read or wrote a key in a partition: there is nothing to compare", side.system);
@@ -81,13 +81,13 @@ pub fn run(args: &CompareArgs, registry: &Registry<'_>, console: &Console) -> Re
     if args.json {
         console.json(&table::json(&sides, args))?;
     } else {
-        console.print(&table::text(&sides, args.seeds))?;
+        console.print(&table::text(&sides, args.seeds, console.width()))?;
     }
     Ok(if sides.iter().any(|side| side.failed > 0) { Exit::BugFound } else { Exit::Passed })
 }
 
 /// Runs a system with all seeds.
-fn look(loaded: &Loaded<'_>, seeds: u64) -> Result<Side> {
+fn measure(loaded: &Loaded<'_>, seeds: u64) -> Result<Side> {
     let task =
         Task { scenario: loaded.scenario.clone(), system: loaded.entry.system, planted: Vec::new(), reseed: None };
     let mut side = Side { system: loaded.entry.description.name.clone(), failed: 0, seen: BTreeMap::new() };

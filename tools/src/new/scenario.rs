@@ -46,7 +46,7 @@ pub fn text(entry: &Entry<'_>, name: &str) -> Result<String> {
     Ok(text)
 }
 
-/// The system with its defaults, and those parameters that have none.
+/// Instantiates the system with its defaults. Also returns the values chosen for parameters without a default.
 fn instance(entry: &Entry<'_>) -> Result<(Box<dyn Instance>, Table)> {
     let mut needed = Table::new();
     loop {
@@ -54,13 +54,12 @@ fn instance(entry: &Entry<'_>) -> Result<(Box<dyn Instance>, Table)> {
             Ok(instance) => return Ok((instance, needed)),
             Err(error) => error,
         };
-        let missing = error.message().strip_prefix("missing field `").and_then(|rest| rest.strip_suffix('`'));
-        match missing {
+        match error.missing_key() {
             // Most parameters are numbers of nodes.
             Some(key) if !needed.contains_key(key) => needed.insert(key.to_owned(), Value::Integer(3)),
             _ => {
                 let name = &entry.description.name;
-                let title = format!("`{name}` has no defaults for its parameters: {}", error.message());
+                let title = format!("`{name}` has no defaults for its parameters: {error}");
                 return Err(BadInput::error(title, "copy a scenario of that system, or give its parameters defaults"));
             }
         };
@@ -158,7 +157,7 @@ fn target(instance: &dyn Instance) -> String {
     let count = |role: &String| nodes.iter().filter(|node| node.role == *role).count();
     let mut roles: Vec<&String> =
         nodes.iter().map(|node| &node.role).filter(|role| Some(*role) != clients.as_ref()).collect();
-    // Among equals the first one.
+    // The first role wins a tie.
     roles.reverse();
     roles.into_iter().max_by_key(|role| count(role)).cloned().unwrap_or_else(|| "all".to_owned())
 }

@@ -16,18 +16,18 @@ use crate::metrics;
 use crate::registry::Registry;
 use crate::text::{self, count};
 
-/// More scenarios than these, and those in which all held are summed up in one line.
-const MOST_SCENARIOS: usize = 24;
+/// Above this number of scenarios, the passing scenarios share one line.
+const MAX_SCENARIOS: usize = 24;
 /// More distinct bugs than these are left to `--json`.
-const MOST_BUGS: usize = 8;
-/// More probes that never held than these are left to `--json`.
-const MOST_PROBES: usize = 8;
+const MAX_BUGS: usize = 8;
+/// The limit on listed probes that never held; `--json` has all.
+const MAX_PROBES: usize = 8;
 /// Where the values of the dose begin.
 const COLUMN: usize = 14;
 
 /// Everything that a reader needs in `width` columns, the verdict last.
 pub fn screen(summary: &Summary, registry: &Registry<'_>, width: usize) -> String {
-    let mut text = scenarios(&summary.scenarios);
+    let mut text = scenarios(&summary.scenarios, width);
     text += &bugs(summary, width);
     text += &planted(&summary.planted);
     text += &dose(summary, registry, width);
@@ -38,11 +38,12 @@ pub fn screen(summary: &Summary, registry: &Registry<'_>, width: usize) -> Strin
     text
 }
 
-fn scenarios(rows: &[ScenarioRow]) -> String {
+fn scenarios(rows: &[ScenarioRow], width: usize) -> String {
     let held = ScenarioRow::held;
-    let is_long = rows.len() > MOST_SCENARIOS;
+    let is_long = rows.len() > MAX_SCENARIOS;
     let mut table = Table::new();
     table.load_style(presets::NOTHING).enforce_styling().style_text_only();
+    table.set_delimiter('/');
     let titles = ["scenario", "runs", "pass", "fail", "unknown"];
     table.set_header(titles.map(|title| Cell::new(title).add_attribute(Attribute::Bold)));
     for row in rows.iter().filter(|row| !is_long || !held(row)) {
@@ -59,7 +60,7 @@ fn scenarios(rows: &[ScenarioRow]) -> String {
         column.set_padding((if i == 0 { 0 } else { 2 }, 0));
         column.set_cell_alignment(if i == 0 { CellAlignment::Left } else { CellAlignment::Right });
     }
-    let mut text: String = table.lines().map(|line| line.trim_end().to_owned() + "\n").collect();
+    let mut text = text::table(table, width);
     if is_long {
         let others: Vec<&ScenarioRow> = rows.iter().filter(|row| held(row)).collect();
         let runs: u64 = others.iter().map(|row| row.counts.runs).sum();
@@ -75,10 +76,10 @@ fn bugs(summary: &Summary, width: usize) -> String {
     }
     let title = count(summary.failures.len() as u64, "distinct bug");
     let mut text = format!("\n{}\n", title.red().bold());
-    for failure in summary.failures.iter().take(MOST_BUGS) {
+    for failure in summary.failures.iter().take(MAX_BUGS) {
         text += &bug(failure, width);
     }
-    if let Some(more) = summary.failures.len().checked_sub(MOST_BUGS).filter(|more| *more > 0) {
+    if let Some(more) = summary.failures.len().checked_sub(MAX_BUGS).filter(|more| *more > 0) {
         text += &format!("\n  and {more} more: `--json` has them all\n");
     }
     text
@@ -98,7 +99,7 @@ fn bug(failure: &Failure, width: usize) -> String {
         }
         None => ("the sweep as a whole".to_owned(), scenario.clone()),
     };
-    // Why too little happened stands at the end.
+    // The reason for an unmet expectation is at the end, so the text is not truncated.
     let explanation = match signature.starts_with("dose:") {
         true => text::list(width, "", 4, failure.explanation.split(' ').map(str::to_owned), " "),
         false => format!("    {}\n", text::one_line(width - 4, &failure.explanation)),
@@ -150,7 +151,7 @@ fn dose(summary: &Summary, registry: &Registry<'_>, width: usize) -> String {
             "ops_ok" | "ops_failed" | "ops_unknown" => 2,
             // Already among the faults and in `ops_ok`; `--json` has them apart.
             name if name.starts_with("op.") || name.starts_with("rule.") => continue,
-            // They have lines of their own.
+            // Declared failures have their own section.
             DECLARED => continue,
             _ => 1,
         };
@@ -166,14 +167,14 @@ fn dose(summary: &Summary, registry: &Registry<'_>, width: usize) -> String {
     text
 }
 
-/// How well the systems did.
+/// The table of metrics.
 fn performance(summary: &Summary) -> String {
     let groups = summary.systems.iter().map(|(name, row)| (name.as_str(), row.metrics.lines()));
     let table = metrics::table(groups);
     if table.is_empty() { table } else { format!("\n{}\n{table}", metrics::head("metrics").bold()) }
 }
 
-/// What a reader should know, but nothing fails for.
+/// Findings that do not fail the sweep.
 fn notes(summary: &Summary) -> String {
     let mut text = String::new();
     let declared = summary.scenarios.iter().filter_map(|row| Some((&row.path, row.declared()?)));
@@ -186,10 +187,10 @@ fn notes(summary: &Summary) -> String {
     }
     if !summary.never.is_empty() {
         text += &format!("\n{}\n", "never held in any run".yellow().bold());
-        for never in summary.never.iter().take(MOST_PROBES) {
+        for never in summary.never.iter().take(MAX_PROBES) {
             text += &format!("  {}! {}  {}\n", never.kind, never.name, never.at);
         }
-        if let Some(more) = summary.never.len().checked_sub(MOST_PROBES).filter(|more| *more > 0) {
+        if let Some(more) = summary.never.len().checked_sub(MAX_PROBES).filter(|more| *more > 0) {
             text += &format!("  and {more} more: `--json` has them all\n");
         }
     }

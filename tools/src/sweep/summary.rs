@@ -1,4 +1,4 @@
-//! What a sweep found out: the last line of `--json`, and what the screen at the end is made of.
+//! The summary of a sweep: the last line of `--json`, and the source of all reports.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -9,7 +9,8 @@ use sim::scenario::plan::DECLARED;
 use sim::{Dose, Metrics};
 
 use super::Target;
-use super::bugs::Bug;
+pub use super::failure::Failure;
+use super::failure::failure;
 use super::plan::Plan;
 use super::planted::Search;
 use super::probes::{self, Never};
@@ -20,13 +21,12 @@ use crate::exit::Exit;
 use crate::metrics::Figures;
 use crate::registry::Registry;
 use crate::text;
-use crate::worker::death;
 
-/// Tells this line of JSON from others.
+/// The tag that identifies this line of JSON.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Kind {
-    /// It is a summary.
+    /// The line is a summary.
     Summary,
 }
 
@@ -36,7 +36,7 @@ pub struct Summary {
     #[serde(rename = "type")]
     pub(super) kind: Kind,
     pub(super) version: String,
-    /// What ran.
+    /// The build that made the runs.
     pub build: Build,
     /// The seeds that were asked for, from the first to before the last; none if only time limits the sweep.
     pub seeds: Option<[u64; 2]>,
@@ -45,11 +45,11 @@ pub struct Summary {
     /// All runs.
     #[serde(flatten)]
     pub counts: Counts,
-    /// How long the runs lasted in their own time.
+    /// The total virtual time of the runs.
     pub virtual_seconds: f64,
-    /// The same, to the nanosecond.
+    /// The total virtual time, in nanoseconds.
     pub virtual_ns: u64,
-    /// How long the sweep lasted in ours.
+    /// The wall-clock time of the sweep.
     pub wall_seconds: f64,
     /// How much CPU time the sweep took, with all its processes.
     pub cpu_seconds: f64,
@@ -63,21 +63,21 @@ pub struct Summary {
     pub failures: Vec<Failure>,
     /// Violations that came only after another one of the same run.
     pub only_later: Vec<Later>,
-    /// What happened, over all runs.
+    /// The counters, summed over the runs.
     pub dose: Dose,
     /// In how many runs each `sometimes!` and `reachable!` held.
     pub sometimes: BTreeMap<String, u64>,
-    /// Those that never held.
+    /// The probes that never held.
     pub never: Vec<Never>,
-    /// What systems do that was probably not meant, and fails no run.
+    /// Suspicious behaviour of systems that fails no run.
     #[serde(default)]
     pub warnings: BTreeSet<Warning>,
     /// Sweep-level expectations that are not met, but that this sweep does not fail for: it was not complete, or
     /// runs of the scenario failed anyhow.
     pub not_yet: Vec<Unmet>,
-    /// One row each.
+    /// One row for each scenario.
     pub scenarios: Vec<ScenarioRow>,
-    /// How well the systems did, by name.
+    /// The metrics of each system, by name.
     pub systems: BTreeMap<String, SystemRow>,
     /// Known bugs that were switched on.
     pub planted: Vec<Search>,
@@ -121,80 +121,6 @@ pub struct Cost {
     pub interrupted: bool,
 }
 
-/// A distinct bug.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct Failure {
-    /// The signature, which is the same for the same bug with all seeds.
-    pub signature: String,
-    /// The system.
-    pub system: String,
-    /// The number of runs with the bug.
-    pub count: u64,
-    /// The scenario of the cheapest run with the bug: the run with the fewest events.
-    pub scenario: String,
-    /// The seed of that run; `None` for a failure of the whole sweep.
-    pub seed: Option<u64>,
-    /// The virtual time of the failure in that run; `None` for the death of a process.
-    pub at_ns: Option<u64>,
-    /// The number of events in that run.
-    pub events: Option<u64>,
-    /// The check's explanation.
-    pub explanation: String,
-    /// The command that replays that run.
-    pub replay: String,
-    /// Whether the run was the same when it was made again in a fresh process. If not, it depends on more than its seed, and
-    /// `harness` has the difference.
-    #[serde(default = "yes")]
-    pub repeats: bool,
-    /// In how many runs of each scenario.
-    pub scenarios: BTreeMap<String, u64>,
-    /// The first few runs that show it.
-    pub examples: Vec<Example>,
-    /// The folder with everything about that run, if bundles were asked for.
-    pub bundle: Option<String>,
-    /// The command that replays the smallest scenario that fails alike, if there is one in the bundle.
-    #[serde(default)]
-    pub minimal: Option<String>,
-}
-
-impl Failure {
-    /// The commands that lead from the failure to its cause: what replays or finds the smallest scenario, and what explains the run.
-    pub fn next_steps(&self) -> Vec<String> {
-        let shrink = self.shrink();
-        let explain = shrink.as_ref().map(|shrink| shrink.replacen("cargo dst shrink ", "cargo dst explain ", 1));
-        self.minimal.clone().or(shrink).into_iter().chain(explain).collect()
-    }
-
-    /// The command that finds the smallest scenario that fails alike. None for what is no run, ends its process or tests nothing.
-    pub fn shrink(&self) -> Option<String> {
-        let is_bug = !["process:", "vacuous:", "unknown:", "dose:"].iter().any(|kind| self.signature.starts_with(kind));
-        let is_run = self.seed.is_some() && self.repeats && is_bug;
-        is_run.then(|| self.replay.replacen("cargo dst replay ", "cargo dst shrink ", 1))
-    }
-
-    /// The command that replays the run, or that none does.
-    pub fn how_to_repeat(&self) -> &str {
-        if self.repeats {
-            &self.replay
-        } else {
-            "it does not repeat in a fresh process: the harness failures say how it differs"
-        }
-    }
-}
-
-fn yes() -> bool {
-    true
-}
-
-/// A run that shows a bug.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Example {
-    /// The scenario.
-    pub scenario: String,
-    /// The seed.
-    pub seed: u64,
-}
-
 /// A violation that was never a run's earliest.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Later {
@@ -211,7 +137,7 @@ pub struct Later {
 pub struct Warning {
     /// The system.
     pub system: String,
-    /// What it does.
+    /// The text of the warning.
     pub text: String,
 }
 
@@ -220,53 +146,53 @@ pub struct Warning {
 pub struct Unmet {
     /// The scenario.
     pub scenario: String,
-    /// What was to happen.
+    /// The name of the counter.
     pub name: String,
-    /// How often.
+    /// The bounds on the counter.
     pub expected: Bounds,
-    /// How often it did.
+    /// The value of the counter.
     pub found: u64,
 }
 
-/// What one scenario's runs add up to.
+/// The totals of one scenario.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ScenarioRow {
     /// The file.
     pub path: String,
-    /// XXH3-128 of its text.
+    /// XXH3-128 of the scenario's text.
     pub hash: String,
     /// The system.
     pub system: String,
     /// The known bugs that were on.
     pub planted: Vec<String>,
-    /// How they ended.
+    /// The number of runs by outcome.
     #[serde(flatten)]
     pub counts: Counts,
-    /// How many of them the harness failed in.
+    /// The number of runs in which the harness failed.
     pub harness_failures: u64,
-    /// How long they lasted in their own time.
+    /// The total virtual time of the runs.
     pub virtual_seconds: f64,
-    /// The same, to the nanosecond.
+    /// The total virtual time, in nanoseconds.
     pub virtual_ns: u64,
-    /// How long they took in ours, one after the other.
+    /// The total real time of the runs.
     pub run_seconds: f64,
-    /// What happened in them.
+    /// The counters, summed over the runs.
     pub dose: Dose,
-    /// How well the system did.
+    /// The metrics of the system.
     pub metrics: Figures,
-    /// The same, as it can be added up; only of a shard, and before the conclusions are drawn.
+    /// The metrics in mergeable form. A finished summary has them only if it is a shard.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub histograms: Option<Metrics>,
-    /// What must have happened, and how often, over all seeds.
+    /// The bounds on counters over a whole sweep.
     pub expect: BTreeMap<String, Bounds>,
     /// Failures that the scenario is there to show: a run that fails so has passed.
     pub fails: Vec<String>,
 }
 
-/// What the runs of all scenarios of a system add up to.
+/// The totals of all scenarios of a system.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SystemRow {
-    /// How well it did.
+    /// The metrics of the system.
     pub metrics: Figures,
 }
 
@@ -329,15 +255,15 @@ impl Summary {
         summary
     }
 
-    /// Compares with what the scenarios expect of a whole sweep, which a shard is not, and puts the failures in order: by
-    /// the scenario and seed that show them best, and after all that one run shows what only a whole sweep does.
+    /// Evaluates the expectations on the whole sweep, except in a shard. Sorts the failures by scenario and seed, with
+    /// failures of the whole sweep last.
     pub(super) fn judge(&mut self) {
         self.measure();
         for row in self.scenarios.iter().filter(|_| self.shard.is_none()) {
             for unmet in row.unmet() {
-                // A run that failed ended early: what is missing after that is no second bug. What is too much stays so.
+                // A failed run ends early, so a low count is no second bug. An exceeded maximum is final.
                 let is_final = unmet.expected.is_exceeded(unmet.found) || self.complete && row.counts.failed == 0;
-                // However long a sweep is: what must never happen has happened.
+                // A maximum of zero applies to a sweep of any length.
                 let made = || (unmet.expected.most == Some(0)).then_some([0, row.counts.runs + row.harness_failures]);
                 match self.seeds.or_else(made).filter(|_| is_final) {
                     Some(seeds) => self.failures.push(not_as_expected(unmet, seeds, row)),
@@ -375,7 +301,7 @@ impl Summary {
         Some(self.shard.map_or(all, |shard| shard.part_of(all)))
     }
 
-    /// What came of it, in a few words, and how much of what was asked for was done.
+    /// The verdict in a few words, and the number of completed runs.
     pub(super) fn verdict(&self) -> (String, String) {
         // A sweep may fail without a run that does, so the word does not follow from the counts.
         let word = match self.exit() {
@@ -392,7 +318,7 @@ impl Summary {
         (word, if self.interrupted { format!("interrupted: {ran}") } else { ran })
     }
 
-    /// What the exit code says.
+    /// The exit code.
     pub fn exit(&self) -> Exit {
         if self.nondeterministic + self.harness_failures > 0 {
             Exit::HarnessFailed
@@ -401,14 +327,14 @@ impl Summary {
         } else if !self.failures.is_empty() {
             Exit::BugFound
         } else if self.interrupted {
-            // It says less than was asked.
+            // The sweep is incomplete.
             Exit::HarnessFailed
         } else {
             Exit::Passed
         }
     }
 
-    /// The exit code where the planted bugs are to be found: their failures are what was expected.
+    /// The exit code under `--expect-found`, where the failures of planted bugs are expected.
     pub fn exit_if_found(&self) -> Exit {
         match self.exit() {
             Exit::Passed | Exit::BugFound if self.planted.iter().all(|search| search.found) => Exit::Passed,
@@ -419,7 +345,7 @@ impl Summary {
 }
 
 impl ScenarioRow {
-    /// Whether all held, in at least one run.
+    /// Whether there were runs, and all passed.
     pub fn held(&self) -> bool {
         self.counts.passed == self.counts.runs && self.counts.runs > 0 && self.harness_failures == 0
     }
@@ -441,7 +367,7 @@ impl ScenarioRow {
         })
     }
 
-    /// What is known about why too little happened.
+    /// The known reasons for a low count.
     fn why(&self) -> String {
         let faults = self.dose.iter().filter(|(name, _)| sim::fault::Fault::<()>::NAMES.contains(&name.as_str()));
         let faults: Vec<String> = faults.map(|(name, times)| format!("{name} {times}")).collect();
@@ -460,7 +386,7 @@ impl ScenarioRow {
     }
 }
 
-/// Nanoseconds as they are written down. A sum that does not fit stands for centuries.
+/// Converts nanoseconds for the summary, saturating at 584 years.
 fn nanos(virtual_ns: u128) -> u64 {
     u64::try_from(virtual_ns).unwrap_or(u64::MAX)
 }
@@ -469,34 +395,8 @@ pub(super) fn seconds(virtual_ns: u64) -> f64 {
     virtual_ns as f64 / 1e9
 }
 
-fn failure(system: String, signature: String, bug: Bug, targets: &[Target<'_>]) -> Failure {
-    let path = |scenario: usize| targets[scenario].loaded.scenario.path().to_owned();
-    let best = bug.best;
-    Failure {
-        // The virtual time of a process's death is unknown.
-        at_ns: (!signature.starts_with(death::PREFIX)).then_some(best.at_ns),
-        signature,
-        system,
-        count: bug.count,
-        replay: targets[best.scenario].replay_line(best.seed),
-        scenario: path(best.scenario),
-        seed: Some(best.seed),
-        events: Some(best.events),
-        explanation: best.explanation,
-        scenarios: bug.scenarios.into_iter().map(|(scenario, count)| (path(scenario), count)).collect(),
-        examples: bug
-            .examples
-            .iter()
-            .map(|(scenario, seed)| Example { scenario: path(*scenario), seed: *seed })
-            .collect(),
-        repeats: true,
-        bundle: None,
-        minimal: None,
-    }
-}
-
-/// A complete sweep in which too little happened says too little, and one in which something happened too often found a bug
-/// that no single run shows: that is a failure of its own.
+/// The failure of a sweep whose counter is out of bounds. A low count means that the sweep tested too little, and a
+/// high count is a bug that no single run shows.
 fn not_as_expected(unmet: Unmet, [first, end]: [u64; 2], row: &ScenarioRow) -> Failure {
     let Unmet { scenario, name, expected, found } = unmet;
     let flags = text::planted_flags(&row.planted);

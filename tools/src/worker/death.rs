@@ -1,4 +1,4 @@
-//! What the death of a worker says about the run that it made: a failure, under a signature that tells how.
+//! Turns the abnormal end of a worker into a failure of its run. The signature names the cause.
 
 use std::os::unix::process::ExitStatusExt;
 use std::process::ExitStatus;
@@ -11,7 +11,7 @@ use sim::{Failure, Outcome, Report};
 
 use super::task::Task;
 
-/// What the signatures of all such failures begin with.
+/// The prefix of the signatures of such failures.
 pub const PREFIX: &str = "process:";
 
 /// The messages of Rust's runtime for a stack overflow and for exhausted memory.
@@ -19,7 +19,7 @@ const OVERFLOW: &str = "has overflowed its stack";
 const NO_MEMORY: &str = "memory allocation of";
 
 /// Whether a line of output explains the death of its process.
-pub fn is_telling(line: &str) -> bool {
+pub fn explains_exit(line: &str) -> bool {
     line.contains(OVERFLOW) || line.contains(NO_MEMORY) || line.starts_with(LAST_WORDS)
 }
 
@@ -32,7 +32,7 @@ pub enum Death {
     Hung(Duration),
 }
 
-/// The failure that a death is. `output` is what the run printed last: the messages of Rust's runtime are in it.
+/// The failure for an abnormal end. `output` has the run's last lines, including the messages of Rust's runtime.
 pub fn failure(death: Death, output: &[String]) -> Failure {
     let says = |text: &str| output.iter().any(|line| line.contains(text));
     let (mut how, mut text) = match death {
@@ -58,15 +58,15 @@ pub fn failure(death: Death, output: &[String]) -> Failure {
             }
         },
     };
-    // The run itself knows best why it ends its process, and where it hangs.
-    if let Some((signature, explanation)) = output.iter().rev().find_map(|line| last_words(line)) {
+    // The run's own explanation of an exit or a hang is the most precise.
+    if let Some((signature, explanation)) = output.iter().rev().find_map(|line| parse_exit_message(line)) {
         if matches!(death, Death::Ended(_)) && !says(OVERFLOW) && !says(NO_MEMORY) {
             (how, text) = (signature.to_owned(), String::new());
         }
         text = format!("{text}{}{explanation}", if text.is_empty() { "" } else { "\n" });
     }
     let output: Vec<&String> =
-        output.iter().filter(|line| !line.trim().is_empty() && last_words(line).is_none()).collect();
+        output.iter().filter(|line| !line.trim().is_empty() && parse_exit_message(line).is_none()).collect();
     if !output.is_empty() {
         text += "\nits last output:";
         for line in output {
@@ -76,8 +76,8 @@ pub fn failure(death: Death, output: &[String]) -> Failure {
     Failure::new(format!("{PREFIX}{how}"), 0, text)
 }
 
-/// What a run said about the end of its process: the signature and the explanation.
-fn last_words(line: &str) -> Option<(&str, &str)> {
+/// Parses the signature and the explanation that a run prints before it ends its process.
+fn parse_exit_message(line: &str) -> Option<(&str, &str)> {
     line.strip_prefix(LAST_WORDS)?.split_once("] ")
 }
 

@@ -14,8 +14,8 @@ use super::remains::write_remains;
 use super::task::{self, Task};
 use super::{Run, RunResult, Runner};
 
-/// How many lines of a trace are kept: what differs later than that stays without a name.
-const MOST_LINES: usize = 1_000_000;
+/// The limit on stored trace lines. A later difference cannot be located.
+const MAX_LINES: usize = 1_000_000;
 
 /// Makes runs of these tasks.
 pub struct InProcess<'a> {
@@ -29,7 +29,7 @@ impl<'a> InProcess<'a> {
         InProcess { tasks, kept: Vec::new() }
     }
 
-    /// Repeats a run that ends or stops this process, and writes to a folder what happens until then.
+    /// Repeats a run that ends or hangs this process, and writes its partial trace to a folder.
     ///
     /// # Errors
     ///
@@ -50,7 +50,7 @@ impl Runner for InProcess<'_> {
         let kept = lines.clone();
         let sink = move |record: Record| {
             let mut lines = kept.lock().unwrap_or_else(PoisonError::into_inner);
-            if lines.len() < MOST_LINES {
+            if lines.len() < MAX_LINES {
                 lines.push(line(&record));
             }
         };

@@ -12,7 +12,8 @@
 //! - Open operations are in a list of their own and are tried after completed operations, because they need not be placed.
 //! - An open operation is not placed if it changes nothing, or if its effect is lost before any operation can see it
 //!   ([`Object::matters`]): the rest of the linearization is possible without it.
-//! - Of equal operations only the one that must come first is tried ([`Twins`]): whatever the others lead to, that leads to, too.
+//! - Among equal operations, only the operation that must come first is tried ([`Symmetry`]): the other choices are
+//!   symmetric.
 //! - A read, or another operation that changes nothing, is placed where it fits before anything else is tried, and for good: in any
 //!   linearization that has it later, it can move here.
 //!
@@ -27,8 +28,8 @@
 //! constraint satisfaction problem", 1993). This is sound: the operations on the keys of the conflict, taken from a
 //! linearization of all operations, would be a linearization of the conflict.
 //!
-//! Open operations may lead back to a configuration that is still on the stack. Such a *circle* is in no conflict of that
-//! configuration, because the shortest continuation has no circles. The configurations visited on the circle are known to have
+//! Open operations may lead back to a configuration that is still on the stack. Such a *cycle* is in no conflict of that
+//! configuration, because the shortest continuation has no cycles. The configurations visited on the cycle are known to have
 //! no continuation only if that configuration turns out to have none.
 //!
 //! The search uses a loop with a stack of frames instead of recursion, because histories are longer than call stacks.
@@ -41,26 +42,26 @@ use super::partition::KeySet;
 use super::states::{StateId, States};
 use super::timeline::Timeline;
 
-/// After so many steps more than a search without dead ends takes, it is long, and asks whether there is any linearization.
-const HOPEFUL: u64 = if cfg!(test) { 3 } else { 100 };
+/// A search is long when it exceeds two steps per operation by this number. It then calls [`Object::is_impossible`].
+const LONG_SEARCH_STEPS: u64 = if cfg!(test) { 3 } else { 100 };
 
-/// How many open operations before one are compared with it.
-const TWINS: usize = 256;
+/// The number of earlier operations that are searched for an equal operation.
+const SYMMETRY_WINDOW: usize = 256;
 
 /// The work of the search's memory, in words compared, that takes as long as a step.
-const WORK: u64 = 512;
+const WORDS_PER_STEP: u64 = 512;
 
-/// How many words the states may have that are kept.
-const ROOM: u64 = 1 << 21;
+/// The capacity of the state cache, in words.
+const CACHE_WORDS: u64 = 1 << 21;
 
 /// How many operations are looked at in the time that a step takes.
-const LOOKS: u64 = 128;
+const NODES_PER_STEP: u64 = 128;
 
 /// The conclusion of a search.
 pub(super) enum Conclusion {
     /// There is a linearization.
     Linearizable,
-    /// There is none.
+    /// There is no linearization.
     Illegal(DeadEnd),
     /// The budget ended first.
     Exhausted(DeadEnd),
@@ -68,7 +69,7 @@ pub(super) enum Conclusion {
 
 /// How far a search without result got.
 pub(super) struct DeadEnd {
-    /// The latest completion time (ns) that it could not get past: all that completed before it was placed.
+    /// The latest completion time (ns) that the search reached. All operations that completed earlier were placed.
     pub stuck_at: u64,
     /// The first of the sequences it tried that place the most completed operations: numbers of entries.
     pub longest: Vec<u32>,
@@ -78,179 +79,257 @@ pub(super) struct DeadEnd {
 
 /// An operation placed.
 struct Frame {
-    /// Its number.
+    /// The number of the operation.
     number: u32,
-    /// The state it was placed in.
+    /// The state before the operation.
     from: StateId,
-    /// It has no rivals: taking it back means taking back the one before as well.
-    for_good: bool,
-    /// The configuration that it led to.
+    /// The choice has no alternatives, so backtracking continues past this frame.
+    is_forced: bool,
+    /// The configuration after the operation.
     to: u32,
-    /// The conflict of what was tried from where it was placed, before it.
+    /// The conflict of the alternatives that were tried before this operation.
     conflict: KeySet,
-    /// How far down the stack circles lead from what was tried before it.
-    circles_to: usize,
+    /// The lowest stack index that a cycle from those alternatives reaches.
+    cycles_to: usize,
 }
 
-/// What is to be searched.
+/// The input of a search.
 pub(super) struct Task<'a, M: Model> {
     /// The keys of the part.
     pub keys: &'a [M::Key],
-    /// Its operations, as [`cut`](super::cut::cut) orders them.
+    /// The operations of the part, in the order of [`cut`](super::cut::cut).
     pub entries: &'a [Entry<'a, M>],
     /// How many steps may be taken.
     pub budget: u64,
 }
 
-/// Searches for a linearization of operations that do what `object` says; gives the steps taken as well.
+/// Searches for a linearization with the transitions of `object`. Also returns the number of steps taken.
 pub(super) fn search<M: Model, O: Object>(part: &Task<'_, M>, object: &O) -> (u64, Conclusion) {
-    let &Task { keys, entries, budget } = part;
-    let completed = entries.iter().filter(|entry| entry.at.is_some()).count();
-    let has_wide = keys.len() > 1 && entries.iter().any(|entry| entry.keys.is_wide());
-    // In short searches tests see to it that states are forgotten.
-    let mut states = States::new(object.init(), if cfg!(test) && entries.len() < 10 { 0 } else { ROOM });
-    let mut visited = Visited::new();
-    // Of each configuration; none while the search is behind it.
-    let mut conflicts: Vec<Option<KeySet>> = Vec::new();
-    let mut timeline = Timeline::new(entries, completed);
-    let twins = Twins::new(entries, object, completed);
+    let mut search = Search::new(part, object);
+    let conclusion = search.run();
+    (search.steps, conclusion)
+}
 
-    let mut state: StateId = 0;
-    let mut placed = BitSet::new(entries.len(), completed);
-    let mut stack: Vec<Frame> = Vec::new();
-    let mut placed_completed = 0;
-    // Of what was tried from where the search stands.
-    let mut conflict = KeySet::default();
-    // The lowest place in the stack that a circle from there leads to.
-    let mut circles_to = usize::MAX;
+/// The state of a depth-first search.
+struct Search<'a, M: Model, O: Object> {
+    task: &'a Task<'a, M>,
+    object: &'a O,
+    /// The number of completed operations, all of which must be placed.
+    completed: usize,
+    has_multi_key: bool,
+    states: States<O::State>,
+    visited: Visited,
+    /// The conflict of each configuration; `None` while the configuration is on the stack.
+    conflicts: Vec<Option<KeySet>>,
+    timeline: Timeline,
+    symmetry: Symmetry,
 
-    let mut steps = 0;
-    let hopeless = 2 * entries.len() as u64 + HOPEFUL;
-    // Tests have few operations, so their limit is low.
-    let long = if cfg!(test) { 3 } else { hopeless };
-    let mut stuck_at = 0;
-    let mut longest = Vec::new();
-    let mut longest_completed = 0;
+    state: StateId,
+    placed: BitSet,
+    placed_completed: usize,
+    stack: Vec<Frame>,
+    /// The conflict of the alternatives that have failed in the current configuration.
+    conflict: KeySet,
+    /// The lowest stack index that a cycle from those alternatives reaches.
+    cycles_to: usize,
 
-    let mut cursor = timeline.first_of(object, &mut states, state);
-    while placed_completed < completed {
-        let mut is_decided = false;
-        if let Some(number) = timeline.candidate(cursor) {
-            if steps.max(visited.work().max(states.work()) / WORK).max(timeline.looked_at() / LOOKS) >= budget {
-                let conflict = KeySet::ALL;
-                return (steps, Conclusion::Exhausted(DeadEnd { stuck_at, longest, conflict }));
-            }
-            if twins.stand_in(number, entries, &placed, timeline.first_completion()) {
-                cursor = timeline.after(cursor);
-                continue;
-            }
-            steps += 1;
-            if steps == hopeless && object.is_impossible() {
-                return (steps, Conclusion::Illegal(DeadEnd { stuck_at, longest, conflict: KeySet::ALL }));
-            }
-            let entry = &entries[number as usize];
-            let to = states.step(state, number, object);
-            let Some(to) = to.filter(|&to| entry.at.is_some() || to != state) else {
-                cursor = timeline.after(cursor);
-                continue;
-            };
-            let is_vain = |(before, after): (&O::State, &O::State)| {
-                timeline.hides_a_read(number, entries, object, after, steps > long)
-                    || entry.at.is_none() && !timeline.matters(number, entries, object, before, after)
-            };
-            if to != state && is_vain(states.both(state, to, object)) {
-                cursor = timeline.after(cursor);
-                continue;
-            }
-            if entry.at.is_none() && timeline.completed_twin(number, object, &mut states, state, to) {
-                cursor = timeline.after(cursor);
-                continue;
-            }
-            let for_good = object.keeps(number as usize);
-            placed.toggle(number);
-            let may_follow =
-                |(before, after): (&O::State, &O::State)| object.may_follow(before, number as usize, after, &placed);
-            if to != state && !may_follow(states.both(state, to, object)) {
-                placed.toggle(number);
-                cursor = timeline.after(cursor);
-                continue;
-            }
-            let known = match visited.insert(&placed, to) {
-                Ok(new) => {
-                    conflicts.push(None);
-                    stack.push(Frame { number, from: state, for_good, to: new, conflict, circles_to });
-                    conflict = KeySet::default();
-                    circles_to = usize::MAX;
-                    timeline.lift(number);
-                    placed_completed += usize::from(entry.at.is_some());
-                    state = to;
-                    cursor = timeline.first_of(object, &mut states, state);
-                    continue;
-                }
-                Err(known) => known,
-            };
-            placed.toggle(number);
-            match conflicts[known as usize] {
-                Some(known) => is_decided = learn(&mut conflict, known, entry, for_good),
+    steps: u64,
+    stuck_at: u64,
+    longest: Vec<u32>,
+    longest_completed: usize,
+}
+
+/// The result of trying a candidate.
+enum Attempt {
+    Placed,
+    /// The next candidate must be tried.
+    Rejected,
+    /// The current configuration is a dead end for all candidates, and its conflict is complete.
+    Refuted,
+}
+
+impl<'a, M: Model, O: Object> Search<'a, M, O> {
+    fn new(task: &'a Task<'a, M>, object: &'a O) -> Self {
+        let entries = task.entries;
+        let completed = entries.iter().filter(|entry| entry.at.is_some()).count();
+        Search {
+            task,
+            object,
+            completed,
+            has_multi_key: task.keys.len() > 1 && entries.iter().any(|entry| entry.keys.is_multi_key()),
+            // Tests force eviction in short searches.
+            states: States::new(object.init(), if cfg!(test) && entries.len() < 10 { 0 } else { CACHE_WORDS }),
+            visited: Visited::new(),
+            conflicts: Vec::new(),
+            timeline: Timeline::new(entries, completed),
+            symmetry: Symmetry::new(entries, object, completed),
+            state: 0,
+            placed: BitSet::new(entries.len(), completed),
+            placed_completed: 0,
+            stack: Vec::new(),
+            conflict: KeySet::default(),
+            cycles_to: usize::MAX,
+            steps: 0,
+            stuck_at: 0,
+            longest: Vec::new(),
+            longest_completed: 0,
+        }
+    }
+
+    fn run(&mut self) -> Conclusion {
+        let mut cursor = self.timeline.first_of(self.object, &mut self.states, self.state);
+        while self.placed_completed < self.completed {
+            let attempt = match self.timeline.candidate(cursor) {
                 None => {
-                    let place = stack.iter().rposition(|frame| frame.to == known).expect("the search is behind it");
-                    circles_to = circles_to.min(place);
+                    self.complete_conflict();
+                    Attempt::Refuted
                 }
-            }
-            if !is_decided {
-                cursor = timeline.after(cursor);
-                continue;
-            }
-        }
-
-        // Nothing fits: the way here is a dead end.
-        stuck_at = stuck_at.max(timeline.first_completion());
-        if placed_completed > longest_completed {
-            longest_completed = placed_completed;
-            longest = stack.iter().map(|frame| frame.number).collect();
-        }
-        if keys.len() <= 1 {
-            conflict = KeySet::ALL;
-        } else if !is_decided {
-            conflict = conflict.with(timeline.conflict(entries, object, &mut states, state, conflict, has_wide));
-        }
-        loop {
-            let Some(frame) = stack.pop() else {
-                return (steps, Conclusion::Illegal(DeadEnd { stuck_at, longest, conflict }));
+                Some(_) if self.cost() >= self.task.budget => return Conclusion::Exhausted(self.dead_end(KeySet::ALL)),
+                Some(number) if self.is_redundant(number) => Attempt::Rejected,
+                Some(number) => {
+                    self.steps += 1;
+                    if self.steps == self.long_search_steps() && self.object.is_impossible() {
+                        return Conclusion::Illegal(self.dead_end(KeySet::ALL));
+                    }
+                    self.successor(number).map_or(Attempt::Rejected, |to| self.place(number, to))
+                }
             };
-            let entry = &entries[frame.number as usize];
-            timeline.unlift(frame.number);
-            placed.toggle(frame.number);
-            placed_completed -= usize::from(entry.at.is_some());
-            state = frame.from;
-            // Its circles end here, unless they lead further down: then nothing is certain yet.
-            let is_certain = circles_to >= stack.len();
-            conflicts[frame.to as usize] = Some(if is_certain { conflict } else { KeySet::ALL });
-            circles_to = frame.circles_to.min(if is_certain { usize::MAX } else { circles_to });
-            let known = std::mem::replace(&mut conflict, frame.conflict);
-            if !learn(&mut conflict, known, entry, frame.for_good) {
-                cursor = timeline.after(frame.number);
-                break;
+            cursor = match attempt {
+                Attempt::Placed => self.timeline.first_of(self.object, &mut self.states, self.state),
+                Attempt::Rejected => self.timeline.after(cursor),
+                Attempt::Refuted => match self.backjump() {
+                    Some(number) => self.timeline.after(number),
+                    None => return Conclusion::Illegal(self.dead_end(self.conflict)),
+                },
+            };
+        }
+        Conclusion::Linearizable
+    }
+
+    /// The used part of the budget, in steps.
+    fn cost(&self) -> u64 {
+        let memory = self.visited.work().max(self.states.work()) / WORDS_PER_STEP;
+        self.steps.max(memory).max(self.timeline.nodes_visited() / NODES_PER_STEP)
+    }
+
+    fn long_search_steps(&self) -> u64 {
+        2 * self.task.entries.len() as u64 + LONG_SEARCH_STEPS
+    }
+
+    fn is_redundant(&self, number: u32) -> bool {
+        self.symmetry.is_redundant(number, self.task.entries, &self.placed, self.timeline.first_completion())
+    }
+
+    fn dead_end(&mut self, conflict: KeySet) -> DeadEnd {
+        DeadEnd { stuck_at: self.stuck_at, longest: std::mem::take(&mut self.longest), conflict }
+    }
+
+    /// The state after operation `number`, unless the model rejects the operation or lookahead prunes it.
+    fn successor(&mut self, number: u32) -> Option<StateId> {
+        let (entries, object, from) = (self.task.entries, self.object, self.state);
+        let is_open = entries[number as usize].at.is_none();
+        let to = self.states.step(from, number, object)?;
+        if to == from {
+            return (!is_open).then_some(to);
+        }
+        // Tests have few operations, so their limit is low.
+        let is_long = self.steps > if cfg!(test) { 3 } else { self.long_search_steps() };
+        let (before, after) = self.states.both(from, to, object);
+        let is_pruned = self.timeline.rules_out_a_read(number, entries, object, after, is_long)
+            || is_open
+                && (!self.timeline.matters(number, entries, object, before, after)
+                    || self.timeline.completed_twin(number, object, &mut self.states, from, to));
+        (!is_pruned).then_some(to)
+    }
+
+    /// Places operation `number`, unless it violates a required order or leads to a visited configuration.
+    fn place(&mut self, number: u32, to: StateId) -> Attempt {
+        let (entry, from) = (&self.task.entries[number as usize], self.state);
+        let is_forced = self.object.keeps(number as usize);
+        self.placed.toggle(number);
+        if to != from {
+            let (before, after) = self.states.both(from, to, self.object);
+            if !self.object.may_follow(before, number as usize, after, &self.placed) {
+                self.placed.toggle(number);
+                return Attempt::Rejected;
+            }
+        }
+        match self.visited.insert(&self.placed, to) {
+            Ok(new) => {
+                let conflict = std::mem::take(&mut self.conflict);
+                let cycles_to = std::mem::replace(&mut self.cycles_to, usize::MAX);
+                self.conflicts.push(None);
+                self.stack.push(Frame { number, from, is_forced, to: new, conflict, cycles_to });
+                self.timeline.lift(number);
+                self.placed_completed += usize::from(entry.at.is_some());
+                self.state = to;
+                Attempt::Placed
+            }
+            Err(known) => {
+                self.placed.toggle(number);
+                let Some(conflict) = self.conflicts[known as usize] else {
+                    let index = self.stack.iter().rposition(|frame| frame.to == known);
+                    self.cycles_to = self.cycles_to.min(index.expect("the configuration is on the stack"));
+                    return Attempt::Rejected;
+                };
+                if learn(&mut self.conflict, conflict, entry, is_forced) { Attempt::Refuted } else { Attempt::Rejected }
             }
         }
     }
-    (steps, Conclusion::Linearizable)
+
+    /// Adds the keys that ruled out the candidates, after all candidates have failed.
+    fn complete_conflict(&mut self) {
+        if self.task.keys.len() > 1 {
+            let Search { task, object, state, conflict, has_multi_key, .. } = *self;
+            let keys = self.timeline.conflict(task.entries, object, &mut self.states, state, conflict, has_multi_key);
+            self.conflict = conflict.with(keys);
+        }
+    }
+
+    /// Records a dead end, and takes back operations until one has alternatives that may resolve the conflict.
+    /// Returns that operation.
+    fn backjump(&mut self) -> Option<u32> {
+        self.stuck_at = self.stuck_at.max(self.timeline.first_completion());
+        if self.placed_completed > self.longest_completed {
+            self.longest_completed = self.placed_completed;
+            self.longest = self.stack.iter().map(|frame| frame.number).collect();
+        }
+        if self.task.keys.len() <= 1 {
+            self.conflict = KeySet::ALL;
+        }
+        loop {
+            let frame = self.stack.pop()?;
+            let entry = &self.task.entries[frame.number as usize];
+            self.timeline.unlift(frame.number);
+            self.placed.toggle(frame.number);
+            self.placed_completed -= usize::from(entry.at.is_some());
+            self.state = frame.from;
+            // The conflict is not certain while a cycle leads further down the stack.
+            let is_certain = self.cycles_to >= self.stack.len();
+            self.conflicts[frame.to as usize] = Some(if is_certain { self.conflict } else { KeySet::ALL });
+            self.cycles_to = frame.cycles_to.min(if is_certain { usize::MAX } else { self.cycles_to });
+            let known = std::mem::replace(&mut self.conflict, frame.conflict);
+            if !learn(&mut self.conflict, known, entry, frame.is_forced) {
+                return Some(frame.number);
+            }
+        }
+    }
 }
 
-/// Equal operations, of which one stands in for another.
+/// Symmetry reduction over equal operations.
 ///
-/// Of two that could both come next, the one that must come first goes first: in a linearization where the other one does, they can
-/// change places.
-struct Twins {
-    /// For each operation an equal one: for an open one the last one invoked before it, for a completed one the last one that
-    /// completed before it.
+/// If two equal operations can both come next, only the more urgent is tried. A linearization with the other order
+/// stays valid when the two are swapped.
+struct Symmetry {
+    /// The preceding equal operation of each operation: by invocation for open operations, by completion for the
+    /// others.
     before: Vec<Option<u32>>,
 }
 
-impl Twins {
+impl Symmetry {
     fn new<M: Model>(entries: &[Entry<'_, M>], object: &impl Object, completed: usize) -> Self {
         let open = |number: usize| {
-            let earlier = completed.max(number.saturating_sub(TWINS))..number;
+            let earlier = completed.max(number.saturating_sub(SYMMETRY_WINDOW))..number;
             earlier.rev().find(|&earlier| object.are_equal(earlier, number)).map(|twin| twin as u32)
         };
         let mut before = vec![None; completed];
@@ -259,16 +338,19 @@ impl Twins {
         order.sort_by_key(|&number| entries[number].at);
         for (place, &number) in order.iter().enumerate() {
             let entry = &entries[number];
-            let overlapping =
-                order[..place].iter().rev().take(TWINS).take_while(|&&other| entries[other].at >= Some(entry.invoked));
+            let overlapping = order[..place]
+                .iter()
+                .rev()
+                .take(SYMMETRY_WINDOW)
+                .take_while(|&&other| entries[other].at >= Some(entry.invoked));
             let twin = overlapping.copied().find(|&other| object.are_equal(other, number));
             before[number] = twin.map(|twin| twin as u32);
         }
-        Twins { before }
+        Symmetry { before }
     }
 
-    /// Whether an equal operation goes before this one.
-    fn stand_in<M: Model>(
+    /// Whether an equal operation must be tried in place of operation `number`.
+    fn is_redundant<M: Model>(
         &self,
         number: u32,
         entries: &[Entry<'_, M>],
@@ -290,9 +372,10 @@ impl Twins {
     }
 }
 
-/// Adds what came of placing an operation to the conflict of where it was placed: `true` if that is a dead end by this alone.
-fn learn<M: Model>(conflict: &mut KeySet, known: KeySet, entry: &Entry<'_, M>, for_good: bool) -> bool {
-    let is_decided = for_good || !known.meets(entry.keys);
+/// Adds the conflict of a failed alternative to `conflict`. Returns `true` if the remaining alternatives need not be
+/// tried.
+fn learn<M: Model>(conflict: &mut KeySet, known: KeySet, entry: &Entry<'_, M>, is_forced: bool) -> bool {
+    let is_decided = is_forced || !known.intersects(entry.keys);
     *conflict = if is_decided { known } else { conflict.with(known).with(entry.keys) };
     is_decided
 }

@@ -1,4 +1,4 @@
-//! What is still to be placed, and what that says of the next step.
+//! The unplaced operations in order of time, and the lookahead over them.
 
 use std::cell::Cell;
 
@@ -14,8 +14,8 @@ const LOOK_AHEAD: usize = 512;
 /// The number of invocations and completions that a long search inspects to find more such reads.
 const LONG_LOOK_AHEAD: usize = 64;
 
-/// How many nodes are looked at in the time that it takes to see whether an operation fits a state.
-const TRY: u64 = 8;
+/// The cost of trying an operation in a state, in visited list nodes.
+const STEP_COST: u64 = 8;
 
 /// The invocations and completions of the operations not yet placed, in order of time.
 ///
@@ -31,8 +31,8 @@ pub(super) struct Timeline {
     completed: u32,
     /// All operations.
     operations: u32,
-    /// How many nodes were looked at to see what a step would lead to.
-    looked_at: Cell<u64>,
+    /// The number of list nodes that lookahead has visited.
+    nodes_visited: Cell<u64>,
 }
 
 impl Timeline {
@@ -48,7 +48,7 @@ impl Timeline {
             time,
             completed: completed as u32,
             operations,
-            looked_at: Cell::new(0),
+            nodes_visited: Cell::new(0),
         };
         let mut order: Vec<u32> = (0..timeline.completed).chain(operations..operations + timeline.completed).collect();
         // Invocations first where times are equal: such operations are concurrent.
@@ -69,8 +69,8 @@ impl Timeline {
     }
 
     /// The work of looking ahead so far, in nodes looked at.
-    pub fn looked_at(&self) -> u64 {
-        self.looked_at.get()
+    pub fn nodes_visited(&self) -> u64 {
+        self.nodes_visited.get()
     }
 
     fn completed_head(&self) -> u32 {
@@ -95,7 +95,7 @@ impl Timeline {
         let mut cursor = self.first();
         while let Some(number) = self.candidate(cursor).filter(|&number| number < self.completed) {
             if object.keeps(number as usize) {
-                self.looked_at.set(self.looked_at.get() + TRY);
+                self.nodes_visited.set(self.nodes_visited.get() + STEP_COST);
                 if states.step(state, number, object).is_some() {
                     return cursor;
                 }
@@ -141,9 +141,9 @@ impl Timeline {
         node
     }
 
-    /// Whether the next operation to complete that [tells](Object::tells) of the state and that `placed` concerns could not return
-    /// what it did any more, if that led to `state`; or, in a long search, one of those soon after it.
-    pub fn hides_a_read<M: Model, O: Object>(
+    /// Whether placing `placed`, which leads to `state`, makes the result of the next relevant [read](Object::tells)
+    /// impossible. A long search also tests some later reads.
+    pub fn rules_out_a_read<M: Model, O: Object>(
         &self,
         placed: u32,
         entries: &[Entry<'_, M>],
@@ -155,14 +155,15 @@ impl Timeline {
         let is_hidden = |node: u32| {
             let number = node - self.operations;
             let others = self.until(self.time[node as usize]).filter(|&other| other != placed && other != number);
-            let others = others.map(|other| other as usize).filter(|&other| entries[other].keys.meets(by.keys));
+            let others = others.map(|other| other as usize).filter(|&other| entries[other].keys.intersects(by.keys));
             !object.may_return(state, placed as usize, number as usize, others)
         };
-        let telling = |look_ahead| self.coming(placed, entries, object, move |read| object.tells(read), look_ahead);
+        let telling =
+            |look_ahead| self.next_completions(placed, entries, object, move |read| object.tells(read), look_ahead);
         telling(LOOK_AHEAD).next().is_some_and(is_hidden) || is_long && telling(LONG_LOOK_AHEAD).skip(1).any(is_hidden)
     }
 
-    /// Whether it matters that `placed`, which is open, leads from one state to another.
+    /// Whether the state change by the open operation `placed` can affect a later operation.
     pub fn matters<M: Model, O: Object>(
         &self,
         placed: u32,
@@ -172,14 +173,15 @@ impl Timeline {
         after: &O::State,
     ) -> bool {
         let by = &entries[placed as usize];
-        let until = match self.coming(placed, entries, object, |read| object.is_read(read), LOOK_AHEAD).next() {
+        let until = match self.next_completions(placed, entries, object, |read| object.is_read(read), LOOK_AHEAD).next()
+        {
             Some(read) => self.time[read as usize],
-            // There is none, or it is too far away to tell.
+            // No read follows within the lookahead.
             None if self.chain(self.completed_head()).nth(LOOK_AHEAD).is_none() => u64::MAX,
             None => return true,
         };
         let others = self.until(until).filter(|&other| other != placed);
-        let others = others.map(|other| other as usize).filter(|&other| entries[other].keys.meets(by.keys));
+        let others = others.map(|other| other as usize).filter(|&other| entries[other].keys.intersects(by.keys));
         object.matters(before, placed as usize, after, others)
     }
 
@@ -204,8 +206,8 @@ impl Timeline {
         false
     }
 
-    /// The completions of the next such operations to complete that `by` concerns, as far as so many nodes ahead.
-    fn coming<'a, M: Model>(
+    /// The completions of the next matching operations that `by` concerns, within a bounded lookahead.
+    fn next_completions<'a, M: Model>(
         &'a self,
         by: u32,
         entries: &'a [Entry<'_, M>],
@@ -215,7 +217,10 @@ impl Timeline {
     ) -> impl Iterator<Item = u32> {
         let by = by as usize;
         let is_next = move |other: usize| {
-            other != by && is_such(other) && entries[other].keys.meets(entries[by].keys) && object.concerns(by, other)
+            other != by
+                && is_such(other)
+                && entries[other].keys.intersects(entries[by].keys)
+                && object.concerns(by, other)
         };
         let is_concerned = move |node: &u32| !self.is_invocation(*node) && is_next((*node - self.operations) as usize);
         self.chain(self.completed_head()).take(look_ahead).filter(is_concerned)
@@ -227,8 +232,8 @@ impl Timeline {
         until(self.completed_head()).chain(until(self.open_head())).filter(|&node| self.is_invocation(node))
     }
 
-    /// The conflict of a dead end where nothing fits `state`: the keys of the operation that must come next, and of what else
-    /// could have come before it. `conflict` is that of the operations that were tried and led no further.
+    /// The conflict of a dead end in `state`: the keys of the operation that must come next, and of its possible
+    /// predecessors. `conflict` comes from the failed alternatives.
     pub fn conflict<M: Model, O: Object>(
         &self,
         entries: &[Entry<'_, M>],
@@ -236,35 +241,35 @@ impl Timeline {
         states: &mut States<O::State>,
         state: StateId,
         mut conflict: KeySet,
-        has_wide: bool,
+        has_multi_key: bool,
     ) -> KeySet {
         let next = &entries[(self.first_completion_node() - self.operations) as usize];
-        if !next.keys.is_wide() {
+        if !next.keys.is_multi_key() {
             conflict = conflict.with(next.keys);
         }
-        // An operation on one key was kept out by that key. One on several may be by any of them, so it adds what is needed to
-        // keep it out where it has to do with the conflict; and that may bring the next one in.
+        // A single-key operation was ruled out by its key. A multi-key operation that touches the conflict adds the
+        // keys that rule it out. Those keys may touch further operations, so the loop runs to a fixed point.
         let mut before = None;
-        while has_wide && before != Some(conflict) {
+        while has_multi_key && before != Some(conflict) {
             before = Some(conflict);
             let mut cursor = self.first();
             while let Some(number) = self.candidate(cursor) {
                 let entry = &entries[number as usize];
                 let is_next = entry.index == next.index;
-                if entry.keys.is_wide() && (is_next || entry.keys.meets(conflict)) {
+                if entry.keys.is_multi_key() && (is_next || entry.keys.intersects(conflict)) {
                     let is_read = object.is_read(number as usize);
                     let refused_by = match (is_read, entry.ret) {
                         (true, Some(_)) if states.step(state, number, object).is_none() => {
                             object.refused_by(states.get(state, object), number as usize).and(entry.keys)
                         }
-                        // What it led to is in the conflict already.
+                        // The conflict already includes the result of this alternative.
                         (true, _) => conflict,
                         _ => entry.keys,
                     };
                     conflict = match () {
                         () if refused_by == KeySet::default() => conflict.with(entry.keys),
                         () if !is_read => conflict.with(refused_by),
-                        () if refused_by.meets(conflict) => conflict,
+                        () if refused_by.intersects(conflict) => conflict,
                         () => conflict.with(refused_by.first()),
                     };
                 }
@@ -274,11 +279,11 @@ impl Timeline {
         conflict
     }
 
-    /// What is linked behind a list's head, in order.
+    /// The nodes of the list with this head, in order.
     fn chain(&self, head: u32) -> impl Iterator<Item = u32> + Clone + '_ {
         let first = self.next[head as usize];
         let next = |&node: &u32| {
-            self.looked_at.set(self.looked_at.get() + 1);
+            self.nodes_visited.set(self.nodes_visited.get() + 1);
             Some(self.next[node as usize])
         };
         std::iter::successors(Some(first), next).take_while(move |&node| node != head)
@@ -292,7 +297,7 @@ impl Timeline {
         }
     }
 
-    /// Puts operation `number` back; the last one taken out goes first.
+    /// Links operation `number` again. Calls must come in the reverse order of `lift`.
     pub fn unlift(&mut self, number: u32) {
         if number < self.completed {
             self.relink(self.operations + number);

@@ -15,12 +15,12 @@ use super::*;
 
 const KEYS: std::ops::Range<Key> = 1..3;
 
-/// What a store does about isolation.
+/// The isolation mechanism of a store.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Store {
     /// Nothing: each access sees and changes the only state.
     Shared,
-    /// Reads come from a snapshot, writes are applied at the end; nobody looks for conflicts.
+    /// Reads come from a snapshot, and writes are applied at the end without conflict detection.
     Snapshots,
     /// Reads come from the state, writes are applied at the end.
     Deferred,
@@ -28,11 +28,11 @@ enum Store {
 
 type Lists = BTreeMap<Key, Vec<Value>>;
 
-/// What a transaction is to do, how it ends, and its process.
+/// The accesses, the outcome and the process of a transaction.
 type Plan = (Vec<(u8, Key)>, u8, u32);
 
 /// A transaction that is being made.
-struct Maker {
+struct Pending {
     plan: Vec<(u8, Key)>,
     status: u8,
     process: u32,
@@ -49,9 +49,9 @@ fn is_register(registers: bool, access: u8) -> bool {
 /// A history of transactions whose accesses are interleaved as `turns` says.
 fn history(store: Store, registers: bool, plans: Vec<Plan>, turns: Vec<usize>) -> Vec<Transaction> {
     let mut state: Lists = KEYS.map(|key| (key, Vec::new())).collect();
-    let mut makers: Vec<Maker> = plans
+    let mut pending: Vec<Pending> = plans
         .into_iter()
-        .map(|(plan, status, process)| Maker {
+        .map(|(plan, status, process)| Pending {
             plan,
             status,
             process,
@@ -63,34 +63,34 @@ fn history(store: Store, registers: bool, plans: Vec<Plan>, turns: Vec<usize>) -
         .collect();
     let mut value = 0;
     for (now, turn) in (1..).zip(turns.into_iter().chain(0..).take(200)) {
-        let open: Vec<usize> = (0..makers.len()).filter(|i| makers[*i].times.1 == 0).collect();
+        let open: Vec<usize> = (0..pending.len()).filter(|i| pending[*i].times.1 == 0).collect();
         let Some(&at) = open.get(turn % open.len().max(1)) else { break };
         // A process executes one transaction after another.
-        let at = open.iter().copied().find(|i| makers[*i].process == makers[at].process).unwrap_or(at);
-        let maker = &mut makers[at];
-        if maker.times.0 == 0 {
-            maker.times.0 = now * 10;
-            maker.snapshot = (store == Store::Snapshots).then(|| state.clone());
+        let at = open.iter().copied().find(|i| pending[*i].process == pending[at].process).unwrap_or(at);
+        let txn = &mut pending[at];
+        if txn.times.0 == 0 {
+            txn.times.0 = now * 10;
+            txn.snapshot = (store == Store::Snapshots).then(|| state.clone());
         }
-        if maker.made.len() == maker.plan.len() {
-            maker.times.1 = now * 10 + 5;
-            if store != Store::Shared && maker.status != 1 {
-                maker.own.iter().for_each(|(key, value)| state.get_mut(key).unwrap().push(*value));
+        if txn.made.len() == txn.plan.len() {
+            txn.times.1 = now * 10 + 5;
+            if store != Store::Shared && txn.status != 1 {
+                txn.own.iter().for_each(|(key, value)| state.get_mut(key).unwrap().push(*value));
             }
             continue;
         }
-        let (access, key) = maker.plan[maker.made.len()];
+        let (access, key) = txn.plan[txn.made.len()];
         let seen = |key: Key| {
-            let mut list = maker.snapshot.as_ref().unwrap_or(&state)[&key].clone();
+            let mut list = txn.snapshot.as_ref().unwrap_or(&state)[&key].clone();
             if store != Store::Shared {
-                list.extend(maker.own.iter().filter(|(of, _)| *of == key).map(|(_, value)| value));
+                list.extend(txn.own.iter().filter(|(of, _)| *of == key).map(|(_, value)| value));
             }
             list
         };
         let made = match access {
             0 | 1 => {
                 value += 1;
-                maker.own.push((key, value));
+                txn.own.push((key, value));
                 if store == Store::Shared {
                     state.get_mut(&key).unwrap().push(value);
                 }
@@ -104,22 +104,27 @@ fn history(store: Store, registers: bool, plans: Vec<Plan>, turns: Vec<usize>) -
                 Access::Scan { from: KEYS.start, to: KEYS.end, found: Some(found.collect()) }
             }
         };
-        maker.made.push(made);
+        txn.made.push(made);
     }
+    finish(pending, &state, registers)
+}
+
+/// Gives the transactions their outcomes, and appends a read of the final state.
+fn finish(pending: Vec<Pending>, state: &Lists, registers: bool) -> Vec<Transaction> {
     let end = 10_000;
-    let mut history: Vec<Transaction> = makers
+    let mut history: Vec<Transaction> = pending
         .into_iter()
-        .map(|maker| {
-            let status = match maker.status {
+        .map(|txn| {
+            let status = match txn.status {
                 1 => Status::Aborted,
                 2 => Status::Unknown,
-                _ => Status::Committed { at: maker.times.1 },
+                _ => Status::Committed { at: txn.times.1 },
             };
-            let mut accesses = maker.made;
+            let mut accesses = txn.made;
             if !matches!(status, Status::Committed { .. }) {
                 accesses.iter_mut().for_each(forget);
             }
-            Transaction { process: maker.process, invoked: maker.times.0, accesses, status }
+            Transaction { process: txn.process, invoked: txn.times.0, accesses, status }
         })
         .collect();
     let last = KEYS.map(|key| match registers {
@@ -144,7 +149,7 @@ fn forget(access: &mut Access) {
     }
 }
 
-/// Whether a transaction returns what it read when it is executed in this state, and the state after it.
+/// Executes a transaction in `state`. Returns the next state if the reads match.
 fn execute(state: &Lists, transaction: &Transaction) -> Option<Lists> {
     let mut state = state.clone();
     for access in &transaction.accesses {
@@ -204,7 +209,7 @@ fn is_serializable(history: &[Transaction], order: Order) -> bool {
     choices(history).iter().any(|choice| extend(&Lists::new(), choice, order))
 }
 
-/// A start or a commit: some order of all of them explains the history.
+/// Whether some order of all starts and commits explains the history.
 fn is_snapshot_isolated(history: &[Transaction], order: Order) -> bool {
     struct Search<'a> {
         all: &'a [&'a Transaction],
@@ -253,25 +258,12 @@ fn is_snapshot_isolated(history: &[Transaction], order: Order) -> bool {
 /// The weaker levels, by Adya's phenomena. The last transaction has read the whole order of each key.
 fn shows_no_phenomenon(history: &[Transaction], level: Level) -> bool {
     let Some(Transaction { accesses, .. }) = history.last() else { return true };
-    let orders: Lists = accesses
-        .iter()
-        .filter_map(|access| match access {
-            Access::List { key, found: Some(found) } => Some((*key, found.clone())),
-            _ => None,
-        })
-        .collect();
+    let orders = final_lists(accesses);
     let writer = |key: Key, value: Value| {
         history.iter().position(|t| t.accesses.iter().any(|access| access.written() == Some((key, value))))
     };
-    let is_seen = |t: &Transaction| {
-        t.accesses.iter().filter_map(Access::written).any(|(key, value)| orders[&key].contains(&value))
-    };
-    let committed: Vec<bool> = history
-        .iter()
-        .map(|t| matches!(t.status, Status::Committed { .. }) || t.status == Status::Unknown && is_seen(t))
-        .collect();
+    let committed: Vec<bool> = history.iter().map(|t| is_committed(t, &orders)).collect();
     let n = history.len();
-    // Dependencies, and whether each is an anti-dependency on a key that a scan did not find.
     let mut depends = vec![vec![false; n]; n];
     let add = |depends: &mut Vec<Vec<bool>>, a: usize, b: usize| depends[a][b] |= a != b;
     for (key, order) in &orders {
@@ -291,21 +283,10 @@ fn shows_no_phenomenon(history: &[Transaction], level: Level) -> bool {
         let mut own: Lists = Lists::new();
         let mut observed: Vec<usize> = Vec::new();
         for access in &transaction.accesses {
-            let reads: Vec<(Key, Vec<Value>, bool)> = match access {
-                Access::Append { key, value } => {
-                    own.entry(*key).or_default().push(*value);
-                    vec![]
-                }
-                Access::List { key, found: Some(found) } => vec![(*key, found.clone(), false)],
-                Access::Scan { found: Some(found), .. } => KEYS
-                    .map(|key| {
-                        let list = found.iter().find(|(of, _)| *of == key).map(|(_, list)| list.clone());
-                        (key, list.clone().unwrap_or_default(), list.is_none())
-                    })
-                    .collect(),
-                _ => vec![],
-            };
-            for (key, list, is_missing) in reads {
+            if let Access::Append { key, value } = access {
+                own.entry(*key).or_default().push(*value);
+            }
+            for (key, list, is_missing) in reads(access) {
                 let fits = orders[&key].starts_with(&list) || level.isolation == Isolation::ReadUncommitted;
                 if !fits || !list.ends_with(own.get(&key).map_or(&[][..], |own| own)) {
                     return false;
@@ -340,6 +321,45 @@ fn shows_no_phenomenon(history: &[Transaction], level: Level) -> bool {
             }
         }
     }
+    is_acyclic(depends, history, &committed, level)
+}
+
+fn final_lists(accesses: &[Access]) -> Lists {
+    accesses
+        .iter()
+        .filter_map(|access| match access {
+            Access::List { key, found: Some(found) } => Some((*key, found.clone())),
+            _ => None,
+        })
+        .collect()
+}
+
+fn is_committed(transaction: &Transaction, orders: &Lists) -> bool {
+    let mut writes = transaction.accesses.iter().filter_map(Access::written);
+    match transaction.status {
+        Status::Committed { .. } => true,
+        Status::Unknown => writes.any(|(key, value)| orders[&key].contains(&value)),
+        Status::Aborted => false,
+    }
+}
+
+/// The lists that an access has read, each with whether a scan did not find its key.
+fn reads(access: &Access) -> Vec<(Key, Vec<Value>, bool)> {
+    match access {
+        Access::List { key, found: Some(found) } => vec![(*key, found.clone(), false)],
+        Access::Scan { found: Some(found), .. } => KEYS
+            .map(|key| {
+                let list = found.iter().find(|(of, _)| *of == key).map(|(_, list)| list.clone());
+                (key, list.clone().unwrap_or_default(), list.is_none())
+            })
+            .collect(),
+        _ => vec![],
+    }
+}
+
+/// Whether the dependencies, together with the order that `level` requires, have no cycle.
+fn is_acyclic(mut depends: Vec<Vec<bool>>, history: &[Transaction], committed: &[bool], level: Level) -> bool {
+    let n = history.len();
     for a in 0..n {
         for b in 0..n {
             if a != b && committed[a] && committed[b] && precedes(level.order, &history[a], &history[b]) {
@@ -374,7 +394,7 @@ fn histories(registers: bool, of: std::ops::Range<usize>) -> impl Strategy<Value
         .prop_map(move |(store, plans, turns)| history(store, registers, plans, turns))
 }
 
-/// Calls `judge` with so many histories, and returns how often each level was violated and how often not.
+/// Calls `judge` with `cases` histories, and returns how often each level was violated and satisfied.
 fn compare(cases: u32, histories: impl Strategy<Value = Vec<Transaction>>, is_exact: bool) {
     let config = Config { cases, failure_persistence: None, ..Config::default() };
     let rng = TestRng::from_seed(RngAlgorithm::ChaCha, &[7; 32]);

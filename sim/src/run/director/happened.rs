@@ -4,7 +4,7 @@ use super::agenda::Happened;
 use super::{Director, Rule};
 use crate::base::{Dose, NodeId, Stamp, Time};
 use crate::fault::{self, Fault};
-use crate::run::dose::counted_as;
+use crate::scenario::counters::counted_as;
 use crate::scenario::freeze::FrozenFault;
 use crate::world;
 

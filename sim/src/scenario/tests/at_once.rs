@@ -1,4 +1,4 @@
-//! All mistakes are shown at once, each once, in the order of the file, and nothing that only follows from them.
+//! All mistakes are reported together, in the order of the file, without duplicates or follow-up errors.
 
 use super::warnings::System;
 use super::{FULL, HEADER};
@@ -80,7 +80,7 @@ fn everything_is_said_at_once() {
     assert!(places.is_sorted());
 }
 
-/// One mistake, one error: nothing follows from it.
+/// A mistake causes no follow-up error.
 #[test]
 fn one_mistake_is_one_error() {
     let fault = |lines: &str| format!("{HEADER}[[fault]]\n{lines}\n");
@@ -110,6 +110,8 @@ fn one_mistake_is_one_error() {
             fault("name = \"x\"\nat = \"1s\"\ndo = 5\n[[fault]]\nafter = \"x\"\ndo = { pause = \"server\" }"),
             "expected a fault",
         ),
+        (format!("{HEADER}[[workload]]\nname = 5\n"), "expected a string"),
+        (fault("every = { draw = [\"1s\", \"2s\", \"3s\"] }\ndo = { crash = \"server\" }"), "expected an array of 2"),
         ("[sytem]\nname = \"primary_backup\"\n".to_owned(), "unknown key `sytem`"),
         ("[system]\nname = \"primary_backup\"\nservers = \"three\"\n[[fault]]\nat = \"1s\"\ndo = { crash = \"server-7\" }\n".to_owned(), "expected a whole number"),
         ("[system]\nname = \"primary_backup\"\nservers = { draw = [1] }\n[[fault]]\nat = \"1s\"\ndo = { crash = \"server-7\" }\n".to_owned(), "`draw` is not a range"),
@@ -124,7 +126,7 @@ fn one_mistake_is_one_error() {
     }
 }
 
-/// What one mistake hides is not what stands beside it.
+/// A mistake does not hide its neighbours.
 #[test]
 fn independent_mistakes_are_all_said() {
     let two = [

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::super::search::search;
 use super::super::{Hints, Keys, Model};
-use super::texts::{Act, Texts};
+use super::texts::{TextOp, Texts};
 use super::values::Values;
 use super::wrong_type;
 use crate::history::Op;
@@ -33,20 +33,20 @@ pub enum KvOp {
     Append {
         /// Whose value.
         key: String,
-        /// What is added.
+        /// The text to append.
         value: String,
     },
 }
 
 impl KvOp {
-    /// The key that it is about.
+    /// The key that the operation accesses.
     pub fn key(&self) -> &str {
         let (KvOp::Get { key } | KvOp::Put { key, .. } | KvOp::Append { key, .. }) = self;
         key
     }
 }
 
-/// What a [`KvOp`] returned.
+/// The result of a [`KvOp`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum KvRet {
     /// A get: the value, empty where there is none.
@@ -106,16 +106,16 @@ fn needs(op: &KvOp, ret: &KvRet) -> Option<String> {
     }
 }
 
-fn act<'a>(op: &'a KvOp, ret: Option<&'a KvRet>) -> Act<'a> {
+fn act<'a>(op: &'a KvOp, ret: Option<&'a KvRet>) -> TextOp<'a> {
     match (op, ret) {
-        (KvOp::Get { .. }, Some(KvRet::Value(value))) => Act::Get(Some(Some(value))),
-        (KvOp::Get { .. }, _) => Act::Get(None),
-        (KvOp::Put { value, .. }, _) => Act::Put(value),
-        (KvOp::Append { value, .. }, _) => Act::Append(value),
+        (KvOp::Get { .. }, Some(KvRet::Value(value))) => TextOp::Get(Some(Some(value))),
+        (KvOp::Get { .. }, _) => TextOp::Get(None),
+        (KvOp::Put { value, .. }, _) => TextOp::Put(value),
+        (KvOp::Append { value, .. }, _) => TextOp::Append(value),
     }
 }
 
-/// The map of a [`Kv`] as one object. Slower than that; it shows what partition by key is worth.
+/// The map of a [`Kv`] as one object. It is slower to check, and shows the benefit of partitioning by key.
 pub struct KvMap;
 
 impl Model for KvMap {

@@ -30,7 +30,7 @@ pub enum QueueOp {
     Dequeue,
 }
 
-/// What a [`QueueOp`] returned.
+/// The result of a [`QueueOp`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum QueueRet {
     /// An enqueue.
@@ -47,7 +47,7 @@ impl Model for Queue {
     const NAME: &'static str = "queue";
     const KEY: &'static str = "the";
     const HINTS: Hints<Queue> =
-        Hints { search: |task| search(task, &Line::new(task.entries)), ..Hints::NONE.needs(needs) };
+        Hints { search: |task| search(task, &QueueObject::new(task.entries)), ..Hints::NONE.needs(needs) };
 
     fn keys(_: &QueueOp, _: Option<&QueueRet>) -> Keys<&'static str> {
         Keys::One("queue")
@@ -95,24 +95,25 @@ fn needs(_: &QueueOp, ret: &QueueRet) -> Option<String> {
     }
 }
 
-/// The operations on a queue, as a search sees them.
+/// The operations on a queue, prepared for a search.
 ///
-/// Values that nobody dequeued are all the same. If each of the others was enqueued once, then the order of the dequeues tells
-/// that of the enqueues.
-struct Line<'a> {
+/// Values that were never dequeued are interchangeable. If the other values are unique, the order of the dequeues gives
+/// the order of the enqueues.
+struct QueueObject<'a> {
     entries: &'a [Entry<'a, Queue>],
-    /// For each operation that enqueues a value which somebody dequeued, what must come before it.
+    /// The required predecessors of each enqueue whose value was dequeued.
     after: BTreeMap<usize, Vec<u32>>,
-    /// What must come before a value that stays: the enqueues of all that was dequeued, and whoever found the queue empty.
+    /// The required predecessors of a value that stays in the queue: the enqueues of all dequeued values, and the
+    /// dequeues that found the queue empty.
     before_staying: Vec<u32>,
-    /// The dequeues of which nobody knows what they returned.
+    /// The dequeues with unknown outcome.
     open: Vec<u32>,
     /// Each value that was dequeued was enqueued once.
     is_unique: bool,
     is_impossible: bool,
 }
 
-impl<'a> Line<'a> {
+impl<'a> QueueObject<'a> {
     fn new(entries: &'a [Entry<'a, Queue>]) -> Self {
         let (mut enqueues, mut dequeues, mut open) = (BTreeMap::<i64, Vec<usize>>::new(), Vec::new(), Vec::new());
         for (number, entry) in entries.iter().enumerate() {
@@ -131,54 +132,59 @@ impl<'a> Line<'a> {
         let is_impossible = dequeued.iter().any(|(value, &count)| times(value) < count);
         let is_unique = !is_impossible && dequeued.keys().all(|value| times(value) == 1);
         let (after, before_staying) = (BTreeMap::new(), Vec::new());
-        let mut line = Line { entries, after, before_staying, open, is_unique, is_impossible };
+        let mut line = QueueObject { entries, after, before_staying, open, is_unique, is_impossible };
         if is_unique {
             let enqueue = |value: i64| enqueues[&value][0];
             let stays = |value: &i64| !dequeued.contains_key(value);
-            line.look_at(&dequeues, enqueue, stays);
+            line.infer_order(&dequeues, enqueue, stays);
         }
         line
     }
 
-    /// Finds out what must come before what. `dequeues` are those with a result, each with the time of its completion and its number.
-    fn look_at(
+    /// Infers the required order. `dequeues` are the completed dequeues, each with its completion time and its number.
+    fn infer_order(
         &mut self,
         dequeues: &[(u64, usize, Option<i64>)],
         enqueue: impl Fn(i64) -> usize,
         stays: impl Fn(&i64) -> bool,
     ) {
         let entries = self.entries;
-        // Whoever found the queue empty stands for itself.
+        // A dequeue that found the queue empty has no enqueue, and is itself the predecessor.
         let guard = |&(_, number, value): &(u64, usize, Option<i64>)| value.map_or(number, &enqueue) as u32;
         self.before_staying = dequeues.iter().map(guard).collect();
         let empty: Vec<(u64, usize)> =
             dequeues.iter().filter(|(.., value)| value.is_none()).map(|&(at, number, _)| (at, number)).collect();
 
-        let mut there: Vec<(u64, u64)> = dequeues
+        let mut occupancy: Vec<(u64, u64)> = dequeues
             .iter()
             .filter_map(|&(_, number, value)| Some((entries[enqueue(value?)].at?, entries[number].invoked)))
             .collect();
         if self.open.is_empty() {
             let stays = |entry: &&Entry<'_, Queue>| matches!(entry.op, QueueOp::Enqueue { value } if stays(value));
-            there.extend(entries.iter().filter(stays).filter_map(|entry| Some((entry.at?, u64::MAX))));
+            occupancy.extend(entries.iter().filter(stays).filter_map(|entry| Some((entry.at?, u64::MAX))));
         }
-        let there = There::new(there);
+        let occupancy = Occupancy::new(occupancy);
         self.is_impossible = dequeues.iter().any(|&(at, number, value)| match value {
-            Some(value) => there.stays_longest(entries[enqueue(value)].invoked) > at,
-            None => there.filled_until(entries[number].invoked) > at,
+            Some(value) => occupancy.stays_longest(entries[enqueue(value)].invoked) > at,
+            None => occupancy.filled_until(entries[number].invoked) > at,
         });
 
         for &(_, number, value) in dequeues {
             let Some(value) = value else { continue };
             let invoked = entries[number].invoked;
             let earlier = dequeues.partition_point(|(at, ..)| *at < invoked);
-            // What came before one of these had to come before that.
-            let latest =
-                dequeues[..earlier].iter().rev().take(LATEST).map(|(_, other, _)| entries[*other].invoked).max();
+            // Earlier predecessors follow by transitivity.
+            let latest = dequeues[..earlier]
+                .iter()
+                .rev()
+                .take(PREDECESSOR_WINDOW)
+                .map(|(_, other, _)| entries[*other].invoked)
+                .max();
             let first = dequeues[..earlier].partition_point(|(at, ..)| Some(*at) < latest);
             let mut after = self.before_staying[first..earlier].to_vec();
-            // From this dequeue on others fill the queue for some time: whoever found it empty by the end of that did so before.
-            let until = there.filled_until(invoked);
+            // Other values keep the queue non-empty from this dequeue on. A dequeue that found it empty by the end of
+            // that interval came earlier.
+            let until = occupancy.filled_until(invoked);
             let while_filled =
                 empty.partition_point(|(at, _)| *at < invoked)..empty.partition_point(|(at, _)| *at < until);
             after.extend(empty[while_filled].iter().map(|(_, number)| *number as u32));
@@ -187,17 +193,17 @@ impl<'a> Line<'a> {
     }
 }
 
-/// When values certainly are in the queue: from the completion of their enqueues to the invocation of their dequeues. (Of a queue to
-/// which each value was added once, and of which all outcomes are known, this says whether it is linearizable: Henzinger, Sezgin &
-/// Vafeiadis, "Aspect-oriented linearizability proofs", CONCUR 2013.)
-struct There {
+/// The intervals in which values are certainly in the queue: from the completion of the enqueue to the invocation of
+/// the dequeue. With unique values and known outcomes, these intervals decide linearizability (Henzinger, Sezgin &
+/// Vafeiadis, "Aspect-oriented linearizability proofs", CONCUR 2013).
+struct Occupancy {
     /// In order of the completions of the enqueues: the completion, and the latest invocation of a dequeue so far.
     longest: Vec<(u64, u64)>,
     /// When the queue has a value: between two times (ns), not at these themselves.
     filled: Vec<(u64, u64)>,
 }
 
-impl There {
+impl Occupancy {
     fn new(mut values: Vec<(u64, u64)>) -> Self {
         values.sort_unstable();
         let mut longest: Vec<(u64, u64)> = Vec::new();
@@ -210,7 +216,7 @@ impl There {
                 _ => {}
             }
         }
-        There { longest, filled }
+        Occupancy { longest, filled }
     }
 
     /// When the dequeue began that was the last to begin of all values that were there before `time`; 0 if there were none.
@@ -226,11 +232,11 @@ impl There {
     }
 }
 
-/// Of so many dequeues before one the last to begin is looked for.
-const LATEST: usize = 64;
+/// The number of preceding dequeues that are searched for the latest invocation.
+const PREDECESSOR_WINDOW: usize = 64;
 
-impl Object for Line<'_> {
-    /// The values; none for one that nobody dequeued.
+impl Object for QueueObject<'_> {
+    /// The values; `None` for a value that was never dequeued.
     type State = VecDeque<Option<i64>>;
 
     fn init(&self) -> Self::State {
@@ -242,11 +248,11 @@ impl Object for Line<'_> {
         match (op, ret) {
             (QueueOp::Enqueue { value }, _) => {
                 let is_seen = !self.is_unique || self.after.contains_key(&number);
-                // Nobody needs a value that may never have come.
+                // An open enqueue of an unobserved value need not be placed.
                 (is_seen || ret.is_some()).then(|| state.iter().copied().chain([is_seen.then_some(*value)]).collect())
             }
             (QueueOp::Dequeue, Some(QueueRet::Value(None))) => state.is_empty().then(VecDeque::new),
-            // What somebody got cannot go to somebody else.
+            // An open dequeue cannot take a value that a completed dequeue returned.
             (QueueOp::Dequeue, None) if self.is_unique && state.front().is_some_and(Option::is_some) => None,
             (QueueOp::Dequeue, Some(QueueRet::Value(value))) if state.front() != Some(value) => None,
             (QueueOp::Dequeue, _) => Some(state.iter().skip(1).copied().collect()),
@@ -283,7 +289,7 @@ impl Object for Line<'_> {
             Some(_) => false,
             None => self.before_staying.iter().rev().all(is_placed),
         };
-        // Before what is still to be dequeued there must be no more that stays than somebody may have taken away.
+        // Open dequeues must be able to remove all unobserved values in front of a value that is still to be dequeued.
         let staying = to.iter().filter(|value| value.is_none()).count();
         is_last || staying <= self.open.iter().filter(|number| !is_placed(number)).count()
     }

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::super::search::search;
 use super::super::{Hints, Keys, Model};
-use super::texts::{Act, Texts};
+use super::texts::{TextOp, Texts};
 use super::values::Values;
 use super::wrong_type;
 use crate::history::Op;
@@ -15,8 +15,8 @@ use crate::history::Op;
 /// together. So a scan of few keys costs little, and without scans each key is checked alone. A scan that its limit ended is
 /// about the keys up to the last one that it returned, and says nothing of later ones.
 ///
-/// Unknown outcomes: a put, append, compare-and-set or delete may have taken effect, or may yet, or never; of a
-/// compare-and-set this means that it swaps if it finds then what it expects. A get or scan without a result says nothing.
+/// Unknown outcomes: a put, append, compare-and-set or delete may take effect at any later time, or never. A
+/// compare-and-set swaps if it then finds the expected value. A get or scan without a result is ignored.
 pub struct Store;
 
 /// An operation on a [`Store`].
@@ -38,16 +38,16 @@ pub enum StoreOp {
     Append {
         /// Whose value.
         key: String,
-        /// What is added.
+        /// The text to append.
         value: String,
     },
     /// Replaces the value if it is the expected one: [`StoreRet::Swapped`].
     Cas {
         /// Whose value.
         key: String,
-        /// The value it must have; `None` if the key must not be there.
+        /// The expected value; `None` if the key must be absent.
         expected: Option<String>,
-        /// The value it then gets.
+        /// The new value.
         new: String,
     },
     /// Takes the key away: [`StoreRet::Deleted`].
@@ -61,12 +61,12 @@ pub enum StoreOp {
         from: String,
         /// The first key behind the range.
         to: String,
-        /// How many keys it returns at most.
+        /// The maximum number of keys to return.
         limit: usize,
     },
 }
 
-/// What a [`StoreOp`] returned.
+/// The result of a [`StoreOp`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum StoreRet {
     /// A get: the value, `None` if the key is not there.
@@ -82,7 +82,7 @@ pub enum StoreRet {
 }
 
 impl StoreOp {
-    /// The one key that it is about; none for a scan.
+    /// The key that the operation accesses; `None` for a scan.
     pub fn key(&self) -> Option<&str> {
         match self {
             StoreOp::Get { key }
@@ -106,7 +106,7 @@ impl Model for Store {
 
     fn keys(op: &StoreOp, ret: Option<&StoreRet>) -> Keys<String> {
         match (op, ret) {
-            (StoreOp::Scan { from, limit, .. }, Some(StoreRet::Pairs(pairs))) if is_cut(pairs, *limit) => {
+            (StoreOp::Scan { from, limit, .. }, Some(StoreRet::Pairs(pairs))) if is_truncated(pairs, *limit) => {
                 // The first string behind the last key.
                 let to = pairs.last().map_or(from.clone(), |(key, _)| format!("{key}\0"));
                 Keys::Range { from: from.clone(), to }
@@ -191,7 +191,7 @@ fn needs(op: &StoreOp, ret: &StoreRet) -> Option<String> {
         | (StoreOp::Delete { key }, StoreRet::Deleted(true)) => format!("{key} must be there"),
         (StoreOp::Scan { from, to, limit }, StoreRet::Pairs(pairs)) => {
             let pairs_shown: Vec<String> = pairs.iter().map(|(key, value)| format!("{key}: {value:?}")).collect();
-            match (pairs.last(), is_cut(pairs, *limit)) {
+            match (pairs.last(), is_truncated(pairs, *limit)) {
                 (Some((last, _)), true) => {
                     format!("from {from} up to {last} there must be {{{}}}", pairs_shown.join(", "))
                 }
@@ -212,21 +212,21 @@ fn project(op: &StoreOp, ret: &StoreRet, key: &String) -> Option<(StoreOp, Store
     Some((StoreOp::Get { key: key.clone() }, StoreRet::Value(value)))
 }
 
-fn act<'a>(op: &'a StoreOp, ret: Option<&'a StoreRet>) -> Act<'a> {
+fn act<'a>(op: &'a StoreOp, ret: Option<&'a StoreRet>) -> TextOp<'a> {
     let yes = match ret {
         Some(StoreRet::Swapped(yes) | StoreRet::Deleted(yes)) => Some(*yes),
         _ => None,
     };
     match (op, ret) {
-        (StoreOp::Get { .. }, Some(StoreRet::Value(value))) => Act::Get(Some(value.as_deref())),
-        (StoreOp::Get { .. }, _) => Act::Get(None),
-        (StoreOp::Put { value, .. }, _) => Act::Put(value),
-        (StoreOp::Append { value, .. }, _) => Act::Append(value),
-        (StoreOp::Cas { expected, new, .. }, _) => Act::Cas { expected: expected.as_deref(), new, swapped: yes },
-        (StoreOp::Delete { .. }, _) => Act::Delete(yes),
-        (StoreOp::Scan { .. }, Some(StoreRet::Pairs(pairs))) if !is_sound(op, pairs) => Act::Nonsense,
-        (StoreOp::Scan { .. }, Some(StoreRet::Pairs(pairs))) => Act::Scan(Some(pairs)),
-        (StoreOp::Scan { .. }, _) => Act::Scan(None),
+        (StoreOp::Get { .. }, Some(StoreRet::Value(value))) => TextOp::Get(Some(value.as_deref())),
+        (StoreOp::Get { .. }, _) => TextOp::Get(None),
+        (StoreOp::Put { value, .. }, _) => TextOp::Put(value),
+        (StoreOp::Append { value, .. }, _) => TextOp::Append(value),
+        (StoreOp::Cas { expected, new, .. }, _) => TextOp::Cas { expected: expected.as_deref(), new, swapped: yes },
+        (StoreOp::Delete { .. }, _) => TextOp::Delete(yes),
+        (StoreOp::Scan { .. }, Some(StoreRet::Pairs(pairs))) if !is_sound(op, pairs) => TextOp::Impossible,
+        (StoreOp::Scan { .. }, Some(StoreRet::Pairs(pairs))) => TextOp::Scan(Some(pairs)),
+        (StoreOp::Scan { .. }, _) => TextOp::Scan(None),
     }
 }
 
@@ -237,8 +237,8 @@ fn is_sound(op: &StoreOp, pairs: &[(String, String)]) -> bool {
     pairs.len() <= *limit && pairs.iter().all(is_in_range) && pairs.is_sorted_by(|a, b| a.0 < b.0)
 }
 
-/// Whether a scan returned as many keys as it may, so that there may have been more.
-fn is_cut(pairs: &[(String, String)], limit: usize) -> bool {
+/// Whether a scan reached its limit, so that more keys may exist.
+fn is_truncated(pairs: &[(String, String)], limit: usize) -> bool {
     pairs.len() >= limit
 }
 
@@ -336,7 +336,7 @@ mod tests {
         ];
         let history: Vec<_> = (0u64..).zip(turns).map(|(i, (op, ret))| ok(op, 10 * i, 10 * i + 5, ret)).collect();
         assert_eq!(illegal(&history), None);
-        // No result but its own is right.
+        // Every other result must be rejected.
         let others = |ret: &StoreRet| match ret {
             Value(_) => vec![value("2"), Value(None)],
             Done => vec![],
