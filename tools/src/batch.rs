@@ -1,4 +1,4 @@
-//! A list of runs, made several at a time and taken in their order: for commands that try many variants of one run.
+//! Runs a list of variants in parallel, and delivers the reports in order.
 
 use std::ops::ControlFlow;
 use std::thread;
@@ -17,28 +17,28 @@ use crate::worker::runners::Runners;
 use crate::worker::task::Task;
 use crate::worker::{Run, RunResult, Runner, Workers};
 
-/// How many runs are made at a time: as many as asked for, or one for each core.
-pub fn jobs(asked: Option<u16>) -> usize {
-    asked.map_or_else(|| thread::available_parallelism().map_or(1, Into::into), usize::from)
+/// The number of parallel runs: as requested, or one per core.
+pub fn jobs(requested: Option<u16>) -> usize {
+    requested.map_or_else(|| thread::available_parallelism().map_or(1, Into::into), usize::from)
 }
 
 /// Where and how runs are made.
 pub struct Batch<'a> {
-    /// Where.
+    /// Threads or processes.
     pub workers: Workers,
     /// The limits of a run.
     pub limits: &'a Limits,
     /// How many runs are made at a time.
     pub jobs: usize,
-    /// What ends the work early.
+    /// Ends the work early.
     pub stop: &'a Stop,
-    /// For what the runs print.
+    /// Receives the output of the runs.
     pub console: &'a Console,
 }
 
 impl Batch<'_> {
-    /// Makes runs of these tasks, and hands out their reports in order, until `take` breaks; none for a run whose scenario is wrong.
-    /// What was made ahead of its turn is then discarded, so nothing depends on the number of jobs.
+    /// Passes the report of each run to `take`, in order, until `take` breaks. A run with an invalid scenario has no
+    /// report. Speculative runs are discarded, so the result does not depend on the number of jobs.
     ///
     /// # Errors
     ///
@@ -52,17 +52,17 @@ impl Batch<'_> {
         let runners = Runners::new(self.workers, tasks, self.limits, self.console)?;
         let stop = self.stop.renewed();
         let plan = Plan::of(runs.len(), 0..1, None);
-        let mut taker = Taker { take, broken: None };
-        let listed = || Listed { lane: Lane::new(&runners, &stop), runs };
-        pool::in_order(self.jobs.min(runs.len()), listed, Schedule::new(&plan), &stop, &mut taker);
-        taker.broken.map_or(Ok(()), |why| Err(anyhow!(why)))
+        let mut consumer = ReportConsumer { take, broken: None };
+        let listed = || ListPipeline { lane: Lane::new(&runners, &stop), runs };
+        pool::in_order(self.jobs.min(runs.len()), listed, Schedule::new(&plan), &stop, &mut consumer);
+        consumer.broken.map_or(Ok(()), |why| Err(anyhow!(why)))
     }
 
     /// Lets `work` use one runner for these tasks.
     ///
     /// # Errors
     ///
-    /// If there can be none, and what `work` gives.
+    /// If the runner cannot start, or `work` fails.
     pub fn with_runner<T>(&self, tasks: &[Task<'_>], work: impl FnOnce(&mut dyn Runner) -> Result<T>) -> Result<T> {
         let runners = Runners::new(self.workers, tasks, self.limits, self.console)?;
         let stop = self.stop.renewed();
@@ -70,13 +70,13 @@ impl Batch<'_> {
     }
 }
 
-/// Makes the runs of a list: the n-th job is the n-th of them.
-struct Listed<'a> {
+/// Maps job n to run n of the list.
+struct ListPipeline<'a> {
     lane: Lane<'a>,
     runs: &'a [Run],
 }
 
-impl Pipeline<RunResult> for Listed<'_> {
+impl Pipeline<RunResult> for ListPipeline<'_> {
     fn is_idle(&self) -> bool {
         self.lane.is_idle()
     }
@@ -91,12 +91,12 @@ impl Pipeline<RunResult> for Listed<'_> {
     }
 }
 
-struct Taker<F> {
+struct ReportConsumer<F> {
     take: F,
     broken: Option<String>,
 }
 
-impl<F: FnMut(usize, Option<Box<Report>>) -> ControlFlow<()>> pool::Consumer<RunResult> for Taker<F> {
+impl<F: FnMut(usize, Option<Box<Report>>) -> ControlFlow<()>> pool::Consumer<RunResult> for ReportConsumer<F> {
     fn take(&mut self, done: Done<RunResult>) -> ControlFlow<()> {
         let report = match done.result {
             RunResult::Ended(report) => Some(report),

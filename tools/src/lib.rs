@@ -17,7 +17,6 @@
 //! | [`diff`] | `dst diff`: shows the first difference between two runs |
 //! | [`likelihood`] | `dst likelihood`: shows from which moment on a failure was inevitable |
 //! | `origin` | the run that a command is about, and what is kept of the run |
-//! | `story` | what was observed in a run |
 //! | `progress` | the progress of searches that make many runs |
 //! | `batch` | a list of runs, made several at a time |
 //! | [`compare`] | `dst compare`: runs a scenario with two systems |
@@ -117,7 +116,6 @@ pub mod scenarios;
 pub mod schema;
 pub mod shrink;
 mod stop;
-mod story;
 pub mod sweep;
 mod text;
 pub mod worker;

@@ -1,4 +1,5 @@
-//! Which run a command is about: that of a scenario and a seed, a frozen run, an entry of the corpus, or a bundle of `sweep --out`.
+//! Resolves the run that a command names: a scenario and a seed, a frozen run, a corpus entry, or a bundle of `sweep
+//! --out`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,7 +13,6 @@ use crate::corpus::entry::{self, Unready};
 use crate::exit::{BadInput, BadScenarios};
 use crate::registry::Registry;
 use crate::scenarios;
-use crate::story::Story;
 use crate::sweep::Target;
 use crate::text;
 use crate::worker::Run;
@@ -20,24 +20,24 @@ use crate::worker::Run;
 /// The run of a bundle.
 const FROZEN: &str = "frozen.toml";
 
-/// The run that is meant.
+/// Returns the scenario and the seed that `args` name.
 ///
 /// # Errors
 ///
-/// If the input is not there, wrong, or names no run.
+/// If the input is missing, is invalid, or names no run.
 pub fn of<'a>(args: &RunArgs, registry: &'a Registry<'_>) -> Result<(Target<'a>, u64)> {
     registry.check_planted(&args.planted)?;
     let path = file(&args.scenario)?;
     let shown = text::quoted(&path.display().to_string());
     if entry::is_entry(&path) {
         let entry = entry::Entry::load(&path).map_err(BadScenarios::from)?;
-        only_one_seed(args, &format!("`{shown}` is an entry of the corpus"))?;
+        reject_seed_and_planted(args, &format!("`{shown}` is an entry of the corpus"))?;
         let target = entry.ready(registry).map_err(Unready::into_error).map_err(BadScenarios::from)?;
         return Ok((target, entry.seed));
     }
     let loaded = scenarios::load_one(&path, registry).map_err(BadScenarios::from)?;
     if let Some(frozen) = &loaded.frozen {
-        only_one_seed(args, &format!("`{shown}` is one frozen run"))?;
+        reject_seed_and_planted(args, &format!("`{shown}` is one frozen run"))?;
         let (seed, planted) = (frozen.seed, frozen.planted.clone());
         return Ok((Target { loaded, planted }, seed));
     }
@@ -51,7 +51,7 @@ pub fn of<'a>(args: &RunArgs, registry: &'a Registry<'_>) -> Result<(Target<'a>,
     }
 }
 
-/// The file that is meant: a folder is a bundle.
+/// The file to load. A folder stands for the frozen run of a bundle.
 fn file(path: &Path) -> Result<PathBuf> {
     if !path.is_dir() {
         return Ok(path.to_owned());
@@ -64,53 +64,50 @@ fn file(path: &Path) -> Result<PathBuf> {
     Err(BadInput::error(title, "name a folder that `cargo dst sweep --out` wrote, or a scenario and a seed"))
 }
 
-fn only_one_seed(args: &RunArgs, what: &str) -> Result<()> {
+fn reject_seed_and_planted(args: &RunArgs, what: &str) -> Result<()> {
     if args.seed.is_none() && args.planted.is_empty() {
         return Ok(());
     }
     Err(BadInput::error(format!("{what}: it takes no seed and no --planted"), "leave them out"))
 }
 
-/// A run that fails, with all that variants of it begin from.
-pub struct Kept {
+/// A failing run: the starting point of `shrink`, `diff --nearest` and `likelihood`.
+pub struct FailingRun {
     /// Its report.
     pub report: Report,
-    /// How it fails.
+    /// The first violation.
     pub failure: Failure,
     /// The run as a frozen scenario.
     pub frozen: String,
-    /// What was observed in it.
-    pub story: Story,
 }
 
-impl Kept {
+impl FailingRun {
     /// Makes the run.
     ///
     /// # Errors
     ///
-    /// If it passes, tests nothing or does not come to its end.
-    pub fn of(target: &Target<'_>, seed: u64, batch: &Batch<'_>) -> Result<Kept> {
+    /// If the run passes, is vacuous or does not finish.
+    pub fn of(target: &Target<'_>, seed: u64, batch: &Batch<'_>) -> Result<FailingRun> {
         let run = Run { scenario: 0, seed };
         let folder = tempfile::tempdir().context("cannot make a temporary folder")?;
         let replay = target.replay_line(seed);
         batch.with_runner(&[target.task()], |runner| {
             let report = runner.write_bundle(run, folder.path()).map_err(|why| {
-                let help = format!("what ends its process has no trace; see it: {replay}");
-                BadInput::error(format!("the run did not come to its end: {why}"), help)
+                let help = format!("a run that ends its process cannot be analysed; replay the run: {replay}");
+                BadInput::error(format!("the run did not finish: {why}"), help)
             })?;
             let failure = failure(target, seed, &report)?;
-            let story = Story::of(run, runner, &target.loaded.entry.description.ops)?;
             let frozen = fs::read_to_string(folder.path().join(FROZEN)).context("the frozen run is not there")?;
-            Ok(Kept { report, failure, frozen, story })
+            Ok(FailingRun { report, failure, frozen })
         })
     }
 }
 
-/// Refuses a bundle whose run is another one by now. A frozen file may be edited, but a bundle is about the run that it names.
+/// Rejects an outdated bundle. A frozen file may be edited, but a bundle must reproduce its recorded run.
 ///
 /// # Errors
 ///
-/// If it is.
+/// If the world digest of `report` differs from the bundle's.
 pub fn check_bundle(target: &Target<'_>, args: &RunArgs, report: &Report) -> Result<()> {
     let Some(frozen) = target.loaded.frozen.as_ref().filter(|_| args.scenario.is_dir()) else { return Ok(()) };
     if frozen.world == report.world {

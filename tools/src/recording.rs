@@ -1,4 +1,4 @@
-//! A run with everything that happened in it: what pages, stories and exports are made from.
+//! The full record of a run: the input of pages, stories and exports.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -16,11 +16,11 @@ use crate::worker::task::{self, Task};
 pub struct Recording {
     /// The nodes, in the order of their numbers.
     pub nodes: Vec<String>,
-    /// All that happened, polls and timers too, each with its causes.
+    /// All events with their causes, including polls and timers.
     pub records: Vec<Record>,
-    /// How many records there were before these.
+    /// The number of earlier records that were discarded.
     pub dropped: usize,
-    /// What came of it. It has the history.
+    /// The report, including the history.
     pub report: Report,
     /// The known bugs that were on.
     pub planted: Vec<String>,
@@ -29,12 +29,12 @@ pub struct Recording {
 /// Called with each record, while the run is made.
 pub type Listener = Box<dyn FnMut(&Record) + Send>;
 
-/// What a run is recorded for.
+/// The options of a recording.
 #[derive(Default)]
-pub struct Wanted {
-    /// Only so many records, the last ones: a large run has millions.
+pub struct RecordOptions {
+    /// Keeps only this many records, the last ones: a large run has millions.
     pub last: Option<usize>,
-    /// Who hears of every record.
+    /// Receives every record, including the discarded ones.
     pub listener: Option<Listener>,
     /// The bytes of messages.
     pub payloads: bool,
@@ -48,10 +48,10 @@ impl Recording {
     /// # Errors
     ///
     /// If the scenario is wrong, or the harness fails.
-    pub fn make(task: &Task<'_>, seed: u64, wanted: Wanted) -> Result<Recording> {
+    pub fn make(task: &Task<'_>, seed: u64, options: RecordOptions) -> Result<Recording> {
         let plan = task.scenario.plan(seed).map_err(BadScenarios::from)?;
         let nodes = replay::nodes(task.system, &plan)?;
-        let Wanted { last, mut listener, payloads, frozen: freeze } = wanted;
+        let RecordOptions { last, mut listener, payloads, frozen: freeze } = options;
         let kept = Arc::new(Mutex::new((VecDeque::new(), 0)));
         let sink = kept.clone();
         let keep = move |record| {
@@ -87,12 +87,12 @@ impl Recording {
         Ok(Recording { nodes, records, dropped, report, planted: frozen.unwrap_or_else(|| task.planted.clone()) })
     }
 
-    /// The failure that the run is about, be it that the scenario declares it.
+    /// The run's failure, even if the scenario declares it.
     pub fn failure(&self) -> Option<&Failure> {
         self.report.failure.as_ref().or(self.report.declared.as_ref())
     }
 
-    /// The event at which the failure showed: where a check objected, or the end of the operation that it objects to.
+    /// The index of the failure's event: the violation, or the end of the blamed operation.
     pub fn failed_at(&self) -> Option<usize> {
         let failure = self.failure()?;
         let last = |is_it: &dyn Fn(&Record) -> bool| self.records.iter().rposition(is_it);
@@ -108,11 +108,11 @@ impl Recording {
         self.nodes.iter().position(|node| node == name)
     }
 
-    /// The events that led to one, itself included.
+    /// The causal cone of `event`, including the event itself: one flag per record.
     pub fn causes_of(&self, event: usize) -> Vec<bool> {
         let mut inside = vec![false; self.records.len()];
         inside[event] = true;
-        // Causes come before what they cause, so one pass back finds all.
+        // Causes precede their effects, so one backward pass is enough.
         for i in (0..=event).rev() {
             if inside[i] {
                 self.records[i].causes.iter().for_each(|&cause| inside[cause as usize] = true);
@@ -122,7 +122,7 @@ impl Recording {
     }
 }
 
-/// Whether a trace shows events of that kind unless it is asked for all.
+/// Whether traces show this kind of event by default.
 pub fn is_shown(kind: Kind) -> bool {
     !matches!(kind, Kind::Poll | Kind::Timer)
 }

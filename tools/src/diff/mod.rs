@@ -1,10 +1,10 @@
 //! `dst diff`: shows the first difference between two runs.
 //!
-//! `parting` compares two traces; a sweep with `--verify` uses it too. `nearest` finds a run that passes and has the same past as one that
-//! fails, for as long as possible.
+//! `divergence` compares two traces, also for `sweep --verify`. `nearest` finds the passing run that shares the longest
+//! prefix with a failing run.
 
+pub mod divergence;
 mod nearest;
-pub mod parting;
 
 use std::fs;
 use std::path::Path;
@@ -21,20 +21,20 @@ use crate::registry::Registry;
 use crate::stop::Stop;
 use crate::worker::task::Task;
 use crate::worker::{Run, Workers};
-use parting::{Parting, Trace};
+use divergence::{Divergence, Trace};
 
-/// Lines before and after the place where two runs part.
-const AROUND: usize = 5;
+/// The number of lines shown before and after the divergence.
+const CONTEXT_LINES: usize = 5;
 
-/// What is compared.
+/// One of the two runs.
 struct Side<'a> {
-    /// What a reader calls it.
+    /// The run's name in the output.
     name: String,
     task: Task<'a>,
     seed: u64,
 }
 
-/// Compares.
+/// Runs the command.
 ///
 /// # Errors
 ///
@@ -48,7 +48,7 @@ pub fn run(args: &DiffArgs, registry: &Registry<'_>, console: &Console, workers:
         let name = format!("{} seed {seed}", target.loaded.scenario.path());
         anyhow::Ok(Side { name, task: target.task(), seed })
     };
-    let (names, parting) = match &args.runs[..] {
+    let (names, divergence) = match &args.runs[..] {
         [scenario, seed] if args.nearest => {
             let run = run_args(scenario, Some(seed), &args.planted)?;
             let (target, seed) = origin::of(&run, registry)?;
@@ -59,7 +59,8 @@ pub fn run(args: &DiffArgs, registry: &Registry<'_>, console: &Console, workers:
         _ if args.nearest => return Err(BadInput::error("--nearest takes one scenario and one seed", FORMS)),
         [one, other] => match (trace(one), trace(other)) {
             (Some(first), Some(second)) => {
-                let found = Parting::find(&mut Trace::read(&first), &mut Trace::read(&second), AROUND, AROUND);
+                let found =
+                    Divergence::find(&mut Trace::read(&first), &mut Trace::read(&second), CONTEXT_LINES, CONTEXT_LINES);
                 ([one.clone(), other.clone()], found.map_err(|why| anyhow!(why))?)
             }
             (None, None) => compare(of(one, None)?, of(other, None)?, &batch)?,
@@ -69,10 +70,11 @@ pub fn run(args: &DiffArgs, registry: &Registry<'_>, console: &Console, workers:
         _ => return Err(BadInput::error("expected two runs", FORMS)),
     };
     if args.json {
-        console.json(&json!({ "type": "diff", "runs": names, "parting": parting.as_ref().map(Parting::json) }))?;
+        console
+            .json(&json!({ "type": "diff", "runs": names, "parting": divergence.as_ref().map(Divergence::json) }))?;
     } else {
         let [first, second] = &names;
-        let text = parting.map_or("both have the same events\n".to_owned(), |parting| parting.text());
+        let text = divergence.map_or("both have the same events\n".to_owned(), |divergence| divergence.text());
         console.print(&format!("first   {first}\nsecond  {second}\n\n{text}"))?;
     }
     Ok(Exit::Passed)
@@ -97,7 +99,7 @@ fn trace(path: &str) -> Option<String> {
 }
 
 /// Makes both runs with a recorder.
-fn compare(first: Side<'_>, second: Side<'_>, batch: &Batch<'_>) -> Result<([String; 2], Option<Parting>)> {
+fn compare(first: Side<'_>, second: Side<'_>, batch: &Batch<'_>) -> Result<([String; 2], Option<Divergence>)> {
     let names = [first.name, second.name];
     let (one, other) = ([first.task], [second.task]);
     let of = |seed| Run { scenario: 0, seed };
@@ -105,7 +107,7 @@ fn compare(first: Side<'_>, second: Side<'_>, batch: &Batch<'_>) -> Result<([Str
         let mut one = Trace::record(runner, of(first.seed)).map_err(|why| anyhow!(why))?;
         batch.with_runner(&other, |runner| {
             let mut other = Trace::record(runner, of(second.seed)).map_err(|why| anyhow!(why))?;
-            Parting::find(&mut one, &mut other, AROUND, AROUND).map_err(|why| anyhow!(why))
+            Divergence::find(&mut one, &mut other, CONTEXT_LINES, CONTEXT_LINES).map_err(|why| anyhow!(why))
         })
     })?;
     Ok((names, found))

@@ -1,7 +1,6 @@
-//! The most similar run that passes: it has the same past as the failing one for as long as possible.
+//! Finds the passing run that shares the longest prefix with a failing run.
 //!
-//! Candidates are the run without one of its faults, which parts from the original at the time of that fault, and the run with other draws
-//! from a moment on. The latest comes first.
+//! A candidate lacks one fault, or is reseeded from some time on. Candidates that diverge later are tried first.
 
 use std::cmp::Reverse;
 use std::ops::ControlFlow;
@@ -13,48 +12,48 @@ use super::Side;
 use crate::batch::Batch;
 use crate::cli::RunArgs;
 use crate::exit::BadInput;
-use crate::origin::{self, Kept};
+use crate::origin::{self, FailingRun};
 use crate::sweep::Target;
 use crate::worker::Run;
 use crate::worker::task::Task;
 
 /// How long before the failure other draws begin, in microseconds.
-const EARLIER: [u64; 12] =
+const LEAD_TIMES_US: [u64; 12] =
     [100, 1_000, 3_000, 10_000, 30_000, 100_000, 300_000, 1_000_000, 2_000_000, 4_000_000, 8_000_000, 16_000_000];
 
 /// How many other draws are tried at each time.
 const TRIES: u64 = 3;
 
-/// What separates the faults of a frozen file.
+/// The separator of the faults in a frozen file.
 const FAULT: &str = "\n[[fault]]\n";
 
 /// The failing run and the nearest one that passes.
 ///
 /// # Errors
 ///
-/// If the run does not fail, or all that are like it fail too.
+/// If the run passes, or no candidate does.
 pub fn find<'a>(target: &Target<'a>, seed: u64, args: &RunArgs, batch: &Batch<'_>) -> Result<(Side<'a>, Side<'a>)> {
-    let kept = Kept::of(target, seed, batch)?;
-    origin::check_bundle(target, args, &kept.report)?;
+    let failing = FailingRun::of(target, seed, batch)?;
+    origin::check_bundle(target, args, &failing.report)?;
     let path = target.loaded.scenario.path();
-    let frozen = Scenario::parse("frozen.toml", &kept.frozen).context("the frozen run is not right")?;
+    let frozen = Scenario::parse("frozen.toml", &failing.frozen).context("the frozen run is not right")?;
     let plan = frozen.plan(seed).context("the frozen run is not right")?;
-    let parts: Vec<&str> = kept.frozen.split(FAULT).collect();
+    let parts: Vec<&str> = failing.frozen.split(FAULT).collect();
     let mut candidates: Vec<(u64, Side<'a>)> = Vec::new();
     for (index, fault) in plan.faults.iter().enumerate() {
-        let Some(exact) = fault.exact.filter(|exact| exact.ns <= kept.failure.at_ns) else { continue };
+        let Some(exact) = fault.exact.filter(|exact| exact.ns <= failing.failure.at_ns) else { continue };
         let mut parts = parts.clone();
         parts.remove(index + 1);
         let scenario =
             Scenario::parse("frozen.toml", &parts.join(FAULT)).context("a fault of the frozen run is not right")?;
-        let line = kept.report.faults.get(index).map_or("", |line| line.trim());
+        let line = failing.report.faults.get(index).map_or("", |line| line.trim());
         let name = format!("{path} seed {seed} without the fault {line}");
         let task = Task { scenario, system: target.loaded.entry.system, planted: Vec::new(), reseed: None };
         candidates.push((exact.ns, Side { name, task, seed }));
     }
     let replay = target.replay_line(seed);
-    for earlier in EARLIER.map(|us| us * 1_000).into_iter().filter(|earlier| *earlier < kept.failure.at_ns) {
-        let at_ns = kept.failure.at_ns - earlier;
+    for earlier in LEAD_TIMES_US.map(|us| us * 1_000).into_iter().filter(|earlier| *earlier < failing.failure.at_ns) {
+        let at_ns = failing.failure.at_ns - earlier;
         for number in 1..=TRIES {
             let name = format!("{replay} --reseed-at {}:{number}", Time::from_nanos(at_ns));
             let task = Task { reseed: Some((seed, Reseed { at_ns, number, only: None })), ..target.task() };
@@ -80,11 +79,11 @@ pub fn find<'a>(target: &Target<'a>, seed: u64, args: &RunArgs, batch: &Batch<'_
         );
         return Err(BadInput::error(format!("none of {} runs like this one passes", runs.len()), help));
     };
-    // Without a fault a frozen run is compared with itself: it does not have the faults that the budget refused either.
+    // A frozen candidate is compared with the frozen original, because both lack the trace lines of refused faults.
     let original = Task { scenario: frozen, system: target.loaded.entry.system, planted: Vec::new(), reseed: None };
     let task = if tasks[nth].reseed.is_some() { target.task() } else { original };
-    let failing = Side { name: replay, task, seed };
+    let first = Side { name: replay, task, seed };
     let task = tasks.into_iter().nth(nth).context("it was just run")?;
     let (name, seed) = others.into_iter().nth(nth).context("it was just run")?;
-    Ok((failing, Side { name, task, seed }))
+    Ok((first, Side { name, task, seed }))
 }

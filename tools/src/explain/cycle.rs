@@ -19,7 +19,7 @@ const LANE: usize = 46;
 const BAR: usize = 20;
 const TIMES: usize = 24;
 
-/// Draws it. The text is the same for the same transactions, to the byte.
+/// Renders the picture. The same transactions give the same bytes.
 pub fn html(cycle: &Cycle) -> String {
     let mut html = format!("<p><b>{}.</b>", escaped(&cycle.title));
     let is_cycle = cycle.transactions.iter().any(|one| one.why.is_some());
@@ -79,7 +79,7 @@ fn drawing(transactions: &[Involved], is_cycle: bool) -> String {
         let (from, to) = (middle(lane), middle(next));
         // The further apart the lanes, the wider the bend: no arrow hides another one.
         let bend = end + 20 + ((ARROWS - 40) * lane.abs_diff(next) / transactions.len()).max(20);
-        // Those that come and those that go meet a bar at different heights.
+        // Incoming and outgoing arrows meet a bar at different heights.
         let (from, to) = if next > lane { (from + 7, to - 2) } else { (from - 7, to + 2) };
         writeln!(
             svg,

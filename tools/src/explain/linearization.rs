@@ -1,9 +1,8 @@
 //! The picture of a history that is not linearizable, as a part of the page.
 //!
-//! A lane for each process, a bar for each operation, and on the bars the points of the longest order that there is, numbered.
-//! What has no place in it is red. Time goes to the right but not to scale: each moment at which something began or ended has a
-//! column of its own, since what matters is what came before what, and a second in which nothing happens would hide it.
-//! Below, the same as a table, with the state after each operation.
+//! Each process has a lane, and each operation a bar. Numbered points show the longest legal order, and operations outside
+//! that order are red. Time is not to scale, because only the order matters: each invocation and response has its own
+//! column. A table below gives the state after each operation.
 
 use std::fmt::Write as _;
 
@@ -20,10 +19,10 @@ const TIMES: usize = 24;
 const BAR: usize = 22;
 /// Width of a letter, about.
 const LETTER: usize = 7;
-/// A moment is written above every such column.
+/// The number of columns between two time labels.
 const LABELLED: usize = 4;
 
-/// Draws it. The text is the same for the same explanation, to the byte.
+/// Renders the picture. The same explanation gives the same bytes.
 pub fn html(explanation: &Explanation) -> String {
     let Explanation { model, part, placed, unplaced, hidden, .. } = explanation;
     let from = if explanation.at_is_exact { "from" } else { "at the latest from" };
@@ -71,7 +70,7 @@ fn drawing(operations: &[Step]) -> String {
         writeln!(svg, "<text class=\"lane\" x=\"4\" y=\"{}\">{client}</text>", y + 4).ok();
     }
 
-    // Each takes effect as early as it can: once it is invoked, and after the one before.
+    // Each operation takes effect as early as possible: after its invocation and after its predecessor.
     let mut earliest = 0;
     let mut points = String::new();
     for step in operations {
@@ -132,7 +131,7 @@ fn table(explanation: &Explanation) -> String {
     rows + "</table>\n"
 }
 
-/// What it was asked, and what it returned.
+/// The input and the output of an operation.
 fn words(step: &Step) -> String {
     let Step { input, output, .. } = step;
     output.as_ref().map_or(input.clone(), |output| format!("{input} -> {output}"))
@@ -155,7 +154,7 @@ fn hover(step: &Step) -> String {
     format!("{} {}\n{}\n{what}", step.client, words(step), when(step))
 }
 
-/// As much of a text as there is room for.
+/// Truncates a text to `letters` characters.
 fn fitting(text: &str, letters: usize) -> String {
     if text.chars().count() <= letters {
         return text.to_owned();
@@ -164,7 +163,7 @@ fn fitting(text: &str, letters: usize) -> String {
     if begin.is_empty() { begin } else { begin + "…" }
 }
 
-/// Text as it stands in HTML, also in attributes.
+/// Escapes text for HTML, including attributes.
 pub(super) fn escaped(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for c in text.chars() {

@@ -23,11 +23,11 @@ use crate::console::Console;
 use crate::exit::Exit;
 use crate::files;
 use crate::origin;
-use crate::recording::{Recording, Wanted};
+use crate::recording::{RecordOptions, Recording};
 use crate::registry::Registry;
 use crate::text;
 
-/// Explains a run. The exit code is 0 whatever its verdict: the explanation is what was asked for.
+/// Runs the command. The exit code is 0 whatever the run's verdict is.
 ///
 /// # Errors
 ///
@@ -35,12 +35,16 @@ use crate::text;
 pub fn run(args: &ExplainArgs, registry: &Registry<'_>, console: &Console) -> Result<Exit> {
     let (target, seed) = origin::of(&args.run, registry)?;
     let file = args.output.clone().unwrap_or_else(|| "run.html".into());
-    // A page of an earlier run is nobody's work.
-    let force = args.force || page::is_one(&file);
+    // A generated page can be generated again, so replacing it loses nothing.
+    let force = args.force || page::is_page(&file);
     if !args.text {
         files::check_free(&file, force)?;
     }
-    let run = Recording::make(&target.task(), seed, Wanted { last: Some(page::MOST), ..Wanted::default() })?;
+    let run = Recording::make(
+        &target.task(),
+        seed,
+        RecordOptions { last: Some(page::MAX_EVENTS), ..RecordOptions::default() },
+    )?;
     if args.text {
         console.print(&story::Story::of(&run).text())?;
         return Ok(Exit::Passed);

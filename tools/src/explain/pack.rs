@@ -31,7 +31,7 @@ struct Packed<'a> {
     text: Vec<i64>,
     /// The place in `messages`, from 1, or 0.
     message: Vec<usize>,
-    /// For each event how many causes it has, and how far before it each is.
+    /// For each event: the number of its causes, then the distance back to each cause.
     causes: Vec<u64>,
     messages: Messages,
     ops: Vec<Op>,
@@ -75,7 +75,7 @@ struct Op {
     event: i64,
 }
 
-/// Texts, each once.
+/// A table of interned strings.
 #[derive(Default)]
 struct Strings<'a> {
     places: BTreeMap<&'a str, i64>,
@@ -150,7 +150,7 @@ fn operations(run: &Recording) -> Vec<Op> {
     let mut points = BTreeMap::new();
     let mut earliest = 0;
     for step in steps {
-        // Each takes effect as early as it can: once it is invoked, and after the one before.
+        // Each operation takes effect as early as possible: after its invocation and after its predecessor.
         earliest = earliest.max(step.invoked_ns);
         points.insert((step.process, step.invoked_ns), (step.place, earliest));
     }

@@ -21,10 +21,10 @@ const STYLE: &str = include_str!("page/style.css");
 const SCRIPTS: [&str; 3] =
     [include_str!("page/run.js"), include_str!("page/timeline.js"), include_str!("page/page.js")];
 
-/// The most events that a page has: the last ones. Browsers show as many without a delay.
-pub const MOST: usize = 400_000;
+/// A page keeps at most this many events, the last ones, so that browsers stay responsive.
+pub const MAX_EVENTS: usize = 400_000;
 
-/// Writes it. The same run gives the same bytes.
+/// Renders the page. The same run gives the same bytes.
 ///
 /// # Errors
 ///
@@ -59,7 +59,7 @@ pub fn html(run: &Recording) -> Result<String> {
 }
 
 /// Whether a file is a page that this command wrote.
-pub fn is_one(file: &Path) -> bool {
+pub fn is_page(file: &Path) -> bool {
     let mark = PAGE.lines().take(2).collect::<Vec<_>>().join("\n");
     let mut begin = vec![0; mark.len()];
     File::open(file).and_then(|mut file| file.read_exact(&mut begin)).is_ok_and(|()| begin == mark.as_bytes())
@@ -78,7 +78,7 @@ fn filled(template: &str, values: &[(&str, String)]) -> String {
     page + rest
 }
 
-/// What there is to read about the run: a tab for each, and its content.
+/// The tab buttons and their panes.
 fn panes(run: &Recording) -> (String, String) {
     let report = &run.report;
     let mut parts: Vec<(&str, String)> = Vec::new();

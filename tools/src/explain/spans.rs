@@ -1,40 +1,40 @@
-//! What lasts for some time: faults, crashes, and the roles of nodes.
+//! The intervals of a run: faults, crashes, pauses and roles.
 
 use serde::Serialize;
 use sim::trace::record::{Kind, Record};
 
 use crate::recording::Recording;
 
-/// What a [`Span`] is.
+/// The kind of a [`Span`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum What {
+pub enum SpanKind {
     /// A fault, until it is undone.
     Fault,
     /// A node is crashed.
     Down,
-    /// A node is what an event `became_..` says.
+    /// A node has the role that an event `became_..` names.
     Role,
 }
 
-/// From one moment to another.
+/// An interval of virtual time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Span {
-    /// What it is.
-    pub kind: What,
+    /// The kind.
+    pub kind: SpanKind,
     /// The node; none for a fault.
     pub node: Option<usize>,
     /// Its beginning, in virtual nanoseconds.
     pub from: u64,
     /// Its end.
     pub to: u64,
-    /// In words.
+    /// The label.
     pub text: String,
     /// The event that began it.
     pub event: usize,
 }
 
-/// All of a run, in order of their beginnings.
+/// All spans of a run, ordered by their start.
 pub fn of(run: &Recording) -> Vec<Span> {
     let end = run.report.virtual_ns;
     let mut spans: Vec<Span> = Vec::new();
@@ -47,34 +47,34 @@ pub fn of(run: &Recording) -> Vec<Span> {
                 spans[open.remove(place)].to = now;
             }
         };
-        let is_of = |kind: What| move |span: &Span| span.kind == kind && span.node == node;
+        let is_of = |kind: SpanKind| move |span: &Span| span.kind == kind && span.node == node;
         let begun = match record.kind {
             Kind::Fault if node.is_none() => match record.text.strip_prefix("undo ") {
                 Some(fault) => {
-                    close(&mut spans, &|span| span.kind == What::Fault && span.text == fault);
+                    close(&mut spans, &|span| span.kind == SpanKind::Fault && span.text == fault);
                     None
                 }
-                None => Some((What::Fault, None, record.text.clone())),
+                None => Some((SpanKind::Fault, None, record.text.clone())),
             },
             Kind::Node if record.text.starts_with("boot") => {
-                close(&mut spans, &is_of(What::Down));
+                close(&mut spans, &is_of(SpanKind::Down));
                 None
             }
             Kind::Node => {
-                close(&mut spans, &is_of(What::Down));
-                close(&mut spans, &is_of(What::Role));
+                close(&mut spans, &is_of(SpanKind::Down));
+                close(&mut spans, &is_of(SpanKind::Role));
                 let text = if record.text == "crash" { "crashed".to_owned() } else { record.text.clone() };
-                Some((What::Down, node, text))
+                Some((SpanKind::Down, node, text))
             }
             Kind::Event => match role(record) {
                 Some((role, _)) => {
-                    close(&mut spans, &is_of(What::Role));
-                    Some((What::Role, node, role))
+                    close(&mut spans, &is_of(SpanKind::Role));
+                    Some((SpanKind::Role, node, role))
                 }
                 None => {
-                    // A node that speaks of a later term is not what it was in an earlier one.
+                    // An event of a later term ends the role of an earlier term.
                     let is_over = |span: &Span| {
-                        is_of(What::Role)(span)
+                        is_of(SpanKind::Role)(span)
                             && role(&run.records[span.event]).is_some_and(|(_, since)| {
                                 since.is_some_and(|(name, since)| {
                                     number(&record.text, name).is_some_and(|now| now > since)
@@ -92,17 +92,17 @@ pub fn of(run: &Recording) -> Vec<Span> {
             spans.push(Span { kind, node, from: now, to: end, text, event });
         }
     }
-    // What strikes and is never undone happened at once: an action, a restart.
+    // These faults have no duration unless they are undone.
     for span in &mut spans {
         let is_instant = ["action ", "restart ", "bit_rot ", "bad_sectors ", "reconfigure "];
-        if span.kind == What::Fault && span.to == end && is_instant.iter().any(|of| span.text.starts_with(of)) {
+        if span.kind == SpanKind::Fault && span.to == end && is_instant.iter().any(|of| span.text.starts_with(of)) {
             span.to = span.from;
         }
     }
     spans
 }
 
-/// What a node became: `leader, term 3`, and the field that tells it from an earlier time in the role.
+/// The new role of a node, such as `leader, term 3`, and the field that numbers its terms.
 fn role(record: &Record) -> Option<(String, Option<(&str, u64)>)> {
     let (name, fields) = record.text.split_once(' ').unwrap_or((&record.text, ""));
     let role = name.split('.').next_back()?.strip_prefix("became_")?;

@@ -17,7 +17,7 @@ use sim::history::{Ended, Line};
 use sim::trace::record::{Kind, Record};
 
 use super::linearization::escaped;
-use super::spans::{self, What};
+use super::spans::{self, SpanKind};
 use crate::recording::Recording;
 use crate::text;
 
@@ -504,7 +504,7 @@ impl<'a> Teller<'a> {
         let others: BTreeSet<&str> =
             self.history.iter().map(|line| &*line.node).filter(|node| !told.contains(node)).collect();
         let spans = spans::of(self.run);
-        let before = spans.iter().rposition(|span| span.kind == What::Role && span.from < began);
+        let before = spans.iter().rposition(|span| span.kind == SpanKind::Role && span.from < began);
         for (place, span) in spans.iter().enumerate() {
             if span.event > self.at || (span.from < began && Some(place) != before && span.to < began) {
                 continue;
@@ -516,14 +516,14 @@ impl<'a> Teller<'a> {
                 String::new()
             };
             match span.kind {
-                What::Role => {
+                SpanKind::Role => {
                     let text = format!("{node} becomes {}{}", span.text, self.ignorance(span.event));
                     self.add(span.event, 80, text);
                 }
-                What::Down => self.add(span.event, 72, format!("{node} is down{lasts}: {}", span.text)),
-                What::Fault if span.text.starts_with("crash") || span.from < began => {}
-                What::Fault if span.text.split(' ').any(|word| others.contains(word)) => {}
-                What::Fault => self.add(span.event, 40, format!("fault: {}{lasts}", span.text)),
+                SpanKind::Down => self.add(span.event, 72, format!("{node} is down{lasts}: {}", span.text)),
+                SpanKind::Fault if span.text.starts_with("crash") || span.from < began => {}
+                SpanKind::Fault if span.text.split(' ').any(|word| others.contains(word)) => {}
+                SpanKind::Fault => self.add(span.event, 40, format!("fault: {}{lasts}", span.text)),
             }
         }
     }

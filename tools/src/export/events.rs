@@ -1,4 +1,4 @@
-//! What the system reported about itself: one JSON object a line.
+//! The system's protocol events, one JSON object per line.
 
 use serde_json::json;
 use sim::trace::record::Kind;

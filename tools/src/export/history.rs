@@ -1,4 +1,4 @@
-//! The operations of clients, for other checkers, and back.
+//! Writes and reads client histories in the formats of other checkers.
 //!
 //! JSON lines have an operation a line. Jepsen's EDN has two maps for it, `:invoke` and `:ok`, `:fail` or `:info`, in order of time;
 //! `:value` is data, and `:input` and `:output` are the texts that it was made from, so that nothing is lost on the way back.
@@ -16,7 +16,7 @@ use super::value;
 use crate::exit::BadInput;
 
 /// Whether a file is a history, by its name.
-pub fn is_one(file: &Path) -> bool {
+pub fn is_history(file: &Path) -> bool {
     file.extension().is_some_and(|extension| extension == "edn" || extension == "jsonl")
 }
 
@@ -24,8 +24,8 @@ fn is_edn(file: &Path) -> bool {
     file.extension().is_some_and(|extension| extension == "edn")
 }
 
-/// The text for a file of that name.
-pub fn written(lines: &[Line], file: &Path) -> String {
+/// Serializes a history in the format that the file's extension names.
+pub fn serialize(lines: &[Line], file: &Path) -> String {
     if is_edn(file) {
         edn(lines)
     } else {
@@ -37,13 +37,13 @@ pub fn written(lines: &[Line], file: &Path) -> String {
 ///
 /// # Errors
 ///
-/// If it cannot be read, or is not one: with line and column.
+/// If the file is unreadable or malformed. The error has the line and the column.
 pub fn read(file: &Path) -> Result<Vec<Line>> {
     let name = file.display();
     let text = fs::read_to_string(file).with_context(|| format!("cannot read `{name}`"));
     let text = text.map_err(|error| BadInput::error(format!("{error:#}"), "name a history that `dst export` wrote"))?;
     let lines = if is_edn(file) { from_edn(&text) } else { from_json(&text) };
-    lines.map_err(|Wrong { line, column, what }| {
+    lines.map_err(|ParseError { line, column, what }| {
         BadInput::error(
             format!("{name}:{line}:{column}: {what}"),
             "it must be a history as `dst export --history` writes it",
@@ -72,7 +72,7 @@ fn edn(lines: &[Line]) -> String {
     let invocations = lines.iter().enumerate().map(|(op, line)| (line.invoked_ns, false, op));
     let ends = lines.iter().enumerate().filter_map(|(op, line)| Some((line.ended_ns?, true, op)));
     let mut moments: Vec<_> = invocations.chain(ends).collect();
-    // What begins when something else ends may have begun before: the weaker claim.
+    // At equal times invocations come first, so the operations count as concurrent: the weaker claim.
     moments.sort_unstable();
     let (mut out, mut index) = (String::new(), 0);
     let mut under_way: BTreeMap<u32, usize> = BTreeMap::new();
@@ -90,7 +90,7 @@ fn edn(lines: &[Line]) -> String {
         } else if last == Some(op) {
             put(op, true);
         } else if let Some(last) = last {
-            // It has ended already, for the one that is under way.
+            // This response was already written, before the process's current invocation.
             under_way.insert(lines[op].process, last);
         }
     }
@@ -144,39 +144,39 @@ fn edn_of(value: &Value) -> String {
 
 // ---- reading ---------------------------------------------------------------------------------------------------
 
-/// What is not as it must be, and where, from 1.
+/// A syntax error. Lines and columns count from 1.
 #[derive(Debug, PartialEq)]
-struct Wrong {
+struct ParseError {
     line: usize,
     column: usize,
     what: String,
 }
 
-fn from_json(text: &str) -> Result<Vec<Line>, Wrong> {
+fn from_json(text: &str) -> Result<Vec<Line>, ParseError> {
     let numbered = text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty());
     let read = |(place, line): (usize, &str)| {
         serde_json::from_str(line).map_err(|error| {
             let what = error.to_string();
             let what = what.split(" at line ").next().unwrap_or_default().to_owned();
-            Wrong { line: place + 1, column: error.column().max(1), what }
+            ParseError { line: place + 1, column: error.column().max(1), what }
         })
     };
     numbered.map(read).collect()
 }
 
-fn from_edn(text: &str) -> Result<Vec<Line>, Wrong> {
+fn from_edn(text: &str) -> Result<Vec<Line>, ParseError> {
     let mut edn = Edn { text, at: 0 };
     let mut lines: Vec<Line> = Vec::new();
     let mut under_way: BTreeMap<u32, usize> = BTreeMap::new();
     // The whole history may be one vector.
     let is_vector = edn.eat('[');
-    while !(edn.is_over() || is_vector && edn.eat(']')) {
+    while !(edn.is_at_end() || is_vector && edn.eat(']')) {
         let at = edn.at;
-        let Value::Object(op) = edn.value()? else { return Err(edn.wrong(at, "expected an operation: a map")) };
+        let Value::Object(op) = edn.value()? else { return Err(edn.error(at, "expected an operation: a map")) };
         let number = |key: &str| {
             let found = op.get(key).and_then(Value::as_u64);
             found
-                .ok_or_else(|| edn.wrong(at, &format!("expected `:{key}` with a number, 0 or more, in this operation")))
+                .ok_or_else(|| edn.error(at, &format!("expected `:{key}` with a number, 0 or more, in this operation")))
         };
         let text = |key: &str| op.get(key).and_then(Value::as_str).map(str::to_owned);
         let shown = |key: &str| text(key).unwrap_or_else(|| op.get("value").unwrap_or(&Value::Null).to_string());
@@ -192,7 +192,7 @@ fn from_edn(text: &str) -> Result<Vec<Line>, Wrong> {
                     process,
                     node: text("node").unwrap_or_else(|| format!("process {process}")),
                     kind: text("f")
-                        .ok_or_else(|| edn.wrong(at, "expected `:f`, what the operation is, in this operation"))?,
+                        .ok_or_else(|| edn.error(at, "expected `:f`, what the operation is, in this operation"))?,
                     input: shown("input"),
                     outcome: None,
                     output: None,
@@ -206,12 +206,12 @@ fn from_edn(text: &str) -> Result<Vec<Line>, Wrong> {
             Some("info") => Ended::Unknown,
             _ => {
                 return Err(
-                    edn.wrong(at, "expected `:type` with `:invoke`, `:ok`, `:fail` or `:info` in this operation")
+                    edn.error(at, "expected `:type` with `:invoke`, `:ok`, `:fail` or `:info` in this operation")
                 );
             }
         };
         let Some(op) = under_way.remove(&process) else {
-            return Err(edn.wrong(at, &format!("process {process} ends an operation that it did not begin")));
+            return Err(edn.error(at, &format!("process {process} ends an operation that it did not begin")));
         };
         lines[op].outcome = Some(outcome);
         lines[op].ended_ns = Some(number("time")?);
@@ -227,11 +227,11 @@ struct Edn<'a> {
 }
 
 impl Edn<'_> {
-    fn wrong(&self, at: usize, what: &str) -> Wrong {
+    fn error(&self, at: usize, what: &str) -> ParseError {
         let before = &self.text[..at];
         let line = before.matches('\n').count() + 1;
         let column = before.rsplit('\n').next().unwrap_or_default().chars().count() + 1;
-        Wrong { line, column, what: what.to_owned() }
+        ParseError { line, column, what: what.to_owned() }
     }
 
     /// Skips space, commas and comments.
@@ -247,7 +247,7 @@ impl Edn<'_> {
         }
     }
 
-    fn is_over(&mut self) -> bool {
+    fn is_at_end(&mut self) -> bool {
         self.skip();
         self.at == self.text.len()
     }
@@ -259,7 +259,7 @@ impl Edn<'_> {
         found
     }
 
-    fn value(&mut self) -> Result<Value, Wrong> {
+    fn value(&mut self) -> Result<Value, ParseError> {
         self.skip();
         let begin = self.at;
         for (open, close) in [('[', ']'), ('(', ')')] {
@@ -285,7 +285,7 @@ impl Edn<'_> {
             // As in JSON.
             let mut strings = serde_json::Deserializer::from_str(rest).into_iter::<String>();
             let found =
-                strings.next().and_then(Result::ok).ok_or_else(|| self.wrong(begin, "a string that does not end"))?;
+                strings.next().and_then(Result::ok).ok_or_else(|| self.error(begin, "a string that does not end"))?;
             self.at += strings.byte_offset();
             return Ok(Value::String(found));
         }
@@ -293,11 +293,11 @@ impl Edn<'_> {
         let word = &rest[..end];
         self.at += end;
         match word {
-            "" => Err(self.wrong(begin, "expected a value; the file may have been cut off")),
+            "" => Err(self.error(begin, "expected a value; the file may have been cut off")),
             "nil" => Ok(Value::Null),
             "true" | "false" => Ok(Value::Bool(word == "true")),
             _ if word.starts_with('#') => {
-                Err(self.wrong(begin, &format!("a tagged value, `{word}`, is not known here")))
+                Err(self.error(begin, &format!("a tagged value, `{word}`, is not known here")))
             }
             _ => Ok(match word.strip_prefix(':') {
                 Some(keyword) => keyword.into(),
@@ -350,7 +350,7 @@ mod tests {
         let history = renumbered(&history()[..4]);
         assert_eq!(from_edn(&edn(&history)).unwrap(), history);
         assert_eq!(from_edn(&format!("; made by hand\n[{}]", edn(&history))).unwrap(), history);
-        assert_eq!(from_json(&written(&history, Path::new("history.jsonl"))).unwrap(), history);
+        assert_eq!(from_json(&serialize(&history, Path::new("history.jsonl"))).unwrap(), history);
     }
 
     #[test]
@@ -375,9 +375,9 @@ mod tests {
             ("\n17", (2, 1, "expected an operation: a map")),
         ] {
             let (line, column, what) = expected;
-            assert_eq!(from_edn(text).unwrap_err(), Wrong { line, column, what: what.to_owned() }, "{text}");
+            assert_eq!(from_edn(text).unwrap_err(), ParseError { line, column, what: what.to_owned() }, "{text}");
         }
-        let Wrong { line, what, .. } = from_json("\n{\"process\": 1}").unwrap_err();
+        let ParseError { line, what, .. } = from_json("\n{\"process\": 1}").unwrap_err();
         assert_eq!((line, &*what), (2, "missing field `node`"));
     }
 }

@@ -21,11 +21,11 @@ use anyhow::{Context, Result};
 use crate::cli::ExportArgs;
 use crate::console::Console;
 use crate::exit::{BadInput, Exit};
-use crate::recording::{Recording, Wanted};
+use crate::recording::{RecordOptions, Recording};
 use crate::registry::Registry;
 use crate::{files, origin, text};
 
-/// Exports.
+/// Runs the command.
 ///
 /// # Errors
 ///
@@ -39,11 +39,11 @@ pub fn run(args: &ExportArgs, registry: &Registry<'_>, console: &Console) -> Res
         files::create(file, bytes, args.force, what)?;
         console.print(&format!("{what}: {}\n", text::quoted(&file.display().to_string())))
     };
-    if history::is_one(&args.run.scenario) {
+    if history::is_history(&args.run.scenario) {
         let lines = history::read(&args.run.scenario)?;
         return match (&args.history, args.pcap.is_some() || args.perfetto.is_some() || args.events.is_some()) {
             (Some(file), false) => {
-                write(file, history::written(&lines, file).as_bytes(), "history").map(|()| Exit::Passed)
+                write(file, history::serialize(&lines, file).as_bytes(), "history").map(|()| Exit::Passed)
             }
             _ => {
                 let title =
@@ -54,7 +54,7 @@ pub fn run(args: &ExportArgs, registry: &Registry<'_>, console: &Console) -> Res
     }
     let (target, seed) = origin::of(&args.run, registry)?;
     let payloads = args.pcap.is_some();
-    let run = Recording::make(&target.task(), seed, Wanted { payloads, ..Wanted::default() })?;
+    let run = Recording::make(&target.task(), seed, RecordOptions { payloads, ..RecordOptions::default() })?;
     if let Some(file) = &args.pcap {
         write(file, &pcap::capture(&run), "packets")?;
     }
@@ -63,7 +63,7 @@ pub fn run(args: &ExportArgs, registry: &Registry<'_>, console: &Console) -> Res
     }
     if let Some(file) = &args.history {
         let lines = history::renumbered(run.report.history.as_deref().unwrap_or_default());
-        write(file, history::written(&lines, file).as_bytes(), "history")?;
+        write(file, history::serialize(&lines, file).as_bytes(), "history")?;
     }
     if let Some(file) = &args.events {
         write(file, events::lines(&run).as_bytes(), "events")?;

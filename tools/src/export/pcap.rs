@@ -27,7 +27,7 @@ const INBOUND: u32 = 1;
 const OUTBOUND: u32 = 2;
 
 const HEADERS: usize = 28;
-/// An IPv4 packet is not larger. Of a longer message the beginning is captured.
+/// The size limit of an IPv4 packet. Longer messages are truncated.
 const LARGEST: usize = 65_535;
 
 /// The capture of a run that was recorded with payloads.
@@ -122,7 +122,7 @@ fn option(out: &mut Vec<u8>, code: u16, value: &[u8]) {
     padded(out, value);
 }
 
-/// What follows begins at a multiple of four bytes.
+/// Appends `bytes`, padded to a multiple of four.
 fn padded(out: &mut Vec<u8>, bytes: &[u8]) {
     out.extend(bytes);
     out.resize(out.len().next_multiple_of(4), 0);

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 use sim::trace::record::{Kind, Record};
 
-use crate::explain::spans::{self, What};
+use crate::explain::spans::{self, SpanKind};
 use crate::recording::Recording;
 
 /// The process with the faults. Nodes are counted from 1.
@@ -28,7 +28,7 @@ pub fn trace(run: &Recording) -> serde_json::Result<Vec<u8>> {
         name(&mut events, node + 1, Some(NETWORK), "network");
     }
     let mut threads: BTreeMap<(usize, u32, u32), u64> = BTreeMap::new();
-    // What happens outside of polls belongs to the node's network.
+    // Events outside polls belong to the node's `network` thread.
     let mut running: Option<(usize, u64)> = None;
     for record in &run.records {
         let ts = micros(record.at_ns);
@@ -68,7 +68,7 @@ pub fn trace(run: &Recording) -> serde_json::Result<Vec<u8>> {
         }
     }
     let mut rows: Vec<u64> = Vec::new();
-    for span in spans::of(run).iter().filter(|span| span.kind == What::Fault) {
+    for span in spans::of(run).iter().filter(|span| span.kind == SpanKind::Fault) {
         // Slices of one thread must not overlap.
         let row = rows.iter().position(|end| *end <= span.from).unwrap_or(rows.len());
         rows.resize(rows.len().max(row + 1), 0);

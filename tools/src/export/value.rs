@@ -10,7 +10,7 @@
 
 use serde_json::{Map, Value};
 
-/// The text as data. What it cannot read, it returns as a string.
+/// Parses `Debug` text. Unparsable text becomes a string.
 pub fn parse(text: &str) -> Value {
     let mut reader = Reader { rest: text.trim() };
     match reader.value() {

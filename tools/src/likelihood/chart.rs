@@ -2,8 +2,8 @@
 
 use sim::{Stamp, Stream, Time};
 
-use super::Moment;
-use crate::origin::Kept;
+use super::Sample;
+use crate::origin::FailingRun;
 use crate::text::{self, one_line};
 
 /// How wide a bar is if all runs fail.
@@ -12,11 +12,11 @@ const WIDTH: u64 = 40;
 /// What a terminal shows.
 pub struct Chart<'a> {
     /// In order.
-    pub moments: &'a [Moment],
+    pub moments: &'a [Sample],
     /// How many other draws were tried at each.
     pub tries: u64,
     /// The original run.
-    pub kept: &'a Kept,
+    pub failing: &'a FailingRun,
     /// What alone was drawn anew.
     pub only: Option<Stream>,
     /// The command that repeats the original run.
@@ -26,47 +26,47 @@ pub struct Chart<'a> {
 impl Chart<'_> {
     /// All of it.
     pub fn text(&self) -> String {
-        let signature = &self.kept.failure.signature;
+        let signature = &self.failing.failure.signature;
         let what = self.only.map_or("other draws".to_owned(), |only| format!("other draws of the {only} alone"));
-        let mut text = format!("How often it ends with `{signature}`, with {what} from a moment on\n\n");
-        let mut faults = self.kept.report.faults.iter().peekable();
+        let mut text = format!("Runs that fail with `{signature}`, with {what} from each time on\n\n");
+        let mut faults = self.failing.report.faults.iter().peekable();
         for moment in self.moments {
-            while let Some(fault) = faults.next_if(|fault| struck(fault) <= moment.at_ns) {
+            while let Some(fault) = faults.next_if(|fault| fault_time(fault) <= moment.at_ns) {
                 text += &format!("{:>16}  {}\n", "", one_line(text::WIDTH, fault.trim_start()));
             }
             text += &self.bar(moment);
         }
-        for fault in faults.filter(|fault| struck(fault) <= self.kept.failure.at_ns) {
+        for fault in faults.filter(|fault| fault_time(fault) <= self.failing.failure.at_ns) {
             text += &format!("{:>16}  {}\n", "", one_line(text::WIDTH, fault.trim_start()));
         }
-        text += &format!("{:>14}  it fails\n\n{}", Stamp(self.kept.failure.at_ns).to_string(), self.conclusion());
+        text += &format!("{:>14}  the failure\n\n{}", Stamp(self.failing.failure.at_ns).to_string(), self.conclusion());
         text
     }
 
-    fn bar(&self, moment: &Moment) -> String {
+    fn bar(&self, moment: &Sample) -> String {
         let length = (moment.failed * WIDTH / self.tries) as usize;
         let at = Stamp(moment.at_ns).to_string();
         format!("{at:>14}  {:<width$}  {}/{}\n", "#".repeat(length), moment.failed, self.tries, width = WIDTH as usize)
     }
 
-    /// When it became inevitable, and a run that was spared just before.
+    /// The time at which the failure became inevitable, and the latest run that avoids the failure.
     fn conclusion(&self) -> String {
-        let spared =
-            self.moments.iter().enumerate().rev().find_map(|(index, moment)| Some((index, moment, moment.spared?)));
-        let Some((index, moment, number)) = spared else {
+        let first_pass =
+            self.moments.iter().enumerate().rev().find_map(|(index, moment)| Some((index, moment, moment.first_pass?)));
+        let Some((index, moment, number)) = first_pass else {
             return match self.only {
-                None => "It fails with all of them: the scenario alone is enough, whatever is drawn.\n".to_owned(),
-                Some(only) => format!("It fails with all of them: what the {only} draws does not matter.\n"),
+                None => "All runs fail: the scenario alone is enough, whatever is drawn.\n".to_owned(),
+                Some(only) => format!("All runs fail: the draws of the {only} do not matter.\n"),
             };
         };
         let from = match self.moments.get(index + 1) {
-            Some(next) => format!("From {} on it always fails.", Stamp(next.at_ns)),
-            None => "It can still be spared just before it fails.".to_owned(),
+            Some(next) => format!("From {} on all runs fail.", Stamp(next.at_ns)),
+            None => "The failure is avoidable until the last of these times.".to_owned(),
         };
         let at = Time::from_nanos(moment.at_ns);
         let only = self.only.map_or(String::new(), |only| format!(" --only {only}"));
         format!(
-            "{from} A run that does not, with the same past until {}:\n  {} --reseed-at {at}:{number}{only}\n",
+            "{from} This run is the same until {} and avoids the failure:\n  {} --reseed-at {at}:{number}{only}\n",
             Stamp(moment.at_ns),
             self.replay
         )
@@ -74,7 +74,7 @@ impl Chart<'_> {
 }
 
 /// When a fault of a report struck: `1.842665986s crashes: crash server-1`.
-fn struck(fault: &str) -> u64 {
+fn fault_time(fault: &str) -> u64 {
     fault.split_whitespace().next().and_then(|time| parse(time.trim_end_matches('s'))).unwrap_or(0)
 }
 

@@ -1,7 +1,7 @@
 //! `dst likelihood`: shows from which moment on a failure was inevitable.
 //!
-//! The run is repeated with other draws from a moment on, for moments from the beginning to the failure, and then for more moments where
-//! the share of failing runs changes most. `chart` draws what came out.
+//! The run is reseeded at evenly spaced times up to the failure, and then at more times within the steepest rise of the
+//! failure rate. `chart` draws the result.
 
 mod chart;
 
@@ -15,7 +15,7 @@ use crate::batch::{Batch, jobs};
 use crate::cli::LikelihoodArgs;
 use crate::console::Console;
 use crate::exit::Exit;
-use crate::origin::{self, Kept};
+use crate::origin::{self, FailingRun};
 use crate::progress::Progress;
 use crate::registry::Registry;
 use crate::stop::Stop;
@@ -23,18 +23,18 @@ use crate::sweep::Target;
 use crate::worker::task::Task;
 use crate::worker::{Run, Workers};
 
-/// How often the run failed with other draws from a moment on.
+/// The results of reseeding at one time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Moment {
+pub struct Sample {
     /// Virtual nanoseconds since the run began.
     pub at_ns: u64,
-    /// How often it failed as the original run did.
+    /// The number of runs that reproduced the failure.
     pub failed: u64,
-    /// The number of the first other draws with which it did not.
-    pub spared: Option<u64>,
+    /// The first reseed number that avoided the failure.
+    pub first_pass: Option<u64>,
 }
 
-/// Shows it.
+/// Runs the command.
 ///
 /// # Errors
 ///
@@ -43,14 +43,14 @@ pub fn run(args: &LikelihoodArgs, registry: &Registry<'_>, console: &Console, wo
     let (target, seed) = origin::of(&args.run, registry)?;
     let stop = if workers == Workers::Processes { Stop::on_signals()? } else { Stop::default() };
     let batch = Batch { workers, limits: &args.limits, jobs: jobs(args.jobs), stop: &stop, console };
-    let kept = Kept::of(&target, seed, &batch)?;
-    origin::check_bundle(&target, &args.run, &kept.report)?;
-    let end = kept.failure.at_ns.max(1);
+    let failing = FailingRun::of(&target, seed, &batch)?;
+    origin::check_bundle(&target, &args.run, &failing.report)?;
+    let end = failing.failure.at_ns.max(1);
     let (count, tries) = (u64::from(args.moments), u64::from(args.tries));
     let mut progress = Progress::new(console, (count + count / 2) * tries);
     progress.now(format!("with other draws from {count} moments on"));
     let mut search =
-        Search { progress, target: &target, seed, signature: &kept.failure.signature, only: args.only, tries };
+        Search { progress, target: &target, seed, signature: &failing.failure.signature, only: args.only, tries };
     let mut moments = search.rates(&batch, spread(0, end, count))?;
     if let Some((from, to)) = steepest(&moments) {
         moments.extend(search.rates(&batch, spread(from, to, count / 2 + 1).into_iter().skip(1).collect())?);
@@ -59,18 +59,19 @@ pub fn run(args: &LikelihoodArgs, registry: &Registry<'_>, console: &Console, wo
     drop(search);
     let replay = target.replay_line(seed);
     if args.json {
-        let line = |moment: &Moment| json!({ "at_ns": moment.at_ns, "failed": moment.failed, "spared": moment.spared });
+        let line =
+            |moment: &Sample| json!({ "at_ns": moment.at_ns, "failed": moment.failed, "spared": moment.first_pass });
         console.json(&json!({
             "type": "likelihood",
-            "signature": kept.failure.signature,
-            "at_ns": kept.failure.at_ns,
+            "signature": failing.failure.signature,
+            "at_ns": failing.failure.at_ns,
             "only": args.only.map(Stream::name),
             "tries": tries,
             "moments": moments.iter().map(line).collect::<Vec<_>>(),
             "replay": replay,
         }))?;
     } else {
-        let chart = chart::Chart { moments: &moments, tries, kept: &kept, only: args.only, replay: &replay };
+        let chart = chart::Chart { moments: &moments, tries, failing: &failing, only: args.only, replay: &replay };
         console.print(&chart.text())?;
     }
     Ok(Exit::Passed)
@@ -87,7 +88,7 @@ struct Search<'a> {
 
 impl Search<'_> {
     /// Repeats the run with other draws from each of these times on.
-    fn rates(&mut self, batch: &Batch<'_>, times: Vec<u64>) -> Result<Vec<Moment>> {
+    fn rates(&mut self, batch: &Batch<'_>, times: Vec<u64>) -> Result<Vec<Sample>> {
         let task = |at_ns: &u64| {
             let reseed = Reseed { at_ns: *at_ns, number: 0, only: self.only };
             Task { reseed: Some((self.seed, reseed)), ..self.target.task() }
@@ -95,8 +96,8 @@ impl Search<'_> {
         let tasks: Vec<Task<'_>> = times.iter().map(task).collect();
         let runs: Vec<Run> =
             (0..times.len()).flat_map(|scenario| (1..=self.tries).map(move |seed| Run { scenario, seed })).collect();
-        let mut moments: Vec<Moment> =
-            times.into_iter().map(|at_ns| Moment { at_ns, failed: 0, spared: None }).collect();
+        let mut moments: Vec<Sample> =
+            times.into_iter().map(|at_ns| Sample { at_ns, failed: 0, first_pass: None }).collect();
         batch.run(&tasks, &runs, |nth, report| {
             self.progress.made(1);
             let Run { scenario, seed } = runs[nth];
@@ -106,7 +107,7 @@ impl Search<'_> {
             let moment = &mut moments[scenario];
             moment.failed += u64::from(fails);
             if !fails {
-                moment.spared.get_or_insert(seed);
+                moment.first_pass.get_or_insert(seed);
             }
             ControlFlow::Continue(())
         })?;
@@ -114,7 +115,7 @@ impl Search<'_> {
     }
 }
 
-/// So many times from one to the other, the first one included and the last one not, as round as their distance allows.
+/// Returns `count` evenly spaced times in `from..to`, rounded as far as their distance allows.
 fn spread(from: u64, to: u64, count: u64) -> Vec<u64> {
     let step = (to - from) / count;
     let unit =
@@ -128,8 +129,8 @@ fn spread(from: u64, to: u64, count: u64) -> Vec<u64> {
     all
 }
 
-/// The neighbours between which the share rises most; the last such pair.
-fn steepest(moments: &[Moment]) -> Option<(u64, u64)> {
+/// The interval with the steepest rise of the failure rate. The last interval wins a tie.
+fn steepest(moments: &[Sample]) -> Option<(u64, u64)> {
     let pairs = moments.iter().zip(moments.iter().skip(1));
     let rising = pairs.filter(|(before, after)| after.failed > before.failed);
     rising.max_by_key(|(before, after)| after.failed - before.failed).map(|(before, after)| (before.at_ns, after.at_ns))
@@ -141,7 +142,7 @@ mod tests {
 
     #[test]
     fn the_steepest_rise_is_looked_at_again() {
-        let moment = |at_ns, failed| Moment { at_ns, failed, spared: None };
+        let moment = |at_ns, failed| Sample { at_ns, failed, first_pass: None };
         assert_eq!(steepest(&[moment(0, 1), moment(10, 3), moment(20, 9), moment(30, 9)]), Some((10, 20)));
         assert_eq!(steepest(&[moment(0, 9), moment(10, 9)]), None);
         assert_eq!(spread(0, 10, 4), [0, 2, 5, 7]);

@@ -1,9 +1,9 @@
-//! Frozen runs, compared with what they were when they are replayed.
+//! Compares the replay of a frozen run with the original.
 
 use sim::Report;
 use sim::scenario::plan::Frozen;
 
-/// What to say if the replay is not the run that was frozen. It is a run like any other all the same, and its verdict counts.
+/// A note if the replay differs from the frozen run. The replay's verdict counts all the same.
 pub fn drift(frozen: &Frozen, report: &Report) -> Option<String> {
     (frozen.world != report.world).then(|| {
         format!(

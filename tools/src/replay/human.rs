@@ -7,7 +7,7 @@ use crate::metrics::{self, Figures};
 use crate::scenarios::Loaded;
 use crate::text::indented;
 
-/// What is known before the run.
+/// The scenario, the seed and the draws.
 pub fn header(loaded: &Loaded<'_>, seed: u64, planted: &[String], draws: &[(String, String)]) -> String {
     let mut text = String::new();
     let mut row = |title: &str, value: &str| text += &format!("{}  {value}\n", format!("{title:<8}").bold());
@@ -29,7 +29,7 @@ pub fn header(loaded: &Loaded<'_>, seed: u64, planted: &[String], draws: &[(Stri
     text + "\n"
 }
 
-/// What is known after it.
+/// The faults, the metrics, the verdict and the digests.
 pub fn ending(report: &Report) -> String {
     let mut text = String::new();
     if report.faults.is_empty() {
@@ -65,7 +65,7 @@ pub fn ending(report: &Report) -> String {
     text + &format!("\n{events} events in {} of virtual time\ndigest {digest}\nworld  {world}\n", Stamp(*virtual_ns))
 }
 
-/// What is known of a run that ended its process: how it did.
+/// The verdict of a run that ended its process.
 pub fn death(report: &Report) -> String {
     let failure = report.violations().next();
     let (signature, explanation) = failure.map_or(("", ""), |failure| (&failure.signature, &failure.explanation));

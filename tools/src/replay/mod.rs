@@ -1,13 +1,12 @@
 //! `dst replay`: repeats and explains the run of one seed.
 //!
-//! The output starts with the plan, then has the trace (with `--trace`), the faults, the verdict and the digests. A frozen run
-//! must reproduce the world digest of its original run; otherwise the command reports a failure of the harness. For an entry of
-//! the corpus, the exit code tells whether the entry's expectation holds.
+//! The output has the plan, the trace (with `--trace`), the faults, the verdict and the digests. A note tells if a frozen
+//! run no longer has its world digest. For a corpus entry, the exit code tells whether the expectation holds.
 
-mod first;
+mod expectation;
 mod frozen;
 mod human;
-mod kept;
+mod preflight;
 mod trace;
 
 pub(crate) use human::header;
@@ -30,9 +29,9 @@ use crate::scenarios::{self, Loaded};
 use crate::worker::Workers;
 use crate::worker::task::Task;
 use crate::{files, text};
-use kept::Kept;
+use expectation::Expectation;
 
-/// Replays.
+/// Runs the command.
 ///
 /// # Errors
 ///
@@ -43,16 +42,16 @@ pub fn run(args: &ReplayArgs, registry: &Registry<'_>, console: &Console, worker
         return Err(BadInput::error(title, "name one scenario; `cargo dst list` shows all there are"));
     }
     if entry::is_entry(&args.scenario) {
-        kept::run(args, registry, console, workers)
+        expectation::run(args, registry, console, workers)
     } else {
-        one(args, None, registry, (console, workers))
+        replay(args, None, registry, (console, workers))
     }
 }
 
-/// Replays one run. For a corpus entry, `kept` has the expectation.
-fn one(
+/// Replays one run. For a corpus entry, `expectation` has the expectation.
+fn replay(
     args: &ReplayArgs,
-    kept: Option<&Kept<'_>>,
+    expectation: Option<&Expectation<'_>>,
     registry: &Registry<'_>,
     (console, workers): (&Console, Workers),
 ) -> Result<Exit> {
@@ -73,8 +72,14 @@ fn one(
     let planted = loaded.frozen.as_ref().map_or(&args.planted, |frozen| &frozen.planted);
     let (scenario, system) = (loaded.scenario.clone(), loaded.entry.system);
     let task = Task { scenario, system, planted: planted.clone(), reseed: None };
-    if let Some(report) = first::death(task, seed, (workers, &args.limits))? {
-        return dead(args, &report, kept, (&human::header(&loaded, seed, planted, &plan.draws), planted), console);
+    if let Some(report) = preflight::death(task, seed, (workers, &args.limits))? {
+        return report_death(
+            args,
+            &report,
+            expectation,
+            (&human::header(&loaded, seed, planted, &plan.draws), planted),
+            console,
+        );
     }
     if !args.json {
         console.print(&human::header(&loaded, seed, planted, &plan.draws))?;
@@ -93,7 +98,7 @@ fn one(
         let after_trace = if args.wants_trace() { "\n" } else { "" };
         console.print(&format!("{after_trace}{}", human::ending(&report)))?;
     }
-    let judged = kept.map(|kept| kept.judge(&report));
+    let judgement = expectation.map(|expectation| expectation.judge(&report));
     if let (Some(file), Some(text)) = (&args.freeze, &report.frozen) {
         files::create(file, text, args.force, "the frozen run")?;
         if !args.json {
@@ -105,27 +110,27 @@ fn one(
         let mut line = object(&report, planted);
         line["frozen"] = json!(args.freeze.as_ref().map(|file| file.display().to_string()));
         line["drift"] = json!(drift);
-        if let Some(judged) = &judged {
-            judged.add_to(&mut line);
+        if let Some(judgement) = &judgement {
+            judgement.add_to(&mut line);
         }
         console.json(&line)?;
-    } else if let Some(judged) = &judged {
-        console.print(&judged.text())?;
+    } else if let Some(judgement) = &judgement {
+        console.print(&judgement.text())?;
     }
     if let Some(drift) = drift {
         console.say(&format!("{} {drift}\n", "note:".bold()));
     }
-    if let Some(judged) = judged {
-        return Ok(judged.exit());
+    if let Some(judgement) = judgement {
+        return Ok(judgement.exit());
     }
     Ok(if report.outcome == Outcome::Pass { Exit::Passed } else { Exit::BugFound })
 }
 
-/// Tells of a run that ends its process: all that is known is how, and its trace up to then.
-fn dead(
+/// Reports a run that ends its process: the cause, and the trace up to that point.
+fn report_death(
     args: &ReplayArgs,
     report: &Report,
-    kept: Option<&Kept<'_>>,
+    expectation: Option<&Expectation<'_>>,
     (header, planted): (&str, &[String]),
     console: &Console,
 ) -> Result<Exit> {
@@ -133,23 +138,23 @@ fn dead(
         console.say("the run ends its process, so there is nothing to freeze\n");
     }
     if args.wants_trace() {
-        first::show_trace(&args.limits, console)?;
+        preflight::show_trace(&args.limits, console)?;
     } else if !args.json {
         console.print(header)?;
     }
-    let judged = kept.map(|kept| kept.judge(report));
+    let judgement = expectation.map(|expectation| expectation.judge(report));
     if args.json {
         let mut line = object(report, planted);
-        if let Some(judged) = &judged {
-            judged.add_to(&mut line);
+        if let Some(judgement) = &judgement {
+            judgement.add_to(&mut line);
         }
         console.json(&line)?;
     } else {
         console.print(&human::death(report))?;
-        judged.as_ref().map_or(Ok(()), |judged| console.print(&judged.text()))?;
+        judgement.as_ref().map_or(Ok(()), |judgement| console.print(&judgement.text()))?;
     }
     let by_verdict = if report.outcome == Outcome::Pass { Exit::Passed } else { Exit::BugFound };
-    Ok(judged.map_or(by_verdict, |judged| judged.exit()))
+    Ok(judgement.map_or(by_verdict, |judgement| judgement.exit()))
 }
 
 /// An ordinary scenario needs a seed, a frozen run must have none.
@@ -180,7 +185,7 @@ fn check_planted(args: &ReplayArgs, loaded: &Loaded<'_>) -> Result<()> {
     loaded.entry.check_planted(&args.planted)
 }
 
-/// The names of all nodes that there are with a plan.
+/// The names of a plan's nodes.
 pub(crate) fn nodes(system: &dyn DynSystem, plan: &Plan) -> Result<Vec<String>> {
     let cluster = system.instantiate(plan.system_params()).map_err(|error| anyhow!("{error}"))?;
     Ok(cluster.nodes().into_iter().map(|node| node.name).collect())

@@ -11,11 +11,11 @@ use sim::trace::record::{Kind, Record, Recorder};
 use crate::cli::ReplayArgs;
 use crate::console::Console;
 
-/// Whether every line could be written. The run goes on if one could not: its verdict does not depend on readers.
+/// The first error in writing the trace. The run continues, because its verdict does not depend on the output.
 #[derive(Clone, Default)]
-pub struct Written(Arc<Mutex<Option<anyhow::Error>>>);
+pub struct WriteError(Arc<Mutex<Option<anyhow::Error>>>);
 
-impl Written {
+impl WriteError {
     fn note(&self, result: Result<()>) {
         if let Err(error) = result {
             self.0.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert(error);
@@ -30,8 +30,8 @@ impl Written {
 
 /// What prints the events that were asked for, if any were. Each line is written at once, so that what came before an
 /// abort has been seen.
-pub fn recorder(args: &ReplayArgs, nodes: &[String], console: &Console) -> (Option<Recorder>, Written) {
-    let written = Written::default();
+pub fn recorder(args: &ReplayArgs, nodes: &[String], console: &Console) -> (Option<Recorder>, WriteError) {
+    let written = WriteError::default();
     if !args.wants_trace() {
         return (None, written);
     }

@@ -10,8 +10,8 @@ use sim::{Phase, Time};
 use toml::ser::ValueSerializer;
 use toml::{Table, Value};
 
+use super::observations::Observations;
 use crate::registry::Entry;
-use crate::story::Story;
 use crate::text::count;
 
 /// The tables of a scenario that have parameters, in the order of the file.
@@ -22,13 +22,13 @@ pub const SECTIONS: [&str; 4] = ["system", "run", "network", "disk"];
 pub struct Case {
     /// The seed.
     pub seed: u64,
-    /// The tables named in [`SECTIONS`], without what is as by default.
+    /// The tables named in [`SECTIONS`], without default values.
     pub sections: [Table; 4],
-    /// All workloads, those that the system suggests included.
+    /// All workloads, including the system's suggested ones.
     pub workloads: Vec<Table>,
     /// The faults, each of which happens once.
     pub faults: Vec<Table>,
-    /// The bound of `[expect.run]` whose violation is the failure, if that is one.
+    /// The violated bound of `[expect.run]`, if the failure is such a violation.
     pub expect: Table,
 }
 
@@ -37,8 +37,14 @@ impl Case {
     ///
     /// # Errors
     ///
-    /// If the text is no frozen run.
-    pub fn of_frozen(text: &str, seed: u64, story: &Story, signature: &str, entry: &Entry<'_>) -> Result<Case> {
+    /// If the text is not a frozen run.
+    pub fn of_frozen(
+        text: &str,
+        seed: u64,
+        observations: &Observations,
+        signature: &str,
+        entry: &Entry<'_>,
+    ) -> Result<Case> {
         // A seed may have more bits than a number of TOML.
         let text = text.replacen(&format!("\n[frozen]\nseed = {seed}\n"), "\n[frozen]\n", 1);
         let mut all: Table = text.parse().context("the frozen run is no TOML")?;
@@ -46,7 +52,7 @@ impl Case {
             let list = value.and_then(|value| value.try_into::<Vec<Table>>().ok());
             list.unwrap_or_default()
         };
-        let faults = tables(all.remove("fault")).into_iter().map(|fault| ordinary(fault, story)).collect();
+        let faults = tables(all.remove("fault")).into_iter().map(|fault| ordinary(fault, observations)).collect();
         let workloads = tables(all.remove("workload"));
         let sections = SECTIONS.map(|name| match all.remove(name) {
             Some(Value::Table(table)) => table,
@@ -65,7 +71,7 @@ impl Case {
         Ok(case)
     }
 
-    /// Removes the arguments of workloads and actions that are as by default.
+    /// Removes default values from the arguments of workloads and actions.
     fn drop_default_args(&mut self, entry: &Entry<'_>) {
         let mut params = self.section("system").clone();
         params.remove("name");
@@ -89,7 +95,7 @@ impl Case {
         }
     }
 
-    /// How many faults are left, for a reader who waits.
+    /// The number of faults, for the progress bar.
     pub fn size(&self) -> String {
         count(self.faults.len() as u64, "fault")
     }
@@ -106,12 +112,12 @@ impl Case {
         &mut self.sections[index]
     }
 
-    /// The case with one part of what its faults do replaced, in all the ways that `edit` knows.
+    /// All variants of the case in which `edit` has replaced one value in the `do` of one fault.
     pub fn with_faults(&self, edit: &dyn Fn(&Value) -> Vec<Value>) -> Vec<Case> {
         let mut all = Vec::new();
         for (index, fault) in self.faults.iter().enumerate() {
             for mut what in fault.get("do").map_or_else(Vec::new, |what| edited(what, edit)) {
-                name_alone(&mut what);
+                unwrap_singletons(&mut what);
                 let mut case = self.clone();
                 case.faults[index].insert("do".to_owned(), what);
                 all.push(case);
@@ -140,7 +146,7 @@ impl Case {
         text.trim_end().to_owned() + "\n"
     }
 
-    /// A phase whose workloads are the suggested ones need not be written; one without any must say so.
+    /// The workloads that the file must list. Suggested workloads are implied, so an empty phase needs a disabled entry.
     pub fn workloads_to_write(&self, suggested: &[Suggested]) -> Vec<Table> {
         let mut written = Vec::new();
         for phase in [Phase::Setup, Phase::Main, Phase::Final] {
@@ -178,19 +184,19 @@ fn table_of(suggested: &Suggested) -> Table {
     table
 }
 
-/// A fault of a frozen run, as one of an ordinary scenario.
-fn ordinary(mut fault: Table, story: &Story) -> Table {
+/// Replaces the exact coordinates of a frozen fault by an ordinary trigger.
+fn ordinary(mut fault: Table, observations: &Observations) -> Table {
     let number = |exact: &Value, key: &str| exact.get(key).and_then(Value::as_integer).unwrap_or(0) as u64;
     if let Some(exact) = fault.remove("exact") {
         let (ns, observation) = (number(&exact, "ns"), number(&exact, "observation"));
-        match story.observed(ns, observation) {
+        match observations.observed(ns, observation) {
             Some(when) => fault.insert("when".to_owned(), Value::Table(when)),
-            None => fault.insert("at".to_owned(), time(ns.saturating_sub(story.main_ns))),
+            None => fault.insert("at".to_owned(), time(ns.saturating_sub(observations.main_ns))),
         };
     }
     fault.remove("name");
     if let Some(what) = fault.get_mut("do") {
-        name_alone(what);
+        unwrap_singletons(what);
     }
     let is_default = |value: &Value| value.as_str() == Some("drop");
     for what in fault.get_mut("do").and_then(Value::as_table_mut).into_iter().flat_map(|what| what.iter_mut()) {
@@ -203,7 +209,7 @@ fn ordinary(mut fault: Table, story: &Story) -> Table {
     fault
 }
 
-/// The value with one of its parts replaced, in all the ways that `edit` knows.
+/// All variants of `value` in which `edit` has replaced one part.
 pub fn edited(value: &Value, edit: &dyn Fn(&Value) -> Vec<Value>) -> Vec<Value> {
     let mut all = edit(value);
     match value {
@@ -231,11 +237,11 @@ pub fn edited(value: &Value, edit: &dyn Fn(&Value) -> Vec<Value>) -> Vec<Value> 
 }
 
 /// Writes a list of one name as the name.
-pub fn name_alone(value: &mut Value) {
+pub fn unwrap_singletons(value: &mut Value) {
     match value {
         Value::Array(names) if names.len() == 1 && names[0].is_str() => *value = names.remove(0),
-        Value::Array(parts) => parts.iter_mut().for_each(name_alone),
-        Value::Table(table) => table.iter_mut().for_each(|(_, part)| name_alone(part)),
+        Value::Array(parts) => parts.iter_mut().for_each(unwrap_singletons),
+        Value::Table(table) => table.iter_mut().for_each(|(_, part)| unwrap_singletons(part)),
         _ => {}
     }
 }
@@ -248,7 +254,7 @@ pub fn time(ns: u64) -> Value {
     Value::String(Time::from_nanos(ns).to_string())
 }
 
-/// A time that a scenario has, in nanoseconds.
+/// Parses a time of a scenario to nanoseconds.
 pub fn nanos(value: &Value) -> Option<u64> {
     value.as_str()?.parse::<Time>().ok().map(Time::nanos)
 }
@@ -257,7 +263,7 @@ fn value(of: &impl Serialize) -> Value {
     Value::try_from(of).expect("what was read from TOML can be written as TOML")
 }
 
-/// What the keys of the sections are if a scenario does not say.
+/// The default values of the [`SECTIONS`].
 fn defaults(entry: &Entry<'_>) -> [Table; 4] {
     let table = |value: Value| value.try_into().unwrap_or_default();
     [
@@ -268,7 +274,7 @@ fn defaults(entry: &Entry<'_>) -> [Table; 4] {
     ]
 }
 
-/// Removes what is as by default, in tables of parameters such as `raft` too.
+/// Removes default values, also from nested tables such as `raft`.
 fn drop_defaults(table: &mut Table, defaults: &Table) {
     let keys: Vec<String> = table.keys().cloned().collect();
     for key in keys {
@@ -287,7 +293,7 @@ fn drop_defaults(table: &mut Table, defaults: &Table) {
     }
 }
 
-/// A table with a header of its own; tables of parameters in `[system]` have theirs too.
+/// Formats a table with its header. Nested tables of `[system]` get their own headers.
 fn section(name: &str, table: &Table) -> String {
     let has_header = |value: &Value| name == "system" && value.is_table();
     let mut text = format!("[{name}]\n");

@@ -1,7 +1,6 @@
-//! Makes the runs of candidates, several at a time, and judges them in their order.
+//! Runs candidates in parallel and judges them in order.
 //!
-//! Which candidate is taken depends on their order alone, and so does the number of runs that counts against the limit: a run that
-//! was made ahead of its turn and is not needed counts for nothing.
+//! The accepted candidate and the count of runs depend on that order alone: discarded speculative runs do not count.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -11,37 +10,37 @@ use sim::{Report, Scenario};
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::case::Case;
+use super::observations::Observations;
 use crate::batch::Batch;
 use crate::progress::Progress;
 use crate::registry::Entry;
-use crate::story::Story;
 use crate::worker::Run;
 use crate::worker::task::Task;
 
-/// So many candidates are prepared at once.
+/// The number of candidates that are prepared at once.
 const BATCH: usize = 16;
 
-/// What errors call the scenario of a candidate.
+/// The file name of a candidate in error messages.
 const PATH: &str = "candidate.toml";
 
-/// Says of candidates whether they fail as the original run did.
+/// Checks whether candidates reproduce the original failure.
 pub struct Judge<'a> {
     /// The system.
     pub entry: &'a Entry<'a>,
     /// The known bugs that are on.
     pub planted: &'a [String],
-    /// How the run must fail.
+    /// The signature of the original failure.
     pub signature: &'a str,
-    /// Whether nothing needs to have happened: so it was in the original run.
+    /// Whether vacuous runs count, because the original run was vacuous too.
     pub may_be_vacuous: bool,
     /// Makes the runs.
     pub batch: &'a Batch<'a>,
-    /// Shows how far it is.
+    /// The progress bar.
     pub progress: Progress<'a>,
     /// How many more candidates may be run.
     pub left: u64,
-    /// Candidates that are known not to fail in the same way.
-    pub refused: BTreeSet<u128>,
+    /// Hashes of the candidates that did not reproduce the failure.
+    pub rejected: BTreeSet<u128>,
 }
 
 impl Judge<'_> {
@@ -51,20 +50,20 @@ impl Judge<'_> {
     ///
     /// If the runs cannot be made.
     pub fn first(&mut self, candidates: &[Case]) -> Result<Option<(usize, Report)>> {
-        self.first_in(candidates, None)
+        self.first_with_world(candidates, None)
     }
 
-    /// As [`Judge::first`]; with a world digest, the run must be the same to the system.
+    /// Like [`Judge::first`], but the run must also have the digest `world`, if given.
     ///
     /// # Errors
     ///
     /// If the runs cannot be made.
-    pub fn first_in(&mut self, candidates: &[Case], world: Option<&str>) -> Result<Option<(usize, Report)>> {
+    pub fn first_with_world(&mut self, candidates: &[Case], world: Option<&str>) -> Result<Option<(usize, Report)>> {
         let mut open = Vec::new();
         for (index, case) in candidates.iter().enumerate() {
             let text = case.text(&self.entry.description.suggested, &[]);
             let hash = xxh3_128(format!("{}\n{text}", case.seed).as_bytes());
-            if !self.refused.contains(&hash)
+            if !self.rejected.contains(&hash)
                 && let Ok(scenario) = Scenario::parse(PATH, &text)
             {
                 open.push((index, hash, case.seed, scenario));
@@ -85,8 +84,7 @@ impl Judge<'_> {
             let mut judged = 0;
             self.batch.run(&tasks, &runs, |nth, report| {
                 judged = nth + 1;
-                match report
-                    .filter(|report| self.fails_alike(report) && world.is_none_or(|world| report.world == world))
+                match report.filter(|report| self.reproduces(report) && world.is_none_or(|world| report.world == world))
                 {
                     None => ControlFlow::Continue(()),
                     Some(report) => {
@@ -97,9 +95,9 @@ impl Judge<'_> {
             })?;
             self.left -= judged as u64;
             self.progress.made(judged as u64);
-            let refused = found.as_ref().map_or(judged, |(nth, _)| *nth);
+            let rejected = found.as_ref().map_or(judged, |(nth, _)| *nth);
             if world.is_none() {
-                self.refused.extend(batch[..refused].iter().map(|(_, hash, _, _)| *hash));
+                self.rejected.extend(batch[..rejected].iter().map(|(_, hash, _, _)| *hash));
             }
             if let Some((nth, report)) = found {
                 return Ok(Some((batch[nth].0, *report)));
@@ -108,7 +106,7 @@ impl Judge<'_> {
         Ok(None)
     }
 
-    /// How many of these runs fail as the original did, for each case. They do not count against the limit.
+    /// For each case, how many of the next `seeds` seeds reproduce the failure. These runs do not count against the limit.
     ///
     /// # Errors
     ///
@@ -124,30 +122,30 @@ impl Judge<'_> {
         let runs: Vec<Run> = cases.iter().enumerate().flat_map(seeds_of).collect();
         let tasks: Vec<Task<'_>> = scenarios.iter().map(|scenario| self.task(scenario)).collect();
         self.batch.run(&tasks, &runs, |nth, report| {
-            rates[nth / seeds as usize] += u64::from(report.is_some_and(|report| self.fails_alike(&report)));
+            rates[nth / seeds as usize] += u64::from(report.is_some_and(|report| self.reproduces(&report)));
             ControlFlow::Continue(())
         })?;
         Ok(rates)
     }
 
-    /// What is observed in the run of a case.
+    /// Runs a case and returns its observations.
     ///
     /// # Errors
     ///
     /// If the run cannot be made.
-    pub fn story(&self, case: &Case) -> Result<Story> {
+    pub fn observations(&self, case: &Case) -> Result<Observations> {
         let text = case.text(&self.entry.description.suggested, &[]);
         let scenario = Scenario::parse(PATH, &text).map_err(|error| anyhow!("{error}"))?;
-        let story = self.batch.with_runner(&[self.task(&scenario)], |runner| {
-            Story::of(Run { scenario: 0, seed: case.seed }, runner, &self.entry.description.ops)
+        let observations = self.batch.with_runner(&[self.task(&scenario)], |runner| {
+            Observations::of(Run { scenario: 0, seed: case.seed }, runner, &self.entry.description.ops)
         });
         // After an interruption nothing is tried any more.
-        if self.batch.stop.is_interrupted() { Ok(Story::default()) } else { story }
+        if self.batch.stop.is_interrupted() { Ok(Observations::default()) } else { observations }
     }
 
-    /// Whether the first violation of a run is the one that is looked for, and the run meant something. When the bug is mended, the
-    /// scenario is to pass.
-    fn fails_alike(&self, report: &Report) -> bool {
+    /// Whether the first violation has the original signature. A vacuous run does not count, because the scenario must pass
+    /// once the bug is fixed.
+    fn reproduces(&self, report: &Report) -> bool {
         report.failure.as_ref().is_some_and(|failure| failure.signature == self.signature)
             && (self.may_be_vacuous || !is_vacuous(report))
     }

@@ -1,19 +1,21 @@
-//! `dst shrink`: makes a scenario of a failing run, and takes out of it all that the failure does not need.
+//! `dst shrink`: turns a failing run into a scenario, and removes everything that the failure does not need.
 //!
-//! | module | what |
+//! | module | contents |
 //! |---|---|
-//! | `case` | the scenario that is being reduced, as tables |
-//! | `search` | the order of all that is tried |
-//! | `passes` | the ways to make a case simpler |
-//! | `triggers` | faults that follow an event, and how much each is needed |
-//! | `judge` | makes the runs of candidates, and says which fail alike |
-//! | `page` | the scenario file and the summary |
+//! | `case` | the scenario under reduction, as TOML tables |
+//! | `search` | the order of the passes |
+//! | `passes` | the ways to simplify a case |
+//! | `triggers` | event triggers in place of times, and the necessity of each fault |
+//! | `observations` | the events of a run that can trigger a fault |
+//! | `judge` | runs candidates and checks whether they reproduce the failure |
+//! | `output` | the scenario file and the summary |
 //!
 //! Candidates are judged in their order, so the result is the same with any number of jobs.
 
 mod case;
 mod judge;
-mod page;
+mod observations;
+mod output;
 mod passes;
 mod search;
 mod triggers;
@@ -30,21 +32,22 @@ use crate::cli::ShrinkArgs;
 use crate::console::Console;
 use crate::exit::Exit;
 use crate::files;
-use crate::origin::{self, Kept};
+use crate::origin::{self, FailingRun};
 use crate::progress::Progress;
 use crate::registry::Registry;
 use crate::stop::Stop;
 use crate::sweep::{Target, cpu};
-use crate::worker::Workers;
+use crate::worker::{Run, Workers};
 use case::Case;
 use judge::Judge;
-use page::Page;
+use observations::Observations;
+use output::Output;
 use search::Shrunk;
 
-/// How many candidates are run if the command line does not say.
-const RUNS: u64 = 400;
+/// The default of `--shrink-runs`.
+const DEFAULT_RUNS: u64 = 400;
 
-/// Shrinks.
+/// Runs the command.
 ///
 /// # Errors
 ///
@@ -57,40 +60,44 @@ pub fn run(args: &ShrinkArgs, registry: &Registry<'_>, console: &Console, worker
     let stop = if workers == Workers::Processes { Stop::on_signals()? } else { Stop::default() };
     let batch = Batch { workers, limits: &args.limits, jobs: jobs(args.jobs), stop: &stop, console };
     let cpu_before = cpu::used();
-    let kept = Kept::of(&target, seed, &batch)?;
-    origin::check_bundle(&target, &args.run, &kept.report)?;
-    let limit = args.runs.unwrap_or(RUNS);
-    let (original, shrunk) = smallest(kept, &target, &batch, limit)?;
+    let failing = FailingRun::of(&target, seed, &batch)?;
+    origin::check_bundle(&target, &args.run, &failing.report)?;
+    let limit = args.runs.unwrap_or(DEFAULT_RUNS);
+    let (original, shrunk) = smallest(failing, &target, &batch, limit)?;
     let cpu = cpu::used().saturating_sub(cpu_before);
-    let page = Page { target: &target, original: &original, shrunk: &shrunk, limit, cpu };
+    let output = Output { target: &target, original: &original, shrunk: &shrunk, limit, cpu };
     match &args.output {
         Some(file) => {
-            files::create(file, page.scenario(Some(file)), args.force, "the scenario")?;
-            if args.json { console.json(&page.json(Some(file)))? } else { console.print(&page.summary(Some(file)))? }
+            files::create(file, output.scenario(Some(file)), args.force, "the scenario")?;
+            if args.json {
+                console.json(&output.json(Some(file)))?
+            } else {
+                console.print(&output.summary(Some(file)))?
+            }
         }
-        None if args.json => console.json(&page.json(None))?,
+        None if args.json => console.json(&output.json(None))?,
         None => {
-            console.print(&page.scenario(None))?;
-            console.say(&page.summary(None));
+            console.print(&output.scenario(None))?;
+            console.say(&output.summary(None));
         }
     }
     Ok(Exit::Passed)
 }
 
-/// The smallest scenario that fails as the run of a seed does, with its replay line, for a file of that name.
+/// Shrinks the run of `seed`. Returns the text for `file` and its replay line.
 ///
 /// # Errors
 ///
 /// If the run does not fail, or a run cannot be made.
 pub(crate) fn minimal(target: &Target<'_>, seed: u64, batch: &Batch<'_>, file: &Path) -> Result<(String, String)> {
-    let kept = Kept::of(target, seed, batch)?;
-    let (original, shrunk) = smallest(kept, target, batch, RUNS)?;
-    let page = Page { target, original: &original, shrunk: &shrunk, limit: RUNS, cpu: Duration::ZERO };
-    Ok((page.scenario(Some(file)), page.replay(Some(file))))
+    let failing = FailingRun::of(target, seed, batch)?;
+    let (original, shrunk) = smallest(failing, target, batch, DEFAULT_RUNS)?;
+    let output = Output { target, original: &original, shrunk: &shrunk, limit: DEFAULT_RUNS, cpu: Duration::ZERO };
+    Ok((output.scenario(Some(file)), output.replay(Some(file))))
 }
 
-fn smallest(kept: Kept, target: &Target<'_>, batch: &Batch<'_>, limit: u64) -> Result<(Original, Shrunk)> {
-    let original = Original::of(kept, target)?;
+fn smallest(failing: FailingRun, target: &Target<'_>, batch: &Batch<'_>, limit: u64) -> Result<(Original, Shrunk)> {
+    let original = Original::of(failing, target, batch)?;
     let judge = Judge {
         entry: target.loaded.entry,
         planted: &target.planted,
@@ -99,13 +106,13 @@ fn smallest(kept: Kept, target: &Target<'_>, batch: &Batch<'_>, limit: u64) -> R
         progress: Progress::new(batch.console, limit),
         left: limit,
         may_be_vacuous: judge::is_vacuous(&original.report),
-        refused: BTreeSet::new(),
+        rejected: BTreeSet::new(),
     };
     let shrunk = search::smallest(&original.case, judge)?;
     Ok((original, shrunk))
 }
 
-/// The run that is to be shrunk.
+/// The run before shrinking.
 struct Original {
     failure: Failure,
     report: Report,
@@ -114,9 +121,11 @@ struct Original {
 
 impl Original {
     /// Makes a case of the run.
-    fn of(kept: Kept, target: &Target<'_>) -> Result<Original> {
-        let Kept { report, failure, frozen, story } = kept;
-        let case = Case::of_frozen(&frozen, report.seed, &story, &failure.signature, target.loaded.entry)?;
+    fn of(failing: FailingRun, target: &Target<'_>, batch: &Batch<'_>) -> Result<Original> {
+        let FailingRun { report, failure, frozen } = failing;
+        let (run, ops) = (Run { scenario: 0, seed: report.seed }, &target.loaded.entry.description.ops);
+        let observations = batch.with_runner(&[target.task()], |runner| Observations::of(run, runner, ops))?;
+        let case = Case::of_frozen(&frozen, report.seed, &observations, &failure.signature, target.loaded.entry)?;
         Ok(Original { failure, report, case })
     }
 }

@@ -1,4 +1,4 @@
-//! The order of all that is tried: everything simpler with the seed that there is, then other seeds, then better words.
+//! The search: first simpler cases with the same seed, then other seeds, then event triggers and role names.
 
 use anyhow::{Result, anyhow};
 use sim::Report;
@@ -6,10 +6,10 @@ use toml::Value;
 
 use super::case::Case;
 use super::judge::Judge;
-use super::passes::{self, Known, Pass};
+use super::passes::{self, Context, Pass};
 use super::triggers::{self, Necessity};
 
-/// What is left.
+/// The result of a search.
 pub struct Shrunk {
     /// The smallest case that was found.
     pub case: Case,
@@ -17,7 +17,7 @@ pub struct Shrunk {
     pub report: Report,
     /// How many candidates were run.
     pub runs: u64,
-    /// How often it fails, with all faults and without each. None if the search ended early.
+    /// The failure rates with all faults and without each. `None` if the search ended early.
     pub necessity: Option<Necessity>,
     /// Whether a signal ended the search.
     pub is_interrupted: bool,
@@ -29,7 +29,7 @@ struct Search<'a> {
     judge: Judge<'a>,
 }
 
-/// Searches for the smallest case that fails alike.
+/// Searches for the smallest case that reproduces the failure.
 ///
 /// # Errors
 ///
@@ -41,25 +41,25 @@ pub fn smallest(case: &Case, mut judge: Judge<'_>) -> Result<Shrunk> {
         return Err(anyhow!("without the exact moments of its faults the run does not fail in the same way"));
     };
     let mut search = Search { case: case.clone(), report, judge };
-    search.exhaust(&passes::all())?;
-    if search.exhaust(&passes::with_other_seeds())? {
-        search.exhaust(&passes::all())?;
+    search.reduce(&passes::all())?;
+    if search.reduce(&passes::with_other_seeds())? {
+        search.reduce(&passes::all())?;
     }
     if search.case.faults.len() > 1 && search.judge.left > 0 {
         let mut alone = triggers::alone(&search.judge, &search.case)?;
-        // What is left to do after this is worth as much.
+        // Half of the budget is reserved for the later passes.
         alone.truncate(usize::try_from(search.judge.left / 2).unwrap_or(usize::MAX));
         if let Some((taken, report)) = search.judge.first(&alone)? {
             search.take(alone.swap_remove(taken), report);
-            search.exhaust(&passes::all())?;
+            search.reduce(&passes::all())?;
         }
     }
     if search.judge.left > 0 && triggers::follow_events(&mut search.judge, &mut search.case)? {
-        search.exhaust(&passes::all())?;
+        search.reduce(&passes::all())?;
     }
     search.name_by_role()?;
     let Search { case, report, mut judge } = search;
-    // What may be smaller is not worth the runs.
+    // Failure rates are not worth their runs for an unfinished result.
     let is_smallest = judge.left > 0 && !judge.batch.stop.is_interrupted();
     let necessity = if is_smallest { Some(triggers::necessity(&mut judge, &case)?) } else { None };
     let is_interrupted = judge.batch.stop.is_interrupted();
@@ -69,15 +69,15 @@ pub fn smallest(case: &Case, mut judge: Judge<'_>) -> Result<Shrunk> {
 
 impl Search<'_> {
     /// Repeats the passes until a whole round has changed nothing. Returns whether anything has changed.
-    fn exhaust(&mut self, passes: &[Box<dyn Pass>]) -> Result<bool> {
+    fn reduce(&mut self, passes: &[Box<dyn Pass>]) -> Result<bool> {
         let first = self.case.clone();
         loop {
             let before = self.case.clone();
             for pass in passes {
                 let mut from = 0;
                 loop {
-                    let known = Known { entry: self.judge.entry, report: &self.report };
-                    let proposed = pass.propose(&self.case, &known);
+                    let context = Context { entry: self.judge.entry, report: &self.report };
+                    let proposed = pass.propose(&self.case, &context);
                     let rest = proposed.get(from..).unwrap_or_default();
                     let Some((taken, report)) = self.judge.first(rest)? else { break };
                     self.take(rest[taken].clone(), report);
@@ -121,7 +121,7 @@ impl Search<'_> {
             let proposed = self.case.with_faults(&by_role);
             let rest = proposed.get(from..).unwrap_or_default();
             let world = self.report.world.clone();
-            let Some((taken, report)) = self.judge.first_in(rest, Some(&world))? else { return Ok(()) };
+            let Some((taken, report)) = self.judge.first_with_world(rest, Some(&world))? else { return Ok(()) };
             self.take(rest[taken].clone(), report);
             from += taken;
         }

@@ -1,7 +1,7 @@
-//! Faults that follow an event, and how much each fault is needed.
+//! Event triggers in place of times, and the necessity of each fault.
 //!
-//! A fault at a time fails with the one seed that has the event at that time. One that follows the event fails with other seeds too, and
-//! says what matters.
+//! A timed fault hits the critical moment with one seed only. An event trigger hits that moment with other seeds too, and
+//! names it.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -13,20 +13,20 @@ use super::case::{Case, nanos, time};
 use super::judge::Judge;
 use super::passes::nodes;
 
-/// So many seeds after the own one say how often a case fails.
+/// The number of seeds over which a failure rate is measured.
 pub const SEEDS: u64 = 20;
 
-/// A case with more faults is no story yet.
-const MOST: usize = 5;
+/// Cases with more faults keep their times: trying triggers would take too many runs.
+const MAX_FAULTS: usize = 5;
 
-/// So many events before each fault are tried.
+/// The number of events before each fault that are tried as triggers.
 const EVENTS: usize = 3;
 
-/// With so many seeds a fault is tried alone.
+/// The number of seeds with which a fault is tried alone.
 const ALONE_SEEDS: u64 = 4;
 
-/// An event is worth its words if so many more seeds fail: less may be chance.
-const MORE: u64 = 3;
+/// A trigger replaces a time if this many more seeds fail. A smaller gain may be chance.
+const MIN_GAIN: u64 = 3;
 
 /// How often a case fails, of [`SEEDS`] seeds.
 pub struct Necessity {
@@ -36,7 +36,7 @@ pub struct Necessity {
     pub without: Vec<u64>,
 }
 
-/// Runs the case and what it is without each of its faults.
+/// Measures the failure rate of the case, with all faults and without each.
 ///
 /// # Errors
 ///
@@ -53,15 +53,14 @@ pub fn necessity(judge: &mut Judge<'_>, case: &Case) -> Result<Necessity> {
     Ok(Necessity { with, without: rates })
 }
 
-/// Each fault alone, at one of the events before it, with this seed and the next ones: where several faults at times are needed, one at the
-/// right moment may be enough.
+/// Candidates with a single fault and an event trigger. One fault at the right moment may replace several timed faults.
 ///
 /// # Errors
 ///
 /// If the run cannot be made.
 pub fn alone(judge: &Judge<'_>, case: &Case) -> Result<Vec<Case>> {
     let mut all = Vec::new();
-    for index in 0..case.faults.len().min(MOST) {
+    for index in 0..case.faults.len().min(MAX_FAULTS) {
         let Some(at) = case.faults[index].get("at").and_then(nanos) else { continue };
         for variant in by_event(judge, case, index, at)? {
             let faults = vec![variant.faults[index].clone()];
@@ -81,7 +80,7 @@ pub fn follow_events(judge: &mut Judge<'_>, case: &mut Case) -> Result<bool> {
     let mut has_changed = false;
     for index in 0..case.faults.len() {
         let Some(at) = case.faults[index].get("at").and_then(nanos) else { continue };
-        if case.faults.len() > MOST || judge.batch.stop.is_interrupted() {
+        if case.faults.len() > MAX_FAULTS || judge.batch.stop.is_interrupted() {
             break;
         }
         let mut open = by_event(judge, case, index, at)?;
@@ -91,9 +90,9 @@ pub fn follow_events(judge: &mut Judge<'_>, case: &mut Case) -> Result<bool> {
             open.drain(..taken);
         }
         let rates = if failing.len() > 1 { judge.rates(&failing, SEEDS)? } else { Vec::new() };
-        // Of those that are equal the first.
+        // The first candidate wins a tie.
         let best = rates.iter().enumerate().max_by_key(|(index, rate)| (**rate, Reverse(*index)));
-        if let Some((best, _)) = best.filter(|(_, rate)| **rate >= rates[0] + MORE) {
+        if let Some((best, _)) = best.filter(|(_, rate)| **rate >= rates[0] + MIN_GAIN) {
             *case = failing.swap_remove(best);
             has_changed = true;
         }
@@ -103,12 +102,13 @@ pub fn follow_events(judge: &mut Judge<'_>, case: &mut Case) -> Result<bool> {
 
 /// The case with a fault that follows one of the last events before it, on its own nodes or on any.
 fn by_event(judge: &Judge<'_>, case: &Case, index: usize, at: u64) -> Result<Vec<Case>> {
-    let story = judge.story(case)?;
+    let observations = judge.observations(case)?;
     let nodes = nodes::of(case, judge.entry).unwrap_or_default();
     let hit = case.faults[index].get("do").and_then(|what| first_node(what, &nodes));
-    let now = story.main_ns + at;
-    let own = hit.iter().flat_map(|node| story.before(now, Some(node), EVENTS)).map(|found| (found, hit.clone()));
-    let others = story.before(now, None, EVENTS).into_iter().map(|found| (found, None));
+    let now = observations.main_ns + at;
+    let own =
+        hit.iter().flat_map(|node| observations.before(now, Some(node), EVENTS)).map(|found| (found, hit.clone()));
+    let others = observations.before(now, None, EVENTS).into_iter().map(|found| (found, None));
     let mut all = Vec::new();
     for ((when, gap), node) in own.chain(others) {
         let mut first = when.clone();

@@ -11,7 +11,7 @@ use sim::Report;
 
 use super::pool::Done;
 use super::schedule::Job;
-use crate::diff::parting::{Parting, Trace};
+use crate::diff::divergence::{Divergence, Trace};
 use crate::worker::{Run, RunResult, Runner, death};
 
 /// Lines of trace before the one that differs.
@@ -142,8 +142,8 @@ pub fn first_event(first: &mut dyn Runner, second: &mut dyn Runner, run: Run) ->
         second.run(run).ok_or("the sweep has ended")?;
         other = Trace::record(second, run).map_err(cannot)?;
     }
-    match Parting::find(&mut one, &mut other, BEFORE, 0).map_err(cannot)? {
-        Some(parting) => Ok(parting.text().trim_end().to_owned()),
+    match Divergence::find(&mut one, &mut other, BEFORE, 0).map_err(cannot)? {
+        Some(divergence) => Ok(divergence.text().trim_end().to_owned()),
         None => {
             let same = one.events();
             Err(format!("with a recorder on, both had the same {same} events: it differs only sometimes"))

@@ -11,7 +11,7 @@ use sim::Report;
 use sim::trace::record::Record;
 
 use super::task::Task;
-use crate::recording::{Recording, Wanted, is_shown};
+use crate::recording::{RecordOptions, Recording, is_shown};
 use crate::{explain, replay};
 
 /// The files that every run has.
@@ -39,8 +39,8 @@ pub fn write_bundle(task: &Task<'_>, seed: u64, folder: &Path) -> Result<Report>
             *written = write!(file, "{}", strip_str(&replay::trace_line(record, width)));
         }
     };
-    let last = Some(explain::page::MOST);
-    let wanted = Wanted { frozen: true, last, listener: Some(Box::new(listener)), ..Wanted::default() };
+    let last = Some(explain::page::MAX_EVENTS);
+    let wanted = RecordOptions { frozen: true, last, listener: Some(Box::new(listener)), ..RecordOptions::default() };
     let run = Recording::make(task, seed, wanted)?;
     let mut trace = trace.lock().unwrap_or_else(PoisonError::into_inner);
     std::mem::replace(&mut trace.1, Ok(()))?;

@@ -5,26 +5,26 @@
 
 use toml::Value;
 
-use super::{Known, Pass};
+use super::{Context, Pass};
 use crate::shrink::case::Case;
 
-/// The largest parts, in faults.
-const LARGEST: usize = 256;
+/// The size of the largest chunk, in faults.
+const MAX_CHUNK: usize = 256;
 
-/// All faults at once, then parts of half the size each time, down to single ones.
+/// Removes all faults, then chunks of halving size, down to single faults.
 pub fn passes() -> impl Iterator<Item = Box<dyn Pass>> {
-    let sizes = std::iter::successors(Some(LARGEST), |size| (*size > 1).then_some(size / 2));
-    std::iter::once(usize::MAX).chain(sizes).map(|size| Box::new(Parts { size }) as Box<dyn Pass>)
+    let sizes = std::iter::successors(Some(MAX_CHUNK), |size| (*size > 1).then_some(size / 2));
+    std::iter::once(usize::MAX).chain(sizes).map(|size| Box::new(Chunks { size }) as Box<dyn Pass>)
 }
 
-/// Leaves out so many neighbours at a time.
-pub struct Parts {
-    /// How many.
+/// Removes chunks of consecutive faults.
+pub struct Chunks {
+    /// The number of faults in a chunk.
     pub size: usize,
 }
 
-impl Pass for Parts {
-    fn propose(&self, case: &Case, _: &Known<'_>) -> Vec<Case> {
+impl Pass for Chunks {
+    fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
         let count = case.faults.len();
         if self.size > count && self.size < usize::MAX {
             return Vec::new();
@@ -35,23 +35,23 @@ impl Pass for Parts {
             case.faults.drain(from..from.saturating_add(self.size).min(count));
             case
         };
-        // The last ones first: what comes after the failure goes at once.
+        // Late chunks come first, because faults after the failure are never needed.
         starts.rev().map(without).collect()
     }
 }
 
-/// Tries other seeds of what another pass proposes: where chance decides whether something is needed, another seed may do without.
+/// Tries the candidates of another pass with other seeds, since a fault may be needed only by chance.
 pub struct OtherSeeds<P> {
-    /// What is simpler.
+    /// The pass that proposes the candidates.
     pub pass: P,
-    /// How many other seeds each has.
+    /// The number of seeds per candidate.
     pub seeds: u64,
 }
 
 impl<P: Pass> Pass for OtherSeeds<P> {
-    fn propose(&self, case: &Case, known: &Known<'_>) -> Vec<Case> {
+    fn propose(&self, case: &Case, context: &Context<'_>) -> Vec<Case> {
         let with = |case: Case| (1..=self.seeds).map(move |n| Case { seed: case.seed.wrapping_add(n), ..case.clone() });
-        self.pass.propose(case, known).into_iter().flat_map(with).collect()
+        self.pass.propose(case, context).into_iter().flat_map(with).collect()
     }
 }
 
@@ -59,7 +59,7 @@ impl<P: Pass> Pass for OtherSeeds<P> {
 pub struct Targets;
 
 impl Pass for Targets {
-    fn propose(&self, case: &Case, _: &Known<'_>) -> Vec<Case> {
+    fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
         case.with_faults(&|value| match value {
             Value::Array(names) if names.len() > 1 && names.iter().all(Value::is_str) => {
                 let without = |index| {

@@ -4,19 +4,19 @@ use std::collections::BTreeSet;
 
 use toml::{Table, Value};
 
-use super::{Known, Pass};
+use super::{Context, Pass};
 use crate::registry::Entry;
-use crate::shrink::case::{Case, name_alone};
+use crate::shrink::case::{Case, unwrap_singletons};
 
 /// Lowers each parameter of the system that says how many nodes there are.
 pub struct Nodes;
 
 impl Pass for Nodes {
-    fn propose(&self, case: &Case, known: &Known<'_>) -> Vec<Case> {
+    fn propose(&self, case: &Case, context: &Context<'_>) -> Vec<Case> {
         let mut params = case.section("system").clone();
         params.remove("name");
-        let Some(before) = names(known.entry, &params) else { return Vec::new() };
-        let Ok(instance) = known.entry.system.instantiate(params.clone()) else { return Vec::new() };
+        let Some(before) = names(context.entry, &params) else { return Vec::new() };
+        let Ok(instance) = context.entry.system.instantiate(params.clone()) else { return Vec::new() };
         let role = instance.client_role();
         let clients: BTreeSet<String> = instance
             .nodes()
@@ -31,7 +31,7 @@ impl Pass for Nodes {
             for fewer in lower(count) {
                 let mut params = params.clone();
                 params.insert(key.clone(), Value::Integer(fewer));
-                let Some(after) = names(known.entry, &params).filter(|after| after.len() < before.len()) else {
+                let Some(after) = names(context.entry, &params).filter(|after| after.len() < before.len()) else {
                     continue;
                 };
                 if after.iter().all(|name| !is_client(name)) && before.iter().any(&is_client) {
@@ -82,13 +82,13 @@ fn names(entry: &Entry<'_>, params: &Table) -> Option<BTreeSet<String>> {
 /// The case without these nodes, and without what only they did.
 fn without(case: &Case, gone: &BTreeSet<String>) -> Case {
     let mut case = case.clone();
-    let spared = |value: &Value, gone: &BTreeSet<String>| {
-        let mut left = spared(value, gone)?;
-        name_alone(&mut left);
+    let without_nodes = |value: &Value, gone: &BTreeSet<String>| {
+        let mut left = without_nodes(value, gone)?;
+        unwrap_singletons(&mut left);
         Some(left)
     };
     let keep = |table: &Table| -> Option<Table> {
-        let each = table.iter().map(|(key, value)| Some((key.clone(), spared(value, gone)?)));
+        let each = table.iter().map(|(key, value)| Some((key.clone(), without_nodes(value, gone)?)));
         each.collect()
     };
     case.faults = case.faults.iter().filter_map(keep).collect();
@@ -97,17 +97,17 @@ fn without(case: &Case, gone: &BTreeSet<String>) -> Case {
 }
 
 /// The value without the names of nodes that are gone. None if it makes no sense any more.
-fn spared(value: &Value, gone: &BTreeSet<String>) -> Option<Value> {
+fn without_nodes(value: &Value, gone: &BTreeSet<String>) -> Option<Value> {
     match value {
         Value::String(name) => (!gone.contains(name)).then(|| value.clone()),
         Value::Array(parts) => {
-            let left: Vec<Value> = parts.iter().filter_map(|part| spared(part, gone)).collect();
+            let left: Vec<Value> = parts.iter().filter_map(|part| without_nodes(part, gone)).collect();
             // A partition needs two sides.
             let is_enough = if parts.iter().all(Value::is_array) { left.len() > 1 } else { !left.is_empty() };
             (is_enough || parts.is_empty()).then_some(Value::Array(left))
         }
         Value::Table(table) => {
-            let each = table.iter().map(|(key, part)| Some((key.clone(), spared(part, gone)?)));
+            let each = table.iter().map(|(key, part)| Some((key.clone(), without_nodes(part, gone)?)));
             each.collect::<Option<Table>>().map(Value::Table)
         }
         _ => Some(value.clone()),

@@ -1,17 +1,17 @@
-//! Settings that are as by default, and a world without chance: latencies that never change, and tasks in the order in which they wake.
+//! Default settings, constant latency and the `fifo` schedule.
 
 use toml::{Table, Value};
 
-use super::{Known, Pass, nodes};
+use super::{Context, Pass, nodes};
 use crate::shrink::case::{Case, SECTIONS};
 
-/// Leaves settings to their defaults: all of a table, then each.
+/// Resets settings to their defaults: whole tables first, then single keys.
 pub struct Settings;
 
 impl Pass for Settings {
-    fn propose(&self, case: &Case, known: &Known<'_>) -> Vec<Case> {
+    fn propose(&self, case: &Case, context: &Context<'_>) -> Vec<Case> {
         let mut all = Vec::new();
-        let nodes = |case: &Case| nodes::of(case, known.entry).map_or(usize::MAX, |nodes| nodes.len());
+        let nodes = |case: &Case| nodes::of(case, context.entry).map_or(usize::MAX, |nodes| nodes.len());
         let before = nodes(case);
         for (index, name) in SECTIONS.iter().enumerate() {
             let with = |table| {
@@ -20,7 +20,7 @@ impl Pass for Settings {
                 case
             };
             let table = &case.sections[index];
-            let kept: Table = table.iter().filter(|(key, value)| stays(name, key, value)).map(cloned).collect();
+            let kept: Table = table.iter().filter(|(key, value)| is_pinned(name, key, value)).map(cloned).collect();
             if kept.len() + 1 < table.len() {
                 all.push(with(kept));
             }
@@ -52,8 +52,8 @@ fn cloned((key, value): (&String, &Value)) -> (String, Value) {
     (key.clone(), value.clone())
 }
 
-/// What other passes have put there, and what cannot be left out.
-fn stays(section: &str, key: &str, value: &Value) -> bool {
+/// Whether a setting is required, or was set by another pass.
+fn is_pinned(section: &str, key: &str, value: &Value) -> bool {
     match (section, key) {
         ("system", "name") | ("args", "ops") | ("run", "main") => true,
         ("run", "schedule") => value.as_str() == Some("fifo"),
@@ -65,7 +65,7 @@ fn stays(section: &str, key: &str, value: &Value) -> bool {
 /// The table with one setting less, in tables of parameters such as `raft` too.
 fn without_one(section: &str, table: &Table) -> Vec<Table> {
     let mut all = Vec::new();
-    for (key, value) in table.iter().filter(|(key, value)| !stays(section, key, value)) {
+    for (key, value) in table.iter().filter(|(key, value)| !is_pinned(section, key, value)) {
         let mut without = table.clone();
         without.remove(key);
         all.push(without);
@@ -80,16 +80,16 @@ fn without_one(section: &str, table: &Table) -> Vec<Table> {
     all
 }
 
-/// Takes chance out of network and schedule.
-pub struct Calm;
+/// Removes randomness from the latency and the schedule.
+pub struct NoJitter;
 
-impl Pass for Calm {
-    fn propose(&self, case: &Case, _: &Known<'_>) -> Vec<Case> {
+impl Pass for NoJitter {
+    fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
         let constant = Table::from_iter([("constant".to_owned(), Value::String("1ms".to_owned()))]);
         let settings =
             [("network", "latency", Value::Table(constant)), ("run", "schedule", Value::String("fifo".to_owned()))];
         let open = settings.into_iter().filter(|(section, key, value)| {
-            case.section(section).get(*key).is_none_or(|found| !stays(section, key, found) && found != value)
+            case.section(section).get(*key).is_none_or(|found| !is_pinned(section, key, found) && found != value)
         });
         let with = |(section, key, value): (&str, &str, Value)| {
             let mut case = case.clone();

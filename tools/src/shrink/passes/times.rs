@@ -2,10 +2,10 @@
 
 use toml::{Table, Value};
 
-use super::{Known, Pass};
+use super::{Context, Pass};
 use crate::shrink::case::{Case, edited, nanos, time};
 
-/// What times are rounded to, in nanoseconds, the roundest first.
+/// The units of rounding, in nanoseconds, the coarsest first.
 const UNITS: [u64; 8] = [1_000_000_000, 500_000_000, 100_000_000, 10_000_000, 1_000_000, 100_000, 10_000, 1_000];
 
 /// The keys of a fault that are times.
@@ -15,7 +15,7 @@ const KEYS: [&str; 3] = ["at", "delay", "for"];
 pub struct Round;
 
 impl Pass for Round {
-    fn propose(&self, case: &Case, _: &Known<'_>) -> Vec<Case> {
+    fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
         let mut all = Vec::new();
         for unit in UNITS {
             let mut whole = case.clone();
@@ -48,7 +48,7 @@ impl Pass for Round {
     }
 }
 
-/// Sets a time. No delay is said by leaving it out.
+/// Sets or removes a time. A delay of zero is omitted.
 fn set(fault: &mut Table, key: &str, value: Option<Value>) {
     fault.remove(key);
     let value = value.filter(|value| key != "delay" || nanos(value) != Some(0));
@@ -72,8 +72,8 @@ fn digits(ns: u64) -> usize {
 pub struct Numbers;
 
 impl Pass for Numbers {
-    fn propose(&self, case: &Case, _: &Known<'_>) -> Vec<Case> {
-        let mut all = case.with_faults(&rounder);
+    fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
+        let mut all = case.with_faults(&rounded_floats);
         for index in 0..case.faults.len() {
             let Some(nth) = case.faults[index].get("when").and_then(|when| when.get("nth")?.as_integer()) else {
                 continue;
@@ -89,7 +89,7 @@ impl Pass for Numbers {
             }
         }
         for (index, section) in case.sections.iter().enumerate() {
-            for table in edited(&Value::Table(section.clone()), &rounder) {
+            for table in edited(&Value::Table(section.clone()), &rounded_floats) {
                 let mut case = case.clone();
                 case.sections[index] = table.try_into().expect("it was a table");
                 all.push(case);
@@ -99,7 +99,7 @@ impl Pass for Numbers {
     }
 }
 
-fn rounder(value: &Value) -> Vec<Value> {
+fn rounded_floats(value: &Value) -> Vec<Value> {
     let Value::Float(number) = value else { return Vec::new() };
     let length = |number: f64| number.to_string().len();
     let rounded = [format!("{number:.0e}"), format!("{number:.1e}")];

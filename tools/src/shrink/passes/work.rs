@@ -2,22 +2,22 @@
 
 use toml::{Table, Value};
 
-use super::{Known, Pass};
+use super::{Context, Pass};
 use crate::shrink::case::{Case, nanos, time};
 
 /// Leaves out single workloads. Where the system suggests others in their place, nothing would be simpler.
 pub struct Workloads;
 
 impl Pass for Workloads {
-    fn propose(&self, case: &Case, known: &Known<'_>) -> Vec<Case> {
-        let suggested = &known.entry.description.suggested;
+    fn propose(&self, case: &Case, context: &Context<'_>) -> Vec<Case> {
+        let suggested = &context.entry.description.suggested;
         let length = |case: &Case| case.workloads_to_write(suggested).len();
         let without = |index| {
             let mut case = case.clone();
             case.workloads.remove(index);
             case
         };
-        // Without any there is no operation, and without an operation the run tests nothing.
+        // The last workload stays: a run without operations is vacuous.
         let count = if case.workloads.len() > 1 { case.workloads.len() } else { 0 };
         (0..count).rev().map(without).filter(|simpler| length(simpler) < length(case) || length(simpler) == 0).collect()
     }
@@ -26,16 +26,16 @@ impl Pass for Workloads {
 /// Ends a client's workload after fewer operations, where the workload has `ops` among its arguments.
 pub struct Operations;
 
-/// How many operations are tried, the least first.
+/// The numbers of operations to try.
 const OPERATIONS: [i64; 10] = [1, 2, 3, 5, 8, 12, 20, 35, 60, 100];
 
 impl Pass for Operations {
-    fn propose(&self, case: &Case, known: &Known<'_>) -> Vec<Case> {
+    fn propose(&self, case: &Case, context: &Context<'_>) -> Vec<Case> {
         let mut params = case.section("system").clone();
         params.remove("name");
-        let Ok(instance) = known.entry.system.instantiate(params) else { return Vec::new() };
+        let Ok(instance) = context.entry.system.instantiate(params) else { return Vec::new() };
         let is_op = |name: &str| ["ops_ok", "ops_failed", "ops_unknown"].contains(&name);
-        let made: u64 = known.report.dose.iter().filter(|(name, _)| is_op(name)).map(|(_, count)| count).sum();
+        let made: u64 = context.report.dose.iter().filter(|(name, _)| is_op(name)).map(|(_, count)| count).sum();
         let mut all = Vec::new();
         for (index, workload) in case.workloads.iter().enumerate() {
             let args = workload.get("args").and_then(Value::as_table).cloned().unwrap_or_default();
@@ -59,14 +59,14 @@ impl Pass for Operations {
     }
 }
 
-/// Shortens the main phase, with and without faults that come earlier to the same degree.
+/// Shortens the main phase, with and without scaling the times of the faults.
 pub struct Time;
 
-/// How long it is tried to be, in milliseconds, the shortest first.
+/// The lengths to try, in milliseconds.
 const LENGTHS: [u64; 9] = [100, 500, 1_000, 2_000, 3_000, 5_000, 8_000, 12_000, 20_000];
 
 impl Pass for Time {
-    fn propose(&self, case: &Case, _: &Known<'_>) -> Vec<Case> {
+    fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
         let default = sim::scenario::plan::RunTable::default().main.nanos();
         let now = case.section("run").get("main").and_then(nanos).unwrap_or(default);
         let shorter = LENGTHS.into_iter().map(|ms| ms * 1_000_000).filter(|ns| *ns < now);
@@ -79,7 +79,7 @@ impl Pass for Time {
                     .get("at")
                     .and_then(nanos)
                     .map(|at| (u128::from(at) * u128::from(ns) / u128::from(now)) as u64);
-                // Whole milliseconds: what is lost is less than what is tried.
+                // Whole milliseconds are precise enough for a guess.
                 fault.extend(at.map(|at| ("at".to_owned(), time(at / 1_000_000 * 1_000_000))));
             }
             if earlier == same { vec![same] } else { vec![same, earlier] }

@@ -109,7 +109,7 @@ fn the_number_of_candidates_is_limited() {
     let ended = dst(&format!("shrink {scenario} 5 --shrink-runs 3 --json")).expect(Exit::Passed).last();
     assert_eq!(ended["candidates"], 3);
     assert!(ended["unfinished"].as_str().unwrap().contains("--shrink-runs"));
-    assert!(ended["scenario"].as_str().unwrap().contains("It may not be the smallest"));
+    assert!(ended["scenario"].as_str().unwrap().contains("may not be minimal"));
     assert!(ended["before"]["faults"].as_u64() >= ended["after"]["faults"].as_u64());
 }
 

@@ -1,4 +1,4 @@
-//! The replay of an entry of the corpus: its run, and whether what is expected of it holds.
+//! Replays a corpus entry and checks its expectation.
 
 use anyhow::Result;
 use owo_colors::OwoColorize;
@@ -13,11 +13,11 @@ use crate::exit::{BadInput, BadScenarios, Exit};
 use crate::registry::Registry;
 use crate::worker::Workers;
 
-/// An entry that is replayed.
-pub struct Kept<'a>(&'a Entry);
+/// The expectation of a corpus entry.
+pub struct Expectation<'a>(&'a Entry);
 
-/// What its run says about it.
-pub struct Judged {
+/// Whether the expectation held.
+pub struct Judgement {
     entry: String,
     status: Status,
     what: String,
@@ -38,21 +38,21 @@ pub fn run(args: &ReplayArgs, registry: &Registry<'_>, console: &Console, worker
         planted: target.planted.clone(),
         ..args.clone()
     };
-    super::one(&args, Some(&Kept(&entry)), registry, (console, workers))
+    super::replay(&args, Some(&Expectation(&entry)), registry, (console, workers))
 }
 
-impl Kept<'_> {
-    /// Compares the run with what is expected.
-    pub fn judge(&self, report: &Report) -> Judged {
+impl Expectation<'_> {
+    /// Compares the run with the expectation.
+    pub fn judge(&self, report: &Report) -> Judgement {
         let (status, what) = check::judge(self.0, report);
-        Judged { entry: self.0.path.clone(), status, what }
+        Judgement { entry: self.0.path.clone(), status, what }
     }
 }
 
-impl Judged {
-    /// For a reader.
+impl Judgement {
+    /// The judgement as text.
     pub fn text(&self) -> String {
-        let Judged { entry, status, what } = self;
+        let Judgement { entry, status, what } = self;
         match status {
             Status::Held => format!("\n{} {entry}: {what}\n", "held".green().bold()),
             Status::Drifted => format!(
@@ -63,14 +63,14 @@ impl Judged {
         }
     }
 
-    /// For machines.
+    /// Adds the judgement to the run's JSON object.
     pub fn add_to(&self, line: &mut Value) {
         line["entry"] = json!(self.entry);
         line["status"] = json!(self.status);
         line["what"] = json!(self.what);
     }
 
-    /// An expectation that holds is no failure, be it that the run fails.
+    /// The exit code. An expected failure is a success.
     pub fn exit(&self) -> Exit {
         if self.status == Status::Broken { Exit::BugFound } else { Exit::Passed }
     }

@@ -1,4 +1,4 @@
-//! Where two traces part: the first event that differs, with what came before and after, and whose doing it was.
+//! The first event in which two traces differ, with its context, node and task.
 
 use std::ops::Range;
 
@@ -6,10 +6,10 @@ use serde_json::json;
 
 use crate::worker::{Run, Runner};
 
-/// So many lines back a poll is looked for.
-const BACK: usize = 1_000;
+/// How far back the last poll is searched.
+const LOOKBACK_LINES: usize = 1_000;
 
-/// Gives lines of a trace, which may be lost.
+/// Fetches lines of a trace. Fails if the worker has died.
 type Lines<'a> = Box<dyn FnMut(Range<usize>) -> Result<Vec<String>, String> + 'a>;
 
 /// A trace: a hash for each line, and the lines on request.
@@ -40,7 +40,7 @@ impl<'a> Trace<'a> {
         Trace { hashes, lines: Box::new(within) }
     }
 
-    /// Whether the other one has the same lines.
+    /// Whether both traces have the same lines.
     pub fn is_same(&self, other: &Trace<'_>) -> bool {
         self.hashes == other.hashes
     }
@@ -51,23 +51,23 @@ impl<'a> Trace<'a> {
     }
 }
 
-/// Where two traces part.
+/// The first difference between two traces.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Parting {
+pub struct Divergence {
     /// How many events are the same.
     pub same: usize,
-    /// The last of them.
+    /// The last common events.
     pub both: Vec<String>,
-    /// The first that only one has, and what follows it.
+    /// The events of the first trace, from the difference on.
     pub first: Vec<String>,
-    /// The same of the other.
+    /// The events of the second trace, from the difference on.
     pub second: Vec<String>,
-    /// The node and the task that did what differs, as far as that is known.
+    /// The node and the task of the differing event, if known.
     pub place: Option<String>,
 }
 
-impl Parting {
-    /// Finds it, with so many lines before and after. None if the traces are the same.
+impl Divergence {
+    /// Finds the divergence, with `before` and `after` lines of context. `None` if the traces are equal.
     ///
     /// # Errors
     ///
@@ -77,13 +77,13 @@ impl Parting {
         second: &mut Trace<'_>,
         before: usize,
         after: usize,
-    ) -> Result<Option<Parting>, String> {
+    ) -> Result<Option<Divergence>, String> {
         let pairs = first.hashes.iter().zip(&second.hashes);
         let same = pairs.take_while(|(one, other)| one == other).count();
         if same == first.events() && same == second.events() {
             return Ok(None);
         }
-        let start = same.saturating_sub(BACK.max(before));
+        let start = same.saturating_sub(LOOKBACK_LINES.max(before));
         let past = (first.lines)(start..same)?;
         let with_end = |mut lines: Vec<String>| {
             if lines.is_empty() {
@@ -95,10 +95,10 @@ impl Parting {
         let other = with_end((second.lines)(same..same + 1 + after)?);
         let place = place(&past, &one[0]).or_else(|| place(&past, &other[0]));
         let both = past[past.len().saturating_sub(before)..].to_vec();
-        Ok(Some(Parting { same, both, first: one, second: other, place }))
+        Ok(Some(Divergence { same, both, first: one, second: other, place }))
     }
 
-    /// For a reader.
+    /// The divergence as text.
     pub fn text(&self) -> String {
         let mut text = format!("the first event that differs is the one after {} others", self.same);
         text += &self.place.as_ref().map_or(":\n".to_owned(), |place| format!(", on {place}:\n"));
@@ -110,9 +110,9 @@ impl Parting {
         text
     }
 
-    /// For machines.
+    /// The divergence as JSON.
     pub fn json(&self) -> serde_json::Value {
-        let Parting { same, both, first, second, place } = self;
+        let Divergence { same, both, first, second, place } = self;
         json!({ "same": same, "both": both, "first": first, "second": second, "place": place })
     }
 }
@@ -120,14 +120,14 @@ impl Parting {
 /// The node of an event, and the task that it polled last: `server-1, in the task spawned at src/server.rs:12:5`.
 fn place(past: &[String], event: &str) -> Option<String> {
     let node = |line: &str| line.split_whitespace().nth(1).map(str::to_owned);
-    let its = node(event).filter(|node| node != "-" && event != "no more events")?;
+    let event_node = node(event).filter(|node| node != "-" && event != "no more events")?;
     let task = |line: &str| {
         line.split_once("of the task spawned at ")
             .map(|(_, place)| place.split_whitespace().next().unwrap_or_default().to_owned())
     };
-    let mut polls = past.iter().rev().filter(|line| node(line).as_ref() == Some(&its));
+    let mut polls = past.iter().rev().filter(|line| node(line).as_ref() == Some(&event_node));
     let spawned_at = task(event).or_else(|| polls.find_map(|line| task(line)));
-    Some(spawned_at.map_or(its.clone(), |place| format!("{its}, in the task spawned at {place}")))
+    Some(spawned_at.map_or(event_node.clone(), |place| format!("{event_node}, in the task spawned at {place}")))
 }
 
 #[cfg(test)]
@@ -137,24 +137,24 @@ mod tests {
     const PAST: &str = "0.1s server-0 poll poll 1, of the task spawned at a.rs:1:2\n0.1s server-0 send x\n\
                         0.2s server-1 poll poll 2, of the task spawned at b.rs:3:4\n";
 
-    fn part(one: &str, other: &str) -> Option<Parting> {
+    fn part(one: &str, other: &str) -> Option<Divergence> {
         let (mut one, mut other) = (Trace::read(&format!("{PAST}{one}")), Trace::read(&format!("{PAST}{other}")));
-        Parting::find(&mut one, &mut other, 1, 1).unwrap()
+        Divergence::find(&mut one, &mut other, 1, 1).unwrap()
     }
 
     #[test]
     fn it_names_event_node_and_task() {
-        let parting = part("0.3s server-0 send y\n0.4s server-0 send z", "0.3s server-0 send w").unwrap();
-        assert_eq!((parting.same, parting.both.len()), (3, 1));
-        assert_eq!(parting.first, ["0.3s server-0 send y", "0.4s server-0 send z"]);
-        assert_eq!(parting.second, ["0.3s server-0 send w"]);
-        assert_eq!(parting.place.as_deref(), Some("server-0, in the task spawned at a.rs:1:2"));
+        let divergence = part("0.3s server-0 send y\n0.4s server-0 send z", "0.3s server-0 send w").unwrap();
+        assert_eq!((divergence.same, divergence.both.len()), (3, 1));
+        assert_eq!(divergence.first, ["0.3s server-0 send y", "0.4s server-0 send z"]);
+        assert_eq!(divergence.second, ["0.3s server-0 send w"]);
+        assert_eq!(divergence.place.as_deref(), Some("server-0, in the task spawned at a.rs:1:2"));
     }
 
     #[test]
     fn one_may_end_earlier() {
-        let parting = part("", "0.3s - phase heal").unwrap();
-        assert_eq!((parting.first, parting.place), (vec!["no more events".to_owned()], None));
+        let divergence = part("", "0.3s - phase heal").unwrap();
+        assert_eq!((divergence.first, divergence.place), (vec!["no more events".to_owned()], None));
         assert_eq!(part("0.3s - phase heal", "0.3s - phase heal"), None);
     }
 }

@@ -1,4 +1,4 @@
-//! What is written of a reduction: the scenario file, and a summary of what has gone.
+//! The output of `shrink`: the scenario file and a summary.
 
 use std::path::Path;
 use std::time::Duration;
@@ -14,13 +14,13 @@ use super::triggers::{Necessity, SEEDS};
 use crate::sweep::Target;
 use crate::text::{self, count, short};
 
-/// All that there is to say.
-pub struct Page<'a> {
+/// The input of both outputs.
+pub struct Output<'a> {
     /// Where the run came from.
     pub target: &'a Target<'a>,
     /// The run.
     pub original: &'a Original,
-    /// What is left of it.
+    /// The result of the search.
     pub shrunk: &'a Shrunk,
     /// How many candidates were allowed.
     pub limit: u64,
@@ -37,7 +37,7 @@ struct Size {
     virtual_ns: u64,
 }
 
-impl Page<'_> {
+impl Output<'_> {
     /// The scenario file, with its replay line.
     pub fn scenario(&self, file: Option<&Path>) -> String {
         let signature = &self.original.failure.signature;
@@ -46,24 +46,24 @@ impl Page<'_> {
         text += &format!("# Replay it: {}\n", self.replay(file));
         let comments = match &self.shrunk.necessity {
             Some(necessity) => {
-                text += &format!("# It fails with {} of the next {SEEDS} seeds.\n", necessity.with);
+                text += &format!("# Failure rate: {} of the next {SEEDS} seeds.\n", necessity.with);
                 comments(necessity)
             }
             None => Vec::new(),
         };
         if let Some(why) = self.unfinished() {
-            text += &format!("# It may not be the smallest: {why}.\n");
+            text += &format!("# This scenario may not be minimal: {why}.\n");
         }
         text + "\n" + &self.shrunk.case.text(&self.target.loaded.entry.description.suggested, &comments)
     }
 
-    /// The command that replays what is left.
+    /// The command that replays the result.
     pub fn replay(&self, file: Option<&Path>) -> String {
         let name = file.map_or_else(|| "FILE".to_owned(), |file| file.display().to_string());
         text::replay_line(&name, self.shrunk.case.seed, &self.target.planted)
     }
 
-    /// Why more could go.
+    /// The reason why the search ended early, if it did.
     fn unfinished(&self) -> Option<String> {
         let runs = count(self.shrunk.runs, "run");
         if self.shrunk.is_interrupted {
@@ -73,7 +73,7 @@ impl Page<'_> {
         }
     }
 
-    /// What has gone, in a table.
+    /// A table of the sizes before and after.
     pub fn summary(&self, file: Option<&Path>) -> String {
         let (before, after) = self.sizes();
         let row = |name: &str, before: String, after: String| format!("{name:<12}{before:>8}{after:>8}\n");
@@ -86,7 +86,7 @@ impl Page<'_> {
         text += &row("virtual time", short(before.virtual_ns), short(after.virtual_ns));
         text += &format!("{}, {:.1}s of CPU\n", count(self.shrunk.runs, "candidate"), self.cpu.as_secs_f64());
         if let Some(why) = self.unfinished() {
-            text += &format!("it may not be the smallest: {why}\n");
+            text += &format!("the scenario may not be minimal: {why}\n");
         }
         match file {
             Some(_) => text + &format!("{}\n", self.replay(file)),
@@ -94,7 +94,7 @@ impl Page<'_> {
         }
     }
 
-    /// The same for machines.
+    /// The summary and the scenario as JSON.
     pub fn json(&self, file: Option<&Path>) -> serde_json::Value {
         let (before, after) = self.sizes();
         json!({
@@ -139,5 +139,5 @@ impl Size {
 
 /// A comment for each fault: how often the case fails without it.
 fn comments(necessity: &Necessity) -> Vec<String> {
-    necessity.without.iter().map(|without| format!("Without this fault: with {without} of them.")).collect()
+    necessity.without.iter().map(|without| format!("Failure rate without this fault: {without} of {SEEDS}.")).collect()
 }

@@ -1,8 +1,8 @@
-//! The first look at a run, in a worker process: a run that hangs, aborts, overflows its stack or exhausts its memory does that to
-//! the worker, and the command says so as a sweep does.
+//! A trial run in a worker process. A hang, an abort, a stack overflow or exhausted memory ends only the worker, and the
+//! command reports that as a sweep does.
 //!
-//! All other runs are made once more in this process, which then has their trace as it comes, and all that they print. The trace of
-//! one that ends its process comes from a second copy of this command, up to the end.
+//! A run that finishes is repeated in this process, which streams its trace and output. For any other run, a second copy of
+//! this command prints the trace.
 
 use std::io::{self, BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
@@ -21,7 +21,7 @@ use crate::worker::runners::Runners;
 use crate::worker::task::Task;
 use crate::worker::{self, Run, Workers, death};
 
-/// Set in the second copy: it makes the run itself, in at most so many bytes of memory; 0 is no limit.
+/// Marks the second copy, which runs without a worker. The value is its memory limit in bytes, or 0 for none.
 const COPY: &str = "DST_REPLAY_IN_PROCESS";
 
 /// The report of a run that ends its process; none if it does not.
@@ -42,7 +42,7 @@ pub fn death(task: Task<'_>, seed: u64, (workers, limits): (Workers, &Limits)) -
         return Ok(None);
     }
     let tasks = [task];
-    // What a run prints is shown when it is made here.
+    // The repetition in this process shows the run's output.
     let silent = Console::new(io::sink(), io::sink());
     let runners = Runners::new(workers, &tasks, limits, &silent)?;
     let stop = Stop::default();
@@ -50,7 +50,7 @@ pub fn death(task: Task<'_>, seed: u64, (workers, limits): (Workers, &Limits)) -
     Ok(death::is_death(&report).then_some(*report))
 }
 
-/// Prints what this command prints of the run until the run ends its process, or takes longer than it may.
+/// Prints the trace until the run ends its process or times out.
 ///
 /// # Errors
 ///

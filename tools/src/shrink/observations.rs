@@ -1,4 +1,4 @@
-//! What the trace of the run says about its faults: when the main phase began, and which events came before each.
+//! The events and operations of a run that can trigger a fault.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use toml::{Table, Value};
 
 use crate::worker::{Run, Runner};
 
-/// So many lines of a trace are asked for at once.
+/// The number of trace lines per request to a worker.
 const LINES: usize = 10_000;
 
 /// An event of the system, or an operation that a client invoked.
@@ -18,34 +18,34 @@ struct Observed {
     /// `event` or `op`, as a trigger calls it.
     key: &'static str,
     name: String,
-    /// Which of that name it was since the main phase began, from 1.
+    /// The number of this occurrence in the main phase, from 1.
     nth: i64,
 }
 
-/// What was observed in the main phase of a run, in order.
+/// The observations of a run's main phase, in order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Story {
+pub struct Observations {
     /// When the main phase began.
     pub main_ns: u64,
     observed: Vec<Observed>,
 }
 
-impl Story {
+impl Observations {
     /// Makes the run with a recorder, and reads its trace. `ops` are the kinds of operations that triggers know.
     ///
     /// # Errors
     ///
     /// If the run cannot be made.
-    pub fn of(run: Run, runner: &mut dyn Runner, ops: &[String]) -> Result<Story> {
+    pub fn of(run: Run, runner: &mut dyn Runner, ops: &[String]) -> Result<Observations> {
         let total = runner.record(run).map_err(|why| anyhow!(why))?.len();
-        let mut story = Story::default();
+        let mut observations = Observations::default();
         let (mut in_main, mut counts) = (false, BTreeMap::new());
         for from in (0..total).step_by(LINES) {
             for line in runner.lines(from..from + LINES).map_err(|why| anyhow!(why))? {
                 let Some((at_ns, node, kind, text)) = parse(&line) else { continue };
                 let (key, name) = match (kind, text.split_once(' ').unwrap_or((text, ""))) {
                     ("phase", ("main", _)) => {
-                        (in_main, story.main_ns) = (true, at_ns);
+                        (in_main, observations.main_ns) = (true, at_ns);
                         continue;
                     }
                     ("event", (name, _)) => ("event", name),
@@ -56,14 +56,14 @@ impl Story {
                     let nth = counts.entry((key, name.to_owned())).or_insert(0);
                     *nth += 1;
                     let (node, name) = (node.to_owned(), name.to_owned());
-                    story.observed.push(Observed { at_ns, node, key, name, nth: *nth });
+                    observations.observed.push(Observed { at_ns, node, key, name, nth: *nth });
                 }
             }
         }
-        Ok(story)
+        Ok(observations)
     }
 
-    /// The trigger that fires at the observation of that number in the step of that time. None between two steps.
+    /// The trigger for the given observation of the poll at `at_ns`. `None` for observation 0, which lies between polls.
     pub fn observed(&self, at_ns: u64, observation: u64) -> Option<Table> {
         let index = usize::try_from(observation).ok()?.checked_sub(1)?;
         // The simulator's own events are observed between two steps.
@@ -72,8 +72,8 @@ impl Story {
         (!found.name.is_empty()).then(|| found.trigger())
     }
 
-    /// The last events of each name before that time, the latest first: triggers, and how long before that was. With a node, only what
-    /// that node observed.
+    /// Triggers for the last event of each name before `at_ns`, latest first, each with its distance in nanoseconds. `node`
+    /// restricts the events to one node.
     pub fn before(&self, at_ns: u64, node: Option<&str>, most: usize) -> Vec<(Table, u64)> {
         let mut names = Vec::new();
         let mut found = Vec::new();
