@@ -36,7 +36,7 @@ pub use limits::{Limits, Memory};
 pub use list::ListArgs;
 pub use merge::MergeArgs;
 pub use new::{NewArgs, NewScenarioArgs, NewSystemArgs, NewWhat};
-pub use replay::ReplayArgs;
+pub use replay::{BreakAt, ReplayArgs};
 pub use shrink::ShrinkArgs;
 pub use sweep::{Pages, SweepArgs};
 

@@ -35,6 +35,9 @@ pub struct ReplayArgs {
     /// Print only events of this kind
     #[arg(long, value_name = "KIND", value_parser = kind())]
     pub kind: Vec<Kind>,
+    /// Print the async backtrace at a virtual time or at the N-th event of a name, and stop there under gdb or lldb
+    #[arg(long, value_name = "TIME|EVENT[:N]", value_parser = break_at)]
+    pub break_at: Option<BreakAt>,
     /// From this virtual time on, use other draws, which N selects
     #[arg(long, value_name = "TIME:N", value_parser = reseed, conflicts_with = "freeze")]
     pub reseed_at: Option<Reseed>,
@@ -55,6 +58,23 @@ pub struct ReplayArgs {
     pub json: bool,
 }
 
+/// The place of a breakpoint.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum BreakAt {
+    /// The first event that a task produces at or after a time.
+    Time {
+        /// Virtual nanoseconds since the run began.
+        at_ns: u64,
+    },
+    /// A protocol event.
+    Event {
+        /// The event's name, such as `raft.became_leader`.
+        name: String,
+        /// The number of the occurrence, from 1.
+        nth: u64,
+    },
+}
+
 impl ReplayArgs {
     /// Whether any flag asks for a trace.
     pub fn wants_trace(&self) -> bool {
@@ -72,11 +92,23 @@ Examples:
   cargo dst replay scenarios/kv/crash.toml 17 --node server-0 --until 2s
   # faults and client operations
   cargo dst replay scenarios/kv/crash.toml 17 --kind fault --kind op
+  # the task that wins the second election, and its awaits; a debugger stops there
+  cargo dst replay scenarios/kv/crash.toml 17 --break-at raft.became_leader:2
   # freeze the run to a file, and replay the file
   cargo dst replay scenarios/kv/crash.toml 17 --freeze bug.toml
   cargo dst replay bug.toml
   # an entry of the corpus: exit code 0 if its expectation holds, even an expected failure
   cargo dst replay seeds/primary-backup-deposed-primary-11-pb-stale-read.toml";
+
+/// Parses `TIME`, `EVENT` or `EVENT:N`.
+fn break_at(text: &str) -> Result<BreakAt, String> {
+    if !text.starts_with(char::is_alphabetic) {
+        return Ok(BreakAt::Time { at_ns: text.parse::<Time>()?.nanos() });
+    }
+    let (name, nth) = text.split_once(':').unwrap_or((text, "1"));
+    let nth = nth.parse().ok().filter(|nth| *nth > 0).ok_or("expected a number from 1 after the colon")?;
+    Ok(BreakAt::Event { name: name.to_owned(), nth })
+}
 
 /// Parses `TIME:N`.
 fn reseed(text: &str) -> Result<Reseed, String> {

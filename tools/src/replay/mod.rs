@@ -3,6 +3,7 @@
 //! The output has the plan, the trace (with `--trace`), the faults, the verdict and the digests. A note tells if a frozen
 //! run no longer has its world digest. For a corpus entry, the exit code tells whether the expectation holds.
 
+mod breakpoint;
 mod expectation;
 mod frozen;
 mod human;
@@ -71,43 +72,54 @@ fn replay(
 
     let planted = loaded.frozen.as_ref().map_or(&args.planted, |frozen| &frozen.planted);
     let (scenario, system) = (loaded.scenario.clone(), loaded.entry.system);
-    let task = Task { scenario, system, planted: planted.clone(), reseed: None };
-    if let Some(report) = preflight::death(task, seed, (workers, &args.limits))? {
-        return report_death(
-            args,
-            &report,
-            expectation,
-            (&human::header(&loaded, seed, planted, &plan.draws), planted),
-            console,
-        );
+    let reseed = args.reseed_at.map(|reseed| Reseed { only: args.only, ..reseed });
+    let task = Task { scenario, system, planted: planted.clone(), reseed: reseed.map(|reseed| (seed, reseed)) };
+    let header = human::header(&loaded, seed, planted, &plan.draws);
+    // A debugger must see a hang or an abort in its own process.
+    if args.break_at.is_none()
+        && let Some(report) =
+            preflight::death(task, reseed.map_or(seed, |reseed| reseed.number), (workers, &args.limits))?
+    {
+        return report_death(args, &report, expectation, (&header, planted), console);
     }
     if !args.json {
-        console.print(&human::header(&loaded, seed, planted, &plan.draws))?;
+        console.print(&header)?;
     }
-    let (recorder, written) = trace::recorder(args, &nodes, console);
+    let tracer = trace::Tracer::new(args, &nodes, console)?;
+    let recorder = tracer.recorder();
     let freezes = args.freeze.is_some();
-    let reseed = args.reseed_at.map(|reseed| Reseed { only: args.only, ..reseed });
     let planted_here = args.planted.clone();
     let options = RunOptions { planted: planted_here, recorder, freeze: freezes, reseed, ..RunOptions::default() };
     let report = sim::run(loaded.entry.system, &loaded.scenario, seed, options).map_err(|error| match error {
         RunError::Scenario(error) => BadScenarios::from(*error).into(),
         error => anyhow::Error::new(error),
     })?;
-    written.check()?;
+    tracer.finish()?;
+    report_end(args, &report, expectation, (&loaded, planted), console)
+}
+
+/// Reports a run that has finished, and writes the frozen file.
+fn report_end(
+    args: &ReplayArgs,
+    report: &Report,
+    expectation: Option<&Expectation<'_>>,
+    (loaded, planted): (&Loaded<'_>, &[String]),
+    console: &Console,
+) -> Result<Exit> {
     if !args.json {
         let after_trace = if args.wants_trace() { "\n" } else { "" };
-        console.print(&format!("{after_trace}{}", human::ending(&report)))?;
+        console.print(&format!("{after_trace}{}", human::ending(report)))?;
     }
-    let judgement = expectation.map(|expectation| expectation.judge(&report));
+    let judgement = expectation.map(|expectation| expectation.judge(report));
     if let (Some(file), Some(text)) = (&args.freeze, &report.frozen) {
         files::create(file, text, args.force, "the frozen run")?;
         if !args.json {
             console.print(&format!("frozen: cargo dst replay {}\n", text::quoted(&file.display().to_string())))?;
         }
     }
-    let drift = loaded.frozen.as_ref().and_then(|frozen| frozen::drift(frozen, &report));
+    let drift = loaded.frozen.as_ref().and_then(|frozen| frozen::drift(frozen, report));
     if args.json {
-        let mut line = object(&report, planted);
+        let mut line = object(report, planted);
         line["frozen"] = json!(args.freeze.as_ref().map(|file| file.display().to_string()));
         line["drift"] = json!(drift);
         if let Some(judgement) = &judgement {

@@ -220,3 +220,33 @@ fn what_is_not_linearizable_is_there_as_data() {
     let ended = dst("replay tests/scenarios/calm.toml 7 --force").expect(Exit::BadInput);
     assert!(ended.err.contains("--freeze"), "{}", ended.err);
 }
+
+#[test]
+fn a_breakpoint_names_the_task_and_its_awaits_and_does_not_change_the_run() {
+    let run = |flags: &str| dst(&format!("replay tests/scenarios/calm.toml 7 {flags}")).expect(Exit::Passed);
+    let stopped = run("--kind op --break-at 0s");
+    assert_eq!(stopped.out, run("--kind op").out);
+    let parts = ["op invoke", "of incarnation 1, spawned at", "cx.invoke(op.clone())", "operate(&cx, op).await"];
+    let places = parts.map(|part| stopped.err.find(part).unwrap_or_else(|| panic!("{part}: {}", stopped.err)));
+    assert!(places.is_sorted(), "{}", stopped.err);
+
+    let events = run("--kind event").out;
+    let third = events.lines().filter(|line| line.contains("forgetful.stored")).nth(2).unwrap();
+    let time = third.split_whitespace().next().unwrap();
+    let by_event = run("--break-at forgetful.stored:3").err;
+    assert!(by_event.starts_with(&format!("breakpoint at {time} on server-0")), "{by_event}");
+    assert_eq!(run(&format!("--break-at {time}")).err, by_event);
+}
+
+#[test]
+fn an_unreachable_breakpoint_is_bad_input() {
+    for (at, help) in [
+        ("1h", "an earlier time"),
+        ("forgetful.stord", "`forgetful.stored`"),
+        ("forgetful.stored:999", "` only "),
+        ("forgetful.stored:0", "from 1"),
+    ] {
+        let ended = dst(&format!("replay tests/scenarios/calm.toml 7 --break-at {at}")).expect(Exit::BadInput);
+        assert!(ended.err.contains(help), "{}", ended.err);
+    }
+}
