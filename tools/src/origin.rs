@@ -8,14 +8,16 @@ use anyhow::{Context, Result};
 use sim::{Failure, Report};
 
 use crate::batch::Batch;
-use crate::cli::RunArgs;
+use crate::cli::{Limits, RunArgs};
 use crate::corpus::entry::{self, Unready};
 use crate::exit::{BadInput, BadScenarios};
+use crate::recording::{RecordOptions, Recording};
 use crate::registry::Registry;
+use crate::replay::preflight;
 use crate::scenarios;
 use crate::sweep::Target;
 use crate::text;
-use crate::worker::Run;
+use crate::worker::{Run, Workers};
 
 /// The run of a bundle.
 const FROZEN: &str = "frozen.toml";
@@ -92,15 +94,40 @@ impl FailingRun {
         let folder = tempfile::tempdir().context("cannot make a temporary folder")?;
         let replay = target.replay_line(seed);
         batch.with_runner(&[target.task()], |runner| {
-            let report = runner.write_bundle(run, folder.path()).map_err(|why| {
-                let help = format!("a run that ends its process cannot be analysed; replay the run: {replay}");
-                BadInput::error(format!("the run did not finish: {why}"), help)
-            })?;
+            let report = runner.write_bundle(run, folder.path()).map_err(|why| unfinished(&why, &replay))?;
             let failure = failure(target, seed, &report)?;
             let frozen = fs::read_to_string(folder.path().join(FROZEN)).context("the frozen run is not there")?;
             Ok(FailingRun { report, failure, frozen })
         })
     }
+}
+
+/// Records the run in this process, after a trial in a worker.
+///
+/// # Errors
+///
+/// If the run ends its process, or belongs to an outdated bundle.
+pub fn record(
+    target: &Target<'_>,
+    seed: u64,
+    args: &RunArgs,
+    trial: (Workers, &Limits),
+    options: RecordOptions,
+) -> Result<Recording> {
+    if let Some(report) = preflight::death(target.task(), seed, trial)? {
+        let why = report.violations().next().map_or("", |failure| &failure.signature);
+        return Err(unfinished(why, &target.replay_line(seed)));
+    }
+    let run = Recording::make(&target.task(), seed, options)?;
+    check_bundle(target, args, &run.report)?;
+    Ok(run)
+}
+
+fn unfinished(why: &str, replay: &str) -> anyhow::Error {
+    BadInput::error(
+        format!("the run did not finish: {why}"),
+        format!("its trace shows how far it came: {replay} --trace"),
+    )
 }
 
 /// Rejects an outdated bundle. A frozen file may be edited, but a bundle must reproduce its recorded run.

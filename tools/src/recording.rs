@@ -8,9 +8,9 @@ use sim::trace::record::{Kind, Record, Recorder};
 use sim::{Failure, Report, RunOptions};
 
 use crate::exit::BadScenarios;
-use crate::replay;
 use crate::worker::RunResult;
 use crate::worker::task::{self, Task};
+use crate::{replay, text};
 
 /// A run, event by event.
 pub struct Recording {
@@ -22,8 +22,8 @@ pub struct Recording {
     pub dropped: usize,
     /// The report, including the history.
     pub report: Report,
-    /// The known bugs that were on.
-    pub planted: Vec<String>,
+    /// The command that replays the run.
+    replay: String,
 }
 
 /// Called with each record, while the run is made.
@@ -83,8 +83,17 @@ impl Recording {
                 record.causes.iter_mut().for_each(|cause| *cause -= dropped as u64);
             }
         }
-        let frozen = plan.frozen.map(|frozen| frozen.planted);
-        Ok(Recording { nodes, records, dropped, report, planted: frozen.unwrap_or_else(|| task.planted.clone()) })
+        let path = task.scenario.path();
+        let replay = match plan.frozen {
+            Some(_) => format!("cargo dst replay {}", text::quoted(path)),
+            None => text::replay_line(path, seed, &task.planted),
+        };
+        Ok(Recording { nodes, records, dropped, report, replay })
+    }
+
+    /// The command line that applies a subcommand, such as `replay`, to this run.
+    pub fn command(&self, subcommand: &str) -> String {
+        self.replay.replacen("replay", subcommand, 1)
     }
 
     /// The run's failure, even if the scenario declares it.

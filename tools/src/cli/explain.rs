@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use super::RunArgs;
+use super::{Limits, RunArgs};
 
 /// `dst explain`
 #[derive(Clone, Debug, Args)]
@@ -22,6 +22,9 @@ pub struct ExplainArgs {
     /// Print the story of the failure, in at most 60 lines, instead of writing a page
     #[arg(long, conflicts_with = "output")]
     pub text: bool,
+    /// The limits of a run.
+    #[command(flatten)]
+    pub limits: Limits,
 }
 
 const EXAMPLES: &str = "\

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{ArgGroup, Args};
 
-use super::RunArgs;
+use super::{Limits, RunArgs};
 
 /// `dst export`
 #[derive(Clone, Debug, Args)]
@@ -29,6 +29,9 @@ pub struct ExportArgs {
     /// Replace existing files
     #[arg(long)]
     pub force: bool,
+    /// The limits of a run.
+    #[command(flatten)]
+    pub limits: Limits,
 }
 
 const EXAMPLES: &str = "\

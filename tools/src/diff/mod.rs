@@ -7,7 +7,6 @@ pub mod divergence;
 mod nearest;
 
 use std::fs;
-use std::path::Path;
 
 use anyhow::{Result, anyhow};
 use serde_json::json;
@@ -20,7 +19,7 @@ use crate::origin;
 use crate::registry::Registry;
 use crate::stop::Stop;
 use crate::worker::task::Task;
-use crate::worker::{Run, Workers};
+use crate::worker::{self, Run, Workers};
 use divergence::{Divergence, Trace};
 
 /// The number of lines shown before and after the divergence.
@@ -45,19 +44,23 @@ pub fn run(args: &DiffArgs, registry: &Registry<'_>, console: &Console, workers:
     let of = |scenario: &str, seed: Option<&String>| {
         let run = run_args(scenario, seed, &args.planted)?;
         let (target, seed) = origin::of(&run, registry)?;
+        if run.scenario.is_dir() {
+            let report =
+                batch.with_runner(&[target.task()], |runner| worker::report(runner, Run { scenario: 0, seed }))?;
+            origin::check_bundle(&target, &run, &report)?;
+        }
         let name = format!("{} seed {seed}", target.loaded.scenario.path());
         anyhow::Ok(Side { name, task: target.task(), seed })
     };
     let (names, divergence) = match &args.runs[..] {
-        [scenario, seed] if args.nearest => {
-            let run = run_args(scenario, Some(seed), &args.planted)?;
+        [scenario, seed @ ..] if args.nearest && seed.len() < 2 => {
+            let run = run_args(scenario, seed.first(), &args.planted)?;
             let (target, seed) = origin::of(&run, registry)?;
             let (first, second) = nearest::find(&target, seed, &run, &batch)?;
             compare(first, second, &batch)?
         }
-        [frozen] if args.nearest => return Err(BadInput::error(format!("`{frozen}` alone names no two runs"), FORMS)),
         _ if args.nearest => return Err(BadInput::error("--nearest takes one scenario and one seed", FORMS)),
-        [one, other] => match (trace(one), trace(other)) {
+        [one, other] => match (trace(one)?, trace(other)?) {
             (Some(first), Some(second)) => {
                 let found =
                     Divergence::find(&mut Trace::read(&first), &mut Trace::read(&second), CONTEXT_LINES, CONTEXT_LINES);
@@ -85,17 +88,25 @@ const FORMS: &str = "`diff SCENARIO A B` with two seeds, `diff FILE FILE` with t
 
 fn run_args(scenario: &str, seed: Option<&String>, planted: &[String]) -> Result<RunArgs> {
     let number = |seed: &String| {
-        let wrong = || BadInput::error(format!("`{seed}` is no seed"), FORMS);
+        let wrong = || BadInput::error(format!("`{seed}` is not a seed"), FORMS);
         seed.parse::<u64>().map_err(|_| wrong())
     };
     Ok(RunArgs { scenario: scenario.into(), seed: seed.map(number).transpose()?, planted: planted.to_vec() })
 }
 
-/// The text of a file that is a trace: no TOML, and each line begins with a time.
-fn trace(path: &str) -> Option<String> {
-    let text = fs::read_to_string(Path::new(path)).ok()?;
-    let first = text.lines().next()?.split_whitespace().next()?;
-    first.trim_end_matches('s').parse::<f64>().is_ok().then_some(text)
+/// The text of the file if it is a trace, which begins with a time.
+fn trace(path: &str) -> Result<Option<String>> {
+    let is_event = |line: &str| {
+        let seconds = line.split_whitespace().next().and_then(|time| time.strip_suffix('s'));
+        seconds.is_some_and(|seconds| seconds.parse::<f64>().is_ok())
+    };
+    let Some(text) = fs::read_to_string(path).ok().filter(|text| is_event(text)) else { return Ok(None) };
+    let title = match text.lines().position(|line| !is_event(line)) {
+        _ if !text.ends_with('\n') => format!("the trace `{path}` is cut off in line {}", text.lines().count()),
+        Some(index) => format!("line {} of the trace `{path}` is not an event", index + 1),
+        None => return Ok(Some(text)),
+    };
+    Err(BadInput::error(title, "`cargo dst sweep --out` writes a complete `trace.txt` for each bug"))
 }
 
 /// Makes both runs with a recorder.

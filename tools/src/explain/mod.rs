@@ -23,16 +23,17 @@ use crate::console::Console;
 use crate::exit::Exit;
 use crate::files;
 use crate::origin;
-use crate::recording::{RecordOptions, Recording};
+use crate::recording::RecordOptions;
 use crate::registry::Registry;
 use crate::text;
+use crate::worker::Workers;
 
 /// Runs the command. The exit code is 0 whatever the run's verdict is.
 ///
 /// # Errors
 ///
 /// If the scenario is wrong, the run cannot be made, or the page cannot be written.
-pub fn run(args: &ExplainArgs, registry: &Registry<'_>, console: &Console) -> Result<Exit> {
+pub fn run(args: &ExplainArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
     let (target, seed) = origin::of(&args.run, registry)?;
     let file = args.output.clone().unwrap_or_else(|| "run.html".into());
     // A generated page can be generated again, so replacing it loses nothing.
@@ -40,11 +41,8 @@ pub fn run(args: &ExplainArgs, registry: &Registry<'_>, console: &Console) -> Re
     if !args.text {
         files::check_free(&file, force)?;
     }
-    let run = Recording::make(
-        &target.task(),
-        seed,
-        RecordOptions { last: Some(page::MAX_EVENTS), ..RecordOptions::default() },
-    )?;
+    let options = RecordOptions { last: Some(page::MAX_EVENTS), ..RecordOptions::default() };
+    let run = origin::record(&target, seed, &args.run, (workers, &args.limits), options)?;
     if args.text {
         console.print(&story::Story::of(&run).text())?;
         return Ok(Exit::Passed);

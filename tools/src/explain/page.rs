@@ -42,7 +42,7 @@ pub fn html(run: &Recording) -> Result<String> {
         (None, _) => format!("{} of virtual time", Stamp(report.virtual_ns)),
     };
     let (tabs, panes) = panes(run);
-    let replay = text::replay_line(&report.scenario, report.seed, &run.planted);
+    let replay = run.command("replay");
     let title = format!("{verdict} {signature}: {} seed {}", report.scenario, report.seed);
     let values = [
         ("title", escaped(&title)),

@@ -21,8 +21,9 @@ use anyhow::{Context, Result};
 use crate::cli::ExportArgs;
 use crate::console::Console;
 use crate::exit::{BadInput, Exit};
-use crate::recording::{RecordOptions, Recording};
+use crate::recording::RecordOptions;
 use crate::registry::Registry;
+use crate::worker::Workers;
 use crate::{files, origin, text};
 
 /// Runs the command.
@@ -30,7 +31,7 @@ use crate::{files, origin, text};
 /// # Errors
 ///
 /// If the scenario or the history is wrong, the run cannot be made, or a file cannot be written.
-pub fn run(args: &ExportArgs, registry: &Registry<'_>, console: &Console) -> Result<Exit> {
+pub fn run(args: &ExportArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
     let wanted = [&args.pcap, &args.perfetto, &args.history, &args.events];
     for file in wanted.into_iter().flatten() {
         files::check_free(file, args.force)?;
@@ -54,7 +55,8 @@ pub fn run(args: &ExportArgs, registry: &Registry<'_>, console: &Console) -> Res
     }
     let (target, seed) = origin::of(&args.run, registry)?;
     let payloads = args.pcap.is_some();
-    let run = Recording::make(&target.task(), seed, RecordOptions { payloads, ..RecordOptions::default() })?;
+    let options = RecordOptions { payloads, ..RecordOptions::default() };
+    let run = origin::record(&target, seed, &args.run, (workers, &args.limits), options)?;
     if let Some(file) = &args.pcap {
         write(file, &pcap::capture(&run), "packets")?;
     }

@@ -7,7 +7,7 @@ mod breakpoint;
 mod expectation;
 mod frozen;
 mod human;
-mod preflight;
+pub(crate) mod preflight;
 mod trace;
 
 pub(crate) use human::header;

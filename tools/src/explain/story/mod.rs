@@ -24,7 +24,6 @@ use sim::trace::record::Kind;
 
 use super::linearization::escaped;
 use crate::recording::Recording;
-use crate::text;
 use message::{body, numbers, truncated};
 
 /// Leaves room for the title, the explanation and the footer within 60 lines.
@@ -69,7 +68,7 @@ impl Story {
         narrator.tell();
         let led = narrator.in_cone.iter().filter(|led| **led).count();
         let sentences = narrator.chosen();
-        let line = text::replay_line(&report.scenario, report.seed, &run.planted).replace(" replay ", " explain ");
+        let line = run.command("explain");
         let end =
             format!("{led} of {} events led to the failure. All of them, as a page:\n  {line}", run.records.len());
         Story {

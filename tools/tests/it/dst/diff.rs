@@ -13,7 +13,7 @@ fn failing() -> u64 {
 }
 
 #[test]
-fn two_seeds_part_where_their_first_draws_differ() {
+fn two_seeds_diverge_where_their_first_draws_differ() {
     let ended = dst("diff tests/scenarios/crash.toml 1 2").expect(Exit::Passed);
     assert!(ended.out.contains("the first event that differs is the one after "), "{}", ended.out);
     let found = dst("diff tests/scenarios/crash.toml 1 2 --json").expect(Exit::Passed).last();
@@ -23,7 +23,7 @@ fn two_seeds_part_where_their_first_draws_differ() {
 }
 
 #[test]
-fn the_nearest_run_that_passes_lacks_the_crash_or_what_it_hits() {
+fn the_nearest_run_that_passes_lacks_a_fault_or_is_reseeded() {
     let line = format!("diff tests/scenarios/crash.toml {} --nearest", failing());
     let found = dst(&format!("{line} --json")).expect(Exit::Passed).last();
     let second = found["runs"][1].as_str().unwrap();
@@ -40,20 +40,31 @@ fn files_are_compared_too() {
     for (name, seed) in [("a", 1), ("b", 2)] {
         dst(&format!("replay tests/scenarios/calm.toml {seed} --freeze {}", file(&format!("{name}.toml"))));
         let trace = dst(&format!("replay tests/scenarios/plain.toml {seed} --trace")).out;
-        let events = trace.lines().filter(|line| line.starts_with("   ") && line.contains('.')).collect::<Vec<_>>();
-        fs::write(file(&format!("{name}.txt")), events.join("\n")).unwrap();
+        let events = trace
+            .lines()
+            .filter(|line| line.starts_with("   ") && line.trim_start().starts_with(char::is_numeric))
+            .collect::<Vec<_>>();
+        fs::write(file(&format!("{name}.txt")), events.join("\n") + "\n").unwrap();
     }
     for end in ["toml", "txt"] {
         let (a, b) = (file(&format!("a.{end}")), file(&format!("b.{end}")));
         assert!(dst(&format!("diff {a} {a}")).expect(Exit::Passed).out.contains("both have the same events"));
         assert!(dst(&format!("diff {a} {b}")).expect(Exit::Passed).out.contains("the first event that differs"));
     }
+    let whole = fs::read_to_string(file("a.txt")).unwrap();
+    for (text, why) in
+        [(&whole[..whole.len() - 3], "is cut off in line"), (&format!("{whole}noise\n"), "is not an event")]
+    {
+        fs::write(file("b.txt"), text).unwrap();
+        let ended = dst(&format!("diff {} {}", file("a.txt"), file("b.txt"))).expect(Exit::BadInput);
+        assert!(ended.err.contains(why), "{}", ended.err);
+    }
     let mixed = dst(&format!("diff {} {}", file("a.toml"), file("a.txt"))).expect(Exit::BadInput);
     assert!(mixed.err.contains("a trace can only be compared with another trace"), "{}", mixed.err);
 }
 
 #[test]
-fn with_other_draws_a_run_fails_or_is_spared() {
+fn likelihood_counts_failures_and_names_a_passing_run() {
     let seed = failing();
     let line = format!("likelihood tests/scenarios/crash.toml {seed}");
     let found = dst(&format!("{line} --json")).expect(Exit::Passed).last();

@@ -114,7 +114,7 @@ fn the_number_of_candidates_is_limited() {
 }
 
 #[test]
-fn what_cannot_be_shrunk_is_one_error() {
+fn bad_input_gives_one_error() {
     let (folder, scenario) = stormy();
     let refused = |line: &str, why: &str| {
         let ended = dst(&format!("shrink {line}")).expect(Exit::BadInput);
@@ -135,7 +135,12 @@ fn what_cannot_be_shrunk_is_one_error() {
     let (before, _) = text.split_once("world = \"").unwrap();
     let (_, after) = text.split_once("world = \"").unwrap().1.split_once('"').unwrap();
     fs::write(&frozen, format!("{before}world = \"{}\"{after}", "0".repeat(32))).unwrap();
-    refused(&folder.path().display().to_string(), "is not the run that was kept");
+    for line in
+        ["shrink @", "explain @ --text", "export @ --events @/e.jsonl", "likelihood @", "diff @ @", "diff @ --nearest"]
+    {
+        let ended = dst(&line.replace('@', folder.path().to_str().unwrap())).expect(Exit::BadInput);
+        assert!(ended.err.contains("is not the run that was kept"), "{line}: {}", ended.err);
+    }
     fs::write(&frozen, &text[..text.len() / 2]).unwrap();
     refused(&folder.path().display().to_string(), "frozen.toml");
 }
