@@ -148,7 +148,12 @@ pub fn check_bundle(target: &Target<'_>, args: &RunArgs, report: &Report) -> Res
     ))
 }
 
-fn failure(target: &Target<'_>, seed: u64, report: &Report) -> Result<Failure> {
+/// The failure of a run.
+///
+/// # Errors
+///
+/// If the run passes, is vacuous or has no verdict.
+pub fn failure(target: &Target<'_>, seed: u64, report: &Report) -> Result<Failure> {
     let path = text::quoted(target.loaded.scenario.path());
     let planted = text::planted_flags(&target.planted);
     let Some(failure) = report.failure.as_ref().or(report.declared.as_ref()) else {

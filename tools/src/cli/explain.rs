@@ -22,6 +22,9 @@ pub struct ExplainArgs {
     /// Print the story of the failure, in at most 60 lines, instead of writing a page
     #[arg(long, conflicts_with = "output")]
     pub text: bool,
+    /// Add the chart of `dst likelihood` to the page; this repeats the run about 150 times
+    #[arg(long, conflicts_with = "text")]
+    pub likelihood: bool,
     /// The limits of a run.
     #[command(flatten)]
     pub limits: Limits,

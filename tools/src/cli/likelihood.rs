@@ -4,6 +4,7 @@ use clap::Args;
 use sim::Stream;
 
 use super::{Limits, RunArgs, stream};
+use crate::likelihood::{MOMENTS, TRIES};
 
 /// `dst likelihood`
 #[derive(Debug, Args)]
@@ -16,10 +17,10 @@ pub struct LikelihoodArgs {
     #[arg(long, value_name = "STREAM", value_parser = stream())]
     pub only: Option<Stream>,
     /// The number of moments of the run to try
-    #[arg(long, value_name = "N", default_value_t = 12, value_parser = clap::value_parser!(u16).range(1..=1000))]
+    #[arg(long, value_name = "N", default_value_t = MOMENTS, value_parser = clap::value_parser!(u16).range(1..=1000))]
     pub moments: u16,
     /// The number of runs from each moment on, each with other draws
-    #[arg(long, value_name = "N", default_value_t = 8, value_parser = clap::value_parser!(u16).range(1..=1000))]
+    #[arg(long, value_name = "N", default_value_t = TRIES, value_parser = clap::value_parser!(u16).range(1..=1000))]
     pub tries: u16,
     /// The number of parallel runs, which does not affect the result [default: one per core]
     #[arg(long, value_name = "J", value_parser = clap::value_parser!(u16).range(1..=1024))]

@@ -164,7 +164,7 @@ fn fitting(text: &str, letters: usize) -> String {
 }
 
 /// Escapes text for HTML, including attributes.
-pub(super) fn escaped(text: &str) -> String {
+pub(crate) fn escaped(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for c in text.chars() {
         match c {

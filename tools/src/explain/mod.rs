@@ -16,15 +16,20 @@ pub(crate) mod page;
 pub(crate) mod spans;
 mod story;
 
+pub(crate) use linearization::escaped;
+
 use anyhow::Result;
 
+use crate::batch::{Batch, jobs};
 use crate::cli::ExplainArgs;
 use crate::console::Console;
 use crate::exit::Exit;
 use crate::files;
+use crate::likelihood;
 use crate::origin;
 use crate::recording::RecordOptions;
 use crate::registry::Registry;
+use crate::stop::Stop;
 use crate::text;
 use crate::worker::Workers;
 
@@ -47,7 +52,9 @@ pub fn run(args: &ExplainArgs, registry: &Registry<'_>, console: &Console, worke
         console.print(&story::Story::of(&run).text())?;
         return Ok(Exit::Passed);
     }
-    files::create(&file, page::html(&run)?, force, "the page")?;
+    let batch = Batch { workers, limits: &args.limits, jobs: jobs(None), stop: &Stop::default(), console };
+    let chart = args.likelihood.then(|| likelihood::html(&target, &run, &batch)).transpose()?;
+    files::create(&file, page::html(&run, chart)?, force, "the page")?;
     console.print(&format!("page: {}\n", text::quoted(&file.display().to_string())))?;
     Ok(Exit::Passed)
 }

@@ -24,12 +24,12 @@ const SCRIPTS: [&str; 3] =
 /// A page keeps at most this many events, the last ones, so that browsers stay responsive.
 pub const MAX_EVENTS: usize = 400_000;
 
-/// Renders the page. The same run gives the same bytes.
+/// Renders the page, with the `likelihood` chart if given. The same run gives the same bytes.
 ///
 /// # Errors
 ///
 /// If the run cannot be packed, which only a lack of memory can cause.
-pub fn html(run: &Recording) -> Result<String> {
+pub fn html(run: &Recording, likelihood: Option<String>) -> Result<String> {
     let report = &run.report;
     let verdict = match report.outcome {
         Outcome::Pass => "pass",
@@ -41,7 +41,7 @@ pub fn html(run: &Recording) -> Result<String> {
         (Some(failure), Some(_)) => format!("as declared, with {} at {}", failure.signature, Stamp(failure.at_ns)),
         (None, _) => format!("{} of virtual time", Stamp(report.virtual_ns)),
     };
-    let (tabs, panes) = panes(run);
+    let (tabs, panes) = panes(run, likelihood);
     let replay = run.command("replay");
     let title = format!("{verdict} {signature}: {} seed {}", report.scenario, report.seed);
     let values = [
@@ -79,7 +79,7 @@ fn filled(template: &str, values: &[(&str, String)]) -> String {
 }
 
 /// The tab buttons and their panes.
-fn panes(run: &Recording) -> (String, String) {
+fn panes(run: &Recording, likelihood: Option<String>) -> (String, String) {
     let report = &run.report;
     let mut parts: Vec<(&str, String)> = Vec::new();
     if run.failure().is_some() {
@@ -108,6 +108,33 @@ fn panes(run: &Recording) -> (String, String) {
     if let Some(found) = report.violations().find_map(|failure| failure.cycle()) {
         parts.push(("Transactions", format!("<div class=\"history\">{}</div>", cycle::html(found))));
     }
+    if run.failure().is_some() {
+        let hint = || {
+            format!(
+                "<p>This command adds a chart of when the failure became inevitable:</p><pre>{} --likelihood</pre>",
+                escaped(&run.command("explain"))
+            )
+        };
+        parts.push(("Likelihood", likelihood.unwrap_or_else(hint)));
+    }
+    parts.push(("Faults and draws", about(run)));
+
+    let (mut tabs, mut panes) = (String::new(), String::new());
+    for (place, (title, content)) in parts.iter().enumerate() {
+        let (selected, hidden) = if place == 0 { ("true", "") } else { ("false", " hidden") };
+        write!(
+            tabs,
+            "<button role=\"tab\" aria-selected=\"{selected}\" aria-controls=\"pane{place}\">{title}</button>"
+        )
+        .ok();
+        writeln!(panes, "<div class=\"pane\" id=\"pane{place}\" role=\"tabpanel\"{hidden}>{content}</div>").ok();
+    }
+    (tabs, panes)
+}
+
+/// The pane with the draws, the faults and the digests.
+fn about(run: &Recording) -> String {
+    let report = &run.report;
     let mut about = format!("<pre>scenario {}\nseed     {}\n", escaped(&report.scenario), report.seed);
     for (path, value) in &report.draws {
         writeln!(about, "drawn    {} = {}", escaped(path), escaped(value)).ok();
@@ -126,17 +153,5 @@ fn panes(run: &Recording) -> (String, String) {
         .ok();
     }
     write!(about, "\ndigest {}\nworld  {}\n</pre>", report.digest, report.world).ok();
-    parts.push(("Run", about));
-
-    let (mut tabs, mut panes) = (String::new(), String::new());
-    for (place, (title, content)) in parts.iter().enumerate() {
-        let (selected, hidden) = if place == 0 { ("true", "") } else { ("false", " hidden") };
-        write!(
-            tabs,
-            "<button role=\"tab\" aria-selected=\"{selected}\" aria-controls=\"pane{place}\">{title}</button>"
-        )
-        .ok();
-        writeln!(panes, "<div class=\"pane\" id=\"pane{place}\" role=\"tabpanel\"{hidden}>{content}</div>").ok();
-    }
-    (tabs, panes)
+    about
 }

@@ -1,80 +1,81 @@
 //! The chart: a bar for each moment, and between them the faults that struck meanwhile.
 
-use sim::{Stamp, Stream, Time};
+use sim::{Failure, Stamp, Stream, Time};
 
 use super::Sample;
-use crate::origin::FailingRun;
 use crate::text::{self, one_line};
 
 /// How wide a bar is if all runs fail.
 const WIDTH: u64 = 40;
 
-/// What a terminal shows.
+/// The data of a chart.
 pub struct Chart<'a> {
-    /// In order.
-    pub moments: &'a [Sample],
-    /// How many other draws were tried at each.
+    /// The samples, in order of time.
+    pub samples: &'a [Sample],
+    /// The number of runs per sample.
     pub tries: u64,
-    /// The original run.
-    pub failing: &'a FailingRun,
-    /// What alone was drawn anew.
+    /// The failure of the original run.
+    pub failure: &'a Failure,
+    /// The faults of the original run, as its report lists them.
+    pub faults: &'a [String],
+    /// The reseeded stream, or `None` for all.
     pub only: Option<Stream>,
     /// The command that repeats the original run.
     pub replay: &'a str,
 }
 
 impl Chart<'_> {
-    /// All of it.
+    /// The chart for a terminal.
     pub fn text(&self) -> String {
-        let signature = &self.failing.failure.signature;
+        let signature = &self.failure.signature;
         let what = self.only.map_or("other draws".to_owned(), |only| format!("other draws of the {only} alone"));
         let mut text = format!("Runs that fail with `{signature}`, with {what} from each time on\n\n");
-        let mut faults = self.failing.report.faults.iter().peekable();
-        for moment in self.moments {
-            while let Some(fault) = faults.next_if(|fault| fault_time(fault) <= moment.at_ns) {
+        let mut faults = self.faults.iter().peekable();
+        for sample in self.samples {
+            while let Some(fault) = faults.next_if(|fault| fault_time(fault) <= sample.at_ns) {
                 text += &format!("{:>16}  {}\n", "", one_line(text::WIDTH, fault.trim_start()));
             }
-            text += &self.bar(moment);
+            text += &self.bar(sample);
         }
-        for fault in faults.filter(|fault| fault_time(fault) <= self.failing.failure.at_ns) {
+        for fault in faults.filter(|fault| fault_time(fault) <= self.failure.at_ns) {
             text += &format!("{:>16}  {}\n", "", one_line(text::WIDTH, fault.trim_start()));
         }
-        text += &format!("{:>14}  the failure\n\n{}", Stamp(self.failing.failure.at_ns).to_string(), self.conclusion());
+        text += &format!("{:>14}  the failure\n\n{}", Stamp(self.failure.at_ns).to_string(), self.conclusion());
         text
     }
 
-    fn bar(&self, moment: &Sample) -> String {
-        let length = (moment.failed * WIDTH / self.tries) as usize;
-        let at = Stamp(moment.at_ns).to_string();
-        format!("{at:>14}  {:<width$}  {}/{}\n", "#".repeat(length), moment.failed, self.tries, width = WIDTH as usize)
+    fn bar(&self, sample: &Sample) -> String {
+        let length = (sample.failed * WIDTH / self.tries) as usize;
+        let at = Stamp(sample.at_ns).to_string();
+        format!("{at:>14}  {:<width$}  {}/{}\n", "#".repeat(length), sample.failed, self.tries, width = WIDTH as usize)
     }
 
     /// The time at which the failure became inevitable, and the latest run that avoids the failure.
-    fn conclusion(&self) -> String {
+    pub fn conclusion(&self) -> String {
         let first_pass =
-            self.moments.iter().enumerate().rev().find_map(|(index, moment)| Some((index, moment, moment.first_pass?)));
-        let Some((index, moment, number)) = first_pass else {
+            self.samples.iter().enumerate().rev().find_map(|(index, sample)| Some((index, sample, sample.first_pass?)));
+        let Some((index, sample, number)) = first_pass else {
             return match self.only {
                 None => "All runs fail: the scenario alone is enough, whatever is drawn.\n".to_owned(),
                 Some(only) => format!("All runs fail: the draws of the {only} do not matter.\n"),
             };
         };
-        let from = match self.moments.get(index + 1) {
+        let from = match self.samples.get(index + 1) {
             Some(next) => format!("From {} on all runs fail.", Stamp(next.at_ns)),
             None => "The failure is avoidable until the last of these times.".to_owned(),
         };
-        let at = Time::from_nanos(moment.at_ns);
+        let at = Time::from_nanos(sample.at_ns);
         let only = self.only.map_or(String::new(), |only| format!(" --only {only}"));
         format!(
             "{from} This run is the same until {} and avoids the failure:\n  {} --reseed-at {at}:{number}{only}\n",
-            Stamp(moment.at_ns),
+            Stamp(sample.at_ns),
             self.replay
         )
     }
 }
 
 /// When a fault of a report struck: `1.842665986s crashes: crash server-1`.
-fn fault_time(fault: &str) -> u64 {
+pub fn fault_time(fault: &str) -> u64 {
     fault.split_whitespace().next().and_then(|time| parse(time.trim_end_matches('s'))).unwrap_or(0)
 }
 

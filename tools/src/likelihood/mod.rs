@@ -1,15 +1,16 @@
 //! `dst likelihood`: shows from which moment on a failure was inevitable.
 //!
 //! The run is reseeded at evenly spaced times up to the failure, and then at more times within the steepest rise of the
-//! failure rate. `chart` draws the result.
+//! failure rate. `chart` draws the result for a terminal, and `svg` for the page of `explain`.
 
 mod chart;
+mod svg;
 
 use std::ops::ControlFlow;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use serde_json::json;
-use sim::{Reseed, Stream};
+use sim::{Failure, Reseed, Stream};
 
 use crate::batch::{Batch, jobs};
 use crate::cli::LikelihoodArgs;
@@ -17,11 +18,17 @@ use crate::console::Console;
 use crate::exit::Exit;
 use crate::origin::{self, FailingRun};
 use crate::progress::Progress;
+use crate::recording::Recording;
 use crate::registry::Registry;
 use crate::stop::Stop;
 use crate::sweep::Target;
 use crate::worker::task::Task;
 use crate::worker::{Run, Workers};
+
+/// The default of `--moments`.
+pub(crate) const MOMENTS: u16 = 12;
+/// The default of `--tries`.
+pub(crate) const TRIES: u16 = 8;
 
 /// The results of reseeding at one time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,50 +52,82 @@ pub fn run(args: &LikelihoodArgs, registry: &Registry<'_>, console: &Console, wo
     let batch = Batch { workers, limits: &args.limits, jobs: jobs(args.jobs), stop: &stop, console };
     let failing = FailingRun::of(&target, seed, &batch)?;
     origin::check_bundle(&target, &args.run, &failing.report)?;
-    let end = failing.failure.at_ns.max(1);
-    let (count, tries) = (u64::from(args.moments), u64::from(args.tries));
-    let mut progress = Progress::new(console, (count + count / 2) * tries);
-    progress.now(format!("with other draws from {count} moments on"));
-    let mut search =
-        Search { progress, target: &target, seed, signature: &failing.failure.signature, only: args.only, tries };
-    let mut moments = search.rates(&batch, spread(0, end, count))?;
-    if let Some((from, to)) = steepest(&moments) {
-        moments.extend(search.rates(&batch, spread(from, to, count / 2 + 1).into_iter().skip(1).collect())?);
-        moments.sort_by_key(|moment| moment.at_ns);
-    }
-    drop(search);
+    let (failure, tries) = (&failing.failure, u64::from(args.tries));
+    let samples =
+        Search { target: &target, seed, failure, only: args.only, tries }.measure(&batch, args.moments.into())?;
     let replay = target.replay_line(seed);
     if args.json {
         let line =
-            |moment: &Sample| json!({ "at_ns": moment.at_ns, "failed": moment.failed, "spared": moment.first_pass });
+            |sample: &Sample| json!({ "at_ns": sample.at_ns, "failed": sample.failed, "spared": sample.first_pass });
         console.json(&json!({
             "type": "likelihood",
             "signature": failing.failure.signature,
             "at_ns": failing.failure.at_ns,
             "only": args.only.map(Stream::name),
             "tries": tries,
-            "moments": moments.iter().map(line).collect::<Vec<_>>(),
+            "moments": samples.iter().map(line).collect::<Vec<_>>(),
             "replay": replay,
         }))?;
     } else {
-        let chart = chart::Chart { moments: &moments, tries, failing: &failing, only: args.only, replay: &replay };
+        let chart = chart::Chart {
+            samples: &samples,
+            tries,
+            failure,
+            faults: &failing.report.faults,
+            only: args.only,
+            replay: &replay,
+        };
         console.print(&chart.text())?;
     }
     Ok(Exit::Passed)
 }
 
+/// Measures with the default settings, and draws the chart for the page of `explain`.
+///
+/// # Errors
+///
+/// If the run does not fail, or a run cannot be made.
+pub(crate) fn html(target: &Target<'_>, run: &Recording, batch: &Batch<'_>) -> Result<String> {
+    let (seed, tries) = (run.report.seed, u64::from(TRIES));
+    let failure = &origin::failure(target, seed, &run.report)?;
+    let samples = &Search { target, seed, failure, only: None, tries }.measure(batch, MOMENTS.into())?;
+    let chart = chart::Chart {
+        samples,
+        tries,
+        failure,
+        faults: &run.report.faults,
+        only: None,
+        replay: &target.replay_line(seed),
+    };
+    Ok(svg::html(&chart))
+}
+
 struct Search<'a> {
-    progress: Progress<'a>,
     target: &'a Target<'a>,
     seed: u64,
-    signature: &'a str,
+    failure: &'a Failure,
     only: Option<Stream>,
     tries: u64,
 }
 
 impl Search<'_> {
+    /// Samples `count` times before the failure, then half as many within the steepest rise.
+    fn measure(&self, batch: &Batch<'_>, count: u64) -> Result<Vec<Sample>> {
+        let mut progress = Progress::new(batch.console, (count + count / 2) * self.tries);
+        progress.now(format!("reseeding at {count} times"));
+        let end = self.failure.at_ns.max(1);
+        let mut samples = self.rates(&mut progress, batch, spread(0, end, count))?;
+        // The failure is certain at its own time, and the steepest rise may come just before.
+        let certain = Sample { at_ns: end, failed: self.tries, first_pass: None };
+        if let Some((from, to)) = steepest(&[&samples[..], &[certain]].concat()) {
+            samples.extend(self.rates(&mut progress, batch, spread(from, to, count / 2 + 1).split_off(1))?);
+            samples.sort_by_key(|sample| sample.at_ns);
+        }
+        Ok(samples)
+    }
+
     /// Repeats the run with other draws from each of these times on.
-    fn rates(&mut self, batch: &Batch<'_>, times: Vec<u64>) -> Result<Vec<Sample>> {
+    fn rates(&self, progress: &mut Progress<'_>, batch: &Batch<'_>, times: Vec<u64>) -> Result<Vec<Sample>> {
         let task = |at_ns: &u64| {
             let reseed = Reseed { at_ns: *at_ns, number: 0, only: self.only };
             Task { reseed: Some((self.seed, reseed)), ..self.target.task() }
@@ -96,22 +135,23 @@ impl Search<'_> {
         let tasks: Vec<Task<'_>> = times.iter().map(task).collect();
         let runs: Vec<Run> =
             (0..times.len()).flat_map(|scenario| (1..=self.tries).map(move |seed| Run { scenario, seed })).collect();
-        let mut moments: Vec<Sample> =
+        let mut samples: Vec<Sample> =
             times.into_iter().map(|at_ns| Sample { at_ns, failed: 0, first_pass: None }).collect();
         batch.run(&tasks, &runs, |nth, report| {
-            self.progress.made(1);
+            progress.made(1);
             let Run { scenario, seed } = runs[nth];
             let fails = report.is_some_and(|report| {
-                report.violations().next().is_some_and(|failure| failure.signature == self.signature)
+                report.violations().next().is_some_and(|failure| failure.signature == self.failure.signature)
             });
-            let moment = &mut moments[scenario];
-            moment.failed += u64::from(fails);
+            let sample = &mut samples[scenario];
+            sample.failed += u64::from(fails);
             if !fails {
-                moment.first_pass.get_or_insert(seed);
+                sample.first_pass.get_or_insert(seed);
             }
             ControlFlow::Continue(())
         })?;
-        Ok(moments)
+        ensure!(!batch.stop.is_interrupted(), "interrupted: the failure rates are incomplete");
+        Ok(samples)
     }
 }
 
@@ -130,8 +170,8 @@ fn spread(from: u64, to: u64, count: u64) -> Vec<u64> {
 }
 
 /// The interval with the steepest rise of the failure rate. The last interval wins a tie.
-fn steepest(moments: &[Sample]) -> Option<(u64, u64)> {
-    let pairs = moments.iter().zip(moments.iter().skip(1));
+fn steepest(samples: &[Sample]) -> Option<(u64, u64)> {
+    let pairs = samples.iter().zip(samples.iter().skip(1));
     let rising = pairs.filter(|(before, after)| after.failed > before.failed);
     rising.max_by_key(|(before, after)| after.failed - before.failed).map(|(before, after)| (before.at_ns, after.at_ns))
 }
@@ -142,9 +182,9 @@ mod tests {
 
     #[test]
     fn the_steepest_rise_is_looked_at_again() {
-        let moment = |at_ns, failed| Sample { at_ns, failed, first_pass: None };
-        assert_eq!(steepest(&[moment(0, 1), moment(10, 3), moment(20, 9), moment(30, 9)]), Some((10, 20)));
-        assert_eq!(steepest(&[moment(0, 9), moment(10, 9)]), None);
+        let sample = |at_ns, failed| Sample { at_ns, failed, first_pass: None };
+        assert_eq!(steepest(&[sample(0, 1), sample(10, 3), sample(20, 9), sample(30, 9)]), Some((10, 20)));
+        assert_eq!(steepest(&[sample(0, 9), sample(10, 9)]), None);
         assert_eq!(spread(0, 10, 4), [0, 2, 5, 7]);
         assert_eq!(spread(5, 6, 3), [5]);
     }

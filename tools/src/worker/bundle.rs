@@ -52,7 +52,7 @@ pub fn write_bundle(task: &Task<'_>, seed: u64, folder: &Path) -> Result<Report>
     }
     history.flush()?;
     fs::write(folder.join("frozen.toml"), run.report.frozen.as_deref().unwrap_or_default())?;
-    fs::write(folder.join(PAGE), explain::page::html(&run)?)?;
+    fs::write(folder.join(PAGE), explain::page::html(&run, None)?)?;
     if let Some(details) = replay::details(&run.report) {
         fs::write(folder.join(DETAILS), serde_json::to_string_pretty(details)? + "\n")?;
     }

@@ -194,14 +194,14 @@ async function start() {
     redraw();
   });
   document.addEventListener("click", (click) => {
-    const of = click.target.closest?.("[data-event], [data-query]");
+    const of = click.target.closest?.("[data-event], [data-at], [data-query]");
     if (!of) return;
     if (of.dataset.query) {
       $("search").value = of.dataset.query;
       refilter();
       return;
     }
-    const event = Number(of.dataset.event);
+    const event = of.dataset.at ? lowerBound(run.count - 1, (i) => run.at[i], Number(of.dataset.at)) : Number(of.dataset.event);
     if (of.closest("#side")) select(event); else goTo(event);
   });
 
