@@ -66,7 +66,7 @@ struct Op {
     to: u64,
     text: String,
     outcome: Option<Ended>,
-    /// Whether it has no place in any legal order.
+    /// Whether the operation fits no legal order, or is part of an isolation anomaly.
     blamed: bool,
     /// Its place in the longest legal order, and a moment at which it may have taken effect.
     place: Option<usize>,
@@ -154,9 +154,11 @@ fn operations(run: &Recording) -> Vec<Op> {
         earliest = earliest.max(step.invoked_ns);
         points.insert((step.process, step.invoked_ns), (step.place, earliest));
     }
+    let cycle = run.failure().and_then(|failure| failure.cycle()).map_or(&[][..], |cycle| &cycle.transactions);
     let op = |line: &sim::history::Line| {
         let node = run.node(&line.node)?;
         let step = points.get(&(line.process, line.invoked_ns));
+        let is_in_cycle = cycle.iter().any(|txn| (txn.process, txn.invoked_ns) == (line.process, line.invoked_ns));
         let answer = line.output.as_ref().map_or(String::new(), |output| format!(" → {output}"));
         Some(Op {
             node,
@@ -164,7 +166,7 @@ fn operations(run: &Recording) -> Vec<Op> {
             to: line.ended_ns.unwrap_or(run.report.virtual_ns),
             text: format!("{}{answer}", line.input),
             outcome: line.outcome,
-            blamed: step.is_some_and(|(place, _)| place.is_none()),
+            blamed: is_in_cycle || step.is_some_and(|(place, _)| place.is_none()),
             place: step.and_then(|(place, _)| *place),
             point: step.map_or(0, |(_, point)| *point),
             event: invoked.get(&(line.invoked_ns, Some(&*line.node))).map_or(-1, |event| *event as i64),

@@ -13,6 +13,8 @@ pub enum SpanKind {
     Fault,
     /// A node is crashed.
     Down,
+    /// A node is paused.
+    Paused,
     /// A node has the role that an event `became_..` names.
     Role,
 }
@@ -49,6 +51,7 @@ pub fn of(run: &Recording) -> Vec<Span> {
         };
         let is_of = |kind: SpanKind| move |span: &Span| span.kind == kind && span.node == node;
         let begun = match record.kind {
+            Kind::Fault if record.text.starts_with("refused: ") => None,
             Kind::Fault if node.is_none() => match record.text.strip_prefix("undo ") {
                 Some(fault) => {
                     close(&mut spans, &|span| span.kind == SpanKind::Fault && span.text == fault);
@@ -72,16 +75,9 @@ pub fn of(run: &Recording) -> Vec<Span> {
                     Some((SpanKind::Role, node, role))
                 }
                 None => {
-                    // An event of a later term ends the role of an earlier term.
-                    let is_over = |span: &Span| {
-                        is_of(SpanKind::Role)(span)
-                            && role(&run.records[span.event]).is_some_and(|(_, since)| {
-                                since.is_some_and(|(name, since)| {
-                                    number(&record.text, name).is_some_and(|now| now > since)
-                                })
-                            })
-                    };
-                    close(&mut spans, &is_over);
+                    close(&mut spans, &|span| {
+                        is_of(SpanKind::Role)(span) && is_later_term(record, &run.records[span.event])
+                    });
                     None
                 }
             },
@@ -99,7 +95,30 @@ pub fn of(run: &Recording) -> Vec<Span> {
             span.to = span.from;
         }
     }
+    spans.extend(pauses(run, &spans));
+    spans.sort_by_key(|span| span.event);
     spans
+}
+
+/// The pauses of each node. Overlapping faults merge, because a node resumes only after the last one.
+fn pauses(run: &Recording, spans: &[Span]) -> Vec<Span> {
+    let mut pauses: Vec<Span> = Vec::new();
+    for fault in spans.iter().filter(|span| span.kind == SpanKind::Fault) {
+        let Some(names) = fault.text.strip_prefix("pause ") else { continue };
+        for node in names.split(' ').map(|name| run.node(name)) {
+            match pauses.iter_mut().rfind(|pause| pause.node == node) {
+                Some(last) if last.to >= fault.from => last.to = last.to.max(fault.to),
+                _ => pauses.push(Span { kind: SpanKind::Paused, node, text: "paused".to_owned(), ..*fault }),
+            }
+        }
+    }
+    pauses
+}
+
+/// Whether `record` names a later term than the event that began a role. The role is then over.
+fn is_later_term(record: &Record, began: &Record) -> bool {
+    let term = role(began).and_then(|(_, term)| term);
+    term.is_some_and(|(field, since)| number(&record.text, field).is_some_and(|now| now > since))
 }
 
 /// The new role of a node, such as `leader, term 3`, and the field that numbers its terms.

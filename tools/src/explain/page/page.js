@@ -131,7 +131,7 @@ async function start() {
       last.sort((a, b) => b - a);
       const down = within(timeline.down[node]), role = within(timeline.roles[node]), op = within(timeline.ops[node]);
       const li = element("li", undefined, { className: down ? "is-down" : "" });
-      li.append(element("b", name), ` ${down ? down.text : role ? role.text : "up"}`);
+      li.append(element("b", name), ` ${down ? down.text : role ? role.text : "up"}`, within(timeline.paused[node]) ? ", paused" : "");
       ol.append(li);
       if (down) return;
       if (op && op.event >= 0) { const of = item(op.event); of.replaceChildren(element("span", op.text, { className: "mono" })); of.style.paddingLeft = "14px"; ol.append(of); }

@@ -47,6 +47,7 @@ class Timeline {
     this.ops = run.nodes.map((_, node) => run.ops.filter((op) => op.node === node));
     this.onNode = (kind) => run.nodes.map((_, node) => run.spans.filter((span) => span.kind === kind && span.node === node));
     this.down = this.onNode("down");
+    this.paused = this.onNode("paused");
     this.roles = this.onNode("role");
     this.faults = stacked(run.spans.filter((span) => span.kind === "fault"));
     this.mostFaults = this.faults.reduce((most, fault) => Math.max(most, fault.row + 1), 0);
@@ -80,6 +81,7 @@ class Timeline {
       if (run.node[i] >= 0) lanes[run.node[i]].push(i);
     }
     this.lanes = lanes.map((lane) => Uint32Array.from(lane));
+    this.coneLanes = this.inCone && this.lanes.map((lane) => lane.filter((i) => this.inCone[i]));
     this.matches = Uint32Array.from(all);
   }
 
@@ -132,6 +134,7 @@ class Timeline {
     const g = this.fit(this.canvas, this.height);
     this.drawn = 0;
     this.hits = [];
+    this.arrowsInView = [];
     this.ground(g);
     g.save();
     g.beginPath();
@@ -221,11 +224,12 @@ class Timeline {
     }
   }
 
-  /** Whether the node is up, and what it leads. */
+  /** The pauses, roles and crashes of a node. */
   state(g, node) {
     const y = this.top + node * this.laneHeight, middle = Math.round(this.laneY(node));
     g.fillStyle = this.colour.faint;
     g.fillRect(GUTTER, middle, this.width, 1);
+    for (const span of this.visible(this.paused[node])) this.bar(g, span, y + 1, this.laneHeight - 1, this.colour.paused, null, span.text);
     for (const span of this.visible(this.roles[node])) {
       const from = Math.max(this.x(span.from), GUTTER), to = this.x(span.to);
       g.fillStyle = this.colour.role;
@@ -236,7 +240,7 @@ class Timeline {
     for (const span of this.visible(this.down[node])) this.bar(g, span, y + 1, this.laneHeight - 1, this.colour.down, null, span.text);
   }
 
-  /** Those of a sorted list that do not overlap: the ones in view, at most one a pixel. */
+  /** The spans in view, at most one per pixel. `spans` must be sorted and disjoint. */
   *visible(spans) {
     let i = Math.max(0, lowerBound(spans.length, (k) => spans[k].from, this.begin) - 1);
     while (i < spans.length && spans[i].from <= this.end) {
@@ -249,7 +253,7 @@ class Timeline {
   operations(g, node) {
     const height = Math.min(17, this.laneHeight / 2 - 3), y = this.laneY(node) + 3;
     for (const op of this.visible(this.ops[node])) {
-      const kind = op.blamed ? "blamed" : op.outcome === "ok" ? "ok" : "unknown";
+      const kind = op.blamed ? "blamed" : op.outcome ?? "unknown";
       g.globalAlpha = this.inCone && !this.inCone[op.event] ? 0.25 : 1;
       this.bar(g, op, y, height, this.colour[kind], this.colour[`${kind}-edge`], op.text, kind === "unknown");
       if (op.place) {
@@ -293,7 +297,7 @@ class Timeline {
       g.globalAlpha = this.inCone && !(this.inCone[i] && this.inCone[j]) ? 0.15 : 1;
       g.strokeStyle = g.fillStyle = isSelected ? this.colour.focus : lost ? this.colour.lost : this.colour.message;
       g.lineWidth = isSelected ? 2 : 1;
-      // One that is lost at its sending ends on its way.
+      // The arrow of a message that is lost at once ends halfway.
       const part = lost && x2 - x1 < 4 ? 0.45 : 1, ex = lost ? Math.max(x2, x1 + 4) : x2, ey = y1 + (y2 - y1) * part;
       g.setLineDash(lost ? [4, 3] : []);
       g.beginPath();
@@ -340,18 +344,8 @@ class Timeline {
     const at = (k) => run.at[lane[k]];
     const first = lowerBound(lane.length, at, this.begin), last = lowerBound(lane.length, at, this.end);
     if (dense || last - first > this.width / 2) {
-      g.fillStyle = this.colour.message;
-      const most = this.laneHeight / 2 - (this.roles[node].length ? 17 : 6);
-      let begin = first;
-      for (let x = GUTTER; x < GUTTER + this.width && begin < last; x += COLUMN) {
-        const end = lowerBound(lane.length, at, this.time(x + COLUMN));
-        if (end > begin) {
-          const height = Math.max(2, Math.min(most, 2 + 3 * Math.log2(end - begin)));
-          g.fillRect(x, y - height, COLUMN - 1, height);
-          this.drawn++;
-        }
-        begin = end;
-      }
+      this.counts(g, node, lane, this.inCone ? 0.2 : 1);
+      if (this.inCone) this.counts(g, node, this.coneLanes[node], 1);
       return;
     }
     const colours = { event: "event", disk: "disk", log: "log", fault: "fault-edge", panic: "lost", failure: "lost", drop: "lost", node: "ink" };
@@ -363,6 +357,23 @@ class Timeline {
       if (kind === "disk") g.fillRect(x, y - 4, 1.5, 9);
       else { g.beginPath(); g.arc(x, y, 3.5, 0, 7); g.fill(); }
       this.drawn++;
+    }
+    g.globalAlpha = 1;
+  }
+
+  /** A histogram of events, for a lane that is too dense for marks. */
+  counts(g, node, events, alpha) {
+    const at = (k) => this.run.at[events[k]], most = this.laneHeight / 2 - (this.roles[node].length ? 17 : 6);
+    g.fillStyle = this.colour.message;
+    g.globalAlpha = alpha;
+    for (let x = GUTTER, begin = lowerBound(events.length, at, this.begin); x < GUTTER + this.width; x += COLUMN) {
+      const end = lowerBound(events.length, at, this.time(x + COLUMN));
+      if (end > begin) {
+        const height = Math.max(2, Math.min(most, 2 + 3 * Math.log2(end - begin)));
+        g.fillRect(x, this.laneY(node) - height, COLUMN - 1, height);
+        this.drawn++;
+      }
+      begin = end;
     }
     g.globalAlpha = 1;
   }

@@ -125,6 +125,10 @@ impl Narrator<'_> {
                     self.add(span.event, 80, text);
                 }
                 SpanKind::Down => self.add(span.event, 72, format!("{node} is down{lasts}: {}", span.text)),
+                SpanKind::Paused if Some(node) == self.node => {
+                    self.add(span.event, 72, format!("{node} is paused{lasts}"))
+                }
+                SpanKind::Paused => {}
                 SpanKind::Fault if span.text.starts_with("crash") || span.from < began => {}
                 SpanKind::Fault if span.text.split(' ').any(|word| others.contains(word)) => {}
                 SpanKind::Fault => self.add(span.event, 40, format!("fault: {}{lasts}", span.text)),

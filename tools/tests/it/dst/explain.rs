@@ -214,3 +214,31 @@ fn the_chart_of_the_page_has_the_samples_of_likelihood() {
         assert!(text.contains(&title), "{title}");
     }
 }
+
+#[test]
+fn lanes_show_pauses_and_refused_faults_have_no_band() {
+    let Some(mut browser) = Browser::start("lanes_show_pauses_and_refused_faults_have_no_band") else { return };
+    let folder = tempfile::tempdir().unwrap();
+    let scenario = folder.path().join("paused.toml");
+    let text = r#"
+        system = { name = "forgetful", clients = 2 }
+        run = { main = "1s", max_down = 0 }
+        workload = [{ name = "mixed" }]
+        fault = [
+            { at = "100ms", for = "200ms", do = { pause = "client" } },
+            { at = "200ms", for = "300ms", do = { pause = "client-1" } },
+            { at = "600ms", do = { crash = "server" } },
+        ]"#;
+    fs::write(&scenario, text).unwrap();
+    let file = page(folder.path(), &format!("{} 1", scenario.display()));
+    browser.open(&format!("file://{}", file.display()), (1600, 1000), "light");
+    let pauses =
+        "ready.then(() => page.timeline.paused.map((lane) => lane.map((span) => (span.to - span.from) / 1e6)))";
+    assert_eq!(browser.value(pauses), json!([[], [200], [400]]));
+    assert_eq!(
+        browser.value("page.timeline.draw(), page.timeline.hits.filter((bar) => bar.text === 'paused').length"),
+        2
+    );
+    assert_eq!(browser.value("page.run.strings.some((text) => text.startsWith('refused: crash'))"), true);
+    assert_eq!(browser.value("page.timeline.faults.length"), 2);
+}
