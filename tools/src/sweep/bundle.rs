@@ -29,7 +29,7 @@ const PROCESS: &str = "process:";
 const LONGEST_SLUG: usize = 60;
 
 /// The smallest scenario that fails alike.
-const MINIMAL: &str = "minimal.toml";
+pub(super) const MINIMAL: &str = "minimal.toml";
 
 /// How often a folder is put in its place when other sweeps put theirs there.
 const ATTEMPTS: u32 = 100;

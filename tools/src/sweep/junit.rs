@@ -6,6 +6,7 @@ use anyhow::{Context, Result};
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
 use sim::Stamp;
 
+use super::pages::attachments;
 use super::summary::{Failure, Harness, ScenarioRow, Summary};
 use crate::text::{self, count};
 
@@ -65,7 +66,10 @@ fn case(row: &ScenarioRow, summary: &Summary) -> TestCase {
     let mut case = TestCase::new(row.path.as_str(), status);
     case.set_classname(row.system.as_str());
     let declared = row.declared().map_or(String::new(), |declared| format!("; {declared}"));
-    case.set_system_out(row.counts.line() + &declared);
+    // Jenkins and GitLab turn such lines into links.
+    let files = failures.iter().flat_map(|failure| attachments(failure));
+    let links: String = files.map(|file| format!("\n[[ATTACHMENT|{file}]]")).collect();
+    case.set_system_out(row.counts.line() + &declared + &links);
     case
 }
 

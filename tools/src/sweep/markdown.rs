@@ -1,6 +1,7 @@
 //! The summary as Markdown, for the page of a CI run.
 
 use super::junit::at;
+use super::pages::attachments;
 use super::summary::{Failure, ScenarioRow, Summary};
 use super::tally::Fault;
 use crate::exit::Exit;
@@ -66,6 +67,7 @@ fn bugs(summary: &Summary) -> String {
         if let Some(bundle) = &failure.bundle {
             text += &format!("\nEverything about that run is in {}.\n", code(bundle));
         }
+        text.extend(attachments(failure).iter().map(|file| format!("- [{}](<{file}>)\n", code(file))));
     }
     text
 }

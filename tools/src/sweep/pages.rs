@@ -2,10 +2,12 @@
 
 use anyhow::Result;
 
-use super::summary::Summary;
+use super::bundle::MINIMAL;
+use super::summary::{Failure, Summary};
 use super::{junit, markdown};
 use crate::cli;
 use crate::files::Place;
+use crate::worker::bundle::PAGE;
 
 /// Where the pages go that were asked for.
 pub struct Pages {
@@ -38,4 +40,12 @@ impl Pages {
         }
         Ok(())
     }
+}
+
+/// The files of a failure's bundle that the pages link to: the minimal scenario and the page of the run.
+pub(super) fn attachments(failure: &Failure) -> Vec<String> {
+    let Some(bundle) = &failure.bundle else { return Vec::new() };
+    let has_page = failure.seed.is_some() && !failure.signature.starts_with("process:");
+    let files = [failure.minimal.is_some().then_some(MINIMAL), has_page.then_some(PAGE)];
+    files.into_iter().flatten().map(|file| format!("{bundle}/{file}")).collect()
 }
