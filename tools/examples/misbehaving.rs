@@ -190,6 +190,7 @@ struct Blocks;
 
 impl Drop for Blocks {
     fn drop(&mut self) {
+        eprintln!("about to block with seed {}", seed());
         loop {
             black_box(());
         }

@@ -1,10 +1,11 @@
 //! `dst shrink`
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::Args;
 
-use super::{Limits, RunArgs};
+use super::{Limits, RunArgs, duration};
 
 /// `dst shrink`
 #[derive(Debug, Args)]
@@ -20,8 +21,11 @@ pub struct ShrinkArgs {
     #[arg(long, requires = "output")]
     pub force: bool,
     /// The most candidates to run [default: 400]
-    #[arg(long = "shrink-runs", value_name = "N")]
+    #[arg(long = "shrink-runs", value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub runs: Option<u64>,
+    /// End the search after this much real time, and write the best scenario so far
+    #[arg(long = "for", value_name = "DURATION", value_parser = duration)]
+    pub time: Option<Duration>,
     /// The number of parallel runs, which does not affect the result [default: one per core]
     #[arg(long, value_name = "J", value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub jobs: Option<u16>,
@@ -42,5 +46,5 @@ Examples:
   cargo dst replay small.toml 30 --planted rsm.executes-again
 
 A candidate counts as failing only if its first violation has the same signature. Faults go first, then nodes, clients and \
-operations, then time, settings and digits. The same command gives the same file on every machine, unless it is interrupted: \
-Ctrl-C writes the smallest scenario found by then.";
+operations, then time, settings and digits. The same command gives the same file on every machine, unless --for or Ctrl-C \
+ends the search early. The file then has the smallest scenario so far, and says so.";

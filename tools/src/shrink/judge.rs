@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
+use std::time::Instant;
 
 use anyhow::{Result, anyhow};
 use sim::{Report, Scenario};
@@ -39,11 +40,35 @@ pub struct Judge<'a> {
     pub progress: Progress<'a>,
     /// How many more candidates may be run.
     pub left: u64,
+    /// The end of the time that `--for` allows.
+    pub deadline: Option<Instant>,
     /// Hashes of the candidates that did not reproduce the failure.
     pub rejected: BTreeSet<u128>,
 }
 
+/// The reason why a search ends early.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cutoff {
+    /// A signal arrived.
+    Interrupt,
+    /// The candidates of `--shrink-runs` are used up.
+    Runs,
+    /// The time of `--for` is over.
+    Time,
+}
+
 impl Judge<'_> {
+    /// The reason why no more candidates are run, if there is one.
+    pub fn cutoff(&self) -> Option<Cutoff> {
+        if self.batch.stop.is_interrupted() {
+            Some(Cutoff::Interrupt)
+        } else if self.left == 0 {
+            Some(Cutoff::Runs)
+        } else {
+            self.deadline.filter(|deadline| Instant::now() >= *deadline).map(|_| Cutoff::Time)
+        }
+    }
+
     /// The first of the candidates that fails as the original did, and its report.
     ///
     /// # Errors
@@ -74,7 +99,7 @@ impl Judge<'_> {
             }
             open.truncate(usize::try_from(self.left).unwrap_or(usize::MAX));
             let batch = std::mem::take(&mut open);
-            if batch.is_empty() || self.batch.stop.is_interrupted() {
+            if self.cutoff().is_some() {
                 return Ok(None);
             }
             let tasks: Vec<Task<'_>> = batch.iter().map(|(_, _, _, scenario)| self.task(scenario)).collect();

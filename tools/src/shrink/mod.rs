@@ -22,7 +22,7 @@ mod triggers;
 
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use sim::{Failure, Report};
@@ -63,9 +63,9 @@ pub fn run(args: &ShrinkArgs, registry: &Registry<'_>, console: &Console, worker
     let failing = FailingRun::of(&target, seed, &batch)?;
     origin::check_bundle(&target, &args.run, &failing.report)?;
     let limit = args.runs.unwrap_or(DEFAULT_RUNS);
-    let (original, shrunk) = smallest(failing, &target, &batch, limit)?;
+    let (original, shrunk) = smallest(failing, &target, &batch, limit, args.time)?;
     let cpu = cpu::used().saturating_sub(cpu_before);
-    let output = Output { target: &target, original: &original, shrunk: &shrunk, limit, cpu };
+    let output = Output { target: &target, original: &original, shrunk: &shrunk, cpu };
     match &args.output {
         Some(file) => {
             files::create(file, output.scenario(Some(file)), args.force, "the scenario")?;
@@ -91,12 +91,18 @@ pub fn run(args: &ShrinkArgs, registry: &Registry<'_>, console: &Console, worker
 /// If the run does not fail, or a run cannot be made.
 pub(crate) fn minimal(target: &Target<'_>, seed: u64, batch: &Batch<'_>, file: &Path) -> Result<(String, String)> {
     let failing = FailingRun::of(target, seed, batch)?;
-    let (original, shrunk) = smallest(failing, target, batch, DEFAULT_RUNS)?;
-    let output = Output { target, original: &original, shrunk: &shrunk, limit: DEFAULT_RUNS, cpu: Duration::ZERO };
+    let (original, shrunk) = smallest(failing, target, batch, DEFAULT_RUNS, None)?;
+    let output = Output { target, original: &original, shrunk: &shrunk, cpu: Duration::ZERO };
     Ok((output.scenario(Some(file)), output.replay(Some(file))))
 }
 
-fn smallest(failing: FailingRun, target: &Target<'_>, batch: &Batch<'_>, limit: u64) -> Result<(Original, Shrunk)> {
+fn smallest(
+    failing: FailingRun,
+    target: &Target<'_>,
+    batch: &Batch<'_>,
+    limit: u64,
+    time: Option<Duration>,
+) -> Result<(Original, Shrunk)> {
     let original = Original::of(failing, target, batch)?;
     let judge = Judge {
         entry: target.loaded.entry,
@@ -105,10 +111,11 @@ fn smallest(failing: FailingRun, target: &Target<'_>, batch: &Batch<'_>, limit: 
         batch,
         progress: Progress::new(batch.console, limit),
         left: limit,
+        deadline: time.and_then(|time| Instant::now().checked_add(time)),
         may_be_vacuous: judge::is_vacuous(&original.report),
         rejected: BTreeSet::new(),
     };
-    let shrunk = search::smallest(&original.case, judge)?;
+    let shrunk = search::smallest(&original, judge)?;
     Ok((original, shrunk))
 }
 

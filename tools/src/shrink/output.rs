@@ -8,6 +8,7 @@ use sim::Report;
 
 use super::Original;
 use super::case::Case;
+use super::judge::Cutoff;
 use super::passes::nodes;
 use super::search::Shrunk;
 use super::triggers::{Necessity, SEEDS};
@@ -22,8 +23,6 @@ pub struct Output<'a> {
     pub original: &'a Original,
     /// The result of the search.
     pub shrunk: &'a Shrunk,
-    /// How many candidates were allowed.
-    pub limit: u64,
     /// CPU time.
     pub cpu: Duration,
 }
@@ -66,11 +65,11 @@ impl Output<'_> {
     /// The reason why the search ended early, if it did.
     fn unfinished(&self) -> Option<String> {
         let runs = count(self.shrunk.runs, "run");
-        if self.shrunk.is_interrupted {
-            Some(format!("the search was interrupted after {runs}"))
-        } else {
-            (self.shrunk.runs >= self.limit).then(|| format!("the search ended after {runs}, see --shrink-runs"))
-        }
+        Some(match self.shrunk.cutoff? {
+            Cutoff::Interrupt => format!("the search was interrupted after {runs}"),
+            Cutoff::Runs => format!("the search ended after {runs}, see --shrink-runs"),
+            Cutoff::Time => format!("the search ran out of time after {runs}, see --for"),
+        })
     }
 
     /// A table of the sizes before and after.

@@ -4,8 +4,9 @@ use anyhow::{Result, anyhow};
 use sim::Report;
 use toml::Value;
 
+use super::Original;
 use super::case::Case;
-use super::judge::Judge;
+use super::judge::{Cutoff, Judge};
 use super::passes::{self, Context, Pass};
 use super::triggers::{self, Necessity};
 
@@ -19,8 +20,8 @@ pub struct Shrunk {
     pub runs: u64,
     /// The failure rates with all faults and without each. `None` if the search ended early.
     pub necessity: Option<Necessity>,
-    /// Whether a signal ended the search.
-    pub is_interrupted: bool,
+    /// The reason why the search ended early, if it did.
+    pub cutoff: Option<Cutoff>,
 }
 
 struct Search<'a> {
@@ -34,18 +35,20 @@ struct Search<'a> {
 /// # Errors
 ///
 /// If the runs cannot be made.
-pub fn smallest(case: &Case, mut judge: Judge<'_>) -> Result<Shrunk> {
-    let limit = judge.left;
+pub fn smallest(original: &Original, mut judge: Judge<'_>) -> Result<Shrunk> {
+    let (case, limit) = (&original.case, judge.left);
     judge.progress.now(case.size());
-    let Some((_, report)) = judge.first(std::slice::from_ref(case))? else {
-        return Err(anyhow!("without the exact moments of its faults the run does not fail in the same way"));
+    let report = match judge.first(std::slice::from_ref(case))? {
+        Some((_, report)) => report,
+        None if judge.left == limit && judge.cutoff().is_some() => original.report.clone(),
+        None => return Err(anyhow!("without the exact moments of its faults the run does not fail in the same way")),
     };
     let mut search = Search { case: case.clone(), report, judge };
     search.reduce(&passes::all())?;
     if search.reduce(&passes::with_other_seeds())? {
         search.reduce(&passes::all())?;
     }
-    if search.case.faults.len() > 1 && search.judge.left > 0 {
+    if search.case.faults.len() > 1 && search.judge.cutoff().is_none() {
         let mut alone = triggers::alone(&search.judge, &search.case)?;
         // Half of the budget is reserved for the later passes.
         alone.truncate(usize::try_from(search.judge.left / 2).unwrap_or(usize::MAX));
@@ -54,17 +57,15 @@ pub fn smallest(case: &Case, mut judge: Judge<'_>) -> Result<Shrunk> {
             search.reduce(&passes::all())?;
         }
     }
-    if search.judge.left > 0 && triggers::follow_events(&mut search.judge, &mut search.case)? {
+    if search.judge.cutoff().is_none() && triggers::follow_events(&mut search.judge, &mut search.case)? {
         search.reduce(&passes::all())?;
     }
     search.name_by_role()?;
     let Search { case, report, mut judge } = search;
     // Failure rates are not worth their runs for an unfinished result.
-    let is_smallest = judge.left > 0 && !judge.batch.stop.is_interrupted();
-    let necessity = if is_smallest { Some(triggers::necessity(&mut judge, &case)?) } else { None };
-    let is_interrupted = judge.batch.stop.is_interrupted();
-    let necessity = necessity.filter(|_| !is_interrupted);
-    Ok(Shrunk { case, report, runs: limit - judge.left, necessity, is_interrupted })
+    let necessity = judge.cutoff().is_none().then(|| triggers::necessity(&mut judge, &case)).transpose()?;
+    let cutoff = judge.cutoff();
+    Ok(Shrunk { case, report, runs: limit - judge.left, necessity: necessity.filter(|_| cutoff.is_none()), cutoff })
 }
 
 impl Search<'_> {

@@ -80,7 +80,7 @@ pub fn follow_events(judge: &mut Judge<'_>, case: &mut Case) -> Result<bool> {
     let mut has_changed = false;
     for index in 0..case.faults.len() {
         let Some(at) = case.faults[index].get("at").and_then(nanos) else { continue };
-        if case.faults.len() > MAX_FAULTS || judge.batch.stop.is_interrupted() {
+        if case.faults.len() > MAX_FAULTS || judge.cutoff().is_some() {
             break;
         }
         let mut open = by_event(judge, case, index, at)?;

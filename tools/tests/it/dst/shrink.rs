@@ -144,3 +144,12 @@ fn bad_input_gives_one_error() {
     fs::write(&frozen, &text[..text.len() / 2]).unwrap();
     refused(&folder.path().display().to_string(), "frozen.toml");
 }
+
+#[test]
+fn the_time_is_limited() {
+    let (folder, scenario) = stormy();
+    let small = folder.path().join("small.toml");
+    dst(&format!("shrink {scenario} 5 --for 0s -o {}", small.display())).expect(Exit::Passed);
+    assert!(fs::read_to_string(&small).unwrap().contains("ran out of time after 0 runs"));
+    dst(&replay(&small)).expect(Exit::BugFound);
+}
