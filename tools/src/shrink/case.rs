@@ -73,9 +73,7 @@ impl Case {
 
     /// Removes default values from the arguments of workloads and actions.
     fn drop_default_args(&mut self, entry: &Entry<'_>) {
-        let mut params = self.section("system").clone();
-        params.remove("name");
-        let Ok(instance) = entry.system.instantiate(params) else { return };
+        let Ok(instance) = entry.system.instantiate(self.params()) else { return };
         let drop_from = |task: &mut Table, defaults: &dyn Fn(&str) -> Result<Table, toml::de::Error>| {
             let defaults = task.get("name").and_then(Value::as_str).and_then(|name| defaults(name).ok());
             if let (Some(Value::Table(args)), Some(defaults)) = (task.get_mut("args"), defaults) {
@@ -93,6 +91,13 @@ impl Case {
                 drop_from(action, &|name| instance.action_args(name, Table::new()));
             }
         }
+    }
+
+    /// The parameters of the system.
+    pub fn params(&self) -> Table {
+        let mut params = self.section("system").clone();
+        params.remove("name");
+        params
     }
 
     /// The number of faults, for the progress bar.
@@ -234,6 +239,16 @@ pub fn edited(value: &Value, edit: &dyn Fn(&Value) -> Vec<Value>) -> Vec<Value> 
         _ => {}
     }
     all
+}
+
+/// Replaces the name of a node everywhere in `value`.
+pub fn rename(value: &mut Value, name: &str, by: &str) {
+    match value {
+        Value::String(text) if text == name => by.clone_into(text),
+        Value::Array(parts) => parts.iter_mut().for_each(|part| rename(part, name, by)),
+        Value::Table(table) => table.iter_mut().for_each(|(_, part)| rename(part, name, by)),
+        _ => {}
+    }
 }
 
 /// Writes a list of one name as the name.

@@ -89,6 +89,7 @@ impl Judge<'_> {
             let text = case.text(&self.entry.description.suggested, &[]);
             let hash = xxh3_128(format!("{}\n{text}", case.seed).as_bytes());
             if !self.rejected.contains(&hash)
+                && open.iter().all(|(_, other, _, _)| *other != hash)
                 && let Ok(scenario) = Scenario::parse(PATH, &text)
             {
                 open.push((index, hash, case.seed, scenario));

@@ -44,31 +44,52 @@ pub fn smallest(original: &Original, mut judge: Judge<'_>) -> Result<Shrunk> {
         None => return Err(anyhow!("without the exact moments of its faults the run does not fail in the same way")),
     };
     let mut search = Search { case: case.clone(), report, judge };
-    search.reduce(&passes::all())?;
-    if search.reduce(&passes::with_other_seeds())? {
-        search.reduce(&passes::all())?;
-    }
-    if search.case.faults.len() > 1 && search.judge.cutoff().is_none() {
-        let mut alone = triggers::alone(&search.judge, &search.case)?;
-        // Half of the budget is reserved for the later passes.
-        alone.truncate(usize::try_from(search.judge.left / 2).unwrap_or(usize::MAX));
-        if let Some((taken, report)) = search.judge.first(&alone)? {
-            search.take(alone.swap_remove(taken), report);
-            search.reduce(&passes::all())?;
-        }
-    }
-    if search.judge.cutoff().is_none() && triggers::follow_events(&mut search.judge, &mut search.case)? {
-        search.reduce(&passes::all())?;
-    }
-    search.name_by_role()?;
+    // The reserve makes the result 1-minimal even if the exploration uses up its budget.
+    let reserve = limit / 5;
+    search.judge.left -= reserve;
+    search.explore()?;
+    let exploration_cutoff = search.judge.cutoff();
+    search.judge.left += reserve;
+    search.finish()?;
     let Search { case, report, mut judge } = search;
     // Failure rates are not worth their runs for an unfinished result.
     let necessity = judge.cutoff().is_none().then(|| triggers::necessity(&mut judge, &case)).transpose()?;
-    let cutoff = judge.cutoff();
-    Ok(Shrunk { case, report, runs: limit - judge.left, necessity: necessity.filter(|_| cutoff.is_none()), cutoff })
+    let necessity = necessity.filter(|_| !judge.batch.stop.is_interrupted());
+    Ok(Shrunk { case, report, runs: limit - judge.left, necessity, cutoff: judge.cutoff().or(exploration_cutoff) })
 }
 
 impl Search<'_> {
+    /// Tries all passes, other seeds and event triggers. Rounding costs many runs per fault, so it waits until few faults remain.
+    fn explore(&mut self) -> Result<()> {
+        self.reduce(&passes::structural())?;
+        self.reduce(&passes::with_other_seeds())?;
+        self.reduce(&passes::all())?;
+        if self.case.faults.len() > 1 && self.judge.cutoff().is_none() {
+            let mut alone = triggers::alone(&self.judge, &self.case)?;
+            // Half of the budget is reserved for the later passes.
+            alone.truncate(usize::try_from(self.judge.left / 2).unwrap_or(usize::MAX));
+            if let Some((taken, report)) = self.judge.first(&alone)? {
+                self.take(alone.swap_remove(taken), report);
+                self.reduce(&passes::all())?;
+            }
+        }
+        if triggers::follow_events(&mut self.judge, &mut self.case, &mut self.report)? {
+            self.reduce(&passes::all())?;
+        }
+        Ok(())
+    }
+
+    /// Makes the case 1-minimal and names its nodes by role. A role can outlive its node, so the two steps alternate.
+    fn finish(&mut self) -> Result<()> {
+        self.reduce(&passes::single_removals())?;
+        loop {
+            self.name_by_role()?;
+            if !self.reduce(&passes::single_removals())? {
+                return Ok(());
+            }
+        }
+    }
+
     /// Repeats the passes until a whole round has changed nothing. Returns whether anything has changed.
     fn reduce(&mut self, passes: &[Box<dyn Pass>]) -> Result<bool> {
         let first = self.case.clone();
@@ -98,9 +119,7 @@ impl Search<'_> {
 
     /// Writes `leader` for `server-3` where that is the same run, and `server` for a list of all servers.
     fn name_by_role(&mut self) -> Result<()> {
-        let mut params = self.case.section("system").clone();
-        params.remove("name");
-        let Ok(instance) = self.judge.entry.system.instantiate(params) else { return Ok(()) };
+        let Ok(instance) = self.judge.entry.system.instantiate(self.case.params()) else { return Ok(()) };
         let nodes = instance.nodes();
         let selectors = &self.judge.entry.description.selectors;
         let text = |name: &str| Value::String(name.to_owned());

@@ -4,12 +4,13 @@
 //! names it.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
 
 use anyhow::Result;
+use sim::Report;
+use sim::system::NodeSpec;
 use toml::Value;
 
-use super::case::{Case, nanos, time};
+use super::case::{Case, nanos, rename, time};
 use super::judge::Judge;
 use super::passes::nodes;
 
@@ -76,7 +77,7 @@ pub fn alone(judge: &Judge<'_>, case: &Case) -> Result<Vec<Case>> {
 /// # Errors
 ///
 /// If the runs cannot be made.
-pub fn follow_events(judge: &mut Judge<'_>, case: &mut Case) -> Result<bool> {
+pub fn follow_events(judge: &mut Judge<'_>, case: &mut Case, report: &mut Report) -> Result<bool> {
     let mut has_changed = false;
     for index in 0..case.faults.len() {
         let Some(at) = case.faults[index].get("at").and_then(nanos) else { continue };
@@ -85,7 +86,9 @@ pub fn follow_events(judge: &mut Judge<'_>, case: &mut Case) -> Result<bool> {
         }
         let mut open = by_event(judge, case, index, at)?;
         let mut failing = vec![case.clone()];
-        while let Some((taken, _)) = judge.first(&open)? {
+        let mut reports = vec![report.clone()];
+        while let Some((taken, report)) = judge.first(&open)? {
+            reports.push(report);
             failing.push(open.remove(taken));
             open.drain(..taken);
         }
@@ -93,7 +96,7 @@ pub fn follow_events(judge: &mut Judge<'_>, case: &mut Case) -> Result<bool> {
         // The first candidate wins a tie.
         let best = rates.iter().enumerate().max_by_key(|(index, rate)| (**rate, Reverse(*index)));
         if let Some((best, _)) = best.filter(|(_, rate)| **rate >= rates[0] + MIN_GAIN) {
-            *case = failing.swap_remove(best);
+            (*case, *report) = (failing.swap_remove(best), reports.swap_remove(best));
             has_changed = true;
         }
     }
@@ -122,7 +125,7 @@ fn by_event(judge: &Judge<'_>, case: &Case, index: usize, at: u64) -> Result<Vec
                 fault.insert("delay".to_owned(), time(gap));
             }
             if let (Some(node), Some(what)) = (&node, fault.get_mut("do")) {
-                replace(what, node, "self");
+                rename(what, node, "self");
             }
             if !all.contains(&case) {
                 all.push(case);
@@ -133,20 +136,11 @@ fn by_event(judge: &Judge<'_>, case: &Case, index: usize, at: u64) -> Result<Vec
 }
 
 /// The first node that a fault names.
-fn first_node(what: &Value, nodes: &BTreeSet<String>) -> Option<String> {
+fn first_node(what: &Value, nodes: &[NodeSpec]) -> Option<String> {
     match what {
-        Value::String(name) => nodes.contains(name).then(|| name.clone()),
+        Value::String(name) => nodes.iter().any(|node| node.name == *name).then(|| name.clone()),
         Value::Array(parts) => parts.iter().find_map(|part| first_node(part, nodes)),
         Value::Table(table) => table.values().find_map(|part| first_node(part, nodes)),
         _ => None,
-    }
-}
-
-fn replace(value: &mut Value, name: &str, by: &str) {
-    match value {
-        Value::String(text) if text == name => by.clone_into(text),
-        Value::Array(parts) => parts.iter_mut().for_each(|part| replace(part, name, by)),
-        Value::Table(table) => table.iter_mut().for_each(|(_, part)| replace(part, name, by)),
-        _ => {}
     }
 }

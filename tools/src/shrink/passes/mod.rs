@@ -6,7 +6,7 @@
 //! | `nodes` | nodes and clients |
 //! | `work` | workloads, operations and time |
 //! | `settings` | parameters that differ from their defaults |
-//! | `times` | digits of times and numbers |
+//! | `times` | digits of times and numbers, and the length of faults |
 
 mod faults;
 pub mod nodes;
@@ -43,18 +43,31 @@ pub fn with_other_seeds() -> Vec<Box<dyn Pass>> {
     ]
 }
 
-/// All passes, the most effective first.
-pub fn all() -> Vec<Box<dyn Pass>> {
+/// The passes that remove one fault or node. A case that they cannot reduce is 1-minimal.
+pub fn single_removals() -> Vec<Box<dyn Pass>> {
+    vec![Box::new(faults::Chunks { size: 1 }), Box::new(nodes::Nodes), Box::new(nodes::Renumber)]
+}
+
+/// The passes that remove something, the most effective first.
+pub fn structural() -> Vec<Box<dyn Pass>> {
     let mut all: Vec<Box<dyn Pass>> = Vec::new();
     all.extend(faults::passes());
     all.push(Box::new(nodes::Nodes));
+    all.push(Box::new(nodes::Renumber));
     all.push(Box::new(work::Workloads));
     all.push(Box::new(work::Operations));
     all.push(Box::new(work::Time));
     all.push(Box::new(faults::Targets));
     all.push(Box::new(settings::Settings));
     all.push(Box::new(settings::NoJitter));
+    all
+}
+
+/// The structural passes, then the passes that round and shorten the remaining values.
+pub fn all() -> Vec<Box<dyn Pass>> {
+    let mut all = structural();
     all.push(Box::new(times::Round));
+    all.push(Box::new(times::Durations));
     all.push(Box::new(times::Numbers));
     all
 }

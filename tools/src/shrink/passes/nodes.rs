@@ -2,49 +2,64 @@
 
 use std::collections::BTreeSet;
 
+use sim::system::NodeSpec;
 use toml::{Table, Value};
 
 use super::{Context, Pass};
 use crate::registry::Entry;
-use crate::shrink::case::{Case, unwrap_singletons};
+use crate::shrink::case::{Case, rename, unwrap_singletons};
 
-/// Lowers each parameter of the system that says how many nodes there are.
+/// Lowers each parameter that counts nodes. This removes the nodes with the highest numbers.
 pub struct Nodes;
 
 impl Pass for Nodes {
     fn propose(&self, case: &Case, context: &Context<'_>) -> Vec<Case> {
-        let mut params = case.section("system").clone();
-        params.remove("name");
-        let Some(before) = names(context.entry, &params) else { return Vec::new() };
-        let Ok(instance) = context.entry.system.instantiate(params.clone()) else { return Vec::new() };
-        let role = instance.client_role();
-        let clients: BTreeSet<String> = instance
-            .nodes()
-            .into_iter()
-            .filter(|node| Some(&node.role) == role.as_ref())
-            .map(|node| node.name)
-            .collect();
-        let is_client = |name: &String| clients.contains(name);
+        let remove = |(smaller, gone): (Case, Vec<NodeSpec>)| {
+            without(&smaller, &gone.into_iter().map(|node| node.name).collect())
+        };
+        smaller_clusters(case, context.entry).into_iter().map(remove).collect()
+    }
+}
+
+/// Removes a node with a lower number. The last node of the same role takes that number, and keeps its faults.
+pub struct Renumber;
+
+impl Pass for Renumber {
+    fn propose(&self, case: &Case, context: &Context<'_>) -> Vec<Case> {
         let mut all = Vec::new();
-        for (key, value) in instance.params() {
-            let Some(count) = value.as_integer() else { continue };
-            for fewer in lower(count) {
-                let mut params = params.clone();
-                params.insert(key.clone(), Value::Integer(fewer));
-                let Some(after) = names(context.entry, &params).filter(|after| after.len() < before.len()) else {
-                    continue;
-                };
-                if after.iter().all(|name| !is_client(name)) && before.iter().any(&is_client) {
-                    continue;
+        for (smaller, gone) in smaller_clusters(case, context.entry) {
+            let [last] = &gone[..] else { continue };
+            for node in of(&smaller, context.entry).into_iter().flatten().filter(|node| node.role == last.role) {
+                let mut case = without(&smaller, &BTreeSet::from([node.name.clone()]));
+                for (_, value) in case.faults.iter_mut().chain(&mut case.workloads).flatten() {
+                    rename(value, &last.name, &node.name);
                 }
-                let gone: BTreeSet<String> = before.difference(&after).cloned().collect();
-                let mut case = without(case, &gone);
-                case.section_mut("system").insert(key.clone(), Value::Integer(fewer));
                 all.push(case);
             }
         }
         all
     }
+}
+
+/// The variants of the case with one lower parameter and fewer nodes, each with the removed nodes.
+fn smaller_clusters(case: &Case, entry: &Entry<'_>) -> Vec<(Case, Vec<NodeSpec>)> {
+    let Ok(instance) = entry.system.instantiate(case.params()) else { return Vec::new() };
+    let before = instance.nodes();
+    // Without a client the scenario would be vacuous once the bug is fixed.
+    let min_clients = clients(case, entry).min(1);
+    let mut all = Vec::new();
+    for (key, value) in instance.params() {
+        for fewer in value.as_integer().into_iter().flat_map(lower) {
+            let mut smaller = case.clone();
+            smaller.section_mut("system").insert(key.clone(), Value::Integer(fewer));
+            let Some(after) = of(&smaller, entry) else { continue };
+            if after.len() < before.len() && clients(&smaller, entry) >= min_clients {
+                let gone = before.iter().filter(|node| after.iter().all(|kept| kept.name != node.name));
+                all.push((smaller, gone.cloned().collect()));
+            }
+        }
+    }
+    all
 }
 
 /// Lower numbers, the lowest first.
@@ -56,30 +71,20 @@ fn lower(count: i64) -> Vec<i64> {
     all
 }
 
-/// The nodes of a case.
-pub fn of(case: &Case, entry: &Entry<'_>) -> Option<BTreeSet<String>> {
-    let mut params = case.section("system").clone();
-    params.remove("name");
-    names(entry, &params)
+/// The nodes of a case. `None` if the system rejects its parameters.
+pub fn of(case: &Case, entry: &Entry<'_>) -> Option<Vec<NodeSpec>> {
+    Some(entry.system.instantiate(case.params()).ok()?.nodes())
 }
 
-/// How many nodes of a case are clients.
+/// The number of clients of a case.
 pub fn clients(case: &Case, entry: &Entry<'_>) -> usize {
-    let mut params = case.section("system").clone();
-    params.remove("name");
-    entry.system.instantiate(params).map_or(0, |instance| {
+    entry.system.instantiate(case.params()).map_or(0, |instance| {
         let role = instance.client_role();
         instance.nodes().iter().filter(|node| Some(&node.role) == role.as_ref()).count()
     })
 }
 
-/// The nodes that there are with these parameters. None if the system does not take them.
-fn names(entry: &Entry<'_>, params: &Table) -> Option<BTreeSet<String>> {
-    let instance = entry.system.instantiate(params.clone()).ok()?;
-    Some(instance.nodes().into_iter().map(|node| node.name).collect())
-}
-
-/// The case without these nodes, and without what only they did.
+/// The case without these nodes, and without the faults and workloads that need them.
 fn without(case: &Case, gone: &BTreeSet<String>) -> Case {
     let mut case = case.clone();
     let without_nodes = |value: &Value, gone: &BTreeSet<String>| {
@@ -96,7 +101,7 @@ fn without(case: &Case, gone: &BTreeSet<String>) -> Case {
     case
 }
 
-/// The value without the names of nodes that are gone. None if it makes no sense any more.
+/// The value without the removed nodes. `None` if too few nodes remain in it.
 fn without_nodes(value: &Value, gone: &BTreeSet<String>) -> Option<Value> {
     match value {
         Value::String(name) => (!gone.contains(name)).then(|| value.clone()),

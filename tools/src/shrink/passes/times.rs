@@ -48,6 +48,27 @@ impl Pass for Round {
     }
 }
 
+/// Shortens the faults whose end the failure needs.
+pub struct Durations;
+
+/// The durations to try, in nanoseconds.
+const DURATIONS: [u64; 4] = [1_000_000, 10_000_000, 100_000_000, 1_000_000_000];
+
+impl Pass for Durations {
+    fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
+        let mut all = Vec::new();
+        for (index, fault) in case.faults.iter().enumerate() {
+            let Some(current) = fault.get("for").and_then(nanos) else { continue };
+            for shorter in DURATIONS.into_iter().filter(|ns| *ns < current) {
+                let mut case = case.clone();
+                set(&mut case.faults[index], "for", Some(time(shorter)));
+                all.push(case);
+            }
+        }
+        all
+    }
+}
+
 /// Sets or removes a time. A delay of zero is omitted.
 fn set(fault: &mut Table, key: &str, value: Option<Value>) {
     fault.remove(key);

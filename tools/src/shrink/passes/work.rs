@@ -31,9 +31,7 @@ const OPERATIONS: [i64; 10] = [1, 2, 3, 5, 8, 12, 20, 35, 60, 100];
 
 impl Pass for Operations {
     fn propose(&self, case: &Case, context: &Context<'_>) -> Vec<Case> {
-        let mut params = case.section("system").clone();
-        params.remove("name");
-        let Ok(instance) = context.entry.system.instantiate(params) else { return Vec::new() };
+        let Ok(instance) = context.entry.system.instantiate(case.params()) else { return Vec::new() };
         let is_op = |name: &str| ["ops_ok", "ops_failed", "ops_unknown"].contains(&name);
         let made: u64 = context.report.dose.iter().filter(|(name, _)| is_op(name)).map(|(_, count)| count).sum();
         let mut all = Vec::new();
