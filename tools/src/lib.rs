@@ -17,7 +17,6 @@
 //! | [`diff`] | `dst diff`: shows the first difference between two runs |
 //! | [`likelihood`] | `dst likelihood`: shows from which moment on a failure was inevitable |
 //! | `origin` | resolves the arguments of a command to a run |
-//! | `story` | the observed events of a run |
 //! | `progress` | the progress of searches that make many runs |
 //! | `batch` | a list of runs, made several at a time |
 //! | [`compare`] | `dst compare`: runs a scenario with two systems |
@@ -118,7 +117,6 @@ pub mod scenarios;
 pub mod schema;
 pub mod shrink;
 mod stop;
-mod story;
 pub mod sweep;
 mod text;
 pub mod worker;
@@ -184,8 +182,8 @@ fn dispatch(
         cli::Command::List(args) => list::run(&args, &registry, console),
         cli::Command::Sweep(args) => sweep::run(&args, &registry, console, workers),
         cli::Command::Replay(args) => replay::run(&args, &registry, console, workers),
-        cli::Command::Explain(args) => explain::run(&args, &registry, console),
-        cli::Command::Export(args) => export::run(&args, &registry, console),
+        cli::Command::Explain(args) => explain::run(&args, &registry, console, workers),
+        cli::Command::Export(args) => export::run(&args, &registry, console, workers),
         cli::Command::Shrink(args) => shrink::run(&args, &registry, console, workers),
         cli::Command::Diff(args) => diff::run(&args, &registry, console, workers),
         cli::Command::Likelihood(args) => likelihood::run(&args, &registry, console, workers),

@@ -16,36 +16,45 @@ pub(crate) mod page;
 pub(crate) mod spans;
 mod story;
 
+pub(crate) use linearization::escaped;
+
 use anyhow::Result;
 
+use crate::batch::{Batch, jobs};
 use crate::cli::ExplainArgs;
 use crate::console::Console;
 use crate::exit::Exit;
 use crate::files;
+use crate::likelihood;
 use crate::origin;
-use crate::recording::{Recording, Wanted};
+use crate::recording::RecordOptions;
 use crate::registry::Registry;
+use crate::stop::Stop;
 use crate::text;
+use crate::worker::Workers;
 
-/// Explains a run. The exit code is 0 whatever its verdict: the explanation is what was asked for.
+/// Runs the command. The exit code is 0 whatever the run's verdict is.
 ///
 /// # Errors
 ///
 /// If the scenario is wrong, the run cannot be made, or the page cannot be written.
-pub fn run(args: &ExplainArgs, registry: &Registry<'_>, console: &Console) -> Result<Exit> {
+pub fn run(args: &ExplainArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
     let (target, seed) = origin::of(&args.run, registry)?;
     let file = args.output.clone().unwrap_or_else(|| "run.html".into());
-    // A page of an earlier run is nobody's work.
-    let force = args.force || page::is_one(&file);
+    // A generated page can be generated again, so replacing it loses nothing.
+    let force = args.force || page::is_page(&file);
     if !args.text {
         files::check_free(&file, force)?;
     }
-    let run = Recording::make(&target.task(), seed, Wanted { last: Some(page::MOST), ..Wanted::default() })?;
+    let options = RecordOptions { last: Some(page::MAX_EVENTS), ..RecordOptions::default() };
+    let run = origin::record(&target, seed, &args.run, (workers, &args.limits), options)?;
     if args.text {
         console.print(&story::Story::of(&run).text())?;
         return Ok(Exit::Passed);
     }
-    files::create(&file, page::html(&run)?, force, "the page")?;
+    let batch = Batch { workers, limits: &args.limits, jobs: jobs(None), stop: &Stop::default(), console };
+    let chart = args.likelihood.then(|| likelihood::html(&target, &run, &batch)).transpose()?;
+    files::create(&file, page::html(&run, chart)?, force, "the page")?;
     console.print(&format!("page: {}\n", text::quoted(&file.display().to_string())))?;
     Ok(Exit::Passed)
 }

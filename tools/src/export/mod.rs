@@ -21,16 +21,17 @@ use anyhow::{Context, Result};
 use crate::cli::ExportArgs;
 use crate::console::Console;
 use crate::exit::{BadInput, Exit};
-use crate::recording::{Recording, Wanted};
+use crate::recording::RecordOptions;
 use crate::registry::Registry;
+use crate::worker::Workers;
 use crate::{files, origin, text};
 
-/// Exports.
+/// Runs the command.
 ///
 /// # Errors
 ///
 /// If the scenario or the history is wrong, the run cannot be made, or a file cannot be written.
-pub fn run(args: &ExportArgs, registry: &Registry<'_>, console: &Console) -> Result<Exit> {
+pub fn run(args: &ExportArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
     let wanted = [&args.pcap, &args.perfetto, &args.history, &args.events];
     for file in wanted.into_iter().flatten() {
         files::check_free(file, args.force)?;
@@ -39,11 +40,11 @@ pub fn run(args: &ExportArgs, registry: &Registry<'_>, console: &Console) -> Res
         files::create(file, bytes, args.force, what)?;
         console.print(&format!("{what}: {}\n", text::quoted(&file.display().to_string())))
     };
-    if history::is_one(&args.run.scenario) {
+    if history::is_history(&args.run.scenario) {
         let lines = history::read(&args.run.scenario)?;
         return match (&args.history, args.pcap.is_some() || args.perfetto.is_some() || args.events.is_some()) {
             (Some(file), false) => {
-                write(file, history::written(&lines, file).as_bytes(), "history").map(|()| Exit::Passed)
+                write(file, history::serialize(&lines, file).as_bytes(), "history").map(|()| Exit::Passed)
             }
             _ => {
                 let title =
@@ -54,7 +55,8 @@ pub fn run(args: &ExportArgs, registry: &Registry<'_>, console: &Console) -> Res
     }
     let (target, seed) = origin::of(&args.run, registry)?;
     let payloads = args.pcap.is_some();
-    let run = Recording::make(&target.task(), seed, Wanted { payloads, ..Wanted::default() })?;
+    let options = RecordOptions { payloads, ..RecordOptions::default() };
+    let run = origin::record(&target, seed, &args.run, (workers, &args.limits), options)?;
     if let Some(file) = &args.pcap {
         write(file, &pcap::capture(&run), "packets")?;
     }
@@ -63,7 +65,7 @@ pub fn run(args: &ExportArgs, registry: &Registry<'_>, console: &Console) -> Res
     }
     if let Some(file) = &args.history {
         let lines = history::renumbered(run.report.history.as_deref().unwrap_or_default());
-        write(file, history::written(&lines, file).as_bytes(), "history")?;
+        write(file, history::serialize(&lines, file).as_bytes(), "history")?;
     }
     if let Some(file) = &args.events {
         write(file, events::lines(&run).as_bytes(), "events")?;

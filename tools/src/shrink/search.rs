@@ -1,15 +1,16 @@
-//! The order of all that is tried: everything simpler with the seed that there is, then other seeds, then better words.
+//! The search: first simpler cases with the same seed, then other seeds, then event triggers and role names.
 
 use anyhow::{Result, anyhow};
 use sim::Report;
 use toml::Value;
 
+use super::Original;
 use super::case::Case;
-use super::judge::Judge;
-use super::passes::{self, Known, Pass};
+use super::judge::{Cutoff, Judge};
+use super::passes::{self, Context, Pass};
 use super::triggers::{self, Necessity};
 
-/// What is left.
+/// The result of a search.
 pub struct Shrunk {
     /// The smallest case that was found.
     pub case: Case,
@@ -17,10 +18,10 @@ pub struct Shrunk {
     pub report: Report,
     /// How many candidates were run.
     pub runs: u64,
-    /// How often it fails, with all faults and without each. None if the search ended early.
+    /// The failure rates with all faults and without each. `None` if the search ended early.
     pub necessity: Option<Necessity>,
-    /// Whether a signal ended the search.
-    pub is_interrupted: bool,
+    /// The reason why the search ended early, if it did.
+    pub cutoff: Option<Cutoff>,
 }
 
 struct Search<'a> {
@@ -29,55 +30,76 @@ struct Search<'a> {
     judge: Judge<'a>,
 }
 
-/// Searches for the smallest case that fails alike.
+/// Searches for the smallest case that reproduces the failure.
 ///
 /// # Errors
 ///
 /// If the runs cannot be made.
-pub fn smallest(case: &Case, mut judge: Judge<'_>) -> Result<Shrunk> {
-    let limit = judge.left;
+pub fn smallest(original: &Original, mut judge: Judge<'_>) -> Result<Shrunk> {
+    let (case, limit) = (&original.case, judge.left);
     judge.progress.now(case.size());
-    let Some((_, report)) = judge.first(std::slice::from_ref(case))? else {
-        return Err(anyhow!("without the exact moments of its faults the run does not fail in the same way"));
+    let report = match judge.first(std::slice::from_ref(case))? {
+        Some((_, report)) => report,
+        None if judge.left == limit && judge.cutoff().is_some() => original.report.clone(),
+        None => return Err(anyhow!("without the exact moments of its faults the run does not fail in the same way")),
     };
     let mut search = Search { case: case.clone(), report, judge };
-    search.exhaust(&passes::all())?;
-    if search.exhaust(&passes::with_other_seeds())? {
-        search.exhaust(&passes::all())?;
-    }
-    if search.case.faults.len() > 1 && search.judge.left > 0 {
-        let mut alone = triggers::alone(&search.judge, &search.case)?;
-        // What is left to do after this is worth as much.
-        alone.truncate(usize::try_from(search.judge.left / 2).unwrap_or(usize::MAX));
-        if let Some((taken, report)) = search.judge.first(&alone)? {
-            search.take(alone.swap_remove(taken), report);
-            search.exhaust(&passes::all())?;
-        }
-    }
-    if search.judge.left > 0 && triggers::follow_events(&mut search.judge, &mut search.case)? {
-        search.exhaust(&passes::all())?;
-    }
-    search.name_by_role()?;
+    // The reserve makes the result 1-minimal even if the exploration uses up its budget.
+    let reserve = limit / 5;
+    search.judge.left -= reserve;
+    search.explore()?;
+    let exploration_cutoff = search.judge.cutoff();
+    search.judge.left += reserve;
+    search.finish()?;
     let Search { case, report, mut judge } = search;
-    // What may be smaller is not worth the runs.
-    let is_smallest = judge.left > 0 && !judge.batch.stop.is_interrupted();
-    let necessity = if is_smallest { Some(triggers::necessity(&mut judge, &case)?) } else { None };
-    let is_interrupted = judge.batch.stop.is_interrupted();
-    let necessity = necessity.filter(|_| !is_interrupted);
-    Ok(Shrunk { case, report, runs: limit - judge.left, necessity, is_interrupted })
+    // Failure rates are not worth their runs for an unfinished result.
+    let necessity = judge.cutoff().is_none().then(|| triggers::necessity(&mut judge, &case)).transpose()?;
+    let necessity = necessity.filter(|_| !judge.batch.stop.is_interrupted());
+    Ok(Shrunk { case, report, runs: limit - judge.left, necessity, cutoff: judge.cutoff().or(exploration_cutoff) })
 }
 
 impl Search<'_> {
+    /// Tries all passes, other seeds and event triggers. Rounding costs many runs per fault, so it waits until few faults remain.
+    fn explore(&mut self) -> Result<()> {
+        self.reduce(&passes::structural())?;
+        self.reduce(&passes::with_other_seeds())?;
+        self.reduce(&passes::all())?;
+        if self.case.faults.len() > 1 && self.judge.cutoff().is_none() {
+            let mut alone = triggers::alone(&self.judge, &self.case)?;
+            // Half of the budget is reserved for the later passes.
+            alone.truncate(usize::try_from(self.judge.left / 2).unwrap_or(usize::MAX));
+            if let Some((taken, report)) = self.judge.first(&alone)? {
+                self.take(alone.swap_remove(taken), report);
+                self.reduce(&passes::all())?;
+            }
+        }
+        if triggers::follow_events(&mut self.judge, &mut self.case, &mut self.report)? {
+            self.reduce(&passes::all())?;
+        }
+        Ok(())
+    }
+
+    /// Makes the case 1-minimal and names its nodes by role. A role can outlive its node, so the two steps alternate.
+    fn finish(&mut self) -> Result<()> {
+        self.reduce(&passes::single_removals())?;
+        loop {
+            self.name_by_role()?;
+            if !self.reduce(&passes::single_removals())? {
+                return Ok(());
+            }
+        }
+    }
+
     /// Repeats the passes until a whole round has changed nothing. Returns whether anything has changed.
-    fn exhaust(&mut self, passes: &[Box<dyn Pass>]) -> Result<bool> {
+    fn reduce(&mut self, passes: &[Box<dyn Pass>]) -> Result<bool> {
         let first = self.case.clone();
         loop {
             let before = self.case.clone();
             for pass in passes {
                 let mut from = 0;
                 loop {
-                    let known = Known { entry: self.judge.entry, report: &self.report };
-                    let proposed = pass.propose(&self.case, &known);
+                    let context = Context { entry: self.judge.entry, report: &self.report };
+                    let proposed = pass.propose(&self.case, &context);
                     let rest = proposed.get(from..).unwrap_or_default();
                     let Some((taken, report)) = self.judge.first(rest)? else { break };
                     self.take(rest[taken].clone(), report);
@@ -97,9 +119,7 @@ impl Search<'_> {
 
     /// Writes `leader` for `server-3` where that is the same run, and `server` for a list of all servers.
     fn name_by_role(&mut self) -> Result<()> {
-        let mut params = self.case.section("system").clone();
-        params.remove("name");
-        let Ok(instance) = self.judge.entry.system.instantiate(params) else { return Ok(()) };
+        let Ok(instance) = self.judge.entry.system.instantiate(self.case.params()) else { return Ok(()) };
         let nodes = instance.nodes();
         let selectors = &self.judge.entry.description.selectors;
         let text = |name: &str| Value::String(name.to_owned());
@@ -121,7 +141,7 @@ impl Search<'_> {
             let proposed = self.case.with_faults(&by_role);
             let rest = proposed.get(from..).unwrap_or_default();
             let world = self.report.world.clone();
-            let Some((taken, report)) = self.judge.first_in(rest, Some(&world))? else { return Ok(()) };
+            let Some((taken, report)) = self.judge.first_with_world(rest, Some(&world))? else { return Ok(()) };
             self.take(rest[taken].clone(), report);
             from += taken;
         }

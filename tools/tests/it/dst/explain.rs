@@ -191,3 +191,54 @@ fn the_logic_of_the_page_holds_without_a_browser() {
     });
     assert_eq!(found, expected);
 }
+
+#[test]
+fn the_story_of_a_frozen_run_ends_with_a_valid_command() {
+    let folder = tempfile::tempdir().unwrap();
+    let frozen = folder.path().join("frozen.toml");
+    dst(&format!("replay {} --freeze {}", crash(), frozen.display())).expect(Exit::BugFound);
+    let story = dst(&format!("explain {} --text", frozen.display())).expect(Exit::Passed).out;
+    let (_, command) = story.rsplit_once("cargo dst ").unwrap();
+    assert_eq!(dst(&format!("{command} --text")).expect(Exit::Passed).out, story);
+}
+
+#[test]
+fn the_chart_of_the_page_has_the_samples_of_likelihood() {
+    let folder = tempfile::tempdir().unwrap();
+    let text = fs::read_to_string(page(folder.path(), &format!("{} --likelihood", crash()))).unwrap();
+    let measured = dst(&format!("likelihood {} --json", crash())).expect(Exit::Passed).last();
+    let samples = measured["moments"].as_array().unwrap();
+    assert_eq!(text.matches("<circle data-at=").count(), samples.len());
+    for sample in samples {
+        let title = format!("{}: {} of 8 runs fail", sim::Stamp(sample["at_ns"].as_u64().unwrap()), sample["failed"]);
+        assert!(text.contains(&title), "{title}");
+    }
+}
+
+#[test]
+fn lanes_show_pauses_and_refused_faults_have_no_band() {
+    let Some(mut browser) = Browser::start("lanes_show_pauses_and_refused_faults_have_no_band") else { return };
+    let folder = tempfile::tempdir().unwrap();
+    let scenario = folder.path().join("paused.toml");
+    let text = r#"
+        system = { name = "forgetful", clients = 2 }
+        run = { main = "1s", max_down = 0 }
+        workload = [{ name = "mixed" }]
+        fault = [
+            { at = "100ms", for = "200ms", do = { pause = "client" } },
+            { at = "200ms", for = "300ms", do = { pause = "client-1" } },
+            { at = "600ms", do = { crash = "server" } },
+        ]"#;
+    fs::write(&scenario, text).unwrap();
+    let file = page(folder.path(), &format!("{} 1", scenario.display()));
+    browser.open(&format!("file://{}", file.display()), (1600, 1000), "light");
+    let pauses =
+        "ready.then(() => page.timeline.paused.map((lane) => lane.map((span) => (span.to - span.from) / 1e6)))";
+    assert_eq!(browser.value(pauses), json!([[], [200], [400]]));
+    assert_eq!(
+        browser.value("page.timeline.draw(), page.timeline.hits.filter((bar) => bar.text === 'paused').length"),
+        2
+    );
+    assert_eq!(browser.value("page.run.strings.some((text) => text.startsWith('refused: crash'))"), true);
+    assert_eq!(browser.value("page.timeline.faults.length"), 2);
+}

@@ -109,12 +109,12 @@ fn the_number_of_candidates_is_limited() {
     let ended = dst(&format!("shrink {scenario} 5 --shrink-runs 3 --json")).expect(Exit::Passed).last();
     assert_eq!(ended["candidates"], 3);
     assert!(ended["unfinished"].as_str().unwrap().contains("--shrink-runs"));
-    assert!(ended["scenario"].as_str().unwrap().contains("It may not be the smallest"));
+    assert!(ended["scenario"].as_str().unwrap().contains("may not be minimal"));
     assert!(ended["before"]["faults"].as_u64() >= ended["after"]["faults"].as_u64());
 }
 
 #[test]
-fn what_cannot_be_shrunk_is_one_error() {
+fn bad_input_gives_one_error() {
     let (folder, scenario) = stormy();
     let refused = |line: &str, why: &str| {
         let ended = dst(&format!("shrink {line}")).expect(Exit::BadInput);
@@ -135,7 +135,21 @@ fn what_cannot_be_shrunk_is_one_error() {
     let (before, _) = text.split_once("world = \"").unwrap();
     let (_, after) = text.split_once("world = \"").unwrap().1.split_once('"').unwrap();
     fs::write(&frozen, format!("{before}world = \"{}\"{after}", "0".repeat(32))).unwrap();
-    refused(&folder.path().display().to_string(), "is not the run that was kept");
+    for line in
+        ["shrink @", "explain @ --text", "export @ --events @/e.jsonl", "likelihood @", "diff @ @", "diff @ --nearest"]
+    {
+        let ended = dst(&line.replace('@', folder.path().to_str().unwrap())).expect(Exit::BadInput);
+        assert!(ended.err.contains("is not the run that was kept"), "{line}: {}", ended.err);
+    }
     fs::write(&frozen, &text[..text.len() / 2]).unwrap();
     refused(&folder.path().display().to_string(), "frozen.toml");
+}
+
+#[test]
+fn the_time_is_limited() {
+    let (folder, scenario) = stormy();
+    let small = folder.path().join("small.toml");
+    dst(&format!("shrink {scenario} 5 --for 0s -o {}", small.display())).expect(Exit::Passed);
+    assert!(fs::read_to_string(&small).unwrap().contains("ran out of time after 0 runs"));
+    dst(&replay(&small)).expect(Exit::BugFound);
 }
