@@ -25,6 +25,21 @@
 //! Data flows one way: file → [`Scenario`] → [`scenario::Plan`] (with a seed) → world → trace and history → checks →
 //! [`Report`].
 //!
+//! The folders of `sim/src` are floors. A folder imports only from the floors below it, and a test holds that.
+//!
+//! | floor | folders | contents |
+//! |---|---|---|
+//! | 9 | `run`, `host` | the programs that drive a world: a scenario's run, or a test |
+//! | 8 | `scenario` | scenario files |
+//! | 7 | `system` | the interface of a system under test |
+//! | 6 | `metric` | the metrics of a run |
+//! | 5 | `check`, `fault`, `boundary` | oracles; faults; the thread of a run and its C library |
+//! | 4 | `api` | the modules that code on a node calls |
+//! | 3 | `world` | joins the floor below into the state of one run |
+//! | 2 | `kernel`, `devices`, `observation` | plain values: executor; network and disks; events, probes and history |
+//! | 1 | `trace` | digest and recorder |
+//! | 0 | `base` | vocabulary |
+//!
 //! # A first system
 //!
 //! The example below has a server with a register in memory, and clients that read and write it. Its scenario

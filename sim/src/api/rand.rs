@@ -35,7 +35,7 @@ pub fn between(low: u64, high: u64) -> u64 {
 /// # Panics
 /// If `low` is above `high`.
 pub fn duration(low: std::time::Duration, high: std::time::Duration) -> std::time::Duration {
-    std::time::Duration::from_nanos(between(crate::time::nanos(low), crate::time::nanos(high)))
+    std::time::Duration::from_nanos(between(crate::api::time::nanos(low), crate::api::time::nanos(high)))
 }
 
 /// True with probability `p`.

@@ -11,8 +11,8 @@ use std::ops::Range;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use crate::fs::{self, File, Metadata, OpenOptions};
-use crate::task::block_on;
+use crate::api::fs::{self, File, Metadata, OpenOptions};
+use crate::api::task::block_on;
 
 /// The first descriptor of a simulated file. No process has that many real files.
 pub(super) const FIRST: c_int = 1 << 20;

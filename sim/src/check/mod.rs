@@ -10,10 +10,10 @@ pub mod transactions;
 
 use std::marker::PhantomData;
 
+use crate::api::event::On;
+use crate::api::history::{History, Op};
 pub use crate::base::{Details, Violation};
 use crate::base::{NodeId, NodeSpec};
-use crate::event::On;
-use crate::history::{History, Op};
 pub use transactions::Isolated;
 
 /// The result of a check.

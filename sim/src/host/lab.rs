@@ -50,10 +50,10 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use super::{Injected, Sim};
+use crate::api::time::nanos;
 use crate::base::NodeId;
 use crate::fault::{Fault, InFlight};
 use crate::kernel::Stop;
-use crate::time::nanos;
 use crate::world;
 
 /// The role of the nodes that [`Sim::client`] adds.

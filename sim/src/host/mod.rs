@@ -39,12 +39,12 @@ use std::future::Future;
 use std::rc::Rc;
 use std::time::Duration;
 
+use crate::api::event::{Folds, On, Scope};
+use crate::api::time::nanos;
 use crate::base::NodeId;
 use crate::check::Invariant;
-use crate::event::{Folds, On, Scope};
 use crate::fault::{self, Fault, SystemHooks};
 use crate::kernel::{BoxFuture, Stop};
-use crate::time::nanos;
 use crate::world::{self, Crash, RoleMain, boot, crash, set_main};
 
 /// A handle on the running world, for the program outside of it.

@@ -37,13 +37,13 @@
 //! ```
 
 use super::Sim;
+use crate::api::fs::DiskConfig;
+use crate::api::net::LinkConfig;
+use crate::api::probe::{PROBES, ProbeKind};
 use crate::base::Failure;
 use crate::base::seed::Seed;
 use crate::boundary::{self, HarnessError};
-use crate::fs::DiskConfig;
 use crate::kernel::{CpuModel, Policy};
-use crate::net::LinkConfig;
-use crate::probe::{PROBES, ProbeKind};
 use crate::trace::record::Recorder;
 use crate::world::{self, Config};
 
@@ -212,8 +212,8 @@ mod tests {
     fn the_short_form_is_a_simulation_with_the_defaults() {
         let program = |sim: &Sim| {
             sim.node("a", || async {
-                let late = crate::rand::between(1, 1_000_000);
-                crate::time::sleep(std::time::Duration::from_micros(late)).await
+                let late = crate::api::rand::between(1, 1_000_000);
+                crate::api::time::sleep(std::time::Duration::from_micros(late)).await
             });
             sim.run_until_idle();
         };

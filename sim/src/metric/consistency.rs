@@ -11,9 +11,9 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use super::{Histogram, Visibility};
+use crate::api::event::{Event, Folds, Moment, Scope};
+use crate::api::history::{self, Ended, History};
 use crate::base::GroupId;
-use crate::event::{Event, Folds, Moment, Scope};
-use crate::history::{self, Ended, History};
 use crate::world::{self, guarded};
 
 /// Knows when an operation is visible everywhere it must be. A fold over events and notes.

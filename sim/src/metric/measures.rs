@@ -4,10 +4,10 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use super::{Metrics, Outcomes, SCALE, balance, recovery};
+use crate::api::event::{EventKind, Scope};
 use crate::base::NodeId;
 use crate::base::{OPERATOR, of_role};
 use crate::check::Finished;
-use crate::event::{EventKind, Scope};
 use crate::world;
 
 /// The collectors of one run.

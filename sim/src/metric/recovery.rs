@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use super::Recovery;
-use crate::history::{Ended, Entry};
+use crate::api::history::{Ended, Entry};
 
 /// By kind of fault. `faults` are kinds and when they struck, `operations` in the order of their invocation.
 pub(super) fn of<'a>(

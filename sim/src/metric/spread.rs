@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::marker::PhantomData;
 
 use super::{Consistency, Spans, Watch};
+use crate::api::event::{Event, Moment};
+use crate::api::node;
 use crate::base::NodeId;
-use crate::event::{Event, Moment};
-use crate::node;
 
 /// An event about one operation.
 pub trait Keyed: Event {
@@ -114,8 +114,8 @@ impl InOrder {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::api::history::History;
     use crate::base::GroupId;
-    use crate::history::History;
 
     fn moment(node: u16, at_ns: u64) -> Moment {
         Moment { at_ns, node: NodeId(node), group: GroupId(0), incarnation: 1, poll: 0, observation: 0 }

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use super::clients::Running;
 use super::director::{Director, deadlock};
+use crate::api::history::{self, Ended};
 use crate::base::{Failure, NodeId, Stamp, Time};
-use crate::history::{self, Ended};
 use crate::world;
 
 /// Waits until all of `running` are done; if they are not in time, the system is not live.

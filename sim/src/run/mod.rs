@@ -20,9 +20,9 @@ pub(crate) mod reseed;
 pub(crate) mod timeline;
 mod warnings;
 
+use crate::api::history;
 use crate::base::Phase;
 use crate::boundary::{self, HarnessError};
-use crate::history;
 use crate::scenario::{self, Scenario, ScenarioError};
 use crate::system::DynSystem;
 use crate::trace::record::Recorder;

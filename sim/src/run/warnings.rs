@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use crate::api::history::History;
 use crate::base::Dose;
-use crate::history::History;
 use crate::system::{Description, OPERATOR};
 use crate::world;
 

@@ -11,9 +11,9 @@ use super::max_down::MaxDown;
 use super::parse::Scenario;
 use super::plan::{Plan, What, When};
 use super::target::{Target, Targets, ZONES};
+use crate::api::probe::{PROBES, ProbeKind};
 use crate::base::glob_matches;
 use crate::fault::Fault;
-use crate::probe::{PROBES, ProbeKind};
 use crate::system::{Description, NodeSpec, OPERATOR};
 
 /// Compares the names in a plan with those of its system. `nodes` are the cluster's.

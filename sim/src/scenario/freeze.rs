@@ -10,10 +10,10 @@ use toml::ser::ValueSerializer;
 
 use super::parse::Scenario;
 use super::plan::{Exact, Expect, Frozen, Plan, RunTable, WorkloadTable};
+use crate::api::fs::DiskConfig;
+use crate::api::net::LinkConfig;
 use crate::base::Time;
 use crate::fault::Fault;
-use crate::fs::DiskConfig;
-use crate::net::LinkConfig;
 
 /// A fault that happened, on the nodes that it hit. Each has a name of its own.
 #[derive(Clone, Debug)]

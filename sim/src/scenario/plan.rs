@@ -13,11 +13,11 @@ use super::bounds::Bounds;
 use super::max_down::MaxDown;
 use super::schema;
 use super::target::Targets;
+use crate::api::fs::DiskConfig;
+use crate::api::net::LinkConfig;
 use crate::base::{Phase, Time};
 use crate::fault::{Fault, Nemesis};
-use crate::fs::DiskConfig;
 use crate::kernel::Policy;
-use crate::net::LinkConfig;
 use crate::system::{Description, Instance};
 
 /// A scenario for one seed. Only the targets and times of faults are still to be drawn.

@@ -16,9 +16,9 @@ use super::bounds::Bounds;
 use super::max_down::MaxDown;
 use super::plan::{Action, Every, Plan};
 use super::target::Targets;
-use crate::DynSystem;
 use crate::base::Time;
 use crate::fault::{Fault, Nemesis};
+use crate::system::DynSystem;
 use crate::system::Schemas;
 
 /// A table whose keys only the system knows.

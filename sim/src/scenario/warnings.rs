@@ -16,11 +16,11 @@ use super::error::{Diagnostic, suggest};
 use super::locate::{Item, Places, key_at, table_at};
 use super::plan::{Action, DECLARED, FaultRule, Plan, What, When};
 use super::target::{Count, Target, Targets};
+use crate::api::event::{EVENTS, EventKind};
+use crate::api::net::LinkPatch;
 use crate::base::Phase;
 use crate::base::document::{Table, Value};
-use crate::event::{EVENTS, EventKind};
 use crate::fault::{Fault, Nemesis};
-use crate::net::LinkPatch;
 use crate::system::{Description, EventInfo, Instance};
 
 /// The warnings of one scenario, accumulated over samples.

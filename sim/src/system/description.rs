@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 
 use super::planted::PlantedInfo;
+use crate::api::probe::{PROBES, ProbeKind};
 use crate::base::Phase;
-use crate::probe::{PROBES, ProbeKind};
 
 /// The static description of a system.
 #[derive(Clone, Debug, Default, Serialize)]

@@ -11,10 +11,10 @@ use super::description::{Description, EventInfo, Suggested};
 use super::planted::{Planted, PlantedInfo};
 use super::read::{complete, deserialize};
 use super::{Client, OPERATOR, Protect, Protected, ReadError, Selector, System};
+use crate::api::event::{EVENTS, Event, EventKind, Folds, On, Scope};
+use crate::api::history::Op;
 use crate::base::{NodeId, Phase};
 use crate::check::{Check, Finished, Invariant, Verdict};
-use crate::event::{EVENTS, Event, EventKind, Folds, On, Scope};
-use crate::history::Op;
 use crate::kernel::BoxFuture;
 use crate::metric::{self, Consistency, Outcomes};
 
@@ -128,7 +128,7 @@ impl<S: System> Manifest<S> {
             work: Vec::new(),
             shares: Vec::new(),
         };
-        manifest.event::<crate::event::Booted>().event::<crate::event::Crashed>();
+        manifest.event::<crate::api::event::Booted>().event::<crate::api::event::Crashed>();
         S::describe(&mut manifest);
         let Description { suggested, workloads, .. } = &mut manifest.description;
         if suggested.iter().all(|suggested| suggested.phase != Phase::Main) {

@@ -22,9 +22,9 @@ use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::api::event::On;
+use crate::api::history::{self, Call, Op, OpError};
 use crate::base::NodeId;
-use crate::event::On;
-use crate::history::{self, Call, Op, OpError};
 
 pub use crate::base::NodeSpec;
 pub use crate::base::document::ReadError;

@@ -2,8 +2,8 @@
 
 use serde::Serialize;
 
+use crate::api::probe::{PROBES, ProbeKind};
 use crate::base::failure::is_of;
-use crate::probe::{PROBES, ProbeKind};
 
 /// A known bug that is being declared: which oracles it breaks, and which scenarios find it.
 ///

@@ -8,6 +8,7 @@
 //! | [`scenario`] | rules, faults and plans; and that no run passes for the wrong reason |
 //! | [`histories`], [`recorded`] | the checker on recorded histories |
 //! | [`metrics`] | what a run measures |
+//! | [`floors`] | the imports between the folders of the crate |
 
 #![allow(clippy::disallowed_methods, reason = "std's clocks, threads and files are what some of the tests are about")]
 
@@ -15,6 +16,7 @@ mod blocking;
 mod boundary;
 mod causes;
 mod edges;
+mod floors;
 mod fs;
 mod histories;
 mod kernel;

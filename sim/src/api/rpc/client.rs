@@ -5,11 +5,11 @@ use std::time::Duration;
 use super::Service;
 use super::calls::Call;
 use super::wire::{self, Frame};
+use crate::api::net::send_from;
+use crate::api::time::{self, Instant};
 use crate::base::Addr;
 use crate::base::codec::{self, CodecError};
 use crate::devices::net::REPLY_PORT;
-use crate::net::send_from;
-use crate::time::{self, Instant};
 
 /// Why a call has no reply.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -6,9 +6,9 @@ use serde::Serialize;
 
 use super::Service;
 use super::wire::{self, CallId, Frame};
+use crate::api::net::{BindError, UdpSocket, send_from};
 use crate::base::{Addr, codec};
 use crate::devices::net::REPLY_PORT;
-use crate::net::{BindError, UdpSocket, send_from};
 
 /// Receives the requests of a service at a port.
 pub struct Server<S: Service> {

@@ -12,7 +12,7 @@ use std::sync::atomic::AtomicPtr;
 use super::super::descriptors::{self, Entry, FIRST, Hold, Open, Status};
 use super::super::refuse::{Kind, is_inside, is_refused};
 use super::{Function, Word, denied, fail_with, original, random};
-use crate::task;
+use crate::api::task;
 
 /// The error number for a call with a path; `None` if the call passes.
 ///

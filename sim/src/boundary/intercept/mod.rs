@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicPtr, Ordering};
 use std::time::Duration;
 
 use super::refuse::{End, Kind, ends, is_inside, is_refused};
-use crate::{task, time};
+use crate::api::{task, time};
 
 /// One register: a number, a pointer or a size.
 type Word = c_long;

@@ -63,7 +63,7 @@ pub use crate::base::{Cycle, Involved};
 pub use level::{Isolation, Level, Order};
 
 use super::{Check, Details, Finished, Verdict, Violation};
-use crate::history::Op;
+use crate::api::history::Op;
 
 /// A key.
 pub type Key = u64;

@@ -7,8 +7,8 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 
 use super::rule::Rule;
+use crate::api::event::Moment;
 use crate::base::NodeId;
-use crate::event::Moment;
 use crate::fault::Fault;
 use crate::fault::nemesis::Course;
 use crate::scenario::plan::Exact;

@@ -3,8 +3,8 @@
 use super::agenda::{Active, Due, Firing, Happened};
 use super::rule::slot;
 use super::{Director, targets};
+use crate::api::event::Moment;
 use crate::base::NodeId;
-use crate::event::Moment;
 use crate::fault::nemesis::{Course, Step};
 use crate::fault::{self, Fault, Nemesis, SystemHooks};
 use crate::kernel::BoxFuture;

@@ -4,9 +4,9 @@ use std::cmp::Reverse;
 use std::rc::Rc;
 
 use super::Director;
+use crate::api::event::{EVENTS, EventKind, Moment, Scope};
 use crate::base::seed::Draw;
 use crate::base::{NodeId, glob_matches};
-use crate::event::{EVENTS, EventKind, Moment, Scope};
 use crate::observation::event::AnyEvent;
 use crate::scenario::plan::Exact;
 use crate::world;

@@ -3,10 +3,10 @@
 use std::ops::Range;
 
 use super::Rules;
+use crate::api::net::LinkConfig;
 use crate::base::Time;
 use crate::devices::disk::{DiskConfig, DiskPatch};
 use crate::fault::{Fault, LEAST_DRIFT_PPM, MOST_DRIFT_PPM, Nemesis};
-use crate::net::LinkConfig;
 use crate::scenario::locate::Item;
 use crate::scenario::plan::{Action, FaultRule, What};
 use crate::scenario::target::{Target, Targets};

@@ -1,8 +1,8 @@
 use super::{FULL, HEADER, description, nodes, scenario};
+use crate::api::fs::DiskPatch;
+use crate::api::net::LinkPatch;
 use crate::base::{Capacity, Iops, Latency, Offset, Size, Time};
 use crate::fault::{Fault, InFlight};
-use crate::fs::DiskPatch;
-use crate::net::LinkPatch;
 use crate::scenario::freeze::FrozenFault;
 use crate::scenario::plan::{Action, Exact, Frozen, What};
 use crate::scenario::{check, freeze};

@@ -1,8 +1,8 @@
 //! The reference of the format is accurate: every example is valid, and no key is missing.
 
 use super::{HEADER, scenario};
-use crate::fs::DiskConfig;
-use crate::net::LinkConfig;
+use crate::api::fs::DiskConfig;
+use crate::api::net::LinkConfig;
 use crate::scenario::plan::{RunTable, What};
 
 const REFERENCE: &str = include_str!("../../../../scenarios/README.md");

@@ -6,9 +6,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::HEADER;
+use crate::api::event::On;
 use crate::base::NodeId;
 use crate::base::Phase;
-use crate::event::On;
 use crate::scenario::{Draft, Level, ScenarioError, Source, examine};
 use crate::system::Selector;
 use crate::{Client, Cluster, Manifest};
@@ -80,7 +80,7 @@ impl Selector for Backup {
 #[derive(Clone, Debug, Hash, Serialize)]
 struct Op;
 
-impl crate::history::Op for Op {
+impl crate::api::history::Op for Op {
     type Ret = ();
     const KINDS: &'static [&'static str] = &["get", "append"];
     fn kind(&self) -> &'static str {

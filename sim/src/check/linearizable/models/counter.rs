@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::super::{Foresight, Hints, Keys, Model};
 use super::wrong_type;
-use crate::history::Op;
+use crate::api::history::Op;
 
 /// A counter, initially 0.
 ///

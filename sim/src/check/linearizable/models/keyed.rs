@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::super::cut::Entry;
 use super::super::search::{Conclusion, Task};
 use super::super::{Hints, Keys, Model};
-use crate::history::Op;
+use crate::api::history::Op;
 
 /// Any number of objects that the model `M` is of: a lock for each name, a queue for each topic. They are independent of
 /// each other, and checked apart.

@@ -7,7 +7,7 @@ use super::super::{Hints, Keys, Model};
 use super::texts::{TextOp, Texts};
 use super::values::Values;
 use super::wrong_type;
-use crate::history::Op;
+use crate::api::history::Op;
 
 /// A map from strings to strings; a key that was never written holds the empty string.
 ///

@@ -11,7 +11,7 @@ use super::super::object::Object;
 use super::super::search::{Conclusion, Task, search};
 use super::super::{Foresight, Hints, Keys, Model};
 use super::wrong_type;
-use crate::history::Op;
+use crate::api::history::Op;
 
 /// A list of integers, initially empty.
 ///

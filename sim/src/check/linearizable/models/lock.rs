@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::super::{Hints, Keys, Model};
 use super::wrong_type;
-use crate::history::Op;
+use crate::api::history::Op;
 
 /// A lock with one owner at a time, initially free and not reentrant.
 ///

@@ -10,7 +10,7 @@ use super::super::object::{Object, Plain};
 use super::super::search::search;
 use super::super::{Hints, Keys, Model};
 use super::wrong_type;
-use crate::history::Op;
+use crate::api::history::Op;
 
 /// A first-in-first-out queue of integers, initially empty.
 ///

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::super::{Foresight, Hints, Keys, Model};
 use super::wrong_type;
-use crate::history::Op;
+use crate::api::history::Op;
 
 /// One register of integers with compare-and-set, initially empty.
 ///
