@@ -17,12 +17,12 @@
 //! | files, in other code | refused |
 //! | sockets, pipes, `poll`, `select`, host names, network cards | refused |
 //! | threads | refused |
-//! | child processes, `exec`, signals to processes, and what is shared with them | refused |
+//! | child processes, `exec`, `syslog`, signals to processes, and inter-process communication | refused |
 //! | `std::thread::sleep` in [`crate::task::blocking`] | virtual |
 //! | blocking in real time: `std::thread::sleep` elsewhere, `park_timeout`, `recv_timeout`, `Condvar::wait_timeout`, the waits of pthreads and semaphores with an end | refused |
 //! | `std::process::exit` and `abort` | the end of the run, as a failure that names the caller |
 //! | stdout and stderr, `/dev/null`, and the files that a backtrace reads | passed |
-//! | environment variables, the time zone, `Thread::id`, addresses of memory, `static` variables that outlive a run (also those of `ahash`, `foldhash`, `fastrand` and the C library's `rand`), the processor's own counters and random numbers, system calls without the C library, `vfork`, C functions with any number of arguments (`execl`, `syslog`) | passed; only `--verify` finds them |
+//! | environment variables, the time zone, `Thread::id`, addresses of memory, `static` variables that outlive a run (also those of `ahash`, `foldhash`, `fastrand` and the C library's `rand`), the processor's own counters and random numbers, system calls without the C library; `vfork`, `execl` and `syslog` on other processors than x86-64 | passed; only `--verify` finds them |
 //! | a lock that another task holds | passed: the run hangs, and the end of it names the place |
 //!
 //! A refused call fails with "permission denied" and is a failure of the run, with the signature `boundary:CALL:FILE`. The

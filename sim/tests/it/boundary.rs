@@ -111,6 +111,39 @@ fn what_only_c_code_calls_is_refused() {
     refused("getpwnam", "a parameter of the system", || unsafe { _ = libc::getpwnam(c"root".as_ptr()) });
 }
 
+#[test]
+#[cfg(target_arch = "x86_64")]
+#[allow(
+    unsafe_code,
+    deprecated,
+    clippy::undocumented_unsafe_blocks,
+    reason = "the arguments are C strings, with a null at the end"
+)]
+fn variadic_calls_and_vfork_are_refused_in_a_run_and_keep_their_arguments_outside() {
+    use std::os::unix::process::CommandExt;
+    const END: *const libc::c_char = std::ptr::null();
+    const FALSE: *const libc::c_char = c"/bin/false".as_ptr();
+    refused("execl", "add a node", || unsafe { assert_eq!(libc::execl(FALSE, FALSE, END), -1) });
+    refused("execlp", "add a node", || unsafe { assert_eq!(libc::execlp(FALSE, FALSE, END), -1) });
+    refused("execle", "add a node", || unsafe { assert_eq!(libc::execle(FALSE, FALSE, END, END), -1) });
+    refused("vfork", "add a node", || unsafe { assert_eq!(libc::vfork(), -1) });
+    refused("syslog", "add a node", || unsafe {
+        libc::syslog(libc::LOG_DEBUG, c"%f".as_ptr(), 0.5);
+        // A tail call would leave no caller.
+        std::hint::black_box(());
+    });
+
+    // The last arguments are on the stack.
+    let echo = || {
+        let [a, b, c, d, e, f, g] = [c"/bin/echo", c"1", c"2", c"3", c"4", c"5", c"6"].map(|text| text.as_ptr());
+        unsafe { libc::execl(a, a, b, c, d, e, f, g, END) };
+        Ok(())
+    };
+    // The first call looks the original up, which must not happen between fork and exec.
+    assert_eq!(unsafe { libc::execl(c"/never/there".as_ptr(), FALSE, END) }, -1);
+    assert_eq!(unsafe { Command::new("/bin/false").pre_exec(echo) }.output().unwrap().stdout, b"1 2 3 4 5 6\n");
+}
+
 /// Outside of a run, the functions are the C library's.
 #[test]
 #[allow(unsafe_code)]

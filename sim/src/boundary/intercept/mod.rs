@@ -4,7 +4,7 @@
 //! program is linked from. Each function here asks whether its thread is in a run; everywhere else it calls the original.
 //! The C library's own inner calls, and code that makes system calls without the C library, do not come through here.
 //!
-//! Unsafe in this crate are only this folder, its neighbours `hang` and `overflow`, `waker`, and `task::blocking`.
+//! The crate's other unsafe code is in `hang`, `world::{fatal, waker}` and `task::{blocking, overflow}`.
 
 #![allow(unsafe_code)]
 
@@ -96,12 +96,16 @@ macro_rules! refused {
 // These modules use the macros above.
 mod files;
 mod refused;
+#[cfg(target_arch = "x86_64")]
+mod trampolines;
 
 use files::on_path;
 
 /// Makes the linker keep the intercepting functions.
 pub(super) fn link() {
     std::hint::black_box([LINKED, files::table::LINKED, refused::LINKED, refused::paths::LINKED]);
+    #[cfg(target_arch = "x86_64")]
+    std::hint::black_box(trampolines::LINKED);
 }
 
 /// Random bytes from the seed: the boundary has defined this function.
