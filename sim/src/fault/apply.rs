@@ -34,6 +34,9 @@ pub(crate) fn apply(id: u32, fault: &Resolved, hooks: &dyn SystemHooks) {
         let text = describe(world, fault);
         world.kernel.hash(Tag::Fault, u64::from(id), hash_bytes(text.as_bytes()));
         world.record(NodeId::HOST, Kind::Fault, |_| text);
+        if let Some(coverage) = &mut world.coverage {
+            fault.targets().into_iter().flatten().for_each(|&node| coverage.fault(node, fault.name()));
+        }
     });
     match fault {
         Fault::Crash(nodes) => world::crash(nodes, Crash::Power),

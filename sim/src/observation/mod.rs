@@ -1,5 +1,6 @@
 //! The reports of a system about itself, as plain values: events and their listeners, probes, and the history of client operations.
 
+pub(crate) mod coverage;
 pub(crate) mod event;
 pub(crate) mod history;
 pub(crate) mod listeners;

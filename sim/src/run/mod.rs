@@ -44,6 +44,8 @@ pub struct RunOptions {
     pub history: bool,
     /// Gets the client operations once the clients are done, before any check looks at them: a check may take the process with it.
     pub on_history: Option<HistorySink>,
+    /// Whether to measure [`Report::coverage`].
+    pub coverage: bool,
     /// Other draws from a moment on.
     pub reseed: Option<Reseed>,
     #[doc(hidden)]
@@ -82,12 +84,12 @@ fn run_until(
     (system, scenario, seed): (&dyn DynSystem, &Scenario, u64),
     options: RunOptions,
 ) -> Result<Report, RunError> {
-    let RunOptions { planted, recorder, freeze, history, on_history, reseed, non_exhaustive: () } = options;
+    let RunOptions { planted, recorder, freeze, history, on_history, coverage, reseed, non_exhaustive: () } = options;
     let run = Run::new(system, scenario, seed, planted)?;
     let subscriber = recorder.is_some().then(world::log::subscriber);
     boundary::enter(run.world(recorder), || {
         let _logging = subscriber.as_ref().map(tracing::dispatcher::set_default);
-        let prepared = run.prepare(reseed)?;
+        let prepared = run.prepare(reseed, coverage)?;
         let ended = prepared.execute(end)?;
         if let Some(sink) = on_history {
             sink(ended.history());

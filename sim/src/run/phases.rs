@@ -30,6 +30,7 @@ pub(super) struct Ended<'a> {
     pub events: u64,
     pub dose: Dose,
     pub held_probes: Vec<&'static str>,
+    pub coverage: Option<Vec<u16>>,
     pub warnings: Vec<String>,
 }
 
@@ -135,13 +136,15 @@ impl<'a> Prepared<'a> {
             self.director.add_to(&mut dose);
             count_operations(&history, &mut dose);
             let (nodes, budget) = (self.nodes.clone(), self.run.plan.run.check_budget);
+            let held_probes = world.probes.held();
             Ended {
                 prepared: self,
                 finished: Finished { history, end_ns: world.kernel.now, healed_ns, nodes, budget },
                 world: world.kernel.digest.value(),
                 events: world.kernel.digest.events(),
                 dose,
-                held_probes: world.probes.held(),
+                coverage: world.coverage.take().map(|coverage| coverage.finish(&held_probes)),
+                held_probes,
                 warnings,
             }
         });

@@ -8,6 +8,7 @@ use crate::base::seed::Seed;
 use crate::fault::Fault;
 use crate::kernel::CpuModel;
 use crate::metric::Measures;
+use crate::observation::coverage::Coverage;
 use crate::scenario::plan::{Panics, What};
 use crate::scenario::{self, Plan, Scenario, ScenarioError};
 use crate::system::{Description, DynSystem, Instance, NodeSpec, OPERATOR};
@@ -68,7 +69,7 @@ impl<'a> Run<'a> {
     }
 
     /// Fills the world that this thread has entered.
-    pub fn prepare(&self, reseed: Option<Reseed>) -> Result<Prepared<'_>, ScenarioError> {
+    pub fn prepare(&self, reseed: Option<Reseed>, coverage: bool) -> Result<Prepared<'_>, ScenarioError> {
         let Run { system, scenario, plan, .. } = self;
         let instance = system.instantiate(plan.system_params()).map_err(|error| scenario.system_error(plan, &error))?;
         let instance: Rc<dyn Instance> = Rc::from(instance);
@@ -80,6 +81,7 @@ impl<'a> Run<'a> {
                 let is_server = Some(&node.role) != client_role.as_ref() && node.role != OPERATOR;
                 world.node(id).is_supervised = is_server && plan.run.panics == Panics::Restart;
             }
+            world.coverage = coverage.then(|| Coverage::new(nodes.len()));
             self.enable_buggify(world)
         });
         // Listeners are called in this order: an invariant sees an event before a fault is triggered by it.

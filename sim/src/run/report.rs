@@ -58,6 +58,9 @@ pub struct Report {
     pub metrics: Metrics,
     /// The names of the `sometimes!` and `reachable!` probes that held.
     pub held_probes: Vec<String>,
+    /// The situations that the run reached, as sorted hashes, if they were requested: probes that held, consecutive events of a node,
+    /// neighbouring events of two nodes, and each fault with the last event of its node.
+    pub coverage: Option<Vec<u16>>,
     /// Probable mistakes of the system that fail no run. The texts are the same for all seeds.
     pub warnings: Vec<String>,
     /// Values that the scenario drew, by key path.
@@ -92,6 +95,7 @@ impl Report {
             dose: Dose::new(),
             metrics: Metrics::default(),
             held_probes: Vec::new(),
+            coverage: None,
             warnings: Vec::new(),
             draws: Vec::new(),
             faults: Vec::new(),
@@ -111,8 +115,16 @@ impl Report {
 impl Judged<'_> {
     /// The report, without frozen scenario and history.
     pub(super) fn report(self) -> Report {
-        let Ended { prepared: Prepared { run, director, .. }, finished, world, events, dose, held_probes, warnings } =
-            self.ended;
+        let Ended {
+            prepared: Prepared { run, director, .. },
+            finished,
+            world,
+            events,
+            dose,
+            held_probes,
+            coverage,
+            warnings,
+        } = self.ended;
         let faults = director.lines();
         let mut failures = self.failures.into_iter();
         let failure = failures.next();
@@ -135,6 +147,7 @@ impl Judged<'_> {
             dose,
             metrics: self.metrics,
             held_probes: held_probes.into_iter().map(str::to_owned).collect(),
+            coverage,
             warnings,
             draws: run.plan.draws.clone(),
             faults,

@@ -59,7 +59,11 @@ impl World {
     #[inline]
     fn record_event(&mut self, kind: &'static EventKind, moment: &Moment, hash: u64, text: Option<String>) {
         let Moment { node, group, .. } = *moment;
-        self.kernel.hash(Tag::Observe, u64::from(node.0), hash ^ self.probes.count(kind));
+        let name = self.probes.count(kind);
+        self.kernel.hash(Tag::Observe, u64::from(node.0), hash ^ name);
+        if let Some(coverage) = &mut self.coverage {
+            coverage.event(node, name);
+        }
         if let Some(text) = text {
             self.record(node, Kind::Event, |world| {
                 let is_home = world.nodes[node.index()].home() == group;

@@ -55,6 +55,7 @@ use crate::base::{Effects, Failure, NodeId, content};
 use crate::devices::disk::{Disk, DiskConfig};
 use crate::devices::net::{LinkConfig, Net};
 use crate::kernel::{CpuModel, Kernel, LIVELOCK_POLLS, Policy};
+use crate::observation::coverage::Coverage;
 use crate::observation::history::History;
 use crate::observation::listeners::Listeners;
 use crate::observation::probe::Probes;
@@ -104,6 +105,8 @@ pub(crate) struct World {
     pub probes: Probes,
     pub history: History,
     pub listeners: Listeners,
+    /// Present if the run measures its coverage.
+    pub coverage: Option<Coverage>,
     pub effects: Effects,
     pub failures: Vec<Failure>,
     /// Supervised nodes that have panicked and are not killed yet.
@@ -135,6 +138,7 @@ impl World {
             probes: Probes::new(),
             history: History::default(),
             listeners: Listeners::default(),
+            coverage: None,
             effects: Effects::default(),
             failures: Vec::new(),
             panicked: Vec::new(),

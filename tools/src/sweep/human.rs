@@ -9,6 +9,7 @@ use sim::fault::Fault as Kind;
 use sim::scenario::plan::DECLARED;
 
 use super::planted::Search;
+use super::saturation::{Saturation, WINDOW};
 use super::summary::{Failure, Harness, ScenarioRow, Summary};
 use super::tally::Fault;
 use crate::exit::Exit;
@@ -32,6 +33,7 @@ pub fn screen(summary: &Summary, registry: &Registry<'_>, width: usize) -> Strin
     text += &planted(&summary.planted);
     text += &dose(summary, registry, width);
     text += &performance(summary);
+    text += &saturation(&summary.scenarios);
     text += &notes(summary);
     text += &harness(summary);
     text += &last_lines(summary);
@@ -172,6 +174,27 @@ fn performance(summary: &Summary) -> String {
     let groups = summary.systems.iter().map(|(name, row)| (name.as_str(), row.metrics.lines()));
     let table = metrics::table(groups);
     if table.is_empty() { table } else { format!("\n{}\n{table}", metrics::head("metrics").bold()) }
+}
+
+/// The scenarios with the most new situations first.
+fn saturation(rows: &[ScenarioRow]) -> String {
+    let mut rows: Vec<_> = rows.iter().filter_map(|row| Some((&row.path, row.saturation?))).collect();
+    if rows.is_empty() {
+        return String::new();
+    }
+    rows.sort_by_key(|(_, saturation)| std::cmp::Reverse(saturation.new_seeds));
+    let (listed, others) = rows.split_at(rows.len().min(MAX_SCENARIOS));
+    let mut text = format!("\n{}\n", "coverage".bold());
+    for (path, Saturation { situations, new_seeds }) in listed {
+        let advice = if *new_seeds == 0 { ": saturated, vary the scenario" } else { "" };
+        text +=
+            &format!("  {path}: {situations} situations, new ones in {new_seeds} of the last {WINDOW} seeds{advice}\n");
+    }
+    if !others.is_empty() {
+        let saturated = others.iter().filter(|(_, saturation)| saturation.new_seeds == 0).count();
+        text += &format!("  and {} more, {saturated} of them saturated: `--json` has them all\n", others.len());
+    }
+    text
 }
 
 /// Findings that do not fail the sweep.

@@ -22,6 +22,7 @@ pub(crate) mod planted;
 pub(crate) mod pool;
 mod probes;
 mod progress;
+mod saturation;
 pub(crate) mod schedule;
 pub(crate) mod shard;
 pub(crate) mod summary;

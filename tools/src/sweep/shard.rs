@@ -182,6 +182,9 @@ impl ScenarioRow {
         self.virtual_seconds = seconds(self.virtual_ns);
         self.run_seconds += other.run_seconds;
         add(&mut self.dose, other.dose);
+        if let Some(other) = &other.coverage {
+            self.coverage.get_or_insert_default().merge(other);
+        }
         if let Some(other) = &other.histograms {
             self.histograms.get_or_insert_default().add(other);
         }

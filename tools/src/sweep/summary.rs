@@ -14,6 +14,7 @@ use super::failure::failure;
 use super::plan::Plan;
 use super::planted::Search;
 use super::probes::{self, Never};
+use super::saturation::{Coverage, Saturation};
 use super::shard::Shard;
 use super::tally::{Counts, Fault, Row, Tally};
 use crate::build::Build;
@@ -183,6 +184,12 @@ pub struct ScenarioRow {
     /// The metrics in mergeable form. A finished summary has them only if it is a shard.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub histograms: Option<Metrics>,
+    /// Whether the last seeds still reached new situations. Absent for a shard, and for a hundred runs or fewer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub saturation: Option<Saturation>,
+    /// The coverage in mergeable form. A finished summary has it only if it is a shard.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub coverage: Option<Coverage>,
     /// The bounds on counters over a whole sweep.
     pub expect: BTreeMap<String, Bounds>,
     /// Failures that the scenario is there to show: a run that fails so has passed.
@@ -278,7 +285,7 @@ impl Summary {
         });
     }
 
-    /// Takes percentiles. The histograms that they are of are kept by shards only, to be added up with others.
+    /// Computes percentiles and saturation. Only a shard keeps their sources, for the merge.
     fn measure(&mut self) {
         let mut systems: BTreeMap<&str, Metrics> = BTreeMap::new();
         for row in &mut self.scenarios {
@@ -290,7 +297,10 @@ impl Summary {
         self.systems =
             systems.map(|(name, sum)| (name.to_owned(), SystemRow { metrics: Figures::from(&sum) })).collect();
         if self.shard.is_none() {
-            self.scenarios.iter_mut().for_each(|row| row.histograms = None);
+            for row in &mut self.scenarios {
+                row.histograms = None;
+                row.saturation = row.coverage.take().and_then(|coverage| coverage.saturation(row.counts.runs));
+            }
         }
     }
 
@@ -436,6 +446,8 @@ fn scenario_row(target: &Target<'_>, row: Row) -> ScenarioRow {
         dose: row.dose,
         metrics: Figures::default(),
         histograms: Some(row.metrics),
+        saturation: None,
+        coverage: Some(row.coverage),
         expect: target.loaded.expect_sweep.clone(),
         fails: target.loaded.fails.clone(),
     }

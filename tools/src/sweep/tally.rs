@@ -12,6 +12,7 @@ use super::Target;
 use super::bugs::Bugs;
 use super::plan::Plan;
 use super::planted::Search;
+use super::saturation::Coverage;
 use super::summary::Warning;
 use crate::text;
 use crate::worker::{Run, RunResult};
@@ -59,6 +60,8 @@ pub struct Row {
     pub dose: Dose,
     /// The metrics of the system.
     pub metrics: Metrics,
+    /// The situations that the runs reached.
+    pub coverage: Coverage,
     /// The number of runs in which the harness failed.
     pub harness: u64,
 }
@@ -207,6 +210,7 @@ impl<'a> Tally<'a> {
         row.counts.add(report.outcome);
         row.virtual_ns += u128::from(report.virtual_ns);
         row.metrics.add(&report.metrics);
+        row.coverage.add_run(seed, report.coverage.as_deref().unwrap_or_default());
         for (name, count) in &report.dose {
             match row.dose.get_mut(name) {
                 Some(sum) => *sum += count,

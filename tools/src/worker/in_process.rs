@@ -42,7 +42,10 @@ impl<'a> InProcess<'a> {
 impl Runner for InProcess<'_> {
     fn run(&mut self, run: Run) -> Option<(RunResult, Duration)> {
         let began = Instant::now();
-        Some((task::run(&self.tasks[run.scenario], run.seed, RunOptions::default()), began.elapsed()))
+        Some((
+            task::run(&self.tasks[run.scenario], run.seed, RunOptions { coverage: true, ..RunOptions::default() }),
+            began.elapsed(),
+        ))
     }
 
     fn record(&mut self, run: Run) -> Result<Vec<u64>, String> {

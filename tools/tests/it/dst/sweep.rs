@@ -320,3 +320,12 @@ fn what_only_worker_processes_can_do_is_not_ignored_without_them() {
         assert!(ended.err.contains("have no --timeout and no --memory"), "{}", ended.err);
     }
 }
+
+#[test]
+fn a_sweep_says_when_more_seeds_reach_nothing_new() {
+    let out = dst("sweep tests/scenarios/calm.toml --seeds 130").expect(Exit::Passed).out;
+    assert!(out.contains("new ones in 0 of the last 100 seeds: saturated"), "{out}");
+    let summary = dst("sweep tests/scenarios/calm.toml tests/scenarios/crash.toml --seeds 101 --json").last();
+    let situations = |row: usize| summary["scenarios"][row]["saturation"]["situations"].as_u64().unwrap();
+    assert!(0 < situations(0) && situations(0) < situations(1), "crashes are situations");
+}
