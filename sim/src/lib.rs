@@ -124,6 +124,7 @@ pub use run::{HistorySink, RunError, RunOptions, run, validate};
 pub use scenario::Scenario;
 pub use simulation::{Simulated, Simulation, simulate};
 pub use system::{Client, Cluster, DynSystem, Manifest, NoArgs, System};
+pub use world::Mutation;
 
 /// For the macros of this crate; not part of its interface.
 #[doc(hidden)]

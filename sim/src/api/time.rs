@@ -26,7 +26,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::base::NodeId;
 use crate::kernel::TimerId;
-use crate::world::{self, World};
+use crate::world::{self, Mutation, World};
 
 /// A reading of a node's monotonic clock. Readings of different nodes cannot be compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -121,7 +121,12 @@ impl SystemTime {
     /// The reading of the node's wall clock.
     pub fn now() -> SystemTime {
         world::with(|world| {
-            let error = world.kernel.clock(world.kernel.here()).wall_error(world.kernel.now);
+            let here = world.kernel.here();
+            let mut error = world.kernel.clock(here).wall_error(world.kernel.now);
+            let half_seconds = world.kernel.now / 500_000_000;
+            if (half_seconds + here.index() as u64) % 2 == 1 && world.mutates(Mutation::ClockStepsBack) {
+                error = error.saturating_sub(10_000_000_000);
+            }
             SystemTime(EPOCH_NS.saturating_add(world.kernel.now as i64).saturating_add(error))
         })
     }
@@ -230,9 +235,12 @@ impl Sleep {
 
     /// Sets the timer, unless the node has crashed.
     fn arm(&mut self, waker: &Waker) -> Poll<()> {
-        world::with(|World { kernel, .. }| {
-            if kernel.current.alive {
-                self.timer = Some(kernel.add_timer(self.deadline.0, waker));
+        world::with(|world| {
+            if world.kernel.current.alive {
+                if world.mutates(Mutation::SleepEndsEarly) {
+                    self.deadline.0 -= self.deadline.0.saturating_sub(world.kernel.clock_now()) / 2;
+                }
+                self.timer = Some(world.kernel.add_timer(self.deadline.0, waker));
             }
         });
         Poll::Pending

@@ -45,7 +45,7 @@ use crate::base::seed::Seed;
 use crate::boundary::{self, HarnessError};
 use crate::kernel::{CpuModel, Policy};
 use crate::trace::record::Recorder;
-use crate::world::{self, Config};
+use crate::world::{self, Config, Mutation};
 
 /// The result of a simulation.
 #[derive(Debug, Clone)]
@@ -137,7 +137,7 @@ impl Builder {
         self
     }
 
-    /// Switches known bugs on, by their names in [`planted!`](crate::planted!).
+    /// Switches known bugs on, by their names in [`planted!`](crate::planted!) or those of [`Mutation`]s.
     pub fn plant<B: Into<String>>(mut self, bugs: impl IntoIterator<Item = B>) -> Builder {
         self.0.planted.extend(bugs.into_iter().map(B::into));
         self
@@ -168,7 +168,7 @@ impl Builder {
         }
         let is_unknown =
             |bug: &&String| !PROBES.iter().any(|probe| probe.kind == ProbeKind::Planted && probe.name == **bug);
-        match self.0.planted.iter().find(is_unknown) {
+        match self.0.planted.iter().filter(|bug| Mutation::named(bug).is_none()).find(is_unknown) {
             Some(bug) => Err(ConfigError::UnknownBug(bug.clone())),
             None => Ok(Simulation(self.0)),
         }

@@ -77,7 +77,10 @@ impl<'a> Prepared<'a> {
 
         record_phase("heal");
         director.heal();
-        world::with(|world| world.probes.disable_buggify());
+        world::with(|world| {
+            world.probes.disable_buggify();
+            world.mutations.heal();
+        });
         let healed = world::now();
         self.quiet(&clients, &main, healed)?;
         Ok(Some(healed))
@@ -130,7 +133,7 @@ impl<'a> Prepared<'a> {
             let mut dose: Dose = world.probes.event_counts().map(|(name, count)| (name.to_owned(), count)).collect();
             let warnings = warnings::all(&self.run.description, &returned, &dose, &history);
             world.effects.add_to(&mut dose);
-            if let fired @ 1.. = world.probes.fired(ProbeKind::Planted) {
+            if let fired @ 1.. = world.probes.fired(ProbeKind::Planted) + world.mutations.struck {
                 dose.insert("planted".to_owned(), fired);
             }
             self.director.add_to(&mut dose);

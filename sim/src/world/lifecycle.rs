@@ -89,6 +89,7 @@ pub(crate) fn boot(node: NodeId) {
         world.record(node, Kind::Node, |_| format!("boot (incarnation {incarnation})"));
         // The closure is code of the node, so it is called inside the first poll.
         world.kernel.spawn_on(node, Box::pin(async move { main().await }), place);
+        world.repeat_old_messages(node);
         Some(incarnation)
     });
     if let Some(incarnation) = incarnation {

@@ -10,6 +10,7 @@
 //! | `nodes`, `lifecycle` | nodes and groups; boots and crashes |
 //! | `network`, `disks` | the devices, joined to schedule, dose, digest and trace |
 //! | `events`, `log` | events on their way to listeners; log lines on their way to the trace |
+//! | `mutation` | planted bugs of the world itself |
 //! | `panics`, `fatal`, `caller` | failures of the code under test, with node, task and source line |
 //!
 //! # Contracts
@@ -38,6 +39,7 @@ mod events;
 pub(crate) mod fatal;
 mod lifecycle;
 pub(crate) mod log;
+mod mutation;
 mod network;
 mod nodes;
 pub(crate) mod panics;
@@ -47,6 +49,7 @@ pub(crate) use context::{Passing, context, enter, try_with, with, with_if_releas
 pub(crate) use drive::{bury, run_to};
 pub(crate) use events::{format_if_shown, observe, subscribe};
 pub(crate) use lifecycle::{Crash, boot, crash, end, set_main, spawn_on};
+pub use mutation::Mutation;
 pub use nodes::RoleMain;
 pub(crate) use panics::guarded;
 
@@ -62,6 +65,7 @@ use crate::observation::probe::Probes;
 use crate::trace::digest::{Tag, hash_bytes};
 use crate::trace::record::{Kind, Recorder};
 use drive::StdClock;
+use mutation::Mutations;
 use nodes::{Group, Node};
 
 /// The settings of a world.
@@ -103,6 +107,7 @@ pub(crate) struct World {
     /// By node.
     pub disks: Vec<Disk>,
     pub probes: Probes,
+    pub mutations: Mutations,
     pub history: History,
     pub listeners: Listeners,
     /// Present if the run measures its coverage.
@@ -136,6 +141,7 @@ impl World {
             net: Net::new(config.seed, config.network),
             disks: Vec::new(),
             probes: Probes::new(),
+            mutations: Mutations::new(config.seed, &config.planted),
             history: History::default(),
             listeners: Listeners::default(),
             coverage: None,

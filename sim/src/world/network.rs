@@ -2,10 +2,10 @@
 
 use std::task::Waker;
 
-use super::World;
+use super::{Mutation, World};
 use crate::base::seed::Draw;
 use crate::base::{Addr, NodeId, content};
-use crate::devices::net::{Arrival, Loss, Message, MessageId};
+use crate::devices::net::{Arrival, Loss, Message, MessageId, REPLY_PORT};
 use crate::trace::digest::Tag;
 use crate::trace::record::{self, Kind};
 
@@ -23,8 +23,21 @@ impl World {
             message.number = recorder.next_message();
             self.record_message(Kind::Send, &message, None);
         }
+        if to.port == REPLY_PORT && self.mutates(Mutation::RepliesLost) {
+            return self.lose(&message, Loss::Random);
+        }
+        if self.mutates(Mutation::Duplicates) {
+            self.transmit(message.clone(), 0);
+        }
+        self.transmit(message, 0);
+    }
+
+    /// Puts a message on its link. `delay` adds to its latency.
+    #[inline]
+    pub(super) fn transmit(&mut self, message: Message, delay: u64) {
         let now = self.kernel.now;
-        let schedule = |at, order, id: MessageId| self.kernel.deliver_at(at, order, id.cast());
+        let schedule =
+            |at: u64, order, id: MessageId| self.kernel.deliver_at(at.saturating_add(delay), order, id.cast());
         if let Err((message, loss)) = self.net.send(now, message, &mut self.effects, schedule) {
             self.lose(&message, loss);
         }
@@ -44,6 +57,9 @@ impl World {
     #[inline]
     fn receive(&mut self, mut message: Message) -> Option<Waker> {
         self.kernel.hash(Tag::Deliver, route(&message), message.checksum);
+        if self.mutations.is_on(Mutation::OldMessages) {
+            self.mutations.remember(&message);
+        }
         let arrival = if message.number == 0 { 0 } else { self.record_arrival(&message) };
         match self.node(message.to.node).sockets.receive(message.from, message.to.port, message.payload, arrival) {
             Ok(waker) => self.kernel.wake_waker(waker?),

@@ -8,6 +8,7 @@
 //! | [`scenario`] | rules, faults and plans; and that no run passes for the wrong reason |
 //! | [`histories`], [`recorded`] | the checker on recorded histories |
 //! | [`metrics`] | what a run measures |
+//! | [`mutations`] | the planted bugs of the world |
 //! | [`floors`] | the imports between the folders of the crate |
 
 #![allow(clippy::disallowed_methods, reason = "std's clocks, threads and files are what some of the tests are about")]
@@ -21,6 +22,7 @@ mod fs;
 mod histories;
 mod kernel;
 mod metrics;
+mod mutations;
 mod net;
 mod recorded;
 mod rpc;

@@ -8,9 +8,9 @@ use super::open::{Access, OpenOptions};
 use super::{on_disk, serving};
 use crate::base::NodeId;
 use crate::base::seed::{SPREAD, fold};
-use crate::devices::disk::{Inode, Metadata, Synced, error};
+use crate::devices::disk::{FailedSync, Inode, Metadata, Synced, error};
 use crate::trace::digest::hash_bytes;
-use crate::world::World;
+use crate::world::{Mutation, World};
 
 /// An open file. It belongs to the incarnation that opened it; in another incarnation every operation on it fails (EBADF).
 #[derive(Debug, Clone)]
@@ -67,6 +67,11 @@ impl File {
         let wrong_bit = serving::read(passes).await?;
         let read = self.with(|world, inode| {
             let read = inode.content.borrow().read(buf, offset);
+            if let Ok(n) = read
+                && world.mutations.is_on(Mutation::StaleReads)
+            {
+                read_stale(world, inode, &mut buf[..n], offset);
+            }
             world.effects.bad_reads += u64::from(read.is_err());
             let n = read.as_ref().map_or(u64::MAX, |&n| n as u64);
             world.record_disk_op("read", inode.number, fold(offset ^ SPREAD, n ^ SPREAD), || {
@@ -217,7 +222,15 @@ impl File {
         let _running = RunningSync(&self.inode);
         let synced = serving::sync(bytes).await;
         self.with(|world, inode| {
+            if matches!(synced, Synced::Done(_))
+                && let Some(draw) = world.draw_mutation(Mutation::SyncWritesAPart)
+            {
+                let written = inode.content.borrow_mut().fail_sync(FailedSync::Clean, world.disk().atomic(), draw);
+                world.record_disk_op("sync", inode.number, written, || self.path.to_string());
+                return Ok(());
+            }
             let (what, result) = match synced {
+                Synced::Done(_) if world.mutates(Mutation::SyncDoesNothing) => (0, Ok(())),
                 Synced::Done(misdirection) if misdirection.none() => (inode.content.borrow_mut().finish_sync(), Ok(())),
                 Synced::Done(misdirection) => {
                     let (written, misdirected) = world.disk().finish_misdirected(inode, misdirection);
@@ -242,6 +255,18 @@ impl File {
     /// The metadata of the file.
     pub async fn metadata(&self) -> io::Result<Metadata> {
         self.with(|_, inode| Ok(inode.metadata())).await
+    }
+}
+
+/// Replaces cached bytes by durable bytes, for [`Mutation::StaleReads`].
+#[cold]
+fn read_stale(world: &mut World, inode: &Inode, cached: &mut [u8], offset: u64) {
+    let content = inode.content.borrow();
+    let mut durable =
+        content.durable_bytes(offset, content.durable_len.min(offset + cached.len() as u64)).unwrap_or_default();
+    durable.resize(cached.len(), 0);
+    if durable != cached && world.mutates(Mutation::StaleReads) {
+        cached.copy_from_slice(&durable);
     }
 }
 

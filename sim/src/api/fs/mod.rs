@@ -66,7 +66,7 @@ use std::task::Poll;
 use crate::devices::disk::{Disk, Synced, error, path};
 pub use crate::devices::disk::{DiskConfig, DiskPatch, FailedSync, Lengths, Loss, Metadata};
 use crate::trace::digest::hash_bytes;
-use crate::world::{self, World};
+use crate::world::{self, Mutation, World};
 
 /// Runs `op` on the running node's disk. An operation of a crashed node has no effect and never completes.
 async fn on_disk<R>(op: impl FnOnce(&mut World) -> R) -> R {
@@ -121,7 +121,24 @@ pub async fn try_exists(path: impl AsRef<Path>) -> io::Result<bool> {
 /// done whole, or not at all; for sure it was after a [`sync_dir`] of either directory.
 pub async fn rename(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<()> {
     let (from, to) = (path::text(&from)?, path::text(&to)?);
+    on_disk(
+        |world| if world.mutations.is_on(Mutation::RenameInTwoSteps) { remove_target(world, from, to) } else { Ok(()) },
+    )
+    .await?;
     change("rename", from, to, |disk| disk.rename(from, to)).await
+}
+
+/// The first step of [`Mutation::RenameInTwoSteps`].
+#[cold]
+fn remove_target(world: &mut World, from: &str, to: &str) -> io::Result<()> {
+    let names = world.disk().names();
+    let replaces = matches!((names.file(from), names.file(to)), (Ok(new), Ok(old)) if new.number != old.number);
+    if replaces && world.mutates(Mutation::RenameInTwoSteps) {
+        let disk = world.disk();
+        disk.remove_file(to)?;
+        disk.sync_names(disk.names().directory(path::parent(to).unwrap_or_default())?, disk.written());
+    }
+    Ok(())
 }
 
 /// Removes a file's name. Durable after a [`sync_dir`] of its directory. Open handles go on working.
@@ -170,7 +187,8 @@ pub async fn sync_dir(path: impl AsRef<Path>) -> io::Result<()> {
     let synced = serving::sync(0).await;
     on_disk(|world| {
         let (what, result) = match synced {
-            // Nothing of it is written in sectors that could land elsewhere.
+            Synced::Done(_) if world.mutates(Mutation::DirSyncDoesNothing) => (0, Ok(())),
+            // Names have no sectors that could be misdirected.
             Synced::Done(_) => (1 + world.disk().sync_names(dir, since), Ok(())),
             Synced::Failed(..) => (0, Err(error::io())),
             Synced::Lied => (0, Ok(())),

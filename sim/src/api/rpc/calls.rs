@@ -88,14 +88,18 @@ impl Call {
         })
     }
 
-    /// The reply frame, when it has come.
+    /// Awaits the next reply frame.
     pub async fn reply(&self) -> Vec<u8> {
         std::future::poll_fn(|cx| {
             world::with(|world| {
                 let calls = world.node(self.node).sockets.replies::<Calls>();
                 let Some(reply) = calls.reply(self.id) else { return std::task::Poll::Pending };
                 match reply {
-                    Reply::Here(payload) => std::task::Poll::Ready(std::mem::take(payload)),
+                    Reply::Here(payload) => {
+                        let payload = std::mem::take(payload);
+                        *reply = Reply::Awaited(None);
+                        std::task::Poll::Ready(payload)
+                    }
                     Reply::Awaited(waker) => {
                         if !waker.as_ref().is_some_and(|waker| waker.will_wake(cx.waker())) {
                             let old = waker.replace(cx.waker().clone());

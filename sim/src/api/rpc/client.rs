@@ -10,6 +10,7 @@ use crate::api::time::{self, Instant};
 use crate::base::Addr;
 use crate::base::codec::{self, CodecError};
 use crate::devices::net::REPLY_PORT;
+use crate::world::{self, Mutation};
 
 /// Why a call has no reply.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -88,6 +89,11 @@ async fn exchange(
     retry: Option<Duration>,
     deadline: Instant,
 ) -> Result<Vec<u8>, RpcError> {
+    if world::with(|world| world.mutates(Mutation::CallsRetried)) {
+        send_from(REPLY_PORT, to, bytes.clone());
+        let first_ends = retry.map_or(deadline, |period| deadline.min(time::now() + period));
+        let _ignored = time::timeout_at(first_ends, call.reply()).await;
+    }
     let Some(period) = retry else {
         send_from(REPLY_PORT, to, bytes);
         return time::timeout_at(deadline, call.reply()).await.map_err(|_| RpcError::Timeout);

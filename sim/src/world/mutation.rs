@@ -1,0 +1,189 @@
+//! Mutations: planted bugs of the world.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use super::World;
+use crate::base::NodeId;
+use crate::base::seed::{Draw, Key, Purpose, Seed};
+use crate::devices::net::Message;
+use crate::trace::record::Kind;
+
+/// A way to weaken the world. It breaks one assumption of the code under test, to show whether a scenario's checks notice
+/// (mutation testing: DeMillo, Lipton and Sayward, "Hints on Test Data Selection", 1978).
+///
+/// A mutation is switched on like a planted bug, by its [`name`](Mutation::name). In a scenario it lasts until the heal.
+///
+/// ```
+/// use std::time::Duration;
+/// use sim::{Mutation, Simulation, time};
+///
+/// let run = Simulation::builder().plant([Mutation::SleepEndsEarly.name()]).build()?.run(|sim| {
+///     sim.node("a", || time::sleep(Duration::from_secs(2)));
+///     sim.run_until_idle();
+/// })?;
+/// assert_eq!(Duration::from_nanos(run.virtual_ns).as_secs(), 1);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Mutation {
+    /// A sync of a file succeeds without effect.
+    SyncDoesNothing,
+    /// One sync in eight drops some sectors and succeeds, so later sectors become durable before earlier sectors.
+    SyncWritesAPart,
+    /// A sync of a directory succeeds without effect.
+    DirSyncDoesNothing,
+    /// A rename removes the old file durably, before the new name is durable.
+    RenameInTwoSteps,
+    /// A read bypasses the page cache. Bytes beyond the durable length are zeros.
+    StaleReads,
+    /// One message in eight is sent twice.
+    Duplicates,
+    /// A restarted node receives the last messages of its previous incarnation again.
+    OldMessages,
+    /// One reply in eight is lost.
+    RepliesLost,
+    /// One call in eight ignores its reply, and sends its request again.
+    CallsRetried,
+    /// Sleeps, timeouts and intervals take half their time.
+    SleepEndsEarly,
+    /// Each wall clock is ten seconds late in every other half second, neighbouring nodes in turn.
+    ClockStepsBack,
+}
+
+impl Mutation {
+    /// All mutations: of disks, of the network, and of time.
+    pub const ALL: &[Mutation] = &[
+        Mutation::SyncDoesNothing,
+        Mutation::SyncWritesAPart,
+        Mutation::DirSyncDoesNothing,
+        Mutation::RenameInTwoSteps,
+        Mutation::StaleReads,
+        Mutation::Duplicates,
+        Mutation::OldMessages,
+        Mutation::RepliesLost,
+        Mutation::CallsRetried,
+        Mutation::SleepEndsEarly,
+        Mutation::ClockStepsBack,
+    ];
+
+    /// The name for `--planted`.
+    pub fn name(self) -> &'static str {
+        match self {
+            Mutation::SyncDoesNothing => "world.sync-does-nothing",
+            Mutation::SyncWritesAPart => "world.sync-writes-a-part",
+            Mutation::DirSyncDoesNothing => "world.dir-sync-does-nothing",
+            Mutation::RenameInTwoSteps => "world.rename-in-two-steps",
+            Mutation::StaleReads => "world.stale-reads",
+            Mutation::Duplicates => "world.duplicates",
+            Mutation::OldMessages => "world.old-messages",
+            Mutation::RepliesLost => "world.replies-lost",
+            Mutation::CallsRetried => "world.calls-retried",
+            Mutation::SleepEndsEarly => "world.sleep-ends-early",
+            Mutation::ClockStepsBack => "world.clock-steps-back",
+        }
+    }
+
+    /// The broken assumption, as a sentence without a full stop.
+    pub fn assumption(self) -> &'static str {
+        match self {
+            Mutation::SyncDoesNothing => "a sync of a file makes its data durable",
+            Mutation::SyncWritesAPart => "a sync writes all earlier sectors",
+            Mutation::DirSyncDoesNothing => "a sync of a directory makes its names durable",
+            Mutation::RenameInTwoSteps => "a rename replaces a file atomically",
+            Mutation::StaleReads => "a read sees unsynced writes",
+            Mutation::Duplicates => "a message arrives at most once",
+            Mutation::OldMessages => "a restarted node gets no message of its earlier life",
+            Mutation::RepliesLost => "an executed call is answered",
+            Mutation::CallsRetried => "an answered call is not sent again",
+            Mutation::SleepEndsEarly => "a sleep lasts until its deadline",
+            Mutation::ClockStepsBack => "the wall clock never goes back",
+        }
+    }
+
+    /// The mutation of this name.
+    pub fn named(name: &str) -> Option<Mutation> {
+        Mutation::ALL.iter().copied().find(|mutation| mutation.name() == name)
+    }
+
+    /// The mutation strikes at one in this many occasions. Some would stop all progress if they always struck.
+    fn rarity(self) -> u64 {
+        match self {
+            Mutation::SyncWritesAPart | Mutation::Duplicates | Mutation::RepliesLost | Mutation::CallsRetried => 8,
+            _ => 1,
+        }
+    }
+}
+
+/// The number of messages that [`Mutation::OldMessages`] repeats.
+const REPEATED: usize = 16;
+
+/// The old messages arrive within this time after the boot. A node needs a moment to recover and to bind its ports.
+const REPEAT_WITHIN_NS: u64 = 200_000_000;
+
+/// The mutations of one run.
+#[derive(Default)]
+pub(crate) struct Mutations {
+    /// One bit for each mutation that is on.
+    on: u16,
+    key: Option<Key>,
+    occasions: u64,
+    /// The number of times that a mutation struck.
+    pub struck: u64,
+    /// The last messages that each node received.
+    received: BTreeMap<NodeId, VecDeque<Message>>,
+}
+
+impl Mutations {
+    pub(super) fn new(seed: Seed, planted: &[String]) -> Mutations {
+        let on =
+            planted.iter().filter_map(|name| Mutation::named(name)).fold(0, |on, mutation| on | 1 << mutation as u16);
+        Mutations { on, key: (on != 0).then(|| seed.key(Purpose::Buggify, "world")), ..Mutations::default() }
+    }
+
+    #[inline]
+    pub fn is_on(&self, mutation: Mutation) -> bool {
+        self.on & 1 << mutation as u16 != 0
+    }
+
+    pub fn heal(&mut self) {
+        self.on = 0;
+    }
+
+    #[cold]
+    pub(super) fn remember(&mut self, message: &Message) {
+        let received = self.received.entry(message.to.node).or_default();
+        received.truncate(REPEATED - 1);
+        received.push_front(message.clone());
+    }
+}
+
+impl World {
+    /// Whether a mutation strikes at this occasion.
+    #[inline]
+    pub fn mutates(&mut self, mutation: Mutation) -> bool {
+        self.mutations.is_on(mutation) && self.draw_mutation(mutation).is_some()
+    }
+
+    /// As [`World::mutates`], with a draw for the details.
+    #[cold]
+    pub fn draw_mutation(&mut self, mutation: Mutation) -> Option<Draw> {
+        let key = self.mutations.key.filter(|_| self.mutations.is_on(mutation))?;
+        self.mutations.occasions += 1;
+        let draw = key.draw(0, self.mutations.occasions);
+        (draw.below(mutation.rarity()) == 0).then(|| {
+            self.mutations.struck += 1;
+            self.record(self.kernel.current.node, Kind::Fault, |_| mutation.name().to_owned());
+            draw.again()
+        })
+    }
+
+    /// Performs [`Mutation::OldMessages`] for a node that boots.
+    pub(super) fn repeat_old_messages(&mut self, node: NodeId) {
+        for message in self.mutations.received.remove(&node).unwrap_or_default() {
+            if let Some(draw) = self.draw_mutation(Mutation::OldMessages) {
+                self.transmit(message, draw.below(REPEAT_WITHIN_NS));
+            }
+        }
+    }
+}
