@@ -1,5 +1,6 @@
 //! The command line: a file for each command, with its flags and its help.
 
+mod bugs;
 mod check;
 mod check_history;
 mod compare;
@@ -12,6 +13,7 @@ mod likelihood;
 mod limits;
 mod list;
 mod merge;
+mod mutate;
 mod new;
 mod replay;
 mod shrink;
@@ -24,6 +26,7 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Parser, Subcommand};
 use sim::{Stream, Time};
 
+pub use bugs::BugsArgs;
 pub use check::CheckArgs;
 pub use check_history::{CheckHistoryArgs, Model as HistoryModel};
 pub use compare::CompareArgs;
@@ -35,6 +38,7 @@ pub use likelihood::LikelihoodArgs;
 pub use limits::{Limits, Memory};
 pub use list::ListArgs;
 pub use merge::MergeArgs;
+pub use mutate::MutateArgs;
 pub use new::{NewArgs, NewScenarioArgs, NewSystemArgs, NewWhat};
 pub use replay::{BreakAt, ReplayArgs};
 pub use shrink::ShrinkArgs;
@@ -69,6 +73,10 @@ pub enum Command {
     Explain(ExplainArgs),
     /// Write a run in the formats of other tools: Wireshark, Perfetto, Jepsen
     Export(ExportArgs),
+    /// Measure how soon the planted bugs are found
+    Bugs(BugsArgs),
+    /// Weaken the world, and see whether a scenario notices
+    Mutate(MutateArgs),
     /// Run a scenario with two systems, and show what their clients saw
     Compare(CompareArgs),
     /// Validate scenarios without running them
@@ -94,6 +102,9 @@ pub enum Command {
 
 /// The command by which this program starts its workers.
 pub const WORKER: &str = "worker";
+
+/// The most seeds of one search for a bug or a mutation.
+pub const MAX_SEEDS: u64 = 1_000_000;
 
 const EXAMPLES: &str = "\
 Examples:

@@ -19,6 +19,7 @@
 //! | `origin` | resolves the arguments of a command to a run |
 //! | `progress` | the progress of searches that make many runs |
 //! | `batch` | a list of runs, made several at a time |
+//! | `detection` | `dst bugs` and `dst mutate`: measure how well scenarios detect bugs |
 //! | [`compare`] | `dst compare`: runs a scenario with two systems |
 //! | [`check`] | `dst check`: validates scenarios |
 //! | [`new`] | `dst new`: files to start from |
@@ -98,6 +99,7 @@ pub mod compare;
 pub mod completions;
 pub mod console;
 pub mod corpus;
+mod detection;
 pub mod diff;
 pub mod exit;
 pub mod explain;
@@ -187,6 +189,8 @@ fn dispatch(
         cli::Command::Shrink(args) => shrink::run(&args, &registry, console, workers),
         cli::Command::Diff(args) => diff::run(&args, &registry, console, workers),
         cli::Command::Likelihood(args) => likelihood::run(&args, &registry, console, workers),
+        cli::Command::Bugs(args) => detection::bugs::run(&args, &registry, console, workers),
+        cli::Command::Mutate(args) => detection::mutate::run(&args, &registry, console, workers),
         cli::Command::Compare(args) => compare::run(&args, &registry, console),
         cli::Command::Check(args) => check::run(&args, &registry, console),
         cli::Command::CheckHistory(args) => check_history::run(&args, console),

@@ -1,8 +1,8 @@
 //! The systems, by name.
 
-use sim::DynSystem;
 use sim::scenario::suggest;
 use sim::system::{Description, PlantedInfo};
+use sim::{DynSystem, Mutation};
 
 use crate::exit::BadInput;
 
@@ -17,12 +17,14 @@ pub struct Entry<'a> {
     pub system: &'a dyn DynSystem,
     /// The system's roles, workloads, events and so on.
     pub description: Description,
+    /// The mutations of the world, as planted bugs of this system.
+    mutations: Vec<PlantedInfo>,
 }
 
 impl<'a> Registry<'a> {
     /// Asks each system for its description once.
     pub fn new(systems: &'a [Box<dyn DynSystem>]) -> Registry<'a> {
-        let entries = systems.iter().map(|system| Entry { system: &**system, description: system.description() });
+        let entries = systems.iter().map(|system| Entry::new(&**system));
         Registry { entries: entries.collect() }
     }
 
@@ -48,7 +50,8 @@ impl<'a> Registry<'a> {
     /// The first unknown name, with a suggestion, or the first bug without a site or an oracle.
     pub fn check_planted(&self, names: &[String]) -> anyhow::Result<()> {
         let known = || self.entries.iter().flat_map(|entry| &entry.description.planted);
-        match names.iter().find(|name| known().all(|planted| planted.name != **name)) {
+        match names.iter().find(|name| Mutation::named(name).is_none() && known().all(|planted| planted.name != **name))
+        {
             None => self.entries.iter().try_for_each(|entry| entry.check_declared(names)),
             Some(name) => Err(BadInput::error(
                 format!("unknown planted bug `{name}`"),
@@ -58,7 +61,19 @@ impl<'a> Registry<'a> {
     }
 }
 
-impl Entry<'_> {
+impl<'a> Entry<'a> {
+    fn new(system: &'a dyn DynSystem) -> Entry<'a> {
+        let description = system.description();
+        // A weaker world may stop any system, so liveness does not count.
+        let breaks = [&description.checks[..], &["always".to_owned(), "panic".to_owned()]].concat();
+        let as_bug = |mutation: &Mutation| PlantedInfo {
+            name: mutation.name().to_owned(),
+            breaks: breaks.clone(),
+            found_by: Vec::new(),
+        };
+        Entry { system, description, mutations: Mutation::ALL.iter().map(as_bug).collect() }
+    }
+
     /// The subset of `names` that are planted bugs of this system.
     pub fn planted(&self, names: &[String]) -> Vec<String> {
         names.iter().filter(|name| self.planted_info(name).is_some()).cloned().collect()
@@ -82,15 +97,15 @@ impl Entry<'_> {
     }
 
     fn check_declared(&self, names: &[String]) -> anyhow::Result<()> {
-        let infos = names.iter().filter_map(|name| self.planted_info(name));
+        let infos = self.description.planted.iter().filter(|bug| names.contains(&bug.name));
         let mut mistakes = infos.flat_map(|info| info.mistakes(&self.description.checks));
         mistakes.next().map_or(Ok(()), |mistake| {
             Err(BadInput::error(mistake, format!("see how `{}` declares it", self.description.name)))
         })
     }
 
-    /// The known bug of that name.
+    /// The known bug or the mutation of that name.
     pub fn planted_info(&self, name: &str) -> Option<&PlantedInfo> {
-        self.description.planted.iter().find(|planted| planted.name == name)
+        self.description.planted.iter().chain(&self.mutations).find(|planted| planted.name == name)
     }
 }

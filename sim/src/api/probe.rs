@@ -101,7 +101,7 @@ pub fn always(site: &'static Probe, holds: bool, details: impl FnOnce() -> Strin
         world.kernel.current.alive || world.kernel.current.node == NodeId::HOST
     });
     assert!(holds || alive.is_some(), "`{}` does not hold: {}", site.name, details());
-    if !holds && alive == Some(true) {
+    if !holds && alive == Some(true) && world::with(|world| world.is_checked("always")) {
         let details = details();
         world::with(|world| {
             let node = world.name_of(world.kernel.current.node);

@@ -56,6 +56,9 @@ impl<'a> Ended<'a> {
 
     /// An error or a panic of a check is a failure, never a pass.
     fn check(&self, NamedCheck { name, check }: &NamedCheck) -> Option<Failure> {
+        if !world::with(|world| world.is_checked(name)) {
+            return None;
+        }
         let end = self.finished.end_ns;
         Some(match catch_unwind(AssertUnwindSafe(|| check(&self.finished))) {
             Ok(Ok(Verdict::Pass)) => return None,

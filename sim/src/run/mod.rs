@@ -36,6 +36,8 @@ use reseed::Reseed;
 pub struct RunOptions {
     /// Known bugs to switch on.
     pub planted: Vec<String>,
+    /// The only checks and invariants that are on; all of them if the list is empty. `always` stands for all assertions.
+    pub checks: Vec<String>,
     /// Gets the trace. The digest is the same with and without a recorder.
     pub recorder: Option<Recorder>,
     /// Whether to write the run down as a frozen scenario.
@@ -84,10 +86,11 @@ fn run_until(
     (system, scenario, seed): (&dyn DynSystem, &Scenario, u64),
     options: RunOptions,
 ) -> Result<Report, RunError> {
-    let RunOptions { planted, recorder, freeze, history, on_history, coverage, reseed, non_exhaustive: () } = options;
+    let RunOptions { planted, checks, recorder, freeze, history, on_history, coverage, reseed, non_exhaustive: () } =
+        options;
     let run = Run::new(system, scenario, seed, planted)?;
     let subscriber = recorder.is_some().then(world::log::subscriber);
-    boundary::enter(run.world(recorder), || {
+    boundary::enter(run.world(checks, recorder), || {
         let _logging = subscriber.as_ref().map(tracing::dispatcher::set_default);
         let prepared = run.prepare(reseed, coverage)?;
         let ended = prepared.execute(end)?;

@@ -54,7 +54,7 @@ impl<'a> Run<'a> {
     }
 
     /// The settings of the run's world.
-    pub fn world(&self, recorder: Option<Recorder>) -> Config {
+    pub fn world(&self, checks: Vec<String>, recorder: Option<Recorder>) -> Config {
         let table = &self.plan.run;
         Config {
             seed: Seed(self.seed),
@@ -63,6 +63,7 @@ impl<'a> Run<'a> {
             network: *self.plan.network.get_ref(),
             disks: self.plan.disk,
             planted: self.planted.clone(),
+            checks,
             recorder,
             ..Config::default()
         }

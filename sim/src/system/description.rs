@@ -33,6 +33,8 @@ pub struct Description {
     pub events: Vec<EventInfo>,
     /// The names of the checks and invariants.
     pub checks: Vec<String>,
+    /// The invariants among the checks.
+    pub invariants: Vec<String>,
     /// The planted bugs.
     pub planted: Vec<PlantedInfo>,
     /// The fault points ([`buggify!`](crate::buggify!)) of its code and of the libraries that it uses.

@@ -17,6 +17,7 @@ use crate::base::{NodeId, Phase};
 use crate::check::{Check, Finished, Invariant, Verdict};
 use crate::kernel::BoxFuture;
 use crate::metric::{self, Consistency, Outcomes};
+use crate::world;
 
 /// The code of a role.
 pub(super) struct Role<P> {
@@ -351,7 +352,12 @@ impl<S: System> Manifest<S> {
 
     fn add_invariant<I: Invariant>(&mut self, scope: Scope) {
         self.description.checks.push(I::NAME.to_owned());
-        self.invariants.push(Rc::new(move || I::subscribe(&mut On::new(Folds::new(scope), I::NAME))));
+        self.description.invariants.push(I::NAME.to_owned());
+        self.invariants.push(Rc::new(move || {
+            if world::with(|world| world.is_checked(I::NAME)) {
+                I::subscribe(&mut On::new(Folds::new(scope), I::NAME));
+            }
+        }));
     }
 
     fn add_consistency<C: Consistency>(&mut self, scope: Scope) {

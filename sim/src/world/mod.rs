@@ -79,6 +79,8 @@ pub(crate) struct Config {
     pub disks: DiskConfig,
     /// The known bugs that are on.
     pub planted: Vec<String>,
+    /// The only oracles that may fail the run; all of them if the list is empty.
+    pub checks: Vec<String>,
     pub recorder: Option<Recorder>,
 }
 
@@ -92,6 +94,7 @@ impl Default for Config {
             network: LinkConfig::default(),
             disks: DiskConfig::default(),
             planted: Vec::new(),
+            checks: Vec::new(),
             recorder: None,
         }
     }
@@ -126,6 +129,7 @@ pub(crate) struct World {
     pub refused: u32,
     /// The number of observations in the current poll.
     observations: u32,
+    checks: Vec<String>,
     disk_config: DiskConfig,
     std_clock: StdClock,
 }
@@ -153,6 +157,7 @@ impl World {
             injected: 0,
             refused: 0,
             observations: 0,
+            checks: config.checks,
             disk_config: config.disks,
             std_clock: StdClock::new(),
         });
@@ -173,6 +178,11 @@ impl World {
             let text = text(self);
             self.kernel.write(node, kind, text, None, None);
         }
+    }
+
+    /// Whether an oracle is on: a check, an invariant, or `always` for all assertions.
+    pub fn is_checked(&self, oracle: &str) -> bool {
+        self.checks.is_empty() || self.checks.iter().any(|check| check == oracle)
     }
 
     /// Records a failure. The first one halts the run.

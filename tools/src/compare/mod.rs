@@ -88,8 +88,7 @@ pub fn run(args: &CompareArgs, registry: &Registry<'_>, console: &Console) -> Re
 
 /// Runs a system with all seeds.
 fn measure(loaded: &Loaded<'_>, seeds: u64) -> Result<Side> {
-    let task =
-        Task { scenario: loaded.scenario.clone(), system: loaded.entry.system, planted: Vec::new(), reseed: None };
+    let task = Task::new(loaded.scenario.clone(), loaded.entry.system, Vec::new());
     let mut side = Side { system: loaded.entry.description.name.clone(), failed: 0, seen: BTreeMap::new() };
     for seed in 0..seeds {
         let (cuts, recorder) = Cuts::recorder();

@@ -14,7 +14,7 @@ pub(crate) mod entry;
 mod found;
 mod prune;
 mod run;
-mod search;
+pub(crate) mod search;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

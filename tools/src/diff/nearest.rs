@@ -48,7 +48,7 @@ pub fn find<'a>(target: &Target<'a>, seed: u64, args: &RunArgs, batch: &Batch<'_
             Scenario::parse("frozen.toml", &parts.join(FAULT)).context("a fault of the frozen run is not right")?;
         let line = failing.report.faults.get(index).map_or("", |line| line.trim());
         let name = format!("{path} seed {seed} without the fault {line}");
-        let task = Task { scenario, system: target.loaded.entry.system, planted: Vec::new(), reseed: None };
+        let task = Task::new(scenario, target.loaded.entry.system, Vec::new());
         candidates.push((exact.ns, Side { name, task, seed }));
     }
     let replay = target.replay_line(seed);
@@ -80,7 +80,7 @@ pub fn find<'a>(target: &Target<'a>, seed: u64, args: &RunArgs, batch: &Batch<'_
         return Err(BadInput::error(format!("none of {} runs like this one passes", runs.len()), help));
     };
     // A frozen candidate is compared with the frozen original, because both lack the trace lines of refused faults.
-    let original = Task { scenario: frozen, system: target.loaded.entry.system, planted: Vec::new(), reseed: None };
+    let original = Task::new(frozen, target.loaded.entry.system, Vec::new());
     let task = if tasks[nth].reseed.is_some() { target.task() } else { original };
     let first = Side { name: replay, task, seed };
     let task = tasks.into_iter().nth(nth).context("it was just run")?;

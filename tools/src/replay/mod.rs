@@ -73,7 +73,7 @@ fn replay(
     let planted = loaded.frozen.as_ref().map_or(&args.planted, |frozen| &frozen.planted);
     let (scenario, system) = (loaded.scenario.clone(), loaded.entry.system);
     let reseed = args.reseed_at.map(|reseed| Reseed { only: args.only, ..reseed });
-    let task = Task { scenario, system, planted: planted.clone(), reseed: reseed.map(|reseed| (seed, reseed)) };
+    let task = Task { reseed: reseed.map(|reseed| (seed, reseed)), ..Task::new(scenario, system, planted.clone()) };
     let header = human::header(&loaded, seed, planted, &plan.draws);
     // A debugger must see a hang or an abort in its own process.
     if args.break_at.is_none()

@@ -177,7 +177,7 @@ impl Judge<'_> {
     }
 
     fn task(&self, scenario: &Scenario) -> Task<'_> {
-        Task { scenario: scenario.clone(), system: self.entry.system, planted: self.planted.to_vec(), reseed: None }
+        Task::new(scenario.clone(), self.entry.system, self.planted.to_vec())
     }
 }
 

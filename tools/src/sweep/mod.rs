@@ -72,7 +72,7 @@ impl<'a> Target<'a> {
     /// The task that a worker needs to run this scenario.
     pub(crate) fn task(&self) -> Task<'a> {
         let Target { loaded: Loaded { scenario, entry, .. }, planted } = self;
-        Task { scenario: scenario.clone(), system: entry.system, planted: planted.clone(), reseed: None }
+        Task::new(scenario.clone(), entry.system, planted.clone())
     }
 
     /// The command that replays one of its runs. A frozen run brings its seed and known bugs.

@@ -82,6 +82,7 @@ impl Launch {
             scenario: task.scenario.source().to_owned(),
             planted: task.planted.clone(),
             reseed: task.reseed,
+            checks: task.checks.clone(),
         };
         let setup = |is_second| {
             let setup = Setup { memory, is_second, tasks: tasks.iter().map(text).collect() };

@@ -33,6 +33,8 @@ pub struct TaskText {
     pub planted: Vec<String>,
     /// As in the task.
     pub reseed: Option<(u64, Reseed)>,
+    /// As in the task.
+    pub checks: Vec<String>,
 }
 
 /// A request of the parent.

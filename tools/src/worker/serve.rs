@@ -116,7 +116,13 @@ fn tasks<'a>(setup: &Setup, registry: &'a Registry<'_>) -> Result<Vec<Task<'a>>>
     let task = |text: &TaskText| {
         let scenario = Scenario::parse(&text.path, &text.scenario)?;
         let entry = registry.get(scenario.system()).context("the worker does not have the parent's systems")?;
-        Ok(Task { scenario, system: entry.system, planted: text.planted.clone(), reseed: text.reseed })
+        Ok(Task {
+            scenario,
+            system: entry.system,
+            planted: text.planted.clone(),
+            reseed: text.reseed,
+            checks: text.checks.clone(),
+        })
     };
     // A run that dies is replayed from its seed: a core of each would only fill the disk.
     let (_, hard) = getrlimit(Resource::RLIMIT_CORE).context("cannot ask for the limit of cores")?;

@@ -18,6 +18,15 @@ pub struct Task<'a> {
     /// Branches the runs from this base seed: the draws differ from a given moment on, and the seed of a run selects
     /// the branch.
     pub reseed: Option<(u64, Reseed)>,
+    /// The only oracles that are on; all of them if the list is empty.
+    pub checks: Vec<String>,
+}
+
+impl<'a> Task<'a> {
+    /// A task with all oracles and without reseeding.
+    pub fn new(scenario: Scenario, system: &'a dyn DynSystem, planted: Vec<String>) -> Task<'a> {
+        Task { scenario, system, planted, reseed: None, checks: Vec::new() }
+    }
 }
 
 /// Runs a seed, with the known bugs of the task on.
@@ -26,7 +35,7 @@ pub fn run(task: &Task<'_>, seed: u64, options: RunOptions) -> RunResult {
         Some((original, reseed)) => (original, Some(Reseed { number: seed, ..reseed })),
         None => (seed, options.reseed),
     };
-    let options = RunOptions { planted: task.planted.clone(), reseed, ..options };
+    let options = RunOptions { planted: task.planted.clone(), checks: task.checks.clone(), reseed, ..options };
     match catch_unwind(AssertUnwindSafe(|| sim::run(task.system, &task.scenario, seed, options))) {
         Ok(Ok(report)) => RunResult::Ended(Box::new(report)),
         Ok(Err(RunError::Scenario(error))) => RunResult::BadScenario(error),

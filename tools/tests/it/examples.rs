@@ -253,6 +253,11 @@ fn cheaper(mut args: Vec<String>) -> Vec<String> {
                 args.push(SCENARIO.to_owned());
             }
         }
+        cli::Command::Mutate(_) => args.extend(["--seeds", "1"].map(str::to_owned)),
+        cli::Command::Bugs(bugs) => {
+            args.extend(["--seeds", "1"].map(str::to_owned));
+            args.extend(bugs.names.is_empty().then(|| BUG.to_owned()));
+        }
         cli::Command::Shrink(_) => args.extend(["--shrink-runs", "2"].map(str::to_owned)),
         cli::Command::Likelihood(_) => args.extend(["--moments", "2", "--tries", "1"].map(str::to_owned)),
         cli::Command::Corpus(cli::corpus::Command::Run(run)) if run.entries.is_empty() => {
@@ -271,7 +276,7 @@ fn run(folder: &Path, args: &[String], shown: &str) -> Vec<u8> {
         false => (dst.to_owned(), folder.to_owned()),
     };
     let output = Command::new(program).current_dir(folder).args(args).output().unwrap();
-    let may_fail = ["sweep", "replay", "merge"].contains(&args.first().map_or("", String::as_str));
+    let may_fail = ["sweep", "replay", "merge", "bugs"].contains(&args.first().map_or("", String::as_str));
     let code = output.status.code();
     let has = |flag: &str| args.iter().any(|arg| arg == flag);
     // A seed that is shown with a known bug has it.

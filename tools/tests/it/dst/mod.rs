@@ -4,6 +4,7 @@ mod bundle;
 mod check;
 mod check_history;
 mod corpus;
+mod detection;
 mod diff;
 mod explain;
 mod export;
