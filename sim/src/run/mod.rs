@@ -9,6 +9,7 @@
 //! | `judge` | `Judged` | applies the checks and the scenario's expectations |
 //! | `report` | [`Report`] | adds digest and frozen scenario |
 
+mod availability;
 mod clients;
 pub(crate) mod director;
 mod judge;

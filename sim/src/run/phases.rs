@@ -138,6 +138,9 @@ impl<'a> Prepared<'a> {
             }
             self.director.add_to(&mut dose);
             count_operations(&history, &mut dose);
+            if let Some(healed) = healed_ns {
+                self.count_availability(&history, &(healed - self.run.plan.run.main.nanos()..healed), &mut dose);
+            }
             let (nodes, budget) = (self.nodes.clone(), self.run.plan.run.check_budget);
             let held_probes = world.probes.held();
             Ended {

@@ -17,7 +17,7 @@ fn is_zones(of: &Target) -> bool {
 
 /// The nodes of a cluster, by their numbers.
 pub(super) struct Cluster {
-    roster: Roster,
+    pub roster: Roster,
     client_role: Option<String>,
     selectors: Vec<String>,
     max_down: MaxDown,

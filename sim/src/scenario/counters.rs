@@ -3,6 +3,8 @@
 use crate::base::Effects;
 use crate::fault::Fault;
 
+const UNAVAILABLE: &str = "unavailable_ms";
+
 /// The name of a rule's counter. An unnamed rule (`fault-1`) has no counter.
 pub(crate) fn counted_as(rule: &str) -> Option<String> {
     let position = |rest: &str| !rest.is_empty() && rest.bytes().all(|b| b.is_ascii_digit());
@@ -12,7 +14,27 @@ pub(crate) fn counted_as(rule: &str) -> Option<String> {
 /// The names of all counters except those of events and rules.
 pub(crate) fn counted(ops: &[String]) -> Vec<String> {
     let mut names: Vec<String> = Fault::<()>::NAMES.iter().chain(Effects::NAMES).map(|&name| name.to_owned()).collect();
-    names.extend(["planted", "ops_ok", "ops_failed", "ops_unknown"].map(str::to_owned));
+    names.extend(["planted", "ops_ok", "ops_failed", "ops_unknown", UNAVAILABLE].map(str::to_owned));
     names.extend(ops.iter().map(|op| format!("op.{op}.ok")));
     names
+}
+
+/// A counter of availability. A run computes it only if `[expect]` names it.
+#[derive(Clone, Copy)]
+pub(crate) enum Availability<'a> {
+    /// `unavailable_ms`: the longest time in the main phase without a successful operation.
+    Unavailable,
+    /// `during.RULE` or `during.RULE.CLIENTS`: the successful operations that began and ended within one fault of a rule.
+    During { rule: &'a str, clients: &'a str },
+}
+
+impl Availability<'_> {
+    pub fn parse(name: &str) -> Option<Availability<'_>> {
+        if name == UNAVAILABLE {
+            return Some(Availability::Unavailable);
+        }
+        let rest = name.strip_prefix("during.")?;
+        let (rule, clients) = rest.split_once('.').unwrap_or((rest, "*"));
+        Some(Availability::During { rule, clients })
+    }
 }

@@ -10,7 +10,7 @@ use toml::Spanned;
 
 use super::bounds::Bounds;
 use super::budget::Cluster;
-use super::counters::{counted, counted_as};
+use super::counters::{Availability, counted, counted_as};
 use super::entries::phase;
 use super::error::{Diagnostic, suggest};
 use super::locate::{Item, Places, key_at, table_at};
@@ -18,8 +18,8 @@ use super::plan::{Action, DECLARED, FaultRule, Plan, What, When};
 use super::target::{Count, Target, Targets};
 use crate::api::event::{EVENTS, EventKind};
 use crate::api::net::LinkPatch;
-use crate::base::Phase;
 use crate::base::document::{Table, Value};
+use crate::base::{Phase, glob_matches};
 use crate::fault::{Fault, Nemesis};
 use crate::system::{Description, EventInfo, Instance};
 
@@ -416,7 +416,13 @@ impl Linter<'_, '_> {
                     ))
             });
             // An event that the system did not declare is counted too.
-            let is_known = known.contains(name) || EVENTS.iter().any(|event| event.name == name);
+            let is_known = match Availability::parse(name) {
+                Some(Availability::During { rule, clients }) => {
+                    counted_as(rule).is_some_and(|rule| known.contains(&rule))
+                        && self.cluster.roster.nodes.iter().any(|node| glob_matches(clients, &node.name))
+                }
+                _ => known.contains(name) || EVENTS.iter().any(|event| event.name == name),
+            };
             self.note(place.clone(), "counted", !is_known, || {
                 Diagnostic::warning(format!("nothing counts `{name}`"))
                     .label("the count is always 0, so the expectation says nothing, or is never met")

@@ -1,5 +1,7 @@
 //! The faults that happened, for the dose, the report and the frozen file, and the reasons why others were skipped.
 
+use std::ops::Range;
+
 use super::agenda::Happened;
 use super::{Director, Rule};
 use crate::base::{Dose, NodeId, Stamp, Time};
@@ -46,6 +48,19 @@ impl Director {
     /// The kind of each fault that happened, and when it struck.
     pub fn strikes(&self) -> Vec<(&'static str, u64)> {
         self.state.borrow().happened.iter().map(|happened| (happened.fault.name(), happened.exact.ns)).collect()
+    }
+
+    /// The times at which the faults of a rule were active.
+    pub fn spans_of(&self, rule: &str) -> Vec<Range<u64>> {
+        let state = self.state.borrow();
+        let lasting = state
+            .happened
+            .iter()
+            .filter(|happened| self.original(&happened.name) == rule && !happened.fault.is_momentary());
+        let end = |happened: &Happened| {
+            happened.exact.ns.saturating_add(happened.lasts.unwrap_or(u64::MAX)).min(state.main_ends)
+        };
+        lasting.map(|happened| happened.exact.ns..end(happened)).collect()
     }
 
     pub fn frozen_faults(&self) -> Vec<FrozenFault> {

@@ -1,5 +1,6 @@
 //! Scenarios, run on small systems that are made for it.
 
+mod availability;
 mod faults;
 mod frozen;
 mod groups;

@@ -1,0 +1,39 @@
+//! Expectations on the availability under faults.
+
+use sim::{Report, RunOptions, Scenario};
+
+use super::toy::{run, scenario};
+
+/// Isolates some nodes for half a second.
+fn isolating(nodes: &str, expect: &str) -> Report {
+    let fault = format!("[[fault]]\nname = 'cut'\nat = '200ms'\nfor = '500ms'\ndo = {{ isolate = '{nodes}' }}");
+    run(
+        &scenario("", "", &format!("{fault}\n[expect.run]\n{expect}")),
+        1,
+        RunOptions { freeze: true, ..RunOptions::default() },
+    )
+}
+
+fn signature(report: &Report) -> Option<&str> {
+    report.failure.as_ref().map(|failure| failure.signature.as_str())
+}
+
+#[test]
+fn unavailability_has_a_bound() {
+    let bound = "unavailable_ms = { most = 400 }";
+    assert_eq!(signature(&isolating("client-0", bound)), None);
+    let report = isolating("server", bound);
+    assert_eq!(signature(&report), Some("dose:unavailable_ms"));
+    assert!((500..700).contains(&report.dose["unavailable_ms"]), "{:?}", report.dose);
+}
+
+#[test]
+fn operations_during_a_fault_are_counted_by_client_also_in_a_frozen_run() {
+    let sides = "'during.cut' = 3\n'during.cut.client-0' = { most = 0 }";
+    assert_eq!(signature(&isolating("client-0", sides)), None);
+    assert_eq!(signature(&isolating("server", sides)), Some("dose:during.cut"));
+    let report = isolating("client-1", sides);
+    assert_eq!(signature(&report), Some("dose:during.cut.client-0"));
+    let frozen = Scenario::parse("frozen.toml", report.frozen.as_ref().unwrap()).unwrap();
+    assert_eq!(signature(&run(&frozen, 1, RunOptions::default())), signature(&report));
+}
