@@ -141,7 +141,7 @@ fn variadic_calls_and_vfork_are_refused_in_a_run_and_keep_their_arguments_outsid
     };
     // The first call looks the original up, which must not happen between fork and exec.
     assert_eq!(unsafe { libc::execl(c"/never/there".as_ptr(), FALSE, END) }, -1);
-    assert_eq!(unsafe { Command::new("/bin/false").pre_exec(echo) }.output().unwrap().stdout, b"1 2 3 4 5 6\n");
+    assert_eq!(unsafe { Command::new("/bin/false").pre_exec(echo).output() }.unwrap().stdout, b"1 2 3 4 5 6\n");
 }
 
 /// Outside of a run, the functions are the C library's.
