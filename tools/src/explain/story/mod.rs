@@ -9,7 +9,7 @@
 //! `nodes` selects:
 //!
 //! - the events that the violated invariant saw, if its explanation names their numbers;
-//! - the failing node's last steps, and its last message from each peer;
+//! - the failing node's last steps, its last message from each peer, and the messages lost since then;
 //! - role changes, crashes and faults, and whether the failing node could know of them.
 
 mod message;
@@ -30,9 +30,6 @@ use message::{body, numbers, truncated};
 const MAX_SENTENCES: usize = 36;
 /// Lines of the check's explanation that are repeated.
 const MAX_EXPLANATION_LINES: usize = 9;
-/// Sentences of this weight are left out.
-const OMITTED: u32 = 10;
-
 /// The description of one event. The heaviest sentences make up the story.
 #[derive(Debug)]
 struct Sentence {
@@ -151,7 +148,7 @@ impl<'a> Narrator<'a> {
     /// The heaviest sentences, in order of time.
     fn chosen(self) -> Vec<(usize, u64, Sentence)> {
         let Narrator { run, sentences, .. } = self;
-        let mut sentences: Vec<_> = sentences.into_iter().filter(|(_, sentence)| sentence.weight > OMITTED).collect();
+        let mut sentences: Vec<_> = sentences.into_iter().collect();
         sentences.sort_by_key(|(event, sentence)| std::cmp::Reverse((sentence.weight, *event)));
         sentences.truncate(MAX_SENTENCES);
         sentences.sort_by_key(|(event, _)| *event);

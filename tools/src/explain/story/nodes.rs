@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sim::trace::record::Kind;
 
-use super::Narrator;
 use super::message::{body, numbers, truncated};
+use super::{Narrator, Sentence};
 use crate::explain::spans::{self, SpanKind};
 use crate::text;
 
@@ -64,7 +64,8 @@ impl Narrator<'_> {
         for event in (begin..self.at).filter(own) {
             let record = &run.records[event];
             match (record.kind, &record.message) {
-                (Kind::Recv, Some(message)) => {
+                // A message outside the cone still waits in its socket.
+                (Kind::Recv, Some(message)) if self.in_cone[event] => {
                     let from = &run.nodes[message.from.node.index()];
                     self.add(event, 84, format!("{node} receives {} from {from}", self.summary(event)));
                 }
@@ -98,8 +99,26 @@ impl Narrator<'_> {
             }
         }
         for (from, event) in peers {
+            self.tell_losses(from, node, event);
             self.add(event, 64, format!("{node} hears from {from} for the last time: {}", self.summary(event)));
         }
+    }
+
+    /// Describes the messages from one node to another that were lost between the event `since` and the failure.
+    fn tell_losses(&mut self, from: &str, to: &str, since: usize) {
+        let run = self.run;
+        let mut losses = (since..self.at).filter_map(|event| {
+            let message = run.records[event].message.as_ref()?;
+            let is_on_link = run.nodes[message.from.node.index()] == from && run.nodes[message.to.node.index()] == to;
+            Some((event, message.lost.as_ref().filter(|_| is_on_link)?))
+        });
+        let Some((event, why)) = losses.next() else { return };
+        let more = match losses.count() {
+            0 => String::new(),
+            more => format!(" (and {more} more)"),
+        };
+        let text = format!("{from}'s {} to {to} is lost: {why}{more}", self.summary(event));
+        self.put(event, Sentence { text, lost: true, weight: 66 });
     }
 
     /// Roles, crashes and faults that matter: since the first operation of the story began, and the last role before that.
@@ -126,7 +145,7 @@ impl Narrator<'_> {
                 }
                 SpanKind::Down => self.add(span.event, 72, format!("{node} is down{lasts}: {}", span.text)),
                 SpanKind::Paused if Some(node) == self.node => {
-                    self.add(span.event, 72, format!("{node} is paused{lasts}"))
+                    self.add(span.event, 85, format!("{node} is paused{lasts}"))
                 }
                 SpanKind::Paused => {}
                 SpanKind::Fault if span.text.starts_with("crash") || span.from < began => {}

@@ -6,7 +6,7 @@ use sim::history::{Ended, Line};
 use sim::trace::record::{Kind, Record};
 
 use super::message::{body, envelope, numbers};
-use super::{Narrator, OMITTED, Sentence};
+use super::{Narrator, Sentence};
 use crate::text;
 
 /// A message that takes longer is late.
@@ -67,62 +67,49 @@ impl<'a> Narrator<'a> {
         of_client.filter(|(_, record)| record.node.as_deref() == Some(&*line.node))
     }
 
-    /// Describes an operation from its first request to its response. Repeated messages appear once.
+    /// Describes an operation from its invocation to its response.
     pub(super) fn tell_operation(&mut self, op: usize, weight: u32) {
         let line = &self.history[op];
-        let client = &line.node;
-        let mut sent: BTreeMap<&str, (usize, usize)> = BTreeMap::new();
-        let mut lines: Vec<(usize, u32, String, bool)> = Vec::new();
-        for (event, record) in self.during(op) {
-            match (record.kind, &record.message) {
-                (Kind::Op, _) if record.at_ns == line.invoked_ns && record.text.starts_with("invoke") => {
-                    let note = if self.is_blamed(line) { ", which has no place in any legal order" } else { "" };
-                    lines.push((event, weight, format!("{client} begins {}{note}", line.input), false));
-                }
-                (Kind::Op, _) if Some(record.at_ns) == line.ended_ns => {
-                    let text = match (&line.output, line.outcome) {
-                        (Some(output), _) => format!("{client} has its answer: {} returned {output}", line.input),
-                        (None, Some(Ended::Failed)) => format!("{client} is told that {} did not happen", line.input),
-                        _ => format!("{client} gives up, and does not know whether {} happened", line.input),
-                    };
-                    lines.push((event, weight - 1, text, false));
-                }
-                (Kind::Send, Some(message)) => {
-                    let known = sent.entry(&message.content).or_insert((lines.len(), 0));
-                    known.1 += 1;
-                    if known.1 == 1 {
-                        let to = &self.run.nodes[message.to.node.index()];
-                        let (fate, lost) = self.fate(event);
-                        lines.push((
-                            event,
-                            weight - 2,
-                            format!("{client} sends {} to {to}{fate}", self.summary(event)),
-                            lost,
-                        ));
-                    }
-                }
-                (Kind::Recv, Some(message)) => {
-                    let known = sent.entry(&message.content).or_insert((lines.len(), 0));
-                    known.1 += 1;
-                    let from = &self.run.nodes[message.from.node.index()];
-                    let text = format!("{from} answers {client}: {}", self.summary(event));
-                    if known.1 == 1 {
-                        lines.push((event, weight - 4, text, false));
-                    } else {
-                        // A repeated reply, such as a redirect, explains little.
-                        let place = known.0;
-                        lines[place] = (event, OMITTED, text, false);
-                    }
-                }
-                _ => {}
+        let (client, input) = (&line.node, &line.input);
+        for (event, record) in self.during(op).filter(|(_, record)| record.kind == Kind::Op) {
+            if record.at_ns == line.invoked_ns && record.text.starts_with("invoke") {
+                let note = if self.is_blamed(line) { ", which has no place in any legal order" } else { "" };
+                self.add(event, weight, format!("{client} begins {input}{note}"));
+            } else if Some(record.at_ns) == line.ended_ns {
+                let text = match (&line.output, line.outcome) {
+                    (Some(output), _) => format!("{client} has its answer: {input} returned {output}"),
+                    (None, Some(Ended::Failed)) => format!("{client} is told that {input} did not happen"),
+                    _ => format!("{client} gives up, and does not know whether {input} happened"),
+                };
+                self.add(event, weight - 1, text);
             }
         }
-        for (place, count) in sent.into_values().filter(|(_, count)| *count > 1) {
-            let what = if lines[place].2.contains(" sends ") { "the first" } else { "the last" };
-            lines[place].2 += &format!(" ({what} of {count})");
+        self.tell_messages(op, weight);
+    }
+
+    /// Describes the requests and replies of an operation. A repeated message appears once.
+    fn tell_messages(&mut self, op: usize, weight: u32) {
+        let (run, client) = (self.run, &self.history[op].node);
+        // A reply that causes nothing came too late, and may belong to an earlier operation.
+        let causes: BTreeSet<u64> = self.during(op).flat_map(|(_, record)| record.causes.iter().copied()).collect();
+        let mut distinct = BTreeMap::new();
+        for (event, record) in self.during(op) {
+            let is_used = record.kind == Kind::Send || record.kind == Kind::Recv && causes.contains(&(event as u64));
+            if let Some(message) = record.message.as_ref().filter(|_| is_used) {
+                distinct.entry((record.kind, &message.content)).or_insert((event, message, 0)).2 += 1;
+            }
         }
-        for (event, weight, text, lost) in lines {
-            self.put(event, Sentence { text, lost, weight });
+        for ((kind, _), (event, message, count)) in distinct {
+            let repeats = if count > 1 { format!(" ({count} times in all)") } else { String::new() };
+            let summary = self.summary(event);
+            if kind == Kind::Send {
+                let (to, (fate, lost)) = (&run.nodes[message.to.node.index()], self.fate(event));
+                let text = format!("{client} sends {summary} to {to}{fate}{repeats}");
+                self.put(event, Sentence { text, lost, weight: weight - 2 });
+            } else {
+                let from = &run.nodes[message.from.node.index()];
+                self.add(event, weight - 4, format!("{from} answers {client}: {summary}{repeats}"));
+            }
         }
     }
 
