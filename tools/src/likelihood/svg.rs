@@ -39,7 +39,7 @@ pub fn html(chart: &Chart<'_>) -> String {
     }
     svg += &format!(r#"<path class="failure" d="M{RIGHT} 0V{BOTTOM}"/><polyline points="{points}"/>{dots}"#);
     format!(
-        "<div class=\"likelihood\"><svg width=\"{}\" height=\"{}\">{svg}</svg><div><p>The share of runs that still fail when \
+        "<div class=\"likelihood\"><svg viewBox=\"0 0 {} {}\">{svg}</svg><div><p>The share of runs that still fail when \
          all draws after a time are reseeded. Triangles are faults, and the red line is the failure.</p><pre>{}</pre></div></div>",
         RIGHT + 24.0,
         BOTTOM + 32.0,

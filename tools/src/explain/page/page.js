@@ -125,7 +125,7 @@ async function start() {
   /** What each node had last said of itself when an event happened. */
   function states(event) {
     const ol = element("ol", undefined, { className: "state-list" }), at = run.at[event];
-    const within = (spans) => spans.find((span) => span.from <= at && at < span.to);
+    const within = (spans) => spans.find((span) => span.from <= at && (at < span.to || span.to === run.end));
     run.nodes.forEach((name, node) => {
       const last = [...reported[node].values()].map((of) => of[lowerBound(of.length, (k) => of[k], event + 1) - 1]).filter((i) => i !== undefined);
       last.sort((a, b) => b - a);
@@ -185,7 +185,7 @@ async function start() {
   $("failure").disabled = !run.failure;
   $("in").onclick = () => zoom(0.5);
   $("out").onclick = () => zoom(2);
-  $("all").onclick = () => { timeline.show(0, run.end); redraw(); };
+  $("all").onclick = () => { timeline.view(0, timeline.scale.end * 1.02); redraw(); };
   $("help").onclick = () => $("legend").showModal();
   $("replay").onclick = () => navigator.clipboard?.writeText($("replay").textContent);
   document.querySelectorAll("[role=tab]").forEach((tab) => tab.onclick = () => {

@@ -134,6 +134,7 @@ class Timeline {
     const g = this.fit(this.canvas, this.height);
     this.drawn = 0;
     this.hits = [];
+    this.labels = [];
     this.arrowsInView = [];
     this.ground(g);
     g.save();
@@ -188,7 +189,7 @@ class Timeline {
       g.fillRect(place, AXIS - 5, 1, this.height);
       g.fillStyle = this.colour.soft;
       const text = `${(tick / 1e9).toFixed(Math.min(9, Math.max(0, Math.ceil(9 - Math.log10(step) - 1e-9))))}s`;
-      g.fillText(text, place + 4, 10);
+      if (place + 4 + g.measureText(text).width < GUTTER + this.width) g.fillText(text, place + 4, 10);
       after = place + Math.max(96, g.measureText(text).width + 24);
       this.drawn++;
     }
@@ -197,7 +198,7 @@ class Timeline {
   /** A bar from one time to another, with as much of its text as fits. */
   bar(g, span, y, height, fill, edge, text, dashed) {
     const from = Math.max(this.x(span.from), GUTTER - 2), to = Math.max(Math.min(this.x(span.to), GUTTER + this.width + 2), from + 1.5);
-    g.fillStyle = fill;
+    g.fillStyle = edge && to - from <= 3 ? edge : fill;
     g.fillRect(from, y, to - from, height);
     if (edge && to - from > 3) {
       g.strokeStyle = edge;
@@ -207,10 +208,16 @@ class Timeline {
     }
     if (text && to - from > 26) {
       g.fillStyle = this.colour.ink;
-      g.fillText(clipped(g, text, to - from - 8), from + 4, y + height / 2 + 0.5);
+      this.caption(g, clipped(g, text, to - from - 8), from + 4, y + height / 2 + 0.5);
     }
     this.drawn++;
     if (span.event >= 0) this.hits.push({ x: from, y, width: to - from, height, event: span.event, text });
+  }
+
+  /** Draws a text that the labels of messages must not cover. */
+  caption(g, text, x, y) {
+    g.fillText(text, x, y);
+    this.labels.push({ x, y, width: g.measureText(text).width });
   }
 
   faultBars(g) {
@@ -234,7 +241,7 @@ class Timeline {
       const from = Math.max(this.x(span.from), GUTTER), to = this.x(span.to);
       g.fillStyle = this.colour.role;
       g.fillRect(from, y + 2, Math.max(to - from, 1), 3);
-      if (to - from > 40) g.fillText(clipped(g, span.text, to - from - 6), from + 3, y + 12);
+      if (to - from > 40) this.caption(g, clipped(g, span.text, to - from - 6), from + 3, y + 12);
       this.drawn++;
     }
     for (const span of this.visible(this.down[node])) this.bar(g, span, y + 1, this.laneHeight - 1, this.colour.down, null, span.text);
@@ -288,7 +295,6 @@ class Timeline {
     }
     const drop = run.kinds.indexOf("drop");
     const named = visible.length < 120;
-    this.labels = [];
     for (const k of visible) {
       const i = from[k], j = to[k], lost = run.kind[j] === drop;
       const target = run.messages.to[run.message[i] - 1];
@@ -327,6 +333,7 @@ class Timeline {
   label(g, name, x1, y1, x2, y2) {
     if (!name) return;
     const x = x1 + (x2 - x1) * 0.34, y = y1 + (y2 - y1) * 0.34, width = g.measureText(name).width;
+    if (x < GUTTER || x + width + 8 > GUTTER + this.width) return;
     if (this.labels.some((of) => Math.abs(of.y - y) < 13 && of.x < x + width + 8 && x < of.x + of.width + 8)) return;
     this.labels.push({ x, y, width });
     g.fillStyle = this.colour.ground;
@@ -466,6 +473,6 @@ function niceStep(least) {
 
 function clipped(g, text, width) {
   if (g.measureText(text).width <= width) return text;
-  const fits = Math.floor(text.length * width / g.measureText(text).width) - 1;
+  const fits = Math.floor(text.length * width / g.measureText(text).width) - 2;
   return fits > 1 ? `${text.slice(0, fits)}…` : "";
 }

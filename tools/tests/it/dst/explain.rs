@@ -131,8 +131,15 @@ fn a_frame_draws_what_fits_the_window_however_long_the_run_is() {
     };
     let folder = tempfile::tempdir().unwrap();
     let url = format!("file://{}", page(folder.path(), "tests/others/long.toml 1").display());
+    browser.ask("Performance.enable", json!({ "timeDomain": "threadTicks" }));
     browser.open(&url, (1600, 1000), "light");
     assert!(browser.value("ready.then(() => page.run.count)").as_u64().unwrap() > 200_000);
+    // CPU time, unlike real time, does not depend on the machine's load.
+    let metrics = browser.ask("Performance.getMetrics", json!({}));
+    let tasks = metrics["metrics"].as_array().unwrap().iter().find(|metric| metric["name"] == "TaskDuration");
+    let loading = tasks.unwrap()["value"].as_f64().unwrap();
+    println!("loading takes {loading} s of CPU");
+    assert!(0.0 < loading && loading < 5.0);
     let mut drawn = |from: f64, to: f64| {
         let frame = format!(
             "page.timeline.show({from} * page.run.end, {to} * page.run.end), page.timeline.draw(), page.timeline.drawn"
