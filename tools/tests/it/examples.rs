@@ -29,7 +29,7 @@ const BUG: &str = "rsm.executes-again";
 /// The shortest sweep that is one.
 const SCENARIO: &str = "scenarios/kv/crash.toml";
 
-fn root() -> PathBuf {
+pub fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().to_owned()
 }
 

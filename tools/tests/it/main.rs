@@ -6,6 +6,8 @@
 //! | [`binary`], [`new`], [`corpus`] | the program itself, with the systems of this repository |
 //! | [`schema`] | the schema of scenarios, over all that there are |
 //! | [`examples`] | the commands that help, READMEs and docs show |
+//! | [`readme`] | the output that the README shows |
+//! | [`minimal`] | `dst shrink` over the planted bugs of this repository |
 //! | [`browser`] | a headless Chromium, for pages |
 //! | [`workers`] | sweeps in processes, over a system that misbehaves |
 
@@ -17,6 +19,8 @@ mod compare;
 mod corpus;
 mod dst;
 mod examples;
+mod minimal;
 mod new;
+mod readme;
 mod schema;
 mod workers;

@@ -1,0 +1,181 @@
+//! `dst shrink` over the planted bugs: each result reproduces its failure and is 1-minimal.
+//!
+//! The table over all bugs takes a quarter of an hour of CPU time:
+//!
+//! ```text
+//! cargo test --release -p tools --test it minimal::table -- --ignored --nocapture
+//! ```
+//!
+//! The scenarios are left in `target/tmp/minimal`.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use serde_json::Value as Json;
+use sim::{DynSystem, RunOptions, Scenario};
+use toml::{Table, Value};
+
+use crate::examples::root;
+
+/// A planted bug, with the swarm and the seed that find it.
+struct Bug {
+    name: String,
+    scenario: String,
+    seed: u64,
+}
+
+fn bugs() -> Vec<Bug> {
+    let text = fs::read_to_string(root().join("seeds/found.lock")).unwrap();
+    let found: BTreeMap<String, BTreeMap<String, u64>> = toml::from_str(&text).unwrap();
+    let swarms = found.into_iter().filter(|(scenario, _)| scenario.ends_with("swarm.toml"));
+    swarms
+        .flat_map(|(scenario, bugs)| {
+            bugs.into_iter().map(move |(name, seed)| Bug { name, scenario: scenario.clone(), seed })
+        })
+        .collect()
+}
+
+fn shrink(bug: &Bug, jobs: &str) -> Result<Json, String> {
+    let args = ["shrink", &bug.scenario, &bug.seed.to_string(), "--planted", &bug.name, "--jobs", jobs, "--json"];
+    let output = Command::new(env!("CARGO_BIN_EXE_dst")).current_dir(root()).args(args).output().unwrap();
+    serde_json::from_slice(&output.stdout).map_err(|_| String::from_utf8_lossy(&output.stderr).into_owned())
+}
+
+/// The faults and nodes without which the result still fails in the same way.
+fn removable(shrunk: &Json) -> Vec<String> {
+    let system = systems::all().into_iter().find(|system| shrunk["system"] == system.description().name).unwrap();
+    // `None` unless the run has the signature; otherwise whether the run is vacuous too.
+    let run = |table: &Table| {
+        let scenario = Scenario::parse("minimal.toml", &table.to_string()).ok()?;
+        let options =
+            RunOptions { planted: serde_json::from_value(shrunk["planted"].clone()).unwrap(), ..RunOptions::default() };
+        let report = sim::run(&*system, &scenario, shrunk["seed"].as_u64().unwrap(), options).ok()?;
+        let is_vacuous = report.violations().any(|failure| failure.signature.starts_with("vacuous:"));
+        (shrunk["signature"] == report.failure?.signature).then_some(is_vacuous)
+    };
+    let scenario: Table = shrunk["scenario"].as_str().unwrap().parse().unwrap();
+    let may_be_vacuous = run(&scenario).unwrap_or_else(|| panic!("the failure is not reproduced: {shrunk}"));
+    let reproduces = |variant: &Table| run(variant).is_some_and(|is_vacuous| may_be_vacuous || !is_vacuous);
+    let variants = without_each_fault(&scenario).into_iter().chain(without_each_node(&scenario, &*system));
+    variants.filter(|(_, variant)| reproduces(variant)).map(|(removed, _)| removed).collect()
+}
+
+fn without_each_fault(scenario: &Table) -> BTreeMap<String, Table> {
+    let without = |index| {
+        let mut variant = scenario.clone();
+        variant["fault"].as_array_mut().unwrap().remove(index);
+        (format!("fault {index}"), variant)
+    };
+    (0..scenario.get("fault").and_then(Value::as_array).map_or(0, Vec::len)).map(without).collect()
+}
+
+/// Lowers each count of nodes by one. Where that removes a single node, each node of its role is removed in turn.
+fn without_each_node(scenario: &Table, system: &dyn DynSystem) -> BTreeMap<String, Table> {
+    let instantiate = |scenario: &Table| {
+        let mut params = scenario["system"].as_table().unwrap().clone();
+        params.remove("name");
+        system.instantiate(params)
+    };
+    let instance = instantiate(scenario).unwrap();
+    let before = instance.nodes();
+    let mut variants = BTreeMap::new();
+    for (key, value) in instance.params() {
+        let Some(count) = value.as_integer() else { continue };
+        let mut smaller = scenario.clone();
+        smaller["system"].as_table_mut().unwrap().insert(key.clone(), Value::Integer(count - 1));
+        let Ok(after) = instantiate(&smaller).map(|instance| instance.nodes()) else { continue };
+        // The last client stays, or the scenario would be vacuous once the bug is fixed.
+        if after.len() >= before.len() || after.iter().all(|node| Some(&node.role) != instance.client_role().as_ref()) {
+            continue;
+        }
+        let gone: Vec<_> = before.iter().filter(|node| after.iter().all(|kept| kept.name != node.name)).collect();
+        if let [last] = gone[..] {
+            for node in before.iter().filter(|node| node.role == last.role) {
+                let text = without_name(&smaller, &node.name).unwrap().to_string();
+                let renumbered = text.replace(&format!("{:?}", last.name), &format!("{:?}", node.name));
+                variants.insert(node.name.clone(), renumbered.parse().unwrap());
+            }
+        } else {
+            variants.insert(key, gone.iter().fold(smaller, |table, node| without_name(&table, &node.name).unwrap()));
+        }
+    }
+    variants
+}
+
+/// Removes a node from all lists, and the faults and workloads that have no other target.
+fn without_name(table: &Table, name: &str) -> Option<Table> {
+    fn strip(key: &str, value: &Value, name: &str) -> Option<Value> {
+        match value {
+            Value::Table(table) => without_name(table, name).map(Value::Table),
+            Value::Array(all) => {
+                let left: Vec<Value> = all.iter().filter_map(|part| strip("", part, name)).collect();
+                (!left.is_empty() || all.is_empty() || ["fault", "workload"].contains(&key))
+                    .then_some(Value::Array(left))
+            }
+            _ => (value.as_str() != Some(name)).then(|| value.clone()),
+        }
+    }
+    table.iter().map(|(key, value)| Some((key.clone(), strip(key, value, name)?))).collect()
+}
+
+#[test]
+fn results_are_1_minimal_and_independent_of_jobs() {
+    for name in ["pb.stale-read", "raft.early-append-acked"] {
+        let bug = bugs().into_iter().find(|bug| bug.name == name).unwrap();
+        let shrunk = shrink(&bug, "1").unwrap();
+        assert_eq!(removable(&shrunk), [""; 0], "{shrunk}");
+        assert_eq!(shrink(&bug, "2").unwrap()["scenario"], shrunk["scenario"]);
+    }
+}
+
+#[test]
+fn needless_faults_nodes_and_clients_are_noticed() {
+    let scenario = r#"
+        system = { name = "raft", servers = 3, clients = 2 }
+        fault = [{ at = "5s", for = "1ms", do = { pause = "server-2" } }]"#;
+    let padded = serde_json::json!({
+        "system": "raft", "planted": ["raft.append-before-sync"], "signature": "committed-on-disks", "seed": 0, "scenario": scenario,
+    });
+    let found = removable(&padded);
+    for needless in ["fault 0", "server-0", "server-1", "server-2", "client-0", "client-1"] {
+        assert!(found.iter().any(|found| found == needless), "{needless}: {found:?}");
+    }
+}
+
+#[test]
+#[ignore = "shrinks every planted bug"]
+fn table() {
+    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("minimal");
+    fs::create_dir_all(&folder).unwrap();
+    println!(
+        "\n| bug | scenario | seed | faults | nodes | clients | operations | virtual s | replays | CPU s | 1-minimal |"
+    );
+    println!("{}|", "|---".repeat(11));
+    let (mut cpu, mut small, mut problems) = (Vec::new(), 0, Vec::new());
+    for bug in bugs() {
+        let Bug { name, scenario, seed } = &bug;
+        let Ok(shrunk) = shrink(&bug, "1").map_err(|error| problems.push(format!("{name}: {error}"))) else { continue };
+        let file = format!("{}-{name}.toml", shrunk["system"].as_str().unwrap());
+        fs::write(folder.join(file), shrunk["scenario"].as_str().unwrap()).unwrap();
+        let (before, after, replays) = (&shrunk["before"], &shrunk["after"], &shrunk["candidates"]);
+        let sizes = ["faults", "nodes", "clients", "operations"]
+            .map(|key| format!("{} → {}", before[key], after[key]))
+            .join(" | ");
+        let [from, to] = [before, after].map(|size| size["virtual_ns"].as_f64().unwrap() / 1e9);
+        let (seconds, needless) = (shrunk["cpu_seconds"].as_f64().unwrap(), removable(&shrunk));
+        let is_minimal = needless.is_empty();
+        println!(
+            "| {name} | {scenario} | {seed} | {sizes} | {from:.2} → {to:.2} | {replays} | {seconds:.1} | {is_minimal} |"
+        );
+        problems.extend(needless.iter().map(|part| format!("{name} does not need {part}")));
+        small += usize::from(after["faults"].as_u64().unwrap() <= 5);
+        cpu.push(seconds);
+    }
+    cpu.sort_by(f64::total_cmp);
+    let median = cpu[cpu.len() / 2];
+    println!("\n{small} of {} results have at most five faults. The median CPU time is {median:.1} s.", cpu.len());
+    assert_eq!(problems, [""; 0]);
+    assert!(small * 10 >= cpu.len() * 9 && median < 60.0);
+}
