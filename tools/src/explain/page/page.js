@@ -1,71 +1,70 @@
-// The page: what is selected, what is filtered, and what the side shows.
+// The controls of the page: selection, filters and the side panel.
 
-async function start() {
-  const bytes = Uint8Array.from(atob(document.getElementById("run").textContent), (letter) => letter.charCodeAt(0));
-  const stream = new Blob([bytes]).stream().pipeThrough(new DecompressionStream("gzip"));
-  const run = unpack(await new Response(stream).json());
-  const $ = (id) => document.getElementById(id);
-  const timeline = new Timeline(run, $("lanes"), $("overview"));
-  const quiet = ["poll", "timer"];
-  const hidden = new Set(quiet);
-  let direction = null, frame = 0;
+const $ = (id) => document.getElementById(id);
+/** Set once by `start`. */
+let run, timeline, reported;
+const quiet = ["poll", "timer"];
+const hidden = new Set(quiet);
+let direction = null, frame = 0;
 
-  const redraw = () => { frame ||= requestAnimationFrame(() => { frame = 0; timeline.draw(); remember(); }); };
+const redraw = () => { frame ||= requestAnimationFrame(() => { frame = 0; timeline.draw(); remember(); }); };
 
-  // ---- what is shown ---------------------------------------------------------------------------------------------
-  function refilter() {
-    const matches = matcher(run, $("search").value), kinds = run.kinds.map((kind) => !hidden.has(kind));
-    const base = direction && (timeline.selected >= 0 ? timeline.selected : run.failure?.event ?? -1);
-    timeline.inCone = direction && base >= 0 ? cone(run, base, direction, $("order").checked) : null;
-    timeline.filter((i) => kinds[run.kind[i]] && matches(i));
-    const { length } = timeline.matches;
-    let count = length;
-    if (timeline.inCone) count = timeline.matches.reduce((sum, i) => sum + timeline.inCone[i], 0);
-    $("matches").textContent = `${count.toLocaleString("en")} event${count === 1 ? "" : "s"}`;
-    $("causes").setAttribute("aria-pressed", direction === "causes");
-    $("effects").setAttribute("aria-pressed", direction === "effects");
-    redraw();
+// ---- what is shown ---------------------------------------------------------------------------------------------
+function refilter() {
+  const matches = matcher(run, $("search").value), kinds = run.kinds.map((kind) => !hidden.has(kind));
+  const base = direction && (timeline.selected >= 0 ? timeline.selected : run.failure?.event ?? -1);
+  timeline.inCone = direction && base >= 0 ? cone(run, base, direction, $("order").checked) : null;
+  timeline.filter((i) => kinds[run.kind[i]] && matches(i));
+  const { length } = timeline.matches;
+  let count = length;
+  if (timeline.inCone) count = timeline.matches.reduce((sum, i) => sum + timeline.inCone[i], 0);
+  $("matches").textContent = `${count.toLocaleString("en")} event${count === 1 ? "" : "s"}`;
+  $("causes").setAttribute("aria-pressed", direction === "causes");
+  $("effects").setAttribute("aria-pressed", direction === "effects");
+  redraw();
+}
+
+function toggleCone(which) {
+  direction = direction === which ? null : which;
+  if (direction && timeline.selected < 0 && run.failure) select(run.failure.event);
+  refilter();
+}
+
+const canBeSeen = (i) => timeline.shown[i] && (!timeline.inCone || timeline.inCone[i]);
+
+// ---- what is selected ------------------------------------------------------------------------------------------
+function select(event, { follow = true } = {}) {
+  timeline.selected = event;
+  const place = event >= 0 ? timeline.scale.of(run.at[event]) : 0, width = timeline.to - timeline.from;
+  if (follow && event >= 0 && (place < timeline.from + width * 0.04 || place > timeline.to - width * 0.04)) timeline.view(place - width / 2, place + width / 2);
+  describe();
+  redraw();
+}
+
+function step(by, sameNode) {
+  const { selected } = timeline, begin = selected >= 0 ? selected : lowerBound(run.count, (i) => run.at[i], timeline.end) - (by < 0 ? 0 : 1);
+  for (let i = begin + by; i >= 0 && i < run.count; i += by) {
+    if (canBeSeen(i) && (!sameNode || selected < 0 || run.node[i] === run.node[selected])) return select(i);
   }
+}
 
-  function toggleCone(which) {
-    direction = direction === which ? null : which;
-    if (direction && timeline.selected < 0 && run.failure) select(run.failure.event);
-    refilter();
-  }
+/** Selects an event and zooms to about a hundred events around it. */
+function goTo(event) {
+  const place = lowerBound(timeline.matches.length, (k) => timeline.matches[k], event);
+  const before = timeline.scale.of(run.at[timeline.matches[Math.max(0, place - 90)] ?? 0]), at = timeline.scale.of(run.at[event]);
+  const width = Math.max(at - before, 1000);
+  timeline.view(at - width, at + width * 0.15);
+  select(event, { follow: false });
+}
 
-  const canBeSeen = (i) => timeline.shown[i] && (!timeline.inCone || timeline.inCone[i]);
+const toFailure = () => { if (run.failure) goTo(run.failure.event); };
+const zoom = (factor, x = GUTTER + timeline.width / 2) => { timeline.zoom(factor, x); redraw(); };
 
-  // ---- what is selected ------------------------------------------------------------------------------------------
-  function select(event, { follow = true } = {}) {
-    timeline.selected = event;
-    const place = event >= 0 ? timeline.scale.of(run.at[event]) : 0, width = timeline.to - timeline.from;
-    if (follow && event >= 0 && (place < timeline.from + width * 0.04 || place > timeline.to - width * 0.04)) timeline.view(place - width / 2, place + width / 2);
-    describe();
-    redraw();
-  }
+// ---- the side --------------------------------------------------------------------------------------------------
+const element = (tag, text, of = {}) => Object.assign(document.createElement(tag), of, text === undefined ? {} : { textContent: text });
 
-  function step(by, sameNode) {
-    const { selected } = timeline, begin = selected >= 0 ? selected : lowerBound(run.count, (i) => run.at[i], timeline.end) - (by < 0 ? 0 : 1);
-    for (let i = begin + by; i >= 0 && i < run.count; i += by) {
-      if (canBeSeen(i) && (!sameNode || selected < 0 || run.node[i] === run.node[selected])) return select(i);
-    }
-  }
-
-  /** A window around a time in which things can be told apart: some hundred events. */
-  function goTo(event) {
-    const place = lowerBound(timeline.matches.length, (k) => timeline.matches[k], event);
-    const before = timeline.scale.of(run.at[timeline.matches[Math.max(0, place - 90)] ?? 0]), at = timeline.scale.of(run.at[event]);
-    const width = Math.max(at - before, 1000);
-    timeline.view(at - width, at + width * 0.15);
-    select(event, { follow: false });
-  }
-
-  const toFailure = () => { if (run.failure) goTo(run.failure.event); };
-  const zoom = (factor, x = GUTTER + timeline.width / 2) => { timeline.zoom(factor, x); redraw(); };
-
-  // ---- the side --------------------------------------------------------------------------------------------------
-  const element = (tag, text, of = {}) => Object.assign(document.createElement(tag), of, text === undefined ? {} : { textContent: text });
-  /** By node and name of event: where it was reported. */
+/** The indices of the protocol events, by node and name. */
+function indexEvents() {
   const reported = run.nodes.map(() => new Map());
   for (let i = 0; i < run.count; i++) {
     if (run.kinds[run.kind[i]] !== "event" || run.node[i] < 0) continue;
@@ -73,99 +72,102 @@ async function start() {
     if (!of.has(name)) of.set(name, []);
     of.get(name).push(i);
   }
+  return reported;
+}
 
-  function item(i, about) {
-    const li = element("li", undefined, { title: `${stamp(run.at[i])}s ${run.nodes[run.node[i]] ?? ""} ${run.kinds[run.kind[i]]} ${textOf(run, i)}` });
-    li.dataset.event = i;
-    if (about) li.append(element("b", about), " ");
-    li.append(element("span", `${run.kinds[run.kind[i]]} ${textOf(run, i)}`, { className: "mono" }));
-    return li;
-  }
+function item(i, about) {
+  const li = element("li", undefined, { title: `${stamp(run.at[i])}s ${run.nodes[run.node[i]] ?? ""} ${run.kinds[run.kind[i]]} ${textOf(run, i)}` });
+  li.dataset.event = i;
+  if (about) li.append(element("b", about), " ");
+  li.append(element("span", `${run.kinds[run.kind[i]]} ${textOf(run, i)}`, { className: "mono" }));
+  return li;
+}
 
-  /** The nearest events in a direction that are shown: polls and the like are stepped over. */
-  function neighbours(event, which) {
-    const { first, list } = run[which], seen = new Set([event]), queue = [event], found = [];
-    while (queue.length && found.length < 8) {
-      const i = queue.shift();
-      for (let k = first[i]; k < first[i + 1]; k++) {
-        if (seen.has(list[k])) continue;
-        seen.add(list[k]);
-        if (quiet.includes(run.kinds[run.kind[list[k]]])) queue.push(list[k]); else found.push(list[k]);
-      }
+/** The nearest events in a direction that are shown: polls and the like are stepped over. */
+function neighbours(event, which) {
+  const { first, list } = run[which], seen = new Set([event]), queue = [event], found = [];
+  while (queue.length && found.length < 8) {
+    const i = queue.shift();
+    for (let k = first[i]; k < first[i + 1]; k++) {
+      if (seen.has(list[k])) continue;
+      seen.add(list[k]);
+      if (quiet.includes(run.kinds[run.kind[list[k]]])) queue.push(list[k]); else found.push(list[k]);
     }
-    return found.sort((a, b) => a - b);
   }
+  return found.sort((a, b) => a - b);
+}
 
-  function describe() {
-    const side = $("side"), i = timeline.selected;
-    if (i < 0) {
-      side.replaceChildren(element("h2", "Nothing selected"), element("p", "Click an event, or press f for the failure and then the arrow keys. ? shows the legend."));
-      return;
+function describe() {
+  const side = $("side"), i = timeline.selected;
+  if (i < 0) {
+    side.replaceChildren(element("h2", "Nothing selected"), element("p", "Click an event, or press f for the failure and then the arrow keys. ? shows the legend."));
+    return;
+  }
+  const list = (title, events) => {
+    if (!events.length) return [];
+    const ol = element("ol");
+    ol.append(...events.map((event) => item(event, run.nodes[run.node[event]])));
+    return [element("h2", title), ol];
+  };
+  // Its place in the trace.
+  const around = [], place = lowerBound(timeline.matches.length, (k) => timeline.matches[k], i);
+  for (let k = Math.max(0, place - 4); k < Math.min(timeline.matches.length, place + 5); k++) around.push(timeline.matches[k]);
+  const [, trace] = list("Trace", around);
+  trace?.childNodes.forEach((li, k) => li.classList.toggle("selected", around[k] === i));
+  side.replaceChildren(
+    element("h2", `${run.nodes[run.node[i]] ?? "the run"} at ${stamp(run.at[i])}s`),
+    element("p", `${run.kinds[run.kind[i]]} ${textOf(run, i)}`, { className: "line mono" }),
+    ...list("Caused by", neighbours(i, "causes")), ...list("Led to", neighbours(i, "effects")),
+    ...(trace ? [element("h2", "In the trace"), trace] : []),
+    element("h2", "Last observed of each node"), states(i),
+  );
+}
+
+/** The last observed state of each node at an event. */
+function states(event) {
+  const ol = element("ol", undefined, { className: "state-list" }), at = run.at[event];
+  const within = (spans) => spans.find((span) => span.from <= at && (at < span.to || span.to === run.end));
+  run.nodes.forEach((name, node) => {
+    const last = [...reported[node].values()].map((of) => of[lowerBound(of.length, (k) => of[k], event + 1) - 1]).filter((i) => i !== undefined);
+    last.sort((a, b) => b - a);
+    const down = within(timeline.down[node]), role = within(timeline.roles[node]), op = within(timeline.ops[node]);
+    const li = element("li", undefined, { className: down ? "is-down" : "" });
+    li.append(element("b", name), ` ${down ? down.text : role ? role.text : "up"}`, within(timeline.paused[node]) ? ", paused" : "");
+    ol.append(li);
+    if (down) return;
+    if (op && op.event >= 0) { const of = item(op.event); of.replaceChildren(element("span", op.text, { className: "mono" })); of.style.paddingLeft = "14px"; ol.append(of); }
+    for (const i of last.filter((i) => !run.strings[run.text[i]].startsWith("sim.")).slice(0, 3)) {
+      const of = item(i);
+      of.firstChild.textContent = textOf(run, i);
+      of.style.paddingLeft = "14px";
+      ol.append(of);
     }
-    const list = (title, events) => {
-      if (!events.length) return [];
-      const ol = element("ol");
-      ol.append(...events.map((event) => item(event, run.nodes[run.node[event]])));
-      return [element("h2", title), ol];
-    };
-    // Its place in the trace.
-    const around = [], place = lowerBound(timeline.matches.length, (k) => timeline.matches[k], i);
-    for (let k = Math.max(0, place - 4); k < Math.min(timeline.matches.length, place + 5); k++) around.push(timeline.matches[k]);
-    const [, trace] = list("Trace", around);
-    trace?.childNodes.forEach((li, k) => li.classList.toggle("selected", around[k] === i));
-    side.replaceChildren(
-      element("h2", `${run.nodes[run.node[i]] ?? "the run"} at ${stamp(run.at[i])}s`),
-      element("p", `${run.kinds[run.kind[i]]} ${textOf(run, i)}`, { className: "line mono" }),
-      ...list("Caused by", neighbours(i, "causes")), ...list("Led to", neighbours(i, "effects")),
-      ...(trace ? [element("h2", "In the trace"), trace] : []),
-      element("h2", "Last observed of each node"), states(i),
-    );
-  }
+  });
+  return ol;
+}
 
-  /** What each node had last said of itself when an event happened. */
-  function states(event) {
-    const ol = element("ol", undefined, { className: "state-list" }), at = run.at[event];
-    const within = (spans) => spans.find((span) => span.from <= at && (at < span.to || span.to === run.end));
-    run.nodes.forEach((name, node) => {
-      const last = [...reported[node].values()].map((of) => of[lowerBound(of.length, (k) => of[k], event + 1) - 1]).filter((i) => i !== undefined);
-      last.sort((a, b) => b - a);
-      const down = within(timeline.down[node]), role = within(timeline.roles[node]), op = within(timeline.ops[node]);
-      const li = element("li", undefined, { className: down ? "is-down" : "" });
-      li.append(element("b", name), ` ${down ? down.text : role ? role.text : "up"}`, within(timeline.paused[node]) ? ", paused" : "");
-      ol.append(li);
-      if (down) return;
-      if (op && op.event >= 0) { const of = item(op.event); of.replaceChildren(element("span", op.text, { className: "mono" })); of.style.paddingLeft = "14px"; ol.append(of); }
-      for (const i of last.filter((i) => !run.strings[run.text[i]].startsWith("sim.")).slice(0, 3)) {
-        const of = item(i);
-        of.firstChild.textContent = textOf(run, i);
-        of.style.paddingLeft = "14px";
-        ol.append(of);
-      }
-    });
-    return ol;
-  }
+// ---- the address: what is shown can be sent to somebody else -------------------------------------------------------
+function remember() {
+  const parts = { t: `${Math.round(timeline.begin)}-${Math.round(timeline.end)}`, e: timeline.selected >= 0 ? timeline.selected : null,
+    q: $("search").value || null, cone: direction };
+  const text = Object.entries(parts).filter(([, value]) => value !== null).map(([key, value]) => `${key}=${encodeURIComponent(value)}`).join("&");
+  if (location.hash.slice(1) !== text) history.replaceState(null, "", `#${text}`);
+}
 
-  // ---- the address: what is shown can be sent to somebody else -------------------------------------------------------
-  function remember() {
-    const parts = { t: `${Math.round(timeline.begin)}-${Math.round(timeline.end)}`, e: timeline.selected >= 0 ? timeline.selected : null,
-      q: $("search").value || null, cone: direction };
-    const text = Object.entries(parts).filter(([, value]) => value !== null).map(([key, value]) => `${key}=${encodeURIComponent(value)}`).join("&");
-    if (location.hash.slice(1) !== text) history.replaceState(null, "", `#${text}`);
-  }
+function recall() {
+  const parts = new URLSearchParams(location.hash.slice(1)), event = Number(parts.get("e") ?? -1);
+  const times = /^(-?\d+)-(\d+)$/.exec(parts.get("t") ?? "");
+  $("search").value = parts.get("q") ?? "";
+  direction = ["causes", "effects"].find((known) => known === parts.get("cone")) ?? null;
+  if (event >= 0 && event < run.count) timeline.selected = event;
+  refilter();
+  if (times) timeline.show(Number(times[1]), Number(times[2]));
+  describe();
+  return times !== null;
+}
 
-  function recall() {
-    const parts = new URLSearchParams(location.hash.slice(1)), event = Number(parts.get("e") ?? -1);
-    const times = /^(-?\d+)-(\d+)$/.exec(parts.get("t") ?? "");
-    $("search").value = parts.get("q") ?? "";
-    direction = ["causes", "effects"].find((known) => known === parts.get("cone")) ?? null;
-    if (event >= 0 && event < run.count) timeline.selected = event;
-    refilter();
-    if (times) timeline.show(Number(times[1]), Number(times[2]));
-    describe();
-    return times !== null;
-  }
-
-  // ---- wiring ----------------------------------------------------------------------------------------------------
+// ---- wiring ----------------------------------------------------------------------------------------------------
+function wireControls() {
   for (const kind of ["event", "send", "recv", "drop", "op", "disk", "log"].filter((kind) => run.kind.includes(run.kinds.indexOf(kind)))) {
     const button = element("button", kind);
     button.setAttribute("aria-pressed", "true");
@@ -204,7 +206,9 @@ async function start() {
     const event = of.dataset.at ? lowerBound(run.count - 1, (i) => run.at[i], Number(of.dataset.at)) : Number(of.dataset.event);
     if (of.closest("#side")) select(event); else goTo(event);
   });
+}
 
+function wireKeys() {
   const keys = {
     ArrowLeft: (key) => step(-1, key.shiftKey), ArrowRight: (key) => step(1, key.shiftKey), f: toFailure,
     c: () => toggleCone("causes"), e: () => toggleCone("effects"), "/": () => $("search").focus(), "+": () => zoom(0.5), "=": () => zoom(0.5),
@@ -220,7 +224,9 @@ async function start() {
     }
     if (keys[key.key]) { key.preventDefault(); keys[key.key](key); }
   });
+}
 
+function wireCanvas() {
   const canvas = $("lanes");
   let drag = null;
   canvas.onpointerdown = (at) => { drag = { x: at.offsetX, from: timeline.from, to: timeline.to, moved: false }; canvas.setPointerCapture(at.pointerId); };
@@ -252,7 +258,17 @@ async function start() {
   $("overview").onpointerdown = $("overview").onpointermove = move;
   new ResizeObserver(redraw).observe($("scroll"));
   matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => { timeline.recolour(); redraw(); });
+}
 
+async function start() {
+  const bytes = Uint8Array.from(atob(document.getElementById("run").textContent), (letter) => letter.charCodeAt(0));
+  const stream = new Blob([bytes]).stream().pipeThrough(new DecompressionStream("gzip"));
+  run = unpack(await new Response(stream).json());
+  timeline = new Timeline(run, $("lanes"), $("overview"));
+  reported = indexEvents();
+  wireControls();
+  wireKeys();
+  wireCanvas();
   if (!recall()) {
     if (run.failure) toFailure(); else $("all").click();
   }
