@@ -280,10 +280,10 @@ impl Run<'_> {
                 world: world.clone(),
             };
             let mut plan = self.plan.clone().with_defaults(instance.as_ref());
-            // The least guards what a scenario draws, and would only fail where a fault is taken out. What was short of it
-            // in this run still is in that. The most is a promise of the system.
+            // A minimum stays only if this run failed by it: otherwise it would fail the file once a fault is removed
+            // or the bug is fixed. A maximum is a promise of the system.
             plan.expect.run.retain(|name, bounds| {
-                if dose.get(name).is_some_and(|count| *count >= bounds.least) {
+                if !complete || dose.get(name).is_some_and(|count| *count >= bounds.least) {
                     bounds.least = 0;
                 }
                 *bounds != Bounds::default()

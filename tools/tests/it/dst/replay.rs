@@ -220,3 +220,16 @@ fn what_is_not_linearizable_is_there_as_data() {
     let ended = dst("replay tests/scenarios/calm.toml 7 --force").expect(Exit::BadInput);
     assert!(ended.err.contains("--freeze"), "{}", ended.err);
 }
+
+#[test]
+fn a_frozen_failure_passes_once_its_cause_is_gone() {
+    let folder = tempfile::tempdir().unwrap();
+    let [scenario, file] = ["a.toml", "b.toml"].map(|name| folder.path().join(name).display().to_string());
+    // A run that fails is not judged by its counts, which may be low only because it ends early.
+    let text = fs::read_to_string("tests/scenarios/crash.toml").unwrap();
+    fs::write(&scenario, text + "[expect.run]\ncrash = 2\n").unwrap();
+    dst(&format!("replay {scenario} {} --freeze {file}", failing())).expect(Exit::BugFound);
+    let text = fs::read_to_string(&file).unwrap();
+    fs::write(&file, text.split_once("\n[[fault]]").unwrap().0).unwrap();
+    dst(&format!("replay {file}")).expect(Exit::Passed);
+}
