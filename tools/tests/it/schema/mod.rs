@@ -80,7 +80,10 @@ fn an_editor_finds_documentation_and_defaults() {
     };
     assert!(servers.iter().any(has), "{servers:?}");
     let fault = &SCHEMA["definitions"]["FaultRule"]["properties"]["delay"];
-    assert!(fault["description"].as_str().unwrap().starts_with("This much later"), "{fault}");
+    assert!(
+        fault["description"].as_str().unwrap().starts_with("The delay between the trigger and the fault."),
+        "{fault}"
+    );
 }
 
 /// Numbers have the bounds that editors show, whatever the system: a scenario with the number below or above them is an error at its place.
