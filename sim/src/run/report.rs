@@ -169,10 +169,12 @@ impl Judged<'_> {
             world: format!("{world:032x}"),
         };
         let mut plan = run.plan.clone().with_defaults(instance.as_ref());
-        // A minimum guards the draws of a scenario, and would fail as soon as a user removes a fault. So a minimum stays only if this
-        // run missed it. A maximum is a promise of the system, and always stays.
+        // A minimum stays only if this run failed by it: otherwise it would fail the file once a fault is removed or the bug is fixed.
+        // A maximum is a promise of the system, and always stays.
         plan.expect.run.retain(|name, bounds| {
-            if dose.get(name).is_some_and(|count| *count >= bounds.least) {
+            let is_unmet =
+                self.failures.iter().chain(&self.declared).any(|failure| failure.signature == format!("dose:{name}"));
+            if !is_unmet || dose.get(name).is_some_and(|count| *count >= bounds.least) {
                 bounds.least = 0;
             }
             *bounds != Bounds::default()
