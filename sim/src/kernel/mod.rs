@@ -27,10 +27,10 @@ mod tests;
 mod timers;
 mod waker;
 
+pub(crate) use queue::TimerId;
 pub use schedule::{CpuModel, LIVELOCK_POLLS, Policy};
 pub(crate) use step::{Step, Stop};
 pub(crate) use tasks::{BoxFuture, Current, Remains, TaskId};
-pub(crate) use timers::TimerId;
 pub(crate) use waker::Wakers;
 
 use crate::base::NodeId;

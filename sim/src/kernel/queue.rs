@@ -7,9 +7,12 @@
 use dary_heap::QuaternaryHeap;
 
 use super::tasks::TaskId;
-use super::timers::TimerId;
+use super::waker::Waiter;
 use crate::base::NodeId;
 use crate::base::slab::Id;
+
+/// A pending timer.
+pub(crate) type TimerId = Id<Waiter>;
 
 /// An event at a known time. Each variant holds one word, so an event fits into two registers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -244,7 +247,6 @@ mod tests {
 
     use super::*;
     use crate::base::slab::Slab;
-    use crate::kernel::waker::Waiter;
 
     proptest! {
         /// Compares the queue with an ordered map, with more entries than the list holds and with fewer.

@@ -4,13 +4,9 @@ use std::task::Waker;
 
 use super::Kernel;
 use super::clock::{Clock, NEVER};
-use super::queue::Event;
+use super::queue::{Event, TimerId};
 use super::waker::Waiter;
 use crate::base::NodeId;
-use crate::base::slab::Id;
-
-/// A pending timer.
-pub(crate) type TimerId = Id<Waiter>;
 
 impl Kernel {
     /// Moves true time forward to `at`.

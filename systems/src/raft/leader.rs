@@ -293,7 +293,11 @@ impl Core {
         let behind = |of: &Progress| {
             of.next_index <= last || matches!(of.state, ReplicationState::Snapshot { awaiting_reply: false, .. })
         };
-        let members: Vec<(Id, bool)> = leader.progress.iter().map(|(&id, of)| (id, behind(of))).collect();
+        let committed = self.log.commit_index();
+        let lacks_commit =
+            |of: &Progress| of.state == ReplicationState::Replicate && of.is_idle() && of.sent_commit < committed;
+        let waiting = leader.progress.iter().filter(|(_, of)| behind(of) || lacks_commit(of));
+        let members: Vec<(Id, bool)> = waiting.map(|(&id, of)| (id, behind(of))).collect();
         for (to, behind) in members {
             let mut sent = false;
             // What is not sent now goes out with the next heartbeat.
@@ -305,9 +309,6 @@ impl Core {
             }
             // Without this message an idle follower would learn the commit index only from the next heartbeat.
             let Role::Leader(leader) = &self.role else { return };
-            let committed = self.log.commit_index();
-            let lacks_commit =
-                |of: &Progress| of.state == ReplicationState::Replicate && of.is_idle() && of.sent_commit < committed;
             if !sent && leader.progress.get(&to).is_some_and(lacks_commit) && !buggify!("raft.late-commit-index") {
                 self.send_heartbeat(to);
             }

@@ -8,6 +8,7 @@ use sim::event::{Crashed, On};
 use sim::system::Selector;
 
 use super::super::events::{Appended, BecameLeader, Committed, Installed, Restored};
+use super::memberships::truncate;
 
 /// Election Safety: at most one leader can be elected in a given term (section 5.2).
 #[derive(Default)]
@@ -42,7 +43,7 @@ impl Invariant for LeaderCompleteness {
     fn subscribe(on: &mut On<Self>) {
         on.fold::<Appended>(|this, moment, event| {
             let log = &mut this.logs.entry(moment.node).or_default().0;
-            log.split_off(&event.index);
+            truncate(log, event.index);
             log.insert(event.index, event.term);
         });
         on.fold::<Restored>(|this, moment, event| {
@@ -52,7 +53,7 @@ impl Invariant for LeaderCompleteness {
         on.fold::<Installed>(|this, moment, event| {
             let (log, snapshot) = this.logs.entry(moment.node).or_default();
             if log.get(&event.index) != Some(&event.term) {
-                log.split_off(&event.index);
+                truncate(log, event.index);
             }
             *snapshot = event.index.max(*snapshot);
         });
@@ -61,7 +62,7 @@ impl Invariant for LeaderCompleteness {
             let from = this.committed.keys().next_back().map_or(1, |last| last + 1);
             if from <= event.index {
                 let news = log.range(from..=event.index).map(|(&index, &term)| (index, (term, event.term)));
-                this.committed.extend(news.collect::<Vec<_>>());
+                this.committed.extend(news);
             }
         });
         on.event::<BecameLeader>(|this, moment, event| {

@@ -33,6 +33,13 @@ impl Voters {
     }
 }
 
+/// Removes the entries from `index` on. Mostly there are none, and `split_off` would allocate all the same.
+pub fn truncate<T>(log: &mut BTreeMap<u64, T>, index: u64) {
+    while let Some(last) = log.last_entry().filter(|last| *last.key() >= index) {
+        last.remove();
+    }
+}
+
 /// The memberships in each server's log, by index.
 #[derive(Default)]
 pub struct Memberships(BTreeMap<NodeId, BTreeMap<u64, Voters>>);
@@ -41,7 +48,7 @@ impl Memberships {
     /// Records that an entry was appended at `index`: earlier entries from `index` on are gone.
     pub fn appended(&mut self, node: NodeId, index: u64) {
         if let Some(log) = self.0.get_mut(&node) {
-            log.split_off(&index);
+            truncate(log, index);
         }
     }
 
