@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::Time;
+use super::problem::Problem;
 use super::seed::{Draw, Probability};
 
 /// How long something takes: a datagram on a link, an operation on a disk.
@@ -67,14 +68,15 @@ impl Latency {
     }
 
     /// Why the parameters are invalid, if they are.
-    pub(crate) fn problem(&self) -> Option<String> {
+    pub(crate) fn problem(&self, key: &'static str) -> Option<Problem> {
+        let problem = |title, expected| Some(Problem { key, title, expected });
         match *self {
-            Latency::Uniform(low, high) if low > high => Some(format!("uniform: {low} is above {high}")),
+            Latency::Uniform(low, high) if low > high => problem(format!("uniform: {low} is above {high}"), ""),
             Latency::LogNormal { median, p99 } if median > p99 => {
-                Some(format!("log_normal: the median {median} is above the p99 {p99}"))
+                problem(format!("log_normal: the median {median} is above the p99 {p99}"), "")
             }
             Latency::Bimodal { slow_chance, .. } if !(0.0..=1.0).contains(&slow_chance) => {
-                Some(format!("bimodal: slow_chance is {slow_chance}, expected 0 to 1"))
+                problem(format!("bimodal: slow_chance is {slow_chance}"), "expected 0 to 1")
             }
             _ => None,
         }

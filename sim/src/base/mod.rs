@@ -6,6 +6,7 @@
 //! | `latency` | how long a link or a disk takes |
 //! | `ids` | nodes, groups and addresses |
 //! | `nodes` | the name, role and group of a node |
+//! | `problem` | an invalid setting |
 //! | `phase` | the parts of a run |
 //! | `schema` | JSON schemas of `units`, for editors |
 //! | `document` | a parsed TOML file, and its deserializer |
@@ -30,6 +31,7 @@ mod ids;
 mod latency;
 mod nodes;
 mod phase;
+mod problem;
 mod schema;
 pub mod seed;
 pub(crate) mod slab;
@@ -45,4 +47,5 @@ pub use latency::Latency;
 pub use nodes::{NodeSpec, ZONES};
 pub(crate) use nodes::{OPERATOR, of_role};
 pub use phase::Phase;
+pub(crate) use problem::Problem;
 pub use units::{Capacity, Iops, Offset, Rate, Size, Stamp, Time};

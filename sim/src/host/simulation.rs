@@ -161,10 +161,10 @@ impl Builder {
     /// The first part of the configuration that is not possible.
     pub fn build(self) -> Result<Simulation, ConfigError> {
         if let Some(problem) = self.0.network.problem() {
-            return Err(ConfigError::Network(problem));
+            return Err(ConfigError::Network(problem.to_string()));
         }
         if let Some(problem) = self.0.disks.problem() {
-            return Err(ConfigError::Disks(format!("{}, {}", problem.title, problem.expected)));
+            return Err(ConfigError::Disks(problem.to_string()));
         }
         let is_unknown =
             |bug: &&String| !PROBES.iter().any(|probe| probe.kind == ProbeKind::Planted && probe.name == **bug);

@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::dice::Rules;
-use crate::base::{Capacity, Iops, Latency, Rate, Time};
+use crate::base::{Capacity, Iops, Latency, Problem, Rate, Time};
 
 /// The properties of a disk: the table `[disk]`. To be written with `..DiskConfig::default()`, since properties will be added.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -94,44 +94,26 @@ impl Default for DiskConfig {
     }
 }
 
-/// An invalid setting.
-pub(crate) struct Problem {
-    pub key: &'static str,
-    /// The value found.
-    pub title: String,
-    /// The expected values.
-    pub expected: &'static str,
-}
-
 impl DiskConfig {
     /// The first invalid setting.
     pub(crate) fn problem(&self) -> Option<Problem> {
-        for (key, value) in [
+        let probabilities = [
             ("read_error", self.read_error),
             ("write_error", self.write_error),
             ("sync_error", self.sync_error),
             ("corrupt_read", self.corrupt_read),
             ("misdirect", self.misdirect),
-        ] {
-            if !(0.0..=1.0).contains(&value) {
-                let expected = "expected a probability from 0 to 1";
-                return Some(Problem { key, title: format!("{key} is {value}"), expected });
-            }
+        ];
+        if let Some(problem) = Problem::of_probabilities(&probabilities) {
+            return Some(problem);
         }
         if ![1, 8, 512, 4096].contains(&self.atomic) {
             let title = format!("atomic is {}", self.atomic);
             return Some(Problem { key: "atomic", title, expected: "expected 1, 8, 512 or 4096" });
         }
-        for (key, latency) in [("read", self.read), ("write", self.write), ("sync", self.sync)] {
-            if let Some(problem) = latency.problem() {
-                let (title, expected) = match problem.strip_suffix(", expected 0 to 1") {
-                    Some(title) => (title.to_owned(), "expected 0 to 1"),
-                    None => (problem, ""),
-                };
-                return Some(Problem { key, title, expected });
-            }
-        }
-        None
+        [("read", self.read), ("write", self.write), ("sync", self.sync)]
+            .iter()
+            .find_map(|(key, latency)| latency.problem(key))
     }
 
     /// This configuration with `patch` on top.

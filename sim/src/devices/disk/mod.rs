@@ -32,7 +32,6 @@ use std::rc::Rc;
 use std::task::Waker;
 
 pub(crate) use changes::Entry;
-pub(crate) use config::Problem;
 pub use config::{DiskConfig, DiskPatch, FailedSync, Lengths};
 pub(crate) use crash::Counts;
 pub(crate) use device::{Operation, Synced, Timing, Waiting};

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::MessageId;
 use crate::base::seed::{Draw, Key, Probability};
-use crate::base::{Latency, Rate, Size, Time};
+use crate::base::{Latency, Problem, Rate, Size, Time};
 
 /// The properties of a link: the table `[network]`. To be written with `..LinkConfig::default()`, since properties will be added.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -54,15 +54,10 @@ impl Default for LinkConfig {
 
 impl LinkConfig {
     /// The first invalid setting.
-    pub(crate) fn problem(&self) -> Option<String> {
-        for (name, value) in
-            [("loss", self.loss), ("duplicate", self.duplicate), ("reorder", self.reorder), ("corrupt", self.corrupt)]
-        {
-            if !(0.0..=1.0).contains(&value) {
-                return Some(format!("{name} is {value}, expected a probability from 0 to 1"));
-            }
-        }
-        self.latency.problem()
+    pub(crate) fn problem(&self) -> Option<Problem> {
+        let probabilities =
+            [("loss", self.loss), ("duplicate", self.duplicate), ("reorder", self.reorder), ("corrupt", self.corrupt)];
+        Problem::of_probabilities(&probabilities).or_else(|| self.latency.problem("latency"))
     }
 
     /// This configuration with `patch` on top.

@@ -96,10 +96,7 @@ impl Rules<'_> {
         match fault {
             Fault::Link { set, .. } => {
                 if let Some(problem) = LinkConfig::default().patched(set).problem() {
-                    let word = problem.split(' ').next().unwrap_or_default();
-                    let span = self.places.find(within, |item| item == Item::Key(word)).unwrap_or_else(|| key("set"));
-                    let (title, label) = problem.split_once(", ").unwrap_or((&problem, ""));
-                    self.report(title, span, label, "");
+                    self.report(problem.title, key(problem.key), problem.expected, "");
                 }
             }
             Fault::Disk { set, .. } => {

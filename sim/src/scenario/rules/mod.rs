@@ -13,9 +13,9 @@ use super::locate::{Item, Places, key_at, value_at};
 use super::plan::{Every, FaultRule, Plan, When};
 use super::recovery::Suppressed;
 use super::target::{Target, Targets};
+use crate::base::Problem;
 use crate::base::Time;
 use crate::base::document::{Table, Value};
-use crate::devices::disk::Problem;
 
 /// All errors of a plan, without follow-up errors. `tree` is the source of the plan, so list entries have the same
 /// indexes.
@@ -140,22 +140,12 @@ impl Rules<'_> {
     }
 
     fn properties(&mut self) {
-        if let Some(problem) = self.plan.network.get_ref().problem() {
-            self.property(&problem, &["network"], "latency");
+        for (table, problem) in [("network", self.plan.network.get_ref().problem()), ("disk", self.plan.disk.problem())]
+        {
+            if let Some(Problem { key, title, expected }) = problem {
+                self.report(title, self.span(&[table, key]), expected, "");
+            }
         }
-        if let Some(Problem { key, title, expected }) = self.plan.disk.problem() {
-            self.report(title, self.span(&["disk", key]), expected, "");
-        }
-    }
-
-    /// The message of an invalid link begins with the wrong key, unless the latency is wrong.
-    fn property(&mut self, problem: &str, table: &[&str], latency: &str) {
-        let first = problem.split(' ').next().unwrap_or_default();
-        let exact = [table, &[first]].concat();
-        let key = if value_at(self.tree, &exact).is_some() { first } else { latency };
-        let span = self.span(&[table, &[key]].concat());
-        let (title, label) = problem.split_once(", ").unwrap_or((problem, ""));
-        self.report(title, span, label, "");
     }
 
     fn workloads(&mut self) {
