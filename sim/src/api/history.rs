@@ -85,7 +85,7 @@ fn end(index: Option<usize>, how: Ended, hash: u64, ret: Option<Rc<dyn Value>>) 
     });
 }
 
-/// Reads the history so far. The world is borrowed meanwhile.
-pub(crate) fn peek<R>(f: impl FnOnce(&History) -> R) -> R {
-    world::with(|world| f(&world.history))
+/// Reads the history so far, which is empty outside of a run. The world is borrowed meanwhile.
+pub(crate) fn peek<R>(mut f: impl FnMut(&History) -> R) -> R {
+    world::try_with(|world| f(&world.history)).unwrap_or_else(|| f(&History::default()))
 }
