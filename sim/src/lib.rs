@@ -16,6 +16,7 @@
 //! | [`history`], [`check`], [`models`] | the history of client operations, and the checks of history and events |
 //! | [`metric`] | consistency latency, recovery time, load balance |
 //! | [`scenario`], [`fault`] | scenario files, and faults as data |
+//! | [`Mutation`] | ways to weaken the world, which test the checks |
 //! | [`trace`] | the digest, and the recorder of a run |
 //! | [`Time`], [`Rate`], [`NodeId`], [`Phase`] .. | the vocabulary shared by all modules |
 //! | [`seed`] | independent random streams from one seed |

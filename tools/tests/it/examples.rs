@@ -253,7 +253,7 @@ fn cheaper(mut args: Vec<String>) -> Vec<String> {
                 args.push(SCENARIO.to_owned());
             }
         }
-        cli::Command::Mutate(_) => args.extend(["--seeds", "1"].map(str::to_owned)),
+        cli::Command::Mutate(mutate) if mutate.seeds > 2 => args.extend(["--seeds", "1"].map(str::to_owned)),
         cli::Command::Bugs(bugs) => {
             args.extend(["--seeds", "1"].map(str::to_owned));
             args.extend(bugs.names.is_empty().then(|| BUG.to_owned()));

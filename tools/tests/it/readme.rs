@@ -1,4 +1,4 @@
-//! The output that the README shows for `explain`, `shrink` and the debugger is real. A line `...` stands for omitted lines.
+//! The output that the README shows for `explain`, `shrink`, `mutate`, `bugs` and the debugger is real. A line `...` stands for omitted lines.
 
 use std::fs;
 use std::process::Command;
@@ -37,6 +37,13 @@ fn the_way_from_sweep_to_cause() {
 #[test]
 fn the_shrunk_scenario() {
     assert_real("$ cat small.toml", str::to_owned);
+}
+
+#[test]
+fn the_tables_of_mutations_and_bugs() {
+    assert_real("dst mutate", str::to_owned);
+    // The sixth column is CPU time.
+    assert_real("dst bugs", |line| line.split_whitespace().take(5).collect());
 }
 
 #[test]
