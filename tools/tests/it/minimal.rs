@@ -1,6 +1,6 @@
 //! `dst shrink` over the planted bugs: each result reproduces its failure and is 1-minimal.
 //!
-//! The table over all bugs takes a quarter of an hour of CPU time:
+//! The table over all bugs takes many minutes:
 //!
 //! ```text
 //! cargo test --release -p tools --test it minimal::table -- --ignored --nocapture
@@ -19,7 +19,10 @@ use toml::{Table, Value};
 
 use crate::examples::root;
 
-/// A planted bug, with the swarm and the seed that find it.
+/// A bug that its swarm does not find within this many seeds is shrunk from its own scenario.
+const SWARM_SEEDS: u64 = 3_000;
+
+/// A planted bug, with the scenario and the recorded seed that find it.
 struct Bug {
     name: String,
     scenario: String,
@@ -29,12 +32,15 @@ struct Bug {
 fn bugs() -> Vec<Bug> {
     let text = fs::read_to_string(root().join("seeds/found.lock")).unwrap();
     let found: BTreeMap<String, BTreeMap<String, u64>> = toml::from_str(&text).unwrap();
-    let swarms = found.into_iter().filter(|(scenario, _)| scenario.ends_with("swarm.toml"));
-    swarms
-        .flat_map(|(scenario, bugs)| {
-            bugs.into_iter().map(move |(name, seed)| Bug { name, scenario: scenario.clone(), seed })
-        })
-        .collect()
+    let mut bugs = Vec::new();
+    for (swarm, seeds) in found.iter().filter(|(scenario, _)| scenario.ends_with("swarm.toml")) {
+        for (name, seed) in seeds {
+            let own = found.iter().filter_map(|(scenario, seeds)| Some((seeds.get(name)?, scenario))).min();
+            let (seed, scenario) = own.filter(|_| *seed >= SWARM_SEEDS).unwrap_or((seed, swarm));
+            bugs.push(Bug { name: name.clone(), scenario: scenario.clone(), seed: *seed });
+        }
+    }
+    bugs
 }
 
 fn shrink(bug: &Bug, jobs: &str) -> Result<Json, String> {
