@@ -7,7 +7,6 @@
 //! | [`schema`] | the schema of scenarios, over all that there are |
 //! | [`examples`] | the commands that help, READMEs and docs show |
 //! | [`readme`] | the output that the README shows |
-//! | [`minimal`] | `dst shrink` over the planted bugs of this repository |
 //! | [`browser`] | a headless Chromium, for pages |
 //! | [`workers`] | sweeps in processes, over a system that misbehaves |
 
@@ -19,7 +18,6 @@ mod compare;
 mod corpus;
 mod dst;
 mod examples;
-mod minimal;
 mod new;
 mod readme;
 mod schema;
