@@ -1,6 +1,6 @@
 //! The client library: finds the group of a key, has one session for each shard, and tries again until the deadline.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::rc::Rc;
 use std::time::Duration;
@@ -24,6 +24,8 @@ pub struct Clerk {
     controller: rsm::Client<Controller>,
     /// The latest configuration that it knows.
     config: Config,
+    /// The shards whose owner refused a request or was silent. The next attempt on such a shard asks the controller first.
+    in_doubt: BTreeSet<ShardId>,
     groups: BTreeMap<Gid, rsm::Client<Group>>,
     sessions: BTreeMap<ShardId, Session>,
 }
@@ -47,7 +49,14 @@ impl Clerk {
     pub fn new(params: Rc<Params>) -> Clerk {
         let controller = groups::controller_client(&params);
         let config = Config::none(params.shards);
-        Clerk { params, controller, config, groups: BTreeMap::new(), sessions: BTreeMap::new() }
+        Clerk {
+            params,
+            controller,
+            config,
+            in_doubt: BTreeSet::new(),
+            groups: BTreeMap::new(),
+            sessions: BTreeMap::new(),
+        }
     }
 
     /// Performs an operation. A read `anywhere` is asked of any server of the group.
@@ -70,17 +79,16 @@ impl Clerk {
         let anywhere = anywhere || buggify!("shardkv.query-anywhere");
         let query = Query::Get(key.to_owned());
         let found = retry(deadline, PAUSE, async || {
-            let until = self.until(deadline);
-            let Some(group) = self.owner(shard, deadline).await else { return ControlFlow::Continue(()) };
+            let Some((group, until)) = self.owner(shard, deadline).await else { return ControlFlow::Continue(()) };
             let answer = match anywhere {
                 true => group.query_anywhere(query.clone(), until).await,
                 false => group.query(query.clone(), until).await,
             };
             match answer {
                 Ok(Answer::Value(value)) => return ControlFlow::Break(value),
-                Ok(Answer::NotServed(not_served)) => self.not_served(not_served),
+                Ok(Answer::NotServed(not_served)) => self.not_served(shard, not_served),
                 Ok(other) => always!(false, "shardkv.answer-fits", "{other:?} is no value"),
-                Err(_) => self.look_again(),
+                Err(_) => self.look_again(shard),
             }
             ControlFlow::Continue(())
         });
@@ -94,13 +102,12 @@ impl Clerk {
         let mut request = group::Command::Execute { session, number, command: command.clone() };
         // From now on some duplicate of a message may have it executed, whatever the servers answer to another one.
         let result = retry(deadline, PAUSE, async || {
-            let until = self.until(deadline);
-            let Some(group) = self.owner(shard, deadline).await else { return ControlFlow::Continue(()) };
+            let Some((group, until)) = self.owner(shard, deadline).await else { return ControlFlow::Continue(()) };
             match group.command(request.clone(), until).await {
                 Ok(Reply::Executed(reply)) => return ControlFlow::Break(Some(reply)),
                 Ok(Reply::Ended) => return ControlFlow::Break(None),
                 Ok(Reply::NotServed(not_served)) => {
-                    self.not_served(not_served);
+                    self.not_served(shard, not_served);
                     if planted!("shardkv.new-session-elsewhere") {
                         self.sessions.remove(&shard);
                         let next = self.next_number(shard, deadline).await;
@@ -110,7 +117,7 @@ impl Clerk {
                     }
                 }
                 Ok(other) => always!(false, "shardkv.reply-fits", "{other:?} is no reply to a command"),
-                Err(_) => self.look_again(),
+                Err(_) => self.look_again(shard),
             }
             ControlFlow::Continue(())
         });
@@ -146,22 +153,22 @@ impl Clerk {
 
     async fn open(&mut self, shard: ShardId, deadline: Instant) -> Option<SessionId> {
         let opened = retry(deadline, PAUSE, async || {
-            let until = self.until(deadline);
-            let Some(group) = self.owner(shard, deadline).await else { return ControlFlow::Continue(()) };
+            let Some((group, until)) = self.owner(shard, deadline).await else { return ControlFlow::Continue(()) };
             match group.command(group::Command::Open(shard), until).await {
                 Ok(Reply::Opened(id)) => return ControlFlow::Break(id),
-                Ok(Reply::NotServed(not_served)) => self.not_served(not_served),
+                Ok(Reply::NotServed(not_served)) => self.not_served(shard, not_served),
                 Ok(other) => always!(false, "shardkv.reply-fits", "{other:?} is no session"),
-                Err(_) => self.look_again(),
+                Err(_) => self.look_again(shard),
             }
             ControlFlow::Continue(())
         });
         opened.await
     }
 
-    /// The group that owns the shard, as far as this client knows. Asks the controller if it knows no owner.
-    async fn owner(&mut self, shard: ShardId, deadline: Instant) -> Option<&mut rsm::Client<Group>> {
-        if self.config.owner(shard).is_none() {
+    /// The group that owns the shard, as far as this client knows, and the deadline for this group. Asks the controller if the owner is
+    /// unknown or in doubt.
+    async fn owner(&mut self, shard: ShardId, deadline: Instant) -> Option<(&mut rsm::Client<Group>, Instant)> {
+        if self.in_doubt.remove(&shard) || self.config.owner(shard).is_none() {
             let until = self.until(deadline);
             if let Ok(controller::Answer::Config(Some(config))) =
                 self.controller.query(controller::Query::Latest, until).await
@@ -173,20 +180,22 @@ impl Clerk {
         if !self.groups.contains_key(&gid) {
             self.groups.insert(gid, groups::group_client(&self.params, gid)?);
         }
-        self.groups.get_mut(&gid)
+        // Counted from now: a silent controller must not use up the time of the group.
+        let until = self.until(deadline);
+        Some((self.groups.get_mut(&gid)?, until))
     }
 
     /// The group does not serve the shard. If the configuration may be old, the next attempt asks for the latest.
-    fn not_served(&mut self, why: NotServed) {
+    fn not_served(&mut self, shard: ShardId, why: NotServed) {
         match why {
-            NotServed::WrongGroup(_) => self.look_again(),
+            NotServed::WrongGroup(_) => self.look_again(shard),
             NotServed::Arriving => {}
         }
     }
 
-    /// The configuration may be old.
-    fn look_again(&mut self) {
-        self.config = Config::none(self.params.shards);
+    /// The shard may have another owner. The configuration stays, because the other shards must not depend on the controller.
+    fn look_again(&mut self, shard: ShardId) {
+        self.in_doubt.insert(shard);
     }
 
     /// How long one group is tried.
