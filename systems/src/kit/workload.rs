@@ -88,6 +88,11 @@ impl Zipf {
         Zipf { sums: sums.collect() }
     }
 
+    /// The weight of each number, from 0: numbers are drawn in proportion to their weights.
+    pub fn weights(&self) -> impl Iterator<Item = u64> {
+        self.sums.iter().scan(0, |before, sum| Some(sum - std::mem::replace(before, *sum)))
+    }
+
     /// The next number.
     pub fn draw(&self) -> u64 {
         let at = rand::below(*self.sums.last().expect("there is a number"));

@@ -97,8 +97,6 @@ pub enum Query {
     Numbered(u64),
     /// The latest configuration.
     Latest,
-    /// The load of each group.
-    Loads,
 }
 
 /// The answer to a query.
@@ -106,8 +104,6 @@ pub enum Query {
 pub enum Answer {
     /// A configuration. None if there is none of that number yet.
     Config(Option<Config>),
-    /// Operations in a thousand seconds by weight, for each group.
-    Loads(BTreeMap<Gid, u64>),
 }
 
 /// The state of the controller.
@@ -215,7 +211,7 @@ impl StateMachine for Controller {
                 let ops = report.ops.values().sum();
                 observe!(LoadReported { index: at.index, gid: report.gid, ops });
                 let latest = self.configs.last().expect("the first is never removed");
-                self.loads.report(&report, latest, at.now);
+                self.loads.report(&report, latest);
                 Reply::Noted
             }
             Command::Balance => {
@@ -226,7 +222,7 @@ impl StateMachine for Controller {
                 let next = latest.moved(Cause::Load, shard, to);
                 self.loads.moved(at.now);
                 let most = self.policy.moves_per_minute as u64;
-                observe!(LoadMoved { index: at.index, shard, to, most });
+                observe!(LoadMoved { index: at.index, shard, to, most, now_ns: at.now.as_nanos() as u64 });
                 self.configure(at, next)
             }
         }
@@ -236,7 +232,6 @@ impl StateMachine for Controller {
         match query {
             Query::Numbered(number) => Answer::Config(self.numbered(*number).cloned()),
             Query::Latest => Answer::Config(Some(self.latest().clone())),
-            Query::Loads => Answer::Loads(self.loads.by_group(self.latest())),
         }
     }
 

@@ -43,6 +43,8 @@ event! {
         pub to: Gid,
         /// How many such moves there may be within a minute.
         pub most: u64,
+        /// The log's time of the entry, in nanoseconds.
+        pub now_ns: u64,
     }
 
     /// A replica has adopted a configuration.
@@ -147,6 +149,16 @@ event! {
         pub before_ns: u64,
         /// The 99th percentile during the move.
         pub during_ns: u64,
+    }
+
+    /// The balance of the clients' load over the groups, by weight, after the configuration or the load has changed.
+    "shardkv.balance" => pub struct Balance {
+        /// The number of the configuration.
+        pub config: u64,
+        /// The load of the busiest group, in hundredths of the mean.
+        pub max_over_mean: u64,
+        /// The coefficient of variation, in hundredths.
+        pub variation: u64,
     }
 
     /// The load of the busiest group is closer to the mean than it was at the beginning.

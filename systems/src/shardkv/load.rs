@@ -1,9 +1,13 @@
 //! Balancing by load: which shard to move where, from what groups report.
 //!
 //! After the weighted-move algorithm of Adya et al., "Slicer: Auto-Sharding for Datacenter Applications", OSDI 2016, section 4.4.1:
-//! the move that helps most, within a budget of moves. Rates are averaged, and nothing moves unless the imbalance is large and the move
-//! makes it smaller by enough, so a steady load comes to rest.
+//! the move that helps most, within a budget of moves.
+//!
+//! Reports of a steady load vary by chance, so a load near a threshold crosses the threshold sooner or later. Shards therefore move in
+//! *rounds*, with hysteresis: only a large imbalance begins a round, and the round also makes the moves that help a little. It leaves
+//! the load far from every threshold that begins the next round.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
@@ -18,19 +22,33 @@ use super::{Gid, ShardId};
 pub struct Policy {
     /// The most moves within a minute of the log's time; 0 switches balancing by load off.
     pub moves_per_minute: usize,
-    /// Nothing moves unless the busiest group has so many hundredths of the mean load by weight.
+    /// No round begins unless a group has so many hundredths of the mean load by weight.
     pub hysteresis_percent: u64,
 }
 
-/// The least by which a move must lower the load of the busiest group, in hundredths of the mean.
-const WORTH_PERCENT: u64 = 10;
+/// The conditions of a move, each in hundredths of the mean load by weight.
+#[derive(Clone, Copy)]
+struct Thresholds {
+    /// The least load of the sender.
+    sender: u64,
+    /// The least load that the shard takes off the sender.
+    relief: u64,
+    /// By how much the receiver must stay below the former load of the sender.
+    margin: u64,
+}
 
-/// The same for a configuration that has stood for [`LONG`]: what groups report of a steady load varies by chance, and must not move a
-/// shard for ever.
-const LONG_WORTH_PERCENT: u64 = 25;
+impl Policy {
+    /// The two sets are at least three standard deviations apart, if a rate is the mean of a thousand operations of each group.
+    fn thresholds(self, is_in_round: bool) -> Thresholds {
+        match is_in_round {
+            true => Thresholds { sender: self.hysteresis_percent.midpoint(100), relief: 4, margin: 10 },
+            false => Thresholds { sender: self.hysteresis_percent, relief: 8, margin: 30 },
+        }
+    }
+}
 
-/// After so long a configuration without moves has proved itself.
-const LONG: Duration = Duration::from_secs(30);
+/// The length of a round, from its first move. Later moves do not prolong the round: each could follow from chance.
+const ROUND: Duration = Duration::from_secs(30);
 
 /// A rate is the mean of about so many reports: fewer would make the controller follow chance, more would make it slow.
 const REPORTS: u64 = 16;
@@ -59,8 +77,8 @@ pub struct Loads {
     settled: BTreeMap<Gid, Option<u64>>,
     /// When shards were moved for their load, within the last minute, in the log's time.
     moved: VecDeque<Duration>,
-    /// The configuration of the last report, and since when reports have come in it, in the log's time.
-    stands: (u64, Duration),
+    /// The end of the latest round, in the log's time.
+    round_ends: Duration,
 }
 
 /// The load of a shard.
@@ -74,10 +92,7 @@ struct Rate {
 
 impl Loads {
     /// Takes a report into account. Shards that the group does not own any more are left out.
-    pub fn report(&mut self, report: &Report, config: &Config, now: Duration) {
-        if self.stands.0 != config.number {
-            self.stands = (config.number, now);
-        }
+    pub fn report(&mut self, report: &Report, config: &Config) {
         self.settled.insert(report.gid, report.config);
         for shard in config.owned_by(report.gid) {
             let ops = report.ops.get(&shard).copied().unwrap_or(0);
@@ -89,7 +104,7 @@ impl Loads {
     }
 
     /// The load of each group by weight: operations in a thousand seconds.
-    pub fn by_group(&self, config: &Config) -> BTreeMap<Gid, u64> {
+    fn by_group(&self, config: &Config) -> BTreeMap<Gid, u64> {
         let load = |(gid, weight): (&Gid, &u32)| {
             let sum: u64 = config.owned_by(*gid).map(|shard| self.rate(shard)).sum();
             (*gid, sum / u64::from(*weight))
@@ -117,25 +132,31 @@ impl Loads {
         let weights: u64 = config.groups.values().map(|weight| u64::from(*weight)).sum();
         let all: u64 = (0..config.shards()).map(|shard| self.rate(shard)).sum();
         let mean = all / weights.max(1);
-        let (&busiest, &most) = loads.iter().max_by_key(|(gid, load)| (**load, std::cmp::Reverse(**gid)))?;
-        let (&idlest, &least) = loads.iter().min_by_key(|(gid, load)| (**load, **gid))?;
-        if most == 0 || most * 100 < mean * policy.hysteresis_percent {
-            return None;
-        }
+        let needed = policy.thresholds(now < self.round_ends);
+        let percent = |load: u64| load * 100 / mean.max(1);
         let weight = |gid: Gid| u64::from(config.groups[&gid]);
-        let busier_after = |shard: ShardId| {
-            let rate = self.rate(shard);
-            (most - (rate / weight(busiest)).min(most)).max(least + rate / weight(idlest))
+        // Any busy group may send: the busiest may have one hot shard, which no move helps.
+        let gain = |shard: ShardId| {
+            let sender = config.owner(shard)?;
+            let relief = self.rate(shard) / weight(sender);
+            if percent(loads[&sender]) < needed.sender || percent(relief) < needed.relief {
+                return None;
+            }
+            let (after, receiver) =
+                loads.iter().map(|(gid, load)| (load + self.rate(shard) / weight(*gid), *gid)).min()?;
+            let margin = loads[&sender].saturating_sub(after);
+            (percent(margin) >= needed.margin).then_some((relief.min(margin), Reverse(shard), receiver))
         };
-        let movable = config.owned_by(busiest).filter(|shard| !config.pinned.contains(shard));
-        let best = movable.min_by_key(|shard| (busier_after(*shard), *shard))?;
-        let has_proved_itself = now.saturating_sub(self.stands.1) >= LONG;
-        let worth = if has_proved_itself { LONG_WORTH_PERCENT } else { WORTH_PERCENT };
-        (busier_after(best) * 100 + mean.max(1) * worth <= most * 100).then_some((best, idlest))
+        let movable = (0..config.shards()).filter(|shard| !config.pinned.contains(shard));
+        let (_, Reverse(best), receiver) = movable.filter_map(gain).max()?;
+        Some((best, receiver))
     }
 
     /// A shard was moved for its load.
     pub fn moved(&mut self, now: Duration) {
+        if now >= self.round_ends {
+            self.round_ends = now + ROUND;
+        }
         self.moved.push_back(now);
         while self.moved.front().is_some_and(|at| now.saturating_sub(*at) >= Duration::from_secs(60)) {
             self.moved.pop_front();
@@ -163,7 +184,7 @@ mod tests {
         for gid in config.groups.keys() {
             let ops = config.owned_by(*gid).map(|shard| (shard, rates[usize::from(shard)])).collect();
             let report = Report { gid: *gid, config: Some(config.number), millis: 1_000, ops };
-            (0..reports).for_each(|_| loads.report(&report, config, Duration::ZERO));
+            (0..reports).for_each(|_| loads.report(&report, config));
         }
         loads
     }
@@ -191,14 +212,20 @@ mod tests {
     }
 
     #[test]
-    fn a_configuration_that_has_stood_for_long_changes_for_more() {
-        let config = config(&[(1, 1), (2, 1)], 4);
-        let best_after = |rates: &[u64], after| loads(&config, rates).best_move(&config, POLICY, after);
-        // The move lowers the busiest by a sixth of the mean, or by half of it.
-        for (rates, in_the_end) in [([15, 60, 30, 20], None), ([30, 60, 15, 15], Some((0, 2)))] {
-            assert_eq!(best_after(&rates, LONG / 2), Some((0, 2)));
-            assert_eq!(best_after(&rates, LONG), in_the_end);
-        }
+    fn a_small_gain_is_taken_only_within_a_round_which_moves_do_not_prolong() {
+        let (config, policy) = (config(&[(1, 1), (2, 1)], 4), Policy { moves_per_minute: 9, ..POLICY });
+        let mut loads = loads(&config, &[15, 100, 45, 40]);
+        assert_eq!(loads.best_move(&config, policy, Duration::ZERO), None);
+        loads.moved(Duration::ZERO);
+        assert_eq!(loads.best_move(&config, policy, ROUND / 2), Some((0, 2)));
+        loads.moved(ROUND / 2);
+        assert_eq!(loads.best_move(&config, policy, ROUND), None);
+    }
+
+    #[test]
+    fn a_shard_that_is_too_hot_to_move_does_not_hold_up_other_groups() {
+        let config = config(&[(1, 1), (2, 1), (3, 1)], 6);
+        assert_eq!(best(&config, &[150, 0, 70, 70, 5, 5]), Some((2, 3)));
     }
 
     #[test]
@@ -232,7 +259,7 @@ mod tests {
         let config = config(&[(1, 1)], 1);
         let mut loads = loads_after(100, &config, &[100]);
         let report = Report { gid: 1, config: Some(1), millis: 1_000, ops: BTreeMap::from([(0, 260)]) };
-        loads.report(&report, &config, Duration::ZERO);
+        loads.report(&report, &config);
         assert_eq!(loads.rate(0), 110_000);
     }
 
@@ -241,7 +268,7 @@ mod tests {
         let config = config(&[(1, 1), (2, 1)], 4);
         let mut loads = loads(&config, &[50, 60, 10, 10]);
         assert!(loads.best_move(&config, POLICY, Duration::ZERO).is_some());
-        loads.report(&Report { gid: 2, config: None, millis: 1_000, ops: BTreeMap::new() }, &config, Duration::ZERO);
+        loads.report(&Report { gid: 2, config: None, millis: 1_000, ops: BTreeMap::new() }, &config);
         assert_eq!(loads.best_move(&config, POLICY, Duration::ZERO), None);
     }
 

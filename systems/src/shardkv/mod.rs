@@ -65,6 +65,7 @@ pub mod operator;
 mod params;
 pub mod server;
 pub mod shard;
+pub mod skewed;
 mod system;
 mod transfer;
 pub mod visible;

@@ -46,7 +46,7 @@ crate::rsm::params! {
         report_ms: u64 = 500,
         /// The most shards that the controller moves by load within a minute; 0 is none.
         moves_per_minute: usize = 0,
-        /// The controller moves a shard by load only from a group with at least this load, in hundredths of the mean load.
+        /// The controller begins to move shards by load only when a group has at least this load, in hundredths of the mean load.
         #[schemars(range(max = 1_000_000))]
         hysteresis_percent: u64 = 130,
     }

@@ -8,7 +8,7 @@ use super::checks::{Balanced, Handover, HeldOnce, InOrder, LoadCountedOnce, Move
 use super::events::{ReadServed, Served};
 use super::params::Params;
 use super::visible::{ExecutedByOwners, NotSeen, NotServed};
-use super::{bugs, groups, operator, server, workload};
+use super::{bugs, groups, operator, server, skewed, workload};
 use crate::{raft, rsm};
 
 /// A sharded key/value store.
@@ -26,7 +26,7 @@ impl System for ShardKv {
             .events_beside::<Served>();
         m.workload("mixed", workload::mixed)
             .workload("steady", workload::steady)
-            .workload("watch", workload::watch)
+            .workload("skewed", skewed::skewed)
             .workload("settle", workload::settle)
             .action("shardkv.join", operator::join)
             .action("shardkv.leave", operator::leave)
