@@ -11,8 +11,8 @@ use sim::{GroupId, ensure};
 
 use super::config::{Cause, fewest_moves, share};
 use super::events::{
-    Adopted, ChunkInstalled, Configured, Forgot, GaveUp, Installed, LoadMoved, LoadReported, ReadServed, Served,
-    SessionEnded, Settled,
+    Adopted, ChunkInstalled, Configured, Forgot, GaveUp, Installed, LoadMoved, LoadReported, ReadServed, Refused,
+    Served, SessionEnded, Settled,
 };
 use super::{Gid, SessionId, ShardId};
 use crate::rsm::First;
@@ -44,6 +44,72 @@ impl Invariant for OneOwner {
                     event.shard, event.config
                 );
                 return Err(Violation::new(text));
+            }
+            Ok(())
+        });
+    }
+}
+
+/// A group serves a shard from its arrival to the configuration that takes it away: no command and no read outside of this time, and
+/// no refusal because of other shards. With [`Handover`], these times of two groups do not overlap.
+#[derive(Default)]
+pub struct ServedByOwner {
+    /// For each group and shard: the configurations by which the shard has arrived (`true`) or was given up.
+    changes: BTreeMap<(GroupId, ShardId, u64), bool>,
+}
+
+impl ServedByOwner {
+    /// The configuration by which the shard came, if the group has the shard in `config`.
+    fn since(&self, group: GroupId, shard: ShardId, config: u64) -> Option<u64> {
+        let ((_, _, since), has_arrived) =
+            self.changes.range((group, shard, 0)..=(group, shard, config)).next_back()?;
+        has_arrived.then_some(*since)
+    }
+
+    fn serves(&self, group: GroupId, shard: ShardId, config: u64) -> Result<(), Violation> {
+        let has_it = self.since(group, shard, config).is_some();
+        ensure!(has_it, about = "served", "serves shard {shard}, which is not here in configuration {config}");
+        Ok(())
+    }
+}
+
+impl Invariant for ServedByOwner {
+    const NAME: &'static str = "served-by-owner";
+
+    fn subscribe(on: &mut On<Self>) {
+        on.fold::<Installed>(|this, moment, event| {
+            this.changes.insert((moment.group, event.shard, event.config), true);
+        });
+        on.fold::<GaveUp>(|this, moment, event| {
+            this.changes.insert((moment.group, event.shard, event.config), false);
+        });
+        on.event::<Served>(|this, moment, event| this.serves(moment.group, event.shard, event.config));
+        on.event::<ReadServed>(|this, moment, event| this.serves(moment.group, event.shard, event.config));
+        on.event::<Refused>(|this, moment, &Refused { config, shard }| {
+            // In the configuration of its arrival, a replica that lags may still wait for the shard.
+            let stays = this.since(moment.group, shard, config).is_some_and(|since| since < config);
+            ensure!(!stays, about = "refused", "refuses shard {shard}, which configuration {config} does not move");
+            Ok(())
+        });
+    }
+}
+
+/// The commands of a session are executed in the order of their numbers, each at most once, over all groups. Clients seldom notice
+/// a second execution of a put, or of a command without effect.
+#[derive(Default)]
+pub struct ExecutedOnce {
+    first: First,
+    numbers: BTreeMap<SessionId, u64>,
+}
+
+impl Invariant for ExecutedOnce {
+    const NAME: &'static str = "executed-once";
+
+    fn subscribe(on: &mut On<Self>) {
+        on.event::<Served>(|this, moment, &Served { index, session, number, .. }| {
+            if this.first.is_first(moment, index) {
+                let before = this.numbers.insert(session, number).unwrap_or(0);
+                ensure!(number > before, "executes command {number} of session {session} after command {before}");
             }
             Ok(())
         });
@@ -111,26 +177,10 @@ impl Invariant for InOrder {
     }
 }
 
-/// Configurations are balanced, and move as few shards as can be. A shard that an operator moved stays until groups join or leave.
+/// Configurations are balanced, and move as few shards as can be. A shard that an operator moved stays until groups or weights change.
 #[derive(Default)]
 pub struct Balanced {
     configs: BTreeMap<u64, Configured>,
-    /// The shards that operators moved since.
-    pinned: BTreeSet<ShardId>,
-}
-
-impl Balanced {
-    /// Whether a shard moves by load that an operator has moved.
-    fn moves_pinned(&mut self, before: Option<&Configured>, now: &Configured) -> Option<ShardId> {
-        let owners = before.into_iter().flat_map(|before| before.owners.iter().zip(&now.owners).zip(0..));
-        let moved: Vec<ShardId> = owners.filter(|((old, new), _)| old != new).map(|(_, shard)| shard).collect();
-        match now.cause {
-            Cause::Load => return moved.into_iter().find(|shard| self.pinned.contains(shard)),
-            Cause::Move => self.pinned.extend(moved),
-            _ => self.pinned.clear(),
-        }
-        None
-    }
 }
 
 impl Invariant for Balanced {
@@ -144,16 +194,25 @@ impl Invariant for Balanced {
                 return Ok(());
             }
             let before = event.number.checked_sub(1).and_then(|number| this.configs.get(&number));
-            let before = before.cloned();
-            let pinned = this.moves_pinned(before.as_ref(), event);
+            let verdict = judge(before, event);
             this.configs.insert(event.number, event.clone());
-            if let Some(shard) = pinned {
-                let text = format!("moves shard {shard} by load, which an operator has moved");
-                return Err(Violation::about("pinned", text));
-            }
-            judge(before.as_ref(), event)
+            verdict
         });
     }
+}
+
+/// An operator's move pins its shard, load moves no pinned shard, and balancing by number frees all shards.
+fn judge_pins(before: &Configured, now: &Configured) -> Result<(), Violation> {
+    let owners = before.owners.iter().zip(&now.owners).zip(0..);
+    let moved: Vec<ShardId> = owners.filter(|((old, new), _)| old != new).map(|(_, shard)| shard).collect();
+    let (was, is, cause) = (&before.pinned, &now.pinned, now.cause);
+    let fits = match cause {
+        Cause::Load => is == was && !moved.iter().any(|shard| was.contains(shard)),
+        Cause::Move => is.len() <= was.len() + 1 && was.iter().chain(&moved).all(|shard| is.contains(shard)),
+        _ => is.is_empty(),
+    };
+    ensure!(fits, about = "pinned", "{cause:?} moves the shards {moved:?}; {was:?} were pinned, and {is:?} are");
+    Ok(())
 }
 
 fn judge(before: Option<&Configured>, now: &Configured) -> Result<(), Violation> {
@@ -182,7 +241,7 @@ fn judge(before: Option<&Configured>, now: &Configured) -> Result<(), Violation>
     };
     let number = now.number;
     ensure!(fits, about = "moves", "configuration {number} moves {moved} shards, and {needed} would do");
-    Ok(())
+    judge_pins(before, now)
 }
 
 /// A group reports no more operations than its servers served.
@@ -218,26 +277,41 @@ impl Invariant for LoadCountedOnce {
     }
 }
 
-/// The controller moves no more shards by load within a minute than it may.
+/// The controller moves no more shards by load within a minute of the log's time than it may, and none while a shard is on its way.
 #[derive(Default)]
 pub struct MovesBounded {
     first: First,
     moved_ns: Vec<u64>,
+    /// The owners by the latest configuration, and its number.
+    latest: (Vec<Gid>, u64),
+    /// The shards that have not arrived yet, by configuration.
+    moving: BTreeSet<(u64, ShardId)>,
 }
 
-/// A minute of the log's time takes at least as long: no scenario has clocks that run more than twice as fast.
-const MINUTE_NS: u64 = 60_000_000_000 / 2;
+const MINUTE_NS: u64 = 60_000_000_000;
 
 impl Invariant for MovesBounded {
     const NAME: &'static str = "moves-bounded";
 
     fn subscribe(on: &mut On<Self>) {
+        on.fold::<Configured>(|this, _, event| {
+            if event.number > this.latest.1 {
+                let moved = this.latest.0.iter().zip(&event.owners).zip(0..).filter(|((old, new), _)| old != new);
+                this.moving.extend(moved.map(|(_, shard)| (event.number, shard)));
+                this.latest = (event.owners.clone(), event.number);
+            }
+        });
+        on.fold::<Installed>(|this, _, event| {
+            this.moving.remove(&(event.config, event.shard));
+        });
         on.event::<LoadMoved>(|this, moment, event| {
             if !this.first.is_first(moment, event.index) {
                 return Ok(());
             }
-            this.moved_ns.retain(|at| moment.at_ns - at < MINUTE_NS);
-            this.moved_ns.push(moment.at_ns);
+            let moving = this.moving.len();
+            ensure!(moving == 0, about = "unsettled", "moves a shard by load while {moving} are on their way");
+            this.moved_ns.retain(|at| event.now_ns - at < MINUTE_NS);
+            this.moved_ns.push(event.now_ns);
             let moved = this.moved_ns.len() as u64;
             ensure!(moved <= event.most, "moves {moved} shards by load within a minute");
             Ok(())

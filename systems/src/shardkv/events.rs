@@ -21,6 +21,8 @@ event! {
         pub weights: Vec<u32>,
         /// The owner of each shard; 0 if there is none.
         pub owners: Vec<Gid>,
+        /// The shards that load does not move.
+        pub pinned: Vec<ShardId>,
     }
 
     /// The controller took a report into account.
@@ -117,6 +119,8 @@ event! {
         pub shard: ShardId,
         /// The session of the command.
         pub session: SessionId,
+        /// The number of the command in its session.
+        pub number: u64,
         /// The log's time of the entry, in nanoseconds.
         pub now_ns: u64,
     }
@@ -138,6 +142,14 @@ event! {
     /// A server has answered a client's read.
     "shardkv.read" => pub struct ReadServed {
         /// The configuration by which the group owns the shard.
+        pub config: u64,
+        /// The shard.
+        pub shard: ShardId,
+    }
+
+    /// A server has refused a client's request, because it does not serve the shard.
+    "shardkv.refused" => pub struct Refused {
+        /// The configuration that the server has adopted.
         pub config: u64,
         /// The shard.
         pub shard: ShardId,
@@ -196,6 +208,7 @@ impl Configured {
             gids: config.groups.keys().copied().collect(),
             weights: config.groups.values().copied().collect(),
             owners: config.owners.iter().map(|owner| owner.unwrap_or(0)).collect(),
+            pinned: config.pinned.iter().copied().collect(),
         }
     }
 }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize, Serializer};
 use sim::{observe, planted, reachable};
 
 use super::config::Config;
-use super::events::{Adopted, ChunkInstalled, Forgot, GaveUp, Installed, ReadServed, Served};
+use super::events::{Adopted, ChunkInstalled, Forgot, GaveUp, Installed, ReadServed, Refused, Served};
 use super::shard::{Chunk, Cursor, Limits, Outcome, Shard};
 use super::{Gid, SessionId, ShardId, shard_of, visible};
 use crate::kv::store;
@@ -195,15 +195,19 @@ impl Group {
         self.held.values().map(of).sum()
     }
 
-    /// Why the shard is not served; `None` if it is.
+    /// Why a request for the shard is refused; `None` if the shard is served.
     fn not_served(&self, shard: ShardId) -> Option<NotServed> {
-        match self.held.get(&shard) {
+        let why = match self.held.get(&shard) {
             Some(Held::Serving(_)) => None,
             Some(Held::Arriving(..)) if planted!("shardkv.served-before-arrival") => None,
             Some(Held::Arriving(..)) => Some(NotServed::Arriving),
             Some(Held::Leaving(..)) if planted!("shardkv.commands-after-giving-up") => None,
             Some(Held::Leaving(..)) | None => Some(NotServed::WrongGroup(self.config.number)),
+        };
+        if why.is_some() {
+            observe!(Refused { config: self.config.number, shard });
         }
+        why
     }
 
     /// The shard, if it is served.
@@ -242,7 +246,7 @@ impl Group {
         shard.end_idle(at, id, limits);
         match shard.execute(at, session, number, command, limits) {
             Outcome::Executed(reply) => {
-                observe!(Served { index: at.index, config, shard: id, session, now_ns: nanos(at.now) });
+                observe!(Served { index: at.index, config, shard: id, session, number, now_ns: nanos(at.now) });
                 count(id);
                 visible::executed(session, number);
                 Reply::Executed(reply)

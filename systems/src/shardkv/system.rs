@@ -4,7 +4,10 @@ use sim::check::Linearizable;
 use sim::models::{self, StoreOp};
 use sim::{Cluster, Manifest, Phase, System};
 
-use super::checks::{Balanced, Handover, HeldOnce, InOrder, LoadCountedOnce, MovesBounded, OneOwner, SessionsEndLate};
+use super::checks::{
+    Balanced, ExecutedOnce, Handover, HeldOnce, InOrder, LoadCountedOnce, MovesBounded, OneOwner, ServedByOwner,
+    SessionsEndLate,
+};
 use super::events::{ReadServed, Served};
 use super::params::Params;
 use super::visible::{ExecutedByOwners, NotSeen, NotServed};
@@ -38,6 +41,8 @@ impl System for ShardKv {
         raft::declare(m);
         m.check::<Linearizable<models::Store>>()
             .invariant::<OneOwner>()
+            .invariant::<ServedByOwner>()
+            .invariant::<ExecutedOnce>()
             .invariant::<Handover>()
             .invariant::<InOrder>()
             .invariant::<Balanced>()
