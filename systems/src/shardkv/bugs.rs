@@ -5,14 +5,14 @@ use sim::{Manifest, System};
 pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
     // Ownership.
     m.planted("shardkv.served-before-arrival")
-        .breaks(["handover", "linearizable"])
+        .breaks(["served-by-owner"])
         .found_by("partition", 15)
         .found_by("swarm", 15);
     m.planted("shardkv.commands-after-giving-up")
-        .breaks(["handover", "linearizable", "one-owner"])
+        .breaks(["handover", "served-by-owner", "one-owner"])
         .found_by("partition", 15)
         .found_by("swarm", 25);
-    m.planted("shardkv.reads-after-giving-up").breaks(["linearizable"]).found_by("reads", 20).found_by("swarm", 55);
+    m.planted("shardkv.reads-after-giving-up").breaks(["served-by-owner"]).found_by("reads", 20).found_by("swarm", 55);
     m.planted("shardkv.ownership-checked-when-proposed")
         .breaks(["handover"])
         .found_by("lost-replies", 25)
@@ -22,6 +22,7 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .found_by("operators", 15)
         .found_by("swarm", 15);
     m.planted("shardkv.adopted-in-the-middle").breaks(["handover"]).found_by("partition", 15).found_by("swarm", 15);
+    m.planted("shardkv.all-shards-wait").breaks(["served-by-owner"]).found_by("group-down", 15).found_by("swarm", 15);
     // Moves.
     m.planted("shardkv.sessions-not-moved").breaks(["handover"]).found_by("lost-replies", 15).found_by("swarm", 15);
     m.planted("shardkv.deleted-before-acknowledgement")
@@ -33,14 +34,17 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .found_by("partition", 15)
         .found_by("swarm", 15);
     m.planted("shardkv.late-part-installed")
-        .breaks(["linearizable", "sessions-end-late"])
+        .breaks(["linearizable", "sessions-end-late", "executed-once"])
         .found_by("sessions", 35)
         .found_by("swarm", 80);
     m.planted("shardkv.snapshot-without-migration")
-        .breaks(["handover", "linearizable", "same-state"])
+        .breaks(["same-state"])
         .found_by("snapshots", 15)
         .found_by("swarm", 80);
-    m.planted("shardkv.never-forgotten").breaks(["liveness:final"]).found_by("join-leave", 15).found_by("swarm", 15);
+    m.planted("shardkv.never-forgotten")
+        .breaks(["liveness:main", "liveness:final"])
+        .found_by("join-leave", 15)
+        .found_by("swarm", 15);
     // The controller.
     m.planted("shardkv.moves-more-than-needed").breaks(["balanced"]).found_by("join-leave", 15).found_by("swarm", 15);
     m.planted("shardkv.replicas-balance-differently")
@@ -51,6 +55,11 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
     m.planted("shardkv.lost-update").breaks(["always"]).found_by("operators", 15).found_by("swarm", 15);
     m.planted("shardkv.load-counted-twice").breaks(["load-counted-once"]).found_by("reports", 20).found_by("swarm", 25);
     m.planted("shardkv.moves-without-bound").breaks(["moves-bounded"]).found_by("reports", 45).found_by("swarm", 170);
+    m.planted("shardkv.moves-while-unsettled")
+        .breaks(["moves-bounded"])
+        .found_by("reports", 100)
+        .found_by("swarm", 200);
+    m.planted("shardkv.pins-outlive-join").breaks(["balanced"]).found_by("operators", 15).found_by("swarm", 15);
     // Members.
     m.planted("rsm.spare-founds-a-cluster")
         .breaks(["election-safety", "quorums"])
@@ -62,7 +71,7 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .found_by("lost-replies", 15)
         .found_by("swarm", 65);
     m.planted("shardkv.ended-session-comes-back")
-        .breaks(["linearizable"])
+        .breaks(["executed-once"])
         .found_by("sessions", 15)
         .found_by("swarm", 15);
 }

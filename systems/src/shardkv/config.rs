@@ -43,7 +43,7 @@ pub struct Config {
     pub groups: BTreeMap<Gid, u32>,
     /// The owner of each shard.
     pub owners: Vec<Option<Gid>>,
-    /// Shards that an operator moved since groups last joined or left: load does not move them away.
+    /// Shards that an operator moved since groups or weights last changed: load does not move them away.
     pub pinned: BTreeSet<ShardId>,
 }
 
@@ -73,7 +73,8 @@ impl Config {
     /// The configuration after this one, in which these groups own the shards, balanced by number.
     pub fn rebalanced(&self, cause: Cause, groups: BTreeMap<Gid, u32>) -> Config {
         let owners = balance(&self.owners, &groups);
-        Config { number: self.number + 1, cause, groups, owners, pinned: BTreeSet::new() }
+        let pinned = if planted!("shardkv.pins-outlive-join") { self.pinned.clone() } else { BTreeSet::new() };
+        Config { number: self.number + 1, cause, groups, owners, pinned }
     }
 
     /// The configuration after this one, in which one shard has another owner.

@@ -20,7 +20,7 @@ pub enum Change {
     Join(BTreeMap<Gid, u32>),
     /// These groups leave. Shards are balanced.
     Leave(BTreeSet<Gid>),
-    /// This group owns the shard, until groups join or leave.
+    /// This group owns the shard, until groups or weights change.
     Move(ShardId, Gid),
     /// The group has another weight. Shards are balanced.
     Weigh(Gid, u32),
@@ -237,7 +237,7 @@ impl StateMachine for Controller {
 
     fn digest(&self) -> u64 {
         let owners = self.latest().owners.iter().flat_map(|owner| owner.unwrap_or(0).to_le_bytes());
-        xxh3_64(&owners.collect::<Vec<u8>>()) ^ self.latest().number
+        xxh3_64(&owners.collect::<Vec<u8>>()) ^ self.latest().number ^ self.loads.digest()
     }
 }
 

@@ -198,6 +198,9 @@ impl Group {
     /// Why a request for the shard is refused; `None` if the shard is served.
     fn not_served(&self, shard: ShardId) -> Option<NotServed> {
         let why = match self.held.get(&shard) {
+            Some(Held::Serving(_)) if planted!("shardkv.all-shards-wait") && !self.is_settled() => {
+                Some(NotServed::Arriving)
+            }
             Some(Held::Serving(_)) => None,
             Some(Held::Arriving(..)) if planted!("shardkv.served-before-arrival") => None,
             Some(Held::Arriving(..)) => Some(NotServed::Arriving),
@@ -412,6 +415,11 @@ impl StateMachine for Group {
     }
 
     fn digest(&self) -> u64 {
-        self.config.number
+        let of = |held: &Held| match held {
+            Held::Serving(shard) => shard.digest() ^ 1 << 32,
+            Held::Arriving(shard, _) => shard.digest() ^ 2 << 32,
+            Held::Leaving(shard, _) => shard.digest() ^ 3 << 32,
+        };
+        self.held.values().fold(self.config.number, |all, held| all.rotate_left(7) ^ of(held))
     }
 }

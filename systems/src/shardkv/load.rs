@@ -112,6 +112,11 @@ impl Loads {
         config.groups.iter().map(load).collect()
     }
 
+    /// A hash of the rates and of the recent moves.
+    pub fn digest(&self) -> u64 {
+        self.rates.values().fold(self.moved.len() as u64, |all, rate| all.rotate_left(7) ^ rate.mean)
+    }
+
     fn rate(&self, shard: ShardId) -> u64 {
         self.rates.get(&shard).map_or(0, |rate| rate.mean)
     }
@@ -125,7 +130,8 @@ impl Loads {
         }
         let is_settled = |gid: &Gid| self.settled.get(gid).copied().flatten() == Some(config.number);
         let is_known = |shard| self.rates.get(&shard).is_some_and(|rate| rate.reports >= ENOUGH);
-        if !config.groups.keys().all(is_settled) || !(0..config.shards()).all(is_known) {
+        let is_moving = !config.groups.keys().all(is_settled) && !planted!("shardkv.moves-while-unsettled");
+        if is_moving || !(0..config.shards()).all(is_known) {
             return None;
         }
         let loads = self.by_group(config);

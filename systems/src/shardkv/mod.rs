@@ -28,15 +28,19 @@
 //! |---|---|
 //! | Get, put, append, compare-and-swap and delete are linearizable, across all moves | [`Linearizable`](sim::check::Linearizable) |
 //! | At any moment at most one group executes commands on a shard | [`checks::OneOwner`] |
+//! | Only the owner answers commands and reads, and it never refuses a shard that does not move | [`checks::ServedByOwner`] |
 //! | A shard arrives whole, with its sessions, and is deleted only after it has arrived | [`checks::Handover`] |
 //! | A group adopts each configuration, in order | [`checks::InOrder`] |
 //! | Groups that join and leave own equal shares by weight, and as few shards move as can be | [`checks::Balanced`] |
-//! | A command is executed at most once, by whichever groups own its shard; a client whose session has ended hears that the outcome is unknown | [`Linearizable`](sim::check::Linearizable) |
+//! | A command is executed at most once, by whichever groups own its shard; a client whose session has ended hears that the outcome is unknown | [`checks::ExecutedOnce`], [`Linearizable`](sim::check::Linearizable) |
 //! | A session may end late, and never early: its idle time goes with it when its shard moves | [`checks::SessionsEndLate`] |
-//! | A shard that an operator moved stays until groups join or leave | [`checks::Balanced`] |
+//! | A shard that an operator moved stays until groups join, leave or change their weight | [`checks::Balanced`] |
 //! | Operations count once as load, however often a report is sent | [`checks::LoadCountedOnce`] |
-//! | The controller moves at most so many shards by load within a minute | [`checks::MovesBounded`] |
-//! | When all is healed, each group comes to the latest configuration, and holds what it owns and nothing else | [`workload::settle`], the final workload, and [`checks::HeldOnce`] |
+//! | The controller moves at most so many shards by load within a minute, and none while a shard is on its way | [`checks::MovesBounded`] |
+//! | Each move by load helps, no move that clearly helps is left out, and a steady load comes to rest | [`skewed`], in the scenarios `shifting-load` and `rebalancing` |
+//! | A shard keeps a bounded number of sessions, and its next command ends the idle sessions | assertions in [`shard::Shard`] |
+//! | Clients need the controller only for shards that have moved, and need no group that has left | the scenarios `controller-down` and `retired-group` |
+//! | When all is healed, each client completes operations, each group comes to the latest configuration, and holds what it owns and nothing else | [`workload::settle`], the final workload, and [`checks::HeldOnce`] |
 //! | Shards that do not move are served as before while another one moves | [`workload::steady`], in the scenario `large-shard` |
 //! | The state of all replicas of a group is the same | [`crate::raft::checks::SameState`] |
 //!
@@ -46,7 +50,8 @@
 //! # Limits
 //!
 //! There are no operations on several keys. The controller keeps all configurations. If a group crashes for good, its shards stay
-//! with it.
+//! with it. Only leaders report load, so reads that followers answer do not count. Load moves no shard that has less than 4% of the
+//! mean load of a group.
 //!
 //! # Sources
 //!

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use sim::{observe, planted, reachable};
+use sim::{always, observe, planted, reachable};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::events::SessionEnded;
@@ -104,15 +104,20 @@ impl Shard {
 
     /// Opens a session. If there are too many then, the one that was used least recently ends.
     pub fn open(&mut self, now: Duration, id: SessionId, limits: Limits) {
+        let expected = (self.sessions.len() + 1).min(limits.sessions.max(1));
         self.sessions.open(id, now);
         if self.sessions.len() > limits.sessions.max(1) {
             reachable!("shardkv: of too many sessions the least recently used one ends");
             self.sessions.end_oldest();
         }
+        let sessions = self.sessions.len();
+        always!(sessions == expected, "shardkv.sessions-bounded", "{sessions} sessions instead of {expected}");
     }
 
     /// Executes a command of a session, unless it was executed before.
     pub fn execute(&mut self, at: &At, id: SessionId, number: u64, command: store::Command, limits: Limits) -> Outcome {
+        let idle = self.sessions.oldest().map_or(Duration::ZERO, |(used, _)| at.now.saturating_sub(used));
+        always!(idle <= limits.idle, "shardkv.idle-sessions-end", "a session has been idle for {idle:?}");
         if !self.sessions.contains(id) && planted!("shardkv.ended-session-comes-back") {
             self.open(at.now, id, limits);
         }
@@ -142,6 +147,11 @@ impl Shard {
             observe!(SessionEnded { index: at.index, shard, session: id, idle_ns, now_ns });
             self.sessions.end_oldest();
         }
+    }
+
+    /// A hash that is cheap enough for each entry of the log: keys, values and the number of sessions.
+    pub fn digest(&self) -> u64 {
+        self.store.digest() ^ self.sessions.len() as u64
     }
 
     /// A hash of keys, values and sessions, the same at each owner: without the times of sessions, which each group counts anew.

@@ -1,7 +1,7 @@
 //! A skewed load, and the oracle of balancing by load.
 //!
 //! The oracle computes the load of each shard from the distribution of the clients' keys. It uses no count of the servers and no rate of
-//! the controller, so it notices a mistake anywhere between an operation and a move. It needs a run without outages, and enough
+//! the controller, so it notices a mistake anywhere between an operation and a move. It needs a run without long outages, and enough
 //! operations: about twenty in each report, for each unit of a group's weight.
 
 use std::time::Duration;
@@ -184,5 +184,37 @@ async fn watch(cx: &Client<Params>, args: &Skewed) {
     }
     if (configured..time::now()).contains(&(began + Duration::from_millis(args.rest_ms))) {
         observe!(Rested { config: offered.config.number });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Two groups with these weights. The first owns the shards 0 and 1, the second the shards 2 and 3.
+    fn offered(weights: [u32; 2], shares: [f64; 4]) -> Offered {
+        let (groups, owners) = ((1..).zip(weights).collect(), [1, 1, 2, 2].map(Some).into());
+        Offered { shares: shares.into(), config: Config { groups, owners, ..Config::none(4) } }
+    }
+
+    fn objects(judge: impl FnOnce() + Send + 'static) -> bool {
+        let run = sim::simulate(1, |sim| sim.wait(sim.client("judge", async { judge() }), Duration::from_secs(1)).ok());
+        !run.unwrap().failures.is_empty()
+    }
+
+    #[test]
+    fn an_imbalance_is_rejected_if_a_move_would_help() {
+        assert!(objects(|| offered([1, 1], [0.5, 0.4, 0.1, 0.0]).judge_rest(1.2)));
+        assert!(!objects(|| offered([1, 1], [0.9, 0.0, 0.1, 0.0]).judge_rest(1.2)));
+        assert!(!objects(|| offered([9, 1], [0.5, 0.4, 0.1, 0.0]).judge_rest(1.2)));
+    }
+
+    #[test]
+    fn a_move_is_rejected_if_it_harms_or_the_sender_is_not_busy() {
+        let rejects = |shard, busy| {
+            let before = offered([1, 1], [0.6, 0.1, 0.2, 0.1]);
+            objects(move || before.judge_move(&before.config.moved(Cause::Load, shard, 2), busy, NOISE))
+        };
+        assert_eq!([rejects(1, 1.2), rejects(0, 1.2), rejects(1, 3.0)], [false, true, true]);
     }
 }

@@ -65,6 +65,15 @@ pub async fn mixed(cx: Client<Params>, args: Mixed) {
         }
     };
     pace.run(&cx, one).await;
+    // The final workload has new clerks, so only this read shows that a clerk with an old configuration recovers.
+    insist(&cx, &mut clerk, pace.deadline(), StoreOp::Get { key: key(keys.draw()) }).await;
+}
+
+/// Performs an operation again and again until it completes.
+async fn insist(cx: &Client<Params>, clerk: &mut Clerk, within: Duration, op: StoreOp) {
+    while cx.record(op.clone(), clerk.perform(op.clone(), false, within)).await.is_err() {
+        time::sleep(Duration::from_millis(50)).await;
+    }
 }
 
 pub(super) fn key(at: u64) -> String {
@@ -135,16 +144,15 @@ crate::args! {
     }
 }
 
-/// Writes and reads every key once, and the first client then waits until all groups have come to the latest configuration and hold
+/// Reads and deletes every key, and the first client then waits until all groups have come to the latest configuration and hold
 /// what they own and nothing else. It does not give up: when all is healed, groups that do not settle are a failure.
 pub async fn settle(cx: Client<Params>, args: Settle) {
     let mut clerk = Clerk::new(cx.params.clone());
     for at in 0..args.keys {
-        let append = StoreOp::Append { key: key(at), value: format!("{}.last;", cx.index) };
-        for op in [append, StoreOp::Get { key: key(at) }] {
-            let within = Duration::from_millis(args.deadline_ms);
-            let _ = cx.record(op.clone(), clerk.perform(op, false, within)).await;
-        }
+        let within = Duration::from_millis(args.deadline_ms);
+        insist(&cx, &mut clerk, within, StoreOp::Get { key: key(at) }).await;
+        // A full shard refuses other writes.
+        insist(&cx, &mut clerk, within, StoreOp::Delete { key: key(at) }).await;
     }
     if cx.index == 0 {
         settled(&cx.params).await;
