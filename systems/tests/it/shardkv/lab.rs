@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use sim::models::{StoreOp, StoreRet};
 use sim::net::LinkConfig;
-use sim::{Job, NodeId, Sim, Simulated, time};
+use sim::{Job, NodeId, Sim, Simulated, fs, time};
 use systems::rsm::Replica;
 use systems::shardkv::client::Clerk;
 use systems::shardkv::config::Config;
@@ -152,6 +152,25 @@ impl<'a> Lab<'a> {
             Some(wrong)
         };
         self.wait(self.client(script), PATIENCE)?
+    }
+
+    /// The lengths of all files of the groups' servers.
+    pub fn bytes_on_disk(&self) -> Option<u64> {
+        let walk = async || {
+            let (mut paths, mut bytes) = (vec!["shard".to_owned()], 0);
+            while let Some(path) = paths.pop() {
+                match fs::read_dir(&path).await {
+                    Ok(names) => paths.extend(names.iter().map(|name| format!("{path}/{name}"))),
+                    Err(_) => bytes += fs::metadata(&path).await.ok()?.len(),
+                }
+            }
+            Some(bytes)
+        };
+        self.groups
+            .values()
+            .flatten()
+            .map(|node| self.wait(self.sim.spawn(*node, async move { walk().await }), PATIENCE)?)
+            .sum()
     }
 
     /// The owner of a key by the latest configuration.

@@ -2,5 +2,6 @@
 
 mod controller_labs;
 mod lab;
+mod operator_labs;
 mod scenarios;
 mod store_labs;

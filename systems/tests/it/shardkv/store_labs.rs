@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use sim::fault::{Fault, InFlight};
+use sim::check::linearizable::{Operation, Outcome, Verdict, check};
+use sim::models::{Store, StoreOp};
 use sim::net::LinkConfig;
 use sim::{Job, rand, time};
 use systems::kv::store;
 use systems::rsm::Timeouts;
 use systems::shardkv::client::Clerk;
-use systems::shardkv::controller::{Change, Query};
+use systems::shardkv::controller::Change;
 use systems::shardkv::group::{Command, NotServed, Reply};
 use systems::shardkv::{Gid, Params, groups, shard_of};
 
@@ -221,18 +222,51 @@ fn appends_during_changes_and_restarts_of_all_groups() {
 #[test]
 fn an_append_that_was_executed_before_a_move_is_not_executed_after_it() {
     let lossy = LinkConfig { loss: 0.2, ..LinkConfig::default() };
-    let experiment = |lab: &mut Lab| appends_during(lab, 5, |lab| comings_and_goings(lab, 50));
+    // At this loss a configuration takes the groups two seconds. Faster changes pile up, and clients only wait.
+    let experiment = |lab: &mut Lab| appends_during(lab, 20, |lab| comings_and_goings(lab, 2_000));
     assert_holds(lossy, &params(3), &Some(true), experiment);
     for bug in ["shardkv.new-session-elsewhere", "shardkv.sessions-not-moved"] {
-        assert_detects(bug, lossy, &params(3), &Some(true), experiment);
+        // By a wrong value, not by a timeout.
+        assert_detects(bug, lossy, &params(3), &false, |lab| experiment(lab) == Some(false));
     }
+}
+
+/// Unreliable3 and ManyConcurrentClerk.
+#[test]
+fn ten_clients_on_random_keys_are_linearizable() {
+    let operate = async |clerk: &mut Clerk, process: u32| {
+        let mut history = Vec::new();
+        for number in 0..30 {
+            let (key, value) = (key(rand::below(KEYS as u64) as usize), format!("{process}.{number};"));
+            let op = match rand::below(3) {
+                0 => StoreOp::Append { key, value },
+                1 => StoreOp::Put { key, value },
+                _ => StoreOp::Get { key },
+            };
+            let invoked = time::now().as_nanos();
+            let ret = clerk.perform(op.clone(), false, PATIENCE).await.ok()?;
+            history.push(Operation { process, op, invoked, outcome: Outcome::Ok { at: time::now().as_nanos(), ret } });
+        }
+        Some(history)
+    };
+    let experiment = |lab: &mut Lab| {
+        let jobs: Vec<_> =
+            (0..10).map(|process| lab.client(async move |clerk| operate(clerk, process).await)).collect();
+        comings_and_goings(lab, 300)?;
+        let histories: Option<Vec<_>> = jobs.into_iter().map(|job| lab.wait(job, PATIENCE)?).collect();
+        Some(matches!(check::<Store>(&histories?.concat(), 1_000_000), Verdict::Linearizable { .. }))
+    };
+    assert_holds(unreliable(), &with_snapshots(3, 100), &Some(true), experiment);
+    assert_detects("shardkv.reads-after-giving-up", unreliable(), &with_snapshots(3, 100), &false, |lab| {
+        experiment(lab) == Some(false)
+    });
 }
 
 #[test]
 fn challenge_1_what_is_handed_over_is_deleted() {
     const VALUE: usize = 1_000;
-    /// Bytes of live state and log entries of all servers.
-    fn stored(lab: &mut Lab) -> Option<usize> {
+    /// Bytes of live state and log entries of all servers, and bytes of their files.
+    fn stored(lab: &mut Lab) -> Option<(usize, u64)> {
         const N: usize = 30;
         let put_all = |lab: &Lab| {
             let script = async |clerk: &mut Clerk| {
@@ -260,12 +294,13 @@ fn challenge_1_what_is_handed_over_is_deleted() {
             lab.settle()?;
         }
         lab.sim.run_for(ms(1_000));
+        let on_disk = lab.bytes_on_disk()?;
         let replicas = lab.replicas.borrow();
         let sizes = replicas.values().map(|replica| {
             let (log, _) = replica.raft().size();
             log + replica.peek(|state| state.state().bytes())
         });
-        Some(sizes.sum())
+        Some((sizes.sum(), on_disk))
     }
     // Three replicas of thirty keys, of which three may be there twice, and 6000 bytes for each replica: the course's limit.
     let limit = 3 * ((30 - 3) * VALUE + 2 * 3 * VALUE + 6_000);
@@ -274,9 +309,9 @@ fn challenge_1_what_is_handed_over_is_deleted() {
         let params = Params { expansion_percent: 0, ..with_snapshots(3, 1) };
         let run = run(seed, None, LinkConfig::default(), &params, stored);
         assert_eq!(run.failures, []);
-        let stored = run.value.expect("all moves end");
+        let (stored, on_disk) = run.value.expect("all moves end");
         assert!(stored <= limit, "{stored} bytes, and the limit is {limit}");
-        println!("seed {seed}: {stored} of {limit} bytes");
+        println!("seed {seed}: {stored} of {limit} bytes, {on_disk} on disk");
     }
 }
 
@@ -390,66 +425,6 @@ fn a_join_waits_for_a_group_that_is_down() {
         let wrong = lab.wait(done, ms(500))??;
         Some((wrong, lab.settle().is_some()))
     });
-}
-
-#[test]
-fn an_operator_that_is_cut_off_leaves_nothing_half_done() {
-    // Five operators one after another hear no answer: each change is made or not, and the next one finds it so.
-    assert_holds(LinkConfig::default(), &params(3), &Some((true, vec![])), |lab| {
-        lab.put_all(KEYS)?;
-        for round in 0..5 {
-            let change = if round % 2 == 0 { joining(&[2, 3]) } else { leaving(&[2, 3]) };
-            let job = lab.start(async move |params| configure(&params, change).await);
-            let cut = lab.sim.inject(Fault::OneWay {
-                from: lab.controller.clone(),
-                to: vec![job.node()],
-                in_flight: InFlight::Drop,
-            });
-            lab.sim.run_for(ms(500));
-            lab.sim.crash(job.node());
-            drop(cut);
-            // The next one, which nothing disturbs.
-            lab.settle()?;
-        }
-        let latest = lab.latest()?;
-        let history: Option<Vec<_>> = (1..=latest.number).map(|number| lab.config(Query::Numbered(number))).collect();
-        let in_order = history?.iter().zip(1..).all(|(config, number)| config.number == number);
-        Some((in_order, lab.wrong(KEYS)?))
-    });
-}
-
-#[test]
-fn operators_that_act_at_once_lose_no_update() {
-    // Each decides by what it read, and its change is made only if that is still the latest.
-    let experiment = |lab: &mut Lab| {
-        let jobs: Vec<_> = (0..4_u16)
-            .map(|i| {
-                lab.start(async move |params| {
-                    for _ in 0..5 {
-                        loop {
-                            let latest = ask(&params, Query::Latest).await?;
-                            let change = Change::Weigh(1, latest.groups[&1] + 1);
-                            let command =
-                                systems::shardkv::controller::Command::Change { change, after: Some(latest.number) };
-                            let mut client = groups::controller_client(&params);
-                            match client.execute(command, time::now() + PATIENCE).await.ok()? {
-                                systems::shardkv::controller::Reply::Configured(_) => break,
-                                _ => time::sleep(ms(rand::below(20) + u64::from(i))).await,
-                            }
-                        }
-                    }
-                    Some(())
-                })
-            })
-            .collect();
-        for job in jobs {
-            lab.wait(job, PATIENCE)??;
-        }
-        Some(lab.latest()?.groups[&1])
-    };
-    assert_holds(LinkConfig::default(), &params(1), &Some(21), experiment);
-    assert_holds(unreliable(), &params(1), &Some(21), experiment);
-    assert_detects("shardkv.lost-update", LinkConfig::default(), &params(1), &Some(21), experiment);
 }
 
 #[test]
