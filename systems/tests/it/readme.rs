@@ -32,10 +32,10 @@ fn the_balance_improves_as_it_says() {
     let readme = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../README.md")).expect("it is there");
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../scenarios/large/shardkv/rebalancing.toml");
     let scenario = Scenario::load(std::path::Path::new(path)).unwrap_or_else(|error| panic!("{error}"));
-    let improved: Arc<Mutex<Vec<Record>>> = Arc::default();
-    let sink = improved.clone();
+    let observed: Arc<Mutex<Vec<Record>>> = Arc::default();
+    let sink = observed.clone();
     let keep = move |record: Record| {
-        if record.text.starts_with("shardkv.improved") {
+        if ["shardkv.balance", "shardkv.improved", "shardkv.rested"].iter().any(|name| record.text.starts_with(name)) {
             sink.lock().expect("one thread at a time").push(record);
         }
     };
@@ -43,9 +43,12 @@ fn the_balance_improves_as_it_says() {
         RunOptions { recorder: Some(Recorder::new(Box::new(keep)).only([Kind::Event])), ..RunOptions::default() };
     let report = run(&ShardKv, &scenario, 2, options).expect("it runs");
     assert_eq!(report.outcome, Outcome::Pass, "{:?}", report.failure);
-    let improved = improved.lock().expect("one thread at a time");
-    assert_eq!(improved.len(), 1);
-    assert!(readme.contains(&improved[0].text), "the README does not show: {}", improved[0].text);
+    let observed = observed.lock().expect("one thread at a time");
+    let shown: Vec<&str> = readme.lines().filter(|line| line.contains("event    shardkv.")).collect();
+    assert!(shown.iter().any(|line| line.contains("shardkv.improved")));
+    for line in shown {
+        assert!(observed.iter().any(|record| line.ends_with(&record.text)), "the run does not have: {line}");
+    }
     let moves = &report.metrics.recovery["move"].time_ns;
     let ms = |ns: u64| (ns + 500_000) / 1_000_000;
     let line = format!("move {}ms", moves.percentile(99).map_or(0, ms));
