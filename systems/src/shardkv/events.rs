@@ -21,6 +21,8 @@ event! {
         pub weights: Vec<u32>,
         /// The owner of each shard; 0 if there is none.
         pub owners: Vec<Gid>,
+        /// The shards that load does not move.
+        pub pinned: Vec<ShardId>,
     }
 
     /// The controller took a report into account.
@@ -43,6 +45,8 @@ event! {
         pub to: Gid,
         /// How many such moves there may be within a minute.
         pub most: u64,
+        /// The log's time of the entry, in nanoseconds.
+        pub now_ns: u64,
     }
 
     /// A replica has adopted a configuration.
@@ -115,6 +119,8 @@ event! {
         pub shard: ShardId,
         /// The session of the command.
         pub session: SessionId,
+        /// The number of the command in its session.
+        pub number: u64,
         /// The log's time of the entry, in nanoseconds.
         pub now_ns: u64,
     }
@@ -141,12 +147,30 @@ event! {
         pub shard: ShardId,
     }
 
+    /// A server has refused a client's request, because it does not serve the shard.
+    "shardkv.refused" => pub struct Refused {
+        /// The configuration that the server has adopted.
+        pub config: u64,
+        /// The shard.
+        pub shard: ShardId,
+    }
+
     /// While a shard was on its way, a client's operations on the others took at most twice as long as before, in the 99th percentile.
     "shardkv.unaffected" => pub struct Unaffected {
         /// The 99th percentile before, in nanoseconds.
         pub before_ns: u64,
         /// The 99th percentile during the move.
         pub during_ns: u64,
+    }
+
+    /// The balance of the clients' load over the groups, by weight, after the configuration or the load has changed.
+    "shardkv.balance" => pub struct Balance {
+        /// The number of the configuration.
+        pub config: u64,
+        /// The load of the busiest group, in hundredths of the mean.
+        pub max_over_mean: u64,
+        /// The coefficient of variation, in hundredths.
+        pub variation: u64,
     }
 
     /// The load of the busiest group is closer to the mean than it was at the beginning.
@@ -184,6 +208,7 @@ impl Configured {
             gids: config.groups.keys().copied().collect(),
             weights: config.groups.values().copied().collect(),
             owners: config.owners.iter().map(|owner| owner.unwrap_or(0)).collect(),
+            pinned: config.pinned.iter().copied().collect(),
         }
     }
 }

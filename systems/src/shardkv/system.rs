@@ -4,11 +4,14 @@ use sim::check::Linearizable;
 use sim::models::{self, StoreOp};
 use sim::{Cluster, Manifest, Phase, System};
 
-use super::checks::{Balanced, Handover, HeldOnce, InOrder, LoadCountedOnce, MovesBounded, OneOwner, SessionsEndLate};
+use super::checks::{
+    Balanced, ExecutedOnce, Handover, HeldOnce, InOrder, LoadCountedOnce, MovesBounded, OneOwner, ServedByOwner,
+    SessionsEndLate,
+};
 use super::events::{ReadServed, Served};
 use super::params::Params;
 use super::visible::{ExecutedByOwners, NotSeen, NotServed};
-use super::{bugs, groups, operator, server, workload};
+use super::{bugs, groups, operator, server, skewed, workload};
 use crate::{raft, rsm};
 
 /// A sharded key/value store.
@@ -26,7 +29,7 @@ impl System for ShardKv {
             .events_beside::<Served>();
         m.workload("mixed", workload::mixed)
             .workload("steady", workload::steady)
-            .workload("watch", workload::watch)
+            .workload("skewed", skewed::skewed)
             .workload("settle", workload::settle)
             .action("shardkv.join", operator::join)
             .action("shardkv.leave", operator::leave)
@@ -38,6 +41,8 @@ impl System for ShardKv {
         raft::declare(m);
         m.check::<Linearizable<models::Store>>()
             .invariant::<OneOwner>()
+            .invariant::<ServedByOwner>()
+            .invariant::<ExecutedOnce>()
             .invariant::<Handover>()
             .invariant::<InOrder>()
             .invariant::<Balanced>()

@@ -7,14 +7,14 @@ use sim::models::{StoreOp, StoreRet};
 use sim::{Client, observe, rand, time};
 
 use super::client::Clerk;
-use super::controller::{self, Controller};
-use super::events::{Improved, Rested, Settled, Unaffected};
+use super::controller;
+use super::events::{Settled, Unaffected};
 use super::group::{Answer, Query};
 use super::groups::nodes_of;
 use super::params::Params;
 use super::{Gid, ShardId, groups, shard_of};
 use crate::kit::workload::Zipf;
-use crate::rsm::{self, operator};
+use crate::rsm::operator;
 
 crate::args! {
     /// Arguments of `mixed`.
@@ -65,9 +65,18 @@ pub async fn mixed(cx: Client<Params>, args: Mixed) {
         }
     };
     pace.run(&cx, one).await;
+    // The final workload has new clerks, so only this read shows that a clerk with an old configuration recovers.
+    insist(&cx, &mut clerk, pace.deadline(), StoreOp::Get { key: key(keys.draw()) }).await;
 }
 
-fn key(at: u64) -> String {
+/// Performs an operation again and again until it completes.
+async fn insist(cx: &Client<Params>, clerk: &mut Clerk, within: Duration, op: StoreOp) {
+    while cx.record(op.clone(), clerk.perform(op.clone(), false, within)).await.is_err() {
+        time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+pub(super) fn key(at: u64) -> String {
     format!("k{at}")
 }
 
@@ -126,56 +135,6 @@ fn p99(mut values: Vec<u64>) -> Option<u64> {
 }
 
 crate::args! {
-    /// Arguments of `watch`.
-    pub struct Watch {
-        /// So long after its begin the load is measured for the first time, in milliseconds.
-        first_ms: u64 = 3_000,
-        /// So long after its begin no shard should move any more.
-        rest_ms: u64 = 60_000,
-    }
-}
-
-/// Watches how the controller balances the load, until the phase is over. Observes whether the balance has improved, and whether no
-/// shard has moved lately.
-pub async fn watch(cx: Client<Params>, args: Watch) {
-    let mut controller = groups::controller_client(&cx.params);
-    let began = time::now();
-    let since = |ms: u64| time::now() >= began + Duration::from_millis(ms);
-    let (mut first, mut resting, mut last) = (None, None, None);
-    while cx.running() {
-        time::sleep(Duration::from_millis(500)).await;
-        if !since(args.first_ms) {
-            continue;
-        }
-        let Some(now) = look(&mut controller).await else { continue };
-        first = first.or(Some(now.0));
-        resting = resting.or(since(args.rest_ms).then_some(now.1));
-        last = Some(now);
-    }
-    let (Some(before), Some((after, config))) = (first, last) else { return };
-    if after < before {
-        observe!(Improved { before, after });
-    }
-    if resting == Some(config) {
-        observe!(Rested { config });
-    }
-}
-
-/// The load of the busiest group by the mean, in hundredths, and the number of the latest configuration.
-async fn look(controller: &mut rsm::Client<Controller>) -> Option<(u64, u64)> {
-    let deadline = time::now() + Duration::from_secs(1);
-    let (loads, latest) = (
-        controller.query(controller::Query::Loads, deadline).await,
-        controller.query(controller::Query::Latest, deadline).await,
-    );
-    let (Ok(controller::Answer::Loads(loads)), Ok(controller::Answer::Config(Some(latest)))) = (loads, latest) else {
-        return None;
-    };
-    let mean = (loads.values().sum::<u64>() / loads.len().max(1) as u64).max(1);
-    Some((loads.values().max()? * 100 / mean, latest.number))
-}
-
-crate::args! {
     /// Arguments of `settle`.
     pub struct Settle {
         /// How many keys there are.
@@ -185,16 +144,15 @@ crate::args! {
     }
 }
 
-/// Writes and reads every key once, and the first client then waits until all groups have come to the latest configuration and hold
+/// Reads and deletes every key, and the first client then waits until all groups have come to the latest configuration and hold
 /// what they own and nothing else. It does not give up: when all is healed, groups that do not settle are a failure.
 pub async fn settle(cx: Client<Params>, args: Settle) {
     let mut clerk = Clerk::new(cx.params.clone());
     for at in 0..args.keys {
-        let append = StoreOp::Append { key: key(at), value: format!("{}.last;", cx.index) };
-        for op in [append, StoreOp::Get { key: key(at) }] {
-            let within = Duration::from_millis(args.deadline_ms);
-            let _ = cx.record(op.clone(), clerk.perform(op, false, within)).await;
-        }
+        let within = Duration::from_millis(args.deadline_ms);
+        insist(&cx, &mut clerk, within, StoreOp::Get { key: key(at) }).await;
+        // A full shard refuses other writes.
+        insist(&cx, &mut clerk, within, StoreOp::Delete { key: key(at) }).await;
     }
     if cx.index == 0 {
         settled(&cx.params).await;
