@@ -83,7 +83,9 @@ pub fn step() -> impl Strategy<Value = Step> {
         2 => path().prop_map(Step::CreateDirAll),
         3 => path().prop_map(Step::RemoveDir),
         3 => path().prop_map(Step::RemoveFile),
-        8 => (path(), path()).prop_map(|(from, to)| Step::Rename(from, to)),
+        8 => (path(), path())
+            .prop_filter("the error depends on the kernel", |(from, to)| !has_two_errors(from, to))
+            .prop_map(|(from, to)| Step::Rename(from, to)),
         1 => path().prop_map(Step::SyncDir),
     ]
 }
@@ -184,6 +186,14 @@ async fn simulated(slots: &mut [Option<File>], step: &Step) -> Option<String> {
         Step::Rename(from, to) => said(fs::rename(from, to).await),
         Step::SyncDir(path) => said(fs::sync_dir(path).await),
     })
+}
+
+/// Whether a rename has a trailing slash and goes onto an ancestor. For a file both ENOTDIR and ENOTEMPTY apply, and versions of Linux
+/// report different ones.
+fn has_two_errors(from: &str, to: &str) -> bool {
+    let root = Path::new("/");
+    (from.ends_with('/') || to.ends_with('/'))
+        && root.join(from).parent().is_some_and(|dir| dir.starts_with(root.join(to)))
 }
 
 proptest! {
