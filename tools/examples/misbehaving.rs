@@ -153,9 +153,7 @@ async fn mixed(cx: Client<Params>, _: sim::NoArgs) {
         };
         let value = if differs { (&raw const RUNS).addr() as i64 } else { value };
         cx.invoke(Op::Write { value }).ok(Ret::Done);
-        for step in 0..params.work {
-            black_box(step);
-        }
+        compute(params.work);
         let _ = planted!("misbehaving.harmless");
         assert!(!planted!("misbehaving.panics"), "a known bug");
         if planted!("misbehaving.forgets") && seed == 2 {
@@ -226,6 +224,14 @@ fn held_by_another() -> Locks {
     Locks(lock)
 }
 
+/// Takes about a processor cycle for each step. The C library does the work, so the time does not depend on optimisation.
+fn compute(steps: u64) {
+    let (from, mut to) = ([1_u8; 16 << 10], [0; 16 << 10]);
+    for _ in 0..steps / 1_000 {
+        black_box(&mut to).copy_from_slice(black_box(&from));
+    }
+}
+
 fn misbehave(how: How) {
     eprintln!("about to misbehave with seed {}", seed());
     match how {
@@ -242,9 +248,7 @@ fn misbehave(how: How) {
             }
         }
         How::Leak => std::mem::forget(black_box(vec![1_u8; 40 << 20])),
-        How::Slow => (0..3_000_000_000_u64).for_each(|step| {
-            black_box(step);
-        }),
+        How::Slow => compute(3_000_000_000),
         How::Exit => std::process::exit(7),
         How::Succeed => std::process::exit(0),
         How::Panic => panic!("a bug"),
