@@ -123,8 +123,14 @@ impl<E: Event> AnyEvent for E {
         self
     }
     fn fields(&self) -> toml::Table {
-        toml::Table::try_from(self).unwrap_or_default()
+        to_table(serde_json::to_value(self).unwrap_or_default())
     }
+}
+
+/// The fields that TOML can express. A hash above `i64::MAX` is left out, and must not take the other fields with it.
+fn to_table(event: serde_json::Value) -> toml::Table {
+    let serde_json::Value::Object(fields) = event else { return toml::Table::new() };
+    fields.into_iter().filter_map(|(name, value)| Some((name, toml::Value::try_from(value).ok()?))).collect()
 }
 
 crate::event! {
@@ -142,5 +148,20 @@ crate::event! {
         pub killed: bool,
         /// Whether its disk is gone too.
         pub wiped: bool,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    crate::event! {
+        "event-tests.applied" => struct Applied { index: u64, hash: u64, leader: Option<NodeId>, backup: Option<NodeId> }
+    }
+
+    #[test]
+    fn a_field_beyond_toml_hides_no_other_field() {
+        let event = Applied { index: 7, hash: u64::MAX, leader: Some(NodeId::new(2)), backup: None };
+        assert_eq!(event.fields(), "index = 7\nleader = 2".parse().unwrap());
     }
 }
