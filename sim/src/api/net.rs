@@ -8,6 +8,8 @@
 //! nodes still arrive. Datagrams in flight *to* the node reach the port of a later incarnation if it is bound by then, as with
 //! UDP.
 //!
+//! With [`Order::Fifo`] each link keeps the order of sending.
+//!
 //! Loopback does not use a link, so no network fault affects it.
 
 use std::future::Future;
@@ -16,7 +18,7 @@ use std::task::{Context, Poll};
 
 use crate::base::{Addr, codec};
 use crate::devices::net::{Arrived, REPLY_PORT};
-pub use crate::devices::net::{BindError, LinkConfig, LinkPatch};
+pub use crate::devices::net::{BindError, LinkConfig, LinkPatch, Order};
 use crate::world::{self, World};
 
 /// A datagram as it was received.

@@ -80,6 +80,7 @@ impl<'a> Prepared<'a> {
         world::with(|world| {
             world.probes.disable_buggify();
             world.mutations.heal();
+            world.net.heal(world.kernel.now);
         });
         let healed = world::now();
         self.quiet(&clients, &main, healed)?;

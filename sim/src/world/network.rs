@@ -49,6 +49,7 @@ impl World {
         match self.net.arrive(id, |node| self.kernel.live_incarnation(node)) {
             Arrival::Delivered(message) => return self.receive(message),
             Arrival::Held => self.effects.held += 1,
+            Arrival::Behind(id) => self.kernel.deliver_at(self.kernel.now, Draw(0), id.cast()),
             Arrival::Lost(message, loss) => self.lose(&message, loss),
         }
         None

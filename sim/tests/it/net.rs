@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use sim::fault::{Fault, InFlight};
-use sim::net::{BindError, LinkConfig, LinkPatch, UdpSocket};
+use sim::net::{BindError, LinkConfig, LinkPatch, Order, UdpSocket};
 use sim::time::Instant;
 use sim::{Latency, NodeId, Policy, Sim, Simulation, Time, codec, simulate, time};
 
@@ -411,4 +411,22 @@ fn a_socket_that_is_kept_over_a_crash_is_nobodys() {
 fn poll_once<F: Future>(future: F) -> std::task::Poll<F::Output> {
     let mut future = std::pin::pin!(future);
     future.as_mut().poll(&mut std::task::Context::from_waker(std::task::Waker::noop()))
+}
+
+#[test]
+fn fifo_links_keep_the_order_under_delays_duplicates_and_clogs() {
+    let wild = LinkConfig { loss: 0.1, duplicate: 0.3, reorder: 0.3, ..LinkConfig::default() };
+    // A datagram arrives in the very nanosecond at which the clog ends.
+    let steady = LinkConfig { latency: Latency::Constant(of_ms(3)), ..LinkConfig::default() };
+    for network in [wild, steady] {
+        for order in [Order::Any, Order::Fifo] {
+            let links = traffic(LinkConfig { order, ..network }, 300, 0, |sim| {
+                let _clog = sim.inject(Fault::Clog { from: vec![NodeId::new(0)], to: vec![NodeId::new(1)] });
+                sim.run_for(ms(20));
+            });
+            assert!(links.values().all(|arrivals| arrivals.len() > 250));
+            let is_sorted = links.values().all(|arrivals| arrivals.is_sorted_by_key(|(number, _)| *number));
+            assert_eq!(is_sorted, order == Order::Fifo, "{order:?} {network:?}");
+        }
+    }
 }

@@ -30,9 +30,24 @@ pub struct LinkConfig {
     pub bandwidth: Rate,
     /// The capacity of the queue, in bytes. A datagram that does not fit is dropped. Only with a `bandwidth`.
     pub queue: Size,
+    /// Whether datagrams may overtake each other.
+    pub order: Order,
+    /// The properties that change when a scenario heals. A [`Simulation`](crate::Simulation) has no such moment.
+    #[serde(skip_serializing_if = "LinkPatch::is_empty")]
+    pub quiet: LinkPatch,
     #[doc(hidden)]
     #[serde(skip)]
     pub non_exhaustive: (),
+}
+
+/// The order in which the datagrams of one link arrive.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Order {
+    /// Each datagram has its own latency, and datagrams of one instant arrive in a drawn order.
+    Any,
+    /// The order of sending: a late datagram holds back its successors. Datagrams are still lost and duplicated.
+    Fifo,
 }
 
 impl Default for LinkConfig {
@@ -47,6 +62,8 @@ impl Default for LinkConfig {
             corrupt: 0.0,
             bandwidth: Rate::UNLIMITED,
             queue: Size::from_bytes(256 << 10),
+            order: Order::Any,
+            quiet: LinkPatch::default(),
             non_exhaustive: (),
         }
     }
@@ -104,6 +121,12 @@ pub struct LinkPatch {
     pub queue: Option<Size>,
 }
 
+impl LinkPatch {
+    fn is_empty(&self) -> bool {
+        *self == LinkPatch::default()
+    }
+}
+
 /// The fate of one datagram. Each decision has its own draw, so switching duplication on changes no latency.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Fate {
@@ -139,6 +162,10 @@ pub(crate) struct Link {
     /// How many clogs hold it, and the messages they hold, in order of arrival.
     pub clogged: u16,
     pub held: Vec<MessageId>,
+    /// The number of messages that were held and have not arrived yet, including those that a clog has just released.
+    pub backlog: u32,
+    /// The arrival time of the last datagram, under [`Order::Fifo`].
+    last_arrival: u64,
 }
 
 impl Link {
@@ -168,6 +195,8 @@ impl Link {
             severed: 0,
             clogged: 0,
             held: Vec::new(),
+            backlog: 0,
+            last_arrival: 0,
         };
         link.settle();
         link
@@ -181,6 +210,26 @@ impl Link {
     pub fn unpatch(&mut self, now: u64, fault: u32) {
         self.patches.retain(|(owner, _)| *owner != fault);
         self.change(now);
+    }
+
+    /// Replaces the settings below all patches.
+    pub fn rebase(&mut self, now: u64, base: LinkConfig) {
+        self.base = base;
+        self.change(now);
+    }
+
+    pub fn is_fifo(&self) -> bool {
+        self.effective.order == Order::Fifo
+    }
+
+    /// The arrival of a datagram that is due `at`, and its draw for ties. Equal draws keep the order of scheduling.
+    #[inline]
+    pub fn arrival(&mut self, at: u64, order: Draw) -> (u64, Draw) {
+        if !self.is_fifo() {
+            return (at, order);
+        }
+        self.last_arrival = self.last_arrival.max(at);
+        (self.last_arrival, Draw(0))
     }
 
     /// Queued datagrams keep their arrival times. Later datagrams wait for the queued bytes at the new rate. Otherwise a link

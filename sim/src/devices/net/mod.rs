@@ -6,7 +6,7 @@ mod sockets;
 mod tests;
 
 use link::Link;
-pub use link::{LinkConfig, LinkPatch};
+pub use link::{LinkConfig, LinkPatch, Order};
 pub use sockets::BindError;
 pub(crate) use sockets::{Arrived, Port, REPLY_PORT, Sockets};
 
@@ -32,6 +32,8 @@ pub(crate) struct Message {
     pub number: u32,
     /// Whether a bit was flipped in flight. Only then the checksum needs verifying.
     is_altered: bool,
+    /// Whether the message counts in [`Link::backlog`].
+    was_held: bool,
     /// The sender's incarnation: a message on loopback does not outlive it.
     incarnation: u32,
     /// [`Link::severed`] at the time of sending.
@@ -48,6 +50,7 @@ impl Message {
             payload,
             number: 0,
             is_altered: false,
+            was_held: false,
             incarnation,
             severed: 0,
         }
@@ -98,6 +101,8 @@ pub(crate) enum Arrival {
     Delivered(Message),
     /// A clog holds the message, in [`Link::held`].
     Held,
+    /// The message must follow those that a clog has released in this nanosecond.
+    Behind(MessageId),
     Lost(Message, Loss),
 }
 
@@ -135,6 +140,15 @@ impl Net {
                     link.reseed(link_key(seed, from, to));
                 }
             }
+        }
+    }
+
+    /// Gives all links the properties of [`LinkConfig::quiet`].
+    pub fn heal(&mut self, now: u64) {
+        let quiet = self.config.patched(&self.config.quiet);
+        if quiet != self.config {
+            self.config = quiet;
+            self.links.iter_mut().flatten().flatten().for_each(|link| link.rebase(now, quiet));
         }
     }
 
@@ -189,35 +203,44 @@ impl Net {
         }
         effects.reordered += u64::from(fate.reordered);
         let departure = now.saturating_add(on_wire);
+        let (at, order) = link.arrival(departure.saturating_add(fate.latency), fate.order);
         if let Some(latency) = fate.duplicate {
             effects.duplicated += 1;
-            schedule(departure.saturating_add(latency), fate.order.again(), self.messages.insert(message.clone()));
+            let (at, order) = link.arrival(departure.saturating_add(latency), fate.order.again());
+            schedule(at, order, self.messages.insert(message.clone()));
         }
         if let Some(draw) = fate.corrupt.filter(|_| !message.payload.is_empty()) {
             let bit = draw.below(message.payload.len() as u64 * 8);
             message.payload[(bit / 8) as usize] ^= 1 << (bit % 8);
             message.is_altered = true;
         }
-        schedule(departure.saturating_add(fate.latency), fate.order, self.messages.insert(message));
+        schedule(at, order, self.messages.insert(message));
         Ok(())
     }
 
     /// Takes a message off its link. `incarnation_of` gives `None` for a node that is down.
     #[inline]
     pub fn arrive(&mut self, id: MessageId, incarnation_of: impl FnOnce(NodeId) -> Option<u32>) -> Arrival {
-        let message = self.messages.remove(id).expect("a message arrives once");
+        let mut message = self.messages.remove(id).expect("a message arrives once");
         let (from, to) = (message.from.node, message.to.node);
         if from != to {
             let link = self.link(from, to);
+            link.backlog -= u32::from(message.was_held);
             if link.severed != message.severed {
                 return Arrival::Lost(message, Loss::Partition);
             }
-            if link.clogged > 0 {
-                let id = self.messages.insert(message);
+            let is_behind = link.backlog as usize > link.held.len() && link.is_fifo() && !message.was_held;
+            if is_behind || link.clogged > 0 {
+                link.backlog += 1;
+                let id = self.messages.insert(Message { was_held: true, ..message });
+                if is_behind {
+                    return Arrival::Behind(id);
+                }
                 self.link(from, to).held.push(id);
                 return Arrival::Held;
             }
         }
+        message.was_held = false;
         let loss = match incarnation_of(to) {
             None => Loss::NodeDown,
             Some(incarnation) if from == to && incarnation != message.incarnation => Loss::OldIncarnation,

@@ -13,6 +13,7 @@ use super::locate::{Item, Places, key_at, value_at};
 use super::plan::{Every, FaultRule, Plan, When};
 use super::recovery::Suppressed;
 use super::target::{Target, Targets};
+use crate::api::net::LinkConfig;
 use crate::base::Problem;
 use crate::base::Time;
 use crate::base::document::{Table, Value};
@@ -145,6 +146,11 @@ impl Rules<'_> {
             if let Some(Problem { key, title, expected }) = problem {
                 self.report(title, self.span(&[table, key]), expected, "");
             }
+        }
+        if let Some(Problem { key, title, expected }) =
+            LinkConfig::default().patched(&self.plan.network.get_ref().quiet).problem()
+        {
+            self.report(title, self.span(&["network", "quiet", key]), expected, "");
         }
     }
 

@@ -37,3 +37,12 @@ fn operations_during_a_fault_are_counted_by_client_also_in_a_frozen_run() {
     let frozen = Scenario::parse("frozen.toml", report.frozen.as_ref().unwrap()).unwrap();
     assert_eq!(signature(&run(&frozen, 1, RunOptions::default())), signature(&report));
 }
+
+#[test]
+fn links_have_their_quiet_properties_after_the_heal() {
+    let under = |network: &str| run(&scenario("", "", network), 1, RunOptions::default());
+    assert!(under("[network]\nloss = 1.0").failure.is_some());
+    let healed = under("[network]\nloss = 1.0\n[network.quiet]\nloss = 0.0");
+    assert_eq!(signature(&healed), None);
+    assert!(healed.dose["net.lost"] > 100);
+}
