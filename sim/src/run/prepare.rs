@@ -62,6 +62,7 @@ impl<'a> Run<'a> {
             cpu: CpuModel { poll: table.cpu_poll.duration(), wake_jitter: table.wake_jitter.duration() },
             network: *self.plan.network.get_ref(),
             disks: self.plan.disk,
+            event_budget: table.event_budget,
             planted: self.planted.clone(),
             checks,
             recorder,

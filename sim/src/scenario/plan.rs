@@ -151,6 +151,8 @@ pub struct RunTable {
     pub buggify: bool,
     /// Steps that a check may take before it gives up with `unknown`.
     pub check_budget: u64,
+    /// The most events in one virtual second. A run with more fails as `runaway`.
+    pub event_budget: u64,
 }
 
 impl Default for RunTable {
@@ -169,6 +171,7 @@ impl Default for RunTable {
             zones: 3,
             buggify: false,
             check_budget: 10_000_000,
+            event_budget: 3_000_000,
         }
     }
 }

@@ -98,6 +98,9 @@ impl World {
             match self.kernel.next() {
                 Step::Poll { future, spins } => {
                     self.observations = 0;
+                    if self.kernel.digest.events() >= self.window.ends {
+                        self.next_window();
+                    }
                     self.std_clock.set(self.kernel.now);
                     return Next::Poll(future, waker::of_current(&self.kernel, spins));
                 }

@@ -6,7 +6,7 @@
 //! | file | contents |
 //! |---|---|
 //! | `context` | the thread-local |
-//! | `drive`, `waker` | the loop that performs the kernel's steps |
+//! | `drive`, `waker`, `runaway` | the loop that performs the kernel's steps, and its budget |
 //! | `nodes`, `lifecycle` | nodes and groups; boots and crashes |
 //! | `network`, `disks` | the devices, joined to schedule, dose, digest and trace |
 //! | `events`, `log` | events on their way to listeners; log lines on their way to the trace |
@@ -43,6 +43,7 @@ mod mutation;
 mod network;
 mod nodes;
 pub(crate) mod panics;
+mod runaway;
 mod waker;
 
 pub(crate) use context::{Passing, context, enter, try_with, with, with_if_released};
@@ -75,6 +76,8 @@ pub(crate) struct Config {
     pub policy: Policy,
     pub cpu: CpuModel,
     pub livelock_polls: u32,
+    /// The most events in one virtual second.
+    pub event_budget: u64,
     pub network: LinkConfig,
     pub disks: DiskConfig,
     /// The known bugs that are on.
@@ -91,6 +94,7 @@ impl Default for Config {
             policy: Policy::default(),
             cpu: CpuModel::default(),
             livelock_polls: LIVELOCK_POLLS,
+            event_budget: u64::MAX,
             network: LinkConfig::default(),
             disks: DiskConfig::default(),
             planted: Vec::new(),
@@ -132,6 +136,7 @@ pub(crate) struct World {
     checks: Vec<String>,
     disk_config: DiskConfig,
     std_clock: StdClock,
+    window: runaway::Window,
 }
 
 impl World {
@@ -160,6 +165,7 @@ impl World {
             checks: config.checks,
             disk_config: config.disks,
             std_clock: StdClock::new(),
+            window: runaway::Window::first(config.event_budget),
         });
         world.kernel.configure(config.policy, config.cpu);
         world.kernel.livelock_polls = config.livelock_polls;

@@ -88,7 +88,8 @@ least time so far is next. With --for and without --seeds, unmet `[expect.sweep]
 not fail the sweep, because the number of runs depends on the machine.
 
 Worker processes make the runs. A run that hangs, aborts, overflows its stack, exhausts its memory or \
-exits costs one seed: the run fails, for example with `process:hang`, which names the place, and has a replay line.
+exits costs one seed: the run fails, for example with `process:hang`, which names the place, and has a replay line. \
+After three hangs the sweep abandons the scenario.
 If another program killed a run, or memory ran out in a process that had made other runs, the run is repeated in a fresh process, \
 and only that result counts. A process that has grown to half of --memory is replaced.
 

@@ -11,7 +11,7 @@ use sim::scenario::plan::DECLARED;
 use super::planted::Search;
 use super::saturation::{Saturation, WINDOW};
 use super::summary::{Failure, Harness, ScenarioRow, Summary};
-use super::tally::Fault;
+use super::tally::{Fault, MAX_HANGS};
 use crate::exit::Exit;
 use crate::metrics;
 use crate::registry::Registry;
@@ -204,6 +204,9 @@ fn notes(summary: &Summary) -> String {
     let declared: String = declared.map(|(path, declared)| format!("  {path}: {declared}\n")).collect();
     if !declared.is_empty() {
         text += &format!("\n{}\n{declared}", "counted as passed".bold());
+    }
+    for row in summary.scenarios.iter().filter(|row| row.abandoned) {
+        text += &format!("\n{} {} after {MAX_HANGS} runs that hung\n", "abandoned".yellow().bold(), row.path);
     }
     for warning in &summary.warnings {
         text += &format!("\n{} {}: {}\n", "warning:".yellow().bold(), warning.system, warning.text);

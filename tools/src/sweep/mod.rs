@@ -245,6 +245,10 @@ impl pool::Consumer<RunResult> for Sweep<'_> {
         if self.written.is_err() { ControlFlow::Break(()) } else { flow }
     }
 
+    fn abandons(&self, scenario: usize) -> bool {
+        self.tally.rows[scenario].is_abandoned()
+    }
+
     fn tick(&mut self, waited_for: Option<Job>) {
         self.progress.show(self.tally.counts, || {
             let Run { scenario, seed } = waited_for?.run;

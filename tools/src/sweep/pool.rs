@@ -47,6 +47,10 @@ pub trait Consumer<R> {
     fn take(&mut self, done: Done<R>) -> ControlFlow<()>;
     /// Called several times a second, with the job whose result is the next to be taken, if it has begun.
     fn tick(&mut self, waited_for: Option<Job>);
+    /// Whether the consumer wants no more runs of a scenario. The results of runs in flight still follow.
+    fn abandons(&self, _scenario: usize) -> bool {
+        false
+    }
 }
 
 /// Performs all jobs of the schedule, and passes the results to `consumer` in order. When the consumer breaks, work in
@@ -86,7 +90,11 @@ pub fn in_order<R: Send, W: Pipeline<R>>(
             };
             while let Some(done) = early.first_entry().filter(|first| is_last || *first.key() == next) {
                 next = *done.key() + 1;
+                let scenario = done.get().job.run.scenario;
                 let flow = consumer.take(done.remove());
+                if consumer.abandons(scenario) {
+                    gate.lock().schedule.abandon(scenario);
+                }
                 gate.taken(next);
                 if flow.is_break() {
                     stop.end();

@@ -21,6 +21,8 @@ pub struct Job {
 pub struct Schedule<'a> {
     plan: &'a Plan,
     begun: u64,
+    /// The number of the plan's runs that were begun or skipped.
+    turn: u64,
     shares: Vec<Share>,
 }
 
@@ -30,6 +32,7 @@ struct Share {
     begun: u64,
     ended: u64,
     used: Duration,
+    is_abandoned: bool,
 }
 
 impl Share {
@@ -48,7 +51,7 @@ impl Share {
 impl<'a> Schedule<'a> {
     /// Nothing has begun yet.
     pub fn new(plan: &'a Plan) -> Schedule<'a> {
-        Schedule { plan, begun: 0, shares: vec![Share::default(); plan.scenarios()] }
+        Schedule { plan, begun: 0, turn: 0, shares: vec![Share::default(); plan.scenarios()] }
     }
 
     /// The next run, if there is one to begin now. Every scenario has its first seed, however late it is.
@@ -59,13 +62,30 @@ impl<'a> Schedule<'a> {
         Some(Job { index: self.begun - 1, run })
     }
 
-    fn round_robin(&self) -> Option<Run> {
-        (self.begun < self.plan.total()).then(|| self.plan.run(self.begun))
+    fn round_robin(&mut self) -> Option<Run> {
+        // One round without a run means that all scenarios are abandoned.
+        for _ in 0..self.shares.len() {
+            let run = (self.turn < self.plan.total()).then(|| self.plan.run(self.turn))?;
+            self.turn += 1;
+            if !self.shares[run.scenario].is_abandoned {
+                return Some(run);
+            }
+        }
+        None
+    }
+
+    /// Begins no further run of a scenario.
+    pub fn abandon(&mut self, scenario: usize) {
+        self.shares[scenario].is_abandoned = true;
     }
 
     /// The next seed of the scenario with the least time used. The first scenario wins a tie.
     fn least_served(&self) -> Option<Run> {
-        let open = self.shares.iter().enumerate().filter(|(index, share)| share.begun < self.plan.seeds_of(*index));
+        let open = self
+            .shares
+            .iter()
+            .enumerate()
+            .filter(|(index, share)| !share.is_abandoned && share.begun < self.plan.seeds_of(*index));
         let (scenario, share) = open.min_by_key(|(_, share)| (share.charged(), share.begun))?;
         let late = share.begun > 0 && self.plan.is_late();
         (!late).then(|| Run { scenario, seed: self.plan.seed(scenario, share.begun) })
@@ -102,6 +122,16 @@ mod tests {
     fn every_scenario_runs_once_when_time_is_up_at_once() {
         let plan = plan(0..u64::MAX, Some(Duration::ZERO));
         assert_eq!(all(&mut Schedule::new(&plan)), [(0, 0), (1, 0), (2, 0)]);
+    }
+
+    #[test]
+    fn an_abandoned_scenario_gets_no_further_run() {
+        for budget in [None, Some(HOUR)] {
+            let plan = plan(0..2, budget);
+            let mut schedule = Schedule::new(&plan);
+            schedule.abandon(1);
+            assert_eq!(all(&mut schedule), [(0, 0), (2, 0), (0, 1), (2, 1)]);
+        }
     }
 
     const HOUR: Duration = Duration::from_secs(3600);

@@ -177,6 +177,7 @@ impl Summary {
 impl ScenarioRow {
     fn add(&mut self, other: ScenarioRow) {
         self.counts += other.counts;
+        self.abandoned |= other.abandoned;
         self.harness_failures += other.harness_failures;
         self.virtual_ns += other.virtual_ns;
         self.virtual_seconds = seconds(self.virtual_ns);

@@ -194,6 +194,9 @@ pub struct ScenarioRow {
     pub expect: BTreeMap<String, Bounds>,
     /// Failures that the scenario is there to show: a run that fails so has passed.
     pub fails: Vec<String>,
+    /// Whether the sweep left the scenario early, because too many runs hung.
+    #[serde(default)]
+    pub abandoned: bool,
 }
 
 /// The totals of all scenarios of a system.
@@ -438,6 +441,7 @@ fn scenario_row(target: &Target<'_>, row: Row) -> ScenarioRow {
         hash: target.loaded.hash(),
         system: target.loaded.scenario.system().to_owned(),
         planted: target.planted.clone(),
+        abandoned: row.is_abandoned(),
         counts: row.counts,
         harness_failures: row.harness,
         virtual_seconds: seconds(virtual_ns),

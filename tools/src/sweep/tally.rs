@@ -64,6 +64,32 @@ pub struct Row {
     pub coverage: Coverage,
     /// The number of runs in which the harness failed.
     pub harness: u64,
+    /// The number of runs that failed by hanging.
+    hangs: u64,
+}
+
+/// A sweep abandons a scenario after so many hangs, since each costs a whole timeout.
+pub const MAX_HANGS: u64 = 3;
+
+impl Row {
+    fn add(&mut self, seed: u64, report: &Report) {
+        self.counts.add(report.outcome);
+        self.virtual_ns += u128::from(report.virtual_ns);
+        self.metrics.add(&report.metrics);
+        self.coverage.add_run(seed, report.coverage.as_deref().unwrap_or_default());
+        for (name, count) in &report.dose {
+            match self.dose.get_mut(name) {
+                Some(sum) => *sum += count,
+                None => drop(self.dose.insert(name.clone(), *count)),
+            }
+        }
+        self.hangs += u64::from(report.failure.as_ref().is_some_and(|failure| failure.is_of("process:hang")));
+    }
+
+    /// Whether the scenario gets no further run.
+    pub fn is_abandoned(&self) -> bool {
+        self.hangs >= MAX_HANGS
+    }
 }
 
 /// A run in which the harness failed, so that it has no verdict on the system.
@@ -183,6 +209,10 @@ impl<'a> Tally<'a> {
         failed: impl FnOnce(&Report, bool),
     ) -> ControlFlow<()> {
         let Run { scenario, seed } = run;
+        // The number of runs in flight depends on the number of threads, and the summary must not.
+        if self.rows[scenario].is_abandoned() {
+            return ControlFlow::Continue(());
+        }
         let target = &self.targets[scenario];
         self.rows[scenario].took += took;
         let report = match ran {
@@ -206,17 +236,7 @@ impl<'a> Tally<'a> {
             }
         };
         self.counts.add(report.outcome);
-        let row = &mut self.rows[scenario];
-        row.counts.add(report.outcome);
-        row.virtual_ns += u128::from(report.virtual_ns);
-        row.metrics.add(&report.metrics);
-        row.coverage.add_run(seed, report.coverage.as_deref().unwrap_or_default());
-        for (name, count) in &report.dose {
-            match row.dose.get_mut(name) {
-                Some(sum) => *sum += count,
-                None => drop(row.dose.insert(name.clone(), *count)),
-            }
-        }
+        self.rows[scenario].add(seed, &report);
         for name in &report.held_probes {
             match self.sometimes.get_mut(name) {
                 Some(runs) => *runs += 1,

@@ -128,9 +128,18 @@ impl Rules<'_> {
         if run.zones == 0 {
             self.report("`zones` is zero", self.span(&["run", "zones"]), "expected at least 1", "");
         }
-        if run.check_budget == 0 {
-            let help = "leave it out for the default";
-            self.report("`check_budget` is zero", self.span(&["run", "check_budget"]), "expected some steps", help);
+        for (key, budget, expected) in [
+            ("check_budget", run.check_budget, "expected some steps"),
+            ("event_budget", run.event_budget, "expected some events"),
+        ] {
+            if budget == 0 {
+                self.report(
+                    format!("`{key}` is zero"),
+                    self.span(&["run", key]),
+                    expected,
+                    "leave it out for the default",
+                );
+            }
         }
     }
 

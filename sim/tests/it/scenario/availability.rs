@@ -46,3 +46,14 @@ fn links_have_their_quiet_properties_after_the_heal() {
     assert_eq!(signature(&healed), None);
     assert!(healed.dose["net.lost"] > 100);
 }
+
+#[test]
+fn a_run_above_its_budget_of_events_names_the_busiest_links() {
+    let with = |budget: u64| run(&scenario("", &format!("event_budget = {budget}"), ""), 1, RunOptions::default());
+    let calm = with(1_000_000);
+    // The run lasts three seconds: the budget is a rate, and no total.
+    assert_eq!(with(calm.events / 2).world, calm.world);
+    let failure = with(calm.events / 6).failure.expect("the rate is twice the budget");
+    assert_eq!(failure.signature, "runaway");
+    assert!(failure.explanation.contains("busiest links: server-"), "{}", failure.explanation);
+}
