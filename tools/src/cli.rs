@@ -146,6 +146,9 @@ pub struct RunArgs {
     /// Switch on a known bug
     #[arg(long, value_name = "NAME")]
     pub planted: Vec<String>,
+    /// Count failures with this signature, and go on: as `known` in `[expect]`
+    #[arg(long, value_name = "SIGNATURE")]
+    pub known: Vec<String>,
 }
 
 fn duration(text: &str) -> Result<Duration, String> {

@@ -28,6 +28,12 @@ const FROZEN: &str = "frozen.toml";
 ///
 /// If the input is missing, is invalid, or names no run.
 pub fn of<'a>(args: &RunArgs, registry: &'a Registry<'_>) -> Result<(Target<'a>, u64)> {
+    let (mut target, seed) = load(args, registry)?;
+    target.loaded.scenario.add_known(&args.known);
+    Ok((target, seed))
+}
+
+fn load<'a>(args: &RunArgs, registry: &'a Registry<'_>) -> Result<(Target<'a>, u64)> {
     registry.check_planted(&args.planted)?;
     let path = file(&args.scenario)?;
     let shown = text::quoted(&path.display().to_string());
@@ -115,7 +121,7 @@ pub fn record(
     options: RecordOptions,
 ) -> Result<Recording> {
     if let Some(report) = preflight::death(target.task(), seed, trial)? {
-        let why = report.violations().next().map_or("", |failure| &failure.signature);
+        let why = report.violations().chain(&report.known).next().map_or("", |failure| &failure.signature);
         return Err(unfinished(why, &target.replay_line(seed)));
     }
     let run = Recording::make(&target.task(), seed, options)?;

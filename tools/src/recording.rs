@@ -88,7 +88,7 @@ impl Recording {
             Some(_) => format!("cargo dst replay {}", text::quoted(path)),
             None => text::replay_line(path, seed, &task.planted),
         };
-        Ok(Recording { nodes, records, dropped, report, replay })
+        Ok(Recording { nodes, records, dropped, report, replay: replay + &text::known_flags(&task.scenario) })
     }
 
     /// The command line that applies a subcommand, such as `replay`, to this run.

@@ -46,10 +46,8 @@ pub struct Loaded<'a> {
     pub entry: &'a Entry<'a>,
     /// The `[frozen]` table; `None` for an ordinary scenario.
     pub frozen: Option<Frozen>,
-    /// The bounds on counters over a whole sweep.
-    pub expect_sweep: std::collections::BTreeMap<String, sim::scenario::Bounds>,
-    /// The failures that the scenario declares.
-    pub fails: Vec<String>,
+    /// The `[expect]` table.
+    pub expect: sim::scenario::plan::Expect,
 }
 
 impl Loaded<'_> {
@@ -169,8 +167,7 @@ fn load_draft<'a>(draft: &Draft, registry: &'a Registry<'_>) -> Result<Loaded<'a
     match (entry, scenario) {
         (Some(entry), Some(scenario)) if !findings.has_errors() => {
             let plan = scenario.plan(0)?;
-            let expect_sweep = plan.expect.over_a_sweep();
-            Ok(Loaded { scenario, entry, frozen: plan.frozen, expect_sweep, fails: plan.expect.fails })
+            Ok(Loaded { scenario, entry, frozen: plan.frozen, expect: plan.expect })
         }
         _ => Err(findings),
     }

@@ -30,6 +30,11 @@ pub fn planted_flags(planted: &[String]) -> String {
     planted.iter().map(|name| format!(" --planted {}", quoted(name))).collect()
 }
 
+/// The `--known` flags that a scenario was given, each with a space before it.
+pub fn known_flags(scenario: &sim::Scenario) -> String {
+    scenario.added_known().iter().map(|signature| format!(" --known {}", quoted(signature))).collect()
+}
+
 /// Quotes a word for the shell, if necessary.
 pub fn quoted(word: &str) -> String {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-./=:@%+,".contains(c);

@@ -107,7 +107,7 @@ pub fn always(site: &'static Probe, holds: bool, details: impl FnOnce() -> Strin
             let node = world.name_of(world.kernel.current.node);
             let text = format!("{node}: `{}` does not hold at {}:{} {details}", site.name, site.file, site.line);
             let failure = Failure::new(format!("always:{}", site.name), world.kernel.now, text.trim_end().to_owned());
-            world.fail(failure);
+            world.object(failure);
         });
     }
 }

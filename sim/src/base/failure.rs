@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Cycle, Details, Explanation};
+use super::{Cycle, Details, Explanation, glob_matches};
 
 /// One violation in one run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -51,9 +51,14 @@ impl Failure {
         }
     }
 
-    /// Whether the signature is `name`, or begins with `name` and a colon.
+    /// Whether the signature is `name`, or begins with `name` and a colon. A `name` with `*` is a pattern for the whole signature.
     pub fn is_of(&self, name: &str) -> bool {
-        is_of(&self.signature, name)
+        is_of(&self.signature, name) || glob_matches(name, &self.signature)
+    }
+
+    /// Whether the failure [is of](Failure::is_of) any of these names.
+    pub fn is_among(&self, names: &[String]) -> bool {
+        names.iter().any(|name| self.is_of(name))
     }
 }
 

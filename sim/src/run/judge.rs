@@ -6,7 +6,7 @@ use super::phases::Ended;
 use crate::base::Failure;
 use crate::check::Verdict;
 use crate::metric::Metrics;
-use crate::scenario::plan::DECLARED;
+use crate::scenario::plan::{DECLARED, KNOWN};
 use crate::system::NamedCheck;
 use crate::world::{self, panics};
 
@@ -17,6 +17,8 @@ pub(super) struct Judged<'a> {
     pub failures: Vec<Failure>,
     /// The first failure, if the scenario declares all failures of the run. `failures` is empty then.
     pub declared: Option<Failure>,
+    /// The failures with known signatures.
+    pub known: Vec<Failure>,
     pub metrics: Metrics,
 }
 
@@ -30,12 +32,15 @@ impl<'a> Ended<'a> {
         let take_failures = || world::with(|world| std::mem::take(&mut world.failures));
         let (prepared, finished) = (&self.prepared, &self.finished);
         let mut failures = take_failures();
+        let expect = &prepared.run.plan.expect;
+        let is_known = |failure: &Failure| failure.is_among(&expect.known);
+        let ended_by_known = failures.iter().any(is_known);
         let metrics =
             prepared.measures.of(finished, &prepared.director.strikes(), prepared.instance.client_role().as_deref());
         failures.extend(prepared.instance.checks().into_iter().filter_map(|check| self.check(&check)));
         // A check may use `always!`.
         failures.extend(take_failures());
-        if finished.history.ok_count() == 0 {
+        if finished.history.ok_count() == 0 && !ended_by_known {
             let text = "no client operation completed: nothing was tested";
             failures.push(Failure::new("vacuous:no-operation-completed", finished.end_ns, text));
         }
@@ -45,13 +50,15 @@ impl<'a> Ended<'a> {
         }
         // The earliest violation names the run; `unknown` is no violation, so it comes last.
         failures.sort_by_key(|failure| (is_unknown(failure), failure.at_ns));
-        let is_declared =
-            |failure: &Failure| prepared.run.plan.expect.fails.iter().any(|declared| failure.is_of(declared));
+        let mut known = world::with(|world| std::mem::take(&mut world.tolerated));
+        known.extend(failures.extract_if(.., |failure| is_known(failure)));
+        self.dose.extend(known.iter().map(|failure| (format!("{KNOWN}{}", failure.signature), 1)));
+        let is_declared = |failure: &Failure| failure.is_among(&expect.fails);
         let declared = if failures.iter().all(is_declared) { failures.drain(..).next() } else { None };
         if declared.is_some() {
             self.dose.insert(DECLARED.to_owned(), 1);
         }
-        Judged { ended: self, failures, declared, metrics }
+        Judged { ended: self, failures, declared, known, metrics }
     }
 
     /// An error or a panic of a check is a failure, never a pass.

@@ -65,6 +65,7 @@ impl<'a> Run<'a> {
             event_budget: table.event_budget,
             planted: self.planted.clone(),
             checks,
+            known: self.plan.expect.known.clone(),
             recorder,
             ..Config::default()
         }

@@ -44,6 +44,8 @@ pub struct Report {
     pub later_failures: Vec<Failure>,
     /// The earliest violation of a run that passed because its scenario declares that it fails so.
     pub declared: Option<Failure>,
+    /// The failures that the scenario lists as known. They do not affect the outcome.
+    pub known: Vec<Failure>,
     /// Digest of the run and of its planning.
     pub digest: String,
     /// Digest of everything that the system could notice.
@@ -88,6 +90,7 @@ impl Report {
             failure: None,
             later_failures: Vec::new(),
             declared: None,
+            known: Vec::new(),
             digest: String::new(),
             world: String::new(),
             virtual_ns: 0,
@@ -140,6 +143,7 @@ impl Judged<'_> {
             failure,
             later_failures: failures.collect(),
             declared: self.declared,
+            known: self.known,
             digest: format!("{:032x}", digest(run, world, &faults)),
             world: format!("{world:032x}"),
             virtual_ns: finished.end_ns,

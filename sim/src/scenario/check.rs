@@ -60,6 +60,7 @@ pub(super) fn unknown_names(
         }
     }
     names.max_down(&plan.run.max_down);
+    plan.expect.unreachable.iter().for_each(|pattern| names.probes(pattern));
     names.problems
 }
 
@@ -169,6 +170,19 @@ impl Names<'_> {
             }
             _ => {}
         }
+    }
+
+    fn probes(&mut self, pattern: &str) {
+        let sites = PROBES.iter().filter(|probe| matches!(probe.kind, ProbeKind::Sometimes | ProbeKind::Reachable));
+        if !sites.clone().any(|probe| glob_matches(pattern, probe.name)) {
+            let help = suggest(pattern, "probes", sites.map(|probe| probe.name));
+            let problem = Diagnostic::error(format!("no probe is named `{pattern}`")).at(self.anywhere(pattern));
+            self.report(problem.label("no `sometimes!` or `reachable!` has this name").help(help));
+        }
+    }
+
+    fn anywhere(&self, text: &str) -> Range<usize> {
+        self.places.find(&(0..usize::MAX), |item| item == Item::Text(text)).unwrap_or(0..0)
     }
 
     /// Actions run on operators.

@@ -137,6 +137,7 @@ pub struct Scenario {
     description: Arc<str>,
     /// The plan of every seed, if the file has no draws.
     fixed: Option<Arc<Plan>>,
+    known: Vec<String>,
 }
 
 impl Scenario {
@@ -180,6 +181,7 @@ impl Scenario {
             description: plan.description.as_str().into(),
             fixed: plan.draws.is_empty().then(|| Arc::new(plan)),
             draft: draft.clone(),
+            known: Vec::new(),
         }
     }
 
@@ -189,14 +191,25 @@ impl Scenario {
     ///
     /// If the drawn values contradict each other, such as the separately drawn ends of a range.
     pub fn plan(&self, seed: u64) -> Result<Plan, ScenarioError> {
-        if let Some(plan) = &self.fixed {
-            return Ok(Plan::clone(plan));
-        }
-        let sample = self.draft.read(Choices::Seed(seed));
-        match sample.plan {
-            Some(plan) if sample.problems.is_empty() => Ok(plan),
-            _ => Err(self.error(sample.problems)),
-        }
+        let mut plan = match &self.fixed {
+            Some(plan) => Plan::clone(plan),
+            None => {
+                let Sample { plan, problems, .. } = self.draft.read(Choices::Seed(seed));
+                plan.filter(|_| problems.is_empty()).ok_or_else(|| self.error(problems))?
+            }
+        };
+        plan.expect.known.extend_from_slice(&self.known);
+        Ok(plan)
+    }
+
+    /// Adds signatures to `known` of `[expect]`.
+    pub fn add_known(&mut self, signatures: &[String]) {
+        self.known.extend_from_slice(signatures);
+    }
+
+    /// The signatures of [`Scenario::add_known`], which the file does not have.
+    pub fn added_known(&self) -> &[String] {
+        &self.known
     }
 
     /// The name of the system under test.

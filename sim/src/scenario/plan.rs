@@ -15,7 +15,7 @@ use super::schema;
 use super::target::Targets;
 use crate::api::fs::DiskConfig;
 use crate::api::net::LinkConfig;
-use crate::base::{Phase, Time};
+use crate::base::{Phase, Time, glob_matches};
 use crate::fault::{Fault, Nemesis};
 use crate::kernel::Policy;
 use crate::system::{Description, Instance};
@@ -393,12 +393,26 @@ pub struct Expect {
     /// Failures that the scenario is there to show: a run that fails so has passed, and a sweep in which none does fails.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub fails: Vec<String>,
+    /// Signatures of failures that are counted and fail no run. The run goes on after a known violation of an invariant or assertion.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub known: Vec<String>,
+    /// The `sometimes!` and `reachable!` probes that this scenario cannot reach; `*` is any characters.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unreachable: Vec<String>,
 }
+
+/// Runs with a failure of [`Expect::known`] are counted under this prefix and the signature.
+pub const KNOWN: &str = "known:";
 
 /// The name under which runs are counted that failed as [`Expect::fails`] declares.
 pub const DECLARED: &str = "declared_failures";
 
 impl Expect {
+    /// Whether the scenario declares that it cannot reach a probe.
+    pub fn is_unreachable(&self, probe: &str) -> bool {
+        self.unreachable.iter().any(|pattern| glob_matches(pattern, probe))
+    }
+
     /// The bounds for a whole sweep, including the bound on declared failures.
     pub fn over_a_sweep(&self) -> BTreeMap<String, Bounds> {
         let mut all = self.sweep.clone();

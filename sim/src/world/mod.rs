@@ -84,6 +84,8 @@ pub(crate) struct Config {
     pub planted: Vec<String>,
     /// The only oracles that may fail the run; all of them if the list is empty.
     pub checks: Vec<String>,
+    /// The signatures of violations that do not end the run.
+    pub known: Vec<String>,
     pub recorder: Option<Recorder>,
 }
 
@@ -99,6 +101,7 @@ impl Default for Config {
             disks: DiskConfig::default(),
             planted: Vec::new(),
             checks: Vec::new(),
+            known: Vec::new(),
             recorder: None,
         }
     }
@@ -121,6 +124,8 @@ pub(crate) struct World {
     pub coverage: Option<Coverage>,
     pub effects: Effects,
     pub failures: Vec<Failure>,
+    /// The first violation of each known signature.
+    pub tolerated: Vec<Failure>,
     /// Supervised nodes that have panicked and are not killed yet.
     pub panicked: Vec<NodeId>,
     /// Whether each successful operation halts the kernel, because the host waits for progress.
@@ -134,6 +139,7 @@ pub(crate) struct World {
     /// The number of observations in the current poll.
     observations: u32,
     checks: Vec<String>,
+    known: Vec<String>,
     disk_config: DiskConfig,
     std_clock: StdClock,
     window: runaway::Window,
@@ -163,6 +169,8 @@ impl World {
             refused: 0,
             observations: 0,
             checks: config.checks,
+            known: config.known,
+            tolerated: Vec::new(),
             disk_config: config.disks,
             std_clock: StdClock::new(),
             window: runaway::Window::first(config.event_budget),
@@ -189,6 +197,16 @@ impl World {
     /// Whether an oracle is on: a check, an invariant, or `always` for all assertions.
     pub fn is_checked(&self, oracle: &str) -> bool {
         self.checks.is_empty() || self.checks.iter().any(|check| check == oracle)
+    }
+
+    /// Records the objection of an oracle. The run goes on if the signature is known.
+    pub fn object(&mut self, failure: Failure) {
+        if !failure.is_among(&self.known) {
+            self.fail(failure);
+        } else if self.tolerated.iter().all(|earlier| earlier.signature != failure.signature) {
+            self.record(NodeId::HOST, Kind::Log, |_| format!("known {}: {}", failure.signature, failure.explanation));
+            self.tolerated.push(failure);
+        }
     }
 
     /// Records a failure. The first one halts the run.

@@ -23,6 +23,9 @@ pub struct ReplayArgs {
     /// Switch on a known bug
     #[arg(long, value_name = "NAME")]
     pub planted: Vec<String>,
+    /// Count failures with this signature, and go on: as `known` in `[expect]`
+    #[arg(long, value_name = "SIGNATURE")]
+    pub known: Vec<String>,
     /// Print all events
     #[arg(long)]
     pub trace: bool,

@@ -33,6 +33,9 @@ pub struct SweepArgs {
     /// Switch on a known bug, and report whether it is found; scenarios of systems without the bug are skipped
     #[arg(long, value_name = "NAME")]
     pub planted: Vec<String>,
+    /// Count failures with this signature, and go on: as `known` in `[expect]`
+    #[arg(long, value_name = "SIGNATURE")]
+    pub known: Vec<String>,
     /// Stop as soon as every bug of --planted is found; the exit code is 0 if each is, 1 if one is not
     #[arg(long, requires = "planted", conflicts_with_all = ["fail_fast", "max_failures", "shard"])]
     pub expect_found: bool,
@@ -74,6 +77,8 @@ Examples:
   cargo dst sweep scenarios/kv --planted rsm.executes-again --fail-fast
   # in CI: fail unless it is found within 200 seeds
   cargo dst sweep scenarios/kv --planted rsm.executes-again --seeds 200 --expect-found
+  # look behind a failure that ends most runs
+  cargo dst sweep scenarios/kv/crash.toml --seeds 100 --known liveness:final
   # a system with long runs that need much memory
   cargo dst sweep scenarios/kv --timeout 10m --memory 16GiB
   # for CI: each seed twice, with output for machines

@@ -91,7 +91,12 @@ fn run_args(scenario: &str, seed: Option<&String>, planted: &[String]) -> Result
         let wrong = || BadInput::error(format!("`{seed}` is not a seed"), FORMS);
         seed.parse::<u64>().map_err(|_| wrong())
     };
-    Ok(RunArgs { scenario: scenario.into(), seed: seed.map(number).transpose()?, planted: planted.to_vec() })
+    Ok(RunArgs {
+        scenario: scenario.into(),
+        seed: seed.map(number).transpose()?,
+        planted: planted.to_vec(),
+        known: Vec::new(),
+    })
 }
 
 /// The text of the file if it is a trace, which begins with a time.

@@ -53,6 +53,10 @@ pub fn ending(report: &Report) -> String {
     if !measured.is_empty() {
         text += &format!("\n{}\n{measured}", metrics::head("metrics").bold());
     }
+    for known in &report.known {
+        text += &format!("\n{} {} at {}\n", "known".yellow().bold(), known.signature, Stamp(known.at_ns));
+        text += &indented(&known.explanation);
+    }
     text += &format!("\n{}\n", verdict(report));
     if let Some(failure) = report.failure.as_ref().or(report.declared.as_ref()) {
         text += &indented(&failure.explanation);
@@ -67,7 +71,7 @@ pub fn ending(report: &Report) -> String {
 
 /// The verdict of a run that ended its process.
 pub fn death(report: &Report) -> String {
-    let failure = report.violations().next();
+    let failure = report.violations().chain(&report.known).next();
     let (signature, explanation) = failure.map_or(("", ""), |failure| (&failure.signature, &failure.explanation));
     let verdict = match report.outcome {
         Outcome::Pass => format!("PASS: as declared, it failed with {signature}").green().bold().to_string(),

@@ -57,7 +57,8 @@ fn replay(
     (console, workers): (&Console, Workers),
 ) -> Result<Exit> {
     registry.check_planted(&args.planted)?;
-    let loaded = scenarios::load_one(&args.scenario, registry).map_err(BadScenarios::from)?;
+    let mut loaded = scenarios::load_one(&args.scenario, registry).map_err(BadScenarios::from)?;
+    loaded.scenario.add_known(&args.known);
     let seed = seed(args, &loaded)?;
     check_planted(args, &loaded)?;
     if let Some(file) = &args.freeze {
@@ -220,6 +221,7 @@ pub(crate) fn object(report: &Report, planted: &[String]) -> serde_json::Value {
         "explanation": failure.map(|failure| &failure.explanation),
         "also": report.later_failures,
         "declared": report.declared,
+        "known": report.known,
         "virtual_ns": report.virtual_ns,
         "events": report.events,
         "draws": report.draws.iter().cloned().collect::<std::collections::BTreeMap<_, _>>(),

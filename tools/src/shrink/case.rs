@@ -30,6 +30,8 @@ pub struct Case {
     pub faults: Vec<Table>,
     /// The violated bound of `[expect.run]`, if the failure is such a violation.
     pub expect: Table,
+    /// The known failures, which would otherwise end the run first.
+    pub known: Option<Value>,
 }
 
 impl Case {
@@ -63,7 +65,8 @@ impl Case {
             let bounds = all.get("expect").and_then(|expect| expect.get("run")?.get(name));
             expect.extend(bounds.map(|bounds| (name.to_owned(), bounds.clone())));
         }
-        let mut case = Case { seed, sections, workloads, faults, expect };
+        let known = all.get("expect").and_then(|expect| expect.get("known")).cloned();
+        let mut case = Case { seed, sections, workloads, faults, expect, known };
         for (section, defaults) in case.sections.iter_mut().zip(defaults(entry)) {
             drop_defaults(section, &defaults);
         }
@@ -144,6 +147,9 @@ impl Case {
             let comment = comments.get(i).map_or(String::new(), |comment| format!("# {comment}\n"));
             let keys = ["name", "at", "when", "after", "while", "delay", "for", "times", "do"];
             text += &(comment + &entry("fault", fault, &keys));
+        }
+        if let Some(known) = &self.known {
+            text += &format!("[expect]\nknown = {known}\n\n");
         }
         if !self.expect.is_empty() {
             text += &section("expect.run", &self.expect);

@@ -6,7 +6,7 @@ use comfy_table::{Attribute, Cell, CellAlignment, Color, Row, Table, presets};
 use owo_colors::OwoColorize;
 use sim::Stamp;
 use sim::fault::Fault as Kind;
-use sim::scenario::plan::DECLARED;
+use sim::scenario::plan::{DECLARED, KNOWN};
 
 use super::planted::Search;
 use super::saturation::{Saturation, WINDOW};
@@ -153,8 +153,8 @@ fn dose(summary: &Summary, registry: &Registry<'_>, width: usize) -> String {
             "ops_ok" | "ops_failed" | "ops_unknown" => 2,
             // Already among the faults and in `ops_ok`; `--json` has them apart.
             name if name.starts_with("op.") || name.starts_with("rule.") => continue,
-            // Declared failures have their own section.
-            DECLARED => continue,
+            // Declared and known failures have their own section.
+            name if name == DECLARED || name.starts_with(KNOWN) => continue,
             _ => 1,
         };
         groups[group].1.push(format!("{name} {times}"));

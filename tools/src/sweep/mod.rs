@@ -78,10 +78,11 @@ impl<'a> Target<'a> {
     /// The command that replays one of its runs. A frozen run brings its seed and known bugs.
     pub(crate) fn replay_line(&self, seed: u64) -> String {
         let path = self.loaded.scenario.path();
-        match self.loaded.frozen {
+        let line = match self.loaded.frozen {
             None => text::replay_line(path, seed, &self.planted),
             Some(_) => format!("cargo dst replay {}", text::quoted(path)),
-        }
+        };
+        line + &text::known_flags(&self.loaded.scenario)
     }
 }
 
@@ -197,7 +198,8 @@ fn targets<'a>(
 ) -> Result<Vec<Target<'a>>> {
     let loaded = scenarios::load(&scenarios::find(&args.scenarios, Below::Ordinary)?, registry)?;
     let all = loaded.len();
-    let target = |loaded: Loaded<'a>| {
+    let target = |mut loaded: Loaded<'a>| {
+        loaded.scenario.add_known(&args.known);
         let planted = match &loaded.frozen {
             None => loaded.entry.planted(planted),
             Some(frozen) => frozen.planted.clone(),

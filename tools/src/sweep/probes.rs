@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use sim::probe::{PROBES, Probe, ProbeKind};
 
+use super::Target;
+
 /// A site that never held.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Never {
@@ -16,10 +18,14 @@ pub struct Never {
     pub at: String,
 }
 
-/// The `sometimes!` and `reachable!` sites of the swept systems that never held. `held` has the names that held; `swept` and
-/// `known` are systems.
-pub fn never(held: &BTreeMap<String, u64>, swept: &BTreeSet<&str>, known: &BTreeSet<&str>) -> Vec<Never> {
-    let lines = sites().filter(|probe| !held.contains_key(probe.name) && belongs(probe, held, swept, known));
+/// The `sometimes!` and `reachable!` sites that never held, although a swept scenario may reach them. `held` has the names that
+/// held, and `known` has all systems.
+pub fn never(held: &BTreeMap<String, u64>, targets: &[Target<'_>], known: &BTreeSet<&str>) -> Vec<Never> {
+    let lines = sites().filter(|probe| !held.contains_key(probe.name)).filter(|probe| {
+        let reaching = targets.iter().filter(|target| !target.loaded.expect.is_unreachable(probe.name));
+        let swept: BTreeSet<&str> = reaching.map(|target| target.loaded.scenario.system()).collect();
+        !swept.is_empty() && belongs(probe, held, &swept, known)
+    });
     let lines = lines.map(|probe| Never {
         name: probe.name.to_owned(),
         kind: if probe.kind == ProbeKind::Sometimes { "sometimes" } else { "reachable" }.to_owned(),

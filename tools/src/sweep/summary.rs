@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use sim::scenario::Bounds;
-use sim::scenario::plan::DECLARED;
+use sim::scenario::plan::{DECLARED, KNOWN};
 use sim::{Dose, Metrics};
 
 use super::Target;
@@ -209,7 +209,6 @@ pub struct SystemRow {
 impl Summary {
     /// Draws the conclusions.
     pub fn new(tally: Tally<'_>, plan: &Plan, targets: &[Target<'_>], registry: &Registry<'_>, cost: &Cost) -> Summary {
-        let swept: BTreeSet<&str> = targets.iter().map(|target| target.loaded.scenario.system()).collect();
         let only_later = tally.bugs.only_later().map(|((system, signature), count)| Later {
             system: system.clone(),
             signature: signature.clone(),
@@ -249,7 +248,7 @@ impl Summary {
             failures,
             only_later,
             dose,
-            never: probes::never(&tally.sometimes, &swept, &registry.names().collect()),
+            never: probes::never(&tally.sometimes, targets, &registry.names().collect()),
             sometimes: tally.sometimes,
             warnings: tally.warnings,
             not_yet: Vec::new(),
@@ -363,11 +362,14 @@ impl ScenarioRow {
         self.counts.passed == self.counts.runs && self.counts.runs > 0 && self.harness_failures == 0
     }
 
-    /// Runs that failed as the scenario declares, and so passed; none if it declares nothing.
+    /// The runs that passed in spite of a declared or known failure.
     pub fn declared(&self) -> Option<String> {
-        let runs = self.dose.get(DECLARED).copied().unwrap_or(0);
-        let what = || format!("{} failed as declared: {}", text::count(runs, "run"), self.fails.join(", "));
-        (!self.fails.is_empty()).then(what)
+        let runs = text::count(self.dose.get(DECLARED).copied().unwrap_or(0), "run");
+        let declared =
+            (!self.fails.is_empty()).then(|| format!("{runs} failed as declared: {}", self.fails.join(", ")));
+        let known = self.dose.iter().filter_map(|(name, &runs)| Some((name.strip_prefix(KNOWN)?, runs)));
+        let known = known.map(|(signature, runs)| format!("{} with the known {signature}", text::count(runs, "run")));
+        declared.into_iter().chain(known).reduce(|all, next| format!("{all}; {next}"))
     }
 
     fn unmet(&self) -> impl Iterator<Item = Unmet> {
@@ -452,7 +454,7 @@ fn scenario_row(target: &Target<'_>, row: Row) -> ScenarioRow {
         histograms: Some(row.metrics),
         saturation: None,
         coverage: Some(row.coverage),
-        expect: target.loaded.expect_sweep.clone(),
-        fails: target.loaded.fails.clone(),
+        expect: target.loaded.expect.over_a_sweep(),
+        fails: target.loaded.expect.fails.clone(),
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use nix::sys::signal::Signal;
 use sim::boundary::LAST_WORDS;
-use sim::scenario::plan::DECLARED;
+use sim::scenario::plan::{DECLARED, KNOWN};
 use sim::{Failure, Outcome, Report};
 
 use super::task::Task;
@@ -93,12 +93,14 @@ fn without_thread_id(line: &str) -> String {
 }
 
 /// The report of a run whose worker died. It has no digest, because the progress of the run is unknown. The run has passed if
-/// the scenario declares this failure.
+/// the scenario declares or knows this failure.
 pub fn report(task: &Task<'_>, seed: u64, failure: Failure) -> Report {
-    let fails = task.scenario.plan(seed).map(|plan| plan.expect.fails).unwrap_or_default();
-    let is_declared = fails.iter().any(|declared| failure.is_of(declared));
+    let expect = task.scenario.plan(seed).map(|plan| plan.expect).unwrap_or_default();
     let mut report = Report::new(task.scenario.path(), task.scenario.system(), seed);
-    if is_declared {
+    if failure.is_among(&expect.known) {
+        report.dose.insert(format!("{KNOWN}{}", failure.signature), 1);
+        report.known.push(failure);
+    } else if failure.is_among(&expect.fails) {
         report.declared = Some(failure);
         report.dose.insert(DECLARED.to_owned(), 1);
     } else {
@@ -110,7 +112,7 @@ pub fn report(task: &Task<'_>, seed: u64, failure: Failure) -> Report {
 
 /// Whether a report is of that kind.
 pub fn is_death(report: &Report) -> bool {
-    report.violations().any(|failure| failure.signature.starts_with(PREFIX))
+    report.violations().chain(&report.known).any(|failure| failure.signature.starts_with(PREFIX))
 }
 
 #[cfg(test)]

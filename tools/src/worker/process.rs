@@ -83,6 +83,7 @@ impl Launch {
             planted: task.planted.clone(),
             reseed: task.reseed,
             checks: task.checks.clone(),
+            known: task.scenario.added_known().to_vec(),
         };
         let setup = |is_second| {
             let setup = Setup { memory, is_second, tasks: tasks.iter().map(text).collect() };

@@ -35,6 +35,8 @@ pub struct TaskText {
     pub reseed: Option<(u64, Reseed)>,
     /// As in the task.
     pub checks: Vec<String>,
+    /// The signatures of `--known`.
+    pub known: Vec<String>,
 }
 
 /// A request of the parent.
