@@ -48,7 +48,11 @@ pub(crate) fn apply(id: u32, fault: &Resolved, hooks: &dyn SystemHooks) {
         }
         Fault::Reconfigure { nodes, with } => {
             nodes.iter().for_each(|&node| hooks.reconfigure(node, id, Some(with)));
-            restart_with_new_code(nodes, hooks);
+            restart_with_new_code(nodes, Crash::Power, hooks);
+        }
+        Fault::RestartAs { nodes, .. } => {
+            nodes.iter().for_each(|&node| hooks.reconfigure(node, id, fault.parameters().as_ref()));
+            restart_with_new_code(nodes, Crash::Process, hooks);
         }
         Fault::Action { name, args, on } => {
             if let Some((operator, action)) = hooks.action(name, args, on.as_deref()) {
@@ -74,18 +78,18 @@ pub(crate) fn undo(id: u32, fault: &Resolved, hooks: &dyn SystemHooks) {
         Fault::Crash(nodes) | Fault::Kill(nodes) | Fault::Wipe(nodes) => {
             nodes.iter().filter(|&&node| !hooks.is_held_down(node)).for_each(|&node| world::boot(node));
         }
-        Fault::Restart(_) | Fault::Action { .. } => {}
+        Fault::Restart(_) | Fault::RestartAs { .. } | Fault::Action { .. } => {}
         Fault::Reconfigure { nodes, .. } => {
             nodes.iter().for_each(|&node| hooks.reconfigure(node, id, None));
-            restart_with_new_code(nodes, hooks);
+            restart_with_new_code(nodes, Crash::Power, hooks);
         }
         _ => wake(world::with(|world| switch(world, id, fault, false))),
     }
 }
 
 /// A node that another fault holds down gets the new code at its next boot.
-fn restart_with_new_code(nodes: &[NodeId], hooks: &dyn SystemHooks) {
-    world::crash(nodes, Crash::Power);
+fn restart_with_new_code(nodes: &[NodeId], crash: Crash, hooks: &dyn SystemHooks) {
+    world::crash(nodes, crash);
     for &node in nodes {
         if let Some(main) = hooks.main_of(node) {
             world::set_main(node, main);
@@ -200,6 +204,7 @@ fn switch(world: &mut World, id: u32, fault: &Resolved, on: bool) -> Vec<Waker> 
         | Fault::Wipe(_)
         | Fault::Restart(_)
         | Fault::Reconfigure { .. }
+        | Fault::RestartAs { .. }
         | Fault::Action { .. } => {
             unreachable!("these faults run code under test, so `apply` and `undo` perform them with the world released")
         }

@@ -56,6 +56,7 @@ impl<N> Fault<N> {
                 let files = if files == "*" { String::new() } else { format!(" of {files}") };
                 format!("{name} {}, {sectors} sectors{files}", list(nodes))
             }
+            Fault::RestartAs { nodes, version } => format!("{name} {} {version}", list(nodes)),
             Fault::Reconfigure { nodes, with } => {
                 format!("{name} {} {}", list(nodes), toml::Value::Table(with.clone()))
             }

@@ -141,6 +141,14 @@ pub enum Fault<N> {
         #[schemars(with = "BTreeMap<String, serde_json::Value>")]
         with: toml::Table,
     },
+    /// The processes are killed, and start again at once with another value of the system's parameter `version`. They keep the
+    /// version after the heal, since few formats can be downgraded.
+    RestartAs {
+        /// The affected nodes.
+        nodes: N,
+        /// The version of their code.
+        version: String,
+    },
     /// The operator does something that the system offers: adds a server, moves a shard.
     Action {
         /// The name of the system's action.
@@ -215,13 +223,14 @@ impl<N> Fault<N> {
             Fault::BitRot { .. } => "bit_rot",
             Fault::BadSectors { .. } => "bad_sectors",
             Fault::Reconfigure { .. } => "reconfigure",
+            Fault::RestartAs { .. } => "restart_as",
             Fault::Action { .. } => "action",
             Fault::Buggify(_) => "buggify",
         }
     }
 
     /// The names of all faults.
-    pub const NAMES: [&'static str; 21] = [
+    pub const NAMES: [&'static str; 22] = [
         "crash",
         "kill",
         "restart",
@@ -241,6 +250,7 @@ impl<N> Fault<N> {
         "bit_rot",
         "bad_sectors",
         "reconfigure",
+        "restart_as",
         "action",
         "buggify",
     ];
@@ -262,6 +272,7 @@ impl<N> Fault<N> {
             | Fault::DiskFull { nodes, .. }
             | Fault::BitRot { nodes, .. }
             | Fault::BadSectors { nodes, .. }
+            | Fault::RestartAs { nodes, .. }
             | Fault::Reconfigure { nodes, .. } => vec![nodes],
             Fault::Partition { groups, .. } => groups.iter().collect(),
             Fault::OneWay { from, to, .. } | Fault::Clog { from, to } | Fault::Link { from, to, .. } => vec![from, to],
@@ -294,14 +305,33 @@ impl<N> Fault<N> {
             Fault::BitRot { nodes, sectors, files } => Fault::BitRot { nodes: rename(nodes), sectors, files },
             Fault::BadSectors { nodes, sectors, files } => Fault::BadSectors { nodes: rename(nodes), sectors, files },
             Fault::Reconfigure { nodes, with } => Fault::Reconfigure { nodes: rename(nodes), with },
+            Fault::RestartAs { nodes, version } => Fault::RestartAs { nodes: rename(nodes), version },
             Fault::Action { name, args, on } => Fault::Action { name, args, on: on.map(rename) },
             Fault::Buggify(points) => Fault::Buggify(points),
         }
     }
 
+    /// The parameters of the system that the fault replaces.
+    pub(crate) fn parameters(&self) -> Option<toml::Table> {
+        match self {
+            Fault::Reconfigure { with, .. } => Some(with.clone()),
+            Fault::RestartAs { version, .. } => {
+                Some(toml::Table::from_iter([("version".to_owned(), version.as_str().into())]))
+            }
+            _ => None,
+        }
+    }
+
     /// Whether the fault has no duration, and so nothing to undo.
     pub fn is_momentary(&self) -> bool {
-        matches!(self, Fault::Restart(_) | Fault::Action { .. } | Fault::BitRot { .. } | Fault::BadSectors { .. })
+        matches!(
+            self,
+            Fault::Restart(_)
+                | Fault::RestartAs { .. }
+                | Fault::Action { .. }
+                | Fault::BitRot { .. }
+                | Fault::BadSectors { .. }
+        )
     }
 
     /// The counter of the fault's effects, if it has one.
@@ -378,6 +408,7 @@ impl Fault<Vec<NodeId>> {
             | Fault::Kill(nodes)
             | Fault::Restart(nodes)
             | Fault::Wipe(nodes)
+            | Fault::RestartAs { nodes, .. }
             | Fault::Reconfigure { nodes, .. } => nodes,
             _ => &[],
         }

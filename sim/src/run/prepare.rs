@@ -115,11 +115,11 @@ impl<'a> Run<'a> {
         for rule in &plan.faults {
             for what in rule.what.get_ref().all() {
                 let read = match what {
-                    What::Fault(Fault::Reconfigure { with, .. }) => {
-                        nodes.iter().try_for_each(|node| instance.boot(&node.role, Some(with)).map(drop))
-                    }
                     What::Fault(Fault::Action { name, args, .. }) => instance.action_args(name, args.clone()).map(drop),
-                    _ => Ok(()),
+                    What::Fault(fault) => fault.parameters().map_or(Ok(()), |with| {
+                        nodes.iter().try_for_each(|node| instance.boot(&node.role, Some(&with)).map(drop))
+                    }),
+                    What::Nemesis(_) => Ok(()),
                 };
                 read.map_err(|error| scenario.action_error(rule, &error))?;
             }

@@ -137,17 +137,19 @@ impl SystemCheck<'_> {
                     place.map_or(within.clone(), toml::Spanned::span)
                 };
                 match what {
-                    What::Fault(Fault::Reconfigure { with, .. }) => {
-                        let read = |with: &toml::Table| {
-                            roles.iter().try_for_each(|role| instance.boot(role, Some(with)).map(drop))
-                        };
-                        self.table(with.clone(), place("reconfigure", "with"), problems, false, read);
-                    }
                     What::Fault(Fault::Action { name, args, .. }) => {
                         let read = |args: &toml::Table| instance.action_args(name, args.clone()).map(drop);
                         self.table(args.clone(), place("action", "args"), problems, false, read);
                     }
-                    _ => {}
+                    What::Fault(fault) => {
+                        let Some(with) = fault.parameters() else { continue };
+                        let read = |with: &toml::Table| {
+                            roles.iter().try_for_each(|role| instance.boot(role, Some(with)).map(drop))
+                        };
+                        let key = if matches!(fault, Fault::RestartAs { .. }) { "version" } else { "with" };
+                        self.table(with, place(fault.name(), key), problems, false, read);
+                    }
+                    What::Nemesis(_) => {}
                 }
             }
         }

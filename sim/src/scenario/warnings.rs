@@ -200,7 +200,9 @@ impl Linter<'_, '_> {
                 self.budget(fault.name(), targets, within);
                 self.client_loss(fault.name(), targets, within);
             }
-            Fault::Restart(targets) | Fault::Reconfigure { nodes: targets, .. } => {
+            Fault::Restart(targets)
+            | Fault::RestartAs { nodes: targets, .. }
+            | Fault::Reconfigure { nodes: targets, .. } => {
                 self.client_loss(fault.name(), targets, within);
             }
             Fault::OneWay { from, to, .. } | Fault::Clog { from, to } | Fault::Link { from, to, .. } => {

@@ -90,7 +90,7 @@ pub fn of(run: &Recording) -> Vec<Span> {
     }
     // These faults have no duration unless they are undone.
     for span in &mut spans {
-        let is_instant = ["action ", "restart ", "bit_rot ", "bad_sectors ", "reconfigure "];
+        let is_instant = ["action ", "restart ", "bit_rot ", "bad_sectors ", "reconfigure ", "restart_as "];
         if span.kind == SpanKind::Fault && span.to == end && is_instant.iter().any(|of| span.text.starts_with(of)) {
             span.to = span.from;
         }

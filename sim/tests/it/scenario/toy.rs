@@ -29,11 +29,12 @@ pub struct Params {
     pub batch: u64,
     /// Where the run's notes go.
     pub notes: u64,
+    pub version: String,
 }
 
 impl Default for Params {
     fn default() -> Self {
-        Params { servers: 3, clients: 2, holders: 0, batch: 1, notes: 0 }
+        Params { servers: 3, clients: 2, holders: 0, batch: 1, notes: 0, version: String::new() }
     }
 }
 

@@ -28,11 +28,12 @@ struct Params {
     /// Which run of the tests this is.
     run: u64,
     batch: u64,
+    version: String,
 }
 
 impl Default for Params {
     fn default() -> Self {
-        Params { run: 0, batch: 1 }
+        Params { run: 0, batch: 1, version: String::new() }
     }
 }
 
@@ -135,7 +136,13 @@ async fn gauge(params: Rc<Params>) {
     let mut found = fs::read_dir("").await.unwrap();
     found.retain(|name| name != "used");
     let found = found.join(" ");
-    observe!(Booted { run, gauge: me, incarnation: node::incarnation(), found, batch: params.batch });
+    observe!(Booted {
+        run,
+        gauge: me,
+        incarnation: node::incarnation(),
+        found: found + &params.version,
+        batch: params.batch
+    });
     fs::File::create("kept").await.unwrap().sync_all().await.unwrap();
     fs::sync_dir("").await.unwrap();
     fs::File::create("unsynced").await.unwrap();
@@ -366,7 +373,7 @@ type Row = (&'static str, Look, [&'static str; 3]);
 
 const ALL_OF_0: &str = "0>1 0>2 1>0 2>0";
 
-const FAULTS: [Row; 39] = [
+const FAULTS: [Row; 40] = [
     ("crash = \"gauge-0\"", silence, ["", ALL_OF_0, ""]),
     ("crash = \"gauge-0\"", boots_after_loss, ["", "", "2:1:kept"]),
     ("crash = \"zone-1\"", silence, ["", "0>1 1>0 1>2 2>1", ""]),
@@ -384,6 +391,7 @@ const FAULTS: [Row; 39] = [
     ("clock = { nodes = \"gauge-0\", drift_ppm = -500_000 }", rate, ["0", "-50", "0"]),
     ("slow_cpu = { nodes = \"gauge-0\", poll = \"1ms\" }", spin, ["fast", "slow", "fast"]),
     ("reconfigure = { nodes = \"gauge-0\", with = { batch = 7 } }", boots_after_loss, ["", "2:7:kept", "3:1:kept"]),
+    ("restart_as = { nodes = \"gauge-0\", version = \"+v2\" }", boots_after_loss, ["", "2:1:kept+v2", ""]),
     ("action = { name = \"grow\", args = { by = 2 } }", acted, ["false", "true", "false"]),
     ("buggify = \"gauge.*\"", fired, ["false", "true", "false"]),
     ("link = { from = \"gauge-0\", to = \"gauge-1\", set = { loss = 1.0 } }", silence, ["", "0>1", ""]),
@@ -448,7 +456,7 @@ fn look(seen: &[(u64, Seen)], at: u64, what: &str, look: Look) -> [String; 3] {
     let (from, to) = match what.split(' ').next().unwrap_or_default() {
         "swizzle" => (at - ms(50), at + ms(LASTS + 50)),
         "crash_loop" | "rolling_restart" => (at, at + ms(LASTS) - 1),
-        "restart" | "reconfigure" | "action" | "bit_rot" | "bad_sectors" => (at, at + ms(LASTS) - 1),
+        "restart" | "restart_as" | "reconfigure" | "action" | "bit_rot" | "bad_sectors" => (at, at + ms(LASTS) - 1),
         _ => (at + ms(100), at + ms(LASTS - 10)),
     };
     // What is left of it is over: released, caught up, booted. Boots show at once.
@@ -470,7 +478,7 @@ fn every_fault_has_its_effect_with_every_trigger_and_none_before_and_after() {
                 continue;
             }
             let lasts = match name {
-                "restart" | "action" | "rolling_restart" | "bit_rot" | "bad_sectors" => String::new(),
+                "restart" | "restart_as" | "action" | "rolling_restart" | "bit_rot" | "bad_sectors" => String::new(),
                 _ => format!("for = \"{LASTS}ms\"\n"),
             };
             let (report, seen) =
