@@ -59,14 +59,69 @@ pub(super) fn awaiting() -> Option<String> {
         backtrace::resolve_frame(frame, |symbol| {
             let file = symbol.filename().map(|file| file.display().to_string()).unwrap_or_default();
             is_polled |= file.contains(DRIVER);
-            let is_library = ["/registry/src/", "/git/checkouts/", "/vendor/", "sim/src/"];
-            if site.is_none() && !is_between(&file) && !is_library.iter().any(|part| file.contains(part)) {
+            if site.is_none() && !is_between(&file) && !is_library(&file) && !file.contains("sim/src/") {
                 site = symbol.lineno().map(|line| Site { file, line }.to_string());
             }
         });
         site.is_none() && !is_polled
     });
     site
+}
+
+/// The frames of the running task, innermost first, without those of the simulator, of std and of async plumbing.
+#[derive(Default)]
+pub(super) struct Backtrace(Vec<(String, Site)>);
+
+/// Crates whose frames lie between the simulator and any code under test.
+const PLUMBING: [&str; 7] =
+    ["sim/src/", "/backtrace-0", "/corosensei-", "/madsim-", "/async-task-", "/tokio-1", "/futures-"];
+
+const MAX_FRAMES: usize = 24;
+
+impl Backtrace {
+    pub fn capture() -> Backtrace {
+        let (mut frames, mut is_done) = (Vec::new(), false);
+        backtrace::trace(|frame| {
+            backtrace::resolve_frame(frame, |symbol| {
+                let file = symbol.filename().map(|file| file.display().to_string()).unwrap_or_default();
+                is_done |= file.contains(DRIVER);
+                if !is_done && !is_between(&file) && !PLUMBING.iter().any(|part| file.contains(part)) {
+                    let function = symbol.name().map(|name| format!("{name:#}")).unwrap_or_default();
+                    frames.push((function, Site { file, line: symbol.lineno().unwrap_or(0) }));
+                }
+            });
+            !is_done
+        });
+        Backtrace(frames)
+    }
+
+    /// The file to blame for a panic in `file`: the innermost file of the crate under test. That crate is the outermost library on
+    /// the stack. Without a library, a panic in std belongs to its caller.
+    pub fn culprit<'a>(&'a self, file: &'a str) -> &'a str {
+        let mut files = [file].into_iter().chain(self.0.iter().map(|(_, site)| site.file.as_str()));
+        let crate_of = |file: &'a str| short(file).split('/').next();
+        let found = match files.clone().rfind(|file| is_library(file)) {
+            Some(library) => files.find(|file| crate_of(file) == crate_of(library)),
+            None => files.find(|file| !is_between(file)),
+        };
+        found.filter(|_| !self.0.is_empty()).unwrap_or(file)
+    }
+}
+
+impl Display for Backtrace {
+    /// Each frame on a new line.
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        self.0.iter().take(MAX_FRAMES).try_for_each(|(function, site)| {
+            // Generic arguments can fill a screen.
+            let is_plain = |(name, _): &(&str, &str)| !name.is_empty() && !name.contains("::");
+            let function = function.split_once('<').filter(is_plain).map_or(&**function, |(name, _)| name);
+            write!(f, "\n  at {site} in {function}")
+        })
+    }
+}
+
+fn is_library(file: &str) -> bool {
+    ["/registry/src/", "/git/checkouts/", "/vendor/"].iter().any(|folder| file.contains(folder))
 }
 
 impl Caller {
@@ -77,7 +132,7 @@ impl Caller {
         }
         self.reports |= is_report(name, &file);
         let Some(line) = line.filter(|_| !is_between(&file)) else { return false };
-        let is_library = ["/registry/src/", "/git/checkouts/", "/vendor/"].iter().any(|folder| file.contains(folder));
+        let is_library = is_library(&file);
         let site = Site { file, line };
         if self.call.is_none() {
             self.call = Some(site);
@@ -114,7 +169,7 @@ fn is_report(name: &str, file: &str) -> bool {
 /// Whether a file is of the way from the project's code to the call: the standard library's, the C library's, or the cell of
 /// a run's world.
 fn is_between(file: &str) -> bool {
-    let is_std = file.starts_with("/rustc/") || file.contains("/rustlib/src/");
+    let is_std = file.starts_with("/rustc/") || file.starts_with("library/") || file.contains("/rustlib/src/");
     is_std || !file.ends_with(".rs") || file.contains("sim/src/world/") || file.contains("sim/src/kernel/")
 }
 
@@ -147,6 +202,23 @@ pub(super) fn short(file: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_panic_belongs_to_the_library_that_the_adapter_called() {
+        let (bytes, log, api) = (
+            "/registry/src/x/bytes-1/src/lib.rs",
+            "/registry/src/x/db-2/src/log.rs",
+            "/registry/src/x/db-2/src/lib.rs",
+        );
+        let (own, std) = ("/me/adapter/src/main.rs", "/rustc/1/library/core/src/time.rs");
+        let of = |files: &[&str]| {
+            Backtrace(files.iter().map(|&file| (String::new(), Site { file: file.to_owned(), line: 1 })).collect())
+        };
+        assert_eq!(of(&[bytes, own, log, api, own]).culprit(bytes), log);
+        assert_eq!(of(&[log, api, own]).culprit(std), log);
+        assert_eq!(of(&[own]).culprit(std), own);
+        assert_eq!(of(&[]).culprit(bytes), bytes);
+    }
 
     #[test]
     fn paths_start_at_the_crate() {

@@ -5,8 +5,8 @@ use std::fmt::Display;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Once;
 
-use super::caller::short;
-use super::{World, context, fatal, with};
+use super::caller::{Backtrace, short};
+use super::{Passing, World, context, fatal, with};
 use crate::base::{Failure, NodeId};
 use crate::kernel::Current;
 use crate::trace::record::Kind;
@@ -17,6 +17,8 @@ pub(crate) struct Panic {
     line: u32,
     column: u32,
     text: String,
+    /// Empty for a panic in the project's own code.
+    backtrace: Backtrace,
     /// The previous unreported panic, which may still be unwinding.
     before: Option<Box<Panic>>,
 }
@@ -58,11 +60,19 @@ pub(crate) fn capture() {
                 line: at.line(),
                 column: at.column(),
                 text: text.to_owned(),
+                backtrace: backtrace_from(at.file()),
                 before: before.map(Box::new),
             });
             context(|context| context.last_panic.set(place));
         }));
     });
+}
+
+/// Only dependencies and std have absolute paths. A location in the project's own code says enough, and costs no debug information.
+fn backtrace_from(file: &str) -> Backtrace {
+    let _reads_the_program = Passing::begin();
+    let is_foreign = file.starts_with('/') || file.starts_with("library/");
+    if is_foreign && !file.contains("sim/src/") { Backtrace::capture() } else { Backtrace::default() }
 }
 
 /// The message of a panic.
@@ -89,10 +99,17 @@ pub(crate) fn failure(prefix: &str, now: u64, whose: &str, payload: &(dyn Any + 
     let text = message(payload);
     let place = context(|context| context.last_panic.take());
     let (file, at) = match &place {
-        Some(place) => (short(&place.file), format!("{}:{}:{}", place.file, place.line, place.column)),
+        Some(place) => {
+            (short(place.backtrace.culprit(&place.file)), format!("{}:{}:{}", place.file, place.line, place.column))
+        }
         None => ("?", "an unknown place".to_owned()),
     };
-    Failure::new(format!("{prefix}:{file}:{}", normalise(&text)), now, format!("{whose} panicked at {at}: {text}"))
+    let frames = place.as_ref().map(|place| place.backtrace.to_string()).unwrap_or_default();
+    Failure::new(
+        format!("{prefix}:{file}:{}", normalise(&text)),
+        now,
+        format!("{whose} panicked at {at}: {text}{frames}"),
+    )
 }
 
 /// Calls the code of an invariant or a selector, which runs inside polls and outside of any. If it panics, that is a
