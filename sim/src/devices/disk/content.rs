@@ -1,6 +1,6 @@
 //! The bytes of a file: the page cache, and the durable bytes where they differ.
 //!
-//! The cache is one vector, so a read is a copy. A [`Shadow`] exists only for a sector whose cached and durable bytes differ, so
+//! The cache has all bytes, in [`Pages`]. A [`Shadow`] exists only for a sector whose cached and durable bytes differ, so
 //! memory stays proportional to the data. A sector without a shadow is durable as cached. A sector that was never written is a
 //! hole: zeros in both.
 //!
@@ -12,15 +12,13 @@ use std::rc::Rc;
 
 use super::error;
 use super::lengths::Lengths;
+use super::pages::Pages;
 use super::sector::{self, Block, SECTOR};
 use super::shadow::{Shadow, Stamp, Version};
 use super::space::Space;
 
 /// The longest file: files are memory here.
 pub(super) const LONGEST: u64 = 1 << 30;
-
-/// Up to this many zeros are cheaper to write than to allocate.
-const FEW_ZEROS: usize = 1 << 18;
 
 /// The damage of a durable sector.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,7 +42,7 @@ pub(super) struct RunningSync {
 /// See the module's words.
 #[derive(Debug)]
 pub(crate) struct Content {
-    pub bytes: Vec<u8>,
+    pub bytes: Pages,
     pub durable_len: u64,
     /// The changes of the length that are still to be written.
     pub(super) lengths: Lengths,
@@ -60,7 +58,7 @@ pub(crate) struct Content {
 impl Content {
     pub(super) fn new(space: Rc<Space>) -> Content {
         Content {
-            bytes: Vec::new(),
+            bytes: Pages::default(),
             durable_len: 0,
             lengths: Lengths::default(),
             shadows: BTreeMap::new(),
@@ -87,7 +85,7 @@ impl Content {
         if n > 0 && !self.damage.is_empty() && self.is_bad(offset / SECTOR as u64, sector::count(offset + n as u64)) {
             return Err(error::io());
         }
-        buf[..n].copy_from_slice(&self.bytes[from..from + n]);
+        self.bytes.read(from, &mut buf[..n]);
         Ok(n)
     }
 
@@ -123,14 +121,7 @@ impl Content {
             let whole = offset <= first && (end >= first + SECTOR as u64 || end >= old);
             self.touch(sector, whole, stamp);
         }
-        if offset == old {
-            self.bytes.extend_from_slice(data);
-        } else {
-            if end > old {
-                self.grow(end as usize);
-            }
-            self.bytes[offset as usize..end as usize].copy_from_slice(data);
-        }
+        self.bytes.write(offset as usize, data);
         // A failed sync may have dropped the length. The sync of a write beyond the durable length must write the length again.
         if end > old {
             self.lengths.append(stamp.seq, old, end);
@@ -179,7 +170,7 @@ impl Content {
                 return Err(error::no_space());
             }
             self.regrow(old, len, stamp);
-            self.grow(len as usize);
+            self.bytes.resize(len as usize);
         } else if len < old {
             let tail = len / SECTOR as u64;
             let is_hole = sector::start(tail) >= self.durable_len && !self.shadows.contains_key(&tail);
@@ -191,23 +182,13 @@ impl Content {
                 self.touch(tail, false, stamp);
             }
             (sector::count(len)..sector::count(old)).for_each(|sector| self.cut(sector));
-            self.bytes.truncate(len as usize);
+            self.bytes.resize(len as usize);
         } else {
             return Ok(());
         }
         self.lengths.set(stamp.seq, old, len);
         self.settle_space();
         Ok(())
-    }
-
-    /// Extends the file with zeros. A large hole gets fresh memory, whose zeros cost nothing until they are written.
-    fn grow(&mut self, len: usize) {
-        if len < FEW_ZEROS || len / 2 < self.bytes.len() {
-            return self.bytes.resize(len, 0);
-        }
-        let mut grown = vec![0; len];
-        grown[..self.bytes.len()].copy_from_slice(&self.bytes);
-        self.bytes = grown;
     }
 
     /// A sector is about to be written.
@@ -279,7 +260,7 @@ impl Content {
                 None => {
                     // The cache may have been cut where the durable length was not.
                     let [a, b] = [start + a, start + b].map(|at| at.min(self.len()) as usize);
-                    part.extend_from_slice(&self.bytes[a..b]);
+                    part.extend_from_slice(self.bytes.get(a..b));
                 }
             }
             part.resize((to.min(start + SECTOR as u64) - from) as usize, 0);

@@ -12,6 +12,7 @@
 use super::content::{Content, Damage};
 use super::dice::{About, Dice, Mode};
 use super::lengths::{At, Moment};
+use super::pages::Pages;
 use super::sector::{self, Block, SECTOR};
 use super::tear::{Left, Place};
 use crate::base::seed::Draw;
@@ -122,7 +123,7 @@ impl Content {
             let Some(durable) = &shadow.durable else { return false };
             let start = sector::start(sector);
             let (a, b) = (from.max(start), to.min(start + SECTOR as u64));
-            let shown = &self.bytes[a as usize..b as usize];
+            let shown = self.bytes.get(a as usize..b as usize);
             let older = [&shadow.middle, &shadow.pending].into_iter().flatten().map(|version| &version.block);
             older.chain([durable]).all(|block| block[(a - start) as usize..(b - start) as usize] == *shown)
         })
@@ -164,7 +165,7 @@ impl Content {
     fn differing(&self, sector: u64, block: &[u8; SECTOR], len: u64) -> u64 {
         let start = sector::start(sector) as usize;
         let end = (start + SECTOR).min(self.bytes.len()).min(len as usize);
-        let shown = self.bytes.get(start..end).unwrap_or_default();
+        let shown = self.bytes.get(start..end);
         shown.iter().zip(block).filter(|(a, b)| a != b).count() as u64
     }
 
@@ -188,8 +189,8 @@ impl Content {
 }
 
 /// Applies a survival to the cached bytes.
-pub(super) fn survived(mut bytes: Vec<u8>, survival: &Survival) -> Vec<u8> {
-    bytes.resize(survival.len as usize, 0);
+pub(super) fn survived(mut bytes: Pages, survival: &Survival) -> Pages {
+    bytes.resize(survival.len as usize);
     for (sector, block, _) in &survival.sectors {
         sector::put(&mut bytes, *sector, block);
     }

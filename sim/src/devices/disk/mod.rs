@@ -1,7 +1,7 @@
 //! One node's disk: names and files, and the effects of crashes and faults on them.
 //!
 //! The `device` decides the duration and the success of an operation, and the [`Disk`] then performs the operation. A disk consists
-//! of `names` (directories, with their unsynced `changes`) and `inode`s. The `content` of an inode is a vector for the page cache, a
+//! of `names` (directories, with their unsynced `changes`) and `inode`s. The `content` of an inode has the `pages` of the cache, a
 //! `shadow` for each sector whose durable bytes differ from the cache, and the `lengths` since the last sync. `sync` removes shadows,
 //! `crash` resolves them by rolling `dice` (`tear` for each sector), and `damage` hits durable sectors on the `platter`.
 
@@ -16,6 +16,7 @@ pub(crate) mod error;
 mod inode;
 mod lengths;
 mod names;
+mod pages;
 pub(crate) mod path;
 mod platter;
 mod sector;
@@ -257,12 +258,12 @@ impl Disk {
         };
         if loss == Loss::Nothing {
             let files = self.names.cached();
-            return files.into_iter().map(|(path, inode)| (path, inode.content.borrow().bytes.clone())).collect();
+            return files.into_iter().map(|(path, inode)| (path, inode.content.borrow().bytes.to_vec())).collect();
         }
         let outcome = self.outcome(dice);
         let files = self.names.after(&outcome.changes).into_iter().map(|(path, inode)| {
             let (_, survival) = &outcome.files[&inode.number];
-            (path, survived(inode.content.borrow().bytes.clone(), survival))
+            (path, survived(inode.content.borrow().bytes.clone(), survival).to_vec())
         });
         files.collect()
     }

@@ -2,6 +2,8 @@
 
 use std::ops::Range;
 
+use super::pages::Pages;
+
 /// The size of a sector in bytes.
 pub(super) const SECTOR: usize = 512;
 
@@ -29,23 +31,15 @@ fn within(sector: u64, len: usize) -> Range<usize> {
 
 /// A sector of a file with these bytes; zeros beyond the end.
 #[inline]
-pub(super) fn copy(bytes: &[u8], sector: u64) -> Block {
-    let part = &bytes[within(sector, bytes.len())];
-    match part.try_into() {
-        Ok(whole) => Box::new(whole),
-        Err(_) => {
-            let mut block = zeros();
-            block[..part.len()].copy_from_slice(part);
-            block
-        }
-    }
+pub(super) fn copy(bytes: &Pages, sector: u64) -> Block {
+    let start = start(sector) as usize;
+    Box::new(bytes.get(start..start + SECTOR).try_into().expect("the range is one sector"))
 }
 
 /// Puts a sector into a file, as far as the file goes.
-pub(super) fn put(bytes: &mut [u8], sector: u64, block: &[u8; SECTOR]) {
+pub(super) fn put(bytes: &mut Pages, sector: u64, block: &[u8; SECTOR]) {
     let part = within(sector, bytes.len());
-    let n = part.len();
-    bytes[part].copy_from_slice(&block[..n]);
+    bytes.write(part.start, &block[..part.len()]);
 }
 
 pub(super) fn zeros() -> Block {

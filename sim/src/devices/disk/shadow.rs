@@ -1,6 +1,7 @@
 //! A sector whose cached and durable bytes differ.
 
 use super::dice::split;
+use super::pages::Pages;
 use super::sector::{self, Block};
 use crate::base::seed::Draw;
 
@@ -62,7 +63,7 @@ impl Shadow {
     }
 
     /// Prepares a write over the old `bytes`. `since` is the beginning of the running sync.
-    pub fn write(&mut self, bytes: &[u8], sector: u64, whole: bool, stamp: Stamp, since: Option<u64>) {
+    pub fn write(&mut self, bytes: &Pages, sector: u64, whole: bool, stamp: Stamp, since: Option<u64>) {
         if self.dirty {
             self.stash(bytes, sector, since);
             self.overwritten += 1;
@@ -82,14 +83,14 @@ impl Shadow {
     }
 
     /// Stashes the cached bytes if the sync in progress must write them.
-    fn stash(&mut self, bytes: &[u8], sector: u64, since: Option<u64>) {
+    fn stash(&mut self, bytes: &Pages, sector: u64, since: Option<u64>) {
         if self.dirty && self.pending.is_none() && since.is_some_and(|since| self.seq <= since) {
             self.pending = Some(Version { block: sector::copy(bytes, sector), seq: self.seq, tainted: self.tainted });
         }
     }
 
     /// Prepares the truncation of the sector.
-    pub fn cut(&mut self, bytes: &[u8], sector: u64, since: Option<u64>) {
+    pub fn cut(&mut self, bytes: &Pages, sector: u64, since: Option<u64>) {
         self.stash(bytes, sector, since);
         self.dirty = false;
         self.tainted = false;

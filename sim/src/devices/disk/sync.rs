@@ -197,9 +197,9 @@ impl Content {
         let (old, len) = (self.len(), self.durable_len);
         if len < old {
             self.shadows.split_off(&sector::count(len));
-            self.bytes.truncate(len as usize);
+            self.bytes.resize(len as usize);
         } else {
-            self.bytes.resize(len as usize, 0);
+            self.bytes.resize(len as usize);
             for sector in sector::count(old)..sector::count(len) {
                 // The truncation is undone.
                 if let Some(durable) = self.shadows.remove(&sector).and_then(|shadow| shadow.durable) {

@@ -1,0 +1,98 @@
+//! The page cache of a file. Clones share their pages until they write them, and a hole takes no memory.
+
+use std::ops::Range;
+use std::rc::Rc;
+
+const PAGE: usize = 4096;
+
+static HOLE: [u8; PAGE] = [0; PAGE];
+
+/// A sequence of bytes. All bytes beyond its length are zeros.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Pages {
+    len: usize,
+    /// Holes at the end are left out.
+    pages: Vec<Option<Rc<[u8; PAGE]>>>,
+}
+
+/// Splits a range at the boundaries of pages.
+fn split(range: Range<usize>) -> impl Iterator<Item = Range<usize>> {
+    let pages = range.start / PAGE..range.end.div_ceil(PAGE);
+    pages.map(move |page| range.start.max(page * PAGE)..range.end.min((page + 1) * PAGE))
+}
+
+impl Pages {
+    pub fn len(&self) -> usize {
+        self.len
+    }
+
+    /// A range within one page, such as a part of a sector.
+    #[inline]
+    pub fn get(&self, range: Range<usize>) -> &[u8] {
+        let page = self.pages.get(range.start / PAGE).and_then(Option::as_deref).unwrap_or(&HOLE);
+        &page[range.start % PAGE..][..range.len()]
+    }
+
+    pub fn read(&self, offset: usize, buf: &mut [u8]) {
+        for part in split(offset..offset + buf.len()) {
+            buf[part.start - offset..part.end - offset].copy_from_slice(self.get(part));
+        }
+    }
+
+    /// Overwrites bytes, and extends the sequence to their end.
+    pub fn write(&mut self, offset: usize, data: &[u8]) {
+        let end = offset + data.len();
+        self.len = self.len.max(end);
+        if self.pages.len() < end.div_ceil(PAGE) {
+            self.pages.resize(end.div_ceil(PAGE), None);
+        }
+        for part in split(offset..end) {
+            let page = Rc::make_mut(self.pages[part.start / PAGE].get_or_insert_with(|| Rc::new([0; PAGE])));
+            page[part.start % PAGE..][..part.len()].copy_from_slice(&data[part.start - offset..part.end - offset]);
+        }
+    }
+
+    /// Truncates the sequence, or extends it with zeros.
+    pub fn resize(&mut self, len: usize) {
+        if len < self.len {
+            self.pages.truncate(len.div_ceil(PAGE));
+            if let Some(Some(last)) = self.pages.get_mut(len / PAGE) {
+                Rc::make_mut(last)[len % PAGE..].fill(0);
+            }
+        }
+        self.len = len;
+    }
+
+    pub fn to_vec(&self) -> Vec<u8> {
+        let mut bytes = vec![0; self.len];
+        self.read(0, &mut bytes);
+        bytes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn pages_behave_as_a_vector_and_clones_stay_unchanged(steps in vec((0..3 * PAGE, 0..2 * PAGE, 0..4u8), 0..12)) {
+            let (mut pages, mut model, mut clones) = (Pages::default(), Vec::new(), Vec::new());
+            for (at, len, byte) in steps {
+                if byte == 0 {
+                    pages.resize(at);
+                    model.resize(at, 0);
+                } else {
+                    pages.write(at, &vec![byte; len]);
+                    model.resize(model.len().max(at + len), 0);
+                    model[at..at + len].fill(byte);
+                }
+                clones.push((pages.clone(), model.clone()));
+            }
+            prop_assert!(clones.iter().all(|(pages, model)| pages.to_vec() == *model));
+        }
+    }
+}
