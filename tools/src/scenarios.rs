@@ -46,7 +46,7 @@ pub struct Loaded<'a> {
     pub entry: &'a Entry<'a>,
     /// The `[frozen]` table; `None` for an ordinary scenario.
     pub frozen: Option<Frozen>,
-    /// The `[expect]` table.
+    /// The `[expect]` table, with its implied bounds.
     pub expect: sim::scenario::plan::Expect,
 }
 
@@ -167,7 +167,8 @@ fn load_draft<'a>(draft: &Draft, registry: &'a Registry<'_>) -> Result<Loaded<'a
     match (entry, scenario) {
         (Some(entry), Some(scenario)) if !findings.has_errors() => {
             let plan = scenario.plan(0)?;
-            Ok(Loaded { scenario, entry, frozen: plan.frozen, expect: plan.expect })
+            let expect = sim::scenario::plan::Expect { sweep: plan.expect_sweep(), ..plan.expect };
+            Ok(Loaded { scenario, entry, frozen: plan.frozen, expect })
         }
         _ => Err(findings),
     }

@@ -33,6 +33,8 @@ pub enum Purpose {
     Host,
     /// The seeds of draws that replace others from a moment on.
     Reseed,
+    /// The moments and outcomes of crash images.
+    Images,
 }
 
 impl Purpose {
@@ -41,6 +43,7 @@ impl Purpose {
             Purpose::Schedule => "schedule",
             Purpose::Link => "link",
             Purpose::Disk => "disk",
+            Purpose::Images => "images",
             Purpose::Device => "device",
             Purpose::Node => "node",
             Purpose::Nemesis => "nemesis",

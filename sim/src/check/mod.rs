@@ -1,8 +1,9 @@
 //! Oracles: the properties that a run must satisfy.
 //!
 //! An [`Invariant`] is a fold over observed events and fails the run at the very event that breaks it. A [`Check`] looks
-//! at the finished run: its history. A verdict of `unknown` is never a pass.
+//! at the finished run: its history. An [`ImageCheck`] opens the disks that crashes would have left. A verdict of `unknown` is never a pass.
 
+mod image;
 pub mod linearizable;
 pub mod ordered;
 pub mod sessions;
@@ -14,6 +15,7 @@ use crate::api::event::On;
 use crate::api::history::{History, Op};
 pub use crate::base::{Details, Violation};
 use crate::base::{NodeId, NodeSpec};
+pub use image::ImageCheck;
 pub use transactions::Isolated;
 
 /// The result of a check.

@@ -5,7 +5,7 @@ use std::any::{Any, TypeId};
 use std::rc::Rc;
 
 use super::event::{AnyEvent, EVENTS, EventKind, Moment, dense_id};
-use crate::base::Violation;
+use crate::base::{NodeId, Violation};
 
 /// The scope of one fold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,6 +39,8 @@ pub(crate) struct Listeners {
     pub ops: Rc<Vec<OpListener>>,
     /// Called at the coordinates of a frozen fault that strikes in the middle of a poll.
     pub strike: Option<StrikeListener>,
+    /// Called after each operation that changes a disk.
+    pub disk: Option<Rc<dyn Fn(NodeId)>>,
 }
 
 impl Listeners {

@@ -5,13 +5,14 @@
 //! | stage | result | |
 //! |---|---|---|
 //! | `prepare` | `Prepared` | checks the plan against the system; adds nodes, oracles and the `director` to the world |
-//! | `phases` | `Ended` | runs workloads and faults, then drops all code under test |
+//! | `phases` | `Ended` | runs workloads and faults, drops all code under test, and opens the crash `images` |
 //! | `judge` | `Judged` | applies the checks and the scenario's expectations |
 //! | `report` | [`Report`] | adds digest and frozen scenario |
 
 mod availability;
 mod clients;
 pub(crate) mod director;
+mod images;
 mod judge;
 mod liveness;
 mod phases;
@@ -94,7 +95,7 @@ fn run_until(
     boundary::enter(run.world(checks, recorder), || {
         let _logging = subscriber.as_ref().map(tracing::dispatcher::set_default);
         let prepared = run.prepare(reseed, coverage)?;
-        let ended = prepared.execute(end)?;
+        let ended = prepared.execute(end)?.open_images();
         if let Some(sink) = on_history {
             sink(ended.history());
         }

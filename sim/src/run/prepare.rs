@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use super::director::Director;
+use super::images::Images;
 use super::reseed::Reseed;
 use crate::base::seed::Seed;
 use crate::fault::Fault;
@@ -33,6 +34,7 @@ pub(super) struct Prepared<'a> {
     pub nodes: Vec<NodeSpec>,
     pub measures: Measures,
     pub director: Rc<Director>,
+    pub images: Images,
     /// The enabled buggify points, sorted.
     pub buggify: Vec<String>,
 }
@@ -91,7 +93,8 @@ impl<'a> Run<'a> {
         instance.install_invariants();
         let measures = instance.install_measures();
         let director = Director::new(instance.clone(), nodes.clone(), plan, Seed(self.seed), reseed);
-        Ok(Prepared { run: self, instance, nodes, measures, director, buggify })
+        let images = self.take_images(instance.clone(), director.clone());
+        Ok(Prepared { run: self, instance, nodes, measures, director, images, buggify })
     }
 
     fn enable_buggify(&self, world: &mut World) -> Vec<String> {

@@ -156,7 +156,7 @@ impl Judged<'_> {
             draws: run.plan.draws.clone(),
             faults,
             skipped_faults: director.skipped(),
-            expect_sweep: run.plan.expect.over_a_sweep(),
+            expect_sweep: run.plan.expect_sweep(),
             frozen: None,
             history: None,
         }

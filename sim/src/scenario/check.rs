@@ -59,6 +59,10 @@ pub(super) fn unknown_names(
             names.when(when.get_ref(), &when.span());
         }
     }
+    if let Some(images) = &plan.images {
+        let known: Vec<String> = description.image_checks.keys().cloned().collect();
+        names.known("image check", "image checks", &images.of, &known, names.anywhere(&images.of));
+    }
     names.max_down(&plan.run.max_down);
     plan.expect.unreachable.iter().for_each(|pattern| names.probes(pattern));
     names.problems

@@ -3,6 +3,10 @@
 use crate::base::Effects;
 use crate::fault::Fault;
 
+/// The crash images of the run that were opened, and the images of their recoveries.
+pub(crate) const IMAGES: &str = "images.opened";
+pub(crate) const RECOVERY_IMAGES: &str = "images.of_recovery";
+
 const UNAVAILABLE: &str = "unavailable_ms";
 
 /// The name of a rule's counter. An unnamed rule (`fault-1`) has no counter.
@@ -14,7 +18,9 @@ pub(crate) fn counted_as(rule: &str) -> Option<String> {
 /// The names of all counters except those of events and rules.
 pub(crate) fn counted(ops: &[String]) -> Vec<String> {
     let mut names: Vec<String> = Fault::<()>::NAMES.iter().chain(Effects::NAMES).map(|&name| name.to_owned()).collect();
-    names.extend(["planted", "ops_ok", "ops_failed", "ops_unknown", UNAVAILABLE].map(str::to_owned));
+    names.extend(
+        ["planted", "ops_ok", "ops_failed", "ops_unknown", UNAVAILABLE, IMAGES, RECOVERY_IMAGES].map(str::to_owned),
+    );
     names.extend(ops.iter().map(|op| format!("op.{op}.ok")));
     names
 }

@@ -9,7 +9,7 @@ use serde::Serialize;
 use toml::ser::ValueSerializer;
 
 use super::parse::Scenario;
-use super::plan::{Exact, Expect, Frozen, Plan, RunTable, WorkloadTable};
+use super::plan::{Exact, Expect, Frozen, ImagesTable, Plan, RunTable, WorkloadTable};
 use crate::api::fs::DiskConfig;
 use crate::api::net::LinkConfig;
 use crate::base::Time;
@@ -37,6 +37,7 @@ struct Tables<'a> {
     run: &'a RunTable,
     network: &'a LinkConfig,
     disk: &'a DiskConfig,
+    images: Option<&'a ImagesTable>,
     expect: &'a Expect,
     workload: &'a [WorkloadTable],
 }
@@ -49,6 +50,7 @@ pub fn freeze(scenario: &Scenario, plan: &Plan, frozen: &Frozen, faults: &[Froze
         run: &plan.run,
         network: plan.network.get_ref(),
         disk: &plan.disk,
+        images: plan.images.as_ref(),
         expect: &plan.expect,
         workload: &plan.workloads,
     };

@@ -10,6 +10,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use toml::Spanned;
 
 use super::bounds::Bounds;
+use super::counters::IMAGES;
 use super::max_down::MaxDown;
 use super::schema;
 use super::target::Targets;
@@ -40,6 +41,9 @@ pub struct Plan {
     /// The properties of every disk.
     #[serde(default)]
     pub disk: DiskConfig,
+    /// The crash images to take and to check; none by default.
+    #[serde(default)]
+    pub images: Option<ImagesTable>,
     /// The workloads of the clients.
     #[serde(default, rename = "workload")]
     pub workloads: Vec<WorkloadTable>,
@@ -68,6 +72,17 @@ impl Plan {
     /// The name of the system under test.
     pub fn system_name(&self) -> &str {
         self.system.get_ref().get("name").and_then(toml::Value::as_str).unwrap_or_default()
+    }
+
+    /// The bounds for a whole sweep. Declared failures and requested images must occur.
+    pub fn expect_sweep(&self) -> BTreeMap<String, Bounds> {
+        let mut all = self.expect.sweep.clone();
+        for (name, is_implied) in [(DECLARED, !self.expect.fails.is_empty()), (IMAGES, self.images.is_some())] {
+            if is_implied {
+                all.entry(name.to_owned()).or_insert(Bounds::at_least(1));
+            }
+        }
+        all
     }
 
     /// The system's own parameters: `[system]` without `name`.
@@ -185,6 +200,24 @@ pub enum Panics {
     Fail,
     /// The node's process ends, and a supervisor restarts it 100 ms later.
     Restart,
+}
+
+/// `[images]`: the disks that power losses would leave, opened by a check of the system.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ImagesTable {
+    /// The name of the system's check.
+    pub of: String,
+    /// Images are taken after every n-th operation that changes a disk.
+    #[serde(default = "one")]
+    pub every: u64,
+    /// The number of drawn images at each such moment, 1 to 1000.
+    #[serde(default = "one")]
+    pub count: u64,
+}
+
+fn one() -> u64 {
+    1
 }
 
 /// `[[workload]]`: a workload of the clients, and its phase.
@@ -411,14 +444,5 @@ impl Expect {
     /// Whether the scenario declares that it cannot reach a probe.
     pub fn is_unreachable(&self, probe: &str) -> bool {
         self.unreachable.iter().any(|pattern| glob_matches(pattern, probe))
-    }
-
-    /// The bounds for a whole sweep, including the bound on declared failures.
-    pub fn over_a_sweep(&self) -> BTreeMap<String, Bounds> {
-        let mut all = self.sweep.clone();
-        if !self.fails.is_empty() {
-            all.entry(DECLARED.to_owned()).or_insert(Bounds::at_least(1));
-        }
-        all
     }
 }

@@ -35,6 +35,9 @@ pub struct Description {
     pub checks: Vec<String>,
     /// The invariants among the checks.
     pub invariants: Vec<String>,
+    /// The checks of crash images, each with the role whose disks it opens.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub image_checks: BTreeMap<String, String>,
     /// The planted bugs.
     pub planted: Vec<PlantedInfo>,
     /// The fault points ([`buggify!`](crate::buggify!)) of its code and of the libraries that it uses.

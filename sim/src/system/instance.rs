@@ -5,6 +5,7 @@ use std::rc::Rc;
 use schemars::{Schema, SchemaGenerator};
 use serde::de::Error as _;
 
+use super::images::Snapshot;
 use super::manifest::{Manifest, NamedCheck, NamedSelector, Protections, Task};
 use super::read::read;
 use super::{Client, Cluster, Description, NodeSpec, OPERATOR, ReadError, System, names};
@@ -74,6 +75,9 @@ pub trait Instance: sealed::SealedInstance {
     fn install_protected(&self) -> Vec<Protections>;
     #[doc(hidden)]
     fn install_invariants(&self);
+    /// The snapshot takes the parameters that faults have replaced.
+    #[doc(hidden)]
+    fn install_image_check(self: Rc<Self>, name: &str) -> Option<Snapshot<toml::Table>>;
     #[doc(hidden)]
     fn install_measures(&self) -> Measures;
     #[doc(hidden)]
@@ -125,6 +129,15 @@ struct Typed<S: System> {
     cluster: Cluster,
 }
 
+impl<S: System> Typed<S> {
+    fn params_with(&self, with: Option<&toml::Table>) -> Result<Rc<S::Params>, ReadError> {
+        let Some(with) = with.filter(|with| !with.is_empty()) else { return Ok(self.typed.clone()) };
+        let mut table = self.params.clone();
+        overlay(&mut table, with);
+        Ok(Rc::new(read(table)?))
+    }
+}
+
 impl<S: System> Instance for Typed<S> {
     fn nodes(&self) -> Vec<NodeSpec> {
         self.cluster.nodes.clone()
@@ -139,14 +152,7 @@ impl<S: System> Instance for Typed<S> {
     }
 
     fn boot(&self, role: &str, with: Option<&toml::Table>) -> Result<Option<RoleMain>, ReadError> {
-        let params = match with {
-            None => self.typed.clone(),
-            Some(with) => {
-                let mut table = self.params.clone();
-                overlay(&mut table, with);
-                Rc::new(read(table)?)
-            }
-        };
+        let params = self.params_with(with)?;
         Ok(self.manifest.roles.iter().find(|known| known.name == role).map(|known| {
             let boot = known.boot.clone();
             Rc::new(move || boot(params.clone())) as RoleMain
@@ -182,6 +188,14 @@ impl<S: System> Instance for Typed<S> {
 
     fn install_invariants(&self) {
         self.manifest.invariants.iter().for_each(|install| install());
+    }
+
+    fn install_image_check(self: Rc<Self>, name: &str) -> Option<Snapshot<toml::Table>> {
+        let (_, install) = self.manifest.image_checks.iter().find(|(known, _)| *known == name)?;
+        let snapshot = install();
+        Some(Box::new(move |with| {
+            snapshot(self.params_with(Some(&with)).expect("the parameters of faults are validated"))
+        }))
     }
 
     fn install_measures(&self) -> Measures {

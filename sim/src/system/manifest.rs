@@ -8,13 +8,14 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::description::{Description, EventInfo, Suggested};
+use super::images::{self, InstallImageCheck};
 use super::planted::{Planted, PlantedInfo};
 use super::read::{complete, deserialize};
 use super::{Client, OPERATOR, Protect, Protected, ReadError, Selector, System};
 use crate::api::event::{EVENTS, Event, EventKind, Folds, On, Scope};
 use crate::api::history::Op;
 use crate::base::{NodeId, Phase};
-use crate::check::{Check, Finished, Invariant, Verdict};
+use crate::check::{Check, Finished, ImageCheck, Invariant, Verdict};
 use crate::kernel::BoxFuture;
 use crate::metric::{self, Consistency, Outcomes};
 use crate::world;
@@ -103,6 +104,7 @@ pub struct Manifest<S: System> {
     pub(super) workloads: Vec<Task<S::Params>>,
     pub(super) actions: Vec<Task<S::Params>>,
     pub(super) checks: Vec<NamedCheck>,
+    pub(super) image_checks: Vec<(&'static str, InstallImageCheck<S::Params>)>,
     pub(super) selectors: Vec<Install<NamedSelector>>,
     pub(super) protected: Vec<Install<Protections>>,
     pub(super) invariants: Vec<Install<()>>,
@@ -121,6 +123,7 @@ impl<S: System> Manifest<S> {
             workloads: Vec::new(),
             actions: Vec::new(),
             checks: Vec::new(),
+            image_checks: Vec::new(),
             selectors: Vec::new(),
             protected: Vec::new(),
             invariants: Vec::new(),
@@ -275,6 +278,14 @@ impl<S: System> Manifest<S> {
     pub fn check<C: Check>(&mut self) -> &mut Self {
         self.description.checks.push(C::NAME.to_owned());
         self.checks.push(NamedCheck { name: C::NAME, check: C::check });
+        self
+    }
+
+    /// An oracle on the crash images of the nodes of a role.
+    pub fn image_check<C: ImageCheck<S::Params>>(&mut self, role: &str) -> &mut Self {
+        self.description.checks.push(C::NAME.to_owned());
+        self.description.image_checks.insert(C::NAME.to_owned(), role.to_owned());
+        self.image_checks.push((C::NAME, images::install::<S::Params, C>));
         self
     }
 

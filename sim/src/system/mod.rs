@@ -9,6 +9,7 @@
 //! that tests and tools need to search for it: see [`Planted`].
 
 mod description;
+mod images;
 mod instance;
 mod manifest;
 mod names;
@@ -30,6 +31,7 @@ pub use crate::base::NodeSpec;
 pub use crate::base::document::ReadError;
 pub(crate) use crate::base::{OPERATOR, of_role};
 pub use description::{Description, EventInfo, Suggested};
+pub(crate) use images::Opener;
 #[doc(hidden)]
 pub use instance::{ClientSlot, Instance};
 pub use instance::{DynSystem, RoleMain, Schemas};

@@ -1,6 +1,6 @@
 //! The disks in the world: their operations, crashes and damage enter dose, digest and trace.
 
-use super::World;
+use super::{World, with};
 use crate::base::NodeId;
 use crate::base::seed::{SPREAD, fold};
 use crate::devices::disk::{Counts, Disk};
@@ -53,6 +53,7 @@ impl World {
     pub fn record_disk_op(&mut self, op: &'static str, which: u64, what: u64, text: impl FnOnce() -> String) {
         let here = self.kernel.here();
         self.effects.disk_ops += 1;
+        self.disk_changed = op != "read";
         let hash = fold(which ^ hash_bytes(op.as_bytes()), what ^ SPREAD);
         self.kernel.hash(Tag::Disk, u64::from(here.0), hash);
         self.record(here, Kind::Disk, |_| format!("{op} {}", text()).trim_end().to_owned());
@@ -88,5 +89,17 @@ impl World {
         let which = hash_bytes(what.as_bytes()) ^ hash_bytes(path.as_bytes()).rotate_left(1) ^ sector.rotate_left(2);
         self.kernel.hash(Tag::Disk, u64::from(node.0), which);
         self.record(node, Kind::Disk, |_| format!("{what} {path} sector {sector}"));
+    }
+}
+
+/// Calls the listener to disks if the running node has changed its disk.
+#[inline]
+pub(crate) fn announce_disk_change() {
+    let due = with(|world| {
+        let listener = world.listeners.disk.as_ref()?;
+        std::mem::take(&mut world.disk_changed).then(|| (listener.clone(), world.kernel.here()))
+    });
+    if let Some((listener, node)) = due {
+        listener(node);
     }
 }

@@ -47,6 +47,7 @@ mod runaway;
 mod waker;
 
 pub(crate) use context::{Passing, context, enter, try_with, with, with_if_released};
+pub(crate) use disks::announce_disk_change;
 pub(crate) use drive::{bury, run_to};
 pub(crate) use events::{format_if_shown, observe, subscribe};
 pub(crate) use lifecycle::{Crash, boot, crash, end, set_main, spawn_on};
@@ -136,6 +137,8 @@ pub(crate) struct World {
     pub injected: u32,
     /// The number of calls to the machine that were refused after the run had failed.
     pub refused: u32,
+    /// Whether the last disk operation was no read. The listener to disks has not been called for it yet.
+    pub disk_changed: bool,
     /// The number of observations in the current poll.
     observations: u32,
     checks: Vec<String>,
@@ -167,6 +170,7 @@ impl World {
             strike: None,
             injected: 0,
             refused: 0,
+            disk_changed: false,
             observations: 0,
             checks: config.checks,
             known: config.known,

@@ -27,6 +27,12 @@ impl Window {
 }
 
 impl World {
+    /// Grants a whole budget from now on.
+    pub fn renew_event_budget(&mut self) {
+        self.window.began_ns = self.kernel.now;
+        self.window.ends = self.kernel.digest.events().saturating_add(self.window.budget);
+    }
+
     /// Begins the next window, and fails the run if the last window was shorter than a second.
     #[cold]
     pub(super) fn next_window(&mut self) {

@@ -84,6 +84,7 @@ fn line(
         "run": plan.run,
         "network": plan.network.get_ref(),
         "disk": plan.disk,
+        "images": plan.images,
         "workloads": plan.workloads,
         "draws": draws,
         "timeline": planned.iter().map(each).collect::<Vec<_>>(),

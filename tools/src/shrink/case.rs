@@ -15,7 +15,7 @@ use crate::registry::Entry;
 use crate::text::count;
 
 /// The tables of a scenario that have parameters, in the order of the file.
-pub const SECTIONS: [&str; 4] = ["system", "run", "network", "disk"];
+pub const SECTIONS: [&str; 5] = ["system", "run", "network", "disk", "images"];
 
 /// A scenario without draws, and the seed with which it fails.
 #[derive(Clone, Debug, PartialEq)]
@@ -23,7 +23,7 @@ pub struct Case {
     /// The seed.
     pub seed: u64,
     /// The tables named in [`SECTIONS`], without default values.
-    pub sections: [Table; 4],
+    pub sections: [Table; 5],
     /// All workloads, including the system's suggested ones.
     pub workloads: Vec<Table>,
     /// The faults, each of which happens once.
@@ -285,13 +285,14 @@ fn value(of: &impl Serialize) -> Value {
 }
 
 /// The default values of the [`SECTIONS`].
-fn defaults(entry: &Entry<'_>) -> [Table; 4] {
+fn defaults(entry: &Entry<'_>) -> [Table; 5] {
     let table = |value: Value| value.try_into().unwrap_or_default();
     [
         entry.system.instantiate(Table::new()).map(|instance| instance.params()).unwrap_or_default(),
         table(value(&RunTable::default())),
         table(value(&LinkConfig::default())),
         table(value(&DiskConfig::default())),
+        Table::new(),
     ]
 }
 

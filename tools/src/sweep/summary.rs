@@ -454,7 +454,7 @@ fn scenario_row(target: &Target<'_>, row: Row) -> ScenarioRow {
         histograms: Some(row.metrics),
         saturation: None,
         coverage: Some(row.coverage),
-        expect: target.loaded.expect.over_a_sweep(),
+        expect: target.loaded.expect.sweep.clone(),
         fails: target.loaded.expect.fails.clone(),
     }
 }

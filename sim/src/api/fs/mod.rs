@@ -71,7 +71,7 @@ use crate::world::{self, Mutation, World};
 /// Runs `op` on the running node's disk. An operation of a crashed node has no effect and never completes.
 async fn on_disk<R>(op: impl FnOnce(&mut World) -> R) -> R {
     let mut op = Some(op);
-    std::future::poll_fn(|_| {
+    let result = std::future::poll_fn(|_| {
         world::with(|world| {
             if !world.kernel.current.alive {
                 return Poll::Pending;
@@ -80,7 +80,9 @@ async fn on_disk<R>(op: impl FnOnce(&mut World) -> R) -> R {
             Poll::Ready(op(world))
         })
     })
-    .await
+    .await;
+    world::announce_disk_change();
+    result
 }
 
 /// All bytes of a file.

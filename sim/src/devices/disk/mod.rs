@@ -3,7 +3,8 @@
 //! The `device` decides the duration and the success of an operation, and the [`Disk`] then performs the operation. A disk consists
 //! of `names` (directories, with their unsynced `changes`) and `inode`s. The `content` of an inode has the `pages` of the cache, a
 //! `shadow` for each sector whose durable bytes differ from the cache, and the `lengths` since the last sync. `sync` removes shadows,
-//! `crash` resolves them by rolling `dice` (`tear` for each sector), and `damage` hits durable sectors on the `platter`.
+//! `crash` resolves them by rolling `dice` (`tear` for each sector), and `damage` hits durable sectors on the `platter`. `fork`
+//! makes a second disk from the outcome of a crash.
 
 mod changes;
 mod config;
@@ -13,6 +14,7 @@ mod damage;
 mod device;
 mod dice;
 pub(crate) mod error;
+mod fork;
 mod inode;
 mod lengths;
 mod names;

@@ -373,6 +373,26 @@ impl Names {
         if kept.is_empty() {
             return walk(|dir| self.dirs.get(&dir).map(|dir| &dir.durable));
         }
+        let dirs = self.entries_after(kept);
+        walk(|dir| dirs.get(&dir))
+    }
+
+    /// The names after a crash that keeps these changes. Each file is replaced by the inode of its number.
+    pub fn fork(&self, kept: &BTreeSet<u64>, inodes: &BTreeMap<u64, Rc<Inode>>) -> Names {
+        let mut fork = Names::default();
+        for (number, mut durable) in self.entries_after(kept) {
+            for entry in durable.values_mut() {
+                if let Entry::File(inode) = entry {
+                    *inode = inodes[&inode.number].clone();
+                }
+            }
+            fork.dirs.insert(number, Directory { durable, ..Directory::default() });
+        }
+        fork.apply_crash(&BTreeSet::new());
+        fork
+    }
+
+    fn entries_after(&self, kept: &BTreeSet<u64>) -> BTreeMap<DirNo, Entries> {
         let mut dirs: BTreeMap<DirNo, Entries> =
             self.dirs.iter().map(|(&number, dir)| (number, dir.durable.clone())).collect();
         for set in kept.iter().filter_map(|&id| self.changes.get(id)).flat_map(|change| &change.sets) {
@@ -382,7 +402,7 @@ impl Names {
                 None => dir.remove(&set.name),
             };
         }
-        walk(|dir| dirs.get(&dir))
+        dirs
     }
 
     /// The durable file of that path.

@@ -199,12 +199,7 @@ impl Director {
 
 impl SystemHooks for Director {
     fn main_of(&self, node: NodeId) -> Option<RoleMain> {
-        let mut with = toml::Table::new();
-        for (_, on, table) in self.parameters.borrow().iter() {
-            if *on == node {
-                with.extend(table.clone());
-            }
-        }
+        let with = self.parameters_of(node);
         // Bad values were reported when the scenario was checked.
         self.instance.boot(&self.roster.nodes[node.index()].role, Some(&with)).ok().flatten()
     }
@@ -229,6 +224,16 @@ impl SystemHooks for Director {
 }
 
 impl Director {
+    /// The parameters of a node that faults have replaced.
+    pub fn parameters_of(&self, node: NodeId) -> toml::Table {
+        self.parameters
+            .borrow()
+            .iter()
+            .filter(|(_, on, _)| *on == node)
+            .flat_map(|(_, _, table)| table.clone())
+            .collect()
+    }
+
     /// The node that an action runs on: the first operator that is up, of these or of all.
     pub(super) fn operator(&self, on: Option<&[NodeId]>) -> Option<NodeId> {
         let is_up = |id: &NodeId| world::with(|world| world.kernel.is_up(*id));

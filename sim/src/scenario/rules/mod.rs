@@ -27,6 +27,7 @@ pub(super) fn problems(plan: &Plan, tree: &Table, suppressed: &Suppressed) -> Ve
     rules.system();
     rules.run();
     rules.properties();
+    rules.images();
     rules.workloads();
     rules.names();
     for (index, rule) in plan.faults.iter().enumerate() {
@@ -160,6 +161,21 @@ impl Rules<'_> {
             LinkConfig::default().patched(&self.plan.network.get_ref().quiet).problem()
         {
             self.report(title, self.span(&["network", "quiet", key]), expected, "");
+        }
+    }
+
+    fn images(&mut self) {
+        let Some(images) = &self.plan.images else { return };
+        if images.every == 0 {
+            self.report("`every` is zero", self.span(&["images", "every"]), "expected at least 1", "");
+        }
+        if !(1..=1000).contains(&images.count) {
+            self.report(
+                format!("`count` is {}", images.count),
+                self.span(&["images", "count"]),
+                "expected 1 to 1000",
+                "",
+            );
         }
     }
 

@@ -5,6 +5,7 @@ mod faults;
 mod frozen;
 mod groups;
 mod history_out;
+mod images;
 mod rules;
 mod timeline;
 mod toy;

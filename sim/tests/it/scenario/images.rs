@@ -1,0 +1,138 @@
+//! Crash images and known failures, on a log whose recovery rewrites it.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use sim::check::{ImageCheck, Violation};
+use sim::event::On;
+use sim::{
+    Client, Cluster, Manifest, NoArgs, Report, RunOptions, Scenario, System, always, ensure, fs, observe, planted, time,
+};
+
+use super::toy::{Answer, Ask};
+
+struct Log;
+
+sim::event! {
+    "log.acked" => struct Acked { len: usize }
+}
+
+impl System for Log {
+    type Params = NoArgs;
+
+    fn describe(m: &mut Manifest<Self>) {
+        m.name("log", "Appends to a file.").role("server", serve).client_role("client").event::<Acked>().ops::<Ask>();
+        m.image_check::<Kept>("server").workload("idle", async |cx: Client<NoArgs>, _: NoArgs| {
+            while cx.running() {
+                cx.invoke(Ask::Ping).ok(Answer::Put { value: 0 });
+                time::sleep(Duration::from_millis(5)).await;
+            }
+        });
+    }
+
+    fn build(&self, _: &NoArgs, cluster: &mut Cluster) {
+        cluster.nodes("server", 1).nodes("client", 1);
+    }
+}
+
+async fn serve(_: Rc<NoArgs>) {
+    let log = fs::File::create("log").await.unwrap();
+    fs::sync_dir("").await.unwrap();
+    for record in 1.. {
+        log.append(&[1; 700]).await.unwrap();
+        if !planted!("log.no-sync") {
+            log.sync_all().await.unwrap();
+        }
+        observe!(Acked { len: record * 700 });
+        always!(!planted!("log.asserts"), "log.fine");
+        time::sleep(Duration::from_millis(1)).await;
+    }
+}
+
+#[derive(Clone, Default)]
+struct Kept(usize);
+
+impl ImageCheck<NoArgs> for Kept {
+    const NAME: &'static str = "kept";
+
+    fn subscribe(on: &mut On<Self>) {
+        on.fold::<Acked>(|this, _, acked| this.0 = acked.len);
+    }
+
+    async fn open(self, _: Rc<NoArgs>) -> Result<(), Violation> {
+        assert!(!planted!("log.panics"), "cannot open");
+        if planted!("log.stuck") {
+            std::future::pending::<()>().await;
+        }
+        let bytes = fs::read("log").await.unwrap_or_default();
+        let path = if planted!("log.rewrites-in-place") { "log" } else { "new" };
+        let copy = fs::File::create(path).await.unwrap();
+        copy.append(&bytes).await.unwrap();
+        copy.sync_all().await.unwrap();
+        fs::rename(path, "log").await.unwrap();
+        ensure!(bytes.starts_with(&vec![1; self.0]), "acknowledged bytes are lost");
+        Ok(())
+    }
+}
+
+const IMAGES: &str = "[images]\nof = 'kept'\n";
+
+fn scenario(tables: &str) -> Scenario {
+    Scenario::parse("log.toml", &format!("[system]\nname = 'log'\n[run]\nmain = '40ms'\n{tables}")).unwrap()
+}
+
+fn run(tables: &str, bugs: &[&str]) -> Report {
+    let planted = bugs.iter().map(|&bug| bug.to_owned()).collect();
+    sim::run(&Log, &scenario(tables), 1, RunOptions { planted, freeze: true, ..RunOptions::default() }).unwrap()
+}
+
+#[test]
+fn images_of_a_correct_system_pass_and_leave_the_run_unchanged() {
+    let (without, all) = (run("", &[]), run(IMAGES, &[]));
+    assert_eq!((&all.failure, all.virtual_ns, &all.metrics), (&None, without.virtual_ns, &without.metrics));
+    let changes = without.dose["disk.ops"];
+    assert_eq!((all.dose["images.opened"], all.dose["images.of_recovery"]), (changes, changes));
+    let opened = |keys: &str| run(&format!("{IMAGES}{keys}"), &[]).dose["images.opened"];
+    assert!(opened("every = 5").abs_diff(changes / 5) <= 1);
+    // Every other change is a sync, which leaves one outcome.
+    assert!(opened("count = 3").abs_diff(changes * 2) <= 1);
+}
+
+#[test]
+fn images_find_bugs_without_a_fault_also_in_a_frozen_run() {
+    for (bug, signature, needs_two_crashes) in [
+        ("log.no-sync", "kept", false),
+        ("log.rewrites-in-place", "kept", true),
+        ("log.stuck", "kept:stuck", false),
+        ("log.panics", "panic:*:cannot open", false),
+    ] {
+        assert_eq!(run("", &[bug]).failure, None);
+        let report = run(IMAGES, &[bug]);
+        let failure = report.failure.expect(bug);
+        assert!(failure.is_of(signature) && failure.at_ns < 40_000_000, "{failure:?}");
+        assert_eq!(failure.explanation.contains("and again after change"), needs_two_crashes, "{failure:?}");
+        let frozen = Scenario::parse("frozen.toml", &report.frozen.unwrap()).unwrap();
+        assert_eq!(sim::run(&Log, &frozen, 0, RunOptions::default()).unwrap().world, report.world);
+    }
+}
+
+#[test]
+fn a_known_failure_is_counted_and_hides_no_other() {
+    let knowing = |known: &str| run(&format!("{IMAGES}[expect]\nknown = {known}"), &["log.asserts", "log.no-sync"]);
+    assert_eq!(knowing("[]").failure.unwrap().signature, "always:log.fine");
+    assert_eq!(knowing("['always']").failure.unwrap().signature, "kept");
+    let both = knowing("['always:log.*', 'kept']");
+    assert_eq!((both.failure, both.known.len(), both.dose["known:kept"]), (None, 2, 1));
+}
+
+#[test]
+fn unknown_names_are_errors() {
+    for (tables, error) in [
+        ("[images]\nof = 'kpet'", "unknown image check `kpet`"),
+        ("[expect]\nunreachable = ['nope']", "no probe is named `nope`"),
+        ("[[fault]]\nat = '1ms'\ndo = { restart_as = { nodes = 'server', version = 'v2' } }", "unknown key `version`"),
+    ] {
+        let found = sim::validate(&Log, &scenario(tables)).unwrap_err().to_string();
+        assert!(found.contains(error), "{found}");
+    }
+}
