@@ -140,7 +140,7 @@ impl Part {
         for (expected, found) in other.scenarios.iter().zip(&ours.scenarios) {
             if expected.hash != found.hash {
                 let what = format!(
-                    "expected `{}` with the hash {} {than}, found {}: the file was another",
+                    "expected `{}` with the hash {} {than}, found {}: the file or --known was another",
                     found.path, expected.hash, found.hash
                 );
                 return Err(self.error(what, "sweep the same version of every scenario everywhere"));

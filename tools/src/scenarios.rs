@@ -53,7 +53,10 @@ pub struct Loaded<'a> {
 impl Loaded<'_> {
     /// Tells two versions of the scenario apart: XXH3-128 of its text, in hexadecimal.
     pub fn hash(&self) -> String {
-        format!("{:032x}", xxh3_128(self.scenario.source().as_bytes()))
+        format!(
+            "{:032x}",
+            xxh3_128((self.scenario.source().to_owned() + &crate::text::known_flags(&self.scenario)).as_bytes())
+        )
     }
 }
 

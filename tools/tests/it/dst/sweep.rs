@@ -329,3 +329,29 @@ fn a_sweep_says_when_more_seeds_reach_nothing_new() {
     let situations = |row: usize| summary["scenarios"][row]["saturation"]["situations"].as_u64().unwrap();
     assert!(0 < situations(0) && situations(0) < situations(1), "crashes are situations");
 }
+
+#[test]
+fn known_failures_are_counted_and_replay_lines_keep_the_flag() {
+    let line = "sweep tests/scenarios/calm.toml --seeds 4 --planted forgetful.stale";
+    let known = dst(&format!("{line} --known linearizable")).expect(Exit::Passed);
+    assert!(known.out.contains("with the known linearizable"), "{}", known.out);
+    let other = dst(&format!("{line} --known panic --json")).expect(Exit::BugFound).last();
+    let replay = other["failures"][0]["replay"].as_str().unwrap().strip_prefix("cargo dst ").unwrap();
+    assert!(replay.ends_with(" --known panic"), "{replay}");
+    dst(replay).expect(Exit::BugFound);
+    let shown = dst(&format!("{replay} --known linearizable")).expect(Exit::Passed);
+    assert!(shown.out.contains("known linearizable"), "{}", shown.out);
+}
+
+#[test]
+fn a_probe_is_missed_only_by_scenarios_that_can_reach_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let misses_it_with = |file: &str, expect: &str| {
+        let text = format!("[system]\nname = 'forgetful'\nclients = 1\n[expect]\n{expect}");
+        std::fs::write(folder.path().join(file), text).unwrap();
+        let summary = dst(&format!("sweep {} --seeds 1 --json", folder.path().display())).expect(Exit::Passed).last();
+        summary["never"].to_string().contains("forgetful.is-negative")
+    };
+    assert!(!misses_it_with("a.toml", "unreachable = ['forgetful.is-*']"));
+    assert!(misses_it_with("b.toml", ""));
+}

@@ -131,7 +131,15 @@ fn names_the_place(failure: &Value) {
 fn a_time_that_no_run_can_keep() {
     let folder = scenarios(&[("s", "seeds = {}\nwork = 3_000_000")]);
     let summary = sweep(&folder, "--seeds 5 --json --timeout 5ms").end().expect(1).summary();
-    assert_eq!((&summary["failed"], &summary["failures"][0]["signature"]), (&5.into(), &"process:hang".into()));
+    assert_eq!((&summary["failed"], &summary["failures"][0]["signature"]), (&3.into(), &"process:hang".into()));
+    assert_eq!((&summary["scenarios"][0]["abandoned"], &summary["complete"]), (&true.into(), &false.into()));
+}
+
+#[test]
+fn a_known_death_is_counted() {
+    let folder = scenarios(&[("s", "seeds = { abort = [1] }")]);
+    let ended = sweep(&folder, "--seeds 3 --known process:abort").end().expect(0);
+    assert!(ended.out.contains("1 run with the known process:abort"), "{}", ended.out);
 }
 
 #[test]
