@@ -53,6 +53,10 @@ impl<'a> Registry<'a> {
         match names.iter().find(|name| Mutation::named(name).is_none() && known().all(|planted| planted.name != **name))
         {
             None => self.entries.iter().try_for_each(|entry| entry.check_declared(names)),
+            Some(name) if name.starts_with("world.") => Err(BadInput::error(
+                format!("unknown mutation `{name}`"),
+                suggest(name, "mutations", Mutation::ALL.iter().map(|mutation| mutation.name())),
+            )),
             Some(name) => Err(BadInput::error(
                 format!("unknown planted bug `{name}`"),
                 suggest(name, "planted bugs", known().map(|planted| planted.name.as_str())),

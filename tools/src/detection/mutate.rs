@@ -24,11 +24,15 @@ enum Verdict {
     NotReached,
     /// All runs passed.
     Unnoticed,
-    /// Runs failed, but no check objected: they made too little progress.
+    /// Runs failed without a verdict: an unmet expectation, an undecided check, or an ended process.
+    Inconclusive,
+    /// Runs made too little progress, but no check objected.
     LivenessOnly,
     /// A check, an invariant or an assertion failed.
     Noticed,
 }
+
+const LIVENESS: [&str; 5] = ["liveness", "deadlock", "livelock", "runaway", "vacuous"];
 
 /// The result of a mutation: one line of `--json`.
 #[derive(Serialize)]
@@ -90,7 +94,10 @@ fn try_mutation(mutation: Mutation, loaded: &Loaded<'_>, seeds: u64, batch: &Bat
     search(batch, &task, 0..seeds, |report| {
         let (verdict, failure) = match (&report.failure, shown_by(bug, report)) {
             (Some(_), Some(failure)) => (Verdict::Noticed, Some(failure)),
-            (Some(failure), None) => (Verdict::LivenessOnly, Some(failure)),
+            (Some(failure), None) if LIVENESS.iter().any(|kind| failure.is_of(kind)) => {
+                (Verdict::LivenessOnly, Some(failure))
+            }
+            (Some(failure), None) => (Verdict::Inconclusive, Some(failure)),
             (None, _) if struck(report) => (Verdict::Unnoticed, None),
             (None, _) => (Verdict::NotReached, None),
         };
@@ -108,6 +115,7 @@ impl Row {
         let verdict = match self.verdict {
             Verdict::NotReached => "not reached",
             Verdict::Unnoticed => "unnoticed",
+            Verdict::Inconclusive => "inconclusive",
             Verdict::LivenessOnly => "liveness only",
             Verdict::Noticed => "noticed",
         };

@@ -23,6 +23,7 @@ struct Listing<'a> {
     systems: Vec<System<'a>>,
     scenarios: Vec<ScenarioLine>,
     faults: Vec<&'static str>,
+    mutations: Vec<&'static str>,
 }
 
 #[derive(Serialize)]
@@ -64,7 +65,8 @@ pub fn run(args: &ListArgs, registry: &Registry<'_>, console: &Console) -> Resul
     let systems = registry.entries().iter();
     let systems = systems.map(|entry| System { description: &entry.description, settings: Settings::of(entry.system) });
     let systems = systems.collect();
-    let listing = Listing { systems, scenarios: lines, faults: What::names().collect() };
+    let mutations = sim::Mutation::ALL.iter().map(|mutation| mutation.name()).collect();
+    let listing = Listing { systems, scenarios: lines, faults: What::names().collect(), mutations };
     if args.json {
         console.json(&listing)?;
     } else {
@@ -126,8 +128,11 @@ fn human(listing: &Listing<'_>, width: usize) -> String {
             text += "\n";
         }
     }
-    text += &format!("\n{}\n\n", "faults".bold());
-    text + &text::list(width, "", 2, listing.faults.iter().map(|&name| name.to_owned()), ", ")
+    for (title, names) in [("faults", &listing.faults), ("mutations", &listing.mutations)] {
+        text += &format!("\n{}\n\n", title.bold());
+        text += &text::list(width, "", 2, names.iter().map(|&name| name.to_owned()), ", ");
+    }
+    text
 }
 
 /// A line for each key: name, default, type, and as much of the documentation as fits.
