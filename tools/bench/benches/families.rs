@@ -2,8 +2,11 @@
 //! object, some of whose answers are lost. In every second history one answer is wrong.
 //!
 //! `cargo bench -p bench --bench families` prints for each family the share of histories that each side decides, and the time of the median
-//! one. Both have about a second for a history. `-- 100` makes 100 histories a family, `-- 100 queue` those of queues only. Two verdicts that
+//! history. Both have about 0.2 s for a history. `-- 100` makes 100 histories a family, `-- 100 queue` those of queues only. Two verdicts that
 //! differ end the program.
+//!
+//! The last column holds our checker to its promise: with the default budget, up to 20 clients and up to 40 % loss, it decides 99 % of
+//! each family. That takes twenty times as many histories, and a lower share fails the program.
 
 // Of the tests that check such histories.
 #[path = "../../../sim/src/check/linearizable/reference/families.rs"]
@@ -16,10 +19,12 @@ use families::{Family, MODELS, Visit, visit};
 use porcupine_rs::model::CheckResult;
 use sim::check::linearizable::{Model, Operation, Outcome, Verdict, check};
 
-/// What a second is worth: steps of the search, memory and comparisons together.
-const BUDGET: u64 = 1_000_000;
-const WITHIN: Duration = Duration::from_secs(1);
-const HISTORIES: u64 = 20;
+/// The worth of [`WITHIN`] in steps of the search, memory and comparisons together.
+const BUDGET: u64 = 200_000;
+const WITHIN: Duration = Duration::from_millis(200);
+const HISTORIES: u64 = 10;
+/// The default of `check_budget`.
+const DEFAULT_BUDGET: u64 = 10_000_000;
 
 /// Our model as the other side wants it.
 struct Theirs<M>(PhantomData<fn() -> M>);
@@ -100,6 +105,15 @@ impl Visit for Both {
     }
 }
 
+/// The number of histories that our checker decides with the default budget.
+struct Decided(u64);
+
+impl Visit for Decided {
+    fn visit<M: Model>(&mut self, history: &[Operation<M::Op, M::Ret>], _: bool) {
+        self.0 += u64::from(!matches!(check::<M>(history, DEFAULT_BUDGET), Verdict::Exhausted { .. }));
+    }
+}
+
 fn for_them<M: Model<Op: Send + Sync, Ret: Send + Sync, State: Send + Sync>>(
     operation: &Operation<M::Op, M::Ret>,
 ) -> porcupine_rs::model::Operation<Theirs<M>> {
@@ -124,17 +138,26 @@ fn main() {
         let mut models = asked.iter().filter(|word| word.parse::<u64>().is_err()).peekable();
         models.peek().is_none() || models.any(|word| word == model)
     };
-    println!("model     clients  lost   ours: decided    median   porcupine-rs: decided    median");
+    println!("model     clients  lost   ours: decided    median   porcupine-rs: decided    median   default budget");
+    let mut missed = Vec::new();
     for model in MODELS.into_iter().filter(|model| is_asked(model)) {
         for clients in [5, 20, 50] {
             for loss in [0, 20, 40, 60] {
-                let mut both = Both::default();
-                visit(model, Family { clients, loss, each: 10 }, histories, &mut both);
+                let (family, mut both) = (Family { clients, loss, each: 10 }, Both::default());
+                visit(model, family, histories, &mut both);
                 let ((ours, ours_ms), (theirs, theirs_ms)) = (both.ours.summary(), both.theirs.summary());
+                let mut promised = String::new();
+                if clients <= 20 && loss <= 40 {
+                    let (all, mut decided) = (20 * histories, Decided(0));
+                    visit(model, family, all, &mut decided);
+                    promised = format!("   {:7} of {all}", decided.0);
+                    missed.extend((100 * decided.0 < 99 * all).then_some((model, family)));
+                }
                 println!(
-                    "{model:9} {clients:7} {loss:3} %   {ours:11.1} % {ours_ms:6.1} ms   {theirs:19.1} % {theirs_ms:6.1} ms"
+                    "{model:9} {clients:7} {loss:3} %   {ours:11.1} % {ours_ms:6.1} ms   {theirs:19.1} % {theirs_ms:6.1} ms{promised}"
                 );
             }
         }
     }
+    assert!(missed.is_empty(), "less than 99 % are decided: {missed:?}");
 }
