@@ -6,15 +6,13 @@
 //! A span begins at the invocation of the node's pending operation, so it includes the time to open a session or find a
 //! leader. Operations that certainly failed do not count. Operations that never become visible are counted separately.
 
-use std::any::{Any, TypeId};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use super::{Histogram, Visibility};
 use crate::api::event::{Event, Folds, Moment, Scope};
 use crate::api::history::{self, Ended, History};
-use crate::base::GroupId;
-use crate::world::{self, guarded};
+use crate::world;
 
 /// Knows when an operation is visible everywhere it must be. A fold over events and notes.
 ///
@@ -50,15 +48,13 @@ impl<T: Consistency> Watch<T> {
         self
     }
 
-    /// Calls `step` at each [`note`] of type `N`.
+    /// Calls `step` at each [`note`](crate::event::note) of type `N`.
     pub fn note<N: 'static>(&mut self, step: fn(&mut T, &mut Spans, &Moment, &N)) -> &mut Self {
         let folds = self.folds.clone();
-        let listener = move |moment: &Moment, note: &dyn Any| {
-            if let Some(note) = note.downcast_ref::<N>() {
-                folds.at(moment, |of| step(&mut of.state, &mut of.spans, moment, note));
-            }
-        };
-        world::with(|world| Rc::make_mut(&mut world.listeners.notes).push((TypeId::of::<N>(), Rc::new(listener))));
+        world::subscribe_to_notes(OWNER, folds.scope, move |moment, note| {
+            folds.at(moment, |of| step(&mut of.state, &mut of.spans, moment, note));
+            Ok(())
+        });
         self
     }
 }
@@ -118,27 +114,5 @@ impl Spans {
         };
         let never = self.open.values().filter(|span| !failed(span)).count() as u64;
         Visibility { latency_ns: self.latency_ns.clone(), never }
-    }
-}
-
-/// Passes a note to the [`Consistency`] metrics, about the home group of the node. A note is not an event: it does not affect the
-/// digest or the trace, and costs next to nothing without listeners. A note from a crashed node has no effect.
-pub fn note<N: 'static>(note: N) {
-    note_in(None, note);
-}
-
-/// As [`note`], for another group than the node's own. A client names the group of its command this way.
-pub fn note_of<N: 'static>(group: GroupId, note: N) {
-    note_in(Some(group), note);
-}
-
-fn note_in<N: 'static>(group: Option<GroupId>, note: N) {
-    let heard = world::try_with(|world| {
-        let current = world.kernel.current;
-        current.alive.then(|| (world.moment(current.node, group), world.listeners.notes.clone()))
-    });
-    let Some((moment, listeners)) = heard.flatten() else { return };
-    for (_, listener) in listeners.iter().filter(|(of, _)| *of == TypeId::of::<N>()) {
-        guarded(&format_args!("`{OWNER}`, which listens to notes,"), || listener(&moment, &note));
     }
 }

@@ -61,7 +61,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-pub use consistency::{Consistency, Spans, Watch, note, note_of};
+pub use consistency::{Consistency, Spans, Watch};
 pub(crate) use consistency::{Outcomes, install};
 pub use histogram::Histogram;
 #[doc(hidden)]

@@ -33,7 +33,7 @@ pub(crate) struct Subscription {
 pub(crate) struct Listeners {
     /// By the event's position in the catalogue.
     events: Vec<Option<Rc<Vec<Subscription>>>>,
-    /// The listeners to the notes of metrics, by type of note.
+    /// The listeners to the notes, by type of note.
     pub notes: Rc<Vec<(TypeId, NoteListener)>>,
     /// Called with the kind of each invoked operation.
     pub ops: Rc<Vec<OpListener>>,

@@ -405,7 +405,7 @@ impl<S: System> PerGroup<'_, S> {
     }
 
     /// As [`Manifest::consistency`]. Keys of operations are local to a group. A client names the group of its command
-    /// with [`metric::note_of`].
+    /// with [`note_of`](crate::event::note_of).
     pub fn consistency<C: Consistency>(&mut self) -> &mut Self {
         self.0.add_consistency::<C>(Scope::Group);
         self

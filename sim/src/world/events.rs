@@ -1,5 +1,6 @@
 //! Observations in the world: an event gets its coordinates, enters digest and trace, and reaches its listeners.
 
+use std::any::{Any, TypeId};
 use std::fmt::Debug;
 use std::rc::Rc;
 
@@ -111,6 +112,33 @@ pub(crate) fn subscribe(
     listener: impl Fn(&Moment, &dyn AnyEvent) -> Result<(), Violation> + 'static,
 ) {
     with(|world| world.listeners.subscribe(kind, Subscription { owner, scope, listener: Rc::new(listener) }));
+}
+
+/// As [`subscribe`], for the notes of a type.
+pub(crate) fn subscribe_to_notes<N: 'static>(
+    owner: &'static str,
+    scope: Scope,
+    listener: impl Fn(&Moment, &N) -> Result<(), Violation> + 'static,
+) {
+    let listener = move |moment: &Moment, note: &dyn Any| {
+        let note = note.downcast_ref().expect("listeners are kept by type");
+        if let Some(Err(violation)) =
+            guarded(&format_args!("`{owner}`, which listens to notes,"), || listener(moment, note))
+        {
+            fail(owner, scope, moment, &violation);
+        }
+    };
+    with(|world| Rc::make_mut(&mut world.listeners.notes).push((TypeId::of::<N>(), Rc::new(listener))));
+}
+
+/// Passes a note of the running node to its listeners. Does nothing outside of a simulation.
+pub(crate) fn note(group: Option<GroupId>, note: &dyn Any) {
+    let heard = try_with(|world| {
+        let current = world.kernel.current;
+        current.alive.then(|| (world.moment(current.node, group), world.listeners.notes.clone()))
+    });
+    let (Some((moment, listeners)), kind) = (heard.flatten(), note.type_id()) else { return };
+    listeners.iter().filter(|(of, _)| *of == kind).for_each(|(_, listener)| listener(&moment, note));
 }
 
 /// Reports an event of the running node. Does nothing outside of a simulation.

@@ -49,7 +49,7 @@ mod waker;
 pub(crate) use context::{Passing, context, enter, try_with, with, with_if_released};
 pub(crate) use disks::announce_disk_change;
 pub(crate) use drive::{bury, run_to};
-pub(crate) use events::{format_if_shown, observe, subscribe};
+pub(crate) use events::{format_if_shown, note, observe, subscribe, subscribe_to_notes};
 pub(crate) use lifecycle::{Crash, boot, crash, end, set_main, spawn_on};
 pub use mutation::Mutation;
 pub use nodes::RoleMain;

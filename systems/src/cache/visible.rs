@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use sim::metric::{self, Consistency, Watch};
+use sim::metric::{Consistency, Watch};
 
 use super::directory::events::Wrote;
 use super::look_aside::events::{InvalidatedEverywhere, RowChanged};
@@ -17,7 +17,7 @@ struct Begun(u64);
 
 /// Says that a client begins a write.
 pub(super) fn begun(value: u64) {
-    metric::note(Begun(value));
+    sim::event::note(Begun(value));
 }
 
 /// See the module. Holds the values that are not invalidated yet.

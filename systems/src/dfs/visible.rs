@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use sim::metric::{self, Consistency, Watch};
+use sim::metric::{Consistency, Watch};
 
 use super::Handle;
 use super::events::Replicas;
@@ -16,12 +16,12 @@ struct Done(u64);
 
 /// Says that a client begins a write.
 pub(super) fn begun(value: u64) {
-    metric::note(Begun(value));
+    sim::event::note(Begun(value));
 }
 
 /// Says that a write was acknowledged.
 pub(super) fn done(value: u64) {
-    metric::note(Done(value));
+    sim::event::note(Done(value));
 }
 
 /// See the module.

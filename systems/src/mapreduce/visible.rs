@@ -1,6 +1,6 @@
 //! When a job is visible everywhere it must be: when all of its output has its final names. This is the time that jobs take.
 
-use sim::metric::{self, Consistency, Watch};
+use sim::metric::{Consistency, Watch};
 
 /// A client begins a job.
 struct Begun(u64);
@@ -10,12 +10,12 @@ struct Done(u64);
 
 /// Says that a client begins a job, which it knows by this number.
 pub(super) fn begun(number: u64) {
-    metric::note(Begun(number));
+    sim::event::note(Begun(number));
 }
 
 /// Says that a job is finished.
 pub(super) fn done(number: u64) {
-    metric::note(Done(number));
+    sim::event::note(Done(number));
 }
 
 /// See the module.

@@ -3,7 +3,7 @@
 //! Servers keep their data in memory, so a crashed server has lost it.
 
 use sim::event::Crashed;
-use sim::metric::{self, Consistency, InOrder, Watch};
+use sim::metric::{Consistency, InOrder, Watch};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::events::ViewDecided;
@@ -32,17 +32,17 @@ fn key(RequestId { session, number }: RequestId) -> u64 {
 
 /// Says that a client begins a write.
 pub(super) fn begun(id: RequestId) {
-    metric::note(Begun { key: key(id) });
+    sim::event::note(Begun { key: key(id) });
 }
 
 /// Says that a server has all operations up to that one, which is the `index`-th.
 pub(super) fn applied(index: u64, id: RequestId) {
-    metric::note(Has { index, key: Some(key(id)) });
+    sim::event::note(Has { index, key: Some(key(id)) });
 }
 
 /// Says that a server was given all operations up to the `index`-th.
 pub(super) fn received(index: u64) {
-    metric::note(Has { index, key: None });
+    sim::event::note(Has { index, key: None });
 }
 
 /// See the module.

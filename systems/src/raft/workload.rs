@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use sim::history::Op;
-use sim::{Client, GroupId, NoArgs, NodeId, OpError, group, metric, rand, rpc, time};
+use sim::{Client, GroupId, NoArgs, NodeId, OpError, group, rand, rpc, time};
 
 use super::operator::{self, MembersAre, Progress, TransferTo};
 use super::params::Params;
@@ -122,7 +122,7 @@ fn servers() -> GroupId {
 async fn perform(route: &mut Route, request: &Request, within: Duration) -> Result<Index, OpError> {
     let is_append = match request {
         Request::Append(command) => {
-            metric::note_of(servers(), visible::Asked { hash: events::hash_of(command) });
+            sim::event::note_of(servers(), visible::Asked { hash: events::hash_of(command) });
             true
         }
         _ => false,

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use sim::NodeId;
-use sim::metric::{self, Consistency, Watch};
+use sim::metric::{Consistency, Watch};
 
 use super::events::{Stored, Written};
 
@@ -12,7 +12,7 @@ struct Begun(u64);
 
 /// Says that a client begins a write.
 pub(super) fn begun(value: u64) {
-    metric::note(Begun(value));
+    sim::event::note(Begun(value));
 }
 
 /// See the module. A value that was replaced before an owner had it counts as never visible.

@@ -6,7 +6,7 @@
 //! Each group numbers its sessions, so a command is known by its group, its session and its number.
 
 use sim::GroupId;
-use sim::metric::{self, Consistency, Watch};
+use sim::metric::{Consistency, Watch};
 
 use crate::raft::Index;
 use crate::raft::visible::{ByMembers, Groups};
@@ -31,12 +31,12 @@ fn key(session: u64, number: u64) -> u64 {
 
 /// Notes that a client begins a command of its session.
 pub(super) fn begun(group: GroupId, session: u64, number: u64) {
-    metric::note_of(group, Begun { key: key(session, number) });
+    sim::event::note_of(group, Begun { key: key(session, number) });
 }
 
 /// Notes that a replica has executed all entries up to an index, and which command of which session is there.
 pub(super) fn executed(group: GroupId, index: Index, command: Option<(u64, u64)>) {
-    metric::note_of(group, Executed { index, key: command.map(|(session, number)| key(session, number)) });
+    sim::event::note_of(group, Executed { index, key: command.map(|(session, number)| key(session, number)) });
 }
 
 /// See the module.

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sim::GroupId;
 use sim::event::Moment;
-use sim::metric::{self, Consistency, Spans, Watch};
+use sim::metric::{Consistency, Spans, Watch};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::events::{GaveUp, Installed, ReadServed, Served};
@@ -28,12 +28,12 @@ fn key(session: SessionId, number: u64) -> u64 {
 
 /// Says that a client begins a command of its session.
 pub(super) fn begun(session: SessionId, number: u64) {
-    metric::note(Begun(key(session, number)));
+    sim::event::note(Begun(key(session, number)));
 }
 
 /// Says that a replica executes a command.
 pub(super) fn executed(session: SessionId, number: u64) {
-    metric::note(Executes(key(session, number)));
+    sim::event::note(Executes(key(session, number)));
 }
 
 /// See the module.

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use sim::event::Moment;
-use sim::metric::{self, Consistency, Watch};
+use sim::metric::{Consistency, Watch};
 
 use super::events::{Committed, Decided, InDoubt, Prepared};
 use super::{ShardId, TxnId};
@@ -14,7 +14,7 @@ struct Asked(TxnId);
 
 /// Says that a client asks to commit a transaction.
 pub(super) fn asked(txn: TxnId) {
-    metric::note(Asked(txn));
+    sim::event::note(Asked(txn));
 }
 
 /// One number for each value that comes.

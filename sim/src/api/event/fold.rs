@@ -6,7 +6,7 @@ use std::rc::Rc;
 use crate::base::Violation;
 use crate::observation::event::{Event, Moment};
 use crate::observation::listeners::Scope;
-use crate::world::subscribe;
+use crate::world::{subscribe, subscribe_to_notes};
 
 /// The states of a fold: one, or one for each group.
 pub(crate) struct Folds<T> {
@@ -63,6 +63,15 @@ impl<T: Default + 'static> On<T> {
         subscribe(E::kind(), self.owner, folds.scope, move |moment, event| match event.as_any().downcast_ref::<E>() {
             Some(event) => folds.at(moment, |state| step(state, moment, event)),
             None => Ok(()),
+        });
+        self
+    }
+
+    /// Calls `step` at each [`note`](super::note) of type `N`. An error is a violation.
+    pub fn note<N: 'static>(&mut self, step: fn(&mut T, &Moment, &N) -> Result<(), Violation>) -> &mut Self {
+        let folds = self.folds.clone();
+        subscribe_to_notes(self.owner, folds.scope, move |moment, note| {
+            folds.at(moment, |state| step(state, moment, note))
         });
         self
     }

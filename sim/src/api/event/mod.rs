@@ -24,6 +24,17 @@ pub fn observe_of<E: Event>(group: GroupId, event: E) {
     world::observe(E::kind(), Some(group), &event);
 }
 
+/// Passes a value to the invariants and metrics that listen to its type, about the home group of the node. A note is for details that
+/// would crowd a trace: it enters neither trace nor digest, and triggers no fault. A note from a crashed node has no effect.
+pub fn note<N: 'static>(note: N) {
+    world::note(None, &note);
+}
+
+/// As [`note`], about another group than the node's own. A client names the group of its command this way.
+pub fn note_of<N: 'static>(group: GroupId, note: N) {
+    world::note(Some(group), &note);
+}
+
 /// Reports a protocol event: `observe!(BecameLeader { term })`. Invariants see it at once, and a fault that is triggered
 /// by it takes effect here: after a crash nothing that the rest of the poll does has an effect.
 ///
