@@ -144,6 +144,9 @@ impl<'a> Prepared<'a> {
             }
             let (nodes, budget) = (self.nodes.clone(), self.run.plan.run.check_budget);
             let held_probes = world.probes.held();
+            let expect = &self.run.plan.expect;
+            let is_expected = |probe: &&&str| expect.run.contains_key(**probe) || expect.sweep.contains_key(**probe);
+            dose.extend(held_probes.iter().filter(is_expected).map(|&probe| (probe.to_owned(), 1)));
             Ended {
                 prepared: self,
                 finished: Finished { history, end_ns: world.kernel.now, healed_ns, nodes, budget },

@@ -18,6 +18,7 @@ use super::plan::{Action, DECLARED, FaultRule, Plan, What, When};
 use super::target::{Count, Target, Targets};
 use crate::api::event::{EVENTS, EventKind};
 use crate::api::net::LinkPatch;
+use crate::api::probe::{PROBES, ProbeKind};
 use crate::base::document::{Table, Value};
 use crate::base::{Phase, glob_matches};
 use crate::fault::{Fault, Nemesis};
@@ -407,6 +408,7 @@ impl Linter<'_, '_> {
         let rules = plan.faults.iter().filter_map(|rule| rule.name.as_ref());
         known.extend(rules.filter_map(|name| counted_as(name.get_ref())));
         known.push(DECLARED.to_owned());
+        let probes = PROBES.iter().filter(|probe| matches!(probe.kind, ProbeKind::Sometimes | ProbeKind::Reachable));
         let actions = || plan.faults.iter().flat_map(|rule| rule.what.get_ref().all());
         for (name, bounds) in expected {
             let Some(place) = key_at(self.warnings.tree, &["expect", table, name]) else { continue };
@@ -419,6 +421,7 @@ impl Linter<'_, '_> {
             });
             // An event that the system did not declare is counted too.
             let is_known = match Availability::parse(name) {
+                None if probes.clone().any(|probe| probe.name == name) => true,
                 Some(Availability::During { rule, clients }) => {
                     counted_as(rule).is_some_and(|rule| known.contains(&rule))
                         && self.cluster.roster.nodes.iter().any(|node| glob_matches(clients, &node.name))

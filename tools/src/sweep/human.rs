@@ -153,6 +153,7 @@ fn dose(summary: &Summary, registry: &Registry<'_>, width: usize) -> String {
             "ops_ok" | "ops_failed" | "ops_unknown" => 2,
             // Already among the faults and in `ops_ok`; `--json` has them apart.
             name if name.starts_with("op.") || name.starts_with("rule.") => continue,
+            name if summary.sometimes.contains_key(name) => continue,
             // Declared and known failures have their own section.
             name if name == DECLARED || name.starts_with(KNOWN) => continue,
             _ => 1,

@@ -355,3 +355,14 @@ fn a_probe_is_missed_only_by_scenarios_that_can_reach_it() {
     assert!(!misses_it_with("a.toml", "unreachable = ['forgetful.is-*']"));
     assert!(misses_it_with("b.toml", ""));
 }
+
+#[test]
+fn a_sweep_can_demand_a_probe() {
+    let folder = tempfile::tempdir().unwrap();
+    for (probe, exit) in [("forgetful.has-value", Exit::Passed), ("forgetful.is-negative", Exit::BugFound)] {
+        let text = format!("[system]\nname = 'forgetful'\nclients = 1\n[expect.sweep]\n'{probe}' = 2");
+        std::fs::write(folder.path().join("a.toml"), text).unwrap();
+        dst(&format!("check --deny-warnings {}", folder.path().display())).expect(Exit::Passed);
+        dst(&format!("sweep {} --seeds 2", folder.path().display())).expect(exit);
+    }
+}
