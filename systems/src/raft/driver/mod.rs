@@ -21,7 +21,7 @@ use sim::sync::watch::{Receiver, Sender, channel};
 use sim::sync::{Notify, mpsc, oneshot};
 use sim::task::JoinHandle;
 use sim::time::Instant;
-use sim::{GroupId, NodeId, always, codec, observe, planted, rand, task, time};
+use sim::{GroupId, NodeId, codec, observe, planted, rand, task, time};
 
 use super::config::Config;
 use super::core::{Core, Output};
@@ -37,7 +37,7 @@ use disk::{Disk, Found};
 use jobs::Job;
 pub use snapshots::NewSnapshot;
 use snapshots::{Kept, Wanted};
-use watch::Watch;
+use watch::{Watch, requests};
 
 /// The options of a server.
 #[derive(Clone, Debug)]
@@ -233,13 +233,7 @@ impl Raft {
     /// Appends a command to the log if this server is the leader, and returns at once. The command is committed if an entry of the
     /// returned term is applied at the returned index.
     pub fn propose(&self, command: Bytes) -> Result<(Index, Term), ProposeError> {
-        self.with(|core| {
-            let handing_over = core.is_transferring();
-            let taken = core.propose(command);
-            // If entries arrived all the time, the next leader would never have all of them.
-            always!(!(handing_over && taken.is_ok()), "raft.no-proposals-during-transfer");
-            taken
-        })
+        self.with(|core| requests::propose(core, command))
     }
 
     /// Waits for an index. When that index is applied here, the state includes every write that completed before the call.
@@ -252,7 +246,7 @@ impl Raft {
             state.next_read
         };
         observe!(group: self.group(), events::ReadIndexRequested { request });
-        self.with(|core| core.read(request));
+        self.watched(|watch, core| watch.read(core, request));
         // The request of a follower, or the reply, may be lost.
         let election = self.0.options.config.tick() * self.0.options.config.election_ticks as u32;
         let answer = time::timeout(election, answered).await;
@@ -264,7 +258,7 @@ impl Raft {
 
     /// Changes the membership: see [`Core::change_membership`].
     pub fn change_membership(&self, target: &Target) -> Result<Index, ChangeError> {
-        self.with(|core| core.change_membership(target))
+        self.with(|core| requests::change_membership(core, target))
     }
 
     /// Transfers leadership: see [`Core::transfer_leadership`].
@@ -348,19 +342,18 @@ impl Raft {
 
     /// Calls the core, and performs its output.
     fn with<R>(&self, f: impl FnOnce(&mut Core) -> R) -> R {
-        self.catch_up();
-        let result = f(&mut self.0.state.borrow_mut().core);
-        self.pump();
-        result
+        self.watched(|_, core| f(core))
     }
 
-    fn step(&self, message: Message) {
+    /// As [`Raft::with`], for inputs that go through the watch.
+    fn watched<R>(&self, f: impl FnOnce(&mut Watch, &mut Core) -> R) -> R {
         self.catch_up();
-        {
+        let result = {
             let State { core, watch, .. } = &mut *self.0.state.borrow_mut();
-            watch.step(core, message);
-        }
+            f(watch, core)
+        };
         self.pump();
+        result
     }
 
     /// Gives the core the ticks that are due. A server that was paused must first count the time that it missed, because its lease
@@ -382,7 +375,8 @@ impl Raft {
                 if state.stopped.is_some() {
                     return;
                 }
-                let output = state.core.output();
+                let clock = || state.started.elapsed().as_millis() as u64 / self.0.options.config.tick_ms;
+                let output = state.watch.output(&mut state.core, clock);
                 let reads: Vec<_> = output
                     .reads
                     .iter()
@@ -457,7 +451,7 @@ impl Raft {
             let datagram = socket.recv_from().await;
             // Other datagrams do not come from servers.
             if let Ok(message) = codec::decode::<Message>(&datagram.payload) {
-                self.step(message);
+                self.watched(|watch, core| watch.step(core, message));
             }
         }
     }

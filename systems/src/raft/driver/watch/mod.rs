@@ -1,8 +1,19 @@
-//! An independent check of a server's election timer, and of its handling of rejections and transfers.
+//! An independent check of one server: the rules of the protocol, judged from the server's ticks, inputs and outputs.
 //!
-//! The core has its own election timer. The watch computes the timer again, from nothing but received messages and ticks. So the
-//! run fails at once if the core resets its timer without reason, or does not reset it when it must, and not only when the cluster
-//! has no leader for a long time.
+//! A broken rule seldom does harm at once. A lease that is too long needs a partition, a fast election and a write before a read is
+//! stale, and a broken rule of availability heals with the faults. The watch keeps its own records, and fails the run at the step that
+//! breaks the rule.
+//!
+//! | file | rules |
+//! |---|---|
+//! | this file | the election timer; the follower's log |
+//! | `voting` | terms, votes, pre-votes, the voter's side of a lease |
+//! | `leading` | heartbeats, check-quorum, commits, reads, the leader's side of a lease |
+//! | `requests` | proposals and membership changes |
+
+mod leading;
+pub(super) mod requests;
+mod voting;
 
 use std::mem::discriminant;
 
@@ -11,8 +22,10 @@ use sim::{GroupId, always, observe};
 use crate::raft::Id;
 use crate::raft::core::{Core, Output, Role};
 use crate::raft::events;
-use crate::raft::message::{Body, Message};
+use crate::raft::message::{Body, Message, Position};
 use crate::raft::progress::ReplicationState;
+use leading::Leading;
+use voting::{Before, Voting};
 
 /// The state of the watch. Times are in ticks.
 pub(super) struct Watch {
@@ -22,11 +35,22 @@ pub(super) struct Watch {
     timer_reset_at: u64,
     /// The time since which the server is a follower that votes, and neither heard from a leader nor granted its vote.
     idle_since: u64,
+    voting: Voting,
+    leading: Option<Leading>,
+    /// The highest index that the server has acknowledged, and the term of that leader.
+    acked: Position,
 }
 
 impl Watch {
     pub fn new(group: GroupId) -> Watch {
-        Watch { group, timer_reset_at: 0, idle_since: 0 }
+        Watch {
+            group,
+            timer_reset_at: 0,
+            idle_since: 0,
+            voting: Voting::default(),
+            leading: None,
+            acked: Position::default(),
+        }
     }
 
     /// Gives the core a tick.
@@ -36,6 +60,10 @@ impl Watch {
     pub fn tick(&mut self, core: &mut Core) {
         let before = (core.term(), discriminant(core.role()));
         core.tick();
+        self.voting.ticked(core, before.0);
+        if let Some(leading) = self.leading(core) {
+            leading.ticked(core);
+        }
         let (now, election) = (core.now(), core.election_ticks());
         let is_candidate = matches!(core.role(), Role::PreCandidate(_) | Role::Candidate(_));
         if is_candidate && before != (core.term(), discriminant(core.role())) {
@@ -70,7 +98,15 @@ impl Watch {
             }
             _ => None,
         };
+        if let Some(leading) = self.leading(core) {
+            leading.receives(core, &message);
+        }
+        let (before, last) = (Before::new(core, &message), core.log().last());
         core.step(message);
+        self.voting.stepped(core, &before);
+        // Only an entry of another term replaces entries (Figure 2, AppendEntries, step 3).
+        let is_replaced = heard && core.log().last().term != last.term;
+        always!(core.log().contains(last) || is_replaced, "raft.truncates-only-conflicts", "dropped {last:?}");
         let has_vote = asked && (term, Some(from)) == (core.term(), core.voted_for());
         if heard || has_vote && vote != (term, Some(from)) {
             self.timer_reset_at = now;
@@ -87,6 +123,51 @@ impl Watch {
             observe!(group: self.group, events::NextIndexDecreased { term, follower, refused, theirs, again });
         }
     }
+
+    /// Passes a local request for a read index to the core.
+    pub fn read(&mut self, core: &mut Core, request: u64) {
+        if let Some(leading) = self.leading(core) {
+            leading.asked(core.id(), request);
+        }
+        core.read(request);
+    }
+
+    /// Takes the output of the core. `clock` gives the number of ticks that have passed on the server's clock.
+    pub fn output(&mut self, core: &mut Core, clock: impl Fn() -> u64) -> Output {
+        let output = core.output();
+        if let Some(leading) = self.leading(core) {
+            leading.sends(core, &output, &clock);
+        }
+        for &Message { term, ref body, .. } in &output.messages {
+            if let &Body::AppendEntriesReply { result: Ok(index), .. } = body
+                && (term, index) > (self.acked.term, self.acked.index)
+            {
+                self.acked = Position { term, index };
+            }
+        }
+        let (acked, last) = (self.acked, core.log().last().index);
+        always!(
+            acked.term < core.term() || acked.index <= last,
+            "raft.keeps-acknowledged-entries",
+            "has {last} of {} entries",
+            acked.index
+        );
+        output
+    }
+
+    /// The records of the present leadership.
+    fn leading(&mut self, core: &Core) -> Option<&mut Leading> {
+        self.leading.take_if(|leading| !core.is_leader() || leading.term != core.term());
+        core.is_leader().then(|| self.leading.get_or_insert_with(|| Leading::new(core)))
+    }
+}
+
+/// Whether `holds` is true of a majority of each set of voters, counting the server itself. The watch does not trust the quorums of the core.
+fn is_quorum(core: &Core, holds: impl Fn(Id) -> bool) -> bool {
+    let voters = &core.membership().voters;
+    [voters.incoming.voters(), voters.outgoing.voters()]
+        .iter()
+        .all(|set| set.is_empty() || 2 * set.iter().filter(|&&id| id == core.id() || holds(id)).count() > set.len())
 }
 
 /// Reports that the leader tells a server to start an election at once. Entries that the leader appended after that decision are in
