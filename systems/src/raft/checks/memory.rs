@@ -10,6 +10,7 @@ use sim::fs::{self, Loss};
 use super::super::events::{
     Acted, Appended, BecameLeader, Committed, Compacted, Forgotten, Installed, Restored, Voted, Wrote,
 };
+use crate::storage::snapshot;
 
 /// A server votes for at most one candidate in a term, across all its incarnations (Figure 2, RequestVote RPC), and restarts
 /// with its last vote.
@@ -115,8 +116,12 @@ impl Invariant for Ordering {
     }
 }
 
-/// A server restarts with every entry that was durable and was not replaced since. A server that reports lost records has a
-/// disk that a fault has damaged or wiped.
+/// A server restarts with every entry that was durable and was not replaced since. Exactly three kinds of damage excuse
+/// a server that reports lost records:
+///
+/// - its disk was wiped;
+/// - a file of its log is damaged;
+/// - its newest snapshot is damaged, and the log cannot replace it: it came from a leader, or no older snapshot is intact.
 #[derive(Default)]
 pub struct Durability {
     /// Index and term of the last durable entry.
@@ -125,6 +130,26 @@ pub struct Durability {
     wiped: BTreeMap<NodeId, bool>,
     /// Servers that have started at least once. Other servers cannot have promised anything.
     started: BTreeSet<NodeId>,
+    /// The snapshots that servers have made from their own logs.
+    own: BTreeSet<(NodeId, u64)>,
+}
+
+impl Durability {
+    fn is_excused(&self, node: NodeId) -> bool {
+        let mut snapshots = BTreeMap::new();
+        for (path, _) in fs::crash_image(node, Loss::Nothing).files() {
+            let is_damaged = fs::damaged_file(node, path);
+            if is_damaged && path.contains("/log/") {
+                return true;
+            }
+            snapshots.extend(path.rsplit('/').next().and_then(snapshot::parse).map(|index| (index, is_damaged)));
+        }
+        let mut newest = snapshots.into_iter().rev();
+        let is_irreplaceable = newest.next().is_some_and(|(index, is_damaged)| {
+            is_damaged && (!self.own.contains(&(node, index)) || newest.next().is_none_or(|(_, is_damaged)| is_damaged))
+        });
+        is_irreplaceable || self.wiped.get(&node) == Some(&true)
+    }
 }
 
 impl Invariant for Durability {
@@ -133,6 +158,9 @@ impl Invariant for Durability {
     fn subscribe(on: &mut On<Self>) {
         on.fold::<Crashed>(|this, moment, event| {
             *this.wiped.entry(moment.node).or_default() |= event.wiped;
+        });
+        on.fold::<Compacted>(|this, moment, event| {
+            this.own.insert((moment.node, event.index));
         });
         on.fold::<Wrote>(|this, moment, event| {
             this.durable.insert(moment.node, (event.index, event.term));
@@ -170,13 +198,11 @@ impl Invariant for Durability {
             if !this.started.contains(&moment.node) {
                 return Ok(());
             }
-            let image = fs::crash_image(moment.node, Loss::Nothing);
-            let damaged = |(path, bytes): (&str, &[u8])| fs::damaged(moment.node, path, 0, bytes.len() as u64);
-            if image.files().any(damaged) || this.wiped.get(&moment.node).is_some_and(|wiped| *wiped) {
+            if this.is_excused(moment.node) {
                 return Ok(());
             }
             let text = format!(
-                "reports records {} to {} of its log as lost, but its disk is undamaged",
+                "reports records {} to {} of its log as lost, but no damage of its disk explains that",
                 event.first, event.last
             );
             Err(Violation::about("forgotten", text))
