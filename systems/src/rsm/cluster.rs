@@ -4,8 +4,7 @@ use std::rc::Rc;
 
 use sim::{GroupId, Manifest, System, group};
 
-use super::{ExecutedByAll, Options, StateMachine, service};
-use crate::raft;
+use super::{ExecutedByAll, Options, StateMachine, checks, service};
 
 /// The role of the servers, and their group.
 pub const SERVER: &str = "server";
@@ -38,7 +37,7 @@ pub fn declare<Sys: System, S: StateMachine>(
         }
     };
     m.role(SERVER, boot).client_role("client");
-    raft::declare(m);
+    checks::declare(m);
     m.per_group().consistency::<ExecutedByAll>();
 }
 

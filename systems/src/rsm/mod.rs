@@ -52,6 +52,7 @@
 //! 2014, sections 6.3 and 6.4; the size of the log at which to make a snapshot: section 5.1.3. Stored replies to repeated requests:
 //! Liskov and Cowling, "Viewstamped Replication Revisited", 2012, section 4.
 
+pub mod checks;
 mod client;
 mod clients;
 mod cluster;

@@ -7,11 +7,13 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
+use sim::event::note_of;
 use sim::sync::{Notify, oneshot};
 use sim::task::{self, JoinHandle};
 use sim::time::Instant;
 use sim::{NodeId, always, buggify, codec, group, node, observe, planted, reachable, sometimes, time};
 
+use super::checks::{After, Asked, Got, Proposed, Settled, Step};
 use super::cluster::RAFT_PORT;
 use super::session::{Limits, Outcome, Request, Sessions, Stamped};
 use super::{Leadership, StateMachine, visible};
@@ -250,6 +252,8 @@ impl<S: StateMachine> Replica<S> {
         }
         let speculated = self.speculate(&request);
         let entry = Stamped { at: self.log_time(), request };
+        let group = self.0.raft.group();
+        note_of(group, Proposed { term: self.0.raft.status().0, stamp: Duration::from_nanos(entry.at) });
         let bytes = codec::encode(&entry).ok().filter(|bytes| bytes.len() <= LARGEST).ok_or(SubmitError::TooLarge)?;
         let (index, term) = self.0.raft.propose(bytes.into()).map_err(|error| match error {
             ProposeError::NotLeader { leader } => SubmitError::NotLeader { leader },
@@ -263,13 +267,17 @@ impl<S: StateMachine> Replica<S> {
         if let Some(before) = self.0.waiting.borrow_mut().insert(index, term, answer) {
             let _ = before.send(Err(SubmitError::Unknown));
         }
-        match time::timeout(GIVE_UP, answered).await {
+        let result = match time::timeout(GIVE_UP, answered).await {
             Ok(answer) => answer.unwrap_or(Err(SubmitError::Unknown)),
             Err(_) => {
                 self.0.waiting.borrow_mut().remove(index, term);
                 Err(SubmitError::Unknown)
             }
+        };
+        if !matches!(result, Err(SubmitError::Unknown)) {
+            note_of(group, Settled { index, term, is_applied: result.is_ok() });
         }
+        result
     }
 
     /// Executes a command without a session, at least once: for a task on the leader. `None` if this replica does not lead any more, or
@@ -341,6 +349,12 @@ impl<S: StateMachine> Replica<S> {
                 return Err(SubmitError::Unknown);
             }
         }
+        always!(
+            self.applied() >= index && !self.0.loading.get(),
+            "rsm.reads-at-its-index",
+            "{} of {index}",
+            self.applied()
+        );
         Ok(self.0.state.borrow().state().query(&query))
     }
 
@@ -383,7 +397,7 @@ impl<S: StateMachine> Replica<S> {
             Apply::Command { index, term, command } => {
                 let entry: Stamped<S> = codec::decode(&command).expect("an entry is what was encoded");
                 let of = entry.command_of();
-                let outcome = inner.state.borrow_mut().apply(index, entry, &command);
+                let outcome = self.apply_request(index, entry, &command);
                 command_of = of.filter(|_| matches!(outcome, Outcome::Executed(_)));
                 (index, term, Some(outcome))
             }
@@ -402,6 +416,16 @@ impl<S: StateMachine> Replica<S> {
         inner.applied_term.set(term);
         self.complete(index, term, outcome);
         Ok(())
+    }
+
+    fn apply_request(&self, index: Index, entry: Stamped<S>, encoded: &[u8]) -> Outcome<S> {
+        let (stamp, asked) = (Duration::from_nanos(entry.at), Asked::of(&entry.request));
+        let mut state = self.0.state.borrow_mut();
+        let outcome = state.apply(index, entry, encoded);
+        let after =
+            After { got: Got::of(&outcome), now: state.now(), sessions: state.len(), executed: state.executed() };
+        note_of(self.0.raft.group(), Step { index, stamp, asked, limits: self.0.limits, after });
+        outcome
     }
 
     /// Replaces the state by that of a snapshot. Only one of the two states is in memory at a time.

@@ -152,6 +152,11 @@ impl<S: StateMachine> Sessions<S> {
         Duration::from_nanos(self.head.now)
     }
 
+    /// The number of executed commands.
+    pub(super) fn executed(&self) -> u64 {
+        self.head.executed
+    }
+
     /// The number of executed commands, and a hash of the history and the state.
     pub(super) fn digest(&self) -> (u64, u64) {
         (self.head.executed, self.head.history_hash ^ self.state.digest())
