@@ -31,6 +31,7 @@
 //! Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm" (extended version), 2014, section 8; Ongaro's
 //! thesis, chapter 6.
 
+pub mod boundaries;
 mod bugs;
 pub mod client;
 mod params;

@@ -5,7 +5,7 @@ use sim::models::{self, StoreOp};
 use sim::{Cluster, Manifest, Phase, System};
 
 use super::params::Params;
-use super::{bugs, server, workload};
+use super::{boundaries, bugs, server, workload};
 use crate::rsm::{self, operator};
 
 /// A key/value store on Raft.
@@ -18,6 +18,7 @@ impl System for Kv {
         m.name("kv", "A key/value store on Raft").ops::<StoreOp>();
         m.workload("mixed", workload::mixed)
             .workload("registers", workload::registers)
+            .workload("boundaries", boundaries::boundaries)
             .workload("read-all", workload::read_all)
             .suggest(Phase::Main, "mixed")
             .suggest(Phase::Final, "read-all");
