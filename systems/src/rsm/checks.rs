@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use sim::check::{Invariant, Violation};
+use sim::check::Invariant;
 use sim::event::On;
 use sim::time::{self, Instant};
 use sim::{Manifest, System, ensure};
