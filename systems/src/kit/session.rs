@@ -100,6 +100,11 @@ impl<R> Latest<R> {
         Latest(number, reply)
     }
 
+    /// The number of the request.
+    pub fn number(&self) -> u64 {
+        self.0
+    }
+
     /// Classifies the request with this number, in a session whose latest executed request is `latest`.
     pub fn seen(latest: Option<&Latest<R>>, number: u64) -> Seen<&R> {
         match latest {

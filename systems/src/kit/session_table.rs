@@ -61,6 +61,11 @@ impl<T: Copy + Ord, R> SessionTable<T, R> {
         self.sessions.contains_key(&id)
     }
 
+    /// The session, without using it. `None` if it has ended.
+    pub fn get(&self, id: u64) -> Option<&Session<T, R>> {
+        self.sessions.get(&id)
+    }
+
     /// Adds a session, or replaces the session of that number.
     pub fn insert(&mut self, id: u64, session: Session<T, R>) {
         let used = session.used;

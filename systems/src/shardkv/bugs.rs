@@ -14,7 +14,7 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .found_by("swarm", 25);
     m.planted("shardkv.reads-after-giving-up").breaks(["served-by-owner"]).found_by("reads", 20).found_by("swarm", 55);
     m.planted("shardkv.ownership-checked-when-proposed")
-        .breaks(["handover"])
+        .breaks(["served-by-owner", "handover"])
         .found_by("lost-replies", 25)
         .found_by("swarm", 35);
     m.planted("shardkv.configuration-skipped")
@@ -66,6 +66,8 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .found_by("members", 30)
         .found_by("swarm", 30);
     // Sessions.
+    m.planted("shardkv.floor-not-moved").breaks(["handover"]).found_by("sessions", 15).found_by("swarm", 15);
+    m.planted("shardkv.floor-goes-back").breaks(["executed-once"]).found_by("sessions", 15).found_by("swarm", 40);
     m.planted("shardkv.new-session-elsewhere")
         .breaks(["linearizable"])
         .found_by("lost-replies", 15)

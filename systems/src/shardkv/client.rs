@@ -1,4 +1,4 @@
-//! The client library: finds the group of a key, has one session for each shard, and tries again until the deadline.
+//! The client library: finds the group of a key, numbers its commands, and tries again until the deadline.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
@@ -13,7 +13,8 @@ use super::config::Config;
 use super::controller::{self, Controller};
 use super::group::{self, Answer, Group, NotServed, Query, Reply};
 use super::params::Params;
-use super::{Gid, SessionId, ShardId, groups, shard_of, visible};
+use super::session::{Numbers, new_client_id};
+use super::{ClientId, Gid, ShardId, groups, shard_of, visible};
 use crate::kit::retry::{Pause, retry};
 use crate::kv::store;
 use crate::rsm;
@@ -27,15 +28,8 @@ pub struct Clerk {
     /// The shards whose owner refused a request or was silent. The next attempt on such a shard asks the controller first.
     in_doubt: BTreeSet<ShardId>,
     groups: BTreeMap<Gid, rsm::Client<Group>>,
-    sessions: BTreeMap<ShardId, Session>,
-}
-
-/// A session of one shard.
-struct Session {
-    id: SessionId,
-    /// The number of the last command.
-    number: u64,
-    used: Instant,
+    id: ClientId,
+    numbers: Numbers,
 }
 
 /// How long a client pauses before it asks again for a shard that nobody serves.
@@ -55,7 +49,8 @@ impl Clerk {
             config,
             in_doubt: BTreeSet::new(),
             groups: BTreeMap::new(),
-            sessions: BTreeMap::new(),
+            id: new_client_id(),
+            numbers: Numbers::new(),
         }
     }
 
@@ -64,7 +59,7 @@ impl Clerk {
     /// # Errors
     ///
     /// [`OpError::Failed`] if it certainly had no effect and never will: the store refused it, it only reads, it is a scan (there are
-    /// no operations on several keys), or its session could not be opened. [`OpError::Unknown`] if it may have an effect.
+    /// no operations on several keys), or the controller named no owner. [`OpError::Unknown`] if it may have an effect.
     pub async fn perform(&mut self, op: StoreOp, anywhere: bool, within: Duration) -> Result<StoreRet, OpError> {
         let deadline = time::now() + within;
         match (&op, store::Command::of(&op)) {
@@ -97,23 +92,24 @@ impl Clerk {
 
     async fn execute(&mut self, command: store::Command, deadline: Instant) -> Result<StoreRet, OpError> {
         let shard = shard_of(command.key(), self.params.shards);
-        let Some((session, number)) = self.next_number(shard, deadline).await else { return Err(OpError::Failed) };
-        visible::begun(session, number);
-        let mut request = group::Command::Execute { session, number, command: command.clone() };
-        // From now on some duplicate of a message may have it executed, whatever the servers answer to another one.
+        let mut number = self.numbers.next();
+        visible::begun(self.id, number);
+        let mut error = OpError::Failed;
         let result = retry(deadline, PAUSE, async || {
+            let request = group::Command::Execute { client: self.id, number, command: command.clone() };
             let Some((group, until)) = self.owner(shard, deadline).await else { return ControlFlow::Continue(()) };
-            match group.command(request.clone(), until).await {
+            // From now on some duplicate of a message may have it executed, whatever the servers answer to another one.
+            error = OpError::Unknown;
+            match group.command(request, until).await {
                 Ok(Reply::Executed(reply)) => return ControlFlow::Break(Some(reply)),
-                Ok(Reply::Ended) => return ControlFlow::Break(None),
+                Ok(Reply::Stale(highest)) => {
+                    self.numbers.advance_to(highest);
+                    return ControlFlow::Break(None);
+                }
                 Ok(Reply::NotServed(not_served)) => {
                     self.not_served(shard, not_served);
                     if planted!("shardkv.new-session-elsewhere") {
-                        self.sessions.remove(&shard);
-                        let next = self.next_number(shard, deadline).await;
-                        if let (Some(next), group::Command::Execute { session, number, .. }) = (next, &mut request) {
-                            (*session, *number) = next;
-                        }
+                        (self.id, number) = (new_client_id(), self.numbers.next());
                     }
                 }
                 Ok(other) => always!(false, "shardkv.reply-fits", "{other:?} is no reply to a command"),
@@ -121,48 +117,12 @@ impl Clerk {
             }
             ControlFlow::Continue(())
         });
-        let reply = result.await.flatten();
-        sometimes!(reply.is_none(), "shardkv: the outcome of a command is unknown");
-        let Some(reply) = reply else {
-            self.sessions.remove(&shard);
-            return Err(OpError::Unknown);
-        };
-        if let Some(session) = self.sessions.get_mut(&shard) {
-            session.used = time::now();
-        }
+        let reply = result.await.flatten().ok_or(error);
+        sometimes!(reply == Err(OpError::Unknown), "shardkv: the outcome of a command is unknown");
+        let reply = reply?;
         let fits = command.is_answered_by(reply);
         always!(fits, "shardkv.reply-fits", "{reply:?} is no reply to it");
         if fits { reply.result() } else { Err(OpError::Unknown) }
-    }
-
-    /// The session of the shard, which is opened if there is none, and the number of its next command. None after the deadline.
-    async fn next_number(&mut self, shard: ShardId, deadline: Instant) -> Option<(SessionId, u64)> {
-        let leave = Duration::from_millis(self.params.client_session_ms);
-        let is_old = self.sessions.get(&shard).is_some_and(|session| time::now() > session.used + leave);
-        if is_old || buggify!("shardkv.needless-session") {
-            self.sessions.remove(&shard);
-        }
-        if !self.sessions.contains_key(&shard) {
-            let id = self.open(shard, deadline).await?;
-            self.sessions.insert(shard, Session { id, number: 0, used: time::now() });
-        }
-        let session = self.sessions.get_mut(&shard)?;
-        session.number += 1;
-        Some((session.id, session.number))
-    }
-
-    async fn open(&mut self, shard: ShardId, deadline: Instant) -> Option<SessionId> {
-        let opened = retry(deadline, PAUSE, async || {
-            let Some((group, until)) = self.owner(shard, deadline).await else { return ControlFlow::Continue(()) };
-            match group.command(group::Command::Open(shard), until).await {
-                Ok(Reply::Opened(id)) => return ControlFlow::Break(id),
-                Ok(Reply::NotServed(not_served)) => self.not_served(shard, not_served),
-                Ok(other) => always!(false, "shardkv.reply-fits", "{other:?} is no session"),
-                Err(_) => self.look_again(shard),
-            }
-            ControlFlow::Continue(())
-        });
-        opened.await
     }
 
     /// The group that owns the shard, as far as this client knows, and the deadline for this group. Asks the controller if the owner is

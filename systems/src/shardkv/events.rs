@@ -4,7 +4,7 @@
 use sim::event;
 
 use super::config::{Cause, Config};
-use super::{Gid, SessionId, ShardId};
+use super::{ClientId, Gid, ShardId};
 
 event! {
     /// The controller made a configuration.
@@ -117,9 +117,9 @@ event! {
         pub config: u64,
         /// The shard.
         pub shard: ShardId,
-        /// The session of the command.
-        pub session: SessionId,
-        /// The number of the command in its session.
+        /// The client.
+        pub client: ClientId,
+        /// The number of the command.
         pub number: u64,
         /// The log's time of the entry, in nanoseconds.
         pub now_ns: u64,
@@ -131,8 +131,8 @@ event! {
         pub index: u64,
         /// The shard.
         pub shard: ShardId,
-        /// The session.
-        pub session: SessionId,
+        /// The client of the session.
+        pub client: ClientId,
         /// How long no command of it may come, in nanoseconds.
         pub idle_ns: u64,
         /// The log's time of the entry.

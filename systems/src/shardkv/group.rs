@@ -10,7 +10,7 @@ use sim::{observe, planted, reachable};
 use super::config::Config;
 use super::events::{Adopted, ChunkInstalled, Forgot, GaveUp, Installed, ReadServed, Refused, Served};
 use super::shard::{Chunk, Cursor, Limits, Outcome, Shard};
-use super::{Gid, SessionId, ShardId, shard_of, visible};
+use super::{ClientId, Gid, ShardId, shard_of, visible};
 use crate::kv::store;
 use crate::rsm::{At, StateMachine};
 
@@ -22,13 +22,11 @@ sim::node_local! {
 /// What a group does.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// Opens a session for the shard.
-    Open(ShardId),
     /// Executes a client's command, once.
     Execute {
-        /// The session, which was opened for the shard of the command's key.
-        session: SessionId,
-        /// The number of the command in its session.
+        /// The client.
+        client: ClientId,
+        /// The number of the command: see [`session`](super::session).
         number: u64,
         /// The command.
         command: store::Command,
@@ -58,12 +56,11 @@ pub enum Command {
 /// The reply to a command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reply {
-    /// The session is open.
-    Opened(SessionId),
     /// The command is executed, now or earlier.
     Executed(store::Reply),
-    /// The command is not executed now, but may have been: its session has ended, or a later command of it was executed.
-    Ended,
+    /// The command is not executed now, but may have been: its session has ended, or a later command of its client was executed.
+    /// The shard has executed no number above this one.
+    Stale(u64),
     /// The command is not executed now: the group does not serve the shard.
     NotServed(NotServed),
     /// How far a shard has arrived.
@@ -224,20 +221,7 @@ impl Group {
         }
     }
 
-    fn open(&mut self, at: &At, shard: ShardId) -> Reply {
-        let id = u64::from(self.gid) << 40 | at.index;
-        let limits = self.limits;
-        match self.serving(shard) {
-            Ok(contents) => {
-                contents.end_idle(at, shard, limits);
-                contents.open(at.now, id, limits);
-                Reply::Opened(id)
-            }
-            Err(not_served) => Reply::NotServed(not_served),
-        }
-    }
-
-    fn execute(&mut self, at: &At, session: SessionId, number: u64, command: store::Command) -> Reply {
+    fn execute(&mut self, at: &At, client: ClientId, number: u64, command: store::Command) -> Reply {
         let (id, limits, config) = (shard_of(command.key(), self.config.shards()), self.limits, self.config.number);
         let shard = match self.serving(id) {
             Ok(shard) => shard,
@@ -247,15 +231,15 @@ impl Group {
             }
         };
         shard.end_idle(at, id, limits);
-        match shard.execute(at, session, number, command, limits) {
+        match shard.execute(at, client, number, command, limits) {
             Outcome::Executed(reply) => {
-                observe!(Served { index: at.index, config, shard: id, session, number, now_ns: nanos(at.now) });
+                observe!(Served { index: at.index, config, shard: id, client, number, now_ns: nanos(at.now) });
                 count(id);
-                visible::executed(session, number);
+                visible::executed(client, number);
                 Reply::Executed(reply)
             }
             Outcome::Repeated(reply) => Reply::Executed(reply),
-            Outcome::Expired | Outcome::Superseded => Reply::Ended,
+            Outcome::Stale(highest) => Reply::Stale(highest),
         }
     }
 
@@ -369,8 +353,7 @@ impl StateMachine for Group {
 
     fn apply(&mut self, at: &At, command: Command) -> Reply {
         match command {
-            Command::Open(shard) => self.open(at, shard),
-            Command::Execute { session, number, command } => self.execute(at, session, number, command),
+            Command::Execute { client, number, command } => self.execute(at, client, number, command),
             Command::Adopt(config) => self.adopt(at, config),
             Command::Install { config, shard, from, chunk } => self.install(at, config, shard, &from, chunk),
             Command::Forget { config, shard } => self.forget(at, config, shard),
@@ -378,12 +361,8 @@ impl StateMachine for Group {
     }
 
     fn refuses(&self, command: &Command) -> Option<Reply> {
-        let shard = match command {
-            Command::Open(shard) => *shard,
-            Command::Execute { command, .. } => shard_of(command.key(), self.config.shards()),
-            Command::Adopt(_) | Command::Install { .. } | Command::Forget { .. } => return None,
-        };
-        self.not_served(shard).map(Reply::NotServed)
+        let Command::Execute { command, .. } = command else { return None };
+        self.not_served(shard_of(command.key(), self.config.shards())).map(Reply::NotServed)
     }
 
     fn query(&self, query: &Query) -> Answer {

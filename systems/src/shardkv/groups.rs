@@ -6,7 +6,7 @@ use super::Gid;
 use super::controller::Controller;
 use super::group::Group;
 use super::params::Params;
-use crate::rsm::{self, Timeouts};
+use crate::rsm;
 
 /// The role of the controller's servers, and their group.
 pub const CONTROLLER: &str = "controller";
@@ -25,15 +25,10 @@ pub fn nodes_of(gid: Gid) -> Option<GroupId> {
 
 /// A client of the controller.
 pub fn controller_client(params: &Params) -> rsm::Client<Controller> {
-    rsm::Client::new(controller(), timeouts(params))
+    rsm::Client::new(controller(), params.timeouts())
 }
 
 /// A client of a group; none if the cluster does not have the group.
 pub fn group_client(params: &Params, gid: Gid) -> Option<rsm::Client<Group>> {
-    Some(rsm::Client::new(nodes_of(gid)?, timeouts(params)))
-}
-
-/// `client_session_ms` concerns sessions of shards, not of the log.
-fn timeouts(params: &Params) -> Timeouts {
-    Timeouts { session: Timeouts::default().session, ..params.timeouts() }
+    Some(rsm::Client::new(nodes_of(gid)?, params.timeouts()))
 }

@@ -32,7 +32,7 @@
 //! | A shard arrives whole, with its sessions, and is deleted only after it has arrived | [`checks::Handover`] |
 //! | A group adopts each configuration, in order | [`checks::InOrder`] |
 //! | Groups that join and leave own equal shares by weight, and as few shards move as can be | [`checks::Balanced`] |
-//! | A command is executed at most once, by whichever groups own its shard; a client whose session has ended hears that the outcome is unknown | [`checks::ExecutedOnce`], [`Linearizable`](sim::check::Linearizable) |
+//! | A command is executed at most once, by whichever groups own its shard; a client that repeats a command after its [`session`] has ended hears that the outcome is unknown | [`checks::ExecutedOnce`], [`Linearizable`](sim::check::Linearizable) |
 //! | A session may end late, and never early: its idle time goes with it when its shard moves | [`checks::SessionsEndLate`] |
 //! | A shard that an operator moved stays until groups join, leave or change their weight | [`checks::Balanced`] |
 //! | Operations count once as load, however often a report is sent | [`checks::LoadCountedOnce`] |
@@ -51,7 +51,7 @@
 //!
 //! There are no operations on several keys. The controller keeps all configurations. If a group crashes for good, its shards stay
 //! with it. Only leaders report load, so reads that followers answer do not count. Load moves no shard that has less than 4% of the
-//! mean load of a group.
+//! mean load of a group. A client whose wall clock is behind by more than the life of a session may hear "unknown" for a new command.
 //!
 //! # Sources
 //!
@@ -69,6 +69,7 @@ pub mod load;
 pub mod operator;
 mod params;
 pub mod server;
+pub mod session;
 pub mod shard;
 pub mod skewed;
 mod system;
@@ -86,8 +87,8 @@ pub type Gid = u16;
 /// The number of a shard, from 0.
 pub type ShardId = u16;
 
-/// The name of a session of one shard, unique over all groups: the group that opened it, and the entry of its log.
-pub type SessionId = u64;
+/// The id of a client, unique over the run. A shard knows a [`session`] by this id.
+pub type ClientId = u64;
 
 /// The shard of a key, of so many shards.
 pub fn shard_of(key: &str, shards: ShardId) -> ShardId {

@@ -9,6 +9,7 @@ use crate::kv::store;
 
 crate::rsm::params! {
     /// The keys of `[system]`. Sessions belong to shards: `session_idle_ms` and `max_sessions` are those of one shard.
+    /// `client_session_ms` concerns only the sessions that operators and groups have with the controller.
     pub struct Params {
         /// The number of groups: 1 to 1,000.
         #[schemars(range(min = 1, max = 1_000))]

@@ -3,13 +3,12 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use sim::{always, observe, planted, reachable};
-use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+use sim::{always, observe, reachable};
 
 use super::events::SessionEnded;
-use super::{SessionId, ShardId};
+use super::session::{Moved, Sessions};
+use super::{ClientId, ShardId};
 use crate::kit::session::{Latest, Seen};
-use crate::kit::session_table::{Session, SessionTable};
 use crate::kv::store::{self, Store};
 use crate::rsm::{At, StateMachine};
 
@@ -31,25 +30,23 @@ pub enum Outcome {
     Executed(store::Reply),
     /// It was executed before, and this was the reply.
     Repeated(store::Reply),
-    /// There is no such session, or no longer. It is not executed now, but may have been.
-    Expired,
-    /// A later command of the session was executed. It is not executed now, but may have been.
-    Superseded,
+    /// It is not executed now, but may have been: its session has ended, or a later command of its client was executed. The shard has
+    /// executed no number above this one.
+    Stale(u64),
 }
 
 /// A shard.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Shard {
     store: Store,
-    /// By the log's time of the group.
-    sessions: SessionTable<Duration, store::Reply>,
+    sessions: Sessions,
 }
 
 /// How far the contents of a shard have been sent: sessions come first, then keys, each in ascending order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Cursor {
-    /// After that session; `None` is the beginning.
-    Session(Option<SessionId>),
+    /// After the session of that client; `None` is the beginning.
+    Session(Option<ClientId>),
     /// After that key; `None` is before the first key.
     Key(Option<String>),
 }
@@ -59,13 +56,12 @@ impl Cursor {
     pub const START: Cursor = Cursor::Session(None);
 }
 
-/// A session on its way: its name, for how long it has not been used, and its latest command.
-type MovedSession = (SessionId, Duration, Option<Latest<store::Reply>>);
-
 /// A part of a shard's contents.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Chunk {
-    sessions: Vec<MovedSession>,
+    sessions: Vec<Moved>,
+    /// The floor of the sessions.
+    floor: u64,
     pairs: Vec<(String, String)>,
     /// The log's time at the sender.
     pub sent: Duration,
@@ -86,7 +82,7 @@ const SESSION_BYTES: usize = 32;
 impl Shard {
     /// An empty one.
     pub fn new(limits: Limits) -> Shard {
-        Shard { store: Store::new(limits.store), sessions: SessionTable::default() }
+        Shard { store: Store::new(limits.store), sessions: Sessions::default() }
     }
 
     /// The bytes of keys and values, as [`store::Limits::total`] counts them.
@@ -102,81 +98,66 @@ impl Shard {
         }
     }
 
-    /// Opens a session. If there are too many then, the one that was used least recently ends.
-    pub fn open(&mut self, now: Duration, id: SessionId, limits: Limits) {
-        let expected = (self.sessions.len() + 1).min(limits.sessions.max(1));
-        self.sessions.open(id, now);
-        if self.sessions.len() > limits.sessions.max(1) {
-            reachable!("shardkv: of too many sessions the least recently used one ends");
-            self.sessions.end_oldest();
-        }
-        let sessions = self.sessions.len();
-        always!(sessions == expected, "shardkv.sessions-bounded", "{sessions} sessions instead of {expected}");
-    }
-
-    /// Executes a command of a session, unless it was executed before.
-    pub fn execute(&mut self, at: &At, id: SessionId, number: u64, command: store::Command, limits: Limits) -> Outcome {
-        let idle = self.sessions.oldest().map_or(Duration::ZERO, |(used, _)| at.now.saturating_sub(used));
+    /// Executes a command of a client, unless it may have been executed before.
+    pub fn execute(
+        &mut self,
+        at: &At,
+        client: ClientId,
+        number: u64,
+        command: store::Command,
+        limits: Limits,
+    ) -> Outcome {
+        let idle = self.sessions.oldest(at.now).map_or(Duration::ZERO, |(_, idle)| idle);
         always!(idle <= limits.idle, "shardkv.idle-sessions-end", "a session has been idle for {idle:?}");
-        if !self.sessions.contains(id) && planted!("shardkv.ended-session-comes-back") {
-            self.open(at.now, id, limits);
-        }
-        let Some(session) = self.sessions.use_now(id, at.now) else {
-            reachable!("shardkv: a command of an ended session is refused");
-            return Outcome::Expired;
-        };
-        match Latest::seen(session.latest.as_ref(), number).copied() {
+        let (reply, outcome) = match self.sessions.seen(client, number) {
+            Seen::Stale => return Outcome::Stale(self.sessions.highest()),
             Seen::Answered(reply) => {
                 reachable!("shardkv: a repeated command gets its first reply");
-                return Outcome::Repeated(reply);
+                (reply, Outcome::Repeated(reply))
             }
-            Seen::Stale => return Outcome::Superseded,
-            Seen::New => {}
-        }
-        let reply = self.store.apply(at, command);
-        session.latest = Some(Latest::new(number, reply));
-        Outcome::Executed(reply)
+            Seen::New => {
+                let reply = self.store.apply(at, command);
+                (reply, Outcome::Executed(reply))
+            }
+        };
+        self.sessions.record(client, Latest::new(number, reply), at.now, limits.sessions);
+        outcome
     }
 
     /// Ends the sessions of which no command came for too long. `shard` is the number of this shard.
     pub fn end_idle(&mut self, at: &At, shard: ShardId, limits: Limits) {
-        while let Some((used, id)) = self.sessions.oldest()
-            && at.now.saturating_sub(used) > limits.idle
+        while let Some((client, idle)) = self.sessions.oldest(at.now)
+            && idle > limits.idle
         {
             let (idle_ns, now_ns) = (limits.idle.as_nanos() as u64, at.now.as_nanos() as u64);
-            observe!(SessionEnded { index: at.index, shard, session: id, idle_ns, now_ns });
+            observe!(SessionEnded { index: at.index, shard, client, idle_ns, now_ns });
             self.sessions.end_oldest();
         }
     }
 
-    /// A hash that is cheap enough for each entry of the log: keys, values and the number of sessions.
+    /// A hash that is cheap enough for each entry of the log: keys, values, and the number and the floor of the sessions.
     pub fn digest(&self) -> u64 {
-        self.store.digest() ^ self.sessions.len() as u64
+        self.store.digest() ^ self.sessions.digest()
     }
 
     /// A hash of keys, values and sessions, the same at each owner: without the times of sessions, which each group counts anew.
     pub fn hash(&self) -> u64 {
-        let of = |(id, session): (SessionId, &Session<_, _>)| match &session.latest {
-            Some(latest) => xxh3_64_with_seed(format!("{latest:?}").as_bytes(), id),
-            None => xxh3_64(&id.to_le_bytes()),
-        };
-        self.sessions.from(0).map(of).fold(self.store.digest(), |all, one| all ^ one)
+        self.store.digest() ^ self.sessions.hash()
     }
 
     /// The contents from `from` on, as many as fit into so many bytes, and at least one session or key if there are any.
     pub fn chunk(&self, from: &Cursor, bytes: usize, now: Duration) -> Chunk {
-        let (mut chunk, mut left) = (Chunk { sent: now, ..Chunk::default() }, bytes);
+        let (mut chunk, mut left) = (Chunk { sent: now, floor: self.sessions.floor(), ..Chunk::default() }, bytes);
         let after_key = match from {
             Cursor::Session(after) => {
                 let first = after.map_or(0, |after| after + 1);
-                for (id, session) in self.sessions.from(first) {
+                for session in self.sessions.moving(first, now) {
                     if !chunk.sessions.is_empty() && left < SESSION_BYTES {
-                        chunk.next = chunk.sessions.last().map(|(id, _, _)| Cursor::Session(Some(*id)));
+                        chunk.next = chunk.sessions.last().map(|last| Cursor::Session(Some(last.client)));
                         return chunk;
                     }
                     left = left.saturating_sub(SESSION_BYTES);
-                    let latest = session.latest.clone().filter(|_| !planted!("shardkv.sessions-not-moved"));
-                    chunk.sessions.push((id, now.saturating_sub(session.used), latest));
+                    chunk.sessions.push(session);
                 }
                 None
             }
@@ -198,11 +179,7 @@ impl Shard {
 
     /// Adds what another group sent.
     pub fn install(&mut self, chunk: Chunk, now: Duration) {
-        for (id, idle, latest) in chunk.sessions {
-            // Its time cannot go back beyond the beginning of this log: the session may end late, and never early.
-            let used = now.saturating_sub(idle);
-            self.sessions.insert(id, Session { used, latest });
-        }
+        self.sessions.merge(chunk.sessions, chunk.floor, now);
         for (key, value) in chunk.pairs {
             // The limits are the same everywhere, so what fitted there fits here.
             let _ = self.store.set(key, value, store::Reply::Done);

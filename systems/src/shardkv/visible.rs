@@ -11,7 +11,7 @@ use sim::metric::{self, Consistency, Spans, Watch};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::events::{GaveUp, Installed, ReadServed, Served};
-use super::{SessionId, ShardId};
+use super::{ClientId, ShardId};
 use crate::raft::visible::{ByMembers, Groups};
 use crate::rsm;
 
@@ -21,19 +21,19 @@ struct Begun(u64);
 /// A replica executes a command, in the entry that it reports next as applied.
 struct Executes(u64);
 
-/// Which command: a hash, since names of sessions, which are unique over all groups, take all bits of a number.
-fn key(session: SessionId, number: u64) -> u64 {
-    xxh3_64_with_seed(&session.to_le_bytes(), number)
+/// Which command: a hash, since the id of a client and the number of its command do not fit into one number.
+fn key(client: ClientId, number: u64) -> u64 {
+    xxh3_64_with_seed(&client.to_le_bytes(), number)
 }
 
-/// Says that a client begins a command of its session.
-pub(super) fn begun(session: SessionId, number: u64) {
-    metric::note(Begun(key(session, number)));
+/// Says that a client begins a command.
+pub(super) fn begun(client: ClientId, number: u64) {
+    metric::note(Begun(key(client, number)));
 }
 
 /// Says that a replica executes a command.
-pub(super) fn executed(session: SessionId, number: u64) {
-    metric::note(Executes(key(session, number)));
+pub(super) fn executed(client: ClientId, number: u64) {
+    metric::note(Executes(key(client, number)));
 }
 
 /// See the module.

@@ -6,9 +6,8 @@ use std::time::Duration;
 use sim::check::linearizable::{Operation, Outcome, Verdict, check};
 use sim::models::{Store, StoreOp};
 use sim::net::LinkConfig;
-use sim::{Job, rand, time};
+use sim::{Job, OpError, rand, time};
 use systems::kv::store;
-use systems::rsm::Timeouts;
 use systems::shardkv::client::Clerk;
 use systems::shardkv::controller::Change;
 use systems::shardkv::group::{Command, NotServed, Reply};
@@ -50,18 +49,24 @@ fn static_shards() {
     });
 }
 
-/// A client that asks a group for shards that it does not own, with all that it needs to write there.
+/// The command of that number of a client without a clerk: it appends an `x`.
+fn appending(key: &str, number: u64) -> Command {
+    Command::Execute { client: 1_000, number, command: store::Command::Append(key.to_owned(), "x".to_owned()) }
+}
+
+/// A client that asks a group for shards that it does not own.
 fn rejection(lab: &mut Lab) -> Option<bool> {
     lab.join(&[2])?;
     lab.settle()?;
     let latest = lab.latest()?;
     let job = lab.start(async move |params| {
         let mut right = true;
-        for shard in 0..params.shards {
+        for i in 0..3 * KEYS {
+            let shard = shard_of(&key(i), params.shards);
             for gid in [1, 2] {
                 let mut group = groups::group_client(&params, gid).expect("it was started");
-                let opened = group.command(Command::Open(shard), time::now() + PATIENCE).await;
-                let refused = matches!(opened, Ok(Reply::NotServed(NotServed::WrongGroup(2))));
+                let reply = group.command(appending(&key(i), 1), time::now() + PATIENCE).await;
+                let refused = matches!(reply, Ok(Reply::NotServed(NotServed::WrongGroup(2))));
                 right &= refused != (latest.owner(shard) == Some(gid));
             }
         }
@@ -100,9 +105,9 @@ fn snapshots_and_restarts_of_all_groups() {
         lab.put_all(30)?;
         lab.join(&[1])?;
         lab.settle()?;
-        // The course allows a log of eight times the limit; ours is the limit, or the size of a snapshot, and one more entry.
+        // The course allows a log of eight times the limit.
         let sizes = lab.replicas.borrow().values().map(|replica| replica.raft().size()).collect::<Vec<_>>();
-        let small = sizes.iter().all(|(log, snapshot)| *log <= 8 * 1_000.max(*snapshot));
+        let small = sizes.iter().all(|(log, _)| *log <= 8 * 1_000);
         for gid in 1..=3 {
             lab.crash_group(gid);
         }
@@ -326,7 +331,7 @@ fn challenge_2_shards_that_do_not_move_are_served() {
         lab.crash_group(1);
         lab.leave(&[1])?;
         lab.sim.run_for(ms(1_000));
-        let served = answered(lab, KEYS) >= before * 9 / 10 && owned(lab, KEYS, 2)? == KEYS;
+        let served = answered(lab, KEYS) == before && owned(lab, KEYS, 2)? == KEYS;
         lab.boot_group(1);
         Some((served, lab.wrong(KEYS)?))
     });
@@ -427,52 +432,63 @@ fn a_join_waits_for_a_group_that_is_down() {
     });
 }
 
-#[test]
-fn a_client_whose_session_has_ended_hears_that_the_outcome_is_unknown() {
-    let short = Params { session_idle_ms: 100, client_session_ms: 60_000, ..params(1) };
-    assert_holds(LinkConfig::default(), &short, &Some((true, "1".to_owned())), |lab| {
-        let job = lab.client(async |clerk| {
-            append(clerk, "a", "1").await?;
-            time::sleep(ms(300)).await;
-            // Another client's command makes the log's time advance.
-            Some(append(clerk, "a", "2").await.is_none())
-        });
-        lab.sim.run_for(ms(200));
-        let other = lab.client(async |clerk| put(clerk, "b", "1").await);
-        lab.wait(other, PATIENCE)??;
-        let unknown = lab.wait(job, PATIENCE)??;
-        let value = lab.client(async |clerk| get(clerk, "a").await);
-        Some((unknown, lab.wait(value, PATIENCE)??))
+/// Sends the append of that number to a group.
+fn send(lab: &Lab, gid: Gid, number: u64) -> Option<Reply> {
+    lab.settle()?;
+    let job = lab.start(async move |params| {
+        groups::group_client(&params, gid)?.command(appending("a", number), time::now() + PATIENCE).await.ok()
     });
+    lab.wait(job, PATIENCE)?
+}
+
+fn value(lab: &Lab) -> Option<String> {
+    lab.wait(lab.client(async |clerk| get(clerk, "a").await), PATIENCE)?
+}
+
+/// A command is sent to the old owner, again after 300 ms, and then to the new owner. The replies to the repetitions, and the value.
+fn repeated(lab: &mut Lab) -> Option<(Reply, Reply, String)> {
+    send(lab, 1, 1)?;
+    lab.sim.run_for(ms(300));
+    let here = send(lab, 1, 1)?;
+    lab.join(&[2])?;
+    lab.leave(&[1])?;
+    Some((here, send(lab, 2, 1)?, value(lab)?))
+}
+
+fn short_sessions() -> Params {
+    Params { session_idle_ms: 100, ..params(2) }
 }
 
 #[test]
 fn sessions_move_with_their_shard_and_a_repeated_command_is_answered_there() {
-    // The same command of the same session, sent to the old owner and then to the new one.
-    assert_holds(LinkConfig::default(), &params(2), &Some((true, "x".to_owned())), |lab| {
-        lab.settle()?;
-        let first = lab.start(async |params| {
-            let mut group = groups::group_client(&params, 1).expect("it was started");
-            let shard = shard_of("a", params.shards);
-            let deadline = time::now() + PATIENCE;
-            let Ok(Reply::Opened(session)) = group.command(Command::Open(shard), deadline).await else { return None };
-            let command = store::Command::Append("a".to_owned(), "x".to_owned());
-            let execute = Command::Execute { session, number: 1, command };
-            match group.command(execute.clone(), deadline).await {
-                Ok(Reply::Executed(store::Reply::Done)) => Some(execute),
-                _ => None,
-            }
+    let done = Reply::Executed(store::Reply::Done);
+    assert_holds(LinkConfig::default(), &params(2), &Some((done.clone(), done, "x".to_owned())), repeated);
+}
+
+#[test]
+fn no_owner_executes_a_command_again_after_its_session_has_ended() {
+    let expected = Some((Reply::Stale(1), Reply::Stale(1), "x".to_owned()));
+    assert_holds(LinkConfig::default(), &short_sessions(), &expected, repeated);
+    for bug in ["shardkv.ended-session-comes-back", "shardkv.floor-not-moved"] {
+        assert_detects(bug, LinkConfig::default(), &short_sessions(), &expected, repeated);
+    }
+}
+
+#[test]
+fn a_client_that_is_behind_an_ended_session_hears_unknown_once() {
+    let expected = Some((Err(OpError::Unknown), "x23".to_owned()));
+    assert_holds(LinkConfig::default(), &short_sessions(), &expected, |lab| {
+        send(lab, 1, u64::MAX / 2)?;
+        lab.sim.run_for(ms(300));
+        let job = lab.client(async |clerk| {
+            let op = StoreOp::Append { key: "a".to_owned(), value: "1".to_owned() };
+            let first = clerk.perform(op, false, PATIENCE).await;
+            append(clerk, "a", "2").await?;
+            // The end of its own session does not concern a new command.
+            time::sleep(ms(300)).await;
+            append(clerk, "a", "3").await?;
+            Some(first)
         });
-        let execute = lab.wait(first, PATIENCE)??;
-        lab.change(Change::Join(BTreeMap::from([(2, 1)])))?;
-        lab.leave(&[1])?;
-        lab.settle()?;
-        let again = lab.start(async move |params| {
-            let mut group = groups::group_client(&params, 2).expect("it was started");
-            group.command(execute, time::now() + Timeouts::default().session).await
-        });
-        let again = lab.wait(again, PATIENCE)?;
-        let value = lab.client(async |clerk| get(clerk, "a").await);
-        Some((again == Ok(Reply::Executed(store::Reply::Done)), lab.wait(value, PATIENCE)??))
+        Some((lab.wait(job, PATIENCE)??, value(lab)?))
     });
 }

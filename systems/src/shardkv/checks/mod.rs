@@ -14,7 +14,8 @@ use super::events::{
     Adopted, ChunkInstalled, Configured, Forgot, GaveUp, Installed, LoadMoved, LoadReported, ReadServed, Refused,
     Served, SessionEnded, Settled,
 };
-use super::{Gid, SessionId, ShardId};
+use super::groups::nodes_of;
+use super::{ClientId, Gid, ShardId};
 use crate::rsm::First;
 
 /// At most one group executes commands on a shard: with each configuration that moves a shard, its former owner has executed its last
@@ -94,22 +95,22 @@ impl Invariant for ServedByOwner {
     }
 }
 
-/// The commands of a session are executed in the order of their numbers, each at most once, over all groups. Clients seldom notice
+/// The commands of a client on a shard are executed in the order of their numbers, each at most once, over all groups. Clients seldom notice
 /// a second execution of a put, or of a command without effect.
 #[derive(Default)]
 pub struct ExecutedOnce {
     first: First,
-    numbers: BTreeMap<SessionId, u64>,
+    numbers: BTreeMap<(ShardId, ClientId), u64>,
 }
 
 impl Invariant for ExecutedOnce {
     const NAME: &'static str = "executed-once";
 
     fn subscribe(on: &mut On<Self>) {
-        on.event::<Served>(|this, moment, &Served { index, session, number, .. }| {
+        on.event::<Served>(|this, moment, &Served { index, shard, client, number, .. }| {
             if this.first.is_first(moment, index) {
-                let before = this.numbers.insert(session, number).unwrap_or(0);
-                ensure!(number > before, "executes command {number} of session {session} after command {before}");
+                let before = this.numbers.insert((shard, client), number).unwrap_or(0);
+                ensure!(number > before, "executes command {number} of client {client} after command {before}");
             }
             Ok(())
         });
@@ -248,8 +249,7 @@ fn judge(before: Option<&Configured>, now: &Configured) -> Result<(), Violation>
 #[derive(Default)]
 pub struct LoadCountedOnce {
     first: First,
-    /// By the name of the group.
-    served: BTreeMap<String, u64>,
+    served: BTreeMap<GroupId, u64>,
     reported: BTreeMap<Gid, u64>,
 }
 
@@ -259,17 +259,17 @@ impl Invariant for LoadCountedOnce {
     fn subscribe(on: &mut On<Self>) {
         on.fold::<Served>(|this, moment, event| {
             if this.first.is_first(moment, event.index) {
-                *this.served.entry(moment.group.name()).or_default() += 1;
+                *this.served.entry(moment.group).or_default() += 1;
             }
         });
-        on.fold::<ReadServed>(|this, moment, _| *this.served.entry(moment.group.name()).or_default() += 1);
+        on.fold::<ReadServed>(|this, moment, _| *this.served.entry(moment.group).or_default() += 1);
         on.event::<LoadReported>(|this, moment, event| {
             if !this.first.is_first(moment, event.index) {
                 return Ok(());
             }
             let reported = this.reported.entry(event.gid).or_default();
             *reported += event.ops;
-            let served = this.served.get(&format!("{}-{}", super::groups::SHARD, event.gid)).copied().unwrap_or(0);
+            let served = nodes_of(event.gid).and_then(|group| this.served.get(&group)).copied().unwrap_or(0);
             let gid = event.gid;
             ensure!(*reported <= served, "group {gid} has reported {reported} operations, and served {served}");
             Ok(())
@@ -326,7 +326,7 @@ pub struct SessionsEndLate {
     first: First,
     /// When the last command of each session came, in the log's time of the group that has its shard; negative if that was before the
     /// beginning of this log.
-    used_ns: BTreeMap<(ShardId, SessionId), i64>,
+    used_ns: BTreeMap<(ShardId, ClientId), i64>,
     /// Of a shard that arrives by a configuration: the log's time there when it had the first part, and that of the sender when it sent
     /// the last.
     arriving: BTreeMap<(u64, ShardId), (i64, i64)>,
@@ -339,7 +339,7 @@ impl Invariant for SessionsEndLate {
     fn subscribe(on: &mut On<Self>) {
         on.fold::<Served>(|this, moment, event| {
             if this.first.is_first(moment, event.index) {
-                this.used_ns.insert((event.shard, event.session), event.now_ns as i64);
+                this.used_ns.insert((event.shard, event.client), event.now_ns as i64);
             }
         });
         on.fold::<ChunkInstalled>(|this, _, event| {
@@ -362,7 +362,7 @@ impl Invariant for SessionsEndLate {
             if !this.first.is_first(moment, event.index) {
                 return Ok(());
             }
-            let Some(used_ns) = this.used_ns.remove(&(event.shard, event.session)) else { return Ok(()) };
+            let Some(used_ns) = this.used_ns.remove(&(event.shard, event.client)) else { return Ok(()) };
             let idle_ns = event.now_ns as i64 - used_ns;
             let limit_ns = event.idle_ns as i64;
             ensure!(idle_ns >= limit_ns, "a session that was idle for {idle_ns} ns of {limit_ns} ends");
