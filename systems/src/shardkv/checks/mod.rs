@@ -393,3 +393,6 @@ impl Invariant for HeldOnce {
         });
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -19,3 +19,11 @@ fn a_move_is_measured_from_the_entry_that_gives_the_shard_up() {
     // Clients miss a shard for at least as long as no group serves it.
     assert!(of("move-gap").time_ns.percentile(50) > of("move").time_ns.percentile(50));
 }
+
+#[test]
+fn the_large_shard_is_on_its_way_for_five_seconds() {
+    let report = SWEPT.report(&SWEPT.scenario("large-shard"), 0);
+    let moves = &report.metrics.recovery["move"].time_ns;
+    assert_eq!(moves.count(), 1);
+    assert!(moves.percentile(50) >= Some(5_000_000_000), "{:?}", moves.percentile(50));
+}
