@@ -104,13 +104,14 @@ pub struct Route {
     servers: Vec<Addr>,
     /// An index into `servers`.
     next: usize,
+    is_round_robin: bool,
 }
 
 impl Route {
     /// Begins with the first of these servers, of which there is at least one: see [`sim::GroupId::addrs`].
     pub fn new(servers: Vec<Addr>) -> Route {
         assert!(!servers.is_empty(), "a client needs servers");
-        Route { servers, next: 0 }
+        Route { servers, next: 0, is_round_robin: false }
     }
 
     /// Begins with a random server.
@@ -118,6 +119,11 @@ impl Route {
         let mut route = Route::new(servers);
         route.anywhere();
         route
+    }
+
+    /// Makes [`Route::anywhere`] take the servers in turn. Random choices can hit one dead server until the deadline has passed.
+    pub fn round_robin(self) -> Route {
+        Route { is_round_robin: true, ..self }
     }
 
     /// The next server: the one that replied last, or the named leader, or any server.
@@ -142,9 +148,9 @@ impl Route {
         self.next = named.filter(|named| *named != self.next).unwrap_or_else(|| self.random());
     }
 
-    /// Chooses a random server after a request without a reply, since any server may know the leader.
+    /// Chooses a server after a request without a reply: by default a random one, since any server may know the leader.
     pub fn anywhere(&mut self) {
-        self.next = self.random();
+        self.next = if self.is_round_robin { (self.next + 1) % self.servers.len() } else { self.random() };
     }
 
     fn random(&self) -> usize {
@@ -209,6 +215,15 @@ mod tests {
                 assert!((5..=20).contains(&whole.as_millis()) && whole.subsec_nanos().is_multiple_of(1_000_000));
             }
         });
+    }
+
+    #[test]
+    fn a_round_robin_route_tries_all_other_servers_before_a_silent_one() {
+        let mut route = Route::new((10..13).map(|node| NodeId::new(node).port(1)).collect()).round_robin();
+        for expected in [11, 12, 10] {
+            route.anywhere();
+            assert_eq!(route.next_id(), expected);
+        }
     }
 
     #[test]

@@ -63,6 +63,11 @@ impl<S: StateMachine> Client<S> {
         Client { group, timeouts, backoff, route, session: None, state: std::marker::PhantomData }
     }
 
+    /// After a request without a reply, the client looks for the leader at the following server: see [`Route::round_robin`].
+    pub fn round_robin(self) -> Self {
+        Client { route: self.route.round_robin(), ..self }
+    }
+
     /// Executes a command exactly once.
     ///
     /// # Errors

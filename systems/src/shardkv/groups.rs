@@ -25,10 +25,10 @@ pub fn nodes_of(gid: Gid) -> Option<GroupId> {
 
 /// A client of the controller.
 pub fn controller_client(params: &Params) -> rsm::Client<Controller> {
-    rsm::Client::new(controller(), params.timeouts())
+    rsm::Client::new(controller(), params.timeouts()).round_robin()
 }
 
 /// A client of a group; none if the cluster does not have the group.
 pub fn group_client(params: &Params, gid: Gid) -> Option<rsm::Client<Group>> {
-    Some(rsm::Client::new(nodes_of(gid)?, params.timeouts()))
+    Some(rsm::Client::new(nodes_of(gid)?, params.timeouts()).round_robin())
 }
