@@ -4,7 +4,7 @@
 //! command on the shard, so it costs no entry of the log. A shard must then tell a first command from a late duplicate whose session has
 //! expired. It keeps a *floor*, the highest number of any ended session, and only a command above the floor begins a session.
 //!
-//! The floor is shared by all clients, so they number their commands by their wall clocks ([`Numbers`]). Safety does not depend on clocks.
+//! The floor is shared by all clients, so they number their commands by their wall clocks. Safety does not depend on clocks.
 //! A client whose clock is too far behind hears "unknown" for a command, and continues above the numbers of that shard.
 //!
 //! Source: Liskov, Shrira and Wroclawski, "Efficient At-Most-Once Messages Based on Synchronized Clocks", TOCS 1991.
