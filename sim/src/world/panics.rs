@@ -173,6 +173,20 @@ pub(super) fn in_destructor(current: Current, payload: Box<dyn Any + Send>) {
     });
 }
 
+/// Blocking code was abandoned while its panic unwound, so no `catch_unwind` will see that panic.
+pub(crate) fn interrupted() {
+    let Some(panic) = context(|context| context.last_panic.take()) else { return };
+    let text = panic.text.clone();
+    context(|context| context.last_panic.set(Some(panic)));
+    with(|world| {
+        let node = world.kernel.current.node;
+        if node == NodeId::HOST || !world.node(node).is_supervised {
+            let failure = failure("panic", world.kernel.now, &world.name_of(node), &text);
+            world.fail(failure);
+        }
+    });
+}
+
 fn after_crash(world: &mut World, current: Current, payload: &(dyn Any + Send)) {
     context(|context| context.last_panic.take());
     world.effects.panics_on_dead_nodes += 1;

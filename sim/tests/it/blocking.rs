@@ -151,6 +151,26 @@ fn a_panic_that_is_caught_harms_nobody_though_a_destructor_blocks() {
 }
 
 #[test]
+fn a_crash_does_not_hide_a_panic_whose_destructor_blocks() {
+    struct Waits;
+    impl Drop for Waits {
+        fn drop(&mut self) {
+            std::thread::sleep(10 * MS);
+        }
+    }
+    fn panics() {
+        let _waits = Waits;
+        panic!("it cannot go on");
+    }
+    let run = simulate(1, |sim| {
+        let node = sim.node("a", || blocking(panics));
+        sim.run_for(MS);
+        sim.crash(node);
+    });
+    assert_eq!(run.unwrap().failures[0].signature, "panic:sim/tests/it/blocking.rs:it cannot go on");
+}
+
+#[test]
 fn to_wait_elsewhere_is_an_error_that_says_so() {
     let run = simulate(1, |sim| {
         sim.node("a", || async { block_on(time::sleep(MS)) });

@@ -13,6 +13,7 @@ use corosensei::stack::{DefaultStack, Stack};
 use corosensei::{Coroutine, CoroutineResult, Yielder};
 
 use super::overflow;
+use crate::world;
 
 /// The stack size of a std thread. Untouched pages take no memory.
 const STACK: usize = 2 << 20;
@@ -69,6 +70,7 @@ thread_local! {
 /// # Panics
 ///
 /// With the panic of the code. A destructor may block while the panic unwinds; `std::thread::panicking` is true for other tasks then.
+/// A crash at that moment does not hide the panic.
 ///
 /// An overflow of the stack ends the process, and the run fails with `process:stack-overflow`.
 #[must_use = "the code runs when the future is awaited"]
@@ -91,7 +93,7 @@ pub fn blocking<T: 'static>(code: impl FnOnce() -> T + 'static) -> impl Future<O
         drop(inside);
         code()
     });
-    Blocking { stack, fiber }
+    Blocking { stack, fiber, unwinds: false }
 }
 
 /// Waits for a future in code that blocks, as `await` does in other code.
@@ -147,6 +149,8 @@ const GUARD: usize = 4096;
 struct Blocking<T> {
     stack: Coroutine<(), (), T, DefaultStack>,
     fiber: Rc<Fiber>,
+    /// Whether the code waits in a destructor while a panic unwinds.
+    unwinds: bool,
 }
 
 // Nothing of it is pinned: the code is on its stack.
@@ -173,7 +177,12 @@ impl<T> Future for Blocking<T> {
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<T> {
         self.fiber.waker.borrow_mut().clone_from(cx.waker());
         let _on = On::enter(&self.fiber);
-        match self.stack.resume(()) {
+        let before = std::thread::panicking();
+        let resumed = self.stack.resume(());
+        if std::thread::panicking() != before {
+            self.unwinds = !before && world::with(|world| world.kernel.current.alive);
+        }
+        match resumed {
             CoroutineResult::Yield(()) => Poll::Pending,
             CoroutineResult::Return(value) => Poll::Ready(value),
         }
@@ -183,6 +192,9 @@ impl<T> Future for Blocking<T> {
 impl<T> Drop for Blocking<T> {
     fn drop(&mut self) {
         let awaited = self.fiber.awaited.take();
+        if self.unwinds && awaited.is_some() {
+            world::panics::interrupted();
+        }
         // Also if the destructor below panics.
         let _abandons = Abandons(&mut self.stack);
         if let Some((future, drop)) = awaited {
