@@ -50,11 +50,14 @@
 //! Paths are whatever [`Path`] takes, `/`-separated and relative to the node's own disk. The directory `""` is the disk's root and
 //! always exists. Links, permissions, `..` and paths that are not UTF-8 are not supported (`InvalidInput`).
 
+pub mod blocking;
+mod failed;
 mod file;
 mod image;
 mod open;
 mod serving;
 
+pub use failed::{failed_operations, failed_syncs};
 pub use file::File;
 pub use image::{CrashImage, crash_image, damaged, damaged_disk, damaged_file, durable_bytes, survives};
 pub use open::OpenOptions;
