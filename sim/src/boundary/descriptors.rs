@@ -11,7 +11,7 @@ use std::ops::Range;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use crate::api::fs::{self, File, Metadata, OpenOptions};
+use crate::api::fs::{self, Metadata, OpenOptions, blocking::File};
 use crate::api::task::block_on;
 
 /// The first descriptor of a simulated file. No process has that many real files.
@@ -67,8 +67,13 @@ fn error(number: c_int) -> io::Error {
     io::Error::from_raw_os_error(number)
 }
 
+/// The device number of this incarnation.
+pub(super) fn device() -> u32 {
+    TABLE.with(|table| table.borrow().device)
+}
+
 fn status(metadata: Metadata) -> Status {
-    Status { metadata, device: TABLE.with(|table| table.borrow().device) }
+    Status { metadata, device: device() }
 }
 
 // ---- by path ------------------------------------------------------------------------------------------------------
@@ -114,7 +119,7 @@ pub(super) fn open(path: &str, flags: c_int) -> io::Result<c_int> {
                 .read(flags & libc::O_ACCMODE != libc::O_WRONLY)
                 .write(writes || creates || has(libc::O_TRUNC))
                 .truncate(has(libc::O_TRUNC));
-            Some(block_on(options.create(creates).create_new(is_new).open(path))?)
+            Some(File::open(path, options.create(creates).create_new(is_new))?)
         }
     };
     TABLE.with(|table| {
@@ -203,13 +208,13 @@ impl Open {
 
     pub fn read_at(&self, into: &mut [u8], at: i64) -> io::Result<usize> {
         let at = u64::try_from(at).map_err(|_| error(libc::EINVAL))?;
-        block_on(self.file()?.read_at(into, at))
+        self.file()?.wait(async |file| file.read_at(into, at).await)
     }
 
     /// Reads from where the last one ended.
     pub fn read(&self, into: &mut [u8]) -> io::Result<usize> {
         let at = self.position.get();
-        let read = block_on(self.file()?.read_at(into, at))?;
+        let read = self.file()?.wait(async |file| file.read_at(into, at).await)?;
         self.position.set(at + read as u64);
         Ok(read)
     }
@@ -231,10 +236,15 @@ impl Open {
 
     fn put(&self, data: &[u8], at: u64) -> io::Result<(u64, usize)> {
         let file = self.writable(libc::EBADF)?;
-        if self.flags.get() & libc::O_APPEND != 0 {
-            return block_on(file.append_part(data));
+        let written = match self.flags.get() & libc::O_APPEND {
+            0 => (at, file.wait(async |file| file.write_at(data, at).await)?),
+            _ => file.wait(async |file| file.append_part(data).await)?,
+        };
+        // `O_SYNC` includes this bit.
+        if self.flags.get() & libc::O_DSYNC != 0 {
+            self.sync()?;
         }
-        block_on(file.write_at(data, at)).map(|written| (at, written))
+        Ok(written)
     }
 
     pub fn seek(&self, offset: i64, from: c_int) -> io::Result<i64> {
@@ -254,26 +264,26 @@ impl Open {
 
     pub fn set_len(&self, len: i64) -> io::Result<()> {
         let len = u64::try_from(len).map_err(|_| error(libc::EINVAL))?;
-        block_on(self.writable(libc::EINVAL)?.set_len(len))
+        self.writable(libc::EINVAL)?.set_len(len)
     }
 
     /// Makes room up to an offset.
     pub fn allocate(&self, end: i64) -> io::Result<()> {
         let file = self.writable(libc::EBADF)?;
         let end = u64::try_from(end).map_err(|_| error(libc::EINVAL))?;
-        if block_on(file.metadata())?.len() < end { block_on(file.set_len(end)) } else { Ok(()) }
+        if file.metadata()?.len() < end { file.set_len(end) } else { Ok(()) }
     }
 
     pub fn sync(&self) -> io::Result<()> {
         match &self.file {
-            Some(file) => block_on(file.sync_all()),
+            Some(file) => file.wait(async |file| file.sync_all().await),
             None => block_on(fs::sync_dir(&self.path)),
         }
     }
 
     pub fn status(&self) -> io::Result<Status> {
         match &self.file {
-            Some(file) => block_on(file.metadata()).map(status),
+            Some(file) => file.metadata().map(status),
             None => look(&self.path),
         }
     }

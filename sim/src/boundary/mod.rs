@@ -12,9 +12,10 @@
 //! | the keys of std's `HashMap` | virtual: from the seed |
 //! | `std::process::id`, the thread's id in the system, the host's name, `uname`, the number of processors and their limits, the processor in use, user and group, `getrlimit` | virtual |
 //! | the machine's memory, load, users, groups and settings: `sysinfo`, `getloadavg`, `getpwnam`, `setrlimit` | refused |
-//! | files, in [`crate::task::blocking`]: those of `std::fs` and the C library's calls on paths and open files, locks, directories; the working directory, which is `/` | virtual: the node's disk. There are no links, owners, rights and times |
-//! | `mmap` of such a file, `fopen`, `mkstemp`, `preadv`, `pwritev`, `statvfs`, `shm_open`, times and attributes of files; stdin | refused |
+//! | files, in [`crate::task::blocking`]: those of `std::fs` and the C library's calls on paths and open files, locks, directories, `fopen`, `mkstemp`; the working directory, which is `/` | virtual: the node's disk. There are no links, owners, rights and times |
+//! | `mmap` of such a file, io_uring, `fflush(NULL)`, `statvfs`, `shm_open`, times and attributes of files; stdin | refused |
 //! | files, in other code | refused |
+//! | system calls by number: through `syscall`, and without the C library (`rustix`) on x86-64 with Linux 5.11 or later | calls on files, random bytes and clocks as above; sockets, processes, sleeps and unknown calls on a file of the node are refused; the rest is passed |
 //! | sockets, pipes, `poll`, `select`, host names, network cards | refused |
 //! | threads | refused |
 //! | child processes, `exec`, `syslog`, signals to processes, and inter-process communication | refused |
@@ -22,7 +23,7 @@
 //! | blocking in real time: `std::thread::sleep` elsewhere, `park_timeout`, `recv_timeout`, `Condvar::wait_timeout`, the waits of pthreads and semaphores with an end | refused |
 //! | `std::process::exit` and `abort` | the end of the run, as a failure that names the caller |
 //! | stdout and stderr, `/dev/null`, and the files that a backtrace reads | passed |
-//! | environment variables, the time zone, `Thread::id`, addresses of memory, `static` variables that outlive a run (also those of `ahash`, `foldhash`, `fastrand` and the C library's `rand`), the processor's own counters and random numbers, system calls without the C library; `vfork`, `execl` and `syslog` on other processors than x86-64 | passed; only `--verify` finds them |
+//! | environment variables, the time zone, `Thread::id`, addresses of memory, `static` variables that outlive a run (also those of `ahash`, `foldhash`, `fastrand` and the C library's `rand`), the processor's own counters and random numbers, system calls without the C library on other machines; `vfork`, `execl` and `syslog` on other processors than x86-64 | passed; only `--verify` finds them |
 //! | a lock that another task holds | passed: the run hangs, and the end of it names the place |
 //!
 //! A refused call fails with "permission denied" and is a failure of the run, with the signature `boundary:CALL:FILE`. The
@@ -46,7 +47,7 @@ mod intercept;
 /// Elsewhere nothing is intercepted.
 #[cfg(not(all(target_os = "linux", target_env = "gnu")))]
 mod intercept {
-    pub(super) fn link() {}
+    pub(super) fn install() {}
 }
 mod refuse;
 
@@ -99,7 +100,7 @@ fn in_new_world(config: Config, program: &mut dyn FnMut()) -> Result<(), Harness
     let mut runtime = madsim::runtime::Runtime::with_seed_and_config(config.seed.0, madsim::Config::default());
     // madsim would refuse a thread with a panic and advice of its own. `intercept` refuses all threads.
     runtime.set_allow_system_thread(cfg!(all(target_os = "linux", target_env = "gnu")));
-    intercept::link();
+    intercept::install();
     if !hash_keys_come_from(config.seed.0) {
         return Err(HarnessError::HashKeys);
     }

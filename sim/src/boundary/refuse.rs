@@ -1,5 +1,6 @@
 //! The refusal of calls that a run must not make.
 
+use crate::api::task;
 use crate::base::{Failure, NodeId};
 use crate::trace::record::Kind as Line;
 use crate::world::caller::caller;
@@ -21,6 +22,9 @@ impl Kind {
     /// The reason for the refusal, and the replacement.
     fn help(self) -> &'static str {
         match self {
+            Kind::Files if task::is_blocking() => {
+                "the simulated disk does not have this call: look for a setting of the crate that uses plain reads and writes"
+            }
             Kind::Files => {
                 "the machine's own files are no part of a run: use `sim::fs`, or call the code that blocks in \
                  `sim::task::blocking`, where files are on the node's disk"

@@ -440,6 +440,17 @@ fn each<'a>(
     Ok(passed)
 }
 
+/// As [`each`], from an offset on.
+fn each_at(
+    parts: &[libc::iovec],
+    mut at: i64,
+    mut pass: impl FnMut(&libc::iovec, i64) -> io::Result<usize>,
+) -> io::Result<isize> {
+    each(parts, |part| pass(part, at).inspect(|size| at += *size as i64))
+}
+
+pub(super) mod numbered;
+mod stdio;
 // The table's closures get the arguments that the C function of their name requires.
 #[expect(clippy::undocumented_unsafe_blocks, reason = "all for this one reason")]
 pub(super) mod table;

@@ -2,7 +2,7 @@
 //!
 //! A function that the program defines takes the place of the C library's function of the same name, for all code that the
 //! program is linked from. Each function here asks whether its thread is in a run; everywhere else it calls the original.
-//! The C library's own inner calls, and code that makes system calls without the C library, do not come through here.
+//! The C library's own inner calls do not come through here. `raw` brings the system calls that bypass the C library.
 //!
 //! The crate's other unsafe code is in `hang`, `world::{fatal, waker}` and `task::{blocking, overflow}`.
 
@@ -95,17 +95,21 @@ macro_rules! refused {
 
 // These modules use the macros above.
 mod files;
+#[cfg(target_arch = "x86_64")]
+mod raw;
 mod refused;
 #[cfg(target_arch = "x86_64")]
 mod trampolines;
 
 use files::on_path;
 
-/// Makes the linker keep the intercepting functions.
-pub(super) fn link() {
+/// Makes the linker keep the intercepting functions, and catches the raw system calls of this thread.
+pub(super) fn install() {
     std::hint::black_box([LINKED, files::table::LINKED, refused::LINKED, refused::paths::LINKED]);
     #[cfg(target_arch = "x86_64")]
     std::hint::black_box(trampolines::LINKED);
+    #[cfg(target_arch = "x86_64")]
+    raw::catch();
 }
 
 /// Random bytes from the seed: the boundary has defined this function.
@@ -270,7 +274,7 @@ calls! {
     // System calls by number.
     syscall(number: Word, a: Word, b: Word, c: Word, d: Word, e: Word, f: Word) -> Word, {
         // SAFETY: the caller passes what the call of this number wants.
-        unsafe { by_number(number, [a, b, c, d]) }
+        unsafe { by_number(number, [a, b, c, d, e, f]) }
     };
 }
 
@@ -296,8 +300,8 @@ fn slept(duration: impl FnOnce() -> Duration) -> Option<c_int> {
 /// # Safety
 ///
 /// The arguments have the types that the system call requires.
-unsafe fn by_number(number: Word, [a, b, c, d]: [Word; 4]) -> Option<Word> {
-    let path_of = |path: Word| path as *const c_char;
+unsafe fn by_number(number: Word, arguments: [Word; 6]) -> Option<Word> {
+    let [a, b, _, d, ..] = arguments;
     match number {
         // SAFETY: the caller has room for so many bytes.
         libc::SYS_getrandom => Some(unsafe { random(a as *mut c_void, b as usize) } as Word),
@@ -312,36 +316,19 @@ unsafe fn by_number(number: Word, [a, b, c, d]: [Word; 4]) -> Option<Word> {
             is_refused(Kind::Sleeps, "futex", None).then(|| fail_with(libc::ETIMEDOUT, -1))
         }
         libc::SYS_nanosleep | libc::SYS_clock_nanosleep => refused!(Sleeps, "nanosleep", 0),
-        // SAFETY: the arguments are those of the function.
-        libc::SYS_openat => unsafe { files::opened("openat", a as c_int, path_of(b), c as c_int) }.map(Word::from),
-        // SAFETY: the arguments are those of the function.
-        libc::SYS_fcntl => unsafe { files::control(a as c_int, b as c_int, c) }.map(Word::from),
-        libc::SYS_openat2
-        | libc::SYS_statx
-        | libc::SYS_newfstatat
-        | libc::SYS_unlinkat
-        | libc::SYS_renameat2
-        | libc::SYS_faccessat2 => {
-            let path = path_of(b);
-            refused!(Files, "a system call on a file", path, -1)
-        }
-        libc::SYS_memfd_create => refused!(Files, "memfd_create", -1),
         libc::SYS_socket | libc::SYS_pipe2 => refused!(Sockets, "socket", -1),
         libc::SYS_ppoll | libc::SYS_pselect6 | libc::SYS_epoll_pwait => refused!(Sockets, "poll", -1),
         libc::SYS_clone | libc::SYS_clone3 | libc::SYS_execve | libc::SYS_execveat => refused!(Processes, "clone", -1),
         libc::SYS_sysinfo => refused!(Machine, "sysinfo", -1),
-        _ => older(number, a),
+        // SAFETY: as the caller says.
+        _ => older(number).or_else(|| unsafe { files::numbered::by_number(number, arguments) }),
     }
 }
 
 /// Calls that newer machines do without.
 #[cfg(target_arch = "x86_64")]
-fn older(number: Word, a: Word) -> Option<Word> {
+fn older(number: Word) -> Option<Word> {
     match number {
-        libc::SYS_open | libc::SYS_stat | libc::SYS_lstat | libc::SYS_unlink | libc::SYS_mkdir | libc::SYS_rmdir => {
-            let path = a as *const c_char;
-            refused!(Files, "a system call on a file", path, -1)
-        }
         libc::SYS_fork | libc::SYS_vfork => refused!(Processes, "fork", -1),
         libc::SYS_time => Some(wall_clock().tv_sec),
         _ => None,
@@ -349,7 +336,7 @@ fn older(number: Word, a: Word) -> Option<Word> {
 }
 
 #[cfg(not(target_arch = "x86_64"))]
-fn older(_: Word, _: Word) -> Option<Word> {
+fn older(_: Word) -> Option<Word> {
     None
 }
 

@@ -1,6 +1,8 @@
 //! Disks: what files promise, what a crash leaves, how long operations take, and how disks fail.
 
+mod blocking;
 mod budget;
+mod c_files;
 mod crash;
 mod damage;
 mod faults;

@@ -107,6 +107,20 @@ calls! {
         file!(file, -1, |open| open.write_at(unsafe { bytes(from, size) }, at).map(|size| size as isize));
     pwrite64(file: c_int, from: *const c_void, size: usize, at: i64) -> isize,
         file!(file, -1, |open| open.write_at(unsafe { bytes(from, size) }, at).map(|size| size as isize));
+    preadv(file: c_int, into: *const libc::iovec, count: c_int, at: i64) -> isize, file!(file, -1, |open| unsafe {
+        each_at(parts(into, count), at, |part, at| open.read_at(room(part.iov_base, part.iov_len), at))
+    });
+    preadv64(file: c_int, into: *const libc::iovec, count: c_int, at: i64) -> isize, file!(file, -1, |open| unsafe {
+        each_at(parts(into, count), at, |part, at| open.read_at(room(part.iov_base, part.iov_len), at))
+    });
+    pwritev(file: c_int, from: *const libc::iovec, count: c_int, at: i64) -> isize, file!(file, -1, |open| unsafe {
+        each_at(parts(from, count), at, |part, at| open.write_at(bytes(part.iov_base, part.iov_len), at))
+    });
+    pwritev64(file: c_int, from: *const libc::iovec, count: c_int, at: i64) -> isize, file!(file, -1, |open| unsafe {
+        each_at(parts(from, count), at, |part, at| open.write_at(bytes(part.iov_base, part.iov_len), at))
+    });
+    posix_fadvise(file: c_int, from: i64, length: i64, advice: c_int) -> c_int, is_simulated(file).then_some(0);
+    posix_fadvise64(file: c_int, from: i64, length: i64, advice: c_int) -> c_int, is_simulated(file).then_some(0);
     lseek(file: c_int, offset: i64, from: c_int) -> i64, file!(file, -1, |open| open.seek(offset, from));
     lseek64(file: c_int, offset: i64, from: c_int) -> i64, file!(file, -1, |open| open.seek(offset, from));
     ftruncate(file: c_int, length: i64) -> c_int, file!(file, -1, |open| open.set_len(length).map(|()| 0));
@@ -156,21 +170,37 @@ calls! {
     copy_file_range(
         from: c_int, from_at: *mut i64, to: c_int, to_at: *mut i64, size: usize, flags: c_uint
     ) -> isize, (is_simulated(from) || is_simulated(to)).then(|| fail_with(libc::EXDEV, -1));
+    splice(from: c_int, from_at: *mut i64, to: c_int, to_at: *mut i64, size: usize, flags: c_uint) -> isize,
+        (is_simulated(from) || is_simulated(to)).then(|| fail_with(libc::EINVAL, -1));
     sendfile(to: c_int, from: c_int, at: *mut i64, size: usize) -> isize,
         (is_simulated(from) || is_simulated(to)).then(|| fail_with(libc::EINVAL, -1));
     sendfile64(to: c_int, from: c_int, at: *mut i64, size: usize) -> isize,
         (is_simulated(from) || is_simulated(to)).then(|| fail_with(libc::EINVAL, -1));
+
+    // Streams and temporary files.
+    fopen(path: *const c_char, mode: *const c_char) -> *mut c_void,
+        path!("fopen", HERE, path, NO_STREAM, |path| stdio::open(&path, unsafe { CStr::from_ptr(mode) }));
+    fopen64(path: *const c_char, mode: *const c_char) -> *mut c_void,
+        path!("fopen", HERE, path, NO_STREAM, |path| stdio::open(&path, unsafe { CStr::from_ptr(mode) }));
+    fdopen(file: c_int, mode: *const c_char) -> *mut c_void,
+        file!(file, NO_STREAM, |_| stdio::wrap(file, unsafe { CStr::from_ptr(mode) }));
+    fileno(stream: *mut c_void) -> c_int, task::is_blocking().then(|| stdio::number(stream)).flatten();
+    // Without a stream it would flush the streams of all nodes.
+    fflush(stream: *mut c_void) -> c_int, stream.is_null().then(|| refused!(Files, "fflush", libc::EOF)).flatten();
+    mkstemp(template: *mut c_char) -> c_int,
+        path!("mkstemp", HERE, template, -1, |path| unsafe { stdio::temporary(&path, template, 0) });
+    mkstemp64(template: *mut c_char) -> c_int,
+        path!("mkstemp", HERE, template, -1, |path| unsafe { stdio::temporary(&path, template, 0) });
+    mkostemp(template: *mut c_char, flags: c_int) -> c_int,
+        path!("mkostemp", HERE, template, -1, |path| unsafe { stdio::temporary(&path, template, flags) });
+    mkostemp64(template: *mut c_char, flags: c_int) -> c_int,
+        path!("mkostemp", HERE, template, -1, |path| unsafe { stdio::temporary(&path, template, flags) });
 
     // Features that simulated files lack.
     mmap(at: *mut c_void, size: usize, rights: c_int, flags: c_int, file: c_int, from: i64) -> *mut c_void,
         missing!("mmap", file, libc::MAP_FAILED);
     mmap64(at: *mut c_void, size: usize, rights: c_int, flags: c_int, file: c_int, from: i64) -> *mut c_void,
         missing!("mmap", file, libc::MAP_FAILED);
-    fdopen(file: c_int, mode: *const c_char) -> *mut c_void, missing!("fdopen", file, NO_STREAM);
-    preadv(file: c_int, into: *const libc::iovec, count: c_int, at: i64) -> isize, missing!("preadv", file, -1);
-    preadv64(file: c_int, into: *const libc::iovec, count: c_int, at: i64) -> isize, missing!("preadv", file, -1);
-    pwritev(file: c_int, from: *const libc::iovec, count: c_int, at: i64) -> isize, missing!("pwritev", file, -1);
-    pwritev64(file: c_int, from: *const libc::iovec, count: c_int, at: i64) -> isize, missing!("pwritev", file, -1);
     fstatfs(file: c_int, into: *mut c_void) -> c_int, missing!("fstatfs", file, -1);
     fstatfs64(file: c_int, into: *mut c_void) -> c_int, missing!("fstatfs", file, -1);
     fstatvfs(file: c_int, into: *mut c_void) -> c_int, missing!("fstatvfs", file, -1);
