@@ -12,9 +12,13 @@
 //!
 //! Loopback does not use a link, so no network fault affects it.
 
+mod connection;
+
 use std::future::Future;
 use std::pin::Pin;
 use std::task::{Context, Poll};
+
+pub use connection::{ConnectionEvent, Connections};
 
 use crate::base::{Addr, codec};
 use crate::devices::net::{Arrived, REPLY_PORT};

@@ -3,7 +3,7 @@
 //! | module | what |
 //! |---|---|
 //! | [`kernel`], [`edges`], [`time`], [`sync`] | tasks, nodes, clocks, and what tasks share |
-//! | [`net`], [`rpc`] | datagrams, and calls |
+//! | [`net`], [`connections`], [`rpc`] | datagrams, connections and calls |
 //! | [`fs`] | files, their faults, and what a crash leaves |
 //! | [`scenario`] | rules, faults and plans; and that no run passes for the wrong reason |
 //! | [`histories`], [`recorded`] | the checker on recorded histories |
@@ -16,6 +16,7 @@
 mod blocking;
 mod boundary;
 mod causes;
+mod connections;
 mod edges;
 mod floors;
 mod fs;

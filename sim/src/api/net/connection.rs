@@ -1,0 +1,248 @@
+//! Connections: messages in order and without gaps, over datagrams.
+//!
+//! Each end of a connection has a number that its node never uses again, and each frame names both ends. So a frame of an earlier
+//! connection is never taken for a frame of this connection. One rule detects loss, partition and crash: an end gives up when the
+//! next frame in order does not come in time. It then greets the peer under a higher number, which tells the peer.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::{BindError, Datagram, UdpSocket};
+use crate::api::sync::mpsc;
+use crate::api::time::{self, Instant};
+use crate::api::{node, task};
+use crate::base::{Addr, codec};
+
+/// A port that keeps a connection to each of its peers, for protocols that expect something like TCP.
+///
+/// - Between [`Opened`](ConnectionEvent::Opened) and [`Broken`](ConnectionEvent::Broken), messages arrive in order, once and without
+///   gaps, whatever the links do.
+/// - A lost message breaks the connection: unlike TCP, nothing is sent again. A crash breaks it too, and so does a partition or a
+///   pause that outlasts the timeout.
+/// - Both ends are told of a break, before any later message. An end that hears nothing is told after the timeout, and at most a
+///   quarter of it later.
+/// - The first message to a peer opens the connection. A broken connection opens again as soon as the links allow.
+///
+/// ```
+/// use std::time::Duration;
+/// use sim::net::{ConnectionEvent, Connections};
+///
+/// let timeout = Duration::from_millis(100);
+/// let run = sim::simulate(1, |sim| {
+///     let server = sim.node("server", move || async move {
+///         let mut port = Connections::bind(80, timeout).unwrap();
+///         loop {
+///             if let ConnectionEvent::Message(ping) = port.recv().await {
+///                 port.send_to(ping.payload, ping.from);
+///             }
+///         }
+///     });
+///     let client = sim.client("client", async move {
+///         let mut port = Connections::bind(80, timeout).unwrap();
+///         port.send_to(*b"ping", server.port(80));
+///         [port.recv().await, port.recv().await, port.recv().await]
+///     });
+///     sim.run_for(10 * timeout);
+///     sim.crash(server);
+///     sim.wait(client, 2 * timeout).unwrap()
+/// });
+/// use ConnectionEvent::{Broken, Message, Opened};
+/// assert!(matches!(run.unwrap().value, [Opened(_), Message(_), Broken(_)]));
+/// ```
+pub struct Connections {
+    port: Rc<Port>,
+    events: mpsc::UnboundedReceiver<ConnectionEvent>,
+    driver: task::JoinHandle<()>,
+}
+
+/// What happens on the [`Connections`] of a port.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ConnectionEvent {
+    /// A connection to this peer begins.
+    Opened(Addr),
+    /// The next message of a peer.
+    Message(Datagram),
+    /// The connection to this peer has ended, or did not open in time for waiting messages. Its last messages may be lost, in both
+    /// directions.
+    Broken(Addr),
+}
+
+impl Connections {
+    /// Binds `port` on the calling node. All peers use the same `timeout`, which should be several round trips. After a drop, the
+    /// port is free as soon as the node runs its other tasks.
+    ///
+    /// # Panics
+    /// If the timeout is zero.
+    pub fn bind(port: u16, timeout: Duration) -> Result<Connections, BindError> {
+        assert!(!timeout.is_zero(), "connections need a timeout above zero");
+        let (tell, events) = mpsc::unbounded_channel();
+        let port = Rc::new(Port { socket: UdpSocket::bind(port)?, timeout, ends: RefCell::default(), tell });
+        Ok(Connections { driver: task::spawn(port.clone().drive()), port, events })
+    }
+
+    /// Sends a message, or keeps it until the connection is open. Never blocks.
+    ///
+    /// # Panics
+    /// As [`UdpSocket::send_to`].
+    pub fn send_to(&self, payload: impl Into<Vec<u8>>, to: Addr) {
+        let mut ends = self.port.ends.borrow_mut();
+        let end = ends.entry(to).or_insert_with(|| End::new(to));
+        if end.remote.is_some() {
+            return self.port.transmit(end, Some(payload.into()));
+        }
+        end.unsent.push(payload.into());
+        if end.idle {
+            self.port.transmit(end, None);
+        }
+    }
+
+    /// The next event. Cancel-safe.
+    pub async fn recv(&mut self) -> ConnectionEvent {
+        self.events.recv().await.expect("the port holds the sender")
+    }
+}
+
+impl Drop for Connections {
+    fn drop(&mut self) {
+        self.driver.abort();
+    }
+}
+
+/// The incarnation of a node, and a count within it: a later end has a higher number.
+type EndId = (u32, u64);
+
+#[derive(Serialize, Deserialize)]
+struct Frame {
+    from: EndId,
+    /// Absent in a greeting: the sender does not know the other end yet.
+    to: Option<EndId>,
+    /// The number of messages before this frame.
+    sequence: u64,
+    /// Absent in a greeting and in a keepalive.
+    message: Option<Vec<u8>>,
+}
+
+/// This node's end of one connection.
+struct End {
+    peer: Addr,
+    id: EndId,
+    /// The other end, once the connection is open.
+    remote: Option<EndId>,
+    unsent: Vec<Vec<u8>>,
+    sent: u64,
+    received: u64,
+    /// Messages that have overtaken others.
+    early: BTreeMap<u64, Vec<u8>>,
+    /// When the last frame came in order.
+    heard: Instant,
+    /// Whether nothing was sent since the last round of keepalives.
+    idle: bool,
+}
+
+impl End {
+    fn new(peer: Addr) -> End {
+        crate::node_local! {
+            static ENDS: Cell<u64> = Cell::new(0);
+        }
+        End {
+            peer,
+            id: (node::incarnation(), ENDS.with(|ends| ends.replace(ends.get() + 1))),
+            remote: None,
+            unsent: Vec::new(),
+            sent: 0,
+            received: 0,
+            early: BTreeMap::new(),
+            heard: time::now(),
+            idle: true,
+        }
+    }
+}
+
+struct Port {
+    socket: UdpSocket,
+    timeout: Duration,
+    ends: RefCell<BTreeMap<Addr, End>>,
+    tell: mpsc::UnboundedSender<ConnectionEvent>,
+}
+
+impl Port {
+    /// A task of its own, so that connections stay open while their owner waits for a disk.
+    async fn drive(self: Rc<Port>) {
+        let mut rounds = time::interval(self.timeout / 4);
+        rounds.set_missed_tick_behavior(time::MissedTickBehavior::Delay);
+        loop {
+            crate::select! {
+                datagram = self.socket.recv_from() => match codec::decode(&datagram.payload) {
+                    Ok(frame) => self.receive(datagram.from, frame),
+                    Err(error) => tracing::warn!(from = %datagram.from, %error, "malformed frame"),
+                },
+                _ = rounds.tick() => self.keep_alive(),
+            }
+        }
+    }
+
+    fn keep_alive(&self) {
+        for end in self.ends.borrow_mut().values_mut() {
+            if end.heard.elapsed() >= self.timeout {
+                self.give_up(end);
+            }
+            if end.idle {
+                self.transmit(end, None);
+            }
+            end.idle = true;
+        }
+    }
+
+    fn receive(&self, peer: Addr, frame: Frame) {
+        let mut ends = self.ends.borrow_mut();
+        let end = ends.entry(peer).or_insert_with(|| End::new(peer));
+        match end.remote {
+            Some(remote) if frame.from < remote => return,
+            Some(remote) if frame.from > remote => self.give_up(end),
+            _ => {}
+        }
+        if frame.to.is_some_and(|to| to != end.id) {
+            return;
+        }
+        if end.remote.replace(frame.from).is_none() {
+            self.report(ConnectionEvent::Opened(peer));
+            self.transmit(end, None);
+            for message in std::mem::take(&mut end.unsent) {
+                self.transmit(end, Some(message));
+            }
+        }
+        if frame.sequence == end.received {
+            end.heard = time::now();
+        }
+        if let Some(message) = frame.message.filter(|_| frame.sequence >= end.received) {
+            end.early.insert(frame.sequence, message);
+        }
+        while let Some(payload) = end.early.remove(&end.received) {
+            end.received += 1;
+            self.report(ConnectionEvent::Message(Datagram { from: peer, payload }));
+        }
+    }
+
+    fn give_up(&self, end: &mut End) {
+        if end.remote.is_some() || !end.unsent.is_empty() {
+            self.report(ConnectionEvent::Broken(end.peer));
+        }
+        *end = End::new(end.peer);
+    }
+
+    fn transmit(&self, end: &mut End, message: Option<Vec<u8>>) {
+        let frame = Frame { from: end.id, to: end.remote, sequence: end.sent, message };
+        end.sent += u64::from(frame.message.is_some());
+        end.idle = false;
+        self.socket.send_to(codec::encode(&frame).expect("a message within the codec's limit"), end.peer);
+    }
+
+    fn report(&self, event: ConnectionEvent) {
+        // The receiver goes only together with the driver.
+        let _ = self.tell.send(event);
+    }
+}
