@@ -1,0 +1,132 @@
+//! Clients and the operator. Both ask any server: the crates forward requests to their leaders.
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use sim::models::{RegisterOp, RegisterRet};
+use sim::{Client, NoArgs, OpError, node, rand, rpc, time};
+
+use crate::links::node_of;
+use crate::{Order, ServerId};
+
+pub const PORT: u16 = 2;
+const FINAL_TIMEOUT_MS: u64 = 100;
+
+#[derive(Serialize, Deserialize)]
+pub enum Request {
+    Write(i64),
+    Read,
+    Order(Order),
+}
+
+#[derive(Serialize, Deserialize)]
+pub struct Reply {
+    pub ret: RegisterRet,
+    pub members: Vec<ServerId>,
+}
+
+pub struct Calls;
+
+impl rpc::Service for Calls {
+    type Request = Request;
+    type Reply = Reply;
+}
+
+fn servers() -> u64 {
+    node::of_role("server").len() as u64
+}
+
+/// Reads, or writes a unique value. Returns the members as the server knows them.
+async fn ask<P>(cx: &Client<P>, server: ServerId, reads: bool, timeout_ms: u64) -> Option<Vec<ServerId>> {
+    sim::node_local! {
+        static COUNT: Cell<i64> = Cell::new(0);
+    }
+    let writer = i64::from(node::incarnation() - 1) * 100 + node::this().index() as i64;
+    let value = writer * 1_000_000 + COUNT.with(|count| count.replace(count.get() + 1));
+    let (op, request) =
+        if reads { (RegisterOp::Read, Request::Read) } else { (RegisterOp::Write { value }, Request::Write(value)) };
+    let call = cx.invoke(op);
+    let reply = rpc::call::<Calls>(node_of(server).port(PORT), &request, Duration::from_millis(timeout_ms)).await.ok();
+    call.end_with(reply.as_ref().map(|reply| reply.ret.clone()).ok_or(OpError::Unknown));
+    reply.map(|reply| reply.members)
+}
+
+/// Reads and writes at random servers.
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct Mixed {
+    /// The share of reads.
+    #[schemars(range(min = 0, max = 1))]
+    reads: f64,
+    /// The longest pause between two operations, in milliseconds.
+    think_ms: u64,
+    /// The longest wait for an answer, in milliseconds.
+    #[schemars(range(min = 1))]
+    timeout_ms: u64,
+}
+
+impl Default for Mixed {
+    fn default() -> Self {
+        Mixed { reads: 0.4, think_ms: 20, timeout_ms: 30 }
+    }
+}
+
+pub async fn mixed<P>(cx: Client<P>, args: Mixed) {
+    let servers = servers();
+    while cx.running() {
+        ask(&cx, rand::between(1, servers), rand::chance(args.reads), args.timeout_ms).await;
+        time::sleep(rand::duration(Duration::ZERO, Duration::from_millis(args.think_ms))).await;
+    }
+}
+
+/// Ends when a write has succeeded, for which a quorum is enough.
+pub async fn write_once<P>(cx: Client<P>, _: NoArgs) {
+    while ask(&cx, rand::between(1, servers()), false, FINAL_TIMEOUT_MS).await.is_none() {}
+}
+
+/// Ends when a write has succeeded and each member has answered a read, for which the member must have caught up.
+pub async fn read_all<P>(cx: Client<P>, _: NoArgs) {
+    let mut answered = Vec::new();
+    for server in (1..=servers()).cycle() {
+        let Some(members) = ask(&cx, server, false, FINAL_TIMEOUT_MS).await else { continue };
+        for &member in &members {
+            if !answered.contains(&member) && ask(&cx, member, true, FINAL_TIMEOUT_MS).await.is_some() {
+                answered.push(member);
+            }
+        }
+        if members.iter().all(|member| answered.contains(member)) {
+            return;
+        }
+    }
+}
+
+/// Gives an order to a random server.
+pub async fn order(_: NoArgs, order: Order) {
+    let server = node_of(rand::between(1, servers()));
+    rpc::send::<Calls>(server.port(PORT), &Request::Order(order)).expect("orders are small");
+}
+
+/// Asks for a random set of members.
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct Members {
+    /// The size of the smallest set.
+    #[schemars(range(min = 1))]
+    least: u64,
+}
+
+impl Default for Members {
+    fn default() -> Self {
+        Members { least: 2 }
+    }
+}
+
+pub async fn members<P>(_: Client<P>, args: Members) {
+    let mut members: Vec<ServerId> = (1..=servers()).collect();
+    for _ in 0..rand::between(0, servers().saturating_sub(args.least)) {
+        members.remove(rand::below(members.len() as u64) as usize);
+    }
+    order(NoArgs {}, Order::Members(members)).await;
+}

@@ -1,0 +1,194 @@
+//! All that a replicated log without I/O needs to run under the simulator. An adapter implements [`Replica`], and passes a [`Log`] to
+//! `tools::main`.
+//!
+//! A server hands some [`Input`]s to its replica and takes a [`Step`] from it. The records of the step go to a journal. Once they are
+//! durable, the checks see the replica's state, its messages leave, and its decided commands are applied to a register.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `server` | that loop |
+//! | `links` | datagrams or connections between servers |
+//! | `journal` | records on the node's disk |
+//! | `clients` | the workloads, and the operator's actions |
+//! | `checks` | the events, and the invariants over them |
+
+mod checks;
+mod clients;
+mod journal;
+mod links;
+mod server;
+
+use std::fmt::Debug;
+use std::marker::PhantomData;
+use std::rc::Rc;
+
+use schemars::JsonSchema;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use sim::check::Linearizable;
+use sim::models::{Register, RegisterOp};
+use sim::{Cluster, Manifest, Phase, System};
+
+pub use checks::{Decided, Round, State};
+
+/// A server, counted from 1, as most crates want: server 1 is the node `server-0`.
+pub type ServerId = u64;
+
+/// One replica of the crate under test.
+pub trait Replica: 'static {
+    /// The name in scenarios.
+    const NAME: &'static str;
+    /// A summary in one sentence.
+    const DOC: &'static str;
+    /// The table `[system.config]` of scenarios.
+    type Config: Serialize + DeserializeOwned + JsonSchema + Clone + Default;
+    /// A message between replicas.
+    type Message: Serialize + DeserializeOwned + Debug;
+    /// A write to storage. A crash keeps a record whole or not at all, and keeps no record behind a lost record.
+    type Record: Serialize + DeserializeOwned;
+
+    /// Starts a replica from the records of its earlier incarnations.
+    fn start(id: ServerId, params: Rc<Params<Self::Config>>, records: Vec<Self::Record>) -> Self;
+
+    /// Hands an input to the crate.
+    fn handle(&mut self, input: Input<Self::Message>);
+
+    /// Takes the crate's output since the last step, if there is any.
+    fn step(&mut self) -> Option<Step<Self::Message, Self::Record>>;
+
+    /// The servers that the replica takes for members.
+    fn members(&self) -> Vec<ServerId>;
+}
+
+/// An entry of the log. A snapshot is the list of all its commands, so that it hides nothing from the checks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub enum Command {
+    /// Writes a unique value to the register.
+    Write(i64),
+    /// Reads the register for the request of this unique number.
+    Read(u64),
+    /// An entry of the protocol, such as a change of members, with a number that tells it from its rivals.
+    Internal(u64),
+}
+
+/// What happens to a replica.
+#[derive(Debug)]
+pub enum Input<M> {
+    /// A tick of the clock.
+    Tick,
+    /// A message of that server.
+    Message(ServerId, M),
+    /// A client asks for a command. The replica may drop it.
+    Propose(Command),
+    /// The operator asks for something. The replica may refuse it.
+    Order(Order),
+    /// One more step is durable.
+    Persisted,
+    /// The connection to that server has broken.
+    Disconnected(ServerId),
+    /// A broken connection is open again.
+    Reconnected(ServerId),
+}
+
+/// What the operator asks of a replica.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum Order {
+    /// Discard the decided part of the log.
+    Compact,
+    /// Become the leader.
+    Lead,
+    /// Fetch the leader's state again.
+    Resync,
+    /// Make these servers the members.
+    Members(Vec<ServerId>),
+}
+
+/// The output of a replica. All but `early` takes effect when the records of this step and of all earlier steps are durable.
+pub struct Step<M, R> {
+    /// Messages that may leave at once.
+    pub early: Vec<(ServerId, M)>,
+    /// Writes to storage.
+    pub records: Vec<R>,
+    /// All other messages.
+    pub messages: Vec<(ServerId, M)>,
+    /// Decided parts of the log. They may repeat earlier parts, as a snapshot does.
+    pub decided: Vec<Decided>,
+    /// Reads that bypass the log, each with the length of the log that must be applied first.
+    pub reads: Vec<(Command, u64)>,
+    /// The state after the step.
+    pub state: State,
+}
+
+/// The table `[system]` of scenarios.
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct Params<C: Default> {
+    /// The number of members at the beginning.
+    #[schemars(range(min = 2, max = 9))]
+    pub servers: u64,
+    /// The number of further servers, which the action `members` may add.
+    #[schemars(range(max = 9))]
+    pub spares: u64,
+    /// The number of clients.
+    #[schemars(range(min = 1, max = 9))]
+    pub clients: usize,
+    /// Whether servers talk over connections, which keep the order and tell both ends of each loss. Otherwise they send datagrams.
+    pub connections: bool,
+    /// The most inputs of one step.
+    #[schemars(range(min = 1))]
+    pub inputs: usize,
+    /// Whether a server takes further inputs while it waits for its disk.
+    pub pipeline: bool,
+    /// The settings of the crate under test.
+    pub config: C,
+}
+
+impl<C: Default> Default for Params<C> {
+    fn default() -> Self {
+        Params {
+            servers: 3,
+            spares: 0,
+            clients: 2,
+            connections: true,
+            inputs: 1,
+            pipeline: false,
+            config: C::default(),
+        }
+    }
+}
+
+/// The system: servers with a replica each, and clients.
+pub struct Log<R>(PhantomData<fn() -> R>);
+
+impl<R> Default for Log<R> {
+    fn default() -> Self {
+        Log(PhantomData)
+    }
+}
+
+impl<R: Replica> System for Log<R> {
+    type Params = Params<R::Config>;
+
+    fn describe(m: &mut Manifest<Self>) {
+        m.name(R::NAME, R::DOC).role("server", server::boot::<R>).client_role("client").ops::<RegisterOp>();
+        m.workload("mixed", clients::mixed).suggest(Phase::Main, "mixed");
+        m.workload("read-all", clients::read_all).suggest_on(Phase::Final, "read-all", "client-0");
+        m.workload("write-once", clients::write_once);
+        m.action("compact", |_, at| clients::order(at, Order::Compact));
+        m.action("lead", |_, at| clients::order(at, Order::Lead));
+        m.action("resync", |_, at| clients::order(at, Order::Resync));
+        m.action("members", clients::members);
+        m.events_beside::<State>().selector::<checks::Leaders>().check::<Linearizable<Register>>();
+        m.invariant::<checks::Agreement>().invariant::<checks::Leaders>().invariant::<checks::Monotonic>();
+        m.planted("log.no-sync").breaks(["monotonic", "panic"]).found_by("careful", 20);
+        m.planted("log.sends-before-sync")
+            .breaks(["agreement", "one-leader", "monotonic", "panic"])
+            .found_by("careful", 500);
+        m.planted("log.reads-locally").breaks(["linearizable"]).found_by("careful", 20);
+    }
+
+    fn build(&self, params: &Self::Params, cluster: &mut Cluster) {
+        // Servers come first: `links` takes the index of a node for its number.
+        cluster.nodes("server", (params.servers + params.spares) as usize).nodes("client", params.clients);
+    }
+}
