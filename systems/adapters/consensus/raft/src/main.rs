@@ -1,0 +1,228 @@
+//! TiKV's Raft under the simulator. Each `Ready` is one step and one record, and is persisted by the crate's asynchronous interface.
+
+mod store;
+
+use std::mem::take;
+use std::process::ExitCode;
+use std::rc::Rc;
+
+use kit::{Command, Decided, Input, Order, Params, Replica, ServerId, State, Step};
+use protobuf::Message as _;
+use raft::prelude::{ConfChangeSingle, ConfChangeType, ConfChangeV2, Entry, EntryType, Message, MessageType};
+use raft::{NO_LIMIT, RawNode, SnapshotStatus, StateRole};
+use serde::{Deserialize, Serialize};
+use sim::{codec, rand, reachable, sometimes};
+
+use store::{Proto, Store, Write};
+
+/// The settings of Raft, and choices that the crate leaves to its user. All are off by default.
+#[derive(Clone, Default, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+struct Config {
+    /// A candidate asks for votes before it raises its term.
+    pre_vote: bool,
+    /// A leader without a quorum steps down.
+    check_quorum: bool,
+    /// New entries join a message that has not left yet.
+    batch_append: bool,
+    /// A new commit index waits for the next message.
+    skip_bcast_commit: bool,
+    /// One entry per message and per `Ready`, and two messages in flight.
+    narrow: bool,
+    /// The number of a server is its priority in elections.
+    priorities: bool,
+    /// Reads use `read_index` instead of the log.
+    read_index: bool,
+    /// Servers begin in term 0, as in the crate's examples, instead of term 1.
+    term_zero: bool,
+    /// A leader that is no voter any more is left to the crate, instead of being made a follower.
+    removed_leader_stays: bool,
+    /// Inputs that start an election reach the crate even while a snapshot is on its way to the disk.
+    campaigns_while_installing: bool,
+}
+
+struct Server {
+    config: Config,
+    node: RawNode<Store>,
+    /// The number of the last durable `Ready`.
+    persisted: u64,
+    /// Whether the next step gives out the whole state machine.
+    restored: bool,
+    /// Whether the next step compacts the log.
+    compacts: bool,
+    /// The receivers of snapshots since the last tick. The crate wants a report on each snapshot.
+    snapshots: Vec<ServerId>,
+}
+
+impl Server {
+    /// Several changes at once go through a joint configuration. Some of the leaving voters stay as learners.
+    fn change_members(&mut self, voters: &[ServerId]) {
+        let mut change = ConfChangeV2::default();
+        let mut add =
+            |node_id, change_type| change.changes.push(ConfChangeSingle { node_id, change_type, ..Default::default() });
+        for &id in voters.iter().filter(|id| !self.node.store().members.voters.contains(id)) {
+            add(id, ConfChangeType::AddNode);
+        }
+        for id in self.members().into_iter().filter(|id| !voters.contains(id)) {
+            add(id, if rand::chance(0.3) { ConfChangeType::AddLearnerNode } else { ConfChangeType::RemoveNode });
+        }
+        if !change.changes.is_empty() {
+            change.context = self.fingerprint().into();
+            _ = self.node.propose_conf_change(Vec::new(), change);
+        }
+    }
+
+    /// The voters. A change is a difference, so it is rejected if the voters have changed since its proposal.
+    fn fingerprint(&self) -> Vec<u8> {
+        self.node.store().members.voters.iter().map(|id| 1u32 << id).sum::<u32>().to_le_bytes().into()
+    }
+
+    fn apply(&mut self, entry: &Entry) {
+        let mut command = Command::Internal(entry.term);
+        if entry.entry_type == EntryType::EntryConfChangeV2 {
+            let change = ConfChangeV2::parse_from_bytes(&entry.data).expect("the crate has encoded it");
+            if change.leave_joint() || change.context == self.fingerprint() {
+                sometimes!(change.leave_joint(), "raft.left-joint-configuration");
+                self.node.mut_store().members = self.node.apply_conf_change(&change).expect("the change is valid");
+            }
+            let raft = &mut self.node.raft;
+            if raft.state != StateRole::Follower && !raft.promotable() && !self.config.removed_leader_stays {
+                raft.become_follower(raft.term, raft::INVALID_ID);
+            }
+        } else if !entry.data.is_empty() {
+            command = decode(&entry.data);
+        }
+        self.node.mut_store().applied.push(command);
+    }
+
+    /// The crate refuses to hear of an applied snapshot before the snapshot is durable.
+    fn report_applied(&mut self) {
+        if self.node.store().applied.len() as u64 <= self.node.raft.raft_log.persisted {
+            self.node.advance_apply();
+        }
+    }
+
+    fn address(&mut self, messages: Vec<Message>) -> Vec<(ServerId, Proto<Message>)> {
+        let snapshots = messages.iter().filter(|message| message.msg_type == MessageType::MsgSnapshot);
+        self.snapshots.extend(snapshots.map(|message| message.to));
+        messages.into_iter().map(|message| (message.to, Proto(message))).collect()
+    }
+
+    fn state(&self) -> State {
+        let (raft, log) = (&self.node.raft, &self.node.raft.raft_log);
+        State {
+            promise: (0, raft.term, 0),
+            vote: raft.vote,
+            round: (0, log.last_term(), 0),
+            accepted: log.last_index(),
+            decided: log.committed,
+            compacted: log.first_index() - 1,
+            leads: raft.state == StateRole::Leader,
+        }
+    }
+}
+
+impl Replica for Server {
+    const NAME: &'static str = "raft";
+    const DOC: &'static str = "The Raft of TiKV";
+    type Config = Config;
+    type Message = Proto<Message>;
+    type Record = Vec<Write>;
+
+    fn start(id: ServerId, params: Rc<Params<Config>>, records: Vec<Vec<Write>>) -> Server {
+        let (config, mut store) = (params.config.clone(), Store::default());
+        store.members.voters = (1..=params.servers).collect();
+        store.hard.term = u64::from(!config.term_zero);
+        records.iter().flatten().for_each(|write| store.apply(write));
+        let settings = raft::Config {
+            id,
+            election_tick: 5,
+            heartbeat_tick: 2,
+            applied: store.applied.len() as u64,
+            pre_vote: config.pre_vote,
+            check_quorum: config.check_quorum,
+            batch_append: config.batch_append,
+            skip_bcast_commit: config.skip_bcast_commit,
+            priority: if config.priorities { id as _ } else { 0 },
+            max_size_per_msg: if config.narrow { 0 } else { NO_LIMIT },
+            max_committed_size_per_ready: if config.narrow { 0 } else { NO_LIMIT },
+            max_inflight_msgs: if config.narrow { 2 } else { 256 },
+            ..raft::Config::default()
+        };
+        let node =
+            RawNode::new(&settings, store, &slog::Logger::root(slog::Discard, slog::o!())).expect("they are valid");
+        Server { config, node, persisted: 0, restored: true, compacts: false, snapshots: Vec::new() }
+    }
+
+    fn handle(&mut self, input: Input<Proto<Message>>) {
+        let node = &mut self.node;
+        let installing = node.raft.raft_log.applied + 1 < node.raft.raft_log.first_index();
+        let holds_back = installing && !self.config.campaigns_while_installing;
+        match input {
+            Input::Tick | Input::Message(_, Proto(Message { msg_type: MessageType::MsgTimeoutNow, .. }))
+                if holds_back => {}
+            Input::Tick => {
+                self.snapshots.drain(..).for_each(|to| node.report_snapshot(to, SnapshotStatus::Finish));
+                node.tick();
+            }
+            Input::Message(_, Proto(message)) => _ = node.step(message),
+            Input::Propose(read @ Command::Read(_)) if self.config.read_index => node.read_index(encode(read)),
+            Input::Propose(command) => _ = node.propose(Vec::new(), encode(command)),
+            Input::Order(Order::Compact) => self.compacts = true,
+            Input::Order(Order::Lead) => node.transfer_leader(node.raft.id),
+            Input::Order(Order::Resync) => _ = node.request_snapshot(),
+            Input::Order(Order::Members(voters)) => self.change_members(&voters),
+            Input::Persisted => {
+                self.persisted += 1;
+                node.on_persist_ready(self.persisted);
+                self.report_applied();
+            }
+            Input::Disconnected(peer) => node.report_unreachable(peer),
+            Input::Reconnected(_) => {}
+        }
+    }
+
+    fn step(&mut self) -> Option<Step<Proto<Message>, Vec<Write>>> {
+        let mut ready = self.node.has_ready().then(|| self.node.ready())?;
+        let (state, mut writes) = (self.state(), Vec::new());
+        if !ready.snapshot().is_empty() {
+            reachable!("raft.installed-snapshot");
+            writes.push(Write::Install(Proto(ready.snapshot().clone())));
+            self.restored = true;
+        } else if take(&mut self.compacts) {
+            writes.push(Write::Compact(Proto(self.node.store().capture())));
+        }
+        writes.extend(ready.take_entries().into_iter().map(|entry| Write::Append(Proto(entry))));
+        writes.extend(ready.hs().map(|hard| Write::Hard(Proto(hard.clone()))));
+        writes.iter().for_each(|write| self.node.mut_store().apply(write));
+        let (early, messages) = (self.address(ready.take_messages()), self.address(ready.take_persisted_messages()));
+        let reads = ready.read_states().iter().map(|read| (decode(&read.request_ctx), read.index)).collect();
+        let committed = ready.take_committed_entries();
+        self.node.advance_append_async(ready);
+
+        let from = if take(&mut self.restored) { 0 } else { self.node.store().applied.len() };
+        committed.iter().for_each(|entry| self.apply(entry));
+        self.report_applied();
+        let commands = self.node.store().applied[from..].to_vec();
+        let decided = Vec::from_iter((!commands.is_empty()).then_some(Decided { from: from as u64, commands }));
+        let records = Vec::from_iter((!writes.is_empty()).then_some(writes));
+        Some(Step { early, records, messages, decided, reads, state })
+    }
+
+    fn members(&self) -> Vec<ServerId> {
+        let members = &self.node.store().members;
+        [&members.voters[..], &members.learners].concat()
+    }
+}
+
+fn encode(command: Command) -> Vec<u8> {
+    codec::encode(&command).expect("commands are small")
+}
+
+fn decode(bytes: &[u8]) -> Command {
+    codec::decode(bytes).expect("only commands are proposed")
+}
+
+fn main() -> ExitCode {
+    tools::main(vec![Box::new(kit::Log::<Server>::default())])
+}
