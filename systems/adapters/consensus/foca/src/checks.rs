@@ -1,0 +1,146 @@
+//! What must hold of each step of a member. All members are honest, and the network alters no packet.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::Serialize;
+use sim::check::{Invariant, Violation};
+use sim::event::On;
+use sim::{NodeId, event};
+
+use crate::Id;
+
+/// The longest exchange of the protocol, an indirect probe, has four messages. Gossip about suspects and new identities adds some.
+pub const MOST_HOPS: u8 = 50;
+
+/// A notification about another member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
+pub enum Change {
+    Up(Id),
+    Down(Id),
+    Renamed(Id, Id),
+}
+
+event! {
+    /// The active members have changed, or Foca says so.
+    "foca.changed" => pub struct Changed {
+        /// The notifications of the step.
+        pub changes: Vec<Change>,
+        /// The active members after the step.
+        pub active: BTreeSet<Id>,
+    }
+    /// A member sends a packet.
+    "foca.sent" => pub struct Sent {
+        /// The receiver.
+        pub to: Id,
+        /// The kind of the message.
+        pub kind: &'static str,
+        /// The length of the chain of packets that has led to this packet.
+        pub hops: u8,
+    }
+    /// Foca has returned an error.
+    "foca.failed" => pub struct Failed {
+        /// The variant of the error.
+        pub error: String,
+        /// The kind of the message that Foca was handling, or another cause.
+        pub cause: &'static str,
+    }
+}
+
+/// One incarnation's view of the others, as its notifications tell it.
+#[derive(Default)]
+struct View {
+    active: BTreeSet<Id>,
+    down: BTreeSet<Id>,
+    replaced: BTreeSet<Id>,
+}
+
+impl View {
+    fn change(&mut self, node: NodeId, event: &Changed) -> Result<(), Violation> {
+        let mut fit = true;
+        for change in &event.changes {
+            fit &= match *change {
+                Change::Up(id) => self.active.insert(id),
+                Change::Down(id) => self.active.remove(&id) && self.down.insert(id),
+                Change::Renamed(old, new) => {
+                    self.replaced.insert(old) && (!self.active.remove(&old) || self.active.insert(new))
+                }
+            };
+        }
+        let (about, text) = if !fit || self.active != event.active {
+            ("notifications", "has other members than its notifications say")
+        } else if self.active.iter().any(|id| id.node == node) {
+            ("own-address", "takes an identity of its own address for another member")
+        } else if !self.active.is_disjoint(&self.down) || !self.active.is_disjoint(&self.replaced) {
+            ("revived", "takes an identity back that was down or replaced")
+        } else {
+            return Ok(());
+        };
+        Err(Violation::about(about, format!("{text}: {event:?}")))
+    }
+
+    fn send(&self, event: &Sent) -> Result<(), Violation> {
+        let (about, text) = match event.kind {
+            _ if event.hops >= MOST_HOPS => ("endless", "keeps up an exchange that does not end"),
+            "TurnUndead" if self.active.contains(&event.to) => {
+                ("active-told-down", "tells an active member that it is down")
+            }
+            "Ack" | "Feed" if self.replaced.contains(&event.to) => ("serves-replaced", "answers a replaced identity"),
+            _ => return Ok(()),
+        };
+        // Members without automatic renewal take other paths through the crate.
+        let manual = if about == "endless" && !event.to.renews { "-without-renewal" } else { "" };
+        Err(Violation::about(format!("{about}{manual}"), format!("{text}: {event:?}")))
+    }
+}
+
+/// Notifications, members and packets fit together, and no call fails.
+#[derive(Default)]
+pub struct Membership(BTreeMap<(NodeId, u32), View>);
+
+impl Invariant for Membership {
+    const NAME: &'static str = "membership";
+
+    fn subscribe(on: &mut On<Self>) {
+        on.event::<Changed>(|this, at, event| {
+            this.0.entry((at.node, at.incarnation)).or_default().change(at.node, event)
+        });
+        on.event::<Sent>(|this, at, event| this.0.entry((at.node, at.incarnation)).or_default().send(event));
+        on.event::<Failed>(|_, _, Failed { error, cause }| {
+            Err(Violation::about(format!("{error}:{cause}"), format!("fails with {error} at: {cause}")))
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Change::{Down, Renamed, Up};
+    use super::*;
+
+    const OWN: Id = Id { node: NodeId::new(0), generation: 1, renews: true };
+    const OLD: Id = Id { node: NodeId::new(1), ..OWN };
+    const NEW: Id = Id { generation: 2, ..OLD };
+
+    fn view(changes: &[Change], active: Id) -> Result<View, String> {
+        let (mut view, event) = (View::default(), Changed { changes: changes.into(), active: [active].into() });
+        view.change(OWN.node, &event).map(|()| view).map_err(|found| found.about)
+    }
+
+    #[test]
+    fn notifications_tell_the_members() {
+        assert!(view(&[Up(OLD), Down(OLD), Renamed(OLD, NEW), Up(NEW)], NEW).is_ok());
+        assert_eq!(view(&[Up(OLD)], NEW).err().unwrap(), "notifications");
+        assert_eq!(view(&[Down(OLD), Up(NEW)], NEW).err().unwrap(), "notifications");
+        assert_eq!(view(&[Up(OWN)], OWN).err().unwrap(), "own-address");
+        assert_eq!(view(&[Up(OLD), Down(OLD), Up(OLD)], OLD).err().unwrap(), "revived");
+    }
+
+    #[test]
+    fn packets_fit_the_view() {
+        let view = view(&[Up(OLD), Renamed(OLD, NEW)], NEW).unwrap();
+        let about = |to, kind, hops| view.send(&Sent { to, kind, hops }).err().map(|found| found.about);
+        assert_eq!([about(NEW, "Ack", 1), about(OLD, "TurnUndead", 1)], [None, None]);
+        assert_eq!(about(NEW, "Ack", MOST_HOPS).unwrap(), "endless");
+        assert_eq!(about(NEW, "TurnUndead", 0).unwrap(), "active-told-down");
+        assert_eq!(about(OLD, "Ack", 1).unwrap(), "serves-replaced");
+    }
+}

@@ -1,0 +1,229 @@
+//! Foca, an implementation of SWIM, under the simulator.
+//!
+//! Membership has no log and no disk, so the adapter does without the kit. `checks` judges each step. After the heal, each member must
+//! come to know exactly the present identities of all others.
+
+mod checks;
+mod glue;
+
+use std::collections::{BTreeSet, VecDeque};
+use std::mem::take;
+use std::process::ExitCode;
+use std::rc::Rc;
+use std::time::Duration;
+
+use foca::{Codec, Header, Message, PostcardCodec, Timer};
+use serde::{Deserialize, Serialize};
+use sim::net::UdpSocket;
+use sim::{Client, Cluster, Manifest, NoArgs, NodeId, Phase, System, node, observe, rpc, select, time};
+
+use checks::{Change, Changed, Failed, MOST_HOPS, Membership, Sent};
+
+const GOSSIP: u16 = 1;
+const CALLS: u16 = 2;
+/// The time between two probes of a member.
+const PERIOD: Duration = Duration::from_millis(100);
+
+#[derive(Clone, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+struct Params {
+    /// The number of members.
+    #[schemars(range(min = 2, max = 100))]
+    members: u32,
+    /// The probe periods after which a suspect is down.
+    #[schemars(range(min = 1))]
+    suspect_periods: u32,
+    /// The size of the largest packet, in bytes. Small packets fill up in a small cluster as real packets do in a large cluster.
+    #[schemars(range(min = 28))]
+    packet: usize,
+    /// Whether Foca renews an identity that is down. Otherwise the application does so, within five periods.
+    renews: bool,
+}
+
+impl Default for Params {
+    fn default() -> Self {
+        Params { members: 3, suspect_periods: 4, packet: 1400, renews: true }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+struct Id {
+    node: NodeId,
+    /// Rises with each restart and each renewal.
+    generation: u32,
+    renews: bool,
+}
+
+impl Id {
+    fn next(self) -> Id {
+        Id { generation: self.generation + 1, ..self }
+    }
+}
+
+/// What Foca has asked of its runtime.
+#[derive(Default)]
+struct Outbox {
+    packets: Vec<(Id, Vec<u8>)>,
+    timers: VecDeque<(time::Instant, Timer<Id>)>,
+    changes: Vec<Change>,
+    defunct: bool,
+}
+
+#[derive(Serialize, Deserialize)]
+enum Request {
+    Look,
+    Publish,
+    Rename,
+    Leave,
+}
+
+struct Swim;
+
+impl rpc::Service for Swim {
+    type Request = Request;
+    /// The member's identity and its active members; nothing if the member has left.
+    type Reply = Option<(Id, BTreeSet<Id>)>;
+}
+
+fn random(nodes: &[NodeId]) -> NodeId {
+    nodes[sim::rand::below(nodes.len() as u64) as usize]
+}
+
+fn kind(packet: &[u8]) -> &'static str {
+    let header: Header<Id> = PostcardCodec.decode_header(packet).expect("Foca has encoded it");
+    match header.message {
+        Message::Ping(_) => "Ping",
+        Message::Ack(_) => "Ack",
+        Message::PingReq { .. } => "PingReq",
+        Message::IndirectPing { .. } => "IndirectPing",
+        Message::IndirectAck { .. } => "IndirectAck",
+        Message::ForwardedAck { .. } => "ForwardedAck",
+        Message::Announce => "Announce",
+        Message::Feed => "Feed",
+        Message::Gossip => "Gossip",
+        Message::Broadcast => "Broadcast",
+        Message::TurnUndead => "TurnUndead",
+    }
+}
+
+async fn member(params: Rc<Params>) {
+    let first = Id { node: node::this(), generation: node::incarnation() * 10_000, renews: params.renews };
+    let others: Vec<_> = node::of_role("member").into_iter().filter(|node| *node != first.node).collect();
+    let (mut foca, mut out, mut active) = (glue::start(first, &params), Outbox::default(), BTreeSet::new());
+    let socket = UdpSocket::bind(GOSSIP).expect("nothing else has the port");
+    let mut calls = rpc::Server::<Swim>::bind(CALLS).expect("nothing else has the port");
+    let (mut chores, mut left) = (time::interval(PERIOD * 5), false);
+    while !left {
+        let due = out.timers.front().map_or(time::now() + PERIOD * 10, |(due, _)| *due);
+        let (result, cause, hops) = select! {
+            () = time::sleep_until(due) => {
+                let Some((_, timer)) = out.timers.pop_front() else { continue };
+                (foca.handle_timer(timer, &mut out), "timer", 0)
+            }
+            // The application knows all addresses, and keeps knocking: Foca never repeats a first announcement.
+            _ = chores.tick() => match take(&mut out.defunct) {
+                true => (foca.change_identity(foca.identity().next(), &mut out), "call", 0),
+                false => (foca.announce(Id { node: random(&others), generation: 0, ..first }, &mut out), "call", 0),
+            },
+            datagram = socket.recv_from() => {
+                let (hops, packet) = datagram.payload.split_last().expect("the sender adds the hops");
+                (foca.handle_data(packet, &mut out), kind(packet), hops + 1)
+            }
+            call = calls.recv() => {
+                call.responder.send(&Some((*foca.identity(), active.clone())));
+                left = matches!(call.request, Request::Leave);
+                let result = match call.request {
+                    Request::Look => Ok(()),
+                    Request::Publish => glue::publish(&mut foca),
+                    Request::Rename => foca.change_identity(foca.identity().next(), &mut out),
+                    Request::Leave => foca.leave_cluster(&mut out),
+                };
+                (result, "call", 0)
+            }
+        };
+        if let Err(error) = result {
+            observe!(Failed {
+                error: format!("{error:?}").chars().take_while(char::is_ascii_alphabetic).collect(),
+                cause
+            });
+        }
+        let members = || foca.iter_members().map(|member| *member.id());
+        if !out.changes.is_empty() || foca.num_members() != active.len() || members().any(|id| !active.contains(&id)) {
+            active = members().collect();
+            observe!(Changed { changes: take(&mut out.changes), active: active.clone() });
+        }
+        for (to, mut packet) in out.packets.drain(..) {
+            observe!(Sent { to, kind: kind(&packet), hops });
+            // An endless exchange is cut once it is reported, so that the run can go on.
+            if hops < MOST_HOPS {
+                packet.push(hops);
+                socket.send_to(packet, to.node.port(GOSSIP));
+            }
+        }
+    }
+    drop(socket);
+    loop {
+        calls.recv().await.responder.send(&None);
+    }
+}
+
+/// Whether each member that has not left knows exactly all others.
+async fn agree() -> Result<bool, rpc::RpcError> {
+    let mut views = Vec::new();
+    for node in node::of_role("member") {
+        views.extend(rpc::call::<Swim>(node.port(CALLS), &Request::Look, PERIOD).await?);
+    }
+    tracing::debug!("{views:?}");
+    let others = |own: Id| views.iter().map(|(id, _)| id).filter(move |id| **id != own);
+    Ok(views.iter().all(|(own, active)| others(*own).eq(active)))
+}
+
+/// The only operation: a wait until all members agree.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+struct Converge;
+
+impl sim::history::Op for Converge {
+    type Ret = ();
+    const KINDS: &'static [&'static str] = &["converge"];
+
+    fn kind(&self) -> &'static str {
+        "converge"
+    }
+}
+
+async fn converge(cx: Client<Params>, _: NoArgs) {
+    let call = cx.invoke(Converge);
+    while !agree().await.unwrap_or(false) {
+        time::sleep(PERIOD * 2).await;
+    }
+    call.ok(());
+}
+
+/// Gives an order to a random member.
+async fn order(_: NoArgs, request: Request) {
+    rpc::send::<Swim>(random(&node::of_role("member")).port(CALLS), &request).expect("requests are small");
+}
+
+impl System for Swim {
+    type Params = Params;
+
+    fn describe(m: &mut Manifest<Self>) {
+        m.name("foca", "Foca: membership by gossip, after SWIM").role("member", member).client_role("client");
+        m.ops::<Converge>()
+            .workload("converge", converge)
+            .suggest(Phase::Main, "converge")
+            .suggest(Phase::Final, "converge");
+        m.action("publish", |_, args| order(args, Request::Publish));
+        m.action("rename", |_, args| order(args, Request::Rename));
+        m.action("leave", |_, args| order(args, Request::Leave));
+        m.events_beside::<Changed>().invariant::<Membership>();
+    }
+
+    fn build(&self, params: &Params, cluster: &mut Cluster) {
+        cluster.nodes("member", params.members as usize).nodes("client", 1);
+    }
+}
+
+fn main() -> ExitCode {
+    tools::main(vec![Box::new(Swim)])
+}
