@@ -1,0 +1,136 @@
+//! The client and its workloads. It keeps the database busy, so nearly every fault strikes inside the engine.
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use sim::history::Op;
+use sim::net::UdpSocket;
+use sim::{Client, NoArgs, node, rand, rpc};
+
+use crate::transaction::Transaction;
+
+pub const PORT: u16 = 1;
+/// A database that boots sends a datagram here, like the reset of a connection. The client need not wait for a timeout then.
+pub const RESET_PORT: u16 = 2;
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Request {
+    Commit(Transaction),
+    Read,
+    Maintain,
+    Reopen,
+}
+
+impl Op for Request {
+    type Ret = ();
+    const KINDS: &'static [&'static str] = &["commit", "read", "maintain", "reopen"];
+
+    fn kind(&self) -> &'static str {
+        match self {
+            Request::Commit(_) => "commit",
+            Request::Read => "read",
+            Request::Maintain => "maintain",
+            Request::Reopen => "reopen",
+        }
+    }
+}
+
+pub struct Calls;
+
+impl rpc::Service for Calls {
+    type Request = Request;
+    /// Whether the engine has succeeded.
+    type Reply = bool;
+}
+
+sim::node_local! {
+    static TRANSACTIONS: Cell<u64> = Cell::new(0);
+    static RESETS: std::rc::Rc<UdpSocket> = UdpSocket::bind(RESET_PORT).expect("the port is free").into();
+}
+
+/// The reply of the database, if it gives one.
+async fn ask<P>(cx: &Client<P>, request: Request) -> Option<bool> {
+    let database = node::lookup("database-0").expect("the cluster has a database").port(PORT);
+    let resets = RESETS.with(Clone::clone);
+    let call = cx.invoke(request.clone());
+    let reply = sim::select! {
+        reply = rpc::call::<Calls>(database, &request, TIMEOUT) => reply.ok(),
+        _ = resets.recv_from() => None,
+    };
+    match reply {
+        Some(true) => call.ok(()),
+        _ => call.unknown(),
+    }
+    reply
+}
+
+/// The mix of operations. The rest are commits.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct Mix {
+    /// The number of keys.
+    #[schemars(range(min = 1, max = 1_000_000))]
+    keys: u64,
+    /// The most values that a transaction writes or removes.
+    changes: u64,
+    /// The longest value, in bytes.
+    bytes: u64,
+    /// The share of commits that need not be durable.
+    #[schemars(range(min = 0, max = 1))]
+    unsynced: f64,
+    /// The probability of a read of everything.
+    #[schemars(range(min = 0, max = 1))]
+    read: f64,
+    /// The probability of maintenance.
+    #[schemars(range(min = 0, max = 1))]
+    maintain: f64,
+    /// The probability of a clean close and an open.
+    #[schemars(range(min = 0, max = 1))]
+    reopen: f64,
+    /// The probability that the client goes on after an error. Otherwise it reopens the database.
+    #[schemars(range(min = 0, max = 1))]
+    go_on: f64,
+}
+
+impl Default for Mix {
+    fn default() -> Self {
+        Mix { keys: 30, changes: 4, bytes: 1000, unsynced: 0.0, read: 0.05, maintain: 0.0, reopen: 0.05, go_on: 0.0 }
+    }
+}
+
+impl Mix {
+    fn commit(&self) -> Request {
+        let number = TRANSACTIONS.with(|count| count.replace(count.get() + 1)) + 1;
+        let change = |_| (rand::below(self.keys), rand::chance(0.8).then(|| rand::between(0, self.bytes)));
+        let changes = (0..rand::between(0, self.changes)).map(change).collect();
+        Request::Commit(Transaction { number, changes, sync: !rand::chance(self.unsynced) })
+    }
+
+    fn draw(&self) -> Request {
+        let others = [(self.read, Request::Read), (self.maintain, Request::Maintain), (self.reopen, Request::Reopen)];
+        others.into_iter().find(|(chance, _)| rand::chance(*chance)).map_or_else(|| self.commit(), |(_, other)| other)
+    }
+}
+
+pub async fn mixed<P>(cx: Client<P>, mix: Mix) {
+    let mut has_failed = false;
+    while cx.running() {
+        let request = if has_failed && !rand::chance(mix.go_on) { Request::Reopen } else { mix.draw() };
+        has_failed = ask(&cx, request).await == Some(false);
+    }
+}
+
+/// Creates the database before the faults begin. Without this workload they strike the creation too.
+pub async fn create<P>(cx: Client<P>, _: NoArgs) {
+    while ask(&cx, Request::Read).await.is_none() {}
+}
+
+/// After the faults the database must open, commit and read. The invariant judges an error.
+pub async fn finish<P>(cx: Client<P>, _: NoArgs) {
+    while ask(&cx, Request::Reopen).await.is_none() {}
+    while ask(&cx, Mix::default().commit()).await.is_none() {}
+    while ask(&cx, Request::Read).await.is_none() {}
+}

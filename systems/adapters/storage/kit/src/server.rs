@@ -1,0 +1,110 @@
+//! The node with the database.
+
+use std::rc::Rc;
+
+use sim::net::UdpSocket;
+use sim::task::{block_on, blocking};
+use sim::{fs, node, observe, rpc};
+
+use crate::checks::{Attempt, Committed, Failed, Opening, Read, SyncFailed};
+use crate::client::{Calls, PORT, RESET_PORT, Request};
+use crate::{Engine, Result};
+
+/// The code of the role `database`: it serves the client with this engine.
+pub async fn serve<E: Engine>(engine: Rc<E>) {
+    let mut calls = rpc::Server::<Calls>::bind(PORT).expect("the port is free");
+    let client = node::lookup("client-0").expect("the cluster has a client");
+    if node::incarnation() > 1 {
+        UdpSocket::bind(RESET_PORT).expect("the port is free").send_to([], client.port(RESET_PORT));
+    }
+    blocking(move || {
+        let mut server = Server { engine, database: None, watch: Watch::default(), newest: 0 };
+        loop {
+            let call = block_on(calls.recv());
+            call.responder.send(&server.handle(&call.request).is_some());
+        }
+    })
+    .await
+}
+
+struct Server<E: Engine> {
+    engine: Rc<E>,
+    database: Option<E::Database>,
+    watch: Watch,
+    /// The largest number of a transaction so far.
+    newest: u64,
+}
+
+impl<E: Engine> Server<E> {
+    /// Returns none after an error. The database stays open then: the client decides whether to reopen it.
+    fn handle(&mut self, request: &Request) -> Option<()> {
+        if *request == Request::Reopen {
+            self.close();
+        }
+        if self.database.is_none() && self.open().is_none() {
+            self.close();
+        }
+        let database = self.database.as_mut()?;
+        match request {
+            // The network has delayed or duplicated the request.
+            Request::Commit(transaction) if transaction.number <= self.newest => return None,
+            Request::Commit(transaction) => {
+                self.newest = transaction.number;
+                observe!(Attempt { number: transaction.number });
+                self.watch.call("commit", || {
+                    self.engine.commit(database, &transaction.batch())?;
+                    observe!(Committed { number: transaction.number, sync: transaction.sync });
+                    Ok(())
+                })?;
+            }
+            Request::Maintain => self.watch.call("maintain", || self.engine.maintain(database))?,
+            Request::Read => self.read()?,
+            Request::Reopen => {}
+        }
+        Some(())
+    }
+
+    fn open(&mut self) -> Option<()> {
+        observe!(Opening {});
+        self.watch = Watch { failed_before: fs::failed_operations() };
+        self.database = self.watch.call("open", || self.engine.open());
+        self.read()
+    }
+
+    fn read(&mut self) -> Option<()> {
+        let database = self.database.as_mut()?;
+        let read = Read::of(&self.watch.call("read", || self.engine.read(database))?);
+        self.newest = self.newest.max(read.numbers.last().copied().unwrap_or(0));
+        sim::event::observe(read);
+        Some(())
+    }
+
+    fn close(&mut self) {
+        self.watch.call("close", || {
+            self.database = None;
+            Ok(())
+        });
+    }
+}
+
+/// Reports the errors of the engine together with those of the disk.
+#[derive(Default)]
+struct Watch {
+    /// The number of failed disk operations before the open. An engine may refuse all work after a later one.
+    failed_before: u64,
+}
+
+impl Watch {
+    fn call<T>(&self, name: &str, call: impl FnOnce() -> Result<T>) -> Option<T> {
+        let failed_syncs = fs::failed_syncs();
+        let result = call();
+        if let Err(error) = &result {
+            let excused = fs::failed_operations() > self.failed_before;
+            observe!(Failed { call: name.to_owned(), text: error.to_string(), excused });
+        }
+        if fs::failed_syncs() > failed_syncs {
+            observe!(SyncFailed {});
+        }
+        result.ok()
+    }
+}
