@@ -100,6 +100,9 @@ fn replication<S: System>(m: &mut Manifest<S>) {
         .breaks(["committed-on-disks", "state-machine-safety", "ordering"])
         .found_by("partitions", 9)
         .found_by("swarm", 16);
+    m.planted("raft.inherited-entries-block-proposals")
+        .breaks(["always:raft.back-pressure-is-exact"])
+        .found_by("swarm", 100);
     m.planted("raft.no-fast-backup").breaks(["fast-backup"]).found_by("figure-8", 63).found_by("swarm", 620);
     m.planted("raft.proposes-during-transfer")
         .breaks(["always:raft.no-proposals-during-transfer"])

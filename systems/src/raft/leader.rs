@@ -70,7 +70,9 @@ impl Core {
         if leader.transfer.is_some() && !planted!("raft.proposes-during-transfer") {
             return Err(ProposeError::Transferring);
         }
-        if leader.uncommitted_bytes > 0 && leader.uncommitted_bytes + command.len() > limit {
+        // Only an entry of this term can commit the entries of earlier terms, and so make room.
+        let is_first = self.log.last().term < self.term && !planted!("raft.inherited-entries-block-proposals");
+        if !is_first && leader.uncommitted_bytes > 0 && leader.uncommitted_bytes + command.len() > limit {
             return Err(ProposeError::Full);
         }
         leader.uncommitted_bytes += command.len();

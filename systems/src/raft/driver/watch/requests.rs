@@ -9,12 +9,13 @@ use crate::raft::membership::{ChangeError, Target};
 use crate::raft::message::{Entry, Payload};
 use crate::raft::{Index, Term};
 
-/// [`Core::propose`]: a leader refuses a command during a transfer, and exactly if its uncommitted commands would exceed the limit.
+/// [`Core::propose`]: a leader refuses a command during a transfer, and exactly if its uncommitted commands would exceed the limit. The
+/// first entry of a term is exempt.
 pub fn propose(core: &mut Core, command: Bytes) -> Result<(Index, Term), ProposeError> {
     let (log, limit) = (core.log(), core.config.max_uncommitted_bytes);
     let size = |entry: &Entry| if let Payload::Command(bytes) = &entry.payload { bytes.len() } else { 0 };
     // The size of the whole log usually spares the sum.
-    let is_full = log.bytes() + command.len() > limit && {
+    let is_full = log.last().term == core.term() && log.bytes() + command.len() > limit && {
         let uncommitted: usize = log.entries_from(log.commit_index() + 1).iter().map(size).sum();
         uncommitted > 0 && uncommitted + command.len() > limit
     };
