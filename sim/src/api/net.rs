@@ -8,7 +8,7 @@
 //! nodes still arrive. Datagrams in flight *to* the node reach the port of a later incarnation if it is bound by then, as with
 //! UDP.
 //!
-//! With [`Order::Fifo`] each link keeps the order of sending.
+//! With [`Order::Fifo`] each link keeps the order of sending. [`Connections`] also tell both ends of every loss.
 //!
 //! Loopback does not use a link, so no network fault affects it.
 

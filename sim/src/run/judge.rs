@@ -34,13 +34,14 @@ impl<'a> Ended<'a> {
         let mut failures = take_failures();
         let expect = &prepared.run.plan.expect;
         let is_known = |failure: &Failure| failure.is_among(&expect.known);
-        let ended_by_known = failures.iter().any(is_known);
+        let is_declared = |failure: &Failure| failure.is_among(&expect.fails);
+        let ended_as_expected = failures.first().is_some_and(|first| is_known(first) || is_declared(first));
         let metrics =
             prepared.measures.of(finished, &prepared.director.strikes(), prepared.instance.client_role().as_deref());
         failures.extend(prepared.instance.checks().into_iter().filter_map(|check| self.check(&check)));
         // A check may use `always!`.
         failures.extend(take_failures());
-        if finished.history.ok_count() == 0 && !ended_by_known {
+        if finished.history.ok_count() == 0 && !ended_as_expected {
             let text = "no client operation completed: nothing was tested";
             failures.push(Failure::new("vacuous:no-operation-completed", finished.end_ns, text));
         }
@@ -50,10 +51,12 @@ impl<'a> Ended<'a> {
         }
         // The earliest violation names the run; `unknown` is no violation, so it comes last.
         failures.sort_by_key(|failure| (is_unknown(failure), failure.at_ns));
+        if expect.stop_at_known && failures.first().is_some_and(is_known) {
+            failures.truncate(1);
+        }
         let mut known = world::with(|world| std::mem::take(&mut world.tolerated));
         known.extend(failures.extract_if(.., |failure| is_known(failure)));
         self.dose.extend(known.iter().map(|failure| (format!("{KNOWN}{}", failure.signature), 1)));
-        let is_declared = |failure: &Failure| failure.is_among(&expect.fails);
         let declared = if failures.iter().all(is_declared) { failures.drain(..).next() } else { None };
         if declared.is_some() {
             self.dose.insert(DECLARED.to_owned(), 1);

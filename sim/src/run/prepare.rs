@@ -67,7 +67,7 @@ impl<'a> Run<'a> {
             event_budget: table.event_budget,
             planted: self.planted.clone(),
             checks,
-            known: self.plan.expect.known.clone(),
+            known: if self.plan.expect.stop_at_known { Vec::new() } else { self.plan.expect.known.clone() },
             recorder,
             ..Config::default()
         }

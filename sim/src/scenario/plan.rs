@@ -429,6 +429,9 @@ pub struct Expect {
     /// Signatures of failures that are counted and fail no run. The run goes on after a known violation of an invariant or assertion.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub known: Vec<String>,
+    /// Whether a known failure ends its run, so that its consequences are not reported as other failures.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub stop_at_known: bool,
     /// The `sometimes!` and `reachable!` probes that this scenario cannot reach; `*` is any characters.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unreachable: Vec<String>,
