@@ -69,8 +69,8 @@
 #![doc = include_str!("../examples/number.rs")]
 //! ```
 //!
-//! `systems/engines` does the same for redb and SQLite, in some 100 lines for each, on one node, workload and set of checks for all engines
-//! of that kind. What does not fit: threads, memory that is mapped from files, and calls to the system without the C library.
+//! `systems/adapters` does the same for SQLite, redb and others, with a kit that has the node, the workload and the checks for any storage
+//! crate. What does not fit: threads, memory that is mapped from files, and calls to the system without the C library.
 //!
 //! # Rules for code under test
 //!
