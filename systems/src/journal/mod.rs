@@ -3,14 +3,14 @@
 //! There is nothing distributed about it, on purpose: it is what `systems::storage` is tested with. Whatever a disk does to
 //! a log and its snapshots happens to this node, and there is no replica that could hide it.
 //!
-//! # Guarantees
+//! # Promises
 //!
-//! - An acknowledged record is on the disk: a crash, a killed process, a failed or torn write, a full disk lose none.
-//! - What the hardware itself destroys (rot, unreadable sectors, writes that went elsewhere) cannot be kept by one copy. Then
-//!   the journal says which records are lost, and loses no others.
-//! - Records have numbers: one that was acknowledged before another was sent has a smaller one. A record is there once,
-//!   however often a client sends it.
-//! - A refusal is certain: what was refused never appears.
+//! | promise | check | scenario |
+//! |---|---|---|
+//! | An acknowledged record survives crashes, kills, failed and torn writes, and a full disk | [`Durable`](checks::Durable) | `power-loss`, `sync-errors`, `full-disk` |
+//! | The journal names the records that rot, bad sectors or misdirected writes have destroyed, and loses no others | [`ReadBack`](checks::ReadBack) | `rot-log`, `misdirected` |
+//! | A record that was acknowledged before another was sent has a smaller number, and a record is there once | [`Ordered`](ordered::Ordered) | `crash` |
+//! | A refused record never appears | [`Ordered`](ordered::Ordered) | `swarm` |
 //!
 //! # How
 //!

@@ -4,17 +4,17 @@
 //! without log entries, expiring sessions and membership changes. The map itself is a state machine ([`store`]). Replication
 //! and the filtering of duplicate requests are in [`crate::rsm`] and [`crate::raft`].
 //!
-//! # Guarantees
+//! # Promises
 //!
-//! - Get, put, append, compare-and-swap, delete and scan are linearizable ([`Linearizable`](sim::check::Linearizable)). A scan
-//!   shows all its keys at one moment.
-//! - Each request takes effect at most once, however often the client retries it. If the client's session has expired in the
-//!   meantime, the client learns that the outcome is unknown, and the request is not executed later.
-//! - Acknowledged writes survive the crash of any minority of the servers, and the crash of all servers whose disks survive
-//!   (the checks of [`crate::raft::checks`]).
-//! - Memory is bounded by the limits of the store ([`store::Limits`]) and of sessions ([`crate::rsm::Limits`]), and by snapshots,
-//!   which replace the log unless they are switched off. A command that would exceed the store's limits fails without effect
-//!   when it is executed. A command of more than 1 MiB is rejected before it enters the log.
+//! | promise | check | scenario |
+//! |---|---|---|
+//! | Get, put, append, compare-and-swap, delete and scan are linearizable; a scan shows all its keys at one moment | [`Linearizable`](sim::check::Linearizable) | `one-key`, `scans` |
+//! | A request takes effect at most once. After its session has expired, the outcome is unknown, and the request is not executed later | [`SessionRules`](crate::rsm::checks::SessionRules) | `lost-replies`, `sessions` |
+//! | Acknowledged writes survive the crash of all servers whose disks survive | [`crate::raft::checks`] | `power-loss` |
+//! | A command is refused, without effect, exactly if it would exceed the [limits](store::Limits) | the model of [`boundaries`] | `limits-swarm` |
+//! | The limits of the store and [of sessions](crate::rsm::Limits) bound the memory, since snapshots replace the log | the test `kv_memory` | |
+//!
+//! A command of more than 1 MiB is rejected before it enters the log.
 //!
 //! # Rules
 //!

@@ -3,19 +3,26 @@
 //! Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm (Extended Version)", 2014 ("the paper"; sections
 //! and figures without a name are in the paper), and Ongaro, "Consensus: Bridging Theory and Practice", 2014 ("the thesis").
 //!
-//! # Guarantees
+//! # Promises
 //!
-//! - The five properties of Figure 3: [`ElectionSafety`](checks::ElectionSafety), [`LeaderAppendOnly`](checks::LeaderAppendOnly),
-//!   [`LogMatching`](checks::LogMatching), [`LeaderCompleteness`](checks::LeaderCompleteness) and
-//!   [`StateMachineSafety`](checks::StateMachineSafety).
-//! - Committed entries are on the disks of a quorum ([`CommittedOnDisks`](checks::CommittedOnDisks)), after any crashes, as long
-//!   as a majority of the disks is undamaged ([`MajorityOfDisks`](checks::MajorityOfDisks) keeps faults within that limit).
-//! - A server never votes twice in a term and never loses durable entries ([`DurableVote`](checks::DurableVote),
-//!   [`Durability`](checks::Durability)). A server that finds its disk damaged stops taking part. An empty disk looks the same on
-//!   a new server and on a server that lost its disk, so the starter of the server must tell the two apart
-//!   ([`driver::EmptyDisk`]).
-//! - Reads are linearizable ([`FreshReads`](checks::FreshReads)): with ReadIndex always, with leader leases as long as clocks
-//!   drift by at most [`Config::clock_drift`].
+//! A check in lower case is an assertion `raft.NAME` of the driver's watch, which judges each step of each server.
+//!
+//! | promise | check | scenario |
+//! |---|---|---|
+//! | The five properties of Figure 3 | [`ElectionSafety`](checks::ElectionSafety), [`LeaderAppendOnly`](checks::LeaderAppendOnly), [`LogMatching`](checks::LogMatching), [`LeaderCompleteness`](checks::LeaderCompleteness), [`StateMachineSafety`](checks::StateMachineSafety), `commits-own-term` | `figure-8` |
+//! | Committed entries are on the disks of a quorum, while [a majority of the disks](checks::MajorityOfDisks) is undamaged | [`CommittedOnDisks`](checks::CommittedOnDisks), `match-is-acknowledged` | `power-loss` |
+//! | A server votes once in a term, for an up-to-date log | [`DurableVote`](checks::DurableVote), `votes-by-the-rules`, `follows-terms` | `voters` |
+//! | A server keeps its entries, or finds its disk damaged and stops taking part | [`Durability`](checks::Durability), `keeps-acknowledged-entries`, `truncates-only-conflicts` | `bit-rot`, `unreliable` |
+//! | Reads are linearizable; with leases while clocks drift by at most [`Config::clock_drift`] | [`FreshReads`](checks::FreshReads), `reads-are-confirmed`, `reads-after-own-commit`, `respects-the-lease` | `leases` |
+//! | An election begins after one to two timeouts of silence | `no-early-election`, `election-in-time`, `heartbeats-in-time` | `timers` |
+//! | A server that comes back deposes no leader | `pre-vote-first`, `only-voters-campaign` | `undisturbed` |
+//! | A leader without a quorum steps down, and so does a removed leader | `steps-down-without-quorum`, `removed-leader-steps-down` | `isolated-leader`, `members` |
+//! | A membership change ends as it was requested | [`Quorums`](checks::Quorums), `membership-as-asked`, `one-change-at-a-time`, `new-voters-are-caught-up`, `leaves-joint-membership` | `members` |
+//! | A transfer blocks proposals for one timeout at most | `transfer-ends`, `no-proposals-during-transfer` | `transfers` |
+//! | Appends and uncommitted commands keep their limits | `appends-are-limited`, `back-pressure-is-exact` | `swarm` |
+//!
+//! An empty disk looks the same on a new server and on a server that lost its disk, so the starter of the server must tell the two apart
+//! ([`driver::EmptyDisk`]).
 //!
 //! # Modules
 //!

@@ -23,6 +23,15 @@
 //!   outgrown the last one. So snapshots at most double the bytes that a replica writes, unless [`Options::expansion_percent`] is
 //!   changed. The entries of the log are in memory, and take about as much as the state at most.
 //!
+//! | promise | check | scenario of `kv` |
+//! |---|---|---|
+//! | The same commands everywhere | [`SameState`](crate::raft::checks::SameState) | `snapshots` |
+//! | At most once; sessions end neither early nor late in the log's time | [`SessionRules`](checks::SessionRules) | `sessions` |
+//! | "Executed" and "not executed" are certain | [`CertainOutcomes`](checks::CertainOutcomes), `linearizable` | `partitions` |
+//! | Queries are linearizable | `rsm.reads-at-its-index`, `linearizable` | `reads` |
+//! | The log's time follows the leader's monotonic clock | [`LogTime`](checks::LogTime) | `swarm` |
+//! | Tasks stop with the leadership; snapshots bound writes and memory | the tests `rsm_leadership` and `rsm_snapshots` | |
+//!
 //! # The log's time
 //!
 //! Each entry has a time, which the leader computes when it proposes the entry. The state machine gets the time as [`At::now`], the
