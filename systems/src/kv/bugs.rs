@@ -12,35 +12,50 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
 
 fn rsm<S: System>(m: &mut Manifest<S>) {
     // Executed once.
-    m.planted("rsm.executes-again").breaks(["linearizable"]).found_by("one-key", 15).found_by("swarm", 6);
+    m.planted("rsm.executes-again")
+        .breaks(["session-rules", "linearizable"])
+        .found_by("one-key", 15)
+        .found_by("swarm", 6);
     m.planted("rsm.replies-anew").breaks(["linearizable"]).found_by("lost-replies", 30).found_by("swarm", 35);
-    m.planted("rsm.late-command-executed").breaks(["linearizable"]).found_by("sessions", 75).found_by("swarm", 30);
+    m.planted("rsm.late-command-executed")
+        .breaks(["session-rules", "linearizable"])
+        .found_by("sessions", 40)
+        .found_by("swarm", 30);
     m.planted("rsm.new-leader-forgets-replies")
-        .breaks(["linearizable", "same-state"])
+        .breaks(["session-rules", "linearizable", "same-state"])
         .found_by("lost-replies", 15)
         .found_by("swarm", 10);
     m.planted("rsm.snapshot-without-replies")
-        .breaks(["linearizable", "same-state"])
+        .breaks(["session-rules", "linearizable", "same-state"])
         .found_by("snapshots", 15)
         .found_by("swarm", 25);
     m.planted("rsm.client-counts-attempts").breaks(["linearizable"]).found_by("one-key", 15).found_by("swarm", 7);
     // Sessions.
     m.planted("rsm.sessions-end-by-local-clock")
-        .breaks(["same-state", "linearizable"])
+        .breaks(["session-rules", "same-state", "linearizable"])
         .found_by("sessions", 15)
         .found_by("swarm", 9);
-    m.planted("rsm.ended-session-comes-back").breaks(["linearizable"]).found_by("sessions", 15).found_by("swarm", 14);
-    m.planted("rsm.session-ids-reused").breaks(["linearizable"]).found_by("sessions", 15).found_by("swarm", 16);
+    m.planted("rsm.ended-session-comes-back")
+        .breaks(["session-rules", "linearizable"])
+        .found_by("sessions", 15)
+        .found_by("swarm", 14);
+    m.planted("rsm.session-ids-reused")
+        .breaks(["session-rules", "linearizable"])
+        .found_by("sessions", 15)
+        .found_by("swarm", 16);
     // Replies.
     m.planted("rsm.reply-before-commit").breaks(["linearizable"]).found_by("partitions", 15).found_by("swarm", 7);
-    m.planted("rsm.replies-by-index").breaks(["linearizable", "always"]).found_by("reads", 60).found_by("swarm", 100);
+    m.planted("rsm.replies-by-index")
+        .breaks(["certain-outcomes", "linearizable", "always"])
+        .found_by("reads", 30)
+        .found_by("swarm", 100);
     // Queries.
     m.planted("rsm.any-replica-answers").breaks(["linearizable"]).found_by("reads", 15).found_by("swarm", 10);
     m.planted("rsm.leader-answers-unasked").breaks(["linearizable"]).found_by("reads", 60).found_by("swarm", 240);
     m.planted("rsm.answers-before-it-has-applied")
-        .breaks(["linearizable"])
-        .found_by("reads", 45)
-        .found_by("swarm", 140);
+        .breaks(["always:rsm.reads-at-its-index", "linearizable"])
+        .found_by("reads", 30)
+        .found_by("swarm", 30);
     // Members.
     m.planted("rsm.spare-founds-a-cluster")
         .breaks(["election-safety", "quorums"])

@@ -28,7 +28,7 @@ fn votes_and_terms<S: System>(m: &mut Manifest<S>) {
         .found_by("power-loss", 8)
         .found_by("swarm", 17);
     m.planted("raft.votes-twice")
-        .breaks(["durable-vote", "election-safety"])
+        .breaks(["always:raft.votes-by-the-rules", "durable-vote", "election-safety"])
         .found_by("elections", 8)
         .found_by("swarm", 14);
     m.planted("raft.vote-forgotten-on-step-down")
@@ -36,13 +36,13 @@ fn votes_and_terms<S: System>(m: &mut Manifest<S>) {
         .found_by("elections", 290)
         .found_by("swarm", 17);
     m.planted("raft.vote-ignores-last-term")
-        .breaks(["leader-completeness", "state-machine-safety"])
+        .breaks(["always:raft.votes-by-the-rules", "leader-completeness", "state-machine-safety"])
         .found_by("figure-8", 24)
-        .found_by("swarm", 620);
+        .found_by("swarm", 150);
     m.planted("raft.vote-ignores-last-index")
-        .breaks(["leader-completeness", "state-machine-safety"])
-        .found_by("flapping", 300)
-        .found_by("swarm", 45);
+        .breaks(["always:raft.votes-by-the-rules", "leader-completeness", "state-machine-safety"])
+        .found_by("flapping", 130)
+        .found_by("swarm", 30);
     m.planted("raft.denied-vote-resets-the-timer")
         .breaks(["always:raft.election-in-time"])
         .found_by("timers", 7)
@@ -59,13 +59,16 @@ fn votes_and_terms<S: System>(m: &mut Manifest<S>) {
         .breaks(["always:raft.no-early-election"])
         .found_by("timers", 36)
         .found_by("swarm", 50);
-    m.planted("raft.reply-terms-ignored").breaks(["liveness"]).found_by("timers", 11).found_by("swarm", 140);
+    m.planted("raft.reply-terms-ignored")
+        .breaks(["always:raft.follows-terms", "liveness"])
+        .found_by("timers", 11)
+        .found_by("swarm", 30);
     m.planted("raft.stale-vote-counts")
         .breaks(["quorums:elected", "election-safety"])
         .found_by("long-delays", 230)
         .found_by("swarm", 280);
     m.planted("raft.half-is-a-quorum")
-        .breaks(["quorums:elected", "election-safety", "committed-on-disks"])
+        .breaks(["always:raft.pre-vote-first", "quorums:elected", "election-safety", "committed-on-disks"])
         .found_by("even", 5)
         .found_by("swarm", 10);
 }
@@ -80,24 +83,33 @@ fn replication<S: System>(m: &mut Manifest<S>) {
         .found_by("slow-disk", 5)
         .found_by("swarm", 9);
     m.planted("raft.commits-earlier-terms")
-        .breaks(["leader-completeness", "state-machine-safety"])
-        .found_by("figure-8", 300)
-        .found_by("swarm", 20000);
+        .breaks(["always:raft.commits-own-term", "leader-completeness", "state-machine-safety"])
+        .found_by("figure-8", 30)
+        .found_by("swarm", 30);
     m.planted("raft.late-append-truncates")
-        .breaks(["committed-on-disks", "leader-completeness", "panic", "liveness"])
-        .found_by("unreliable", 60)
+        .breaks([
+            "always:raft.truncates-only-conflicts",
+            "committed-on-disks",
+            "leader-completeness",
+            "panic",
+            "liveness",
+        ])
+        .found_by("unreliable", 30)
         .found_by("swarm", 18);
     m.planted("raft.acks-unmatched-entries")
         .breaks(["committed-on-disks", "leader-completeness", "ordering", "liveness", "panic"])
         .found_by("figure-8-unreliable", 150)
         .found_by("swarm", 100);
-    m.planted("raft.early-append-acked").breaks(["committed-on-disks"]).found_by("unreliable", 5).found_by("swarm", 9);
+    m.planted("raft.early-append-acked")
+        .breaks(["always:raft.keeps-acknowledged-entries", "committed-on-disks"])
+        .found_by("unreliable", 5)
+        .found_by("swarm", 70);
     m.planted("raft.match-index-from-next-index")
-        .breaks(["committed-on-disks", "leader-completeness"])
+        .breaks(["always:raft.match-is-acknowledged", "committed-on-disks", "leader-completeness"])
         .found_by("unreliable", 5)
         .found_by("swarm", 7);
     m.planted("raft.heartbeat-without-log-check")
-        .breaks(["committed-on-disks", "state-machine-safety", "ordering"])
+        .breaks(["always:raft.keeps-acknowledged-entries", "committed-on-disks", "state-machine-safety", "ordering"])
         .found_by("partitions", 9)
         .found_by("swarm", 16);
     m.planted("raft.inherited-entries-block-proposals")
@@ -128,13 +140,13 @@ fn snapshots<S: System>(m: &mut Manifest<S>) {
     m.planted("raft.log-cut-before-snapshot")
         .breaks(["durability"])
         .found_by("snapshot-crash", 670)
-        .found_by("swarm", 4000);
+        .found_by("swarm", 1500);
     m.planted("raft.snapshot-acked-before-sync")
         .breaks(["durability"])
         .found_by("lagging-follower", 14)
         .found_by("swarm", 130);
     m.planted("raft.snapshot-forgets-term")
-        .breaks(["log-matching", "durability", "liveness"])
+        .breaks(["always:raft.reads-after-own-commit", "log-matching", "durability", "liveness"])
         .found_by("restarts", 17)
         .found_by("swarm", 25);
     m.planted("raft.snapshot-forgets-members")
@@ -167,39 +179,39 @@ fn memberships<S: System>(m: &mut Manifest<S>) {
 
 fn reads<S: System>(m: &mut Manifest<S>) {
     m.planted("raft.read-without-quorum")
-        .breaks(["fresh-reads", "ordered:stale"])
+        .breaks(["always:raft.reads-are-confirmed", "fresh-reads", "ordered:stale"])
         .found_by("isolated-leader", 8)
-        .found_by("swarm", 80);
+        .found_by("swarm", 30);
     m.planted("raft.read-before-own-commit")
-        .breaks(["fresh-reads", "ordered:stale"])
+        .breaks(["always:raft.reads-after-own-commit", "fresh-reads", "ordered:stale"])
         .found_by("new-leader-reads", 43)
         .found_by("swarm", 25);
     m.planted("raft.read-joins-an-earlier-round")
-        .breaks(["fresh-reads", "ordered:stale"])
+        .breaks(["always:raft.reads-are-confirmed", "fresh-reads", "ordered:stale"])
         .found_by("transfers", 8)
-        .found_by("swarm", 4000);
+        .found_by("swarm", 30);
     m.planted("raft.read-numbers-reused")
         .breaks(["fresh-reads", "ordered:stale"])
         .found_by("long-delays", 900)
         .found_by("swarm", 940);
     m.planted("raft.lease-ignores-drift")
-        .breaks(["fresh-reads", "ordered:stale"])
-        .found_by("leases", 100)
-        .found_by("swarm", 10000);
+        .breaks(["always:raft.reads-are-confirmed", "fresh-reads", "ordered:stale"])
+        .found_by("leases", 30)
+        .found_by("swarm", 30);
     m.planted("raft.lease-survives-transfer")
-        .breaks(["fresh-reads", "ordered:stale"])
+        .breaks(["always:raft.reads-are-confirmed", "fresh-reads", "ordered:stale"])
         .found_by("transfers", 8)
-        .found_by("swarm", 810);
+        .found_by("swarm", 30);
     m.planted("raft.lease-from-reply-time")
-        .breaks(["fresh-reads", "ordered:stale"])
-        .found_by("leases", 900)
-        .found_by("swarm", 10000);
+        .breaks(["always:raft.reads-are-confirmed", "fresh-reads", "ordered:stale"])
+        .found_by("leases", 30)
+        .found_by("swarm", 80);
     m.planted("raft.lease-forgotten-by-restart")
-        .breaks(["fresh-reads", "ordered:stale"])
+        .breaks(["always:raft.respects-the-lease", "fresh-reads", "ordered:stale"])
         .found_by("forgotten-leases", 11)
-        .found_by("swarm", 11800);
+        .found_by("swarm", 30);
     m.planted("raft.missed-ticks-ignored")
-        .breaks(["fresh-reads", "ordered:stale"])
-        .found_by("leases", 38)
-        .found_by("swarm", 750);
+        .breaks(["always:raft.reads-are-confirmed", "fresh-reads", "ordered:stale"])
+        .found_by("leases", 30)
+        .found_by("swarm", 120);
 }
