@@ -71,6 +71,6 @@ fn is_shown(system: &dyn sim::DynSystem, scenario: &str, seed: u64, planted: &[&
 
 #[test]
 fn the_failures_are_those_of_the_runs() {
-    is_shown(&Kv, "kv/crash.toml", 28, &["rsm.executes-again"]);
+    is_shown(&Kv, "kv/crash.toml", 28, &["rsm.replies-anew"]);
     is_shown(&Txns, "txn/clocks-beyond.toml", 6, &[]);
 }

@@ -36,7 +36,7 @@ cargo dst diff [OPTIONS] <SCENARIO> <SEED> <SEED>
 const EXAMPLES: &str = "\
 Examples:
   # how does the run of seed 28 differ from the most similar run that passes?
-  cargo dst diff scenarios/kv/crash.toml 28 --planted rsm.executes-again --nearest
+  cargo dst diff scenarios/kv/crash.toml 28 --planted rsm.replies-anew --nearest
   # the first event that two seeds do not share
   cargo dst diff scenarios/kv/crash.toml 28 29
 

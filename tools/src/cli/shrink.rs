@@ -40,10 +40,10 @@ pub struct ShrinkArgs {
 const EXAMPLES: &str = "\
 Examples:
   # the smallest scenario that fails as this seed does
-  cargo dst shrink scenarios/kv/crash.toml 28 --planted rsm.executes-again
+  cargo dst shrink scenarios/kv/crash.toml 28 --planted rsm.replies-anew
   # write it to a file, and replay that with the seed that the command prints
-  cargo dst shrink scenarios/kv/crash.toml 28 --planted rsm.executes-again -o small.toml
-  cargo dst replay small.toml 30 --planted rsm.executes-again
+  cargo dst shrink scenarios/kv/crash.toml 28 --planted rsm.replies-anew -o small.toml
+  cargo dst replay small.toml 30 --planted rsm.replies-anew
 
 A candidate counts as failing only if its first violation has the same signature. Faults go first, then nodes, clients and \
 operations, then time, settings and digits. The same command gives the same file on every machine, unless --for or Ctrl-C \
