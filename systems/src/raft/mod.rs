@@ -9,7 +9,7 @@
 //!
 //! | promise | check | scenario |
 //! |---|---|---|
-//! | The five properties of Figure 3 | [`ElectionSafety`](checks::ElectionSafety), [`LeaderAppendOnly`](checks::LeaderAppendOnly), [`LogMatching`](checks::LogMatching), [`LeaderCompleteness`](checks::LeaderCompleteness), [`StateMachineSafety`](checks::StateMachineSafety), `commits-own-term` | `figure-8` |
+//! | The five properties of Figure 3 | [`ElectionSafety`](checks::ElectionSafety), [`LeaderAppendOnly`](checks::LeaderAppendOnly), [`LogMatching`](checks::LogMatching), [`LeaderCompleteness`](checks::LeaderCompleteness), [`StateMachineSafety`](checks::StateMachineSafety), `commits-own-term`, `commits-only-matched-entries` | `figure-8` |
 //! | Committed entries are on the disks of a quorum, while [a majority of the disks](checks::MajorityOfDisks) is undamaged | [`CommittedOnDisks`](checks::CommittedOnDisks), `match-is-acknowledged` | `power-loss` |
 //! | A server votes once in a term, for an up-to-date log | [`DurableVote`](checks::DurableVote), `votes-by-the-rules`, `follows-terms` | `voters` |
 //! | A server keeps its entries, or finds its disk damaged and stops taking part | [`Durability`](checks::Durability), `keeps-acknowledged-entries`, `truncates-only-conflicts` | `bit-rot`, `unreliable` |

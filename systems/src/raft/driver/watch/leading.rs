@@ -60,6 +60,8 @@ impl Leading {
         if self.membership.replace(index) == Some(index) {
             return;
         }
+        let uncommitted = core.log().memberships().filter(|(at, _)| *at > core.log().commit_index()).count();
+        always!(uncommitted <= 1 || core.log().term(index) != Some(self.term), "raft.one-change-at-a-time");
         self.peers.retain(|peer| core.membership().has(peer.id));
         for id in core.membership().members().filter(|&id| id != core.id()) {
             match self.peer(id) {

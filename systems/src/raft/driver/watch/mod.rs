@@ -19,11 +19,11 @@ use std::mem::discriminant;
 
 use sim::{GroupId, always, observe};
 
-use crate::raft::Id;
 use crate::raft::core::{Core, Output, Role};
 use crate::raft::events;
 use crate::raft::message::{Body, Message, Position};
 use crate::raft::progress::ReplicationState;
+use crate::raft::{Id, Index};
 use leading::Leading;
 use voting::{Before, Voting};
 
@@ -74,9 +74,11 @@ impl Watch {
                 "starts an election {waited} ticks after it heard from its leader or granted its vote: less than {election}"
             );
         }
-        if !matches!(core.role(), Role::Follower) || !core.log().is_promotable(core.id()) {
+        if !matches!(core.role(), Role::Follower) || !may_campaign(core) {
             self.idle_since = now;
         }
+        let snapshot = core.log().snapshot().last.index;
+        always!(core.log().memberships().all(|(index, _)| index > snapshot), "raft.memberships-are-in-the-log");
         let idle = now - self.idle_since;
         always!(
             idle < 2 * election,
@@ -101,12 +103,10 @@ impl Watch {
         if let Some(leading) = self.leading(core) {
             leading.receives(core, &message);
         }
-        let (before, last) = (Before::new(core, &message), core.log().last());
+        let (before, log) = (Before::new(core, &message), LogBefore::new(core, &message));
         core.step(message);
         self.voting.stepped(core, &before);
-        // Only an entry of another term replaces entries (Figure 2, AppendEntries, step 3).
-        let is_replaced = heard && core.log().last().term != last.term;
-        always!(core.log().contains(last) || is_replaced, "raft.truncates-only-conflicts", "dropped {last:?}");
+        log.check(core, heard);
         let has_vote = asked && (term, Some(from)) == (core.term(), core.voted_for());
         if heard || has_vote && vote != (term, Some(from)) {
             self.timer_reset_at = now;
@@ -162,6 +162,44 @@ impl Watch {
     }
 }
 
+/// A log before a step.
+struct LogBefore {
+    last: Position,
+    commit: Index,
+    /// The last index of the step's `AppendEntries`.
+    last_new: Option<Index>,
+}
+
+impl LogBefore {
+    fn new(core: &Core, message: &Message) -> LogBefore {
+        let last_new = match &message.body {
+            Body::AppendEntries { prev, entries, .. } => Some(prev.index + entries.len() as u64),
+            _ => None,
+        };
+        LogBefore { last: core.log().last(), commit: core.log().commit_index(), last_new }
+    }
+
+    /// Figure 2, AppendEntries, steps 3 to 5.
+    fn check(self, core: &Core, is_from_leader: bool) {
+        let (log, last) = (core.log(), self.last);
+        if log.last() != last {
+            let is_replaced = is_from_leader && log.last().term != last.term;
+            always!(log.contains(last) || is_replaced, "raft.truncates-only-conflicts", "dropped {last:?}");
+            always!(log.durable() < log.last().index, "raft.new-entries-are-not-durable");
+        } else if let Some(last_new) = self.last_new {
+            always!(log.commit_index() <= self.commit.max(last_new), "raft.commits-only-matched-entries");
+        }
+    }
+}
+
+/// Whether the server votes in the committed membership or in a later one (thesis, section 4.2.2).
+fn may_campaign(core: &Core) -> bool {
+    let log = core.log();
+    log.memberships().fold(log.snapshot().membership.voters.has(core.id()), |votes, (index, membership)| {
+        membership.voters.has(core.id()) || votes && index > log.commit_index()
+    })
+}
+
 /// Whether `holds` is true of a majority of each set of voters, counting the server itself. The watch does not trust the quorums of the core.
 fn is_quorum(core: &Core, holds: impl Fn(Id) -> bool) -> bool {
     let voters = &core.membership().voters;
@@ -212,6 +250,36 @@ mod tests {
             core.output();
         }
         assert!(matches!(core.role(), Role::Candidate(_)) && core.term() > 2);
+    }
+
+    /// A leader whose followers never answer.
+    fn leader(change: fn(&mut Config)) -> (Core, Watch) {
+        let mut core = server();
+        change(&mut core.config);
+        core.start_election(false);
+        core.become_leader();
+        let mut watch = Watch::new(GroupId::new(0));
+        watch.output(&mut core, || 0);
+        (core, watch)
+    }
+
+    #[test]
+    #[should_panic(expected = "steps-down-without-quorum")]
+    fn a_leader_that_stays_without_a_quorum_is_noticed() {
+        let (mut core, mut watch) = leader(|_| {});
+        for _ in 0..3 * ELECTION {
+            core.timer_reset_at = core.now();
+            watch.tick(&mut core);
+        }
+    }
+
+    #[test]
+    #[should_panic(expected = "heartbeats-in-time")]
+    fn a_missing_heartbeat_is_noticed() {
+        let (mut core, mut watch) = leader(|config| config.heartbeat_ticks = 1);
+        watch.tick(&mut core);
+        core.output();
+        watch.output(&mut core, || 1);
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use sim::always;
 
-use super::is_quorum;
+use super::{is_quorum, may_campaign};
 use crate::raft::core::{Core, Role};
 use crate::raft::message::{Body, Message, Position};
 use crate::raft::{Id, Term};
@@ -72,8 +72,12 @@ impl Voting {
         match kind {
             Kind::PreVote(last) => {
                 expected = own_term;
-                let granted =
-                    core.output.messages.last().is_some_and(|reply| reply.body == Body::PreVoteReply { granted: true });
+                let reply =
+                    core.output.messages.last().filter(|reply| reply.to == from).map(|reply| (&reply.body, reply.term));
+                let granted = reply == Some((&Body::PreVoteReply { granted: true }, term));
+                // A refusal is the only way for a pre-candidate to learn the voter's term.
+                let refused = reply == Some((&Body::PreVoteReply { granted: false }, own_term));
+                always!(granted || refused, "raft.votes-by-the-rules", "answers a pre-vote with {reply:?}");
                 always!(
                     !granted || term > own_term && is_up_to_date(last),
                     "raft.votes-by-the-rules",
@@ -108,11 +112,7 @@ impl Voting {
                 );
             }
             Kind::FromLeader if term >= own_term => (self.heard_at, self.heard_in) = (core.now(), Some(term)),
-            Kind::TimeoutNow
-                if term == own_term && before.leader == Some(from) && core.log().is_promotable(core.id()) =>
-            {
-                expected += 1
-            }
+            Kind::TimeoutNow if term == own_term && before.leader == Some(from) && may_campaign(core) => expected += 1,
             _ => {}
         }
         always!(
@@ -135,8 +135,6 @@ impl Voting {
     fn check_candidacy(&self, core: &Core) {
         let has_pre_votes = is_quorum(core, |id| self.pre_votes.contains(&(core.term(), id)));
         always!(!core.config.pre_vote || has_pre_votes, "raft.pre-vote-first", "campaigns with {:?}", self.pre_votes);
-        let log = core.log();
-        let mut memberships = log.memberships().map(|(_, membership)| membership).chain([&log.snapshot().membership]);
-        always!(memberships.any(|membership| membership.voters.has(core.id())), "raft.only-voters-campaign");
+        always!(may_campaign(core), "raft.only-voters-campaign");
     }
 }
