@@ -44,14 +44,23 @@ fn rsm<S: System>(m: &mut Manifest<S>) {
         .found_by("sessions", 15)
         .found_by("swarm", 16);
     // Replies.
-    m.planted("rsm.reply-before-commit").breaks(["linearizable"]).found_by("partitions", 15).found_by("swarm", 7);
+    m.planted("rsm.reply-before-commit")
+        .breaks(["fresh-queries", "linearizable"])
+        .found_by("partitions", 15)
+        .found_by("swarm", 7);
     m.planted("rsm.replies-by-index")
         .breaks(["certain-outcomes", "linearizable", "always"])
         .found_by("reads", 30)
         .found_by("swarm", 100);
     // Queries.
-    m.planted("rsm.any-replica-answers").breaks(["linearizable"]).found_by("reads", 15).found_by("swarm", 10);
-    m.planted("rsm.leader-answers-unasked").breaks(["linearizable"]).found_by("reads", 60).found_by("swarm", 240);
+    m.planted("rsm.any-replica-answers")
+        .breaks(["fresh-queries", "linearizable"])
+        .found_by("reads", 15)
+        .found_by("swarm", 10);
+    m.planted("rsm.leader-answers-unasked")
+        .breaks(["fresh-queries", "linearizable"])
+        .found_by("reads", 60)
+        .found_by("swarm", 240);
     m.planted("rsm.answers-before-it-has-applied")
         .breaks(["always:rsm.reads-at-its-index", "linearizable"])
         .found_by("reads", 30)

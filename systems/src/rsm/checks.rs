@@ -6,7 +6,7 @@ use std::time::Duration;
 use sim::check::Invariant;
 use sim::event::On;
 use sim::time::{self, Instant};
-use sim::{Manifest, System, ensure};
+use sim::{Manifest, NodeId, System, ensure};
 
 use super::{Limits, Outcome, Request, StateMachine};
 use crate::raft::events::Applied;
@@ -15,7 +15,11 @@ use crate::raft::{self, Index, Term};
 /// Declares these invariants, and all that [`raft::declare`] does.
 pub fn declare<S: System>(m: &mut Manifest<S>) {
     raft::declare(m);
-    m.per_group().invariant::<SessionRules>().invariant::<LogTime>().invariant::<CertainOutcomes>();
+    m.per_group()
+        .invariant::<SessionRules>()
+        .invariant::<LogTime>()
+        .invariant::<CertainOutcomes>()
+        .invariant::<FreshQueries>();
 }
 
 /// A request without its contents.
@@ -225,6 +229,39 @@ impl Invariant for CertainOutcomes {
     }
 }
 
+/// The steps of a query, which is known by the time of its arrival.
+pub(super) enum Queried {
+    Arrived(Instant),
+    /// The state that answered had applied this entry.
+    Answered(Instant, Index),
+}
+
+/// A query is answered from a state with all entries that any replica had applied when the query arrived. A history shows a stale answer
+/// only if a missing entry has changed the queried key.
+#[derive(Default)]
+pub struct FreshQueries {
+    applied: Index,
+    due: BTreeMap<(NodeId, Instant), Index>,
+}
+
+impl Invariant for FreshQueries {
+    const NAME: &'static str = "fresh-queries";
+
+    fn subscribe(on: &mut On<Self>) {
+        on.fold::<Applied>(|this, _, event| this.applied = this.applied.max(event.index));
+        on.note::<Queried>(|this, moment, note| {
+            match *note {
+                Queried::Arrived(at) => _ = this.due.entry((moment.node, at)).or_insert(this.applied),
+                Queried::Answered(at, index) => {
+                    let due = this.due.remove(&(moment.node, at)).unwrap_or(0);
+                    ensure!(index >= due, "answers after entry {index}, but entry {due} was applied before the query");
+                }
+            }
+            Ok(())
+        });
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use sim::event::note;
@@ -259,6 +296,17 @@ mod tests {
         assert_eq!(violations_of::<LogTime>(vec![proposes(1, 0), proposes(1, 5)]), ["log-time:slow"]);
         assert_eq!(violations_of::<LogTime>(vec![proposes(1, 0), proposes(1, 15)]), ["log-time:fast"]);
         assert_eq!(violations_of::<LogTime>(vec![proposes(1, 0), proposes(2, 10)]), ["log-time:fast"]);
+    }
+
+    #[test]
+    fn an_answer_from_an_older_state_is_stale() {
+        for (index, violations) in [(1, 1), (2, 0)] {
+            let query = move || {
+                [Queried::Arrived(time::now()), Queried::Answered(time::now(), index)].into_iter().for_each(note)
+            };
+            let history = vec![at(0, || observe!(Applied { index: 2, term: 1, hash: 0 })), at(1, query)];
+            assert_eq!(violations_of::<FreshQueries>(history).len(), violations);
+        }
     }
 
     #[test]

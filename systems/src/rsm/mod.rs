@@ -28,7 +28,7 @@
 //! | The same commands everywhere | [`SameState`](crate::raft::checks::SameState) | `snapshots` |
 //! | At most once; sessions end neither early nor late in the log's time | [`SessionRules`](checks::SessionRules) | `sessions` |
 //! | "Executed" and "not executed" are certain | [`CertainOutcomes`](checks::CertainOutcomes), `linearizable` | `partitions` |
-//! | Queries are linearizable | `rsm.reads-at-its-index`, `linearizable` | `reads` |
+//! | Queries are linearizable | [`FreshQueries`](checks::FreshQueries), `rsm.reads-at-its-index`, `linearizable` | `reads` |
 //! | The log's time follows the leader's monotonic clock | [`LogTime`](checks::LogTime) | `swarm` |
 //! | Tasks stop with the leadership; snapshots bound writes and memory | the tests `rsm_leadership` and `rsm_snapshots` | |
 //!

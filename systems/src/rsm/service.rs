@@ -3,10 +3,12 @@
 use std::marker::PhantomData;
 
 use serde::{Deserialize, Serialize};
+use sim::event::note_of;
 use sim::rpc::{Incoming, Server};
-use sim::{buggify, observe, select, task};
+use sim::{buggify, observe, select, task, time};
 
 use super::StateMachine;
+use super::checks::Queried;
 use super::replica::{Options, Replica, SubmitError};
 use super::session::{self, Outcome};
 use crate::raft::driver::{Raft, StartError};
@@ -111,7 +113,12 @@ async fn answer<S: StateMachine>(replica: Replica<S>, incoming: Incoming<Service
     let Incoming { request, responder, .. } = incoming;
     let raft = replica.raft();
     let result = match request {
-        Request::Client(session::Request::Query(query)) => replica.query(query).await.map(Outcome::Answered),
+        Request::Client(session::Request::Query(query)) => {
+            let arrived = time::now();
+            note_of(raft.group(), Queried::Arrived(arrived));
+            let answer = replica.query(query).await.map(Outcome::Answered);
+            answer.inspect(|_| note_of(raft.group(), Queried::Answered(arrived, replica.applied())))
+        }
         Request::Client(request) => replica.submit(request).await,
         Request::Admin(Admin::Transfer(to)) => {
             return responder.send(&begun(raft, raft.transfer_leadership(Id(to))));
