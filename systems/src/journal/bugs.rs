@@ -5,7 +5,7 @@ use sim::{Manifest, System};
 
 pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
     m.planted("journal.delete-before-snapshot")
-        .breaks(["durable", "read-back"])
+        .breaks(["redundant", "durable", "read-back"])
         .found_by("snapshot-crash", 60)
         .found_by("swarm", 30);
     m.planted("wal.ack-before-sync").breaks(["durable", "read-back"]).found_by("power-loss", 5).found_by("swarm", 5);

@@ -10,6 +10,7 @@
 //! | An acknowledged record survives crashes, kills, failed and torn writes, and a full disk | [`Durable`](checks::Durable) | `power-loss`, `sync-errors`, `full-disk` |
 //! | The journal names the records that rot, bad sectors or misdirected writes have destroyed, and loses no others | [`ReadBack`](checks::ReadBack) | `rot-log`, `misdirected` |
 //! | A record that was acknowledged before another was sent has a smaller number, and a record is there once | [`Ordered`](ordered::Ordered) | `crash` |
+//! | One rotten snapshot costs nothing | [`Redundant`](redundant::Redundant) | `rot-snapshot` |
 //! | A refused record never appears | [`Ordered`](ordered::Ordered) | `swarm` |
 //!
 //! # How
@@ -35,6 +36,7 @@ pub mod messages;
 pub mod ordered;
 mod params;
 pub mod recovery;
+pub mod redundant;
 pub mod server;
 pub mod state;
 mod system;

@@ -6,6 +6,7 @@ use super::checks::{Durable, ReadBack, TheOnlyDisk};
 use super::events::Asked;
 use super::ordered::Ordered;
 use super::params::Params;
+use super::redundant::Redundant;
 use super::visible::OnDisk;
 use super::workload::JournalOp;
 use super::{bugs, server, workload};
@@ -27,7 +28,7 @@ impl System for Journal {
             .suggest(Phase::Final, "read-all");
         m.events_beside::<Asked>();
         m.protected::<TheOnlyDisk>();
-        m.check::<Ordered>().invariant::<Durable>().invariant::<ReadBack>();
+        m.check::<Ordered>().invariant::<Durable>().invariant::<ReadBack>().invariant::<Redundant>();
         m.consistency::<OnDisk>();
         bugs::declare(m);
     }
