@@ -103,6 +103,7 @@ impl Clerk {
             match group.command(request, until).await {
                 Ok(Reply::Executed(reply)) => return ControlFlow::Break(Some(reply)),
                 Ok(Reply::Stale(highest)) => {
+                    always!(highest >= number, "shardkv.stale-names-a-higher-number", "{highest} for {number}");
                     self.numbers.advance_to(highest);
                     return ControlFlow::Break(None);
                 }

@@ -35,10 +35,12 @@ crate::args! {
         anywhere: f64 = 0.2,
         /// The bytes that each written value has at least.
         value_bytes: usize = 0,
+        /// Every n-th operation of a client has the empty value; 0 is none.
+        empty_every: u64 = 0,
     } paced { think_ms: (5, 100), deadline_ms: 4_000 }
 }
 
-/// All operations; what is written is written once.
+/// All operations; each value but the empty one is written once.
 pub async fn mixed(cx: Client<Params>, args: Mixed) {
     let (mut clerk, pace) = (Clerk::new(cx.params.clone()), args.pace());
     let keys = Zipf::new(args.keys, args.zipf);
@@ -47,7 +49,8 @@ pub async fn mixed(cx: Client<Params>, args: Mixed) {
     let mut seen: Option<(String, Option<String>)> = None;
     let one = async |number| {
         let key = key(keys.draw());
-        let value = format!("{}.{number}{filler};", cx.index);
+        let is_empty = u64::is_multiple_of(number, args.empty_every);
+        let value = if is_empty { String::new() } else { format!("{}.{number}{filler};", cx.index) };
         let op = match () {
             () if rand::chance(args.reads) => StoreOp::Get { key },
             () if rand::chance(args.swaps) => {
