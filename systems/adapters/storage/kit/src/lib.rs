@@ -32,9 +32,11 @@
 //!    dst = "run --quiet --"
 //!    ```
 //!
-//! 3. Copy the kit's `scenarios/*.toml` to `scenarios`, and the kit's `src/main.rs`, shown below, to `src/main.rs`. Replace the bodies of
-//!    the three functions with calls of your crate. If you change [`Engine::NAME`], change `[system] name` in the scenarios too.
-//! 4. Run `cargo dst sweep --seeds 1000`. The sweep prints the command that replays a failure; `--trace` there shows each disk
+//! 3. Copy the kit's `scenarios/*.toml` to `scenarios`, and the kit's `src/main.rs`, shown below, to `src/main.rs`. Replace the settings,
+//!    the type `Database` and the three functions; [`Batch`] and [`Contents`] are in `src/transaction.rs`.
+//!    If you change [`Engine::NAME`], change `[system] name` in the scenarios too.
+//! 4. Run `cargo build`, which takes about five CPU minutes, and `cargo dst sweep --seeds 1000` for so many seeds of each scenario.
+//!    `cargo dst list` shows the arguments of the workload. The sweep prints the command that replays a failure; `--trace` there shows each disk
 //!    operation, and `cargo dst shrink` makes the scenario small.
 //!
 //! ```no_run
@@ -48,12 +50,12 @@
 //!
 //! | signature | meaning |
 //! |---|---|
-//! | `kept:lost` | an acknowledged transaction is missing |
+//! | `kept:lost` | an acknowledged transaction is missing; or the crate has swallowed a read error |
 //! | `kept:order` | a transaction is there without its predecessor |
 //! | `kept:whole` | the values disagree with the lines: a part of a transaction is there, or bytes are wrong |
 //! | `kept:invented` | a transaction is there that never began |
 //! | `kept:open:TEXT`, and so for `commit`, `read`, `maintain` | the call failed, though no disk operation has failed since the open began |
-//! | `kept:after-failed-sync:...` | one of the above, in a run with a failed sync; few engines promise anything then |
+//! | `kept:after-failed-sync:...` | one of the above, in a run with a failed sync; few engines promise anything then, but the cause may be another |
 //! | `recovers:...` | one of the above, in a crash image |
 //! | `liveness:final` | the database does not answer after the faults have ended |
 //!
@@ -64,7 +66,7 @@
 //! | symptom | remedy |
 //! |---|---|
 //! | `boundary:pthread_create`, `boundary:mmap` | look for a setting without threads and mapped files; the simulator has neither |
-//! | failures after a crash in the first milliseconds | few crates create their files atomically: see [`create_once`] |
+//! | the first transactions are lost, or the new file does not open | the crate does not create its file durably; [`create_once`] hides that defect, as in the adapter of Persy |
 //! | `sweep --verify` finds two different runs | a static outlives the run; seed it in `open` from [`sim::rand`], as the adapter of `lsm-tree` does for `fastrand` |
 //! | the crate is a log | append each batch as one record, and replay the records in `read`: see [`Batch::encode`] and [`Batch::apply`] |
 //! | the format changes between releases | give the settings a field `version` for the fault `restart_as`, as the adapter `redb-upgrade` does |
