@@ -70,7 +70,7 @@
 //! ```
 //!
 //! `systems/adapters` does the same for SQLite, redb and others, with a kit that has the node, the workload and the checks for any storage
-//! crate. What does not fit: threads, memory that is mapped from files, and calls to the system without the C library.
+//! crate. What does not fit: threads, and memory that is mapped from files.
 //!
 //! # Rules for code under test
 //!

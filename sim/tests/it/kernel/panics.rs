@@ -62,11 +62,11 @@ fn a_panic_in_a_destructor_on_a_live_node_is_never_lost() {
 #[test]
 fn a_panic_in_a_dependency_has_a_backtrace() {
     let run = simulate(1, |sim| {
-        sim.node("a", || task::blocking(|| println!("{}", toml::Table::new()["missing"])));
+        sim.node("a", || task::blocking(|| drop(bytes::Bytes::new().split_to(1))));
         sim.run_for(ms(1));
     })
     .unwrap();
     let failure = only_failure(&run);
-    assert!(failure.signature.starts_with("panic:toml-"), "{}", failure.signature);
+    assert!(failure.signature.starts_with("panic:bytes-"), "{}", failure.signature);
     assert!(failure.explanation.contains("\n  at sim/tests/it/kernel/panics.rs:"), "{}", failure.explanation);
 }
