@@ -75,7 +75,7 @@ fn an_old_entry_on_a_majority_may_be_overwritten() {
     let noticed =
         run_kind(Kind::Paper, Some("raft.commits-earlier-terms"), &servers(5), |lab| figure_8(lab, Then::Crashes));
     let missed = noticed.expect_err("the old entry is committed too early");
-    assert!(missed.contains("because it is on a majority"), "{missed}");
+    assert!(missed.contains("raft.commits-own-term"), "{missed}");
 }
 
 #[test]
