@@ -150,7 +150,7 @@ fn snapshots<S: System>(m: &mut Manifest<S>) {
         .found_by("restarts", 17)
         .found_by("swarm", 25);
     m.planted("raft.snapshot-forgets-members")
-        .breaks(["quorums:snapshot"])
+        .breaks(["quorums:snapshot", "quorums:disjoint"])
         .found_by("members", 7)
         .found_by("swarm", 370);
     m.planted("raft.snapshot-index-off-by-one").breaks(["same-state"]).found_by("restarts", 12).found_by("swarm", 35);
