@@ -41,20 +41,15 @@ impl Clerk {
     ///
     /// # Errors
     ///
-    /// [`OpError::Failed`] if each attempt was refused: the record is not in the journal and never will be.
-    /// [`OpError::Unknown`] if at least one attempt may have succeeded, or may yet.
+    /// [`OpError::Unknown`] when the time is up, also if each attempt was refused: the network may have duplicated a request, and the
+    /// journal may have kept the other copy.
     pub async fn append(&self, record: &Record, within: Duration) -> Result<u64, OpError> {
         let call = Call::Append(record.clone());
-        let mut outcome = OpError::Failed;
         let index = retry(time::now() + within, PAUSE, async || match ask(&call).await {
             Some(Answer::Appended(index)) => ControlFlow::Break(index),
-            Some(Answer::Refused) => ControlFlow::Continue(()),
-            _ => {
-                outcome = OpError::Unknown;
-                ControlFlow::Continue(())
-            }
+            _ => ControlFlow::Continue(()),
         });
-        index.await.ok_or(outcome)
+        index.await.ok_or(OpError::Unknown)
     }
 
     /// Everything that is in the journal, and what is lost. Tries for so long.

@@ -24,7 +24,7 @@ pub enum Answer {
     Appended(u64),
     /// Everything that is durable, with numbers, and what is lost.
     Contents(Vec<(u64, Record)>, Vec<Lost>),
-    /// Nothing was done, and nothing will be.
+    /// This copy of the request had no effect.
     Refused,
     /// The disk failed in the middle of it: the record may be there or not.
     Uncertain,

@@ -11,7 +11,7 @@
 //! | The journal names the records that rot, bad sectors or misdirected writes have destroyed, and loses no others | [`ReadBack`](checks::ReadBack) | `rot-log`, `misdirected` |
 //! | A record that was acknowledged before another was sent has a smaller number, and a record is there once | [`Ordered`](ordered::Ordered) | `crash` |
 //! | One rotten snapshot costs nothing | [`Redundant`](redundant::Redundant) | `rot-snapshot` |
-//! | A refused record never appears | [`Ordered`](ordered::Ordered) | `swarm` |
+//! | A client never calls an append failed whose record appears | [`Ordered`](ordered::Ordered) | `swarm` |
 //!
 //! # How
 //!
