@@ -37,7 +37,10 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .breaks(["oldest-first"])
         .found_by("wait-die", 15)
         .found_by("swarm", 20);
-    m.planted("txn.wounded-is-forgotten").breaks(["isolation"]).found_by("late-requests", 20).found_by("swarm", 3_000);
+    m.planted("txn.wounded-is-forgotten")
+        .breaks(["two-phase-locking"])
+        .found_by("late-requests", 20)
+        .found_by("swarm", 100);
     // Snapshots.
     m.planted("txn.last-committer-wins").breaks(["isolation"]).found_by("snapshot", 15).found_by("swarm", 30);
     m.planted("txn.snapshot-ignores-prepared").breaks(["isolation"]).found_by("long-fork", 15).found_by("swarm", 60);

@@ -133,6 +133,31 @@ impl Invariant for OldestFirst {
     }
 }
 
+/// A participant has executed a read or a write of a transaction, by the entry at `index`.
+pub(super) struct Accessed {
+    pub index: u64,
+    pub txn: TxnId,
+}
+
+/// A transaction that has lost its locks at a participant gets no others there: the two-phase rule (Eswaran et al. 1976). Kept per group.
+#[derive(Default)]
+pub struct TwoPhaseLocking {
+    /// The entry by which each transaction gave way.
+    released: BTreeMap<TxnId, u64>,
+}
+
+impl Invariant for TwoPhaseLocking {
+    const NAME: &'static str = "two-phase-locking";
+
+    fn subscribe(on: &mut On<Self>) {
+        on.fold::<GaveWay>(|this, _, event| _ = this.released.entry(event.txn).or_insert(event.index));
+        on.note::<Accessed>(|this, _, Accessed { index, txn }| {
+            ensure!(this.released.get(txn).is_none_or(|at| at > index), "{txn:?} goes on after it has given way");
+            Ok(())
+        });
+    }
+}
+
 /// What is known of a participant that has voted yes in a three-phase commit.
 #[derive(Clone, Copy, Debug)]
 struct Voter {

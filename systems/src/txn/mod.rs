@@ -30,6 +30,7 @@
 //! | No coordinator commits after its successor has begun | [`checks::AtomicCommit`] |
 //! | What a transaction has read and written stays locked from the vote to the decision, across crashes | [`checks::LocksHeld`] |
 //! | An older transaction never gives way to a younger one | [`checks::OldestFirst`] |
+//! | A transaction that has given way stays aborted | [`checks::TwoPhaseLocking`] |
 //! | In three-phase commit no participant that is up is uncertain while another commits | [`checks::NonBlocking`] |
 //! | The sum of all accounts is the same in every snapshot | [`checks::Conserved`] |
 //! | When all is healed, each transaction gets a decision, and its locks are free | [`workload::settle`], the final workload |

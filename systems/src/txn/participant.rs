@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use sim::check::transactions::{Access, Key};
 use sim::{always, observe, planted, reachable};
 
+use super::checks::Accessed;
 use super::events::{Collected, Decided, GaveWay, PreCommitted, Prepared, Recovering, Refused, Released};
 use super::params::Deadlock;
 use super::versions::{Changes, Versions};
@@ -311,6 +312,7 @@ impl Participant {
         let local = self.txns.entry(id).or_insert(Local::Active(new));
         let Local::Active(work) = local else { return Reply::Aborted };
         work.used = at.now;
+        sim::event::note(Accessed { index: at.index, txn: id });
         let done = self.versions.read(&access, work.txn.snapshot.unwrap_or(Ts::MAX), &work.writes);
         match &done {
             Access::Append { key, value } => work.writes.entry(*key).or_default().append(*value),

@@ -4,7 +4,7 @@ use sim::check::Isolated;
 use sim::check::transactions::Txn;
 use sim::{Cluster, Manifest, Phase, System};
 
-use super::checks::{AtomicCommit, Bank, Conserved, LocksHeld, NonBlocking, OldestFirst};
+use super::checks::{AtomicCommit, Bank, Conserved, LocksHeld, NonBlocking, OldestFirst, TwoPhaseLocking};
 use super::events::{Committed, Decided};
 use super::params::{Concurrency, Params, Protocol, Timestamps};
 use super::visible::{Blocked, Installed};
@@ -43,6 +43,7 @@ impl System for Txns {
             .consistency::<Installed>()
             .recovery::<Blocked>("in-doubt")
             .work::<Decided>();
+        m.per_group().invariant::<TwoPhaseLocking>();
         bugs::declare(m);
     }
 
