@@ -90,6 +90,15 @@ impl Progress {
         }
     }
 
+    /// Whether the appends in flight are counted exactly, and each of them had room when it was sent.
+    pub(super) fn is_within_window(&self, config: &Config) -> bool {
+        let bytes: usize = self.inflight.iter().map(|(_, bytes)| bytes).sum();
+        bytes == self.inflight_bytes
+            && self.inflight.len() <= config.max_inflight
+            && self.inflight.back().is_none_or(|(_, last)| bytes - last < config.max_inflight_bytes)
+            && self.inflight.front().is_none_or(|(index, _)| *index > self.match_index)
+    }
+
     /// Records that the server has all entries up to `index`. Returns whether `match_index` advanced.
     pub fn accepted(&mut self, index: Index) -> bool {
         while let Some(&(_, bytes)) = self.inflight.front().filter(|(last, _)| *last <= index) {

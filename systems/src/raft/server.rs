@@ -12,6 +12,7 @@ use sim::rpc::{Incoming, Responder, Server, Service};
 use sim::sync::Notify;
 use sim::{always, buggify, event, group, node, observe, planted, select, sometimes, task, time};
 
+use super::checks::Settled;
 use super::driver::{Applies, Apply, EmptyDisk, Options, Raft, StartError};
 use super::events;
 use super::leader::ProposeError;
@@ -89,7 +90,19 @@ struct State {
 struct Call {
     /// The hash of the command; `None` for a read.
     command: Option<u64>,
+    index: Index,
+    term: Term,
     responder: Responder<LogService>,
+}
+
+impl Call {
+    fn reply(self, reply: Reply) {
+        if reply != Reply::Unknown {
+            let is_applied = !matches!(reply, Reply::Refused(_));
+            event::note(Settled { index: self.index, term: self.term, is_applied });
+        }
+        self.responder.send(&reply);
+    }
 }
 
 struct Host {
@@ -199,6 +212,7 @@ impl Host {
             Some(term) => self.complete(index, term),
             None => self.skipped(index),
         }
+        self.waiting.borrow().check_decided(index);
         let every = self.params.snapshot_every;
         let under_way = self.compacting.get() > self.raft.snapshot_index();
         if term.is_some() && every > 0 && index.is_multiple_of(every) && !under_way {
@@ -227,8 +241,8 @@ impl Host {
     /// Answers the requests that an applied entry decides.
     fn complete(&self, index: Index, term: Term) {
         let Decided { applied, overwritten } = self.waiting.borrow_mut().applied(index, term, |of, term| of == term);
-        if let Some(Call { command, responder }) = applied {
-            responder.send(&match command {
+        if let Some(call @ Call { command, .. }) = applied {
+            call.reply(match command {
                 Some(hash) => {
                     observe!(Acked { index, hash });
                     Reply::Appended(index)
@@ -237,13 +251,13 @@ impl Host {
             });
         }
         sometimes!(!overwritten.is_empty(), "raft: a request's entry is overwritten by another leader's");
-        overwritten.into_iter().for_each(|call| call.responder.send(&Reply::Refused(None)));
+        overwritten.into_iter().for_each(|call| call.reply(Reply::Refused(None)));
     }
 
     /// Answers the requests whose entries a snapshot has skipped over.
     fn skipped(&self, index: Index) {
         let skipped: Vec<_> = self.waiting.borrow_mut().skipped(index).collect();
-        skipped.into_iter().for_each(|call| call.responder.send(&Reply::Unknown));
+        skipped.into_iter().for_each(|call| call.reply(Reply::Unknown));
     }
 
     fn answer(self: Rc<Self>, incoming: Incoming<LogService>) {
@@ -287,9 +301,9 @@ impl Host {
         }
         match self.raft.propose(bytes.into()) {
             Ok((index, term)) => {
-                let before = self.waiting.borrow_mut().insert(index, term, Call { command, responder });
+                let before = self.waiting.borrow_mut().insert(index, term, Call { command, index, term, responder });
                 if let Some(before) = before {
-                    before.responder.send(&Reply::Unknown);
+                    before.reply(Reply::Unknown);
                 }
             }
             Err(ProposeError::NotLeader { leader }) => responder.send(&Reply::Refused(leader.map(|id| id.0))),

@@ -2,7 +2,7 @@
 
 use sim::{Cluster, Manifest, Phase, System};
 
-use super::checks::AckedIsApplied;
+use super::checks::{AckedIsApplied, CertainOutcomes};
 use super::ordered::Ordered;
 use super::params::Params;
 use super::server::{self, Acked};
@@ -29,7 +29,7 @@ impl System for RaftLog {
         super::declare(m);
         m.event::<Acked>();
         m.check::<Ordered>();
-        m.per_group().invariant::<AckedIsApplied>().consistency::<AppliedByAll>();
+        m.per_group().invariant::<AckedIsApplied>().invariant::<CertainOutcomes>().consistency::<AppliedByAll>();
         super::bugs::declare(m);
     }
 

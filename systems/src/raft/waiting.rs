@@ -65,6 +65,14 @@ impl<T> Waiting<T> {
         std::mem::replace(&mut self.0, later).into_values().map(|(_, request)| request)
     }
 
+    /// Asserts that no request waits for an entry up to `applied`: its client would get no reply.
+    pub fn check_decided(&self, applied: Index) {
+        sim::always!(
+            self.0.first_key_value().is_none_or(|(index, _)| *index > applied),
+            "raft.decided-requests-are-answered"
+        );
+    }
+
     /// Removes all requests. Their outcome is unknown.
     pub fn clear(&mut self) {
         self.0.clear();

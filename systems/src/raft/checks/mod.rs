@@ -7,7 +7,7 @@
 //! | [`DurableVote`], [`Monotonic`], [`Ordering`], [`Durability`] | the state of each server, also across crashes |
 //! | [`CommittedOnDisks`] | committed entries are on the disks of a quorum |
 //! | [`FastBackup`], [`TransferTargetUpToDate`] | fast backup of diverged followers; the target of a leadership transfer is up to date |
-//! | [`FreshReads`], [`SameState`], [`AckedIsApplied`] | reads, replicated states, acknowledged commands |
+//! | [`FreshReads`], [`SameState`], [`AckedIsApplied`], [`CertainOutcomes`] | reads, replicated states, acknowledged and refused commands |
 
 mod disks;
 mod leaders;
@@ -15,6 +15,7 @@ mod leading;
 mod logs;
 mod memberships;
 mod memory;
+mod outcomes;
 mod protect;
 mod quorums;
 mod reads;
@@ -27,6 +28,8 @@ pub use leaders::{ElectionSafety, Leader, LeaderCompleteness};
 pub use leading::{FastBackup, TransferTargetUpToDate};
 pub use logs::{LeaderAppendOnly, LogMatching, StateMachineSafety};
 pub use memory::{Durability, DurableVote, Monotonic, Ordering};
+pub use outcomes::CertainOutcomes;
+pub(crate) use outcomes::Settled;
 pub use protect::MajorityOfDisks;
 pub use quorums::Quorums;
 pub use reads::FreshReads;

@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
-use sim::{GroupId, codec, observe};
+use sim::{GroupId, codec, observe, reachable, sometimes};
 
 use super::EmptyDisk;
 use super::snapshots::Kept;
@@ -82,6 +82,10 @@ impl Disk {
         for finding in recovery.findings {
             // Torn records were not acknowledged. All others may have been.
             if let Finding::Corrupt { first, last } | Finding::Ambiguous { first, last } = finding {
+                sometimes!(
+                    matches!(finding, Finding::Ambiguous { .. }),
+                    "raft: a server may have lost acknowledged records"
+                );
                 return Err(StartError::Forgotten { first, last });
             }
         }
@@ -143,6 +147,7 @@ impl Disk {
         }
         if !entries.is_empty() && !has(&entries, snapshot) {
             // The server crashed after it had stored the leader's snapshot, and before its log recorded that.
+            reachable!("raft: a server finds a snapshot that its log does not know");
             entries.clear();
             let record = wal.append(&encode(&Record::Snapshot(snapshot)))?;
             wal.sync(record).await?;
@@ -152,6 +157,7 @@ impl Disk {
         let gap = entries.first().is_some_and(|first| first.index > snapshot.index + 1);
         let end = entries.last().map_or(snapshot.index, |last| last.index);
         if gap || snapshot.index < only || end < highest {
+            reachable!("raft: a server has lost the snapshot that its log continues");
             return Err(StartError::Forgotten { first: wal.first(), last: wal.last() });
         }
         Ok(entries)

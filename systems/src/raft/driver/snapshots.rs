@@ -10,8 +10,9 @@
 
 use std::collections::BTreeMap;
 
-use sim::{buggify, observe, planted};
+use sim::{always, buggify, observe, planted};
 
+use super::watch::following;
 use super::{Apply, Raft};
 use crate::raft::core::{ChunkWanted, StoreChunk};
 use crate::raft::events;
@@ -52,7 +53,7 @@ impl NewSnapshot {
 }
 
 /// The length of a part that a fault point shortens, in bytes.
-const TINY: usize = 8;
+pub(super) const TINY: usize = 8;
 
 /// The parts that followers need next: at most one for each follower.
 pub(super) type Wanted = BTreeMap<Id, ChunkWanted>;
@@ -104,7 +105,13 @@ impl Raft {
         store.commit(new.state).await?;
         self.0.state.borrow_mut().kept = kept;
         self.with(|core| core.compact(last.index));
-        let applied = self.0.state.borrow().core.log().last_applied();
+        let applied = {
+            let state = self.0.state.borrow();
+            let log = state.core.log();
+            always!(log.snapshot().last == last, "raft.snapshots-shorten-the-log");
+            following::audit(log);
+            log.last_applied()
+        };
         observe!(group: self.group(), events::Compacted { index: last.index, applied });
         self.cut_log(last, store.older()).await
     }
@@ -167,7 +174,7 @@ impl Raft {
         let is_news = {
             let state = &mut *self.0.state.borrow_mut();
             state.kept = kept;
-            state.core.installed(meta)
+            following::installed(&mut state.core, meta)
         };
         if is_news {
             let core = &self.0.state.borrow().core;

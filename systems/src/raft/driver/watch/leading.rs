@@ -2,10 +2,11 @@
 
 use std::collections::VecDeque;
 
-use sim::always;
+use sim::{always, sometimes};
 
 use super::is_quorum;
 use crate::raft::core::{Core, Output};
+use crate::raft::driver::snapshots::TINY;
 use crate::raft::message::{Body, Entry, Message, Received};
 use crate::raft::{Id, Index, Term};
 
@@ -31,7 +32,9 @@ struct Peer {
     id: Id,
     sent_at: u64,
     heard_at: u64,
+    /// The last entry that any reply has acknowledged, and the last one in the reply to an append.
     matched: Index,
+    appended: Index,
     /// The last acknowledged round, and the time at which it was sent.
     round: u64,
     lease_from: u64,
@@ -62,14 +65,22 @@ impl Leading {
         }
         let uncommitted = core.log().memberships().filter(|(at, _)| *at > core.log().commit_index()).count();
         always!(uncommitted <= 1 || core.log().term(index) != Some(self.term), "raft.one-change-at-a-time");
-        self.peers.retain(|peer| core.membership().has(peer.id));
+        for removed in self.peers.extract_if(.., |peer| !core.membership().has(peer.id)) {
+            always!(core.progress(removed.id).is_none(), "raft.forgets-removed-servers");
+        }
         for id in core.membership().members().filter(|&id| id != core.id()) {
             match self.peer(id) {
                 // Another quorum gets its own time to answer.
                 Some(peer) => peer.heard_at = now,
-                None => {
-                    self.peers.push(Peer { id, sent_at: now, heard_at: now, matched: 0, round: 0, lease_from: now })
-                }
+                None => self.peers.push(Peer {
+                    id,
+                    sent_at: now,
+                    heard_at: now,
+                    matched: 0,
+                    appended: 0,
+                    round: 0,
+                    lease_from: now,
+                }),
             }
         }
     }
@@ -92,6 +103,12 @@ impl Leading {
         always!(now - self.untransferred_at <= election, "raft.transfer-ends");
     }
 
+    /// The leader has stepped down at a tick. With a quorum only a fault point does that: scenarios without fault points forbid it.
+    pub fn resigned(&self, core: &Core) {
+        let has_contact = self.has_quorum(core, |peer| core.now() - peer.lease_from < core.election_ticks());
+        sometimes!(has_contact, "raft: a leader with a quorum steps down");
+    }
+
     pub fn asked(&mut self, asker: Id, request: u64) {
         self.reads.push(((asker, request), self.round));
     }
@@ -110,6 +127,9 @@ impl Leading {
         if let Some(peer) = self.peer(message.from) {
             peer.heard_at = core.now();
             peer.matched = peer.matched.max(matched);
+            if matches!(message.body, Body::AppendEntriesReply { .. }) {
+                peer.appended = peer.appended.max(matched);
+            }
             (peer.round, peer.lease_from) = (peer.round.max(round), peer.lease_from.max(sent_at));
         }
     }
@@ -123,6 +143,9 @@ impl Leading {
             match &message.body {
                 Body::AppendEntries { entries, round, .. } => self.appends(core, message.to, entries, *round),
                 Body::ReadIndexReply { request, index: Some(_) } => self.answers(core, (message.to, *request), clock),
+                Body::InstallSnapshot { data, .. } => {
+                    always!(data.len() <= core.config.snapshot_chunk.max(TINY), "raft.appends-are-limited");
+                }
                 Body::TimeoutNow => self.has_sent_timeout_now = true,
                 _ => {}
             }
@@ -132,6 +155,9 @@ impl Leading {
         }
         if std::mem::replace(&mut self.checked_at, core.now()) < core.now() {
             self.peers.iter().for_each(|peer| peer.check(core));
+            let (log, last) = (core.log(), core.log().last());
+            let is_pending = self.commit < last.index && last.term == self.term && log.durable() == last.index;
+            always!(!is_pending || !self.has_quorum(core, |peer| peer.appended == last.index), "raft.commits-in-time");
         }
     }
 
@@ -198,9 +224,15 @@ impl Peer {
             "raft.heartbeats-in-time",
             "sent server {id} nothing for {silence} ticks"
         );
-        let counted = core.progress(self.id).map_or(0, |progress| progress.match_index);
+        let progress = core.progress(self.id);
         always!(
-            counted <= self.matched,
+            progress.is_some_and(|of| of.is_within_window(&core.config)),
+            "raft.appends-are-limited",
+            "{progress:?}"
+        );
+        let counted = progress.map_or(0, |progress| progress.match_index);
+        always!(
+            (self.appended..=self.matched).contains(&counted),
             "raft.match-is-acknowledged",
             "counts {counted} entries of server {id}, which acknowledged {}",
             self.matched

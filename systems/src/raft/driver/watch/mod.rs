@@ -6,11 +6,13 @@
 //!
 //! | file | rules |
 //! |---|---|
-//! | this file | the election timer; the follower's log |
+//! | this file | the election timer; acknowledgements |
+//! | `following` | the follower's log |
 //! | `voting` | terms, votes, pre-votes, the voter's side of a lease |
 //! | `leading` | heartbeats, check-quorum, commits, reads, the leader's side of a lease |
-//! | `requests` | proposals and membership changes |
+//! | `requests` | proposals, membership changes and transfers |
 
+pub(super) mod following;
 mod leading;
 pub(super) mod requests;
 mod voting;
@@ -19,11 +21,12 @@ use std::mem::discriminant;
 
 use sim::{GroupId, always, observe};
 
+use crate::raft::Id;
 use crate::raft::core::{Core, Output, Role};
 use crate::raft::events;
 use crate::raft::message::{Body, Message, Position};
 use crate::raft::progress::ReplicationState;
-use crate::raft::{Id, Index};
+use following::LogBefore;
 use leading::Leading;
 use voting::{Before, Voting};
 
@@ -33,7 +36,7 @@ pub(super) struct Watch {
     /// The last time at which the server heard from the leader of its term or granted its vote; 0 if it did neither, since a
     /// starting server waits as well.
     timer_reset_at: u64,
-    /// The time since which the server is a follower that votes, and neither heard from a leader nor granted its vote.
+    /// The time since which the server may campaign, and has neither done so, nor led, heard from a leader or granted its vote.
     idle_since: u64,
     voting: Voting,
     leading: Option<Leading>,
@@ -59,7 +62,14 @@ impl Watch {
     /// vote to candidate, convert to candidate. The timeout is drawn between one election timeout and two.
     pub fn tick(&mut self, core: &mut Core) {
         let before = (core.term(), discriminant(core.role()));
+        let sent = core.output.messages.len();
         core.tick();
+        if let Some(leading) = &self.leading
+            && leading.term == before.0
+            && !core.is_leader()
+        {
+            leading.resigned(core);
+        }
         self.voting.ticked(core, before.0);
         if let Some(leading) = self.leading(core) {
             leading.ticked(core);
@@ -74,11 +84,12 @@ impl Watch {
                 "starts an election {waited} ticks after it heard from its leader or granted its vote: less than {election}"
             );
         }
-        if !matches!(core.role(), Role::Follower) || !may_campaign(core) {
+        // A pre-candidate that tries again keeps its term and its role.
+        let campaigns =
+            before != (core.term(), discriminant(core.role())) || is_candidate && core.output.messages.len() > sent;
+        if campaigns || core.is_leader() || !may_campaign(core) {
             self.idle_since = now;
         }
-        let snapshot = core.log().snapshot().last.index;
-        always!(core.log().memberships().all(|(index, _)| index > snapshot), "raft.memberships-are-in-the-log");
         let idle = now - self.idle_since;
         always!(
             idle < 2 * election,
@@ -106,13 +117,17 @@ impl Watch {
         let (before, log) = (Before::new(core, &message), LogBefore::new(core, &message));
         core.step(message);
         self.voting.stepped(core, &before);
-        log.check(core, heard);
+        log.check(core);
+        always!(
+            !heard || core.leader() == Some(from) && matches!(core.role(), Role::Follower),
+            "raft.follows-the-leader"
+        );
         let has_vote = asked && (term, Some(from)) == (core.term(), core.voted_for());
         if heard || has_vote && vote != (term, Some(from)) {
             self.timer_reset_at = now;
         }
         // A candidate that repeats its request gets the same vote again, unless the server's log has grown in the meantime.
-        if heard || has_vote || !matches!(core.role(), Role::Follower) {
+        if heard || has_vote || core.term() > vote.0 && !matches!(core.role(), Role::Follower) {
             self.idle_since = now;
         }
         if let Some((conflict, state, next)) = refusal
@@ -137,6 +152,7 @@ impl Watch {
         let output = core.output();
         if let Some(leading) = self.leading(core) {
             leading.sends(core, &output, &clock);
+            self.idle_since = core.now();
         }
         for &Message { term, ref body, .. } in &output.messages {
             if let &Body::AppendEntriesReply { result: Ok(index), .. } = body
@@ -159,36 +175,6 @@ impl Watch {
     fn leading(&mut self, core: &Core) -> Option<&mut Leading> {
         self.leading.take_if(|leading| !core.is_leader() || leading.term != core.term());
         core.is_leader().then(|| self.leading.get_or_insert_with(|| Leading::new(core)))
-    }
-}
-
-/// A log before a step.
-struct LogBefore {
-    last: Position,
-    commit: Index,
-    /// The last index of the step's `AppendEntries`.
-    last_new: Option<Index>,
-}
-
-impl LogBefore {
-    fn new(core: &Core, message: &Message) -> LogBefore {
-        let last_new = match &message.body {
-            Body::AppendEntries { prev, entries, .. } => Some(prev.index + entries.len() as u64),
-            _ => None,
-        };
-        LogBefore { last: core.log().last(), commit: core.log().commit_index(), last_new }
-    }
-
-    /// Figure 2, AppendEntries, steps 3 to 5.
-    fn check(self, core: &Core, is_from_leader: bool) {
-        let (log, last) = (core.log(), self.last);
-        if log.last() != last {
-            let is_replaced = is_from_leader && log.last().term != last.term;
-            always!(log.contains(last) || is_replaced, "raft.truncates-only-conflicts", "dropped {last:?}");
-            always!(log.durable() < log.last().index, "raft.new-entries-are-not-durable");
-        } else if let Some(last_new) = self.last_new {
-            always!(log.commit_index() <= self.commit.max(last_new), "raft.commits-only-matched-entries");
-        }
     }
 }
 

@@ -7,7 +7,7 @@ use crate::raft::core::Core;
 use crate::raft::leader::ProposeError;
 use crate::raft::membership::{ChangeError, Target};
 use crate::raft::message::{Entry, Payload};
-use crate::raft::{Index, Term};
+use crate::raft::{Id, Index, Term};
 
 /// [`Core::propose`]: a leader refuses a command during a transfer, and exactly if its uncommitted commands would exceed the limit. The
 /// first entry of a term is exempt.
@@ -37,7 +37,12 @@ pub fn change_membership(core: &mut Core, target: &Target) -> Result<Index, Chan
     let mut promoted = target.voters.iter().filter(|&&id| !old.voters.has(id) && id != core.id());
     let are_caught_up = promoted
         .all(|&id| core.progress(id).is_some_and(|of| log.last().index - of.match_index <= core.config.catch_up));
-    let index = core.change_membership(target)?;
+    let is_new = *old.voters.incoming.voters() != target.voters || old.learners != &target.learners - &target.voters;
+    let is_due =
+        core.is_leader() && is_new && is_settled && are_caught_up && !old.is_joint() && !target.voters.is_empty();
+    let result = core.change_membership(target);
+    always!(result.is_ok() || !is_due, "raft.accepts-due-requests", "answers {result:?} to {target:?}");
+    let index = result?;
     always!(is_settled, "raft.one-change-at-a-time");
     always!(are_caught_up, "raft.new-voters-are-caught-up");
     let new = core.membership().leave_joint();
@@ -45,4 +50,12 @@ pub fn change_membership(core: &mut Core, target: &Target) -> Result<Index, Chan
         *new.voters.incoming.voters() == target.voters && new.learners == &target.learners - &target.voters;
     always!(is_as_asked && !target.voters.is_empty(), "raft.membership-as-asked", "turns {target:?} into {new:?}");
     Ok(index)
+}
+
+/// [`Core::transfer_leadership`]: a leader accepts one transfer at a time, to another voter.
+pub fn transfer_leadership(core: &mut Core, to: Id) -> bool {
+    let is_due = core.is_leader() && !core.is_transferring() && to != core.id() && core.membership().voters.has(to);
+    let is_accepted = core.transfer_leadership(to);
+    always!(is_accepted == is_due, "raft.accepts-due-requests", "answers {is_accepted} to a transfer to {to:?}");
+    is_accepted
 }

@@ -1,6 +1,6 @@
 //! The rules for terms and votes (Figure 2), pre-votes (thesis, section 9.6) and disruptive servers (thesis, section 4.2.3).
 
-use sim::always;
+use sim::{always, sometimes};
 
 use super::{is_quorum, may_campaign};
 use crate::raft::core::{Core, Role};
@@ -62,12 +62,16 @@ impl Voting {
         if core.term() > term_before {
             self.check_candidacy(core);
         }
+        let has_heard = core.is_leader() || self.heard_in == Some(core.term());
+        always!(has_heard || core.leader().is_none(), "raft.follows-the-leader", "names the leader of an earlier term");
     }
 
     pub fn stepped(&mut self, core: &Core, before: &Before) {
         let Before { from, term, kind, own_term, .. } = *before;
         let is_up_to_date =
             |last: Position| (last.term, last.index) >= (core.log().last().term, core.log().last().index);
+        let keeps_vote = core.term() > own_term || before.voted_for.is_none() || core.voted_for() == before.voted_for;
+        always!(keeps_vote, "raft.votes-by-the-rules", "changes its vote within a term");
         let mut expected = term.max(own_term);
         match kind {
             Kind::PreVote(last) => {
@@ -84,6 +88,9 @@ impl Voting {
                     "grants a pre-vote"
                 );
                 always!(!granted || !self.is_leased(core, before), "raft.respects-the-lease", "grants a pre-vote");
+                let is_due = term > own_term && is_up_to_date(last) && !self.is_leased(core, before);
+                // A fault point does this. Scenarios without fault points forbid it.
+                sometimes!(is_due && !granted, "raft: a pre-vote is refused without a reason");
             }
             Kind::PreVoteGranted => {
                 self.pre_votes.retain(|vote| vote.0 > own_term && *vote != (term, from));
