@@ -29,7 +29,10 @@ fn rsm<S: System>(m: &mut Manifest<S>) {
         .breaks(["session-rules", "linearizable", "same-state"])
         .found_by("snapshots", 15)
         .found_by("swarm", 25);
-    m.planted("rsm.client-counts-attempts").breaks(["linearizable"]).found_by("one-key", 15).found_by("swarm", 7);
+    m.planted("rsm.client-counts-attempts")
+        .breaks(["always:rsm.retries-are-repetitions", "linearizable"])
+        .found_by("one-key", 15)
+        .found_by("swarm", 7);
     // Sessions.
     m.planted("rsm.sessions-end-by-local-clock")
         .breaks(["session-rules", "same-state", "linearizable"])
@@ -71,12 +74,20 @@ fn rsm<S: System>(m: &mut Manifest<S>) {
         .found_by("members", 30)
         .found_by("swarm", 30);
     // Snapshots.
+    m.planted("rsm.loaded-snapshot-is-under-way")
+        .breaks(["always:rsm.log-is-bounded"])
+        .found_by("snapshots", 15)
+        .found_by("swarm", 15);
+    m.planted("rsm.disk-error-ends-applying")
+        .breaks(["always:rsm.applies-while-raft-runs"])
+        .found_by("slow-loads", 15)
+        .found_by("swarm", 200);
     m.planted("rsm.snapshot-older-than-it-says")
-        .breaks(["same-state", "linearizable"])
+        .breaks(["session-rules", "same-state", "linearizable"])
         .found_by("snapshots", 15)
         .found_by("swarm", 15);
     m.planted("rsm.installed-state-ignored")
-        .breaks(["same-state", "linearizable"])
+        .breaks(["session-rules", "same-state", "linearizable"])
         .found_by("snapshots", 15)
         .found_by("swarm", 16);
 }

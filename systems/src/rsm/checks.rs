@@ -7,8 +7,10 @@ use sim::check::Invariant;
 use sim::event::On;
 use sim::time::{self, Instant};
 use sim::{Manifest, NodeId, System, ensure};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::{Limits, Outcome, Request, StateMachine};
+use super::{Limits, Outcome, Request, Sessions, StateMachine};
+use crate::raft::checks::CertainOutcomes;
 use crate::raft::events::Applied;
 use crate::raft::{self, Index, Term};
 
@@ -23,7 +25,7 @@ pub fn declare<S: System>(m: &mut Manifest<S>) {
 }
 
 /// A request without its contents.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Asked {
     Open,
     Execute { session: u64, number: u64 },
@@ -89,11 +91,23 @@ pub(super) struct Proposed {
     pub stamp: Duration,
 }
 
-/// A replica has told a client that its entry is applied, or that it never will be.
-pub(super) struct Settled {
-    pub index: Index,
-    pub term: Term,
-    pub is_applied: bool,
+/// A replica has replaced its state by the snapshot up to `index`.
+pub(super) struct Loaded {
+    index: Index,
+    now: Duration,
+    /// The fingerprints of all sessions, combined.
+    table: u64,
+}
+
+impl Loaded {
+    pub fn new<S: StateMachine>(index: Index, state: &Sessions<S>) -> Loaded {
+        let table = state.sessions().fold(0, |all, (id, used, last)| all ^ fingerprint(id, (used, last)));
+        Loaded { index, now: state.now(), table }
+    }
+}
+
+fn fingerprint(id: u64, (used, last): (Duration, Option<u64>)) -> u64 {
+    xxh3_64_with_seed(&(used.as_nanos() << 64 | u128::from(last.unwrap_or(u64::MAX))).to_le_bytes(), id)
 }
 
 /// Each replica treats each request as a reference model of sessions does (thesis, section 6.3). A command is executed once, and a session
@@ -105,8 +119,10 @@ pub struct SessionRules {
     by_use: BTreeSet<(Duration, u64)>,
     now: Duration,
     executed: u64,
-    /// The model's results, by ascending index.
-    results: Vec<(Index, After)>,
+    /// As [`Loaded::table`].
+    table: u64,
+    /// The model's results and tables, by ascending index.
+    results: Vec<(Index, After, u64)>,
 }
 
 impl SessionRules {
@@ -134,9 +150,11 @@ impl SessionRules {
     }
 
     fn touch(&mut self, session: u64, last: Option<u64>) {
-        if let Some((used, _)) = self.sessions.insert(session, (self.now, last)) {
-            self.by_use.remove(&(used, session));
+        if let Some(before) = self.sessions.insert(session, (self.now, last)) {
+            self.by_use.remove(&(before.0, session));
+            self.table ^= fingerprint(session, before);
         }
+        self.table ^= fingerprint(session, (self.now, last));
         self.by_use.insert((self.now, session));
     }
 
@@ -145,7 +163,7 @@ impl SessionRules {
             && is_due(self, used)
         {
             self.by_use.pop_first();
-            self.sessions.remove(&session);
+            self.table ^= self.sessions.remove(&session).map_or(0, |ended| fingerprint(session, ended));
         }
     }
 }
@@ -156,13 +174,23 @@ impl Invariant for SessionRules {
     fn subscribe(on: &mut On<Self>) {
         on.note::<Step>(|this, _, step| {
             let Step { index, asked, after, .. } = *step;
-            let at = this.results.partition_point(|(earlier, _)| *earlier < index);
+            let at = this.results.partition_point(|(earlier, ..)| *earlier < index);
             if at == this.results.len() {
                 let result = this.apply(step);
-                this.results.push((index, result));
+                this.results.push((index, result, this.table));
             }
-            let (_, expected) = this.results[at];
+            let (_, expected, _) = this.results[at];
             ensure!(after == expected, "entry {index}, {asked:?}, leaves {after:?} instead of {expected:?}");
+            Ok(())
+        });
+        on.note::<Loaded>(|this, _, &Loaded { index, now, table }| {
+            let last = this.results.iter().rfind(|(at, ..)| *at <= index);
+            let expected = last.map(|(_, after, table)| (after.now, *table)).unwrap_or_default();
+            ensure!(
+                (now, table) == expected,
+                about = "snapshot",
+                "loads other sessions or another time than entry {index} left"
+            );
             Ok(())
         });
     }
@@ -195,35 +223,6 @@ impl Invariant for LogTime {
             );
             let most = counted.max(this.applied);
             ensure!(stamp <= most, about = "fast", "proposes the time {stamp:?}; at most {most:?} have passed");
-            Ok(())
-        });
-    }
-}
-
-/// A request that a replica calls executed is in the log. A request that a replica calls overwritten can never be committed.
-#[derive(Default)]
-pub struct CertainOutcomes {
-    /// The terms of the committed entries, from index 1.
-    terms: Vec<Term>,
-}
-
-impl Invariant for CertainOutcomes {
-    const NAME: &'static str = "certain-outcomes";
-
-    fn subscribe(on: &mut On<Self>) {
-        on.fold::<Applied>(|this, _, event| {
-            if event.index as usize > this.terms.len() {
-                this.terms.resize(event.index as usize, event.term);
-            }
-        });
-        on.note::<Settled>(|this, _, &Settled { index, term, is_applied }| {
-            let is_certain = match this.terms.get(index as usize - 1) {
-                Some(&committed) => (committed == term) == is_applied,
-                // Terms never decrease along a log.
-                None => !is_applied && this.terms.last().is_some_and(|&last| last > term),
-            };
-            let said = if is_applied { "applied" } else { "overwritten" };
-            ensure!(is_certain, "calls entry {index} of term {term} {said}, which the committed log does not show");
             Ok(())
         });
     }
@@ -306,15 +305,6 @@ mod tests {
             };
             let history = vec![at(0, || observe!(Applied { index: 2, term: 1, hash: 0 })), at(1, query)];
             assert_eq!(violations_of::<FreshQueries>(history).len(), violations);
-        }
-    }
-
-    #[test]
-    fn an_entry_that_may_be_committed_is_not_called_overwritten() {
-        for (index, term, violations) in [(1, 1, 0), (1, 2, 1), (2, 1, 0), (2, 2, 1)] {
-            let applied = at(0, || observe!(Applied { index: 1, term: 2, hash: 0 }));
-            let history = vec![applied, at(0, move || note(Settled { index, term, is_applied: false }))];
-            assert_eq!(violations_of::<CertainOutcomes>(history).len(), violations);
         }
     }
 }

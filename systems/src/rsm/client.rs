@@ -4,10 +4,12 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use sim::time::Instant;
-use sim::{Addr, GroupId, OpError, buggify, planted, rpc, time};
+use sim::{Addr, GroupId, OpError, buggify, planted, rpc, sometimes, time};
 
+use super::checks::{Asked, Got};
 use super::service::{self, Reply, Service};
 use super::session::{Outcome, Request};
+use super::watch::{ClientWatch, Heard};
 use super::{PORT, StateMachine, visible};
 use crate::kit::retry::{Backoff, Pause, Route, retry};
 
@@ -41,6 +43,7 @@ pub struct Client<S: StateMachine> {
     /// The addresses of the servers, and the leader as far as the client knows.
     route: Route,
     session: Option<Session>,
+    watch: ClientWatch,
     state: std::marker::PhantomData<S>,
 }
 
@@ -59,8 +62,9 @@ impl<S: StateMachine> Client<S> {
 
     /// As [`Client::new`], for replicas that answer clients at other addresses.
     pub fn at(group: GroupId, servers: Vec<Addr>, timeouts: Timeouts) -> Self {
+        let watch = ClientWatch::new(timeouts, servers.len());
         let (backoff, route) = (Backoff::new(timeouts.attempt, servers.len()), Route::from_any(servers));
-        Client { group, timeouts, backoff, route, session: None, state: std::marker::PhantomData }
+        Client { group, timeouts, backoff, route, session: None, watch, state: std::marker::PhantomData }
     }
 
     /// After a request without a reply, the client looks for the leader at the following server: see [`Route::round_robin`].
@@ -75,6 +79,7 @@ impl<S: StateMachine> Client<S> {
     /// [`OpError::Failed`] if the command was not executed and never will be: there was no session before the deadline, or the
     /// command is too large. [`OpError::Unknown`] if the command may have been executed, or may be executed later.
     pub async fn execute(&mut self, command: S::Command, deadline: Instant) -> Result<S::Reply, OpError> {
+        self.watch.begins(deadline);
         if self.session.as_ref().is_some_and(|session| time::now() > session.used + self.timeouts.session) {
             self.session = None;
         }
@@ -84,7 +89,7 @@ impl<S: StateMachine> Client<S> {
         if self.session.is_none() {
             self.session = self.open(deadline).await.map(|id| Session { id, number: 0, used: time::now() });
         }
-        let Some(session) = &mut self.session else { return Err(OpError::Failed) };
+        let Some(session) = &mut self.session else { return self.end(Err(OpError::Failed)) };
         session.number += 1;
         visible::begun(self.group, session.id, session.number);
         let request = Request::Execute { session: session.id, number: session.number, command };
@@ -118,7 +123,8 @@ impl<S: StateMachine> Client<S> {
             }
             ControlFlow::Continue(())
         });
-        result.await.unwrap_or(Err(OpError::Unknown))
+        let result = result.await.unwrap_or(Err(OpError::Unknown));
+        self.end(result)
     }
 
     /// Executes a command without a session, at least once. The request may be executed again later, so the state machine must
@@ -128,6 +134,7 @@ impl<S: StateMachine> Client<S> {
     ///
     /// [`OpError::Failed`] if the command is too large, so it was not executed. [`OpError::Unknown`] after the deadline.
     pub async fn command(&mut self, command: S::Command, deadline: Instant) -> Result<S::Reply, OpError> {
+        self.watch.begins(deadline);
         let request = service::Request::Client(Request::Command(command));
         let result = retry(deadline, self.pause(), async || {
             match self.attempt(self.route.next(), &request, deadline).await {
@@ -138,7 +145,8 @@ impl<S: StateMachine> Client<S> {
             }
             ControlFlow::Continue(())
         });
-        result.await.unwrap_or(Err(OpError::Unknown))
+        let result = result.await.unwrap_or(Err(OpError::Unknown));
+        self.end(result)
     }
 
     /// Sends a command without a session once, to the server that it takes for the leader. The command may be lost.
@@ -150,10 +158,12 @@ impl<S: StateMachine> Client<S> {
     ///
     /// # Errors
     ///
-    /// [`OpError::Failed`] after the deadline.
+    /// [`OpError::Failed`] after the deadline, or if the query is too large for the log.
     pub async fn query(&mut self, query: S::Query, deadline: Instant) -> Result<S::Answer, OpError> {
+        self.watch.begins(deadline);
         let request = service::Request::Client(Request::Query(query));
-        self.ask_leader(&request, deadline, answer_of).await.ok_or(OpError::Failed)
+        let answer = self.ask_leader(&request, deadline, answer_of).await;
+        self.end(answer.ok_or(OpError::Failed))
     }
 
     /// Asks any server a query. The answer is as fresh as the leader's. With [`Reads::Log`](super::Reads::Log) only the leader
@@ -163,13 +173,16 @@ impl<S: StateMachine> Client<S> {
     ///
     /// As [`Client::query`].
     pub async fn query_anywhere(&mut self, query: S::Query, deadline: Instant) -> Result<S::Answer, OpError> {
+        self.watch.begins(deadline);
         let request = service::Request::Client(Request::Query(query));
         let answer =
             retry(deadline, self.pause(), async || match self.attempt(self.route.any(), &request, deadline).await {
-                Some(Reply::Done(Outcome::Answered(answer))) => ControlFlow::Break(answer),
+                Some(Reply::Done(Outcome::Answered(answer))) => ControlFlow::Break(Some(answer)),
+                Some(Reply::TooLarge) => ControlFlow::Break(None),
                 _ => ControlFlow::Continue(()),
             });
-        answer.await.ok_or(OpError::Failed)
+        let answer = answer.await.flatten();
+        self.end(answer.ok_or(OpError::Failed))
     }
 
     async fn open(&mut self, deadline: Instant) -> Option<u64> {
@@ -190,15 +203,16 @@ impl<S: StateMachine> Client<S> {
         let answer = retry(deadline, self.pause(), async || {
             match self.attempt(self.route.next(), request, deadline).await {
                 Some(Reply::Done(outcome)) => match expected(outcome) {
-                    Some(answer) => return ControlFlow::Break(answer),
+                    Some(answer) => return ControlFlow::Break(Some(answer)),
                     None => self.route.anywhere(),
                 },
+                Some(Reply::TooLarge) => return ControlFlow::Break(None),
                 Some(Reply::Elsewhere(leader)) => self.redirect(leader),
                 _ => self.route.anywhere(),
             }
             ControlFlow::Continue(())
         });
-        answer.await
+        answer.await.flatten()
     }
 
     async fn attempt(&mut self, server: Addr, request: &service::Request<S>, deadline: Instant) -> Option<Reply<S>> {
@@ -206,7 +220,23 @@ impl<S: StateMachine> Client<S> {
         if is_command && buggify!("rsm.request-sent-twice") {
             let _ = rpc::send::<Service<S>>(server, request);
         }
-        self.backoff.call::<Service<S>>(server, request, deadline).await
+        if let service::Request::Client(request) = request {
+            self.watch.sends(server, Asked::of(request));
+        }
+        let reply = self.backoff.call::<Service<S>>(server, request, deadline).await;
+        self.watch.hears(match &reply {
+            Some(Reply::Done(outcome)) => Heard::Done(Got::of(outcome)),
+            Some(Reply::TooLarge) => Heard::TooLarge,
+            Some(_) => Heard::Other,
+            None => Heard::Nothing,
+        });
+        sometimes!(reply.is_none(), "rsm: a request has no reply");
+        reply
+    }
+
+    fn end<T>(&self, result: Result<T, OpError>) -> Result<T, OpError> {
+        self.watch.ends(result.as_ref().err().copied());
+        result
     }
 
     fn redirect(&mut self, leader: Option<u64>) {

@@ -6,7 +6,7 @@ use std::task::Poll;
 
 use sim::sync::watch::Receiver;
 
-use super::{Replica, StateMachine};
+use super::{Replica, StateMachine, watch};
 use crate::raft::Term;
 
 /// Watches whether a replica leads. Most work of leaders needs only [`Replica::while_leading`]; this is for a server that also has to
@@ -51,7 +51,7 @@ impl<S: StateMachine> Replica<S> {
     pub async fn while_leading(&self, mut work: impl AsyncFnMut()) {
         let mut leadership = self.leadership();
         while let Ok(term) = leadership.gained().await {
-            leadership.hold(term, work()).await;
+            leadership.hold(term, watch::leading(self.raft(), term, self.applied_term(), work())).await;
         }
     }
 }

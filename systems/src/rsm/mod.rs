@@ -27,10 +27,15 @@
 //! |---|---|---|
 //! | The same commands everywhere | [`SameState`](crate::raft::checks::SameState) | `snapshots` |
 //! | At most once; sessions end neither early nor late in the log's time | [`SessionRules`](checks::SessionRules) | `sessions` |
-//! | "Executed" and "not executed" are certain | [`CertainOutcomes`](checks::CertainOutcomes), `linearizable` | `partitions` |
+//! | "Executed" and "not executed" are certain | [`CertainOutcomes`](crate::raft::checks::CertainOutcomes), `linearizable` | `partitions` |
 //! | Queries are linearizable | [`FreshQueries`](checks::FreshQueries), `rsm.reads-at-its-index`, `linearizable` | `reads` |
 //! | The log's time follows the leader's monotonic clock | [`LogTime`](checks::LogTime) | `swarm` |
-//! | Tasks stop with the leadership; snapshots bound writes and memory | the tests `rsm_leadership` and `rsm_snapshots` | |
+//! | A client retries the same request, at other servers, until its deadline and no longer | `rsm.retries-*`, `rsm.results-follow-replies`, `rsm.tries-other-servers` | `deadlines`, `failover` |
+//! | Without faults every request is answered at once | `[expect]` | `calm` |
+//! | Snapshots bound the log and the writes | `rsm.log-is-bounded`, `rsm.snapshots-are-due` | `snapshots` |
+//! | A replica whose disk fails stops, and starts again if it has lost nothing | `rsm.applies-while-raft-runs`, `liveness` | `disks`, `bit-rot` |
+//! | Tasks stop with the leadership | `rsm.works-only-as-leader`, the test `rsm_leadership` | those of `shardkv` |
+//! | No second copy of the state is in memory | the test `rsm_snapshots` | |
 //!
 //! # The log's time
 //!
@@ -68,10 +73,12 @@ mod cluster;
 mod first;
 mod leadership;
 pub mod operator;
+mod options;
 mod replica;
 pub mod service;
 mod session;
 mod visible;
+mod watch;
 
 use std::fmt::Debug;
 use std::time::Duration;
@@ -85,7 +92,8 @@ pub(crate) use cluster::params;
 pub use cluster::{PORT, Params, SERVER, declare, servers};
 pub use first::First;
 pub use leadership::{Leadership, Stopped};
-pub use replica::{Options, Reads, Replica, SubmitError, raft_config};
+pub use options::{Options, Reads, raft_config};
+pub use replica::{Replica, SubmitError};
 pub use session::{Limits, Outcome, Request, Sessions};
 pub use visible::{Executed, ExecutedByAll};
 

@@ -4,24 +4,21 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
-use schemars::JsonSchema;
-use serde::de::Error as _;
-use serde::{Deserialize, Deserializer};
 use sim::event::note_of;
 use sim::sync::{Notify, oneshot};
 use sim::task::{self, JoinHandle};
 use sim::time::Instant;
-use sim::{NodeId, always, buggify, codec, group, node, observe, planted, reachable, sometimes, time};
+use sim::{always, buggify, codec, observe, planted, reachable, sometimes, time};
 
-use super::checks::{After, Asked, Got, Proposed, Settled, Step};
-use super::cluster::RAFT_PORT;
+use super::checks::{After, Asked, Got, Loaded, Proposed, Step};
 use super::session::{Limits, Outcome, Request, Sessions, Stamped};
-use super::{Leadership, StateMachine, visible};
-use crate::raft::driver::{self, Applies, Apply, Raft, StartError};
+use super::watch::SnapshotWatch;
+use super::{Leadership, Options, Reads, StateMachine, visible};
+use crate::raft::checks::Settled;
+use crate::raft::driver::{Applies, Apply, Raft, StartError};
 use crate::raft::leader::ProposeError;
-use crate::raft::membership::Membership;
 use crate::raft::waiting::{Decided, Waiting};
-use crate::raft::{Config, Id, Index, Term, events};
+use crate::raft::{Id, Index, Term, events};
 use crate::storage::StorageError;
 use crate::storage::snapshot::Snapshot;
 
@@ -33,76 +30,6 @@ const GIVE_UP: Duration = Duration::from_secs(10);
 
 /// The pause before a leader proposes a command again that was not executed.
 const AGAIN: Duration = Duration::from_millis(5);
-
-/// How queries are answered.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, JsonSchema)]
-#[serde(rename_all = "kebab-case")]
-pub enum Reads {
-    /// By an entry of the log for each query. This is the slowest way.
-    Log,
-    /// By ReadIndex: the leader asks a quorum whether it still leads, and many queries share a round (thesis, section 6.4).
-    Index,
-    /// By the leader's lease, without messages. This relies on clocks that drift by no more than the configured bound (thesis,
-    /// section 6.4.1).
-    Lease,
-}
-
-/// Reads `[system.raft]` of a system whose servers are replicas. For `#[serde(deserialize_with = "rsm::raft_config")]`.
-///
-/// # Errors
-///
-/// Errors of the configuration, and `forward = true`: see [`Options::raft`].
-pub fn raft_config<'de, D: Deserializer<'de>>(from: D) -> Result<Config, D::Error> {
-    let config = Config::deserialize(from)?;
-    match config.forward {
-        true => Err(D::Error::custom("`forward` is not for replicas: a client must learn where its command is")),
-        false => Ok(config),
-    }
-}
-
-/// The options of a replica.
-#[derive(Clone, Debug)]
-pub struct Options {
-    /// The options of the Raft server. Forwarding is off, since the replica must know the index of each entry.
-    pub raft: driver::Options,
-    /// How queries are answered.
-    pub reads: Reads,
-    /// A snapshot replaces the entries of the log when they have more bytes than this, and more than the last snapshot times the
-    /// expansion factor. 0 is never.
-    pub snapshot_bytes: usize,
-    /// The expansion factor in hundredths (thesis, section 5.1.3). With 100, snapshots at most double the written bytes. With 25,
-    /// the log is at most a quarter of the state, and each byte may be written five times.
-    pub expansion_percent: usize,
-    /// The limits of sessions.
-    pub limits: Limits,
-}
-
-/// The default of [`Options::snapshot_bytes`].
-const SNAPSHOT_BYTES: usize = 4_000;
-
-impl Options {
-    /// The replica of this node in its home group, of which the first `voters` nodes vote at the beginning. The replica keeps its
-    /// files in `dir`. Its id is the node's number.
-    pub fn of_home_group(dir: &str, config: Config, voters: usize) -> Options {
-        let id = |node: NodeId| Id(node.index() as u64);
-        let group = group::home();
-        let nodes = group.nodes();
-        // As a server of etcd that is to join a cluster, and is started with `--initial-cluster-state new`.
-        let is_spare = !nodes.iter().take(voters).any(|node| *node == node::this());
-        let voters = if is_spare && planted!("rsm.spare-founds-a-cluster") { nodes.len() } else { voters };
-        let raft = driver::Options {
-            id: id(node::this()),
-            group,
-            config,
-            dir: dir.to_owned(),
-            port: RAFT_PORT,
-            empty_disk: driver::EmptyDisk::New,
-            members: Membership::of(nodes.into_iter().take(voters).map(id)),
-        };
-        let (reads, limits) = (Reads::Index, Limits::default());
-        Options { raft, reads, snapshot_bytes: SNAPSHOT_BYTES, expansion_percent: 100, limits }
-    }
-}
 
 /// Why a request has no outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -151,6 +78,7 @@ struct Inner<S: StateMachine> {
     loading: Cell<bool>,
     /// The last entry of the newest snapshot, including one that is being written.
     compacting: Cell<Index>,
+    watch: SnapshotWatch,
     waiting: RefCell<Waiting<Answer<S>>>,
     progress: Notify,
     applies: RefCell<Option<JoinHandle<()>>>,
@@ -167,6 +95,7 @@ impl<S: StateMachine> Replica<S> {
     pub async fn start(mut options: Options, initial: S) -> Result<Self, StartError> {
         options.raft.config.forward = false;
         options.raft.config.lease_reads |= options.reads == Reads::Lease;
+        let watch = SnapshotWatch::new(&options);
         let (raft, applies) = Raft::start(options.raft).await?;
         let replica = Replica(Rc::new(Inner {
             raft,
@@ -180,6 +109,7 @@ impl<S: StateMachine> Replica<S> {
             applied_term: Cell::new(0),
             loading: Cell::new(false),
             compacting: Cell::new(0),
+            watch,
             waiting: RefCell::default(),
             progress: Notify::new(),
             applies: RefCell::default(),
@@ -198,6 +128,11 @@ impl<S: StateMachine> Replica<S> {
     /// The last applied entry.
     pub fn applied(&self) -> Index {
         self.0.applied.get()
+    }
+
+    /// The term of the last applied entry.
+    pub(super) fn applied_term(&self) -> Term {
+        self.0.applied_term.get()
     }
 
     /// Watches whether this replica leads.
@@ -340,6 +275,7 @@ impl<S: StateMachine> Replica<S> {
         let index = self.0.raft.read_index().await;
         let index = index.map_err(|_| SubmitError::NotLeader { leader: self.0.raft.leader() })?;
         sometimes!(self.applied() < index, "rsm: a query waits until its read index is applied");
+        sometimes!(self.0.loading.get() && self.applied() >= index, "rsm: a query waits until a snapshot is loaded");
         let behind = || self.0.loading.get() || self.applied() < index;
         while behind() && !planted!("rsm.answers-before-it-has-applied") {
             if self.0.raft.stopped().is_some() {
@@ -359,9 +295,12 @@ impl<S: StateMachine> Replica<S> {
     }
 
     async fn apply_all(self, mut applies: Applies) {
-        if let Err(error) = self.apply_until_it_fails(&mut applies).await {
+        if let Err(error) = self.apply_until_it_fails(&mut applies).await
+            && !planted!("rsm.disk-error-ends-applying")
+        {
             self.0.raft.fail(error);
         }
+        always!(self.0.raft.stopped().is_some(), "rsm.applies-while-raft-runs");
     }
 
     async fn apply_until_it_fails(&self, applies: &mut Applies) -> Result<(), StorageError> {
@@ -372,6 +311,7 @@ impl<S: StateMachine> Replica<S> {
                 self.apply(apply).await?;
             }
             self.0.progress.notify_waiters();
+            self.0.watch.applied(&self.0.raft, self.applied());
             if self.is_snapshot_due() {
                 self.make_snapshot(older).await?;
             }
@@ -388,6 +328,7 @@ impl<S: StateMachine> Replica<S> {
                 if let Some(mut snapshot) = state.filter(|_| !ignored) {
                     self.load(&mut snapshot).await?;
                 }
+                note_of(inner.raft.group(), self.peek(|state| Loaded::new(index, state)));
                 for answer in inner.waiting.borrow_mut().skipped(index) {
                     reachable!("rsm: an installed snapshot skips the entry of a waiting request");
                     let _ = answer.send(Err(SubmitError::Unknown));
@@ -415,6 +356,7 @@ impl<S: StateMachine> Replica<S> {
         visible::executed(inner.raft.group(), index, command_of);
         inner.applied_term.set(term);
         self.complete(index, term, outcome);
+        inner.waiting.borrow().check_decided(index);
         Ok(())
     }
 
@@ -458,7 +400,8 @@ impl<S: StateMachine> Replica<S> {
     fn is_snapshot_due(&self) -> bool {
         let inner = &*self.0;
         let (log, snapshot) = inner.raft.size();
-        let under_way = inner.compacting.get() > inner.raft.snapshot_index();
+        let under_way = inner.compacting.get() > inner.raft.snapshot_index()
+            || inner.compacting.get() < inner.raft.snapshot_index() && planted!("rsm.loaded-snapshot-is-under-way");
         let due = inner.snapshot_bytes.max(snapshot * inner.expansion_percent / 100);
         inner.snapshot_bytes > 0
             && !under_way
@@ -481,6 +424,7 @@ impl<S: StateMachine> Replica<S> {
             Some(wrong) => wrong.save(&mut new.state).await?,
             None => inner.state.borrow().save(&mut new.state).await?,
         }
+        inner.watch.wrote(inner.applied.get());
         inner.raft.compact(new);
         Ok(())
     }

@@ -7,10 +7,10 @@ use sim::event::note_of;
 use sim::rpc::{Incoming, Server};
 use sim::{buggify, observe, select, task, time};
 
-use super::StateMachine;
 use super::checks::Queried;
-use super::replica::{Options, Replica, SubmitError};
+use super::replica::{Replica, SubmitError};
 use super::session::{self, Outcome};
+use super::{Options, StateMachine};
 use crate::raft::driver::{Raft, StartError};
 use crate::raft::membership::Target;
 use crate::raft::{Id, Index, events};

@@ -152,6 +152,13 @@ impl<S: StateMachine> Sessions<S> {
         Duration::from_nanos(self.head.now)
     }
 
+    /// The id, the last use and the last executed command of each session.
+    pub(super) fn sessions(&self) -> impl Iterator<Item = (u64, Duration, Option<u64>)> {
+        self.sessions
+            .from(0)
+            .map(|(id, of)| (id, Duration::from_nanos(of.used), of.latest.as_ref().map(Latest::number)))
+    }
+
     /// The number of executed commands.
     pub(super) fn executed(&self) -> u64 {
         self.head.executed
