@@ -104,6 +104,10 @@ pub struct Output {
 }
 
 impl Output {
+    /// No work.
+    pub const NONE: Output =
+        Output { persist: None, messages: vec![], committed: vec![], reads: vec![], wanted: vec![], store: vec![] };
+
     /// Whether the driver has nothing to do.
     pub fn is_empty(&self) -> bool {
         self.persist.is_none()
@@ -390,6 +394,15 @@ impl Core {
 
     fn is_unsaved(&self) -> bool {
         self.persisted_state != self.hard_state() || self.log.has_unwritten()
+    }
+
+    /// Whether [`Core::output`] would certainly return nothing. Most ticks are such, and this is much cheaper.
+    pub fn is_idle(&self) -> bool {
+        self.output.is_empty()
+            && !self.is_unsaved()
+            && self.log.last_applied() == self.log.commit_index()
+            && self.after_sync.front().is_none_or(|(number, _)| *number > self.synced_write)
+            && !self.has_unsent()
     }
 
     /// Takes the pending work. The driver must perform every write, in order.

@@ -287,17 +287,22 @@ impl Core {
         true
     }
 
+    /// Whether [`Core::before_output`] may send something.
+    pub(super) fn has_unsent(&self) -> bool {
+        let Role::Leader(leader) = &self.role else { return false };
+        let (last, committed) = (self.log.last().index, self.log.commit_index());
+        leader.reads.has_new()
+            || leader.progress.values().any(|of| of.lacks_entries(last) || of.lacks_commit(committed))
+    }
+
     /// Sends all pending entries and commit indexes, just before the driver takes the output.
     pub(super) fn before_output(&mut self) {
         self.begin_reads();
         let last = self.log.last().index;
         let Role::Leader(leader) = &mut self.role else { return };
-        let behind = |of: &Progress| {
-            of.next_index <= last || matches!(of.state, ReplicationState::Snapshot { awaiting_reply: false, .. })
-        };
         let committed = self.log.commit_index();
-        let lacks_commit =
-            |of: &Progress| of.state == ReplicationState::Replicate && of.is_idle() && of.sent_commit < committed;
+        let behind = |of: &Progress| of.lacks_entries(last);
+        let lacks_commit = |of: &Progress| of.lacks_commit(committed);
         let waiting = leader.progress.iter().filter(|(_, of)| behind(of) || lacks_commit(of));
         let members: Vec<(Id, bool)> = waiting.map(|(&id, of)| (id, behind(of))).collect();
         for (to, behind) in members {

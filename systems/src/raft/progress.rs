@@ -79,6 +79,16 @@ impl Progress {
         self.inflight.is_empty()
     }
 
+    /// Whether an entry up to `last`, or the next part of the snapshot, is not sent yet.
+    pub fn lacks_entries(&self, last: Index) -> bool {
+        self.next_index <= last || matches!(self.state, ReplicationState::Snapshot { awaiting_reply: false, .. })
+    }
+
+    /// Whether the server has all sent entries, and was not told this commit index.
+    pub fn lacks_commit(&self, committed: Index) -> bool {
+        self.state == ReplicationState::Replicate && self.is_idle() && self.sent_commit < committed
+    }
+
     /// Whether the leader may send another append now.
     pub fn has_room(&self, config: &Config) -> bool {
         match self.state {

@@ -28,6 +28,11 @@ pub struct Reads {
 }
 
 impl Reads {
+    /// Whether a request needs a round.
+    pub fn has_new(&self) -> bool {
+        !self.new.is_empty()
+    }
+
     /// Answers every pending request with `None`.
     pub fn abandon(self, core: &mut Core) {
         sometimes!(!self.waiting.is_empty(), "raft: a read is abandoned because the leader steps down");

@@ -153,9 +153,9 @@ struct State {
     next_read: u64,
     traffic: Traffic,
     stopped: Option<StorageError>,
-    /// The time of the next tick, and the number of ticks so far.
+    /// The times of the start and of the next tick.
     started: Instant,
-    ticks: u64,
+    next_tick: Instant,
     /// The last term of leadership, the last term, and the last commit index that were reported as events.
     led: Term,
     acted: Term,
@@ -193,7 +193,7 @@ impl Raft {
             traffic: Traffic::default(),
             stopped: None,
             started: time::now(),
-            ticks: 0,
+            next_tick: time::now() + options.config.tick(),
             led: 0,
             acted: 0,
             committed: 0,
@@ -361,43 +361,46 @@ impl Raft {
     /// may have expired.
     fn catch_up(&self) {
         let state = &mut *self.0.state.borrow_mut();
-        let due = time::now().duration_since(state.started).as_nanos() / self.0.options.config.tick().as_nanos();
-        while u128::from(state.ticks) < due && !planted!("raft.missed-ticks-ignored") {
-            state.ticks += 1;
+        let now = time::now();
+        while state.next_tick <= now && !planted!("raft.missed-ticks-ignored") {
+            state.next_tick += self.0.options.config.tick();
             state.watch.tick(&mut state.core);
         }
     }
 
     /// Performs the output of the core.
     fn pump(&self) {
+        static NOTHING: Output = Output::NONE;
+        let mut is_reported = false;
         loop {
-            let (output, reads) = {
-                let state = &mut *self.0.state.borrow_mut();
-                if state.stopped.is_some() {
-                    return;
-                }
-                let clock = || state.started.elapsed().as_millis() as u64 / self.0.options.config.tick_ms;
-                let output = state.watch.output(&mut state.core, clock);
-                let reads: Vec<_> = output
-                    .reads
-                    .iter()
-                    .filter_map(|read| Some((state.reads.remove(&read.request)?, read.index)))
-                    .collect();
-                (output, reads)
-            };
-            self.report(&output);
-            if output.is_empty() {
+            let mut borrowed = self.0.state.borrow_mut();
+            let state = &mut *borrowed;
+            let is_idle = state.core.is_idle();
+            if state.stopped.is_some() || is_idle && is_reported {
                 return;
             }
-            for (answer, index) in reads {
-                let _ = answer.send(index);
+            let taken = (!is_idle).then(|| state.core.output());
+            let output = taken.as_ref().unwrap_or(&NOTHING);
+            let clock = || state.started.elapsed().as_millis() as u64 / self.0.options.config.tick_ms;
+            state.watch.output(&state.core, output, clock);
+            drop(borrowed);
+            self.report(output);
+            is_reported = true;
+            match taken {
+                Some(output) if !output.is_empty() => self.carry_out(output),
+                _ => return,
             }
-            self.carry_out(output);
         }
     }
 
     fn carry_out(&self, output: Output) {
         let server = &*self.0;
+        for read in output.reads {
+            let answer = server.state.borrow_mut().reads.remove(&read.request);
+            if let Some(answer) = answer {
+                let _ = answer.send(read.index);
+            }
+        }
         if let Some(persist) = output.persist {
             let _ = server.jobs.send(Job::Write(persist));
         }

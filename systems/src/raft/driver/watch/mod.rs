@@ -147,11 +147,10 @@ impl Watch {
         core.read(request);
     }
 
-    /// Takes the output of the core. `clock` gives the number of ticks that have passed on the server's clock.
-    pub fn output(&mut self, core: &mut Core, clock: impl Fn() -> u64) -> Output {
-        let output = core.output();
+    /// Judges the output of the core. `clock` gives the number of ticks that have passed on the server's clock.
+    pub fn output(&mut self, core: &Core, output: &Output, clock: impl Fn() -> u64) {
         if let Some(leading) = self.leading(core) {
-            leading.sends(core, &output, &clock);
+            leading.sends(core, output, &clock);
             self.idle_since = core.now();
         }
         for &Message { term, ref body, .. } in &output.messages {
@@ -168,7 +167,6 @@ impl Watch {
             "has {last} of {} entries",
             acked.index
         );
-        output
     }
 
     /// The records of the present leadership.
@@ -245,7 +243,8 @@ mod tests {
         core.start_election(false);
         core.become_leader();
         let mut watch = Watch::new(GroupId::new(0));
-        watch.output(&mut core, || 0);
+        let output = core.output();
+        watch.output(&core, &output, || 0);
         (core, watch)
     }
 
@@ -264,8 +263,7 @@ mod tests {
     fn a_missing_heartbeat_is_noticed() {
         let (mut core, mut watch) = leader(|config| config.heartbeat_ticks = 1);
         watch.tick(&mut core);
-        core.output();
-        watch.output(&mut core, || 1);
+        watch.output(&core, &Output::NONE, || 1);
     }
 
     #[test]
