@@ -185,7 +185,16 @@ impl Host {
             Apply::Snapshot { index, state, .. } => {
                 let loaded = match state.filter(|_| !planted!("raft.snapshot-state-ignored")) {
                     None => State::default(),
-                    Some(mut snapshot) => snapshot.get().await?,
+                    Some(mut snapshot) => {
+                        let state = snapshot.get().await?;
+                        let rest = snapshot.len() - snapshot.position();
+                        always!(
+                            rest == self.params.snapshot_bytes as u64,
+                            "raft.snapshots-arrive-whole",
+                            "{rest} bytes"
+                        );
+                        state
+                    }
                 };
                 self.state.replace(loaded);
                 (index, None)

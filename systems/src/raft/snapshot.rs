@@ -60,7 +60,7 @@ impl Core {
         }
         let Some(receiving) = &mut self.receiving else { return };
         (receiving.from, receiving.round) = (from, round);
-        if receiving.storing {
+        if receiving.storing && !planted!("raft.snapshot-part-stored-twice") {
             return;
         }
         if chunk.offset == receiving.stored {
