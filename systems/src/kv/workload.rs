@@ -27,6 +27,9 @@ crate::args! {
         appends: f64 = 0.7,
         /// Share of gets and scans that go to any server, not just to the leader.
         anywhere: f64 = 0.2,
+        /// The number of bytes that are added to each value.
+        #[schemars(range(max = 4_194_304))]
+        padding: usize = 0,
     } paced { think_ms: (5, 100), deadline_ms: 4_000 }
 }
 
@@ -40,7 +43,7 @@ pub async fn mixed(cx: Client<Params>, args: Mixed) {
     let mut seen: Option<String> = None;
     let one = async |number| {
         let key = key(rand::below(args.keys));
-        let value = format!("{}.{number};", cx.index);
+        let value = format!("{}.{number};", cx.index) + &" ".repeat(args.padding);
         let op = match () {
             () if rand::chance(args.reads) => StoreOp::Get { key },
             () if rand::chance(args.scans) => {

@@ -26,7 +26,7 @@ use crate::storage::snapshot::Snapshot;
 const LARGEST: usize = 1 << 20;
 
 /// The longest time that a request waits for its entry, or a query for the log. The client has then tried another server.
-const GIVE_UP: Duration = Duration::from_secs(10);
+pub(super) const GIVE_UP: Duration = Duration::from_secs(10);
 
 /// The pause before a leader proposes a command again that was not executed.
 const AGAIN: Duration = Duration::from_millis(5);

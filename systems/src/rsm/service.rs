@@ -10,7 +10,7 @@ use sim::{buggify, observe, select, task, time};
 use super::checks::Queried;
 use super::replica::{Replica, SubmitError};
 use super::session::{self, Outcome};
-use super::{Options, StateMachine};
+use super::{Options, StateMachine, watch};
 use crate::raft::driver::{Raft, StartError};
 use crate::raft::membership::Target;
 use crate::raft::{Id, Index, events};
@@ -119,7 +119,7 @@ async fn answer<S: StateMachine>(replica: Replica<S>, incoming: Incoming<Service
             let answer = replica.query(query).await.map(Outcome::Answered);
             answer.inspect(|_| note_of(raft.group(), Queried::Answered(arrived, replica.applied())))
         }
-        Request::Client(request) => replica.submit(request).await,
+        Request::Client(request) => watch::submitted(raft, replica.submit(request)).await,
         Request::Admin(Admin::Transfer(to)) => {
             return responder.send(&begun(raft, raft.transfer_leadership(Id(to))));
         }

@@ -9,8 +9,7 @@ use super::events::{Committed, Decided};
 use super::params::{Concurrency, Params, Protocol, Timestamps};
 use super::visible::{Blocked, Installed};
 use super::{bugs, coordinator, doubt, groups, workload};
-use crate::raft;
-use crate::rsm::operator;
+use crate::rsm::{self, operator};
 
 /// Distributed transactions.
 pub struct Txns;
@@ -33,7 +32,7 @@ impl System for Txns {
             .suggest(Phase::Main, "lists")
             .suggest(Phase::Final, "settle");
         operator::declare(m, "txn", &[groups::COORDINATOR, groups::PARTICIPANT]);
-        raft::declare(m);
+        rsm::checks::declare(m);
         m.check::<Isolated>()
             .check::<Conserved>()
             .invariant::<AtomicCommit>()

@@ -1,14 +1,15 @@
-//! The rules for a replica's snapshots, and for the work of a leader.
+//! The rules for a replica's snapshots, its replies, and the work of a leader.
 
 use std::cell::Cell;
 use std::future::poll_fn;
 use std::pin::pin;
 
-use sim::always;
+use sim::{always, sometimes, time};
 
 use crate::raft::driver::Raft;
 use crate::raft::{Index, Term};
-use crate::rsm::Options;
+use crate::rsm::replica::GIVE_UP;
+use crate::rsm::{Options, SubmitError};
 
 /// A snapshot is made when the log has outgrown its bound, and not long before (thesis, section 5.1.3).
 pub struct SnapshotWatch {
@@ -60,4 +61,15 @@ pub async fn leading(raft: &Raft, term: Term, applied_term: Term, work: impl Fut
         work.as_mut().poll(cx)
     })
     .await;
+}
+
+/// Awaits the result of a submitted request. A server that does not lead must send the client elsewhere: its state may be stale for ever.
+pub async fn submitted<T>(raft: &Raft, result: impl Future<Output = Result<T, SubmitError>>) -> Result<T, SubmitError> {
+    let (leads, began) = (raft.status().1 && raft.stopped().is_none(), time::now());
+    let result = result.await;
+    let error = result.as_ref().err();
+    always!(leads || matches!(error, Some(SubmitError::NotLeader { .. })), "rsm.only-leaders-take-requests");
+    sometimes!(error == Some(&SubmitError::TooLarge), "rsm: a request is too large");
+    sometimes!(error.is_some() && began.elapsed() == GIVE_UP, "rsm: a replica gives a request up");
+    result
 }
