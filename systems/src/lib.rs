@@ -17,7 +17,7 @@
 //! | `system.rs` | the [`sim::System`], which puts the rooms together |
 //!
 //! A known bug of a library is declared by the system that shows it: those of `storage` by [`journal`], those of Raft by [`raft`],
-//! those of `rsm` by [`kv`].
+//! those of `rsm` by [`kv`] and [`sequencer`].
 //!
 //! To write a system of your own on Raft, begin with a copy of [`lock`], and add it to [`all`]. It needs scenarios in a folder of its
 //! name, one of them called `swarm`. The tests of all systems then show that its scenarios hold and find its known bugs.
@@ -34,6 +34,7 @@
 //! | [`mapreduce`] | MapReduce on the distributed file system |
 //! | [`txn`] | transactions: two-phase and three-phase commit over participants on Raft |
 //! | [`lock`] | a lock service on Raft, with leases and fencing tokens: the template of a system on [`rsm`] |
+//! | [`sequencer`] | consecutive numbers: the system that proves [`rsm`] |
 //! | [`kit`] | a library for clients: sessions, retries, the pace of workloads |
 //! | [`storage`] | a library: a write-ahead log, snapshot files, and a state that is kept in both |
 //! | [`raft`] | a replicated log; other systems build on its core and driver |
@@ -50,6 +51,7 @@ pub mod primary_backup;
 pub mod raft;
 pub mod ring;
 pub mod rsm;
+pub mod sequencer;
 pub mod shardkv;
 pub mod storage;
 pub mod txn;
@@ -68,5 +70,6 @@ pub fn all() -> Vec<Box<dyn sim::DynSystem>> {
         Box::new(dfs::Dfs),
         Box::new(mapreduce::MapReduce),
         Box::new(lock::Lock),
+        Box::new(sequencer::Sequencer),
     ]
 }

@@ -48,7 +48,7 @@ fn rsm<S: System>(m: &mut Manifest<S>) {
         .found_by("swarm", 16);
     // Replies.
     m.planted("rsm.reply-before-commit")
-        .breaks(["fresh-queries", "linearizable"])
+        .breaks(["always:rsm.replies-come-from-the-log", "fresh-queries", "linearizable"])
         .found_by("partitions", 15)
         .found_by("swarm", 7);
     m.planted("rsm.replies-by-index")

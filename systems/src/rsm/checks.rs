@@ -9,7 +9,7 @@ use sim::time::{self, Instant};
 use sim::{Manifest, NodeId, System, ensure};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::{Limits, Outcome, Request, Sessions, StateMachine};
+use super::{At, Limits, Outcome, Request, Sessions, StateMachine};
 use crate::raft::checks::CertainOutcomes;
 use crate::raft::events::Applied;
 use crate::raft::{self, Index, Term};
@@ -89,6 +89,8 @@ pub(super) struct After {
 pub(super) struct Proposed {
     pub term: Term,
     pub stamp: Duration,
+    /// The time of the leader's state.
+    pub applied: Duration,
 }
 
 /// A replica has replaced its state by the snapshot up to `index`.
@@ -197,9 +199,12 @@ impl Invariant for SessionRules {
 }
 
 /// The log's time follows the monotonic clock of each leader. Otherwise it only catches up with the entries of earlier leaders.
+///
+/// A state machine may [`note`](sim::event::note) the [`At`] of a command, which is then compared with the entry.
 #[derive(Default)]
 pub struct LogTime {
     applied: Duration,
+    given: Option<At>,
     /// The last proposal of each term: its time, and the reading of the leader's clock.
     last: BTreeMap<Term, (Duration, Instant)>,
 }
@@ -210,16 +215,26 @@ impl Invariant for LogTime {
     fn subscribe(on: &mut On<Self>) {
         on.note::<Step>(|this, _, step| {
             this.applied = this.applied.max(step.stamp);
+            let (given, due) = (this.given.take(), At { index: step.index, now: step.after.now });
+            ensure!(
+                given.is_none_or(|at| at == due),
+                about = "given",
+                "applies a command {given:?} instead of {due:?}"
+            );
             Ok(())
         });
-        on.note::<Proposed>(|this, moment, &Proposed { term, stamp }| {
+        on.note::<At>(|this, _, at| {
+            this.given = Some(*at);
+            Ok(())
+        });
+        on.note::<Proposed>(|this, moment, &Proposed { term, stamp, applied }| {
             let clock = time::shown_by(moment.node);
             let counted =
                 this.last.insert(term, (stamp, clock)).map_or(Duration::ZERO, |(last, then)| last + (clock - then));
             ensure!(
-                stamp >= counted,
+                stamp >= counted.max(applied),
                 about = "slow",
-                "proposes the time {stamp:?}; its clock has counted to {counted:?}"
+                "proposes the time {stamp:?}; its clock has counted to {counted:?}, and its state to {applied:?}"
             );
             let most = counted.max(this.applied);
             ensure!(stamp <= most, about = "fast", "proposes the time {stamp:?}; at most {most:?} have passed");
@@ -291,7 +306,7 @@ mod tests {
     #[test]
     fn the_time_of_the_log_keeps_pace_with_the_clock() {
         // The steps of a history are 10 ms apart.
-        let proposes = |term, stamp| at(0, move || note(Proposed { term, stamp: ms(stamp) }));
+        let proposes = |term, stamp| at(0, move || note(Proposed { term, stamp: ms(stamp), applied: ms(0) }));
         assert_eq!(violations_of::<LogTime>(vec![proposes(1, 0), proposes(1, 5)]), ["log-time:slow"]);
         assert_eq!(violations_of::<LogTime>(vec![proposes(1, 0), proposes(1, 15)]), ["log-time:fast"]);
         assert_eq!(violations_of::<LogTime>(vec![proposes(1, 0), proposes(2, 10)]), ["log-time:fast"]);

@@ -4,6 +4,7 @@ use std::future::poll_fn;
 use std::pin::pin;
 use std::task::Poll;
 
+use sim::planted;
 use sim::sync::watch::Receiver;
 
 use super::{Replica, StateMachine, watch};
@@ -81,6 +82,9 @@ impl<S: StateMachine> Leadership<S> {
             if self.hold(term, replica.has_applied_term(term)).await.is_some() {
                 self.last = term;
                 return Ok(term);
+            }
+            if planted!("rsm.short-term-ends-the-watch") {
+                return Err(Stopped);
             }
         }
     }

@@ -34,8 +34,8 @@
 //! | Without faults every request is answered at once | `[expect]` | `calm` |
 //! | Snapshots bound the log and the writes | `rsm.log-is-bounded`, `rsm.snapshots-are-due` | `snapshots` |
 //! | A replica whose disk fails stops, and starts again if it has lost nothing | `rsm.applies-while-raft-runs`, `liveness` | `disks`, `bit-rot` |
-//! | Tasks stop with the leadership | `rsm.works-only-as-leader`, the test `rsm_leadership` | those of `shardkv` |
-//! | No second copy of the state is in memory | the test `rsm_snapshots` | |
+//! | Tasks stop with the leadership | `rsm.works-only-as-leader`, the test `rsm_leadership` | those of [`sequencer`](crate::sequencer) |
+//! | No second copy of the state is in memory | `sequencer.one-copy`, the test `rsm_snapshots` | those of `sequencer` |
 //!
 //! # The log's time
 //!

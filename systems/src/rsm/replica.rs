@@ -131,7 +131,7 @@ impl<S: StateMachine> Replica<S> {
     }
 
     /// The term of the last applied entry.
-    pub(super) fn applied_term(&self) -> Term {
+    pub fn applied_term(&self) -> Term {
         self.0.applied_term.get()
     }
 
@@ -188,7 +188,14 @@ impl<S: StateMachine> Replica<S> {
         let speculated = self.speculate(&request);
         let entry = Stamped { at: self.log_time(), request };
         let group = self.0.raft.group();
-        note_of(group, Proposed { term: self.0.raft.status().0, stamp: Duration::from_nanos(entry.at) });
+        note_of(
+            group,
+            Proposed {
+                term: self.0.raft.status().0,
+                stamp: Duration::from_nanos(entry.at),
+                applied: self.peek(Sessions::now),
+            },
+        );
         let bytes = codec::encode(&entry).ok().filter(|bytes| bytes.len() <= LARGEST).ok_or(SubmitError::TooLarge)?;
         let (index, term) = self.0.raft.propose(bytes.into()).map_err(|error| match error {
             ProposeError::NotLeader { leader } => SubmitError::NotLeader { leader },
@@ -222,6 +229,7 @@ impl<S: StateMachine> Replica<S> {
             match self.submit(Request::Command(command.clone())).await {
                 Ok(Outcome::Executed(reply)) => return Some(reply),
                 Err(SubmitError::TooLarge) => return None,
+                Err(SubmitError::NotLeader { .. }) if planted!("rsm.leader-gives-up-when-busy") => return None,
                 _ => time::sleep(AGAIN).await,
             }
         }
@@ -374,7 +382,9 @@ impl<S: StateMachine> Replica<S> {
     async fn load(&self, snapshot: &mut Snapshot) -> Result<(), StorageError> {
         let inner = &*self.0;
         inner.loading.set(true);
-        inner.state.replace(Sessions::new(inner.initial.clone(), inner.limits));
+        if !planted!("rsm.old-state-kept-while-loading") {
+            inner.state.replace(Sessions::new(inner.initial.clone(), inner.limits));
+        }
         let loaded = Sessions::load(snapshot).await?;
         inner.state.replace(loaded);
         inner.loading.set(false);

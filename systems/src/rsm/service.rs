@@ -119,7 +119,7 @@ async fn answer<S: StateMachine>(replica: Replica<S>, incoming: Incoming<Service
             let answer = replica.query(query).await.map(Outcome::Answered);
             answer.inspect(|_| note_of(raft.group(), Queried::Answered(arrived, replica.applied())))
         }
-        Request::Client(request) => watch::submitted(raft, replica.submit(request)).await,
+        Request::Client(request) => watch::submit(&replica, request).await,
         Request::Admin(Admin::Transfer(to)) => {
             return responder.send(&begun(raft, raft.transfer_leadership(Id(to))));
         }

@@ -9,7 +9,7 @@ use sim::{always, sometimes, time};
 use crate::raft::driver::Raft;
 use crate::raft::{Index, Term};
 use crate::rsm::replica::GIVE_UP;
-use crate::rsm::{Options, SubmitError};
+use crate::rsm::{Options, Outcome, Replica, Request, StateMachine, SubmitError};
 
 /// A snapshot is made when the log has outgrown its bound, and not long before (thesis, section 5.1.3).
 pub struct SnapshotWatch {
@@ -63,10 +63,12 @@ pub async fn leading(raft: &Raft, term: Term, applied_term: Term, work: impl Fut
     .await;
 }
 
-/// Awaits the result of a submitted request. A server that does not lead must send the client elsewhere: its state may be stale for ever.
-pub async fn submitted<T>(raft: &Raft, result: impl Future<Output = Result<T, SubmitError>>) -> Result<T, SubmitError> {
-    let (leads, began) = (raft.status().1 && raft.stopped().is_none(), time::now());
-    let result = result.await;
+/// [`Replica::submit`]: only the log decides about sessions, and a server that does not lead sends the client elsewhere.
+pub async fn submit<S: StateMachine>(replica: &Replica<S>, request: Request<S>) -> Result<Outcome<S>, SubmitError> {
+    let leads = replica.raft().status().1 && replica.raft().stopped().is_none();
+    let (began, applied, is_command) = (time::now(), replica.applied(), matches!(request, Request::Command(_)));
+    let result = replica.submit(request).await;
+    always!(result.is_err() || is_command || replica.applied() > applied, "rsm.replies-come-from-the-log");
     let error = result.as_ref().err();
     always!(leads || matches!(error, Some(SubmitError::NotLeader { .. })), "rsm.only-leaders-take-requests");
     sometimes!(error == Some(&SubmitError::TooLarge), "rsm: a request is too large");

@@ -1,0 +1,25 @@
+//! A sequencer: it hands out consecutive numbers. The system proves [`crate::rsm`], as `journal` proves `storage`.
+//!
+//! Every other system uses a part of that library, and often hides a mistake of the library by a retry of its own. The sequencer uses
+//! all of the library, and holds each call to its documentation.
+//!
+//! | promise | check | scenario |
+//! |---|---|---|
+//! | Each request gets one number, with a session or without | `linearizable`, `sequencer.executed-once` | `swarm` |
+//! | A reply of any length belongs to its request | `sequencer.reply-fits` | `swarm` |
+//! | A command gets the index and the time of its entry | [`LogTime`](crate::rsm::checks::LogTime) | `swarm` |
+//! | A replica has one copy of its state | `sequencer.one-copy` | `swarm` |
+//! | The leader's task runs in each term, once, and its commands are executed | `sequencer.leader-*` | `swarm` |
+//! | A replica starts again soon after a disk error, with no client's help | `[expect]` | `disk-errors` |
+//!
+//! Balakrishnan et al., "CORFU: A Shared Log Design for Flash Clusters", 2012, has such a service, without replicas.
+
+mod bugs;
+mod params;
+mod server;
+mod state;
+mod system;
+mod workload;
+
+pub use params::Params;
+pub use system::Sequencer;

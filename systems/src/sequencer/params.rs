@@ -1,0 +1,13 @@
+//! The parameters of the system: the keys of `[system]` in a scenario.
+
+crate::rsm::params! {
+    /// The keys of `[system]`.
+    pub struct Params {
+        /// The size of the log at which a snapshot is due, in hundredths of the last snapshot.
+        #[schemars(range(max = 10_000))]
+        expansion_percent: usize = 100,
+        /// The pause between two commands of the leader's own task. With 0 the task ends after one command.
+        #[schemars(range(max = 3_600_000))]
+        heartbeat_ms: u64 = 0,
+    }
+}

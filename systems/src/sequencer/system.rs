@@ -1,0 +1,34 @@
+//! The system as `sim` sees it.
+
+use sim::check::Linearizable;
+use sim::models::{Counter, CounterOp};
+use sim::{Cluster, Manifest, Phase, System};
+
+use super::{Params, bugs, server, workload};
+use crate::rsm::{self, ExecutedByAll, operator};
+
+/// A sequencer on Raft.
+pub struct Sequencer;
+
+impl System for Sequencer {
+    type Params = Params;
+
+    fn describe(m: &mut Manifest<Self>) {
+        m.name("sequencer", "Consecutive numbers from a replicated state machine").ops::<CounterOp>();
+        m.role(rsm::SERVER, server::boot).client_role("client");
+        m.workload("mixed", workload::mixed).suggest(Phase::Main, "mixed");
+        m.workload("read-all", workload::read_all).suggest(Phase::Final, "read-all");
+        operator::declare(m, "sequencer", &[rsm::SERVER]);
+        rsm::checks::declare(m);
+        m.per_group().consistency::<ExecutedByAll>();
+        m.check::<Linearizable<Counter>>();
+        bugs::declare(m);
+    }
+
+    fn build(&self, params: &Params, cluster: &mut Cluster) {
+        cluster.nodes(rsm::SERVER, params.replicas()).nodes("client", params.clients);
+        if !params.raft.noop {
+            cluster.refuse("the sequencer needs `raft.noop = true`: a leader's task waits for an entry of its term");
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! What clients do: they ask for numbers in each way that the library has.
+
+use std::time::Duration;
+
+use sim::models::{CounterOp, CounterRet};
+use sim::{Client, NoArgs, always, rand, time};
+
+use super::Params;
+use super::state::{Command, Numbers};
+use crate::rsm::{self, operator};
+
+crate::args! {
+    /// Arguments of `mixed`.
+    pub struct Mixed {
+        /// Share of queries among all operations, 0 to 1.
+        reads: f64 = 0.3,
+        /// Share of queries that go to any server, not just to the leader.
+        anywhere: f64 = 0.3,
+        /// Share of commands that have a session.
+        sessions: f64 = 0.6,
+        /// Whether a client tries the servers in turn instead of at random.
+        round_robin: bool = false,
+    } paced { think_ms: (5, 100), deadline_ms: 4_000 }
+}
+
+pub async fn mixed(cx: Client<Params>, args: Mixed) {
+    let (mut client, pace) = (rsm::Client::<Numbers>::new(rsm::servers(), cx.params.timeouts()), args.pace());
+    if args.round_robin {
+        client = client.round_robin();
+    }
+    let one = async |number: u64| {
+        let deadline = time::now() + pace.deadline();
+        let op = if rand::chance(args.reads) { CounterOp::Read } else { CounterOp::FetchAdd { by: 1 } };
+        let perform = async {
+            if op == CounterOp::Read {
+                return match rand::chance(args.anywhere) {
+                    true => client.query_anywhere((), deadline).await,
+                    false => client.query((), deadline).await,
+                };
+            }
+            let (request, has_session) = ((cx.index as u64) << 32 | number, rand::chance(args.sessions));
+            let echo = request.to_string().repeat([0, 1, 1, 10, 120][rand::below(5) as usize]);
+            let command = Command::Next { request, has_session, echo: echo.clone() };
+            let ticket = match has_session {
+                true => client.execute(command, deadline).await?,
+                false => {
+                    client.send(command.clone());
+                    client.command(command, deadline).await?
+                }
+            };
+            always!(ticket.echo == echo, "sequencer.reply-fits");
+            Ok(ticket.number)
+        };
+        let _ = cx.record(op.clone(), async { perform.await.map(CounterRet::Value) }).await;
+    };
+    pace.run(&cx, one).await;
+}
+
+/// Reads the next number, and waits until all members agree. It does not give up.
+pub async fn read_all(cx: Client<Params>, _: NoArgs) {
+    let mut client = rsm::Client::<Numbers>::new(rsm::servers(), cx.params.timeouts());
+    let mut read = async || client.query((), time::now() + Duration::from_secs(2)).await.map(CounterRet::Value);
+    while cx.record(CounterOp::Read, read()).await.is_err() {}
+    if cx.index == 0 {
+        operator::converged(rsm::servers()).await;
+    }
+}
