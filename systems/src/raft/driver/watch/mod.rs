@@ -15,6 +15,8 @@
 pub(super) mod following;
 mod leading;
 pub(super) mod requests;
+#[cfg(test)]
+mod tests;
 mod voting;
 
 use std::mem::discriminant;
@@ -198,92 +200,4 @@ pub(super) fn timeout_now_sent(group: GroupId, core: &Core, output: &Output, to:
     let since = output.persist.as_ref().and_then(|persist| persist.entries.first());
     let last = since.map_or(core.log().last().index, |entry| entry.index - 1);
     observe!(group: group, events::TimeoutNowSent { to: to.0, last });
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::raft::Config;
-    use crate::raft::core::Restored;
-    use crate::raft::membership::Membership;
-    use crate::raft::message::{Position, SnapshotMeta};
-
-    const ELECTION: u64 = 10;
-
-    /// One of three servers, with the longest possible election timeout.
-    fn server() -> Core {
-        let membership = Membership::of([Id(0), Id(1), Id(2)]);
-        let snapshot = SnapshotMeta { membership, ..SnapshotMeta::default() };
-        let config = Config { election_ticks: ELECTION, pre_vote: false, ..Config::default() };
-        Core::new(Id(0), config, Restored { snapshot, ..Restored::default() }, Box::new(|n| n - 1))
-    }
-
-    fn heartbeat() -> Message {
-        let body = Body::AppendEntries { prev: Position::default(), entries: Vec::new(), commit: 0, round: 1 };
-        Message { from: Id(1), to: Id(0), term: 1, body }
-    }
-
-    #[test]
-    fn an_election_between_one_timeout_and_two_is_in_time() {
-        let (mut core, mut watch) = (server(), Watch::new(GroupId::new(0)));
-        for tick in 0..6 * ELECTION {
-            if tick == ELECTION {
-                watch.step(&mut core, heartbeat());
-            }
-            watch.tick(&mut core);
-            core.output();
-        }
-        assert!(matches!(core.role(), Role::Candidate(_)) && core.term() > 2);
-    }
-
-    /// A leader whose followers never answer.
-    fn leader(change: fn(&mut Config)) -> (Core, Watch) {
-        let mut core = server();
-        change(&mut core.config);
-        core.start_election(false);
-        core.become_leader();
-        let mut watch = Watch::new(GroupId::new(0));
-        let output = core.output();
-        watch.output(&core, &output, || 0);
-        (core, watch)
-    }
-
-    #[test]
-    #[should_panic(expected = "steps-down-without-quorum")]
-    fn a_leader_that_stays_without_a_quorum_is_noticed() {
-        let (mut core, mut watch) = leader(|_| {});
-        for _ in 0..3 * ELECTION {
-            core.timer_reset_at = core.now();
-            watch.tick(&mut core);
-        }
-    }
-
-    #[test]
-    #[should_panic(expected = "heartbeats-in-time")]
-    fn a_missing_heartbeat_is_noticed() {
-        let (mut core, mut watch) = leader(|config| config.heartbeat_ticks = 1);
-        watch.tick(&mut core);
-        watch.output(&core, &Output::NONE, || 1);
-    }
-
-    #[test]
-    #[should_panic(expected = "no-early-election")]
-    fn an_election_sooner_after_a_heartbeat_is_too_early() {
-        let (mut core, mut watch) = (server(), Watch::new(GroupId::new(0)));
-        (1..2 * ELECTION - 1).for_each(|_| watch.tick(&mut core));
-        // The server heard from a leader, and its timer was not reset.
-        watch.timer_reset_at = core.now();
-        watch.tick(&mut core);
-    }
-
-    #[test]
-    #[should_panic(expected = "election-in-time")]
-    fn an_election_after_more_than_two_timeouts_is_too_late() {
-        let (mut core, mut watch) = (server(), Watch::new(GroupId::new(0)));
-        for _ in 0..3 * ELECTION {
-            watch.tick(&mut core);
-            // The timer was reset, and the watch saw no reason.
-            core.step(heartbeat());
-        }
-    }
 }
