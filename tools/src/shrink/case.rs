@@ -30,8 +30,8 @@ pub struct Case {
     pub faults: Vec<Table>,
     /// The violated bound of `[expect.run]`, if the failure is such a violation.
     pub expect: Table,
-    /// The known failures, which would otherwise end the run first.
-    pub known: Option<Value>,
+    /// The known failures, which would otherwise end the run first: `known` and `stop_at_known` of `[expect]`.
+    pub known: Table,
 }
 
 impl Case {
@@ -65,7 +65,8 @@ impl Case {
             let bounds = all.get("expect").and_then(|expect| expect.get("run")?.get(name));
             expect.extend(bounds.map(|bounds| (name.to_owned(), bounds.clone())));
         }
-        let known = all.get("expect").and_then(|expect| expect.get("known")).cloned();
+        let of_expect = |key: &str| Some((key.to_owned(), all.get("expect")?.get(key)?.clone()));
+        let known = ["known", "stop_at_known"].into_iter().filter_map(of_expect).collect();
         let mut case = Case { seed, sections, workloads, faults, expect, known };
         for (section, defaults) in case.sections.iter_mut().zip(defaults(entry)) {
             drop_defaults(section, &defaults);
@@ -148,8 +149,8 @@ impl Case {
             let keys = ["name", "at", "when", "after", "while", "delay", "for", "times", "do"];
             text += &(comment + &entry("fault", fault, &keys));
         }
-        if let Some(known) = &self.known {
-            text += &format!("[expect]\nknown = {known}\n\n");
+        if self.known.contains_key("known") {
+            text += &section("expect", &self.known);
         }
         if !self.expect.is_empty() {
             text += &section("expect.run", &self.expect);
