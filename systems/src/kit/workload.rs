@@ -74,18 +74,22 @@ crate::args! {
 pub struct Zipf {
     /// The sum of the weights up to each number.
     sums: Vec<u64>,
+    is_uniform: bool,
 }
 
 impl Zipf {
+    /// The weight of the number 0.
+    const HEAVIEST: u64 = 1_000_000;
+
     /// Numbers below `count`, of which there is at least one. The exponent 0 makes all alike.
     pub fn new(count: u64, exponent: u32) -> Zipf {
         let mut sum = 0;
-        let weight = |rank: u64| (1_000_000 / (rank + 1).saturating_pow(exponent)).max(1);
+        let weight = |rank: u64| (Zipf::HEAVIEST / (rank + 1).saturating_pow(exponent)).max(1);
         let sums = (0..count.max(1)).map(|rank| {
             sum += weight(rank);
             sum
         });
-        Zipf { sums: sums.collect() }
+        Zipf { sums: sums.collect(), is_uniform: exponent == 0 }
     }
 
     /// The weight of each number, from 0: numbers are drawn in proportion to their weights.
@@ -95,6 +99,10 @@ impl Zipf {
 
     /// The next number.
     pub fn draw(&self) -> u64 {
+        if self.is_uniform {
+            // A search misses the processor's cache at each step when hundreds of clients have a table each.
+            return rand::below(self.sums.len() as u64 * Zipf::HEAVIEST) / Zipf::HEAVIEST;
+        }
         let at = rand::below(*self.sums.last().expect("there is a number"));
         self.sums.partition_point(|sum| *sum <= at) as u64
     }
