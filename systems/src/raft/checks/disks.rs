@@ -34,6 +34,11 @@ pub struct CommittedOnDisks {
 }
 
 impl CommittedOnDisks {
+    fn has_snapshot(&mut self, node: NodeId, index: u64) {
+        self.snapshots.insert(node, index);
+        self.places.extract_if((node, 0)..=(node, index), |_, _| true).for_each(drop);
+    }
+
     fn is_on_disk(&self, node: NodeId, index: u64, term: u64) -> bool {
         if self.snapshots.get(&node).is_some_and(|snapshot| *snapshot >= index) {
             return true;
@@ -54,12 +59,8 @@ impl Invariant for CommittedOnDisks {
             let Wrote { index, term, path, offset, len } = event.clone();
             this.places.insert((moment.node, index), Place { term, path, offset, len });
         });
-        on.fold::<Installed>(|this, moment, event| {
-            this.snapshots.insert(moment.node, event.index);
-        });
-        on.fold::<Compacted>(|this, moment, event| {
-            this.snapshots.insert(moment.node, event.index);
-        });
+        on.fold::<Installed>(|this, moment, event| this.has_snapshot(moment.node, event.index));
+        on.fold::<Compacted>(|this, moment, event| this.has_snapshot(moment.node, event.index));
         on.fold::<Members>(|this, moment, event| {
             let Members { index, base, incoming, outgoing, learners } = event.clone();
             this.memberships.has(moment.node, index, base, Voters { incoming, outgoing, learners });

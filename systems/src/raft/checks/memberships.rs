@@ -42,28 +42,35 @@ pub fn truncate<T>(log: &mut BTreeMap<u64, T>, index: u64) {
 
 /// The memberships in each server's log, by index.
 #[derive(Default)]
-pub struct Memberships(BTreeMap<NodeId, BTreeMap<u64, Voters>>);
+pub struct Memberships {
+    logs: BTreeMap<NodeId, BTreeMap<u64, Voters>>,
+    /// The highest index in `logs` so far. Nearly all appends are behind it.
+    highest: u64,
+}
 
 impl Memberships {
     /// Records that an entry was appended at `index`: earlier entries from `index` on are gone.
     pub fn appended(&mut self, node: NodeId, index: u64) {
-        if let Some(log) = self.0.get_mut(&node) {
+        if index <= self.highest
+            && let Some(log) = self.logs.get_mut(&node)
+        {
             truncate(log, index);
         }
     }
 
     /// Records a membership in a server's log. `base` marks the membership of the snapshot, which replaces all earlier ones.
     pub fn has(&mut self, node: NodeId, index: u64, base: bool, voters: Voters) {
-        let log = self.0.entry(node).or_default();
+        let log = self.logs.entry(node).or_default();
         if base {
             log.clear();
         }
         log.insert(index, voters);
+        self.highest = self.highest.max(index);
     }
 
     /// The latest membership in a server's log.
     pub fn in_force(&self, node: NodeId) -> Option<&Voters> {
-        self.0.get(&node)?.values().next_back()
+        self.logs.get(&node)?.values().next_back()
     }
 }
 
