@@ -14,14 +14,17 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .found_by("swarm", 25);
     m.planted("shardkv.reads-after-giving-up").breaks(["served-by-owner"]).found_by("reads", 20).found_by("swarm", 55);
     m.planted("shardkv.ownership-checked-when-proposed")
-        .breaks(["served-by-owner", "handover"])
+        .breaks(["shard-model", "served-by-owner", "handover"])
         .found_by("lost-replies", 25)
-        .found_by("swarm", 35);
+        .found_by("swarm", 90);
     m.planted("shardkv.configuration-skipped")
         .breaks(["configurations-in-order"])
         .found_by("operators", 15)
         .found_by("swarm", 15);
-    m.planted("shardkv.adopted-in-the-middle").breaks(["handover"]).found_by("partition", 15).found_by("swarm", 15);
+    m.planted("shardkv.adopted-in-the-middle")
+        .breaks(["shard-model", "handover"])
+        .found_by("partition", 15)
+        .found_by("swarm", 15);
     m.planted("shardkv.all-shards-wait").breaks(["served-by-owner"]).found_by("group-down", 15).found_by("swarm", 15);
     // Moves.
     m.planted("shardkv.sessions-not-moved").breaks(["handover"]).found_by("lost-replies", 15).found_by("swarm", 15);
@@ -34,15 +37,15 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .found_by("partition", 15)
         .found_by("swarm", 15);
     m.planted("shardkv.late-part-installed")
-        .breaks(["linearizable", "sessions-end-late", "executed-once"])
+        .breaks(["linearizable", "shard-model", "executed-once"])
         .found_by("sessions", 35)
         .found_by("swarm", 80);
     m.planted("shardkv.snapshot-without-migration")
-        .breaks(["same-state"])
+        .breaks(["always", "same-state"])
         .found_by("snapshots", 15)
         .found_by("swarm", 80);
     m.planted("shardkv.never-forgotten")
-        .breaks(["liveness:main", "liveness:final"])
+        .breaks(["shard-model", "liveness:main", "liveness:final"])
         .found_by("join-leave", 15)
         .found_by("swarm", 15);
     // The controller.
@@ -52,11 +55,17 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .found_by("controller-crash", 15)
         .found_by("swarm", 15);
     m.planted("shardkv.weights-ignored").breaks(["balanced"]).found_by("weights", 15).found_by("swarm", 55);
-    m.planted("shardkv.lost-update").breaks(["always"]).found_by("operators", 15).found_by("swarm", 15);
+    m.planted("shardkv.lost-update")
+        .breaks(["controller-model", "always"])
+        .found_by("operators", 15)
+        .found_by("swarm", 15);
     m.planted("shardkv.load-counted-twice").breaks(["load-counted-once"]).found_by("reports", 20).found_by("swarm", 25);
-    m.planted("shardkv.moves-without-bound").breaks(["moves-bounded"]).found_by("reports", 45).found_by("swarm", 170);
+    m.planted("shardkv.moves-without-bound")
+        .breaks(["controller-model", "moves-bounded"])
+        .found_by("reports", 45)
+        .found_by("swarm", 170);
     m.planted("shardkv.moves-while-unsettled")
-        .breaks(["moves-bounded"])
+        .breaks(["controller-model", "moves-bounded"])
         .found_by("reports", 100)
         .found_by("swarm", 200);
     m.planted("shardkv.pins-outlive-join").breaks(["balanced"]).found_by("operators", 15).found_by("swarm", 15);
@@ -67,13 +76,16 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .found_by("swarm", 30);
     // Sessions.
     m.planted("shardkv.floor-not-moved").breaks(["handover"]).found_by("sessions", 15).found_by("swarm", 15);
-    m.planted("shardkv.floor-goes-back").breaks(["executed-once"]).found_by("sessions", 15).found_by("swarm", 40);
+    m.planted("shardkv.floor-goes-back")
+        .breaks(["shard-model", "executed-once"])
+        .found_by("sessions", 15)
+        .found_by("swarm", 40);
     m.planted("shardkv.new-session-elsewhere")
-        .breaks(["linearizable"])
+        .breaks(["clerks", "linearizable"])
         .found_by("lost-replies", 15)
         .found_by("swarm", 65);
     m.planted("shardkv.ended-session-comes-back")
-        .breaks(["executed-once"])
+        .breaks(["shard-model", "executed-once"])
         .found_by("sessions", 15)
         .found_by("swarm", 15);
 }

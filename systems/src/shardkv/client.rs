@@ -5,10 +5,12 @@ use std::ops::ControlFlow;
 use std::rc::Rc;
 use std::time::Duration;
 
+use sim::event::note;
 use sim::models::{StoreOp, StoreRet};
-use sim::time::Instant;
+use sim::time::{Instant, SystemTime};
 use sim::{OpError, always, buggify, planted, sometimes, time};
 
+use super::audit::ClientStep;
 use super::config::Config;
 use super::controller::{self, Controller};
 use super::group::{self, Answer, Group, NotServed, Query, Reply};
@@ -43,7 +45,7 @@ impl Clerk {
     pub fn new(params: Rc<Params>) -> Clerk {
         let controller = groups::controller_client(&params);
         let config = Config::none(params.shards);
-        Clerk {
+        let clerk = Clerk {
             params,
             controller,
             config,
@@ -51,7 +53,13 @@ impl Clerk {
             groups: BTreeMap::new(),
             id: new_client_id(),
             numbers: Numbers::new(),
-        }
+        };
+        note(ClientStep::Created(clerk.id));
+        clerk
+    }
+
+    pub(super) fn id(&self) -> ClientId {
+        self.id
     }
 
     /// Performs an operation. A read `anywhere` is asked of any server of the group.
@@ -94,6 +102,8 @@ impl Clerk {
         let shard = shard_of(command.key(), self.params.shards);
         let mut number = self.numbers.next();
         visible::begun(self.id, number);
+        let wall_us = i128::from(SystemTime::now().as_nanos() / 1_000);
+        note(ClientStep::Numbered { client: self.id, number, wall_us, now: time::now() });
         let mut error = OpError::Failed;
         let result = retry(deadline, PAUSE, async || {
             let request = group::Command::Execute { client: self.id, number, command: command.clone() };

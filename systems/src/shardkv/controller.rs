@@ -4,9 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use sim::event::note;
 use sim::{node, observe, planted, reachable};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::audit::{self, ControllerStep, Looked};
 use super::config::{Cause, Config};
 use super::events::{Configured, LoadMoved, LoadReported};
 use super::load::{Loads, Policy, Report};
@@ -97,6 +99,8 @@ pub enum Query {
     Numbered(u64),
     /// The latest configuration.
     Latest,
+    /// Whether all groups of the latest configuration have reported that they have carried it out.
+    Reported,
 }
 
 /// The answer to a query.
@@ -104,6 +108,8 @@ pub enum Query {
 pub enum Answer {
     /// A configuration. None if there is none of that number yet.
     Config(Option<Config>),
+    /// Whether all groups have reported.
+    Reported(bool),
 }
 
 /// The state of the controller.
@@ -131,6 +137,18 @@ impl Controller {
     /// Whether [`Command::Balance`] would move a shard at that moment of the log's time.
     pub fn is_move_worth(&self, now: Duration) -> bool {
         self.loads.best_move(self.latest(), self.policy, now).is_some()
+    }
+
+    /// Shows the state after the entry `applied` to the checks, with the leader's verdict on a move.
+    pub(super) fn audit(&self, applied: u64, now: Duration, is_worth: bool) {
+        audit::survives_snapshot(self);
+        let latest = self.latest();
+        let rates = (0..latest.shards()).map(|shard| self.loads.rate(shard)).collect();
+        let moments = [0, 28, 58].map(|later| now + Duration::from_secs(later));
+        let moves = moments.map(|at| (at, self.loads.best_move(latest, self.policy, at))).into();
+        let queries = [Query::Latest, Query::Numbered(1), Query::Numbered(applied % (latest.number + 2))];
+        let answers = queries.map(|query| (query, self.query(&query))).into();
+        note(Looked { applied, is_worth, rates, moves, answers });
     }
 
     fn numbered(&self, number: u64) -> Option<&Config> {
@@ -193,15 +211,8 @@ impl Controller {
         self.configs.push(config);
         Reply::Configured(number)
     }
-}
 
-impl StateMachine for Controller {
-    type Command = Command;
-    type Reply = Reply;
-    type Query = Query;
-    type Answer = Answer;
-
-    fn apply(&mut self, at: &At, command: Command) -> Reply {
+    fn execute(&mut self, at: &At, command: Command) -> Reply {
         match command {
             Command::Change { change, after } => match self.change(change, after) {
                 Ok(config) => self.configure(at, config),
@@ -227,11 +238,30 @@ impl StateMachine for Controller {
             }
         }
     }
+}
+
+impl StateMachine for Controller {
+    type Command = Command;
+    type Reply = Reply;
+    type Query = Query;
+    type Answer = Answer;
+
+    fn apply(&mut self, at: &At, command: Command) -> Reply {
+        let before = self.latest().number;
+        let reply = self.execute(at, command.clone());
+        let made = Some(self.latest()).filter(|latest| latest.number != before).cloned();
+        note(ControllerStep { at: *at, command, reply: reply.clone(), made });
+        reply
+    }
 
     fn query(&self, query: &Query) -> Answer {
         match query {
             Query::Numbered(number) => Answer::Config(self.numbered(*number).cloned()),
             Query::Latest => Answer::Config(Some(self.latest().clone())),
+            Query::Reported => {
+                let Config { groups, number, .. } = self.latest();
+                Answer::Reported(groups.keys().all(|gid| self.loads.has_reported(*gid, *number)))
+            }
         }
     }
 

@@ -5,8 +5,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize, Serializer};
-use sim::{observe, planted, reachable};
+use sim::event::note;
+use sim::{always, observe, planted, reachable};
 
+use super::audit::{self, GroupStep};
 use super::config::Config;
 use super::events::{Adopted, ChunkInstalled, Forgot, GaveUp, Installed, ReadServed, Refused, Served};
 use super::shard::{Chunk, Cursor, Limits, Outcome, Shard};
@@ -206,6 +208,9 @@ impl Group {
         };
         if why.is_some() {
             observe!(Refused { config: self.config.number, shard });
+            // A client waits for an arriving shard, and looks elsewhere otherwise.
+            let fits = (why == Some(NotServed::Arriving)) == (self.config.owner(shard) == Some(self.gid));
+            always!(fits, "shardkv.refusal-fits", "{why:?} for shard {shard} in {:?}", self.config);
         }
         why
     }
@@ -334,7 +339,23 @@ impl Group {
         }
         Reply::Forgotten
     }
+
+    fn audit(&self, at: &At, command: Command, reply: Reply) {
+        let mut sessions = None;
+        if let Command::Execute { command, .. } = &command {
+            if let Some(Held::Serving(shard)) = self.held.get(&shard_of(command.key(), self.config.shards())) {
+                sessions = Some(shard.sessions());
+            }
+        } else if at.index.is_multiple_of(AUDIT_EVERY) && self.bytes() <= AUDIT_BYTES {
+            audit::survives_snapshot(self);
+        }
+        note(GroupStep { at: *at, gid: self.gid, command, reply, sessions });
+    }
 }
+
+/// A trial snapshot copies the state, so only some steps of a move make one, and only of a small state.
+const AUDIT_EVERY: u64 = 8;
+const AUDIT_BYTES: usize = 4_000;
 
 fn nanos(time: Duration) -> u64 {
     time.as_nanos() as u64
@@ -352,12 +373,14 @@ impl StateMachine for Group {
     type Answer = Answer;
 
     fn apply(&mut self, at: &At, command: Command) -> Reply {
-        match command {
+        let reply = match command.clone() {
             Command::Execute { client, number, command } => self.execute(at, client, number, command),
             Command::Adopt(config) => self.adopt(at, config),
             Command::Install { config, shard, from, chunk } => self.install(at, config, shard, &from, chunk),
             Command::Forget { config, shard } => self.forget(at, config, shard),
-        }
+        };
+        self.audit(at, command, reply.clone());
+        reply
     }
 
     fn refuses(&self, command: &Command) -> Option<Reply> {

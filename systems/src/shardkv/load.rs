@@ -112,12 +112,17 @@ impl Loads {
         config.groups.iter().map(load).collect()
     }
 
+    /// Whether the last report of the group says that it has carried out this configuration.
+    pub(super) fn has_reported(&self, gid: Gid, config: u64) -> bool {
+        self.settled.get(&gid) == Some(&Some(config))
+    }
+
     /// A hash of the rates and of the recent moves.
     pub fn digest(&self) -> u64 {
         self.rates.values().fold(self.moved.len() as u64, |all, rate| all.rotate_left(7) ^ rate.mean)
     }
 
-    fn rate(&self, shard: ShardId) -> u64 {
+    pub(super) fn rate(&self, shard: ShardId) -> u64 {
         self.rates.get(&shard).map_or(0, |rate| rate.mean)
     }
 

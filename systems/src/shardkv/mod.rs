@@ -24,25 +24,31 @@
 //!
 //! # Promises
 //!
-//! | promise | check |
-//! |---|---|
-//! | Get, put, append, compare-and-swap and delete are linearizable, across all moves | [`Linearizable`](sim::check::Linearizable) |
-//! | At any moment at most one group executes commands on a shard | [`checks::OneOwner`] |
-//! | Only the owner answers commands and reads, and it never refuses a shard that does not move | [`checks::ServedByOwner`] |
-//! | A shard arrives whole, with its sessions, and is deleted only after it has arrived | [`checks::Handover`] |
-//! | A group adopts each configuration, in order | [`checks::InOrder`] |
-//! | Groups that join and leave own equal shares by weight, and as few shards move as can be | [`checks::Balanced`] |
-//! | A command is executed at most once, by whichever groups own its shard; a client that repeats a command after its [`session`] has ended hears that the outcome is unknown | [`checks::ExecutedOnce`], [`Linearizable`](sim::check::Linearizable) |
-//! | A session may end late, and never early: its idle time goes with it when its shard moves | [`checks::SessionsEndLate`] |
-//! | A shard that an operator moved stays until groups join, leave or change their weight | [`checks::Balanced`] |
-//! | Operations count once as load, however often a report is sent | [`checks::LoadCountedOnce`] |
-//! | The controller moves at most so many shards by load within a minute, and none while a shard is on its way | [`checks::MovesBounded`] |
-//! | Each move by load helps, no move that clearly helps is left out, and a steady load comes to rest | [`skewed`], in the scenarios `shifting-load` and `rebalancing` |
-//! | A shard keeps a bounded number of sessions, and its next command ends the idle sessions | assertions in [`shard::Shard`] |
-//! | Clients need the controller only for shards that have moved, and need no group that has left | the scenarios `controller-down` and `retired-group` |
-//! | When all is healed, each client completes operations, each group comes to the latest configuration, and holds what it owns and nothing else | [`workload::settle`], the final workload, and [`checks::HeldOnce`] |
-//! | Shards that do not move are served as before while another one moves | [`workload::steady`], in the scenario `large-shard` |
-//! | The state of all replicas of a group is the same | [`crate::raft::checks::SameState`] |
+//! | promise | check | scenario |
+//! |---|---|---|
+//! | Get, put, append, compare-and-swap and delete are linearizable, across all moves | [`Linearizable`](sim::check::Linearizable) | `reads`, `lost-replies` |
+//! | At any moment at most one group executes commands on a shard | [`checks::OneOwner`] | `partition` |
+//! | Only the owner answers commands and reads, and it never refuses a shard that does not move | [`checks::ServedByOwner`] | `reads`, `group-down` |
+//! | A shard arrives whole, with its sessions, and is deleted only after it has arrived | [`checks::Handover`] | `ping-pong`, `passed-on`, `power-loss` |
+//! | Shards and their parts keep their limits at each owner | [`checks::ShardModel`] | `limits` |
+//! | A group adopts each configuration, in order | [`checks::InOrder`] | `long-outage` |
+//! | A command is executed at most once, by whichever groups own its shard | [`checks::ExecutedOnce`] | `lost-replies`, `clocks` |
+//! | A shard keeps a bounded number of [`session`]s, and its next command ends the idle ones; the idle time moves with the shard | [`checks::ShardModel`] | `sessions`, `ping-pong` |
+//! | A client tries until its deadline and no longer, and hears "unknown" earlier only for a stale command | [`checks::Clerks`], [`workload::mixed`] | `lost-replies`, `clocks` |
+//! | The controller makes exactly the valid changes, and keeps all configurations | [`checks::ControllerModel`] | `blind-changes`, `mistakes` |
+//! | An operator's action makes at most one change, and is not lost when another operator is faster | [`checks::ChangedOnce`] | `operators` |
+//! | Groups that join and leave own equal shares by weight, and as few shards move as can be | [`checks::Balanced`] | `weights`, `blind-changes` |
+//! | A shard that an operator moved stays until groups join, leave or change their weight | [`checks::Balanced`] | `restless-load` |
+//! | Operations count once as load, however often a report is sent | [`checks::LoadCountedOnce`] | `reports` |
+//! | The controller moves at most so many shards by load within a minute, and none while a shard is on its way | [`checks::MovesBounded`] | `restless-load`, `stuck-leaver` |
+//! | Each move by load is the best by the reports, and no move that is due is left out | [`checks::ControllerModel`] | `restless-load`, `hot-shard` |
+//! | The moves improve the balance of the clients' real load, and a steady load comes to rest | [`skewed`] | `shifting-load`, `rebalancing` (both large) |
+//! | Clients need the controller only for shards that have moved, and need no group that has left | `[expect]` | `controller-down`, `retired-group` |
+//! | A move is prompt, and needs only majorities of its two groups once both have adopted it | `[expect]` | `prompt-move`, `partial-handover`, `move-without-controller` |
+//! | Shards that do not move are served as before while another one moves | [`workload::steady`] | `large-shard` |
+//! | Waiting fills neither the network nor the logs | `[expect]` | `idle` |
+//! | When all is healed, each client completes operations, and each group comes to the latest configuration, reports in it, and holds only what it owns | [`workload::settle`], [`checks::HeldOnce`] | `disks`, `members`, `far-apart` |
+//! | The state of all replicas of a group is the same, and a snapshot has all of it | [`crate::raft::checks::SameState`], trial snapshots | `snapshots` |
 //!
 //! It is not promised that an operation on a shard succeeds while it moves: clients wait
 //! and try again.
@@ -57,6 +63,7 @@
 //!
 //! The MIT 6.824 labs "sharded key/value service"; Adya et al., "Slicer: Auto-Sharding for Datacenter Applications", OSDI 2016.
 
+mod audit;
 mod bugs;
 pub mod checks;
 pub mod client;

@@ -14,11 +14,14 @@ use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use sim::event::note;
 use sim::{Client, always, rand, time};
 
+use super::audit::OperatorStep;
 use super::config::Config;
 use super::controller::{Answer, Change, Command, Query, Refusal, Reply};
 use super::params::Params;
+use super::session::new_client_id;
 use super::{Gid, ShardId, groups};
 
 /// Arguments of `shardkv.join` and `shardkv.leave`.
@@ -99,6 +102,26 @@ pub async fn weigh(cx: Client<Params>, args: Weight) {
     .await;
 }
 
+/// Arguments of `shardkv.blind`: there are none.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Blind {}
+
+/// Sends any change without a look at the configuration: also with no groups, a shard too many, or an extreme weight.
+pub async fn blind(cx: Client<Params>, _: Blind) {
+    let gid = || rand::between(1, cx.params.groups.into()) as Gid;
+    let weight = || [0, 1, 1, 2, 3, 7, 1_000, u32::MAX][rand::below(8) as usize];
+    let change = match rand::below(4) {
+        0 => Change::Join((0..rand::below(4)).map(|_| (gid(), weight())).collect()),
+        1 => Change::Leave((0..rand::below(4)).map(|_| gid()).collect()),
+        2 => Change::Move(rand::between(0, cx.params.shards.into()) as ShardId, gid()),
+        _ => Change::Weigh(gid(), weight()),
+    };
+    let command = Command::Change { change, after: rand::chance(0.2).then(|| rand::below(20)) };
+    note(OperatorStep::Sends(new_client_id(), command.clone()));
+    let _ = groups::controller_client(&cx.params).execute(command, time::now() + PATIENCE).await;
+}
+
 fn must_exist<'a>(cx: &Client<Params>, named: impl IntoIterator<Item = &'a Gid>) {
     let groups = cx.params.groups;
     for gid in named {
@@ -132,12 +155,21 @@ fn is_valid(change: &Change, config: &Config) -> bool {
 const PATIENCE: Duration = Duration::from_secs(5);
 
 /// Has a change made that is decided by the latest configuration. Decides anew if another operator was faster.
-async fn change(cx: &Client<Params>, decide: impl Fn(&Config) -> Change) {
+pub(super) async fn change(cx: &Client<Params>, decide: impl Fn(&Config) -> Change) {
+    let (action, began) = (new_client_id(), time::now());
+    try_change(cx, action, decide).await;
+    if began.elapsed() < PATIENCE {
+        note(OperatorStep::Finished(action));
+    }
+}
+
+async fn try_change(cx: &Client<Params>, action: u64, decide: impl Fn(&Config) -> Change) {
     let mut controller = groups::controller_client(&cx.params);
     let deadline = time::now() + PATIENCE;
     while let Ok(Answer::Config(Some(latest))) = controller.query(Query::Latest, deadline).await {
         let change = decide(&latest);
         let command = Command::Change { change: change.clone(), after: Some(latest.number) };
+        note(OperatorStep::Sends(action, command.clone()));
         let reply = controller.execute(command, deadline).await;
         if !matches!(reply, Err(_) | Ok(Reply::Refused(Refusal::Overtaken(_)))) {
             let fits = is_valid(&change, &latest) == matches!(reply, Ok(Reply::Configured(_)));

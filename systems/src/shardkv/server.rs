@@ -2,8 +2,10 @@
 
 use std::rc::Rc;
 
+use sim::event::note;
 use sim::{group, node, observe, task, time};
 
+use super::audit::Booted;
 use super::controller::{self, Controller};
 use super::events::Configured;
 use super::group::Group;
@@ -19,6 +21,7 @@ fn options(params: &Params, dir: &str) -> Options {
 
 /// Runs a server of the controller. The leader balances by load.
 pub async fn boot_controller(params: Rc<Params>) {
+    note(Booted(params.clone()));
     let initial = Controller::new(params.shards, 1..=params.joined.min(params.groups), params.policy());
     observe!(Configured::of(0, initial.latest()));
     let started = |replica: &Replica<Controller>| {
@@ -32,8 +35,10 @@ async fn balance(replica: Replica<Controller>) {
     let work = async || {
         loop {
             time::sleep(controller::BALANCE).await;
+            let is_worth = replica.peek(|state| state.state().is_move_worth(state.now()));
+            replica.peek(|state| state.state().audit(replica.applied(), state.now(), is_worth));
             // An entry without need would only make the log longer.
-            if replica.peek(|state| state.state().is_move_worth(state.now())) {
+            if is_worth {
                 let _ = replica.submit(rsm::Request::Command(controller::Command::Balance)).await;
             }
         }

@@ -110,6 +110,10 @@ impl Sessions {
         self.table.end_oldest();
     }
 
+    pub fn len(&self) -> usize {
+        self.table.len()
+    }
+
     pub fn floor(&self) -> u64 {
         self.floor
     }

@@ -59,10 +59,10 @@ impl Cursor {
 /// A part of a shard's contents.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Chunk {
-    sessions: Vec<Moved>,
+    pub(super) sessions: Vec<Moved>,
     /// The floor of the sessions.
     floor: u64,
-    pairs: Vec<(String, String)>,
+    pub(super) pairs: Vec<(String, String)>,
     /// The log's time at the sender.
     pub sent: Duration,
     /// Where the next one begins; `None` if this is the last.
@@ -77,7 +77,7 @@ impl Chunk {
 }
 
 /// What a session takes in a chunk, about.
-const SESSION_BYTES: usize = 32;
+pub(super) const SESSION_BYTES: usize = 32;
 
 impl Shard {
     /// An empty one.
@@ -88,6 +88,11 @@ impl Shard {
     /// The bytes of keys and values, as [`store::Limits::total`] counts them.
     pub fn bytes(&self) -> usize {
         self.store.bytes()
+    }
+
+    /// The number of sessions, and their floor.
+    pub(super) fn sessions(&self) -> (usize, u64) {
+        (self.sessions.len(), self.sessions.floor())
     }
 
     /// The value of a key.

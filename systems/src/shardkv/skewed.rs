@@ -15,7 +15,7 @@ use super::config::{Cause, Config};
 use super::controller::{Answer, Query};
 use super::events::{Balance, Improved, Rested};
 use super::params::Params;
-use super::workload::key;
+use super::workload::{key, perform};
 use super::{Gid, ShardId, groups, shard_of};
 use crate::kit::workload::Zipf;
 
@@ -56,7 +56,7 @@ pub async fn skewed(cx: Client<Params>, args: Skewed) {
             true => StoreOp::Get { key },
             false => StoreOp::Put { key, value: format!("{}.{number};", cx.index) },
         };
-        let _ = cx.record(op.clone(), clerk.perform(op, false, pace.deadline())).await;
+        let _ = perform(&cx, &mut clerk, op, false, pace.deadline()).await;
     };
     pace.run(&cx, one).await;
 }

@@ -5,8 +5,8 @@ use sim::models::{self, StoreOp};
 use sim::{Cluster, Manifest, Phase, System};
 
 use super::checks::{
-    Balanced, ExecutedOnce, Handover, HeldOnce, InOrder, LoadCountedOnce, MovesBounded, OneOwner, ServedByOwner,
-    SessionsEndLate,
+    Balanced, ChangedOnce, Clerks, ControllerModel, ExecutedOnce, Handover, HeldOnce, InOrder, LoadCountedOnce,
+    MovesBounded, OneOwner, ServedByOwner, ShardModel,
 };
 use super::events::{ReadServed, Served};
 use super::params::Params;
@@ -35,6 +35,7 @@ impl System for ShardKv {
             .action("shardkv.leave", operator::leave)
             .action("shardkv.move", operator::move_shard)
             .action("shardkv.weigh", operator::weigh)
+            .action("shardkv.blind", operator::blind)
             .suggest(Phase::Main, "mixed")
             .suggest(Phase::Final, "settle");
         rsm::operator::declare(m, "shardkv", &[groups::CONTROLLER, groups::SHARD]);
@@ -48,7 +49,10 @@ impl System for ShardKv {
             .invariant::<Balanced>()
             .invariant::<LoadCountedOnce>()
             .invariant::<MovesBounded>()
-            .invariant::<SessionsEndLate>()
+            .invariant::<ShardModel>()
+            .invariant::<ControllerModel>()
+            .invariant::<Clerks>()
+            .invariant::<ChangedOnce>()
             .invariant::<HeldOnce>()
             .consistency::<ExecutedByOwners>()
             .recovery::<NotServed>("move")

@@ -8,8 +8,10 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use sim::event::note;
 use sim::{buggify, planted, rand, time};
 
+use super::audit::{Counting, Reporting, Sending};
 use super::controller::{self, Controller};
 use super::group::{self, Answer, Group, LOAD, Progress, Query, Reply};
 use super::load::Report;
@@ -133,6 +135,7 @@ async fn send(
     shard: ShardId,
     from: Cursor,
 ) -> Option<Progress> {
+    note(Sending(replica.peek(|state| state.now())));
     let bytes = if buggify!("shardkv.small-chunks") { 1 } else { params.chunk_bytes };
     let chunk = replica.peek(|state| state.state().chunk(config, shard, &from, bytes, state.now()))?;
     let install = group::Command::Install { config, shard, from, chunk };
@@ -160,6 +163,7 @@ async fn report(params: &Params, gid: Gid, replica: &Replica<Group>) {
     let mut controller = groups::controller_client(params);
     LOAD.with(|load| load.borrow_mut().clear());
     let mut since = time::now();
+    note(Counting(time::now()));
     loop {
         let pause = Duration::from_millis(params.report_ms);
         // Leaders that were elected together do not report together for ever.
@@ -169,6 +173,8 @@ async fn report(params: &Params, gid: Gid, replica: &Replica<Group>) {
         since = time::now();
         let config = replica.peek(|state| state.state().is_settled().then(|| state.state().config().number));
         let report = Report { gid, config, millis, ops };
+        let (applied, leads) = (replica.applied(), replica.raft().leads().is_some());
+        note(Reporting { report: report.clone(), now: time::now(), applied, leads });
         let result = controller.execute(controller::Command::Report(report.clone()), time::now() + pause).await;
         if result.is_err() && planted!("shardkv.load-counted-twice") {
             LOAD.with(|load| *load.borrow_mut() = report.ops);

@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use sim::event::note;
 use sim::models::{StoreOp, StoreRet};
-use sim::{Client, observe, rand, time};
+use sim::{Client, OpError, always, observe, rand, time};
 
+use super::audit::ClientStep;
 use super::client::Clerk;
 use super::controller;
 use super::events::{Settled, Unaffected};
@@ -37,8 +39,15 @@ crate::args! {
         value_bytes: usize = 0,
         /// Every n-th operation of a client has the empty value; 0 is none.
         empty_every: u64 = 0,
+        /// Whether the first key is the empty string.
+        empty_key: bool = false,
+        /// Whether each operation must return by its deadline. For runs without `buggify`, in which no client pauses.
+        punctual: bool = false,
     } paced { think_ms: (5, 100), deadline_ms: 4_000 }
 }
+
+/// An operation may return so long after its deadline: up to three pauses between attempts of 20 ms each.
+const GRACE: Duration = Duration::from_millis(61);
 
 /// All operations; each value but the empty one is written once.
 pub async fn mixed(cx: Client<Params>, args: Mixed) {
@@ -48,7 +57,10 @@ pub async fn mixed(cx: Client<Params>, args: Mixed) {
     // What was last read, for compare-and-swaps that succeed now and then.
     let mut seen: Option<(String, Option<String>)> = None;
     let one = async |number| {
-        let key = key(keys.draw());
+        let key = match keys.draw() {
+            0 if args.empty_key => String::new(),
+            drawn => key(drawn),
+        };
         let is_empty = u64::is_multiple_of(number, args.empty_every);
         let value = if is_empty { String::new() } else { format!("{}.{number}{filler};", cx.index) };
         let op = match () {
@@ -62,7 +74,10 @@ pub async fn mixed(cx: Client<Params>, args: Mixed) {
             () => StoreOp::Put { key, value },
         };
         let anywhere = rand::chance(args.anywhere);
-        let done = cx.record(op.clone(), clerk.perform(op.clone(), anywhere, pace.deadline())).await;
+        let began = time::now();
+        let done = perform(&cx, &mut clerk, op.clone(), anywhere, pace.deadline()).await;
+        let late = began.elapsed().saturating_sub(pace.deadline());
+        always!(!args.punctual || late <= GRACE, "shardkv.deadline-is-kept", "{op:?} returns {late:?} late");
         if let (StoreOp::Get { key }, Ok(StoreRet::Value(value))) = (op, done) {
             seen = Some((key, value));
         }
@@ -72,9 +87,23 @@ pub async fn mixed(cx: Client<Params>, args: Mixed) {
     insist(&cx, &mut clerk, pace.deadline(), StoreOp::Get { key: key(keys.draw()) }).await;
 }
 
+/// Performs an operation, and records it for the checks.
+pub(super) async fn perform(
+    cx: &Client<Params>,
+    clerk: &mut Clerk,
+    op: StoreOp,
+    anywhere: bool,
+    within: Duration,
+) -> Result<StoreRet, OpError> {
+    let (client, began) = (clerk.id(), time::now());
+    let result = cx.record(op.clone(), clerk.perform(op, anywhere, within)).await;
+    note(ClientStep::Returned { client, result: result.clone(), is_early: began.elapsed() < within });
+    result
+}
+
 /// Performs an operation again and again until it completes.
 async fn insist(cx: &Client<Params>, clerk: &mut Clerk, within: Duration, op: StoreOp) {
-    while cx.record(op.clone(), clerk.perform(op.clone(), false, within)).await.is_err() {
+    while perform(cx, clerk, op.clone(), false, within).await.is_err() {
         time::sleep(Duration::from_millis(50)).await;
     }
 }
@@ -119,7 +148,7 @@ pub async fn steady(cx: Client<Params>, args: Steady) {
             false => StoreOp::Put { key, value: format!("{}.{number};", cx.index) },
         };
         let began = time::now();
-        let _ = cx.record(op.clone(), clerk.perform(op, false, pace.deadline())).await;
+        let _ = perform(&cx, &mut clerk, op, false, pace.deadline()).await;
         let took = time::now().duration_since(began).as_nanos() as u64;
         if began < moves { before.push(took) } else { during.push(took) }
     };
@@ -158,11 +187,23 @@ pub async fn settle(cx: Client<Params>, args: Settle) {
         insist(&cx, &mut clerk, within, StoreOp::Delete { key: key(at) }).await;
     }
     if cx.index == 0 {
+        // This change moves nothing. It shows that the present leaders still follow the controller, and report to it.
+        super::operator::change(&cx, |config| controller::Change::Move(0, config.owner(0).unwrap_or(0))).await;
+        reported(&cx.params).await;
         settled(&cx.params).await;
         for gid in 1..=cx.params.groups {
             let group = nodes_of(gid).expect("it was built");
             operator::converged(group).await;
         }
+    }
+}
+
+/// Waits until each member of the latest configuration has reported in it, if groups report at all.
+async fn reported(params: &Params) {
+    let mut controller = groups::controller_client(params);
+    let mut ask = async || controller.query(controller::Query::Reported, time::now() + Duration::from_secs(1)).await;
+    while params.report_ms > 0 && ask().await != Ok(controller::Answer::Reported(true)) {
+        time::sleep(Duration::from_millis(100)).await;
     }
 }
 

@@ -3,18 +3,22 @@
 //! An entry of a group's log is applied by each replica, and decided when the first of them applies it. The checks of one moment look at
 //! the first replica alone: what others apply later is about the past.
 
+mod balancer;
+mod callers;
+mod controller;
+mod shards;
+
 use std::collections::{BTreeMap, BTreeSet};
 
+pub use callers::{ChangedOnce, Clerks, LoadCountedOnce};
+pub use controller::ControllerModel;
+pub use shards::ShardModel;
 use sim::check::{Invariant, Violation};
 use sim::event::On;
 use sim::{GroupId, ensure};
 
-use super::config::{Cause, fewest_moves, share};
-use super::events::{
-    Adopted, ChunkInstalled, Configured, Forgot, GaveUp, Installed, LoadMoved, LoadReported, ReadServed, Refused,
-    Served, SessionEnded, Settled,
-};
-use super::groups::nodes_of;
+use super::config::{Cause, fewest_moves};
+use super::events::{Adopted, Configured, Forgot, GaveUp, Installed, LoadMoved, ReadServed, Refused, Served, Settled};
 use super::{ClientId, Gid, ShardId};
 use crate::rsm::First;
 
@@ -223,9 +227,10 @@ fn judge(before: Option<&Configured>, now: &Configured) -> Result<(), Violation>
     }
     if now.cause.balances() {
         for (gid, weight) in now.gids.iter().zip(&now.weights) {
-            let (least, is_rounded) = share(now.owners.len(), *weight, total);
+            let exact = now.owners.len() as u64 * u64::from(*weight);
+            let least = exact / total;
             let owned = now.owners.iter().filter(|owner| *owner == gid).count();
-            let is_share = (least..=least + usize::from(is_rounded)).contains(&owned);
+            let is_share = (least..=exact.div_ceil(total)).contains(&(owned as u64));
             ensure!(is_share, about = "share", "group {gid} owns {owned} shards, and its share is {least} or one more");
         }
     }
@@ -243,38 +248,6 @@ fn judge(before: Option<&Configured>, now: &Configured) -> Result<(), Violation>
     let number = now.number;
     ensure!(fits, about = "moves", "configuration {number} moves {moved} shards, and {needed} would do");
     judge_pins(before, now)
-}
-
-/// A group reports no more operations than its servers served.
-#[derive(Default)]
-pub struct LoadCountedOnce {
-    first: First,
-    served: BTreeMap<GroupId, u64>,
-    reported: BTreeMap<Gid, u64>,
-}
-
-impl Invariant for LoadCountedOnce {
-    const NAME: &'static str = "load-counted-once";
-
-    fn subscribe(on: &mut On<Self>) {
-        on.fold::<Served>(|this, moment, event| {
-            if this.first.is_first(moment, event.index) {
-                *this.served.entry(moment.group).or_default() += 1;
-            }
-        });
-        on.fold::<ReadServed>(|this, moment, _| *this.served.entry(moment.group).or_default() += 1);
-        on.event::<LoadReported>(|this, moment, event| {
-            if !this.first.is_first(moment, event.index) {
-                return Ok(());
-            }
-            let reported = this.reported.entry(event.gid).or_default();
-            *reported += event.ops;
-            let served = nodes_of(event.gid).and_then(|group| this.served.get(&group)).copied().unwrap_or(0);
-            let gid = event.gid;
-            ensure!(*reported <= served, "group {gid} has reported {reported} operations, and served {served}");
-            Ok(())
-        });
-    }
 }
 
 /// The controller moves no more shards by load within a minute of the log's time than it may, and none while a shard is on its way.
@@ -314,58 +287,6 @@ impl Invariant for MovesBounded {
             this.moved_ns.push(event.now_ns);
             let moved = this.moved_ns.len() as u64;
             ensure!(moved <= event.most, "moves {moved} shards by load within a minute");
-            Ok(())
-        });
-    }
-}
-
-/// Sessions may end late, and never early: none ends by its idle time before as much of the log's time has passed since its last
-/// command, counted in the logs of all groups that its shard went through.
-#[derive(Default)]
-pub struct SessionsEndLate {
-    first: First,
-    /// When the last command of each session came, in the log's time of the group that has its shard; negative if that was before the
-    /// beginning of this log.
-    used_ns: BTreeMap<(ShardId, ClientId), i64>,
-    /// Of a shard that arrives by a configuration: the log's time there when it had the first part, and that of the sender when it sent
-    /// the last.
-    arriving: BTreeMap<(u64, ShardId), (i64, i64)>,
-    installed: BTreeSet<(u64, ShardId)>,
-}
-
-impl Invariant for SessionsEndLate {
-    const NAME: &'static str = "sessions-end-late";
-
-    fn subscribe(on: &mut On<Self>) {
-        on.fold::<Served>(|this, moment, event| {
-            if this.first.is_first(moment, event.index) {
-                this.used_ns.insert((event.shard, event.client), event.now_ns as i64);
-            }
-        });
-        on.fold::<ChunkInstalled>(|this, _, event| {
-            let (now_ns, sent_ns) = (event.now_ns as i64, event.sent_ns as i64);
-            let parts = this.arriving.entry((event.config, event.shard)).or_insert((now_ns, sent_ns));
-            parts.1 = parts.1.max(sent_ns);
-        });
-        on.fold::<Installed>(|this, _, event| {
-            // Not `First`: the first replica may have crashed between the two events of the entry.
-            let by = (event.config, event.shard);
-            let Some(&(now_ns, sent_ns)) = this.arriving.get(&by) else { return };
-            if !this.installed.insert(by) {
-                return;
-            }
-            for used_ns in this.used_ns.range_mut((event.shard, 0)..=(event.shard, u64::MAX)).map(|(_, used)| used) {
-                *used_ns += now_ns - sent_ns;
-            }
-        });
-        on.event::<SessionEnded>(|this, moment, event| {
-            if !this.first.is_first(moment, event.index) {
-                return Ok(());
-            }
-            let Some(used_ns) = this.used_ns.remove(&(event.shard, event.client)) else { return Ok(()) };
-            let idle_ns = event.now_ns as i64 - used_ns;
-            let limit_ns = event.idle_ns as i64;
-            ensure!(idle_ns >= limit_ns, "a session that was idle for {idle_ns} ns of {limit_ns} ends");
             Ok(())
         });
     }

@@ -2,10 +2,21 @@
 
 use std::time::Duration;
 
-use sim::observe;
+use sim::event::note;
+use sim::{OpError, observe, time};
 
 use super::super::groups::SHARD;
 use super::*;
+use crate::kit::session::Latest;
+use crate::kv::store;
+use crate::rsm::At;
+use crate::shardkv::audit::*;
+use crate::shardkv::config::Config;
+use crate::shardkv::controller::{Change, Command, Refusal, Reply};
+use crate::shardkv::load::Report;
+use crate::shardkv::session::Sessions;
+use crate::shardkv::shard::{Chunk, Cursor};
+use crate::shardkv::{Params, group};
 
 /// The events of one moment, and the number of their group.
 type Step = (usize, Box<dyn FnOnce() + Send>);
@@ -101,13 +112,6 @@ fn imbalance_needless_moves_and_moves_of_pinned_shards_are_rejected() {
 }
 
 #[test]
-fn a_report_of_more_than_was_served_is_rejected() {
-    let reports =
-        |ops| rejects::<LoadCountedOnce>(vec![served(1, 1, 1), at!(2, LoadReported { index: 1, gid: 1, ops })]);
-    assert_eq!([1, 2].map(reports), [false, true]);
-}
-
-#[test]
 fn a_move_beyond_the_budget_or_during_another_move_is_rejected() {
     let moved = |now_ns| -> Step { at!(1, LoadMoved { index: now_ns, shard: 0, to: 2, most: 1, now_ns }) };
     let again = |now_ns| rejects::<MovesBounded>(vec![moved(0), moved(now_ns)]);
@@ -116,21 +120,134 @@ fn a_move_beyond_the_budget_or_during_another_move_is_rejected() {
 }
 
 #[test]
-fn a_session_that_ends_early_at_the_next_owner_is_rejected() {
-    // The session has been idle for 30 of its 50 ns when it moves.
-    let ends_at = |now_ns| {
-        rejects::<SessionsEndLate>(vec![
-            served(1, 1, 1),
-            at!(2, ChunkInstalled { index: 1, config: 2, shard: 0, keys: 0, sent_ns: 130, now_ns: 1_000 }),
-            installed(2, 2, 5),
-            at!(2, SessionEnded { index: 2, shard: 0, client: 7, idle_ns: 50, now_ns }),
-        ])
-    };
-    assert_eq!([1_019, 1_020].map(ends_at), [true, false]);
-}
-
-#[test]
 fn a_shard_too_few_or_too_many_at_rest_is_rejected() {
     let holds = |held| rejects::<HeldOnce>(vec![first(), at!(1, Settled { gid: 1, config: 1, held })]);
     assert_eq!([vec![0], vec![0, 1], vec![0, 1, 2]].map(holds), [true, false, true]);
+}
+
+fn noted(gid: Gid, value: impl Send + 'static) -> Step {
+    (gid.into(), Box::new(|| note(value)))
+}
+
+fn booted(shards: ShardId) -> Step {
+    let params = Params { shards, session_idle_ms: 50, moves_per_minute: 1, ..Params::default() };
+    (1, Box::new(|| note(Booted(params.into()))))
+}
+
+/// An entry whose index is its time in milliseconds.
+fn entry(index: u64) -> At {
+    At { index, now: Duration::from_millis(index) }
+}
+
+fn applied(gid: Gid, index: u64, command: group::Command, reply: group::Reply) -> Step {
+    let sessions = Some(if let group::Reply::Stale(floor) = reply { (0, floor) } else { (1, 0) });
+    noted(gid, GroupStep { at: entry(index), gid, command, reply, sessions })
+}
+
+const DONE: group::Reply = group::Reply::Executed(store::Reply::Done);
+
+fn put(gid: Gid, index: u64, reply: group::Reply) -> Step {
+    let command = store::Command::Put("k".into(), "v".into());
+    applied(gid, index, group::Command::Execute { client: 7, number: 5, command }, reply)
+}
+
+fn decided(index: u64, command: Command, reply: Reply) -> Step {
+    noted(1, ControllerStep { at: entry(index), command, reply, made: None })
+}
+
+#[test]
+fn a_session_that_ends_early_or_late_at_the_next_owner_is_rejected() {
+    let adopts = |gid, index, number: u64| {
+        let config = Config { number, owners: vec![Some(number as Gid)], ..Config::none(1) };
+        applied(gid, index, group::Command::Adopt(config), group::Reply::Adopted(number))
+    };
+    // The command is repeated at 100, so its session has been idle for 30 of its 50 ms when it moves.
+    let then = |index, reply| {
+        let (mut sessions, mut chunk) = (Sessions::default(), Chunk::default());
+        sessions.record(7, Latest::new(5, store::Reply::Done), entry(100).now, 1);
+        chunk.sent = entry(130).now;
+        chunk.sessions = sessions.moving(0, chunk.sent).collect();
+        let install = group::Command::Install { config: 2, shard: 0, from: Cursor::START, chunk };
+        let mut history = vec![booted(1), adopts(1, 1, 1), put(1, 90, DONE), put(1, 100, DONE), adopts(1, 130, 2)];
+        let arrives = applied(2, 1_000, install, group::Reply::Progress(group::Progress::Installed));
+        history.extend([adopts(2, 1, 1), adopts(2, 2, 2), arrives, put(2, index, reply)]);
+        rejects::<ShardModel>(history)
+    };
+    assert_eq!([1_020, 1_021].map(|at| then(at, DONE)), [false, true]);
+    assert_eq!([1_020, 1_021].map(|at| then(at, group::Reply::Stale(5))), [true, false]);
+}
+
+fn leave(gid: Gid) -> Command {
+    Command::Change { change: Change::Leave([gid].into()), after: Some(1) }
+}
+
+#[test]
+fn the_refusal_of_a_valid_change_is_rejected() {
+    let refuses = |gid| {
+        rejects::<ControllerModel>(vec![booted(4), first(), decided(1, leave(gid), Reply::Refused(Refusal::Members))])
+    };
+    assert_eq!([2, 3].map(refuses), [true, false]);
+}
+
+#[test]
+fn any_move_by_load_but_the_best_is_rejected() {
+    let chooses = |reports: u64, chosen: Option<(ShardId, Gid)>| {
+        let report = |index| {
+            let ops = (0..).zip([50, 60, 10, 10]).collect();
+            let report = Report { gid: 1 + index as Gid % 2, config: Some(1), millis: 1_000, ops };
+            decided(index, Command::Report(report), Reply::Noted)
+        };
+        let looked = Looked {
+            applied: 99,
+            is_worth: chosen.is_some(),
+            moves: vec![(entry(99).now, chosen)],
+            ..Looked::default()
+        };
+        rejects::<ControllerModel>(
+            [booted(4), first()].into_iter().chain((1..=reports).map(report)).chain([noted(1, looked)]).collect(),
+        )
+    };
+    assert_eq!(
+        [Some((0, 2)), Some((1, 2)), Some((2, 1)), None].map(|chosen| chooses(16, chosen)),
+        [false, true, true, true]
+    );
+    assert_eq!([Some((0, 2)), None].map(|chosen| chooses(15, chosen)), [true, false]);
+}
+
+#[test]
+fn a_clerk_that_denies_its_command_or_gives_up_early_is_rejected() {
+    let returns = |error, is_early| {
+        let numbered = || note(ClientStep::Numbered { client: 7, number: 5, wall_us: 5, now: time::now() });
+        let returned = noted(1, ClientStep::Returned { client: 7, result: Err(error), is_early });
+        rejects::<Clerks>(vec![(1, Box::new(numbered)), put(1, 1, DONE), returned])
+    };
+    assert_eq!(
+        [returns(OpError::Unknown, false), returns(OpError::Unknown, true), returns(OpError::Failed, false)],
+        [false, true, true]
+    );
+    assert!(rejects::<Clerks>(vec![noted(1, ClientStep::Created(7)), noted(2, ClientStep::Created(7))]));
+}
+
+#[test]
+fn an_action_that_changes_twice_or_gives_up_early_is_rejected() {
+    let (sends, ends) = (|| noted(2, OperatorStep::Sends(1, leave(1))), || noted(2, OperatorStep::Finished(1)));
+    let made = |index| decided(index, leave(1), Reply::Configured(2));
+    let overtaken = |index| decided(index, leave(1), Reply::Refused(Refusal::Overtaken(2)));
+    assert!(!rejects::<ChangedOnce>(vec![sends(), overtaken(1), sends(), made(2), ends()]));
+    assert!(rejects::<ChangedOnce>(vec![sends(), made(1), overtaken(2)]));
+    assert!(rejects::<ChangedOnce>(vec![sends(), made(1), sends()]));
+    assert!(rejects::<ChangedOnce>(vec![sends(), overtaken(1), ends()]));
+}
+
+#[test]
+fn a_false_or_repeated_report_is_rejected() {
+    let reports = |ops, millis, times| {
+        let report = move || Report { gid: 1, config: None, millis, ops: [(0, ops)].into() };
+        let sends = move || note(Reporting { report: report(), now: time::now(), applied: 1, leads: true });
+        let mut history: Vec<Step> =
+            vec![(1, Box::new(|| note(Counting(time::now())))), served(1, 1, 1), (1, Box::new(sends))];
+        history.extend((0..times).map(|index| decided(index, Command::Report(report()), Reply::Noted)));
+        rejects::<LoadCountedOnce>(history)
+    };
+    assert_eq!([reports(1, 2, 1), reports(2, 2, 1), reports(1, 9, 1), reports(1, 2, 2)], [false, true, true, true]);
 }
