@@ -68,6 +68,8 @@ pub(super) struct Reporting {
 pub(super) enum ClientStep {
     /// A clerk has taken this id.
     Created(ClientId),
+    /// A clerk looks for an owner, and has the configuration of this number.
+    Routes { client: ClientId, config: u64 },
     /// A clerk has numbered a command, at these times of its clocks.
     Numbered { client: ClientId, number: u64, wall_us: i128, now: Instant },
     /// An operation has returned. `is_early`: before its deadline.

@@ -36,6 +36,10 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .breaks(["handover"])
         .found_by("partition", 15)
         .found_by("swarm", 15);
+    m.planted("shardkv.silence-taken-for-installed")
+        .breaks(["handover"])
+        .found_by("long-outage", 100)
+        .found_by("swarm", 300);
     m.planted("shardkv.late-part-installed")
         .breaks(["linearizable", "shard-model", "executed-once"])
         .found_by("sessions", 35)
@@ -69,6 +73,8 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .found_by("reports", 100)
         .found_by("swarm", 200);
     m.planted("shardkv.pins-outlive-join").breaks(["balanced"]).found_by("operators", 15).found_by("swarm", 15);
+    // Clients.
+    m.planted("shardkv.refusal-empties-cache").breaks(["clerks"]).found_by("stale-cache", 15).found_by("swarm", 15);
     // Members.
     m.planted("rsm.spare-founds-a-cluster")
         .breaks(["election-safety", "quorums"])

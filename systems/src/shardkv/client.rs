@@ -139,6 +139,7 @@ impl Clerk {
     /// The group that owns the shard, as far as this client knows, and the deadline for this group. Asks the controller if the owner is
     /// unknown or in doubt.
     async fn owner(&mut self, shard: ShardId, deadline: Instant) -> Option<(&mut rsm::Client<Group>, Instant)> {
+        note(ClientStep::Routes { client: self.id, config: self.config.number });
         if self.in_doubt.remove(&shard) || self.config.owner(shard).is_none() {
             let until = self.until(deadline);
             if let Ok(controller::Answer::Config(Some(config))) =
@@ -159,6 +160,9 @@ impl Clerk {
     /// The group does not serve the shard. If the configuration may be old, the next attempt asks for the latest.
     fn not_served(&mut self, shard: ShardId, why: NotServed) {
         match why {
+            NotServed::WrongGroup(_) if planted!("shardkv.refusal-empties-cache") => {
+                self.config = Config::none(self.params.shards)
+            }
             NotServed::WrongGroup(_) => self.look_again(shard),
             NotServed::Arriving => {}
         }

@@ -43,7 +43,7 @@
 //! | The controller moves at most so many shards by load within a minute, and none while a shard is on its way | [`checks::MovesBounded`] | `restless-load`, `stuck-leaver` |
 //! | Each move by load is the best by the reports, and no move that is due is left out | [`checks::ControllerModel`] | `restless-load`, `hot-shard` |
 //! | The moves improve the balance of the clients' real load, and a steady load comes to rest | [`skewed`] | `shifting-load`, `rebalancing` (both large) |
-//! | Clients need the controller only for shards that have moved, and need no group that has left | `[expect]` | `controller-down`, `retired-group` |
+//! | Clients need the controller only for shards that have moved, and need no group that has left | [`checks::Clerks`], `[expect]` | `controller-down`, `stale-cache`, `retired-group` |
 //! | A move is prompt, and needs only majorities of its two groups once both have adopted it | `[expect]` | `prompt-move`, `partial-handover`, `move-without-controller` |
 //! | Shards that do not move are served as before while another one moves | [`workload::steady`] | `large-shard` |
 //! | Waiting fills neither the network nor the logs | `[expect]` | `idle` |

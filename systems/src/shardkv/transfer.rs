@@ -138,6 +138,7 @@ async fn send(
     note(Sending(replica.peek(|state| state.now())));
     let bytes = if buggify!("shardkv.small-chunks") { 1 } else { params.chunk_bytes };
     let chunk = replica.peek(|state| state.state().chunk(config, shard, &from, bytes, state.now()))?;
+    let is_last = chunk.next.is_none();
     let install = group::Command::Install { config, shard, from, chunk };
     let result = client.command(install, time::now() + STEP).await;
     if params.chunk_pause_ms > 0 {
@@ -145,6 +146,7 @@ async fn send(
     }
     match result {
         Ok(Reply::Progress(progress)) => Some(progress),
+        Err(_) if is_last && planted!("shardkv.silence-taken-for-installed") => Some(Progress::Installed),
         _ => None,
     }
 }

@@ -16,12 +16,13 @@ use crate::shardkv::load::Report;
 use crate::shardkv::{ClientId, Gid, ShardId, group};
 
 /// A clerk has an id of its own, numbers its commands as [`session`](crate::shardkv::session) says, returns the reply of the log, and
-/// does not give up before its deadline without such a reply.
+/// does not give up before its deadline without such a reply. It gives a configuration up only for a later one.
 #[derive(Default)]
 pub struct Clerks(BTreeMap<ClientId, Clerk>);
 
 #[derive(Default)]
 struct Clerk {
+    config: u64,
     /// The number of the last command, and the time of its beginning.
     last: Option<(u64, Instant)>,
     /// The result of the running command, by the log.
@@ -79,6 +80,11 @@ impl Invariant for Clerks {
                     about = "id",
                     "two clerks have the id {client}"
                 );
+                Ok(())
+            }
+            ClientStep::Routes { client, config } => {
+                let known = std::mem::replace(&mut this.0.entry(client).or_default().config, config);
+                ensure!(config >= known, about = "cache", "goes back from configuration {known} to {config}");
                 Ok(())
             }
             ClientStep::Numbered { client, number, wall_us, now } => {

@@ -251,3 +251,9 @@ fn a_false_or_repeated_report_is_rejected() {
     };
     assert_eq!([reports(1, 2, 1), reports(2, 2, 1), reports(1, 9, 1), reports(1, 2, 2)], [false, true, true, true]);
 }
+
+#[test]
+fn a_clerk_that_loses_its_configuration_is_rejected() {
+    let routes = |config| noted(1, ClientStep::Routes { client: 7, config });
+    assert_eq!([0, 2, 3].map(|next| rejects::<Clerks>(vec![routes(2), routes(next)])), [true, false, false]);
+}
