@@ -81,10 +81,6 @@ event! {
         pub shard: ShardId,
         /// How many keys are new.
         pub keys: u64,
-        /// The log's time at the sender when it was sent, in nanoseconds.
-        pub sent_ns: u64,
-        /// The log's time of the entry.
-        pub now_ns: u64,
     }
 
     /// A replica serves a shard from now on.
@@ -121,8 +117,6 @@ event! {
         pub client: ClientId,
         /// The number of the command.
         pub number: u64,
-        /// The log's time of the entry, in nanoseconds.
-        pub now_ns: u64,
     }
 
     /// A replica has ended a session of which no command came for too long.
@@ -133,10 +127,6 @@ event! {
         pub shard: ShardId,
         /// The client of the session.
         pub client: ClientId,
-        /// How long no command of it may come, in nanoseconds.
-        pub idle_ns: u64,
-        /// The log's time of the entry.
-        pub now_ns: u64,
     }
 
     /// A server has answered a client's read.

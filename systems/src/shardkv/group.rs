@@ -238,7 +238,7 @@ impl Group {
         shard.end_idle(at, id, limits);
         match shard.execute(at, client, number, command, limits) {
             Outcome::Executed(reply) => {
-                observe!(Served { index: at.index, config, shard: id, client, number, now_ns: nanos(at.now) });
+                observe!(Served { index: at.index, config, shard: id, client, number });
                 count(id);
                 visible::executed(client, number);
                 Reply::Executed(reply)
@@ -291,8 +291,7 @@ impl Group {
         match self.held.get_mut(&shard) {
             Some(Held::Arriving(contents, next)) if is_current => {
                 if next == from {
-                    let (keys, sent_ns, now_ns) = (chunk.keys(), nanos(chunk.sent), nanos(at.now));
-                    observe!(ChunkInstalled { index: at.index, config, shard, keys, sent_ns, now_ns });
+                    observe!(ChunkInstalled { index: at.index, config, shard, keys: chunk.keys() });
                     let after = chunk.next.clone();
                     contents.install(chunk, at.now);
                     match after {
@@ -356,10 +355,6 @@ impl Group {
 /// A trial snapshot copies the state, so only some steps of a move make one, and only of a small state.
 const AUDIT_EVERY: u64 = 8;
 const AUDIT_BYTES: usize = 4_000;
-
-fn nanos(time: Duration) -> u64 {
-    time.as_nanos() as u64
-}
 
 /// An operation on the shard was served here.
 fn count(shard: ShardId) {

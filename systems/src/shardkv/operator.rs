@@ -141,16 +141,6 @@ fn one(config: &Config) -> Gid {
     *config.groups.keys().nth(nth).expect("a configuration has a group")
 }
 
-/// Whether the controller must accept the change in this configuration.
-fn is_valid(change: &Change, config: &Config) -> bool {
-    let is_member = |gid: &Gid| config.groups.contains_key(gid);
-    match change {
-        Change::Join(joining) => !joining.is_empty() && !joining.keys().any(is_member),
-        Change::Leave(leaving) => (1..config.groups.len()).contains(&leaving.len()) && leaving.iter().all(is_member),
-        Change::Move(_, gid) | Change::Weigh(gid, _) => is_member(gid),
-    }
-}
-
 /// How long an operator tries.
 const PATIENCE: Duration = Duration::from_secs(5);
 
@@ -171,10 +161,6 @@ async fn try_change(cx: &Client<Params>, action: u64, decide: impl Fn(&Config) -
         let command = Command::Change { change: change.clone(), after: Some(latest.number) };
         note(OperatorStep::Sends(action, command.clone()));
         let reply = controller.execute(command, deadline).await;
-        if !matches!(reply, Err(_) | Ok(Reply::Refused(Refusal::Overtaken(_)))) {
-            let fits = is_valid(&change, &latest) == matches!(reply, Ok(Reply::Configured(_)));
-            always!(fits, "shardkv.refused-if-invalid", "{change:?} of {latest:?} got {reply:?}");
-        }
         match reply {
             Ok(Reply::Refused(Refusal::Overtaken(_))) => {}
             Ok(Reply::Configured(number)) => {

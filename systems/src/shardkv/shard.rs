@@ -134,8 +134,7 @@ impl Shard {
         while let Some((client, idle)) = self.sessions.oldest(at.now)
             && idle > limits.idle
         {
-            let (idle_ns, now_ns) = (limits.idle.as_nanos() as u64, at.now.as_nanos() as u64);
-            observe!(SessionEnded { index: at.index, shard, client, idle_ns, now_ns });
+            observe!(SessionEnded { index: at.index, shard, client });
             self.sessions.end_oldest();
         }
     }

@@ -43,7 +43,7 @@ fn rejects<I: Invariant>(history: Vec<Step>) -> bool {
 }
 
 fn served(gid: usize, config: u64, number: u64) -> Step {
-    at!(gid, Served { index: number, config, shard: 0, client: 7, number, now_ns: 100 })
+    at!(gid, Served { index: number, config, shard: 0, client: 7, number })
 }
 
 fn installed(gid: usize, config: u64, hash: u64) -> Step {
