@@ -86,6 +86,13 @@ struct State {
     hash: u64,
 }
 
+/// The rest of a snapshot. Its period is a prime, so that a part in the wrong place shows.
+fn padding(bytes: usize) -> Vec<u8> {
+    let mut padding = Vec::from_iter(0..251).repeat(bytes.div_ceil(251));
+    padding.truncate(bytes);
+    padding
+}
+
 /// A request that waits for an entry.
 struct Call {
     /// The hash of the command; `None` for a read.
@@ -187,12 +194,8 @@ impl Host {
                     None => State::default(),
                     Some(mut snapshot) => {
                         let state = snapshot.get().await?;
-                        let rest = snapshot.len() - snapshot.position();
-                        always!(
-                            rest == self.params.snapshot_bytes as u64,
-                            "raft.snapshots-arrive-whole",
-                            "{rest} bytes"
-                        );
+                        let rest = snapshot.read_up_to(self.params.snapshot_bytes + 1).await?;
+                        always!(rest == padding(self.params.snapshot_bytes), "raft.snapshots-arrive-whole");
                         state
                     }
                 };
@@ -242,7 +245,7 @@ impl Host {
     async fn write_snapshot(&self, index: Index, state: State) -> Result<(), StorageError> {
         let Some(mut new) = self.raft.begin_snapshot(index).await? else { return Ok(()) };
         new.state.put(&state).await?;
-        new.state.write(&vec![7; self.params.snapshot_bytes]).await?;
+        new.state.write(&padding(self.params.snapshot_bytes)).await?;
         self.raft.compact(new);
         Ok(())
     }
