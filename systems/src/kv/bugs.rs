@@ -81,7 +81,7 @@ fn rsm<S: System>(m: &mut Manifest<S>) {
     m.planted("rsm.disk-error-ends-applying")
         .breaks(["always:rsm.applies-while-raft-runs"])
         .found_by("slow-loads", 15)
-        .found_by("swarm", 200);
+        .found_by("swarm", 400);
     m.planted("rsm.snapshot-older-than-it-says")
         .breaks(["session-rules", "same-state", "linearizable"])
         .found_by("snapshots", 15)

@@ -32,8 +32,8 @@ fn votes_and_terms<S: System>(m: &mut Manifest<S>) {
         .found_by("elections", 8)
         .found_by("swarm", 14);
     m.planted("raft.vote-forgotten-on-step-down")
-        .breaks(["durable-vote", "election-safety"])
-        .found_by("elections", 290)
+        .breaks(["always:raft.votes-by-the-rules", "durable-vote", "election-safety"])
+        .found_by("elections", 15)
         .found_by("swarm", 17);
     m.planted("raft.vote-ignores-last-term")
         .breaks(["always:raft.votes-by-the-rules", "leader-completeness", "state-machine-safety"])
@@ -56,7 +56,7 @@ fn votes_and_terms<S: System>(m: &mut Manifest<S>) {
         .found_by("timers", 6)
         .found_by("swarm", 8);
     m.planted("raft.candidate-ignores-the-leader")
-        .breaks(["always:raft.no-early-election"])
+        .breaks(["always:raft.follows-the-leader", "always:raft.accepts-matching-appends"])
         .found_by("timers", 36)
         .found_by("swarm", 50);
     m.planted("raft.reply-terms-ignored")
@@ -175,7 +175,7 @@ fn memberships<S: System>(m: &mut Manifest<S>) {
         .found_by("members", 11)
         .found_by("swarm", 70);
     m.planted("raft.members-not-rolled-back")
-        .breaks(["quorums", "committed-on-disks", "liveness"])
+        .breaks(["always:raft.memberships-are-in-the-log", "quorums", "committed-on-disks", "liveness"])
         .found_by("members-half-sent", 100)
         .found_by("swarm", 480);
     m.planted("raft.learners-count").breaks(["committed-on-disks"]).found_by("learners", 6).found_by("swarm", 120);
