@@ -33,9 +33,11 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .found_by("concurrent-clients", 41)
         .found_by("swarm", 17);
     m.planted("pb.empty-keeps-role")
-        .breaks(["linearizable", "replicas-agree", "primary-has-state"])
+        .breaks(["failover", "linearizable", "replicas-agree", "primary-has-state"])
         .found_by("rolling-restarts", 10)
         .found_by("swarm", 12);
+    m.planted("pb.downtime-is-silence").breaks(["failover"]).found_by("undisturbed", 5).found_by("swarm", 10);
+    m.planted("pb.old-ping-deposes").breaks(["failover"]).found_by("swarm", 1500);
     m.planted("pb.view-not-durable")
         .breaks(["view-order", "one-server-per-view", "linearizable", "primary-has-state"])
         .found_by("view-service-crash", 5)

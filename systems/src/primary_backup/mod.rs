@@ -5,14 +5,20 @@
 //! assigns the roles of primary and backup. The primary answers a client once the backup has the operation. If the primary
 //! crashes, the backup takes over.
 //!
-//! # Guarantees
+//! # Promises
 //!
-//! - Get, put and append are linearizable, and a retried request takes effect at most once
-//!   ([`Linearizable`](sim::check::Linearizable)).
-//! - In each view at most one server answers clients ([`OneServerPerView`](checks::OneServerPerView)).
-//! - No data is lost as long as the primary or the backup of the last acknowledged view keeps its memory
-//!   ([`PrimaryHasState`](checks::PrimaryHasState)). Servers keep their data only in memory. If both crash, the data is lost and
-//!   the service stops for good.
+//! | promise | check | scenario |
+//! |---|---|---|
+//! | Get, put and append are linearizable, and a retried request takes effect at most once | [`Linearizable`](sim::check::Linearizable) | `deposed-primary`, `duplicate-storm` |
+//! | In each view at most one server answers clients | [`OneServerPerView`](checks::OneServerPerView) | `concurrent-clients` |
+//! | No data is lost as long as the primary or the backup of the last acknowledged view keeps its memory | [`PrimaryHasState`](checks::PrimaryHasState) | `new-backup`, `rolling-restarts` |
+//! | A server loses its role only after a restart or half a second of silence, and only a live server gets a role | [`Failover`](failover::Failover) | `swarm` |
+//! | The view service fills a role as soon as the rules allow | [`Failover`](failover::Failover) | `swarm` |
+//! | On a good network the service is back within a second after a crash | `unavailable_ms` | `failover` |
+//! | Crashes of the view service and of idle servers change no view and stop no client that knows the primary | `"pb.proposed"`, `during`, `unavailable_ms` | `undisturbed` |
+//!
+//! Servers keep their data only in memory. If primary and backup crash, the data is lost and the service stops for good. The store has
+//! no quota and refuses no operation. The state travels in one message, so it must fit [`sim::codec::LIMIT`].
 //!
 //! # Rules
 //!
@@ -42,6 +48,7 @@ mod bugs;
 pub mod checks;
 pub mod client;
 pub mod events;
+pub mod failover;
 pub mod messages;
 mod params;
 pub mod server;

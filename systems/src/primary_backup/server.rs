@@ -188,13 +188,17 @@ impl Server {
                     sometimes!(true, "pb: a retry is answered from the table");
                     return Some(Answer::Done(answer.clone()));
                 }
-                Seen::Stale => return None,
+                Seen::Stale => {
+                    sometimes!(true, "pb: a request arrives after the next one of its session");
+                    return None;
+                }
             }
             let confirmed = match view.backup.filter(|_| view.is_primary(self.me)) {
                 None => true,
                 Some(_) if self.transferred.get() < view.number => {
                     if !planted!("pb.transfer-beside-operations") {
                         // The view began while this operation held the lock, and the transfer waits for the lock.
+                        sometimes!(true, "pb: an operation transfers the state to a new backup");
                         self.send_state(view).await;
                         continue;
                     }
@@ -247,6 +251,7 @@ impl Server {
             return Answer::Refused;
         }
         let applied = self.store.borrow().applied();
+        sometimes!(index <= applied, "pb: a backup gets an operation again");
         if index > applied {
             always!(index == applied + 1, "pb.backup-misses-nothing", "operation {index} came after {applied}");
             self.apply(view, request, false);
@@ -258,6 +263,7 @@ impl Server {
         if !self.is_backup_in(view) {
             return Answer::Refused;
         }
+        sometimes!(self.synced.get() == view, "pb: a backup gets the state again");
         // A duplicate of the state must not overwrite operations forwarded since.
         if self.synced.get() != view {
             *self.store.borrow_mut() = store;

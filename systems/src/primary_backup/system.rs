@@ -6,6 +6,7 @@ use sim::{Cluster, Manifest, Phase, System};
 
 use super::checks::{Backup, Holders, OneServerPerView, Primary, PrimaryHasState, ReplicasAgree, ViewOrder};
 use super::events::Applied;
+use super::failover::Failover;
 use super::params::Params;
 use super::visible::OnBoth;
 use super::{bugs, server, view_service, workload};
@@ -34,7 +35,8 @@ impl System for PrimaryBackup {
             .invariant::<OneServerPerView>()
             .invariant::<ViewOrder>()
             .invariant::<PrimaryHasState>()
-            .invariant::<ReplicasAgree>();
+            .invariant::<ReplicasAgree>()
+            .invariant::<Failover>();
         m.consistency::<OnBoth>();
         // Most datagrams are pings, and go to the view service; what servers are there for is to apply operations.
         m.work::<Applied>();

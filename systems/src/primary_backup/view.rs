@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use sim::NodeId;
-use sim::planted;
+use sim::{planted, reachable, sometimes};
 
 /// The interval between a server's pings.
 pub const PING: Duration = Duration::from_millis(100);
@@ -87,7 +87,8 @@ pub struct Core {
 impl Core {
     /// Starts from the durable state.
     pub fn new(view: View, acked: bool, ready: bool, now: Duration) -> Core {
-        Core { view, acked, ready, liveness: BTreeMap::new(), started_at: now }
+        let started_at = if planted!("pb.downtime-is-silence") { Duration::ZERO } else { now };
+        Core { view, acked, ready, liveness: BTreeMap::new(), started_at }
     }
 
     /// The present view.
@@ -112,6 +113,7 @@ impl Core {
         let liveness =
             self.liveness.entry(server.node).or_insert(Liveness { incarnation: server.incarnation, last_seen: None });
         if server.incarnation < liveness.incarnation {
+            reachable!("pb: a ping of an earlier incarnation is ignored");
             return false;
         }
         if server.incarnation > liveness.incarnation {
@@ -135,7 +137,10 @@ impl Core {
 
     /// Whether the server is considered failed: it was silent for too long, or a later incarnation has started.
     fn has_failed(&self, server: Server, now: Duration) -> bool {
-        match self.liveness.get(&server.node) {
+        // After a start of the view service, the first ping of a node may be a delayed one of an earlier incarnation.
+        let counts =
+            |liveness: &&Liveness| liveness.incarnation >= server.incarnation || planted!("pb.old-ping-deposes");
+        match self.liveness.get(&server.node).filter(counts) {
             Some(liveness) if !server.is(Server { node: server.node, incarnation: liveness.incarnation }) => true,
             liveness => {
                 let alive = liveness.and_then(|liveness| liveness.last_seen).unwrap_or_default().max(self.started_at);
@@ -172,10 +177,13 @@ impl Core {
             return;
         };
         if number > 0 && !self.acked && !planted!("pb.view-before-ack") {
+            sometimes!(self.has_failed(current, now), "pb: a silent primary has not acknowledged its view");
             return;
         }
         let backup_has_failed = backup.is_some_and(|backup| self.has_failed(backup, now));
         if self.has_failed(current, now) {
+            sometimes!(backup.is_some() && !self.ready, "pb: a backup that is not ready cannot take over");
+            sometimes!(backup_has_failed, "pb: primary and backup are both silent");
             if self.ready && backup.is_some_and(|backup| self.is_alive(backup, now)) {
                 let next = self.idle(now);
                 self.enter(backup, next);
@@ -185,6 +193,7 @@ impl Core {
         if (backup.is_none() || backup_has_failed) && self.is_alive(current, now) {
             let next = self.idle(now);
             if next.is_some() || backup_has_failed {
+                sometimes!(next.is_none(), "pb: a primary goes on without a backup");
                 self.enter(primary, next);
             }
         }

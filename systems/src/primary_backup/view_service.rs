@@ -5,9 +5,10 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use sim::{codec, fs, node, observe, planted, rpc, select, time};
+use sim::{codec, event, fs, node, observe, planted, rpc, select, sometimes, time};
 
 use super::events::{Acked, Heard, Proposed, Ready, ViewDecided};
+use super::failover::{Started, Stepped};
 use super::messages::{Stamp, VIEW_PORT, ViewReply, ViewRequest, ViewService};
 use super::params::Params;
 use super::view::{Core, PING, View};
@@ -27,28 +28,35 @@ pub async fn boot(_: Rc<Params>) {
 async fn serve() -> Result<(), StorageError> {
     let mut saved = load().await?;
     let mut core = Core::new(saved.view, saved.acked, saved.ready, clock());
+    event::note(Started(saved.view));
     let mut server = rpc::Server::<ViewService>::bind(VIEW_PORT).expect("nobody else binds the port");
     let mut tick = time::interval(PING);
     loop {
         let mut acknowledged = false;
         let call = select! {
-            call = server.recv() => {
-                if let ViewRequest::Ping { server, number, ready, echo } = call.request {
-                    let alive = echo.filter(|echo| echo.incarnation == node::incarnation()).map(|echo| echo.at);
-                    acknowledged = core.ping(server, number, ready, alive, clock());
-                    let alive_ns = alive.map_or(0, |alive| alive.as_nanos() as u64);
-                    observe!(Heard { server: server.node, incarnation: server.incarnation, alive_ns });
-                }
-                Some(call)
-            }
-            _ = tick.tick() => {
-                core.tick(clock());
-                None
-            }
-        };
+                    call = server.recv() => {
+                        if let ViewRequest::Ping { server, number, ready, echo } = call.request {
+                            let alive = echo.filter(|echo| echo.incarnation == node::incarnation()).map(|echo| echo.at);
+        sometimes!(echo.is_some() && alive.is_none(), "pb: a ping echoes an earlier view service");
+        acknowledged = core.ping(server, number, ready, alive, clock());
+                            let alive_ns = alive.map_or(0, |alive| alive.as_nanos() as u64);
+                            observe!(Heard { server: server.node, incarnation: server.incarnation, alive_ns });
+                        }
+                        Some(call)
+                    }
+                    _ = tick.tick() => {
+                        core.tick(clock());
+                        None
+                    }
+                };
         let next = Saved { view: core.view(), acked: core.acked(), ready: core.ready() };
+        if call.as_ref().is_none_or(|call| matches!(call.request, ViewRequest::Ping { .. })) {
+            event::note(Stepped { view: next.view, acked: next.acked, ready: next.ready });
+        }
         if next != saved {
-            save_and_announce(saved, next, acknowledged).await?;
+            let result = save_and_announce(saved, next, acknowledged).await;
+            sometimes!(result.is_err(), "pb: the view service cannot save a decision");
+            result?;
             saved = next;
         }
         if let Some(call) = call {

@@ -19,15 +19,20 @@ crate::args! {
         reads: f64 = 0.5,
         /// Share of appends among the writes, 0 to 1.
         appends: f64 = 0.7,
+        /// Share of values that are empty or a kilobyte long, 0 to 1.
+        extremes: f64 = 0.0,
     } paced { think_ms: (1, 40), deadline_ms: 4_000 }
 }
 
-/// Gets, puts and appends of unique values on a few keys.
+/// Gets, puts and appends on a few keys. Values are unique, or empty.
 pub async fn mixed(cx: Client<Params>, args: Mixed) {
     let (mut clerk, pace) = (Clerk::default(), args.pace());
     let one = async |number| {
         let key = format!("k{}", rand::below(args.keys));
-        let value = format!("{}.{number};", cx.index);
+        let mut value = format!("{}.{number};", cx.index);
+        if args.extremes > 0.0 && rand::chance(args.extremes) {
+            value = if rand::chance(0.8) { String::new() } else { format!("{value:_>1024}") };
+        }
         let op = match () {
             () if rand::chance(args.reads) => KvOp::Get { key },
             () if rand::chance(args.appends) => KvOp::Append { key, value },
