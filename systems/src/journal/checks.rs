@@ -13,9 +13,10 @@ use sim::system::Protect;
 
 use super::events::{Acked, Answered, Asked, Audited, Contents, Listed, LostRecords, Reading, Recovered, Recovering};
 use super::ledger::{Ledger, Place};
+use super::notes::Served;
 
 /// An acknowledged record would survive a crash: from the moment of the acknowledgement on, and for ever, unless a fault
-/// destroys the sectors that it is in.
+/// destroys the sectors that it is in. A record that a recovery or a read returns counts as acknowledged.
 #[derive(Default)]
 pub struct Durable {
     asked: BTreeSet<u64>,
@@ -24,6 +25,19 @@ pub struct Durable {
 }
 
 impl Durable {
+    /// A recovery or a read returns a record.
+    fn show(&mut self, node: NodeId, (index, record): (u64, u64)) -> Result<(), Violation> {
+        if self.ledger.get(index).is_none() {
+            self.ledger.keep(index, record, None);
+            sim::ensure!(
+                !self.ledger.is_gone(node, index),
+                about = "shown",
+                "returns record {index}, which a crash may still lose"
+            );
+        }
+        Ok(())
+    }
+
     fn inspect(&mut self, when: &str) -> Result<(), Violation> {
         let gone = self.journal.and_then(|journal| self.ledger.inspect(journal));
         match gone {
@@ -88,6 +102,12 @@ impl Invariant for Durable {
         on.event::<Recovering>(|this, moment, _| {
             this.journal = Some(moment.node);
             this.inspect("before the recovery")
+        });
+        on.event::<Recovered>(|this, moment, event| {
+            event.contents.records.iter().try_for_each(|record| this.show(moment.node, *record))
+        });
+        on.note::<Served>(|this, moment, Served(contents)| {
+            contents.iter().flat_map(|of| &of.records).try_for_each(|record| this.show(moment.node, *record))
         });
         on.event::<LostRecords>(|this, _, _| this.inspect("after a loss"));
         on.event::<Audited>(|this, _, _| this.inspect("at the end"));

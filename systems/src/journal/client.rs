@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use sim::rpc::{self, CallOptions};
-use sim::{Addr, OpError, node, time};
+use sim::{Addr, OpError, node, planted, time};
 
 use super::messages::{Answer, Call, PORT, Service};
 use super::state::{Lost, Record};
@@ -41,15 +41,22 @@ impl Clerk {
     ///
     /// # Errors
     ///
+    /// [`OpError::Failed`] if the record is too large.
     /// [`OpError::Unknown`] when the time is up, also if each attempt was refused: the network may have duplicated a request, and the
     /// journal may have kept the other copy.
     pub async fn append(&self, record: &Record, within: Duration) -> Result<u64, OpError> {
         let call = Call::Append(record.clone());
+        let mut outcome = if planted!("journal.refused-is-failed") { OpError::Failed } else { OpError::Unknown };
         let index = retry(time::now() + within, PAUSE, async || match ask(&call).await {
-            Some(Answer::Appended(index)) => ControlFlow::Break(index),
-            _ => ControlFlow::Continue(()),
+            Some(Answer::Appended(index)) => ControlFlow::Break(Ok(index)),
+            Some(Answer::TooLarge) => ControlFlow::Break(Err(OpError::Failed)),
+            Some(Answer::Refused) => ControlFlow::Continue(()),
+            _ => {
+                outcome = OpError::Unknown;
+                ControlFlow::Continue(())
+            }
         });
-        index.await.ok_or(OpError::Unknown)
+        index.await.unwrap_or(Err(outcome))
     }
 
     /// Everything that is in the journal, and what is lost. Tries for so long.

@@ -7,6 +7,7 @@ use sim::NodeId;
 use sim::fs::{self, CrashImage, Loss};
 
 use super::events::{Acked, Contents};
+use super::files;
 use super::recovery::SNAPSHOTS;
 use super::state::{State, id_of};
 use crate::storage::snapshot;
@@ -105,9 +106,12 @@ impl Ledger {
     pub fn inspect(&mut self, node: NodeId) -> Option<(u64, Kept)> {
         let disk = Disk::of(node);
         let mut gone = None;
-        for (index, kept) in &self.kept {
+        for (index, kept) in &mut self.kept {
             if self.destroyed.contains(index) {
                 continue;
+            }
+            if kept.place.is_none() {
+                kept.place = files::find(&disk.image, *index);
             }
             match disk.fate(*index, kept) {
                 Fate::There => {}
@@ -194,12 +198,13 @@ impl Disk {
 
     fn fate(&self, index: u64, kept: &Kept) -> Fate {
         let Kept { record, place, .. } = kept;
+        let found = place.is_none().then(|| files::find(&self.image, index)).flatten();
         let in_log = |place: &Place| {
             let bytes = self.image.read(&place.path)?.get(usize::try_from(place.header()).ok()?..)?;
             place.has(index, *record, bytes).then_some(())
         };
         // Faults destroy bits, and excuse no loss of what else is in the same sector.
-        if place.as_ref().and_then(in_log).is_some() {
+        if place.as_ref().or(found.as_ref()).and_then(in_log).is_some() {
             return Fate::There;
         }
         let holds = |snapshot: &Snapshot| snapshot.contents.as_ref().is_some_and(|has| has.get(index) == Some(*record));
@@ -210,14 +215,10 @@ impl Disk {
             Some(place) if self.image.read(&place.path).is_some() => place.is_damaged(self.node),
             // A log file that is gone was cut off because there were snapshots.
             Some(place) => place.is_damaged(self.node) || self.were_snapshots_damaged(index),
-            // Of a record that only was read back nobody has said where it is.
+            // A record that only was read back has no place if it was damaged before the ledger found it.
             None => self.was_log_damaged(index) || self.were_snapshots_damaged(index),
         };
-        match place {
-            _ if destroyed => Fate::Destroyed,
-            Some(_) => Fate::Gone,
-            None => Fate::There,
-        }
+        if destroyed { Fate::Destroyed } else { Fate::Gone }
     }
 
     /// Whether there are snapshots that should have a record, and all are damaged.

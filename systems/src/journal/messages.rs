@@ -28,6 +28,8 @@ pub enum Answer {
     Refused,
     /// The disk failed in the middle of it: the record may be there or not.
     Uncertain,
+    /// The record is longer than the log allows, so no copy of the request has an effect.
+    TooLarge,
 }
 
 /// The journal as an RPC service.

@@ -12,6 +12,14 @@
 //! | A record that was acknowledged before another was sent has a smaller number, and a record is there once | [`Ordered`](ordered::Ordered) | `crash` |
 //! | One rotten snapshot costs nothing | [`Redundant`](redundant::Redundant) | `rot-snapshot` |
 //! | A client never calls an append failed whose record appears | [`Ordered`](ordered::Ordered) | `swarm` |
+//! | Reads, snapshots and recoveries have the appended records, and only durable ones; a truncated record never comes back | [`Model`](model::Model), [`Durable`](checks::Durable) | `recovery-swarm`, `long-records` |
+//! | A record is called torn, corrupt or ambiguous only if it is | [`Findings`](findings::Findings), [`Marked`](marked::Marked) | `recovery-swarm` |
+//! | An ambiguous record stays lost when its sector becomes readable again | [`Model`](model::Model) | `blackout` |
+//! | A power loss at any moment, also of a recovery, corrupts nothing | [`Reopens`](images::Reopens) | `images` |
+//! | The disk holds two snapshots and the log behind the older one; a failure leaks no file | [`Tidy`](tidy::Tidy) | `full-disk`, `snapshot-crash` |
+//! | Only an error of the disk closes the journal, and it tries to open again after 5 to 320 ms | [`Answers`](answers::Answers), `unavailable_ms` | `outage` |
+//! | An open journal rejects exactly the records above `max_record` | [`Answers`](answers::Answers) | `swarm` |
+//! | Without faults no request needs a second attempt, and clients share syncs | maxima in `[expect.run]` | `calm` |
 //!
 //! # How
 //!
@@ -27,12 +35,19 @@
 //! al., ATC 2020) has what is done after a failed sync, and "Protocol-Aware Recovery for Consensus-Based Storage"
 //! (Alagappan et al., FAST 2018) the distinction between what was torn and what has rotted.
 
+pub mod answers;
 mod bugs;
 pub mod checks;
 pub mod client;
 pub mod events;
+mod files;
+pub mod findings;
+pub mod images;
 pub mod ledger;
+pub mod marked;
 pub mod messages;
+pub mod model;
+mod notes;
 pub mod ordered;
 mod params;
 pub mod recovery;
@@ -40,6 +55,9 @@ pub mod redundant;
 pub mod server;
 pub mod state;
 mod system;
+#[cfg(test)]
+mod tests;
+pub mod tidy;
 mod visible;
 pub mod workload;
 

@@ -8,6 +8,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
+use sim::event::note;
 use sim::rpc::{self, Responder};
 use sim::sync::Notify;
 use sim::task::JoinHandle;
@@ -17,6 +18,7 @@ use super::events::{
     Acked, Appended, Compacted, Poisoned, Recovering, SnapshotFailed, Snapshotted, Snapshotting, Unavailable,
 };
 use super::messages::{Answer, Call, PORT, Service};
+use super::notes::{Failed, Received, Replied, Resting, Served};
 use super::params::Params;
 use super::recovery::{self, Open};
 use super::state::{Record, id_of};
@@ -40,6 +42,7 @@ struct Server {
 
 /// The code of the journal's node.
 pub async fn boot(params: Rc<Params>) {
+    note(Params::clone(&params));
     let server =
         Rc::new(Server { params, open: RefCell::default(), failed: Notify::new(), compaction: RefCell::default() });
     task::spawn(server.clone().keep_open());
@@ -50,9 +53,19 @@ pub async fn boot(params: Rc<Params>) {
             Call::Append(record) => {
                 task::spawn(server.clone().append(record, call.responder));
             }
-            Call::Read => call.responder.send(&server.contents()),
+            Call::Read => {
+                let answer = server.contents();
+                note(Served::of(&answer));
+                call.responder.send(&answer);
+            }
         }
     }
+}
+
+/// Rests between a failure and the next recovery.
+async fn pause(rest: Duration) {
+    note(Resting(rest));
+    time::sleep(rest).await;
 }
 
 impl Server {
@@ -74,21 +87,25 @@ impl Server {
                 }
                 Err(error) => {
                     tracing::warn!(%error, "the journal cannot be opened");
+                    note(Failed(error.clone()));
                     observe!(Unavailable { full: error.is_full() });
                 }
             }
-            time::sleep(rest).await;
+            pause(rest).await;
             rest = (rest * 2).min(REST.1);
         }
     }
 
+    fn is_present(&self, open: &Rc<Open>) -> bool {
+        self.open.borrow().as_ref().is_some_and(|present| Rc::ptr_eq(present, open))
+    }
+
     /// The log of `open` has failed. Everybody who waits for it finds out; the first one says so.
     fn give_up(&self, open: &Rc<Open>, error: &StorageError) {
-        let mut present = self.open.borrow_mut();
-        if present.as_ref().is_some_and(|present| Rc::ptr_eq(present, open)) {
+        if self.is_present(open) {
             tracing::warn!(%error, "the log failed");
-            *present = None;
-            drop(present);
+            self.open.take();
+            note(Failed(error.clone()));
             observe!(Poisoned { full: error.is_full() });
             self.failed.notify_one();
         }
@@ -105,7 +122,11 @@ impl Server {
     }
 
     async fn append(self: Rc<Self>, record: Record, responder: Responder<Service>) {
-        if let Some(answer) = self.keep(record).await {
+        let copy = Received::now(&record);
+        note(copy);
+        let answer = self.keep(record).await;
+        note(Replied { copy, answer: answer.clone() });
+        if let Some(answer) = answer {
             responder.send(&answer);
         }
     }
@@ -116,6 +137,7 @@ impl Server {
         let bytes = record.encode();
         let id = id_of(&bytes);
         let seen = open.sessions.borrow().seen(record.request).copied();
+        sometimes!(seen == Seen::Stale, "journal: a copy arrives after the next record of its session");
         let index = match seen {
             Seen::Stale => return None,
             Seen::Answered(index) => {
@@ -128,6 +150,10 @@ impl Server {
                     open.pending.borrow_mut().push((index, record));
                     observe!(Appended { index, record: id });
                     index
+                }
+                Err(StorageError::TooLarge { .. }) if !planted!("journal.large-record-closes") => {
+                    sometimes!(true, "journal: a record is too large");
+                    return Some(Answer::TooLarge);
                 }
                 Err(error) => {
                     self.give_up(&open, &error);
@@ -148,6 +174,10 @@ impl Server {
     }
 
     fn compact_if_due(self: &Rc<Self>, open: &Rc<Open>) {
+        // A record may be acknowledged after a later batch has failed. Nothing would stop that compaction before the next recovery.
+        if !self.is_present(open) && !planted!("journal.compact-after-failure") {
+            return;
+        }
         let last = open.state.borrow().last();
         if !open.busy.get() && last >= open.attempted.get() + self.params.snapshot_every {
             open.busy.set(true);
@@ -161,6 +191,7 @@ impl Server {
     async fn stop_compaction(&self) {
         let compaction = self.compaction.take();
         if let Some(compaction) = compaction {
+            sometimes!(!compaction.is_finished(), "journal: the log fails during a compaction");
             compaction.abort();
             let _ = compaction.await;
         }
@@ -189,6 +220,11 @@ impl Server {
             }
             Err(error) => {
                 tracing::warn!(%error, "no snapshot");
+                if !planted!("journal.draft-stays") {
+                    // The draft would keep a full disk full.
+                    open.store.snapshots().tidy().await;
+                }
+                note(Failed(error.clone()));
                 observe!(SnapshotFailed { full: error.is_full() });
             }
         }

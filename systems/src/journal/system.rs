@@ -2,11 +2,17 @@
 
 use sim::{Cluster, Manifest, Phase, System};
 
+use super::answers::Answers;
 use super::checks::{Durable, ReadBack, TheOnlyDisk};
 use super::events::Asked;
+use super::findings::Findings;
+use super::images::Reopens;
+use super::marked::Marked;
+use super::model::Model;
 use super::ordered::Ordered;
 use super::params::Params;
 use super::redundant::Redundant;
+use super::tidy::Tidy;
 use super::visible::OnDisk;
 use super::workload::JournalOp;
 use super::{bugs, server, workload};
@@ -29,6 +35,8 @@ impl System for Journal {
         m.events_beside::<Asked>();
         m.protected::<TheOnlyDisk>();
         m.check::<Ordered>().invariant::<Durable>().invariant::<ReadBack>().invariant::<Redundant>();
+        m.invariant::<Model>().invariant::<Findings>().invariant::<Marked>().invariant::<Tidy>().invariant::<Answers>();
+        m.image_check::<Reopens>("journal");
         m.consistency::<OnDisk>();
         bugs::declare(m);
     }

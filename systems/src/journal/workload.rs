@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use sim::history::Op;
-use sim::{Client, observe, rand};
+use sim::{Client, OpError, always, observe, rand, time};
 
 use super::client::Clerk;
 use super::events::{Answered, Asked, Audited, Contents, Listed, Reading};
@@ -60,15 +60,7 @@ pub async fn append(cx: Client<Params>, args: Append) {
         if rand::chance(args.reads) {
             return read(&cx, &clerk, pace.deadline()).await;
         }
-        let record = clerk.record(body(rand::between(args.bytes.0, args.bytes.1)));
-        let id = record.id();
-        let work = async {
-            observe!(Asked { record: id });
-            let index = clerk.append(&record, pace.deadline()).await?;
-            observe!(Answered { record: id, index });
-            Ok(JournalRet::Appended(index))
-        };
-        let _ = cx.record(JournalOp::Append { record: id }, work).await;
+        write(&cx, &mut clerk, rand::between(args.bytes.0, args.bytes.1), pace.deadline()).await;
     };
     pace.run(&cx, one).await;
 }
@@ -76,22 +68,42 @@ pub async fn append(cx: Client<Params>, args: Append) {
 crate::args! {
     /// Arguments of `read-all`.
     pub struct ReadAll {
-        /// After this many milliseconds it is given up.
-        deadline_ms: u64 = 10_000,
+        /// After this many milliseconds an operation is given up. The quiet phase ends earlier, and fails the run.
+        deadline_ms: u64 = 60_000,
     }
 }
 
-/// Reads everything once.
+/// Appends an empty record, since a journal that only answers reads has not recovered. Then reads everything once.
 pub async fn read_all(cx: Client<Params>, args: ReadAll) {
-    let clerk = Clerk::default();
-    read(&cx, &clerk, Duration::from_millis(args.deadline_ms)).await;
+    let (mut clerk, within) = (Clerk::default(), Duration::from_millis(args.deadline_ms));
+    write(&cx, &mut clerk, 0, within).await;
+    read(&cx, &clerk, within).await;
     observe!(Audited {});
+}
+
+async fn write(cx: &Client<Params>, clerk: &mut Clerk, len: u64, within: Duration) {
+    let record = clerk.record(body(len));
+    let id = record.id();
+    let work = async {
+        observe!(Asked { record: id });
+        let index = persistent(within, clerk.append(&record, within)).await?;
+        observe!(Answered { record: id, index });
+        Ok(JournalRet::Appended(index))
+    };
+    let _ = cx.record(JournalOp::Append { record: id }, work).await;
+}
+
+/// Holds a call of the clerk to its promise to try for so long.
+async fn persistent<T>(within: Duration, call: impl Future<Output = Result<T, OpError>>) -> Result<T, OpError> {
+    let (began, result) = (time::now(), call.await);
+    always!(!matches!(result, Err(OpError::Unknown)) || began.elapsed() >= within, "journal.client-tries-to-the-end");
+    result
 }
 
 async fn read(cx: &Client<Params>, clerk: &Clerk, within: Duration) {
     let work = async {
         observe!(Reading {});
-        let (records, lost) = clerk.read(within).await?;
+        let (records, lost) = persistent(within, clerk.read(within)).await?;
         let contents = Contents::of(&records, &lost);
         observe!(Listed { contents: contents.clone() });
         Ok(JournalRet::Contents(contents))

@@ -58,6 +58,7 @@ impl Checkpointed {
     /// place of a valid one. To be called only when the state is complete without them. Until then they are evidence of a loss.
     pub async fn discard(&self, skipped: &[Skipped]) {
         for skipped in skipped.iter().filter(|_| self.newest().is_some()) {
+            sim::reachable!("storage: the older snapshot replaces a corrupt one");
             self.snapshots.remove(skipped.index).await;
         }
     }

@@ -34,6 +34,7 @@ pub(super) async fn sync(dir: &str) -> Result<(), StorageError> {
 pub(super) async fn tidy(dir: &str) -> Result<Vec<String>, StorageError> {
     let mut names = fs::read_dir(dir).await.context("list", dir)?;
     for name in names.extract_if(.., |name| name.ends_with(DRAFT)) {
+        sim::reachable!("storage: a draft is removed");
         remove(&join(dir, &name)).await?;
     }
     Ok(names)

@@ -164,6 +164,7 @@ impl Snapshots {
                 Err(error) => return Err(error),
             }
         }
+        sim::sometimes!(!skipped.is_empty(), "storage: all snapshots are corrupt");
         Ok((None, skipped))
     }
 
@@ -185,6 +186,11 @@ impl Snapshots {
     /// Errors of the file system.
     pub async fn open_at(&self, index: u64) -> Result<Snapshot, StorageError> {
         Snapshot::open(&self.path(index), index).await
+    }
+
+    /// Removes the drafts of snapshots that failed. No snapshot may be in progress. After a failure the next opening removes them.
+    pub async fn tidy(&self) {
+        let _ = directory::tidy(&self.dir).await;
     }
 
     /// Removes the file of a corrupt snapshot, if it exists. A failure has no consequences.

@@ -114,6 +114,7 @@ impl Window {
                 false => again(&self.file, sector, at, TRIES).await.context("read", &self.path)?,
             };
             if n.is_none() {
+                sim::reachable!("storage: a sector stays unreadable");
                 self.bad.insert(at);
                 sector.fill(0);
             }

@@ -168,6 +168,7 @@ pub async fn run(shared: Rc<Shared>, lock: Lock) {
             continue;
         }
         if let Err(error) = step(&shared).await {
+            sim::sometimes!(error.is_full(), "wal: a full disk poisons the log");
             *shared.failed.borrow_mut() = Some(error);
             break;
         }

@@ -12,7 +12,7 @@
 //!
 //! Only torn records are truncated, and their numbers are used again. Numbers of corrupt and ambiguous records are not.
 
-use sim::planted;
+use sim::{planted, sometimes};
 
 use super::format::HEADER;
 use super::{Finding, Recovery};
@@ -76,6 +76,7 @@ pub fn judge(facts: &Facts) -> Judgement {
     if planted!("wal.rot-is-tail") {
         torn = above(0).or(torn);
     }
+    sometimes!(facts.unfinished && torn.is_some(), "wal: a segment ends before its last batch");
     let last = torn.map_or(end, |torn| torn - 1);
     let clip = |low: u64, high: u64| {
         let clipped = lost.iter().map(move |&(a, b)| (a.max(low), b.min(high)));

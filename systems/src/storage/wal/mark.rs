@@ -18,7 +18,7 @@
 //! only in the page cache.
 
 use sim::fs::{File, OpenOptions};
-use sim::rand;
+use sim::{event, planted, rand, sometimes};
 
 use super::format::hex;
 use crate::storage::directory::{self, DRAFT, join};
@@ -94,6 +94,15 @@ fn seal(bytes: &[u8], salt: u64, place: u64) -> u32 {
     crc32c::crc32c_append(checksum(&[salt, place]), bytes)
 }
 
+/// The mark at the beginning of `bytes`, if it is valid. The bytes are from the file `path` at `offset`. For checks, which look at a
+/// disk from outside.
+pub fn decode_mark(path: &str, offset: u64, bytes: &[u8]) -> Option<Mark> {
+    Mark::decode(bytes, hex(path.rsplit('/').next()?.strip_prefix(PREFIX)?)?, offset)
+}
+
+/// A [note](event::note) for checks: a mark is written and not synced, so a crash may destroy its slot.
+pub struct MarkWritten;
+
 /// The contents of the file of marks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Marks {
@@ -147,6 +156,7 @@ impl MarkFile {
         for place in PLACES[(mark.sequence % 2) as usize] {
             self.put(mark, place).await?;
         }
+        event::note(MarkWritten);
         Ok(())
     }
 
@@ -181,6 +191,9 @@ async fn read(window: &mut Window, salt: u64) -> Result<Marks, StorageError> {
         marks.sound &= newest.is_some();
         marks.newest = newer(marks.newest, newest);
     }
+    marks.sound |= marks.newest.is_some() && planted!("wal.one-slot-is-sound");
+    sometimes!(!marks.sound, "wal: both copies of a mark are lost");
+    sometimes!(marks.newest.is_none(), "wal: all marks are lost");
     Ok(marks)
 }
 

@@ -30,8 +30,9 @@ use sim::task;
 use crate::storage::StorageError;
 use commit::Shared;
 pub use format::HEADER;
-use format::{Header, Name};
+use format::{Header, Kind, Name};
 use lock::Lock;
+pub use mark::{Mark, MarkWritten, decode_mark};
 pub use reader::Reader;
 
 /// The options of a log.
@@ -60,7 +61,7 @@ pub enum Marking {
     AfterBatch,
 }
 
-/// The findings when a log was opened.
+/// The findings when a log was opened. Checks get them as a [note](sim::event::note), before the log repairs anything.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Recovery {
     /// The first record.
@@ -242,7 +243,7 @@ pub fn decode<'a>(path: &str, offset: u64, bytes: &'a [u8]) -> Option<(u64, &'a 
     let name = Name::parse(path.rsplit('/').next()?)?;
     let header = Header::decode(bytes, &name, offset)?;
     let payload = bytes[HEADER..].get(..header.len as usize)?;
-    (crc32c::crc32c(payload) == header.payload).then_some((header.index, payload))
+    (header.kind == Kind::Data && crc32c::crc32c(payload) == header.payload).then_some((header.index, payload))
 }
 
 /// The first record that may be in this file of a log, if the file has records. For checks, which look at a disk from outside.

@@ -47,6 +47,7 @@ impl Reader {
             // Unless the log was truncated in the meantime, the record was damaged after the log was opened.
             let mut log = self.shared.log.borrow_mut();
             if log.find(index).is_some_and(|(now, at)| now.name == segment.name && at == place) {
+                sim::reachable!("wal: a record is damaged after the log was opened");
                 log.give_up(index);
             }
         }

@@ -16,7 +16,7 @@
 //!    the first record. This step comes last because the mark with the first record may have been in the page cache only; without
 //!    the mark, removed files would leave a hole.
 
-use sim::planted;
+use sim::{event, planted, reachable, sometimes};
 
 use super::format::Name;
 use super::judge::{Facts, judge};
@@ -78,6 +78,10 @@ pub async fn open(options: Options) -> Result<(Log, Recovery), StorageError> {
     let mut recovery = judgement.report(first, &noted);
     recovery.read = scans.iter().map(|scan| scan.read).sum();
     recovery.buffer = scans.iter().map(|scan| scan.buffer).max().unwrap_or(0);
+    event::note(recovery.clone());
+    sometimes!(judgement.torn.is_some(), "wal: a torn tail is truncated");
+    sometimes!(!judgement.corrupt.is_empty(), "wal: records are corrupt");
+    sometimes!(!judgement.ambiguous.is_empty(), "wal: records are ambiguous");
 
     // Step 1.
     let last = judgement.last;
@@ -90,6 +94,7 @@ pub async fn open(options: Options) -> Result<(Log, Recovery), StorageError> {
     let mut log = Log { options, first, last, segments, unnamed: false, marks, mark };
     let dir = log.options.dir.clone();
     let mut notes = log.to_note(last + 1);
+    sometimes!(!notes.is_empty(), "wal: a note of ambiguous records moves to a new segment");
     notes.extend(judgement.ambiguous);
     let begun = Segment::cut(&dir, Name::new(sequence, last + 1), &notes).await?;
 
@@ -125,6 +130,7 @@ fn list(names: Vec<Name>, first: u64) -> Listed {
         }
         bound = bound.min(name.first);
     }
+    sometimes!(!listed.dead.is_empty(), "wal: a recovery finds a dead segment");
     listed.live.reverse();
     listed
 }
@@ -201,6 +207,7 @@ async fn rewrite(window: &mut Window, segment: &Segment, synced: u64, last: u64)
             let why = "a record changed while the log was being opened";
             return Err(StorageError::Corrupt { path: segment.path.to_string(), offset: place.offset, why });
         };
+        reachable!("wal: a recovery writes a record again");
         let mut record = header.encode(&segment.name, place.offset).to_vec();
         record.extend_from_slice(&payload);
         record.resize(header.size() as usize, 0);

@@ -4,7 +4,7 @@
 //! scan searches for the next valid header at each multiple of the alignment. A header is valid only at its own offset in its own
 //! segment, so a payload that looks like a header is not taken for one.
 
-use sim::planted;
+use sim::{planted, reachable, sometimes};
 
 use super::format::{self, ALIGN, HEADER, Header, Kind, Name};
 use super::segment::{LOST, Place, Segment};
@@ -65,6 +65,7 @@ pub async fn look(window: &mut Window, segment: &Segment, offset: u64) -> Result
             let add = |piece: &[u8]| crc = crc32c::crc32c_append(crc, piece);
             let whole = window.pieces(offset + HEADER as u64, header.len as usize, add).await?;
             if whole && (crc == header.payload || planted!("wal.trust-length")) {
+                sometimes!(best != Look::None, "wal: a payload is valid when it is read again");
                 return Ok(Look::Sound(header));
             }
             best = Look::Hollow(header);
@@ -107,6 +108,7 @@ pub async fn scan(window: &mut Window, segment: &mut Segment, bound: u64) -> Res
             Look::Hollow(header) => (header, false),
             Look::None => match search(window, segment, at + ALIGN, &scan, length).await? {
                 Some(found) => {
+                    reachable!("wal: a scan goes on behind a corrupt header");
                     at = found;
                     continue;
                 }
@@ -165,7 +167,9 @@ async fn search(
             });
             match hit {
                 Some(step) => {
-                    found = Some(at + step as u64 * ALIGN);
+                    // This search may have missed the header that an earlier search has found.
+                    let earlier = found.filter(|_| !planted!("wal.last-search-wins"));
+                    found = Some((at + step as u64 * ALIGN).min(earlier.unwrap_or(u64::MAX)));
                     break;
                 }
                 None if steps == 0 => break,
