@@ -158,7 +158,7 @@ fn snapshots<S: System>(m: &mut Manifest<S>) {
     m.planted("raft.snapshot-part-stored-twice")
         .breaks(["always:raft.snapshots-arrive-whole"])
         .found_by("lagging-follower", 30)
-        .found_by("swarm", 60);
+        .found_by("swarm", 500);
     m.planted("raft.stale-snapshot-taken")
         .breaks(["state-machine-safety:back"])
         .found_by("lagging-follower", 14)

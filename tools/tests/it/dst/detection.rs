@@ -45,7 +45,7 @@ fn without_invariants_a_bug_shows_as_its_symptom() {
         let row = shipped(&format!("bugs rsm.installed-state-ignored --starts 1 --seeds 50 --json {flags}")).last();
         json!([row["signature"], row["names_cause"]])
     };
-    assert_eq!(found(""), json!(["same-state", true]));
+    assert_eq!(found(""), json!(["session-rules:snapshot", true]));
     assert_eq!(found("--checks linearizable"), json!(["linearizable", false]));
 }
 

@@ -81,7 +81,7 @@ fn an_election_after_more_than_two_timeouts_is_too_late() {
     for _ in 0..3 * ELECTION {
         watch.tick(&mut core);
         // The timer was reset, and the watch saw no reason.
-        core.step(heartbeat());
+        core.reset_election_timer();
     }
 }
 
