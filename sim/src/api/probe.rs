@@ -92,16 +92,24 @@ macro_rules! planted {
 
 #[doc(hidden)]
 #[track_caller]
+#[inline]
 pub fn always(site: &'static Probe, holds: bool, details: impl FnOnce() -> String) {
+    if holds {
+        world::try_with(|world| world.probes.hit(site));
+    } else {
+        violated(site, Box::new(details));
+    }
+}
+
+#[cold]
+#[track_caller]
+fn violated(site: &'static Probe, details: Box<dyn FnOnce() -> String + '_>) {
     let alive = world::try_with(|world| {
-        if holds {
-            world.probes.hit(site);
-        }
         // The host is no node, and cannot crash.
         world.kernel.current.alive || world.kernel.current.node == NodeId::HOST
     });
-    assert!(holds || alive.is_some(), "`{}` does not hold: {}", site.name, details());
-    if !holds && alive == Some(true) && world::with(|world| world.is_checked("always")) {
+    assert!(alive.is_some(), "`{}` does not hold: {}", site.name, details());
+    if alive == Some(true) && world::with(|world| world.is_checked("always")) {
         let details = details();
         world::with(|world| {
             let node = world.name_of(world.kernel.current.node);
@@ -113,6 +121,7 @@ pub fn always(site: &'static Probe, holds: bool, details: impl FnOnce() -> Strin
 }
 
 #[doc(hidden)]
+#[inline]
 pub fn sometimes(site: &'static Probe, holds: bool) {
     if holds {
         world::try_with(|world| {
