@@ -17,17 +17,18 @@ pub fn cached(node: NodeId) -> CrashImage {
 
 /// The first record and the path of each segment, in the order of creation.
 pub fn segments(image: &CrashImage) -> impl Iterator<Item = (u64, &str)> {
-    image.files().filter_map(|(path, _)| Some((wal::first_in(path)?, path)))
+    image.paths().filter_map(|path| Some((wal::first_in(path)?, path)))
 }
 
 /// The last record and the path of each snapshot, ascending.
 pub fn snapshots(image: &CrashImage) -> impl Iterator<Item = (u64, &str)> {
-    image.files().filter_map(|(path, _)| Some((snapshot::parse(path.rsplit('/').next()?)?, path)))
+    image.paths().filter_map(|path| Some((snapshot::parse(path.rsplit('/').next()?)?, path)))
 }
 
 /// The path and the bytes of the file of marks.
 pub fn marks(image: &CrashImage) -> Option<(&str, &[u8])> {
-    image.files().find(|(path, _)| path.contains("/mark-"))
+    let path = image.paths().find(|path| path.contains("/mark-"))?;
+    Some((path, image.read(path)?))
 }
 
 /// The path of the segment that counts for a record.

@@ -180,9 +180,9 @@ impl Disk {
     fn snapshots(&self) -> &[Snapshot] {
         self.snapshots.get_or_init(|| {
             // One that has not its name yet would not be looked at.
-            let files = self.image.files().filter_map(|(path, bytes)| {
+            let files = self.image.paths().filter_map(|path| {
                 let name = path.strip_prefix(SNAPSHOTS)?.strip_prefix('/')?;
-                Some((snapshot::parse(name)?, path, bytes))
+                Some((snapshot::parse(name)?, path, self.image.read(path)?))
             });
             let snapshots = files.map(|(index, path, bytes)| Snapshot {
                 index,

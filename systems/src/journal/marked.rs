@@ -20,20 +20,20 @@ pub struct Marked {
 }
 
 impl Marked {
-    /// The number of copies that pass a test of their mark and of whether every crash leaves them. A fault excuses a copy.
-    fn copies(&self, node: NodeId, test: impl Fn(Mark, bool) -> bool) -> usize {
-        let Some(path) = &self.path else { return files::COPIES.len() };
-        let counts = |&at: &u64| {
-            let end = at + 512;
-            let mark = fs::durable_bytes(node, path, at, end).and_then(|bytes| wal::decode_mark(path, at, &bytes));
-            mark.is_some_and(|mark| test(mark, fs::survives(node, path, at, end))) || fs::damaged(node, path, at, end)
-        };
-        files::COPIES.into_iter().filter(counts).count()
+    /// The number of copies, up to `enough`, whose durable mark passes the test. With `certain`, every crash must leave the copy. A
+    /// fault excuses a copy.
+    fn copies(&self, node: NodeId, enough: usize, certain: bool, test: impl Fn(Mark) -> bool) -> usize {
+        let Some(path) = &self.path else { return enough };
+        let mark = |at| wal::decode_mark(path, at, &fs::durable_bytes(node, path, at, at + 512)?);
+        let passes = |at| (!certain || fs::survives(node, path, at, at + 512)) && mark(at).is_some_and(&test);
+        let sound = files::COPIES.into_iter().filter(|&at| passes(at));
+        let excused = files::COPIES.into_iter().filter(|&at| !passes(at) && fs::damaged(node, path, at, at + 512));
+        sound.chain(excused).take(enough).count()
     }
 
     fn covers(&self, node: NodeId) -> Result<(), Violation> {
         let reach = |mark: Mark| if self.marking == Marking::WithBatch { mark.written } else { mark.synced };
-        let copies = self.copies(node, |mark, survives| survives && reach(mark) >= self.promised);
+        let copies = self.copies(node, 2, true, |mark| reach(mark) >= self.promised);
         ensure!(copies >= 2, about = "acked", "{copies} copies of a mark of record {} survive a crash", self.promised);
         Ok(())
     }
@@ -51,8 +51,8 @@ impl Invariant for Marked {
         on.event::<Recovered>(|this, moment, &Recovered { first, last, .. }| {
             this.path = Some(files::marks(&files::cached(moment.node)).map_or("", |(path, _)| path).to_owned());
             this.promised = last;
-            let copies =
-                this.copies(moment.node, |mark, _| (mark.first, mark.synced, mark.written) == (first, last, last));
+            let copies = this
+                .copies(moment.node, 4, false, |mark| (mark.first, mark.synced, mark.written) == (first, last, last));
             ensure!(
                 copies == 4,
                 about = "recovered",
@@ -66,7 +66,7 @@ impl Invariant for Marked {
         });
         on.note::<MarkWritten>(|this, moment, _| this.covers(moment.node));
         on.event::<Compacted>(|this, moment, &Compacted { first }| {
-            let copies = this.copies(moment.node, |mark, _| mark.first == first);
+            let copies = this.copies(moment.node, 4, false, |mark| mark.first == first);
             ensure!(copies == 4, about = "cut", "only {copies} durable marks say that the log begins at {first}");
             Ok(())
         });

@@ -33,7 +33,7 @@ pub struct Tidy {
 /// The files are snapshots, one file of marks, and segments that count for records from `first` on.
 fn audit(image: &CrashImage, first: u64) -> Result<(), Violation> {
     let firsts: Vec<u64> = files::segments(image).map(|(first, _)| first).collect();
-    let names: Vec<&str> = image.files().map(|(path, _)| path).collect();
+    let names: Vec<&str> = image.paths().collect();
     let needed = firsts.len() + files::snapshots(image).count() + 1;
     ensure!(names.len() <= needed, about = "draft", "keeps a file that nothing needs among {names:?}");
     let all_count = firsts.windows(2).all(|pair| pair[0].max(first) < pair[1]);

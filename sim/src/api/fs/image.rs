@@ -1,36 +1,72 @@
 //! The crash image: the contents of a node's disk if it lost power now.
 
-use std::collections::BTreeMap;
+use std::cell::OnceCell;
+use std::fmt;
 
 use crate::base::NodeId;
-use crate::devices::disk::Loss;
+use crate::devices::disk::{Loss, Pages};
 use crate::world;
 
 /// The files of a disk after a crash.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Default)]
 pub struct CrashImage {
-    files: BTreeMap<String, Vec<u8>>,
+    /// In the order of their paths.
+    files: Vec<ImageFile>,
+}
+
+/// Shares the pages of the disk, and copies them when a check first reads the file.
+#[derive(Clone)]
+struct ImageFile {
+    path: String,
+    pages: Pages,
+    bytes: OnceCell<Vec<u8>>,
+}
+
+impl ImageFile {
+    fn bytes(&self) -> &[u8] {
+        self.bytes.get_or_init(|| self.pages.to_vec())
+    }
 }
 
 impl CrashImage {
     /// The bytes of a file, if it is there. A sector that cannot be read any more has zeros here: see [`damaged`].
     pub fn read(&self, path: &str) -> Option<&[u8]> {
-        self.files.get(path).map(Vec::as_slice)
+        self.files.binary_search_by_key(&path, |file| &file.path).ok().map(|at| self.files[at].bytes())
     }
 
     /// All files, by path.
     pub fn files(&self) -> impl Iterator<Item = (&str, &[u8])> {
-        self.files.iter().map(|(path, bytes)| (path.as_str(), bytes.as_slice()))
+        self.files.iter().map(|file| (file.path.as_str(), file.bytes()))
+    }
+
+    /// The paths of all files, in order. Unlike [`CrashImage::files`], this copies no file.
+    pub fn paths(&self) -> impl Iterator<Item = &str> {
+        self.files.iter().map(|file| file.path.as_str())
+    }
+}
+
+impl PartialEq for CrashImage {
+    fn eq(&self, other: &Self) -> bool {
+        self.files().eq(other.files())
+    }
+}
+
+impl Eq for CrashImage {}
+
+impl fmt::Debug for CrashImage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_map().entries(self.files()).finish()
     }
 }
 
 /// The files of the node's disk if it lost power now. For checks: the call changes nothing.
 pub fn crash_image(node: NodeId, loss: Loss) -> CrashImage {
-    world::with(|world| CrashImage { files: world.disk_of(node).image(loss) })
+    let files = world::with(|world| world.disk_of(node).image(loss)).into_iter();
+    CrashImage { files: files.map(|(path, pages)| ImageFile { path, pages, bytes: OnceCell::new() }).collect() }
 }
 
 /// The durable bytes `from..to` of a file, as [`Loss::Everything`] leaves them. `None` if a crash could lose the file or the end
-/// of the range. For frequent checks of a few bytes: an image copies the whole disk.
+/// of the range. For frequent checks of a few bytes: an image visits the whole disk.
 pub fn durable_bytes(node: NodeId, path: &str, from: u64, to: u64) -> Option<Vec<u8>> {
     world::with(|world| world.disk_of(node).durable(path, from, to))
 }

@@ -255,7 +255,7 @@ impl Content {
             let (a, b) = (from.saturating_sub(start), (to - start).min(SECTOR as u64));
             match self.shadows.get(&sector) {
                 Some(shadow) => {
-                    part.extend(shadow.durable.iter().flat_map(|block| &block[a as usize..b as usize]));
+                    part.extend_from_slice(shadow.durable.as_ref().map_or(&[], |block| &block[a as usize..b as usize]));
                 }
                 None => {
                     // The cache may have been cut where the durable length was not.

@@ -95,7 +95,7 @@ impl Disk {
         let cached = self.names.file(path).ok();
         let inodes: Vec<Rc<Inode>> = cached.into_iter().chain(self.names.durable_file(path)).collect();
         let is_again = |inode: &Rc<Inode>| inode.content.borrow().len() >= to;
-        let was_wiped = self.wiped.get(&path::normal(path)).is_some_and(|&len| from < len);
+        let was_wiped = !self.wiped.is_empty() && self.wiped.get(&path::normal(path)).is_some_and(|&len| from < len);
         inodes.iter().any(|inode| inode.content.borrow().is_damaged(from, to))
             || was_wiped && !inodes.iter().any(is_again)
     }

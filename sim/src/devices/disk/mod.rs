@@ -40,6 +40,7 @@ pub(crate) use crash::Counts;
 pub(crate) use device::{Operation, Synced, Timing, Waiting};
 pub(crate) use inode::Inode;
 pub use inode::Metadata;
+pub(crate) use pages::Pages;
 
 use crate::base::seed::{Draw, Key, Purpose, SPREAD, Seed, fold};
 use crate::trace::digest::hash_bytes;
@@ -253,19 +254,19 @@ impl Disk {
     }
 
     /// The files after a crash.
-    pub fn image(&self, loss: Loss) -> BTreeMap<String, Vec<u8>> {
+    pub fn image(&self, loss: Loss) -> Vec<(String, Pages)> {
         let dice = |span| match loss {
             Loss::Everything | Loss::Nothing => Dice::fixed(Mode::Nothing, self.rules),
             Loss::Drawn(i) => Dice::drawn(self.key, OF_IMAGES ^ i, span, self.rules),
         };
         if loss == Loss::Nothing {
             let files = self.names.cached();
-            return files.into_iter().map(|(path, inode)| (path, inode.content.borrow().bytes.to_vec())).collect();
+            return files.into_iter().map(|(path, inode)| (path, inode.content.borrow().bytes.clone())).collect();
         }
         let outcome = self.outcome(dice);
         let files = self.names.after(&outcome.changes).into_iter().map(|(path, inode)| {
             let (_, survival) = &outcome.files[&inode.number];
-            (path, survived(inode.content.borrow().bytes.clone(), survival).to_vec())
+            (path, survived(inode.content.borrow().bytes.clone(), survival))
         });
         files.collect()
     }

@@ -470,7 +470,7 @@ fn walk<'a>(entries: impl Fn(DirNo) -> Option<&'a Entries>) -> Vec<(String, Rc<I
     let mut open = vec![(String::new(), ROOT)];
     while let Some((above, dir)) = open.pop() {
         for (name, entry) in entries(dir).into_iter().flatten() {
-            let path = if above.is_empty() { name.clone() } else { format!("{above}/{name}") };
+            let path = if above.is_empty() { name.clone() } else { [&above, "/", name].concat() };
             match entry {
                 Entry::File(inode) => files.push((path, inode.clone())),
                 Entry::Dir(below) => open.push((path, *below)),

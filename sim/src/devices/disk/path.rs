@@ -21,8 +21,8 @@ pub(crate) fn parts(path: &str) -> io::Result<impl Iterator<Item = &str>> {
     }
     let parts = path.split('/').filter(|part| !part.is_empty() && *part != ".");
     // `..` is not supported: a disk has no links, so no path needs it.
-    let bytes = path.as_bytes();
-    if bytes.contains(&0) || bytes.windows(2).any(|two| two == b"..") && parts.clone().any(|part| part == "..") {
+    let is_suspect = path.bytes().fold(false, |any, byte| any | (byte == 0) | (byte == b'.'));
+    if is_suspect && parts.clone().any(|part| part == ".." || part.contains('\0')) {
         return Err(error::invalid());
     }
     Ok(parts)

@@ -137,7 +137,7 @@ pub struct Durability {
 impl Durability {
     fn is_excused(&self, node: NodeId) -> bool {
         let mut snapshots = BTreeMap::new();
-        for (path, _) in fs::crash_image(node, Loss::Nothing).files() {
+        for path in fs::crash_image(node, Loss::Nothing).paths() {
             let is_damaged = fs::damaged_file(node, path);
             if is_damaged && path.contains("/log/") {
                 return true;
