@@ -73,5 +73,5 @@ pub async fn replace(file: &File, draft: &str, path: &str) -> Result<(), Storage
 
 /// The path of a file in a directory.
 pub(super) fn join(dir: &str, name: &str) -> String {
-    if dir.is_empty() { name.to_owned() } else { format!("{dir}/{name}") }
+    if dir.is_empty() { name.to_owned() } else { [dir, "/", name].concat() }
 }

@@ -57,7 +57,11 @@ pub use directory::{create_dir, replace};
 pub use error::StorageError;
 pub use restart::restart;
 
-/// The checksum of these numbers: the seed of further checksums.
-fn checksum(numbers: &[u64]) -> u32 {
-    numbers.iter().fold(0, |crc, number| crc32c::crc32c_append(crc, &number.to_le_bytes()))
+/// The checksum of these numbers and a short header. One call over 64 bytes at most is much cheaper than a call for each part.
+#[inline]
+fn checksum<const N: usize>(numbers: [u64; N], header: &[u8]) -> u32 {
+    let (mut bytes, end) = ([0; 64], 8 * N + header.len());
+    bytes[..8 * N].copy_from_slice(numbers.map(u64::to_le_bytes).as_flattened());
+    bytes[8 * N..end].copy_from_slice(header);
+    crc32c::crc32c(&bytes[..end])
 }

@@ -315,7 +315,7 @@ impl Writer {
         frame.extend_from_slice(&len.to_le_bytes());
         frame.extend_from_slice(&self.count.to_le_bytes());
         frame.extend_from_slice(&self.buffer);
-        let crc = crc32c::crc32c_append(checksum(&[self.index, self.end]), &frame[4..]);
+        let crc = crc32c::crc32c_append(checksum([self.index, self.end], &[]), &frame[4..]);
         frame[..4].copy_from_slice(&crc.to_le_bytes());
         self.file.write_all_at(&frame, self.end).await.context("write", &self.draft)?;
         self.end += frame.len() as u64;
@@ -332,7 +332,7 @@ fn frame(bytes: &[u8], index: u64, at: u64, count: u64) -> Result<Option<&[u8]>,
     if planted!("snapshot.no-checksum") {
         return Ok((len & LAST == 0).then_some(data));
     }
-    let crc = crc32c::crc32c_append(crc32c::crc32c_append(checksum(&[index, at]), &header[4..]), data);
+    let crc = crc32c::crc32c_append(checksum([index, at], &header[4..]), data);
     if crc != word(0) {
         return Err("the checksum of a frame is wrong");
     }

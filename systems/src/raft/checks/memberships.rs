@@ -18,7 +18,7 @@ pub struct Voters {
 impl Voters {
     /// Whether the servers for which `yes` is true are a majority of both sets.
     pub fn decided(&self, yes: impl Fn(u64) -> bool) -> bool {
-        let majority = |of: &[u64]| of.is_empty() || 2 * of.iter().filter(|&&id| yes(id)).count() > of.len();
+        let majority = |of: &[u64]| of.is_empty() || of.iter().filter(|&&id| yes(id)).nth(of.len() / 2).is_some();
         majority(&self.incoming) && majority(&self.outgoing)
     }
 

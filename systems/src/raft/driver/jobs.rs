@@ -31,12 +31,13 @@ pub(super) enum Job {
 impl Raft {
     /// The only task that writes. All jobs that arrived while the disk was busy share one sync.
     pub(super) async fn writes(self, mut todo: mpsc::UnboundedReceiver<Job>) {
+        let mut written = Vec::new();
         while let Some(job) = todo.recv().await {
             if buggify!("raft.late-write") {
                 time::sleep(rand::duration(Duration::ZERO, LATE)).await;
             }
             let mut next = Some(job);
-            let (mut batch, mut written) = (None, Vec::new());
+            let mut batch = None;
             while let Some(job) = next {
                 match job {
                     Job::Write(persist) => {

@@ -20,12 +20,12 @@ use std::time::Duration;
 use sim::sync::Notify;
 use sim::{buggify, planted, rand, time};
 
+use super::Marking;
 use super::format::{self, Kind};
 use super::lock::Lock;
 use super::log::{Log, unlink};
 use super::mark::Mark;
 use super::segment::{Place, Segment};
-use super::{Marking, Options};
 use crate::storage::StorageError;
 use crate::storage::directory;
 use crate::storage::error::Context;
@@ -196,7 +196,7 @@ async fn write(shared: &Shared) -> Result<(), StorageError> {
     rotate(shared).await?;
     let batch = gather(shared);
     let marks = shared.log.borrow().marks.clone();
-    let Options { dir, marking, .. } = shared.log.borrow().options.clone();
+    let marking = shared.log.borrow().options.marking;
     let segment = &batch.segment;
     segment.file.write_all_at(&batch.bytes, segment.end).await.context("write", &segment.path)?;
     let beside = marking == Marking::WithBatch;
@@ -213,12 +213,15 @@ async fn write(shared: &Shared) -> Result<(), StorageError> {
         let records = async { segment.file.sync_data().await.context("sync", &segment.path) };
         let name = async {
             match batch.unnamed && !planted!("wal.no-dir-sync") {
-                true => directory::sync(&dir).await,
+                true => {
+                    let dir = shared.log.borrow().options.dir.clone();
+                    directory::sync(&dir).await
+                }
                 false => Ok(()),
             }
         };
         let mark = async { if beside { marks.sync().await } else { Ok(()) } };
-        all([Box::pin(records) as Step<'_>, Box::pin(mark), Box::pin(name)]).await
+        all([pin!(records) as Step<'_>, pin!(mark), pin!(name)]).await
     };
     let mut synced = sync().await;
     if synced.is_err() && planted!("wal.retry-sync") {
@@ -280,7 +283,13 @@ fn gather(shared: &Shared) -> Batch {
     };
     let mark = Mark { synced, written, end: segment.end + bytes.len() as u64, ..log.settled() };
     // Without the places of the records: there may be many, and the log has them.
-    let segment = Segment { places: Vec::new(), notes: Vec::new(), ..segment.clone() };
+    let segment = Segment {
+        places: Vec::new(),
+        notes: Vec::new(),
+        path: segment.path.clone(),
+        file: segment.file.clone(),
+        ..*segment
+    };
     Batch { segment, unnamed: log.unnamed, bytes, places, mark }
 }
 
@@ -319,7 +328,7 @@ async fn drop_before(shared: &Shared, before: u64) -> Result<(), StorageError> {
     unlink(&dir, dead).await
 }
 
-type Step<'a> = std::pin::Pin<Box<dyn Future<Output = Result<(), StorageError>> + 'a>>;
+type Step<'a> = std::pin::Pin<&'a mut dyn Future<Output = Result<(), StorageError>>>;
 
 /// Runs all futures in parallel, and each to its end: after one has failed, another may still write.
 async fn all<const N: usize>(steps: [Step<'_>; N]) -> Result<(), StorageError> {

@@ -57,8 +57,8 @@ impl Name {
         (numbers.next().is_none() && name.first > 0).then_some(name)
     }
 
-    fn seed(&self, offset: u64) -> u32 {
-        checksum(&[self.sequence, self.first, self.salt, offset])
+    fn seal(&self, offset: u64, header: &[u8]) -> u32 {
+        checksum([self.sequence, self.first, self.salt, offset], header)
     }
 }
 
@@ -105,7 +105,7 @@ impl Header {
         bytes[12..16].copy_from_slice(&self.payload.to_le_bytes());
         bytes[16..24].copy_from_slice(&self.index.to_le_bytes());
         bytes[24..32].copy_from_slice(&self.synced.to_le_bytes());
-        let crc = crc32c::crc32c_append(name.seed(offset), &bytes[4..]);
+        let crc = name.seal(offset, &bytes[4..]);
         bytes[..4].copy_from_slice(&crc.to_le_bytes());
         bytes
     }
@@ -113,7 +113,7 @@ impl Header {
     /// Decodes the header at this offset, if it is valid there.
     pub fn decode(bytes: &[u8], name: &Name, offset: u64) -> Option<Header> {
         let header = Header::believe(bytes)?;
-        (bytes[..4] == crc32c::crc32c_append(name.seed(offset), &bytes[4..HEADER]).to_le_bytes()).then_some(header)
+        (bytes[..4] == name.seal(offset, &bytes[4..HEADER]).to_le_bytes()).then_some(header)
     }
 
     /// Decodes a header without verifying it.
@@ -140,6 +140,7 @@ pub fn put(out: &mut Vec<u8>, name: &Name, start: u64, kind: Kind, index: u64, s
     let offset = start + out.len() as u64;
     let len = u32::try_from(payload.len()).expect("the log's options limit the length");
     let header = Header { kind, len, payload: crc32c::crc32c(payload), index, synced };
+    out.reserve(header.size() as usize);
     out.extend_from_slice(&header.encode(name, offset));
     out.extend_from_slice(payload);
     out.resize((offset - start + header.size()) as usize, 0);

@@ -17,6 +17,8 @@
 //! A mark stays true: `synced` was durable when the mark was *written*. So it does not matter whether the mark itself is durable or
 //! only in the page cache.
 
+use std::rc::Rc;
+
 use sim::fs::{File, OpenOptions};
 use sim::{event, planted, rand, sometimes};
 
@@ -91,7 +93,7 @@ impl Mark {
 
 /// Covers the place of the mark, like the checksum of a record.
 fn seal(bytes: &[u8], salt: u64, place: u64) -> u32 {
-    crc32c::crc32c_append(checksum(&[salt, place]), bytes)
+    checksum([salt, place], bytes)
 }
 
 /// The mark at the beginning of `bytes`, if it is valid. The bytes are from the file `path` at `offset`. For checks, which look at a
@@ -116,7 +118,7 @@ pub struct Marks {
 #[derive(Clone, Debug)]
 pub struct MarkFile {
     file: File,
-    path: String,
+    path: Rc<str>,
     salt: u64,
 }
 
@@ -134,7 +136,7 @@ impl MarkFile {
         let file = OpenOptions::new().read(true).write(true).open(&path).await.context("open", &path)?;
         let mut window = Window::new(file.clone(), &path);
         let marks = read(&mut window, salt).await?;
-        Ok((MarkFile { file, path, salt }, marks, window))
+        Ok((MarkFile { file, path: path.into(), salt }, marks, window))
     }
 
     /// The file gets its name after it contains marks.
@@ -143,7 +145,7 @@ impl MarkFile {
         let path = join(dir, &format!("{PREFIX}{salt:016x}"));
         let draft = format!("{path}{DRAFT}");
         let file = OpenOptions::new().read(true).write(true).create_new(true).open(&draft).await;
-        let file = MarkFile { file: file.context("create", &draft)?, path, salt };
+        let file = MarkFile { file: file.context("create", &draft)?, path: path.into(), salt };
         for place in PLACES.concat() {
             file.put(&Mark::START, place).await?;
         }
