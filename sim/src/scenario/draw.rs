@@ -101,7 +101,7 @@ impl Draws {
     fn visit_rule(&mut self, path: &str, rule: &mut Value) {
         let Value::Table(rule) = rule else { return };
         for (key, value) in rule {
-            let path = format!("{path}.{key}");
+            let path = [path, ".", key.get_ref()].concat();
             match (key.get_ref().as_str(), parts(value.get_ref())) {
                 ("every" | "for", _) => {}
                 ("do", Some((Kind::OneOf, _))) => self.visit_children(&path, value.get_mut()),
@@ -116,7 +116,7 @@ impl Draws {
         match value {
             Value::Table(table) => {
                 for (key, value) in table.iter_mut().filter(|(_, value)| may_draw(value)) {
-                    self.visit(&format!("{path}.{key}"), value);
+                    self.visit(&[path, ".", key.get_ref()].concat(), value);
                 }
             }
             Value::Array(array) => {
