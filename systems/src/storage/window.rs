@@ -92,27 +92,37 @@ impl Window {
         self.start = offset / SECTOR as u64 * SECTOR as u64;
         self.length = 0;
         self.buffer.resize(WINDOW, 0);
-        let whole = match self.bad.range(self.start..self.start + WINDOW as u64).next() {
-            None => again(&self.file, &mut self.buffer, self.start, TRIES / 4).await.context("read", &self.path)?,
-            Some(_) => None,
-        };
-        self.length = match whole {
-            Some(length) => length,
-            None => self.load_by_sector().await?,
-        };
+        let mut length = 0;
+        // Each stretch between lost sectors takes one read. Any read may flip a bit, so a long record that is read sector by sector
+        // would hardly ever be right.
+        while length < WINDOW {
+            let at = self.start + length as u64;
+            let lost = self.bad.range(at..self.start + WINDOW as u64).next();
+            let end = lost.map_or(WINDOW, |lost| (lost - self.start) as usize);
+            if end == length {
+                self.buffer[length..][..SECTOR].fill(0);
+                length += SECTOR;
+                continue;
+            }
+            let whole = again(&self.file, &mut self.buffer[length..end], at, TRIES / 4).await;
+            length = match whole.context("read", &self.path)? {
+                Some(n) => length + n,
+                None => self.load_by_sector(length, end).await?,
+            };
+            if length < end {
+                break;
+            }
+        }
+        self.length = length;
         self.read += self.length as u64;
         Ok(())
     }
 
-    /// At least one sector in the window is unreadable: finds out which.
-    async fn load_by_sector(&mut self) -> Result<usize, StorageError> {
-        let mut length = 0;
-        for sector in self.buffer.chunks_mut(SECTOR) {
+    /// At least one sector between `length` and `end` of the buffer is unreadable: finds out which. Returns the new length.
+    async fn load_by_sector(&mut self, mut length: usize, end: usize) -> Result<usize, StorageError> {
+        for sector in self.buffer[length..end].chunks_mut(SECTOR) {
             let at = self.start + length as u64;
-            let n = match self.bad.contains(&at) {
-                true => None,
-                false => again(&self.file, sector, at, TRIES).await.context("read", &self.path)?,
-            };
+            let n = again(&self.file, sector, at, TRIES).await.context("read", &self.path)?;
             if n.is_none() {
                 sim::reachable!("storage: a sector stays unreadable");
                 self.bad.insert(at);
