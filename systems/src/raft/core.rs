@@ -254,6 +254,23 @@ impl Core {
         }
     }
 
+    /// The first tick at which the server may act without another input. Earlier ticks only count, so a driver may deliver them late.
+    pub fn next_deadline(&self) -> u64 {
+        let Config { election_ticks, heartbeat_ticks, .. } = self.config;
+        let earliest = self.timer_reset_at + election_ticks;
+        let timer = match &self.role {
+            Role::Leader(leader) => {
+                let check_quorum = if self.config.check_quorum { earliest } else { u64::MAX };
+                let transfer = leader.transfer.map_or(u64::MAX, |(_, until)| until);
+                (self.now + 1).next_multiple_of(heartbeat_ticks).min(check_quorum).min(transfer)
+            }
+            // Each heartbeat draws a new timeout. No draw is below this bound, so the driver need not move its timer.
+            _ if self.now < earliest => earliest,
+            _ => self.timer_reset_at + self.election_timeout,
+        };
+        timer.min(self.pipeline.deadline()).max(self.now + 1)
+    }
+
     /// Handles a message.
     pub fn step(&mut self, message: Message) {
         let Message { from, term, body, .. } = message;

@@ -40,6 +40,11 @@ pub(super) struct Pipeline {
 }
 
 impl Pipeline {
+    /// The tick at which the early appends are refused.
+    pub fn deadline(&self) -> u64 {
+        if self.early.is_empty() { u64::MAX } else { self.missing_since + GAP_TICKS + 1 }
+    }
+
     /// Holds an append that came early. Of two with the same previous entry, one is a heartbeat or a repetition.
     fn hold(&mut self, append: Append, now: u64) {
         if self.early.is_empty() {

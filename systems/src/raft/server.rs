@@ -5,12 +5,11 @@
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
-use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use sim::rpc::{Incoming, Responder, Server, Service};
 use sim::sync::Notify;
-use sim::{always, buggify, event, group, node, observe, planted, select, sometimes, task, time};
+use sim::{always, buggify, event, group, node, observe, planted, select, sometimes, task};
 
 use super::checks::Settled;
 use super::driver::{Applies, Apply, EmptyDisk, Options, Raft, StartError};
@@ -166,7 +165,6 @@ async fn serve(raft: Raft, mut applies: Applies, server: &mut Server<LogService>
         progress: Notify::new(),
         params,
     });
-    let mut check = time::interval(Duration::from_millis(10));
     while host.raft.stopped().is_none() {
         select! {
             apply = applies.recv() => match apply {
@@ -178,7 +176,7 @@ async fn serve(raft: Raft, mut applies: Applies, server: &mut Server<LogService>
                 None => break,
             },
             incoming = server.recv() => host.clone().answer(incoming),
-            _ = check.tick() => {}
+            _ = host.raft.failed() => {}
         }
     }
     host.raft.close();

@@ -10,6 +10,7 @@ mod disk;
 mod jobs;
 mod report;
 mod snapshots;
+mod ticks;
 mod watch;
 
 use std::cell::RefCell;
@@ -21,7 +22,6 @@ use sim::net::UdpSocket;
 use sim::sync::watch::{Receiver, Sender, channel};
 use sim::sync::{Notify, mpsc, oneshot};
 use sim::task::JoinHandle;
-use sim::time::Instant;
 use sim::{GroupId, NodeId, codec, observe, planted, rand, task, time};
 
 use super::config::Config;
@@ -38,6 +38,7 @@ use disk::{Disk, Found};
 use jobs::Job;
 pub use snapshots::NewSnapshot;
 use snapshots::{Kept, Wanted};
+use ticks::Clock;
 use watch::{Watch, requests};
 
 /// The options of a server.
@@ -153,9 +154,7 @@ struct State {
     next_read: u64,
     traffic: Traffic,
     stopped: Option<StorageError>,
-    /// The times of the start and of the next tick.
-    started: Instant,
-    next_tick: Instant,
+    clock: Clock,
     /// The last term of leadership, the last term, and the last commit index that were reported as events.
     led: Term,
     acted: Term,
@@ -192,8 +191,7 @@ impl Raft {
             next_read: if planted!("raft.read-numbers-reused") { 0 } else { rand::below(u64::MAX) },
             traffic: Traffic::default(),
             stopped: None,
-            started: time::now(),
-            next_tick: time::now() + options.config.tick(),
+            clock: Clock::new(options.config.tick()),
             led: 0,
             acted: 0,
             committed: 0,
@@ -354,18 +352,8 @@ impl Raft {
             f(watch, core)
         };
         self.pump();
+        self.advance_alarm();
         result
-    }
-
-    /// Gives the core the ticks that are due. A server that was paused must first count the time that it missed, because its lease
-    /// may have expired.
-    fn catch_up(&self) {
-        let state = &mut *self.0.state.borrow_mut();
-        let now = time::now();
-        while state.next_tick <= now && !planted!("raft.missed-ticks-ignored") {
-            state.next_tick += self.0.options.config.tick();
-            state.watch.tick(&mut state.core);
-        }
     }
 
     /// Performs the output of the core.
@@ -381,7 +369,7 @@ impl Raft {
             }
             let taken = (!is_idle).then(|| state.core.output());
             let output = taken.as_ref().unwrap_or(&NOTHING);
-            let clock = || state.started.elapsed().as_millis() as u64 / self.0.options.config.tick_ms;
+            let clock = || state.clock.ticks();
             state.watch.output(&state.core, output, clock);
             drop(borrowed);
             self.report(output);
@@ -435,18 +423,6 @@ impl Raft {
         state.traffic.bytes += bytes.len() as u64;
         if let Some(socket) = &state.socket {
             socket.send_to(bytes, to);
-        }
-    }
-
-    async fn ticks(self) {
-        let mut ticks = time::interval(self.0.options.config.tick());
-        while self.stopped().is_none() {
-            ticks.tick().await;
-            self.with(|core| {
-                if planted!("raft.missed-ticks-ignored") {
-                    core.tick();
-                }
-            });
         }
     }
 

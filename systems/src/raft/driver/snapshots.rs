@@ -171,6 +171,7 @@ impl Raft {
         snapshot.seek(kept.start).await?;
         let meta = kept.meta.clone();
         let Position { term, index } = meta.last;
+        self.catch_up();
         let is_news = {
             let state = &mut *self.0.state.borrow_mut();
             state.kept = kept;
@@ -182,7 +183,7 @@ impl Raft {
             events::memberships(self.group(), core);
             let _ = self.0.applies.send(Apply::Snapshot { index, term, state: Some(snapshot) });
         }
-        self.pump();
+        self.with(|_| ());
         Ok(())
     }
 

@@ -64,8 +64,10 @@ impl Watch {
     /// vote to candidate, convert to candidate. The timeout is drawn between one election timeout and two.
     pub fn tick(&mut self, core: &mut Core) {
         let before = (core.term(), discriminant(core.role()));
-        let sent = core.output.messages.len();
+        let (sent, deadline) = (core.output.messages.len(), core.next_deadline());
         core.tick();
+        let is_quiet = before == (core.term(), discriminant(core.role())) && core.output.messages.len() == sent;
+        always!(is_quiet || core.now() >= deadline, "raft.acts-at-deadlines");
         if let Some(leading) = &self.leading
             && leading.term == before.0
             && !core.is_leader()
