@@ -103,7 +103,7 @@ pub enum Progress {
 
 /// Waits until all members of a group have applied `goal`. Without a goal, it is the last entry that a server had applied when all were
 /// asked for the first time. `ask` asks a server for its progress; a server that has reached a given goal is not asked again.
-pub async fn converged(group: GroupId, goal: Option<Index>, ask: impl AsyncFn(u64) -> Option<Progress>) {
+pub async fn converged(group: GroupId, goal: Option<Index>, mut ask: impl AsyncFnMut(u64) -> Option<Progress>) {
     // Kept from round to round: on a bad network the servers hardly ever answer all at once, and applied indexes never decrease.
     let mut applied: BTreeMap<u64, Index> = BTreeMap::new();
     let mut newest = (0, Vec::new());

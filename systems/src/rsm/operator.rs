@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use sim::{Client, GroupId, Manifest, NodeId, System, rpc};
+use sim::{Addr, Client, GroupId, Manifest, NodeId, System, rpc, time};
 
 use super::service::{Admin, Reply, Request, Service};
 use super::{At, PORT, StateMachine};
+use crate::kit::retry::Backoff;
 use crate::raft::operator::{self, MembersAre, Progress, TransferTo, group_of};
 
 /// How long an operator waits for a reply.
@@ -33,7 +34,9 @@ pub async fn members(args: MembersAre, roles: &[&str]) {
 
 /// Waits until all members have applied what a server had applied at the beginning: see [`operator::converged`].
 pub async fn converged(group: GroupId) {
-    let status = async |server| match ask(server, Admin::Status).await? {
+    let (mut backoff, request) = (Backoff::new(ATTEMPT, group.nodes().len()), Request::Admin(Admin::Status));
+    let never = time::now() + Duration::MAX;
+    let status = async |server| match backoff.call::<Service<Any>>(address(server), &request, never).await? {
         Reply::Status { applied, members } => Some(Progress::Applied(applied, members)),
         Reply::Gone => Some(Progress::Gone),
         _ => None,
@@ -41,15 +44,18 @@ pub async fn converged(group: GroupId) {
     operator::converged(group, None, status).await;
 }
 
-async fn ask(server: u64, request: Admin) -> Option<Reply<Any>> {
-    rpc::call::<Service<Any>>(NodeId::new(server as u16).port(PORT), &Request::Admin(request), ATTEMPT).await.ok()
+fn address(server: u64) -> Addr {
+    NodeId::new(server as u16).port(PORT)
 }
 
 async fn insist(group: GroupId, request: Admin) {
-    operator::insist(group, async |server| match ask(server, request.clone()).await {
-        Some(Reply::Begun) => Ok(()),
-        Some(Reply::Elsewhere(other)) => Err(other),
-        _ => Err(None),
+    let request = Request::Admin(request);
+    operator::insist(group, async |server| {
+        match rpc::call::<Service<Any>>(address(server), &request, ATTEMPT).await.ok() {
+            Some(Reply::Begun) => Ok(()),
+            Some(Reply::Elsewhere(other)) => Err(other),
+            _ => Err(None),
+        }
     })
     .await;
 }

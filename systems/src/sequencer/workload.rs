@@ -59,7 +59,7 @@ pub async fn mixed(cx: Client<Params>, args: Mixed) {
 /// Reads the next number, and waits until all members agree. It does not give up.
 pub async fn read_all(cx: Client<Params>, _: NoArgs) {
     let mut client = rsm::Client::<Numbers>::new(rsm::servers(), cx.params.timeouts());
-    let mut read = async || client.query((), time::now() + Duration::from_secs(2)).await.map(CounterRet::Value);
+    let mut read = async || client.query((), time::now() + Duration::from_secs(5)).await.map(CounterRet::Value);
     while cx.record(CounterOp::Read, read()).await.is_err() {}
     if cx.index == 0 {
         operator::converged(rsm::servers()).await;
