@@ -32,6 +32,7 @@
 //! | The log's time follows the leader's monotonic clock | [`LogTime`](checks::LogTime) | `swarm` |
 //! | A client retries the same request, at other servers, until its deadline and no longer | `rsm.retries-*`, `rsm.results-follow-replies`, `rsm.tries-other-servers` | `deadlines`, `failover` |
 //! | Without faults every request is answered at once | `[expect]` | `calm` |
+//! | A replica fails a request only for a documented reason | `rsm.errors-have-reasons`, `[expect]` | `swarm`, `deadlines` |
 //! | Snapshots bound the log and the writes | `rsm.log-is-bounded`, `rsm.snapshots-are-due` | `snapshots` |
 //! | A replica whose disk fails stops, and starts again if it has lost nothing | `rsm.applies-while-raft-runs`, `liveness` | `disks`, `bit-rot` |
 //! | Tasks stop with the leadership | `rsm.works-only-as-leader`, the test `rsm_leadership` | those of [`sequencer`](crate::sequencer) |

@@ -135,6 +135,16 @@ impl<S: StateMachine> Replica<S> {
         self.0.applied_term.get()
     }
 
+    /// How queries are answered.
+    pub fn reads(&self) -> Reads {
+        self.0.reads
+    }
+
+    /// The limits of sessions.
+    pub fn limits(&self) -> Limits {
+        self.0.limits
+    }
+
     /// Watches whether this replica leads.
     pub fn leadership(&self) -> Leadership<S> {
         Leadership::new(self.clone())

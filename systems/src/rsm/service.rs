@@ -116,7 +116,7 @@ async fn answer<S: StateMachine>(replica: Replica<S>, incoming: Incoming<Service
         Request::Client(session::Request::Query(query)) => {
             let arrived = time::now();
             note_of(raft.group(), Queried::Arrived(arrived));
-            let answer = replica.query(query).await.map(Outcome::Answered);
+            let answer = watch::query(&replica, query).await.map(Outcome::Answered);
             answer.inspect(|_| note_of(raft.group(), Queried::Answered(arrived, replica.applied())))
         }
         Request::Client(request) => watch::submit(&replica, request).await,

@@ -152,6 +152,7 @@ struct State {
     wanted: Wanted,
     reads: BTreeMap<u64, oneshot::Sender<Option<Index>>>,
     next_read: u64,
+    unconfirmed_reads: u64,
     traffic: Traffic,
     stopped: Option<StorageError>,
     clock: Clock,
@@ -189,6 +190,7 @@ impl Raft {
             reads: BTreeMap::new(),
             // A reply to a request of an earlier incarnation may still arrive. It must not match a request of this one.
             next_read: if planted!("raft.read-numbers-reused") { 0 } else { rand::below(u64::MAX) },
+            unconfirmed_reads: 0,
             traffic: Traffic::default(),
             stopped: None,
             clock: Clock::new(options.config.tick()),
@@ -250,7 +252,10 @@ impl Raft {
         let election = self.0.options.config.tick() * self.0.options.config.election_ticks as u32;
         let answer = time::timeout(election, answered).await;
         self.0.state.borrow_mut().reads.remove(&request);
-        let index = answer.ok().and_then(Result::ok).flatten().ok_or(NotConfirmed)?;
+        let Some(index) = answer.ok().and_then(Result::ok).flatten() else {
+            self.0.state.borrow_mut().unconfirmed_reads += 1;
+            return Err(NotConfirmed);
+        };
         observe!(group: self.group(), events::ReadIndexReceived { request, index });
         Ok(index)
     }
@@ -316,6 +321,16 @@ impl Raft {
     /// The last entry in the newest snapshot.
     pub fn snapshot_index(&self) -> Index {
         self.0.state.borrow().kept.meta.last.index
+    }
+
+    /// The number of calls of [`Raft::read_index`] that have failed.
+    pub fn unconfirmed_reads(&self) -> u64 {
+        self.0.state.borrow().unconfirmed_reads
+    }
+
+    /// The configuration of the server.
+    pub fn config(&self) -> &Config {
+        &self.0.options.config
     }
 
     /// The traffic so far.

@@ -5,4 +5,4 @@ mod client;
 mod replica;
 
 pub(super) use client::{ClientWatch, Heard};
-pub(super) use replica::{SnapshotWatch, leading, submit};
+pub(super) use replica::{SnapshotWatch, leading, query, submit};

@@ -9,7 +9,7 @@ use sim::{always, sometimes, time};
 use crate::raft::driver::Raft;
 use crate::raft::{Index, Term};
 use crate::rsm::replica::GIVE_UP;
-use crate::rsm::{Options, Outcome, Replica, Request, StateMachine, SubmitError};
+use crate::rsm::{Options, Outcome, Reads, Replica, Request, StateMachine, SubmitError};
 
 /// A snapshot is made when the log has outgrown its bound, and not long before (thesis, section 5.1.3).
 pub struct SnapshotWatch {
@@ -67,11 +67,40 @@ pub async fn leading(raft: &Raft, term: Term, applied_term: Term, work: impl Fut
 pub async fn submit<S: StateMachine>(replica: &Replica<S>, request: Request<S>) -> Result<Outcome<S>, SubmitError> {
     let leads = replica.raft().status().1 && replica.raft().stopped().is_none();
     let (began, applied, is_command) = (time::now(), replica.applied(), matches!(request, Request::Command(_)));
+    let status = replica.raft().status();
     let result = replica.submit(request).await;
     always!(result.is_err() || is_command || replica.applied() > applied, "rsm.replies-come-from-the-log");
     let error = result.as_ref().err();
     always!(leads || matches!(error, Some(SubmitError::NotLeader { .. })), "rsm.only-leaders-take-requests");
+    let is_undisturbed = leads && replica.raft().status() == status && replica.raft().stopped().is_none();
+    let has_reason = match error {
+        Some(SubmitError::NotLeader { .. } | SubmitError::TooLarge) => began.elapsed().is_zero(),
+        Some(SubmitError::Overwritten) => replica.applied_term() > status.0,
+        Some(SubmitError::Unknown) => !is_undisturbed || began.elapsed() >= GIVE_UP,
+        None => true,
+    };
+    always!(has_reason, "rsm.errors-have-reasons", "{error:?} after {:?}", began.elapsed());
+    // Transfers, a full log and a fault point are reasons: scenarios without them forbid this.
+    sometimes!(
+        is_undisturbed && matches!(error, Some(SubmitError::NotLeader { .. })),
+        "rsm: a leader refuses a request"
+    );
     sometimes!(error == Some(&SubmitError::TooLarge), "rsm: a request is too large");
     sometimes!(error.is_some() && began.elapsed() == GIVE_UP, "rsm: a replica gives a request up");
+    result
+}
+
+/// [`Replica::query`]: a running replica answers each query that Raft confirms, unless its log stands still.
+pub async fn query<S: StateMachine>(replica: &Replica<S>, query: S::Query) -> Result<S::Answer, SubmitError> {
+    let (raft, began) = (replica.raft(), time::now());
+    let unconfirmed = raft.unconfirmed_reads();
+    let result = replica.query(query).await;
+    if let Err(error) = &result
+        && replica.reads() != Reads::Log
+    {
+        let has_reason =
+            raft.unconfirmed_reads() > unconfirmed || raft.stopped().is_some() || began.elapsed() >= GIVE_UP;
+        always!(has_reason, "rsm.errors-have-reasons", "a query ends with {error:?} after {:?}", began.elapsed());
+    }
     result
 }
