@@ -10,11 +10,18 @@
 //! | A command gets the index and the time of its entry | [`LogTime`](crate::rsm::checks::LogTime) | `swarm` |
 //! | A replica has one copy of its state | `sequencer.one-copy` | `swarm` |
 //! | The leader's task runs in each term, once, and its commands are executed | `sequencer.leader-*` | `swarm` |
+//! | Calls and watches outside the leader's task end as documented | `sequencer.watch-is-right`, `sequencer.calls-end-when-due`, `sequencer.only-leaders-execute` | `swarm` |
+//! | A replica runs with its options | `sequencer.options-arrive` | `swarm` |
+//! | Each request has its documented reply | `sequencer.replies-conform` | `conformance` |
+//! | Queries are answered during a snapshot | `[expect]` | `stalled-snapshot` |
+//! | Neither hundreds of requests at once nor hours of the log's time make a difference | all | `bursts`, `hours` |
 //! | A replica starts again soon after a disk error, with no client's help | `[expect]` | `disk-errors` |
 //!
 //! Balakrishnan et al., "CORFU: A Shared Log Design for Flash Clusters", 2012, has such a service, without replicas.
 
 mod bugs;
+mod callers;
+mod conformance;
 mod params;
 mod server;
 mod state;

@@ -1,17 +1,18 @@
 //! A server: a replica, the task of its leader, and a monitor of both.
 
 use std::cell::Cell;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::time::Duration;
 
+use sim::task::JoinHandle;
 use sim::{always, sometimes, task, time};
 
-use super::Params;
-use super::state::{self, Command, Numbers};
-use crate::raft::Term;
-use crate::rsm::{Options, PORT, Replica, service};
+use super::state::{self, Numbers};
+use super::{Params, callers};
+use crate::raft::{Config, Term};
+use crate::rsm::{Limits, Options, PORT, Reads, Replica, service};
 
-/// The time between two looks of the monitor.
+/// The least time between two looks of the monitor.
 const PERIOD: Duration = Duration::from_millis(50);
 /// A replica with a sound disk starts within this time.
 const RESTART: Duration = Duration::from_secs(1);
@@ -20,13 +21,35 @@ pub async fn boot(params: Rc<Params>) {
     let options = Options { expansion_percent: params.expansion_percent, ..params.options("sequencer") };
     let starts = Rc::new(Cell::new(0));
     let started = |replica: &Replica<Numbers>| {
-        state::count_copies_anew();
+        check_options(replica, &params);
+        task::spawn(expect_freed(state::count_copies_anew()));
         starts.set(starts.get() + 1);
         let duty = Rc::new(Duty::default());
-        task::spawn(lead(replica.clone(), duty.clone(), Duration::from_millis(params.heartbeat_ms)));
-        task::spawn(monitor(replica.clone(), duty, starts.clone()));
+        let mut tasks =
+            vec![task::spawn(lead(replica.clone(), duty.clone(), Duration::from_millis(params.heartbeat_ms)))];
+        if params.callers_ms > 0 {
+            let pause = Duration::from_millis(params.callers_ms);
+            tasks.push(task::spawn(callers::call(replica.clone(), pause)));
+            tasks.push(task::spawn(callers::watch(replica.clone(), pause)));
+        }
+        task::spawn(monitor(replica.clone(), duty, tasks, starts.clone()));
     };
     service::run(options, Numbers::default(), PORT, started).await;
+}
+
+/// A changed option may break its promise only in a rare schedule, such as a lease under the greatest drift.
+fn check_options(replica: &Replica<Numbers>, params: &Params) {
+    let config = Config { lease_reads: params.raft.lease_reads || params.reads == Reads::Lease, ..params.raft.clone() };
+    let limits = Limits { idle: Duration::from_millis(params.session_idle_ms), sessions: params.max_sessions };
+    let found = (replica.raft().config(), replica.reads(), replica.limits());
+    always!(found == (&config, params.reads, limits), "sequencer.options-arrive", "{found:?}");
+}
+
+async fn expect_freed(state: Weak<()>) {
+    // After a pause the first sleep may end before the last users of the state have run.
+    time::sleep(RESTART).await;
+    time::sleep(RESTART).await;
+    always!(state.strong_count() == 0, "sequencer.closed-replica-is-freed");
 }
 
 /// The state of the leader's task.
@@ -36,7 +59,6 @@ struct Duty {
     term: Cell<Term>,
     /// The work has a reference until it ends or is dropped.
     work: Rc<()>,
-    has_returned: Cell<bool>,
 }
 
 async fn lead(replica: Replica<Numbers>, duty: Rc<Duty>, pause: Duration) {
@@ -44,8 +66,7 @@ async fn lead(replica: Replica<Numbers>, duty: Rc<Duty>, pause: Duration) {
         let (term, _working) = (replica.raft().status().0, duty.work.clone());
         always!(duty.term.replace(term) < term, "sequencer.leader-works-once-a-term");
         loop {
-            let is_executed = replica.execute(Command::Heartbeat).await.is_some();
-            always!(is_executed || replica.raft().leads().is_none(), "sequencer.leader-executes");
+            callers::execute(&replica).await;
             if pause.is_zero() {
                 return;
             }
@@ -54,10 +75,9 @@ async fn lead(replica: Replica<Numbers>, duty: Rc<Duty>, pause: Duration) {
     };
     replica.while_leading(work).await;
     always!(replica.raft().stopped().is_some(), "sequencer.leader-task-stays");
-    duty.has_returned.set(true);
 }
 
-async fn monitor(replica: Replica<Numbers>, duty: Rc<Duty>, starts: Rc<Cell<u32>>) {
+async fn monitor(replica: Replica<Numbers>, duty: Rc<Duty>, tasks: Vec<JoinHandle<()>>, starts: Rc<Cell<u32>>) {
     let (start, mut wrong) = (starts.get(), 0);
     while replica.raft().stopped().is_none() {
         let (term, leads) = replica.raft().status();
@@ -66,10 +86,11 @@ async fn monitor(replica: Replica<Numbers>, duty: Rc<Duty>, starts: Rc<Cell<u32>
         // After a pause the monitor may run before the task.
         wrong = if is_missing || lingers { wrong + 1 } else { 0 };
         always!(wrong < 3, "sequencer.leader-works", "in term {term}; the work began in term {}", duty.term.get());
-        time::sleep(PERIOD).await;
+        let _ = time::timeout(PERIOD.max(2 * replica.raft().config().tick()), replica.raft().failed()).await;
     }
+    drop(replica);
     time::sleep(RESTART).await;
     sometimes!(starts.get() == start, "sequencer: a replica stays stopped");
     time::sleep(PERIOD).await;
-    always!(duty.has_returned.get(), "sequencer.leader-task-ends");
+    always!(tasks.iter().all(JoinHandle::is_finished), "sequencer.leader-task-ends");
 }

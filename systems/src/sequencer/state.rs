@@ -2,7 +2,7 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 
 use serde::{Deserialize, Serialize};
 use sim::{always, event};
@@ -13,8 +13,8 @@ use crate::rsm::{At, StateMachine};
 pub enum Command {
     /// Asks for the next number. Only a request without a session may reach the state twice.
     Next { request: u64, has_session: bool, echo: String },
-    /// Changes nothing.
-    Heartbeat,
+    /// Changes nothing. The number of the reply is the index of the entry, so each execution has its own.
+    Echo(String),
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,7 +40,10 @@ impl StateMachine for Numbers {
     fn apply(&mut self, at: &At, command: Command) -> Ticket {
         event::note(*at);
         self.only.get_or_insert_default();
-        let Command::Next { request, has_session, echo } = command else { return Ticket::default() };
+        let (request, has_session, echo) = match command {
+            Command::Next { request, has_session, echo } => (request, has_session, echo),
+            Command::Echo(echo) => return Ticket { number: at.index as i64, echo },
+        };
         let next = self.query(&());
         let number = *self.by_request.entry(request).or_insert(next);
         always!(number == next || !has_session, "sequencer.executed-once");
@@ -66,9 +69,10 @@ sim::node_local! {
     static COPIES: RefCell<Rc<()>> = RefCell::default();
 }
 
-/// Counts from zero for a new replica. Unfinished requests may keep the state of a closed replica for a while.
-pub fn count_copies_anew() {
-    COPIES.with(RefCell::take);
+/// Counts from zero for a new replica. Unfinished requests may keep the state of a closed replica for a while. Returns the
+/// reference of the last replica's states.
+pub fn count_copies_anew() -> Weak<()> {
+    Rc::downgrade(&COPIES.with(RefCell::take))
 }
 
 /// Fails the run if a replica has two of these at a time, whether they are cloned or decoded.

@@ -4,7 +4,7 @@ use sim::check::Linearizable;
 use sim::models::{Counter, CounterOp};
 use sim::{Cluster, Manifest, Phase, System};
 
-use super::{Params, bugs, server, workload};
+use super::{Params, bugs, conformance, server, workload};
 use crate::rsm::{self, ExecutedByAll, operator};
 
 /// A sequencer on Raft.
@@ -18,6 +18,7 @@ impl System for Sequencer {
         m.role(rsm::SERVER, server::boot).client_role("client");
         m.workload("mixed", workload::mixed).suggest(Phase::Main, "mixed");
         m.workload("read-all", workload::read_all).suggest(Phase::Final, "read-all");
+        m.workload("bursts", workload::bursts).workload("conformance", conformance::run);
         operator::declare(m, "sequencer", &[rsm::SERVER]);
         rsm::checks::declare(m);
         m.per_group().consistency::<ExecutedByAll>();

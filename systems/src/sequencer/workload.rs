@@ -1,9 +1,10 @@
 //! What clients do: they ask for numbers in each way that the library has.
 
+use std::rc::Rc;
 use std::time::Duration;
 
 use sim::models::{CounterOp, CounterRet};
-use sim::{Client, NoArgs, always, rand, time};
+use sim::{Client, NoArgs, OpError, always, rand, sometimes, task, time};
 
 use super::Params;
 use super::state::{Command, Numbers};
@@ -20,6 +21,8 @@ crate::args! {
         sessions: f64 = 0.6,
         /// Whether a client tries the servers in turn instead of at random.
         round_robin: bool = false,
+        /// Share of operations that the client drops within 10 ms, wherever they stand.
+        cancelled: f64 = 0.0,
     } paced { think_ms: (5, 100), deadline_ms: 4_000 }
 }
 
@@ -51,9 +54,48 @@ pub async fn mixed(cx: Client<Params>, args: Mixed) {
             always!(ticket.echo == echo, "sequencer.reply-fits");
             Ok(ticket.number)
         };
+        let limit = if rand::chance(args.cancelled) {
+            rand::duration(Duration::ZERO, Duration::from_millis(10))
+        } else {
+            Duration::MAX
+        };
+        let perform = async { time::timeout(limit, perform).await.unwrap_or(Err(OpError::Unknown)) };
         let _ = cx.record(op.clone(), async { perform.await.map(CounterRet::Value) }).await;
     };
     pace.run(&cx, one).await;
+}
+
+crate::args! {
+    /// Arguments of `bursts`.
+    pub struct Bursts {
+        /// The number of requests that begin at the same time.
+        size: usize = 20,
+    } paced { think_ms: (200, 800), deadline_ms: 10_000 }
+}
+
+/// Sends many requests at once through one pool of clients. They take no numbers, so the history does without them.
+pub async fn bursts(cx: Client<Params>, args: Bursts) {
+    let pool = Rc::new(rsm::Clients::<Numbers>::new(rsm::servers(), cx.params.timeouts()));
+    let burst = async |number: u64| {
+        let (deadline, kind) = (time::now() + args.pace().deadline(), rand::below(3));
+        let request = |nth| {
+            let (pool, echo) = (pool.clone(), format!("{number}.{nth}"));
+            task::spawn(async move {
+                let command = Command::Echo(echo.clone());
+                let fits = match kind {
+                    0 => pool.execute(command, deadline).await.map(|ticket| ticket.echo == echo),
+                    1 => pool.command(command, deadline).await.map(|ticket| ticket.echo == echo),
+                    _ => pool.query((), deadline).await.map(|_| true),
+                };
+                always!(fits != Ok(false), "sequencer.reply-fits");
+                sometimes!(fits.is_err(), "sequencer: a request of a burst fails");
+            })
+        };
+        for request in (0..args.size).map(request).collect::<Vec<_>>() {
+            let _ = request.await;
+        }
+    };
+    args.pace().run(&cx, burst).await;
 }
 
 /// Reads the next number, and waits until all members agree. It does not give up.
