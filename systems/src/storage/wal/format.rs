@@ -52,9 +52,12 @@ impl Name {
 
     /// The name in a file name.
     pub fn parse(file_name: &str) -> Option<Name> {
-        let mut numbers = file_name.strip_prefix("segment-")?.split('-').map(hex);
-        let name = Name { sequence: numbers.next()??, first: numbers.next()??, salt: numbers.next()?? };
-        (numbers.next().is_none() && name.first > 0).then_some(name)
+        let ([sequence, first, salt], []) = file_name.strip_prefix("segment")?.as_bytes().as_chunks::<17>() else {
+            return None;
+        };
+        let number = |field: &[u8]| hex(field.strip_prefix(b"-")?);
+        Some(Name { sequence: number(sequence)?, first: number(first)?, salt: number(salt)? })
+            .filter(|name| name.first > 0)
     }
 
     fn seal(&self, offset: u64, header: &[u8]) -> u32 {
@@ -63,8 +66,12 @@ impl Name {
 }
 
 /// A number in a file name.
-pub fn hex(digits: &str) -> Option<u64> {
-    (digits.len() == 16).then(|| u64::from_str_radix(digits, 16).ok()).flatten()
+pub fn hex(digits: impl AsRef<[u8]>) -> Option<u64> {
+    let digits: [u8; 16] = digits.as_ref().try_into().ok()?;
+    // Checks parse a name for each record, and `from_str_radix` mispredicts a branch at every other digit of a salt.
+    let is_valid = digits.iter().fold(true, |all, digit| all & digit.is_ascii_hexdigit());
+    let values = digits.map(|digit| (digit & 15) + 9 * (digit >> 6));
+    is_valid.then(|| values.iter().fold(0, |number, &value| number << 4 | u64::from(value)))
 }
 
 /// The kind of a record.
