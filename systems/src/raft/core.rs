@@ -307,7 +307,7 @@ impl Core {
                 self.on_append_entries(from, term, Append { prev, entries, commit, round })
             }
             Body::InstallSnapshot { meta, offset, data, done, round } => {
-                self.on_install_snapshot(from, term, StoreChunk { meta, offset, data, done }, round);
+                self.on_install_snapshot(from, term, StoreChunk { meta: *meta, offset, data, done }, round);
             }
             Body::RequestVoteReply { granted } if planted!("raft.stale-vote-counts") => {
                 self.on_request_vote_reply(from, granted)

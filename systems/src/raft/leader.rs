@@ -100,7 +100,7 @@ impl Core {
     }
 
     fn append_membership(&mut self, membership: Membership) -> Index {
-        let index = self.append(Payload::Membership(membership));
+        let index = self.append(Payload::Membership(Box::new(membership)));
         self.update_progress_set();
         index
     }

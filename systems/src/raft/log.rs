@@ -153,7 +153,7 @@ impl Log {
     pub fn push(&mut self, entry: Entry) {
         debug_assert_eq!(entry.index, self.last().index + 1, "a log has no gaps");
         if let Payload::Membership(membership) = &entry.payload {
-            self.memberships.push((entry.index, membership.clone()));
+            self.memberships.push((entry.index, Membership::clone(membership)));
         }
         self.bytes += entry.size();
         self.entries.push(entry);
@@ -382,7 +382,7 @@ mod tests {
     fn a_snapshot_keeps_the_term_of_its_last_entry_and_the_membership_as_of_it() {
         let mut log = log(&[1, 2]);
         let membership = Membership::of([Id(1)]);
-        log.push(Entry { term: 2, index: 3, payload: Payload::Membership(membership.clone()) });
+        log.push(Entry { term: 2, index: 3, payload: Payload::Membership(Box::new(membership.clone())) });
         log.push(entry(4, 3));
         log.commit(4);
         log.take_committed();
@@ -398,7 +398,7 @@ mod tests {
     #[test]
     fn a_membership_is_in_force_until_its_entry_is_replaced() {
         let mut log = log(&[1]);
-        log.push(Entry { term: 1, index: 2, payload: Payload::Membership(Membership::of([Id(7)])) });
+        log.push(Entry { term: 1, index: 2, payload: Payload::Membership(Box::new(Membership::of([Id(7)]))) });
         assert!(log.membership().has(Id(7)));
         log.append_from_leader(vec![entry(2, 2)]);
         assert!(!log.membership().has(Id(7)));

@@ -35,7 +35,7 @@ pub enum Payload {
     /// A command for the state machine.
     Command(Bytes),
     /// A new membership, in force as soon as the entry is in the log (section 6).
-    Membership(Membership),
+    Membership(Box<Membership>),
 }
 
 impl Entry {
@@ -171,7 +171,7 @@ pub enum Body {
     /// The InstallSnapshot RPC: a part of a snapshot (Figure 13).
     InstallSnapshot {
         /// The snapshot's metadata.
-        meta: SnapshotMeta,
+        meta: Box<SnapshotMeta>,
         /// The first byte of the part.
         offset: u64,
         /// The bytes of the part.

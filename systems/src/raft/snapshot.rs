@@ -39,7 +39,7 @@ impl Core {
         if let ReplicationState::Snapshot { awaiting_reply, .. } = &mut of.state {
             *awaiting_reply = true;
         }
-        self.send(to, Body::InstallSnapshot { meta, offset, data, done, round });
+        self.send(to, Body::InstallSnapshot { meta: Box::new(meta), offset, data, done, round });
     }
 
     pub(super) fn on_install_snapshot(&mut self, from: Id, term: Term, chunk: StoreChunk, round: u64) {

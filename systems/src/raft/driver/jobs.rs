@@ -21,11 +21,11 @@ struct Batch {
     record: Result<u64, StorageError>,
 }
 
-/// A job of the disk.
+/// A job of the disk. The rare jobs are boxed, so that a write is cheap to move.
 pub(super) enum Job {
     Write(Persist),
-    Compact(NewSnapshot),
-    Store(StoreChunk),
+    Compact(Box<NewSnapshot>),
+    Store(Box<StoreChunk>),
 }
 
 impl Raft {
@@ -77,8 +77,8 @@ impl Raft {
     async fn snapshot(&self, job: Job) -> Result<(), StorageError> {
         match job {
             Job::Write(_) => Ok(()),
-            Job::Compact(new) => self.store_own(new).await,
-            Job::Store(chunk) => self.store_chunk(chunk).await,
+            Job::Compact(new) => self.store_own(*new).await,
+            Job::Store(chunk) => self.store_chunk(*chunk).await,
         }
     }
 

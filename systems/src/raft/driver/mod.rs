@@ -86,7 +86,7 @@ pub enum Apply {
         term: Term,
         /// The state as it was written to [`NewSnapshot::state`]. `None` is the state before the first entry. If the state cannot
         /// be read, pass the error to [`Raft::fail`].
-        state: Option<Snapshot>,
+        state: Option<Box<Snapshot>>,
     },
     /// Execute a command.
     Command {
@@ -177,7 +177,7 @@ impl Raft {
         let (jobs, todo) = mpsc::unbounded_channel();
         let socket = Rc::new(UdpSocket::bind(options.port).expect("the port is the server's own"));
         let Position { index, term } = kept.meta.last;
-        let _ = applies.send(Apply::Snapshot { index, term, state });
+        let _ = applies.send(Apply::Snapshot { index, term, state: state.map(Box::new) });
         let state = State {
             core,
             watch: Watch::new(options.group),
@@ -273,7 +273,7 @@ impl Raft {
     /// Compacts the log after the state machine has written its state: earlier entries are not needed any more. Returns before the
     /// snapshot is durable.
     pub fn compact(&self, snapshot: NewSnapshot) {
-        let _ = self.0.jobs.send(Job::Compact(snapshot));
+        let _ = self.0.jobs.send(Job::Compact(Box::new(snapshot)));
     }
 
     /// The group of the server.
@@ -422,7 +422,7 @@ impl Raft {
             });
         }
         for chunk in output.store {
-            let _ = server.jobs.send(Job::Store(chunk));
+            let _ = server.jobs.send(Job::Store(Box::new(chunk)));
         }
         if !output.wanted.is_empty() {
             server.state.borrow_mut().wanted.extend(output.wanted.into_iter().map(|wanted| (wanted.to, wanted)));

@@ -181,7 +181,7 @@ impl Raft {
             let core = &self.0.state.borrow().core;
             observe!(group: self.group(), events::Installed { index, term, last: core.log().last().index });
             events::memberships(self.group(), core);
-            let _ = self.0.applies.send(Apply::Snapshot { index, term, state: Some(snapshot) });
+            let _ = self.0.applies.send(Apply::Snapshot { index, term, state: Some(Box::new(snapshot)) });
         }
         self.with(|_| ());
         Ok(())

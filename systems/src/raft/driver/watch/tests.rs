@@ -122,7 +122,7 @@ fn leader_does(mistake: impl FnOnce(&mut Core, &mut Watch)) {
 }
 
 fn change(core: &mut Core, membership: Membership) -> u64 {
-    let index = core.append(Payload::Membership(membership));
+    let index = core.append(Payload::Membership(Box::new(membership)));
     core.update_progress_set();
     index
 }
@@ -155,7 +155,7 @@ breaks! {
         core.send(Id(1), append(2).body);
     });
     a_removed_server_with_progress: "forgets-removed-servers", leader_does(|core, _| {
-        core.append(Payload::Membership(Membership::of([Id(0), Id(1)])));
+        core.append(Payload::Membership(Box::new(Membership::of([Id(0), Id(1)]))));
     });
     two_uncommitted_changes: "one-change-at-a-time", leader_does(|core, _| {
         change(core, Membership::of([Id(0), Id(1)]));
