@@ -155,6 +155,10 @@ fn snapshots<S: System>(m: &mut Manifest<S>) {
         .found_by("swarm", 370);
     m.planted("raft.snapshot-index-off-by-one").breaks(["same-state"]).found_by("restarts", 12).found_by("swarm", 35);
     m.planted("raft.snapshot-state-ignored").breaks(["same-state"]).found_by("restarts", 12).found_by("swarm", 30);
+    m.planted("raft.snapshot-reply-echoes-old-round")
+        .breaks(["always:raft.replies-echo-rounds"])
+        .found_by("snapshot-across-terms", 100)
+        .found_by("swarm", 1000);
     m.planted("raft.snapshot-part-stored-twice")
         .breaks(["always:raft.snapshots-arrive-whole"])
         .found_by("lagging-follower", 30)

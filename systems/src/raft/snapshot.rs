@@ -17,7 +17,18 @@ pub struct Receiving {
     stored: u64,
     /// The driver is storing a part.
     storing: bool,
-    round: u64,
+    /// The term and the round of the last part.
+    sent_in: (Term, u64),
+}
+
+impl Receiving {
+    /// The round for a reply in `term`. Each term counts its rounds anew, so the round of an earlier term would confirm reads that the
+    /// leader has yet to begin. No leader waits for round 0.
+    fn round(&self, term: Term) -> u64 {
+        let (of, round) = self.sent_in;
+        sometimes!(of < term, "raft: the term changes while a part of a snapshot is stored");
+        if of == term || planted!("raft.snapshot-reply-echoes-old-round") { round } else { 0 }
+    }
 }
 
 impl Core {
@@ -56,10 +67,11 @@ impl Core {
                 .send_after_sync(from, Body::InstallSnapshotReply { last, received: Received::Installed, round });
         }
         if self.receiving.as_ref().is_none_or(|receiving| receiving.meta.last != last) {
-            self.receiving = Some(Receiving { from, meta: chunk.meta.clone(), stored: 0, storing: false, round });
+            self.receiving =
+                Some(Receiving { from, meta: chunk.meta.clone(), stored: 0, storing: false, sent_in: (term, round) });
         }
         let Some(receiving) = &mut self.receiving else { return };
-        (receiving.from, receiving.round) = (from, round);
+        (receiving.from, receiving.sent_in) = (from, (term, round));
         if receiving.storing && !planted!("raft.snapshot-part-stored-twice") {
             return;
         }
@@ -78,7 +90,7 @@ impl Core {
         let Some(receiving) = self.receiving.as_mut().filter(|receiving| receiving.meta.last == last) else { return };
         receiving.storing = false;
         receiving.stored = total;
-        let (to, round) = (receiving.from, receiving.round);
+        let (to, round) = (receiving.from, receiving.round(self.term));
         self.send_after_sync(to, Body::InstallSnapshotReply { last, received: Received::Bytes(total), round });
     }
 
@@ -87,7 +99,7 @@ impl Core {
     pub fn installed(&mut self, meta: SnapshotMeta) -> bool {
         let last = meta.last;
         if let Some(receiving) = self.receiving.take_if(|receiving| receiving.meta.last == last) {
-            let (to, round) = (receiving.from, receiving.round);
+            let (to, round) = (receiving.from, receiving.round(self.term));
             self.send_after_sync(to, Body::InstallSnapshotReply { last, received: Received::Installed, round });
         }
         let is_news = last.index > self.log.commit_index() || planted!("raft.stale-snapshot-taken");

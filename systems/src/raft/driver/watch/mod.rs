@@ -23,11 +23,11 @@ use std::mem::discriminant;
 
 use sim::{GroupId, always, observe};
 
-use crate::raft::Id;
 use crate::raft::core::{Core, Output, Role};
 use crate::raft::events;
 use crate::raft::message::{Body, Message, Position};
 use crate::raft::progress::ReplicationState;
+use crate::raft::{Id, Term};
 use following::LogBefore;
 use leading::Leading;
 use voting::{Before, Voting};
@@ -44,6 +44,8 @@ pub(super) struct Watch {
     leading: Option<Leading>,
     /// The highest index that the server has acknowledged, and the term of that leader.
     acked: Position,
+    /// The highest term and round that a leader has sent to the server.
+    round: (Term, u64),
 }
 
 impl Watch {
@@ -55,6 +57,7 @@ impl Watch {
             voting: Voting::default(),
             leading: None,
             acked: Position::default(),
+            round: (0, 0),
         }
     }
 
@@ -108,6 +111,9 @@ impl Watch {
         let vote = (core.term(), core.voted_for());
         let heard =
             matches!(message.body, Body::AppendEntries { .. } | Body::InstallSnapshot { .. }) && term >= core.term();
+        if let Body::AppendEntries { round, .. } | Body::InstallSnapshot { round, .. } = message.body {
+            self.round = self.round.max((term, round));
+        }
         let asked = matches!(message.body, Body::RequestVote { .. });
         let refusal = match message.body {
             Body::AppendEntriesReply { result: Err(conflict), .. } => {
@@ -158,6 +164,13 @@ impl Watch {
             self.idle_since = core.now();
         }
         for &Message { term, ref body, .. } in &output.messages {
+            if let &(Body::AppendEntriesReply { round, .. } | Body::InstallSnapshotReply { round, .. }) = body {
+                always!(
+                    round == 0 || (term, round) <= self.round,
+                    "raft.replies-echo-rounds",
+                    "round {round} of term {term} never arrived"
+                );
+            }
             if let &Body::AppendEntriesReply { result: Ok(index), .. } = body
                 && (term, index) > (self.acked.term, self.acked.index)
             {
