@@ -217,6 +217,7 @@ impl<S: StateMachine> Replica<S> {
         }
         let (answer, answered) = oneshot::channel();
         if let Some(before) = self.0.waiting.borrow_mut().insert(index, term, answer) {
+            reachable!("rsm: a request takes the index of a waiting request");
             let _ = before.send(Err(SubmitError::Unknown));
         }
         let result = match time::timeout(GIVE_UP, answered).await {

@@ -69,9 +69,12 @@ async fn commands(leader: u64, params: &Params) {
         expect!(reply, Reply::Done(Outcome::Executed(reply)) if (reply.number as u64, reply.echo.len()) == (index, len));
     }
     expect!(ask(leader, Request::Command(echo(1 << 20))), Reply::TooLarge);
+    let mut client = rsm::Client::<Numbers>::new(rsm::servers(), params.timeouts());
+    // The client learns the leader.
+    let _ = client.command(echo(0), time::now() + SETTLE).await;
     let index = applied(leader).await + u64::from(params.reads == Reads::Log);
     expect!(ask(leader, Request::Query(())), Reply::Done(Outcome::Answered(_)));
-    rsm::Client::<Numbers>::at(rsm::servers(), vec![address(leader)], params.timeouts()).send(echo(0));
+    client.send(echo(0));
     time::sleep(SETTLE).await;
     expect!(admin(leader, Admin::Status), Reply::Status { applied, .. } if *applied == index + 1);
 }

@@ -13,6 +13,7 @@
 //! | Calls and watches outside the leader's task end as documented | `sequencer.watch-is-right`, `sequencer.calls-end-when-due`, `sequencer.only-leaders-execute` | `swarm` |
 //! | A replica runs with its options | `sequencer.options-arrive` | `swarm` |
 //! | Each request has its documented reply | `sequencer.replies-conform` | `conformance` |
+//! | A reply "not executed" is certain | `linearizable`, `rsm.errors-have-reasons` | `single-attempts`, `deposed-leader` |
 //! | Queries are answered during a snapshot | `[expect]` | `stalled-snapshot` |
 //! | Neither hundreds of requests at once nor hours of the log's time make a difference | all | `bursts`, `hours` |
 //! | A replica starts again soon after a disk error, with no client's help | `[expect]` | `disk-errors` |

@@ -19,6 +19,7 @@ impl System for Sequencer {
         m.workload("mixed", workload::mixed).suggest(Phase::Main, "mixed");
         m.workload("read-all", workload::read_all).suggest(Phase::Final, "read-all");
         m.workload("bursts", workload::bursts).workload("conformance", conformance::run);
+        m.workload("single-attempts", workload::single_attempts);
         operator::declare(m, "sequencer", &[rsm::SERVER]);
         rsm::checks::declare(m);
         m.per_group().consistency::<ExecutedByAll>();

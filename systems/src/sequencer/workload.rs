@@ -4,11 +4,13 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use sim::models::{CounterOp, CounterRet};
-use sim::{Client, NoArgs, OpError, always, rand, sometimes, task, time};
+use sim::{Client, NoArgs, OpError, always, rand, rpc, sometimes, task, time};
 
 use super::Params;
 use super::state::{Command, Numbers};
-use crate::rsm::{self, operator};
+use crate::kit::retry::Route;
+use crate::rsm::service::{self, Reply, Service};
+use crate::rsm::{self, Outcome, Request, operator};
 
 crate::args! {
     /// Arguments of `mixed`.
@@ -96,6 +98,36 @@ pub async fn bursts(cx: Client<Params>, args: Bursts) {
         }
     };
     args.pace().run(&cx, burst).await;
+}
+
+crate::args! {
+    /// Arguments of `single-attempts`.
+    pub struct SingleAttempts {} paced { think_ms: (5, 40), deadline_ms: 2_000 }
+}
+
+/// Sends each request once, and believes a reply that says "not executed". The network must not duplicate messages.
+pub async fn single_attempts(cx: Client<Params>, args: SingleAttempts) {
+    let mut route = Route::from_any(rsm::servers().addrs(rsm::PORT));
+    let one = async |number: u64| {
+        let command =
+            Command::Next { request: (cx.index as u64) << 32 | number, has_session: false, echo: String::new() };
+        let request = service::Request::Client(Request::Command(command));
+        let attempt = async {
+            match rpc::call::<Service<Numbers>>(route.next(), &request, args.pace().deadline()).await {
+                Ok(Reply::Done(Outcome::Executed(ticket))) => Ok(CounterRet::Value(ticket.number)),
+                Ok(Reply::Elsewhere(leader)) => {
+                    route.redirect(leader);
+                    Err(OpError::Failed)
+                }
+                _ => {
+                    route.anywhere();
+                    Err(OpError::Unknown)
+                }
+            }
+        };
+        let _ = cx.record(CounterOp::FetchAdd { by: 1 }, attempt).await;
+    };
+    args.pace().run(&cx, one).await;
 }
 
 /// Reads the next number, and waits until all members agree. It does not give up.
