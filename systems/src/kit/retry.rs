@@ -67,18 +67,24 @@ pub async fn retry<T>(deadline: Instant, pause: Pause, mut attempt: impl AsyncFn
 
 /// How long a client waits for a reply. The time doubles, at most three times, whenever as many requests in a row had no reply as there
 /// are servers: then they are slow rather than down, and a fixed time would never get the reply of a service that takes a little longer.
+///
+/// A slow leader may also hide among followers that refuse at once. So the time doubles as well with every 16th refusal that follows a
+/// silence, until a request is served: see [`Backoff::judge`].
 #[derive(Clone, Debug)]
 pub struct Backoff {
     first: Duration,
     servers: u32,
     /// How many requests had no reply since the last one that had.
     silent: u32,
+    /// Whether the last reply ended a silence, and how many refusals have done so since a request was served.
+    ended_silence: bool,
+    interruptions: u32,
 }
 
 impl Backoff {
     /// Waits this long at first for so many servers, of which there is at least one.
     pub fn new(first: Duration, servers: usize) -> Backoff {
-        Backoff { first, servers: servers as u32, silent: 0 }
+        Backoff { first, servers: servers as u32, silent: 0, ended_silence: false, interruptions: 0 }
     }
 
     /// Sends a request, and waits for the reply, but not beyond the deadline.
@@ -89,12 +95,18 @@ impl Backoff {
         deadline: Instant,
     ) -> Option<S::Reply> {
         let reply = rpc::call::<S>(server, request, self.timeout().min(deadline - time::now())).await.ok();
+        self.ended_silence = reply.is_some() && self.silent > 0;
         self.silent = if reply.is_some() { 0 } else { self.silent + 1 };
         reply
     }
 
+    /// Says whether the last call was served. This is for services whose servers may refuse a request.
+    pub fn judge(&mut self, is_served: bool) {
+        self.interruptions = if is_served { 0 } else { self.interruptions + u32::from(self.ended_silence) };
+    }
+
     fn timeout(&self) -> Duration {
-        self.first * (1 << (self.silent / self.servers).min(3))
+        self.first * (1 << (self.silent / self.servers).max(self.interruptions / 16).min(3))
     }
 }
 

@@ -224,6 +224,7 @@ impl<S: StateMachine> Client<S> {
             self.watch.sends(server, Asked::of(request));
         }
         let reply = self.backoff.call::<Service<S>>(server, request, deadline).await;
+        self.backoff.judge(matches!(reply, Some(Reply::Done(_) | Reply::TooLarge)));
         self.watch.hears(match &reply {
             Some(Reply::Done(outcome)) => Heard::Done(Got::of(outcome)),
             Some(Reply::TooLarge) => Heard::TooLarge,

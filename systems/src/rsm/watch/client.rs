@@ -40,6 +40,8 @@ pub struct ClientWatch {
     silent: u32,
     stuck: u32,
     hasty: u32,
+    /// The number of refusals after a silence, since the last success.
+    interruptions: u32,
 }
 
 impl ClientWatch {
@@ -56,6 +58,7 @@ impl ClientWatch {
             silent: 0,
             stuck: 0,
             hasty: 0,
+            interruptions: 0,
         }
     }
 
@@ -94,13 +97,14 @@ impl ClientWatch {
         let Some((asked, _)) = self.last else { return };
         let now = time::now();
         if heard == Heard::Nothing {
-            let due =
-                self.deadline.min(self.at + self.timeouts.attempt * 2_u32.pow((self.silent / self.servers).min(3)));
+            let doublings = (self.silent / self.servers).max(self.interruptions / 16).min(3);
+            let due = self.deadline.min(self.at + self.timeouts.attempt * 2_u32.pow(doublings));
             sometimes!(now + SLACK < due || now > due + SLACK, "rsm: an attempt does not end at its timeout");
         }
+        self.interruptions += u32::from(heard == Heard::Other && self.silent > 0);
         self.silent = if heard == Heard::Nothing { self.silent + 1 } else { 0 };
         if matches!(heard, Heard::Done(_) | Heard::TooLarge) {
-            self.stuck = 0;
+            (self.stuck, self.interruptions) = (0, 0);
         }
         match (asked, heard, &mut self.session) {
             (_, Heard::Done(Got::Opened(id)), session) => *session = Some((id, 0, now)),
