@@ -169,6 +169,11 @@ mod tests {
         let mut replies = Replies::default();
         replies.insert(id(1, 5), ());
         assert_eq!(replies.seen(id(2, 5)), Seen::New);
+        let first = id(1, 5);
+        for later in [Session { nth: 1, ..first.session }, Session { incarnation: 2, ..first.session }] {
+            replies.insert(RequestId { session: later, number: 1 }, ());
+            assert_eq!(replies.seen(first), Seen::Answered(&()));
+        }
         replies.clear();
         assert_eq!(replies.seen(id(1, 5)), Seen::New);
     }

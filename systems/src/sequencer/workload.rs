@@ -84,11 +84,19 @@ pub async fn bursts(cx: Client<Params>, args: Bursts) {
             let (pool, echo) = (pool.clone(), format!("{number}.{nth}"));
             task::spawn(async move {
                 let command = Command::Echo(echo.clone());
-                let fits = match kind {
-                    0 => pool.execute(command, deadline).await.map(|ticket| ticket.echo == echo),
-                    1 => pool.command(command, deadline).await.map(|ticket| ticket.echo == echo),
-                    _ => pool.query((), deadline).await.map(|_| true),
+                let fits = async {
+                    match kind {
+                        0 => pool.execute(command, deadline).await.map(|ticket| ticket.echo == echo),
+                        1 => pool.command(command, deadline).await.map(|ticket| ticket.echo == echo),
+                        _ => pool.query((), deadline).await.map(|_| true),
+                    }
                 };
+                // A dropped request must not cost the pool anything.
+                if rand::chance(0.1) {
+                    let _ = time::timeout(rand::duration(Duration::ZERO, Duration::from_millis(2)), fits).await;
+                    return;
+                }
+                let fits = time::timeout_at(deadline, fits).await.unwrap_or(Err(OpError::Unknown));
                 always!(fits != Ok(false), "sequencer.reply-fits");
                 sometimes!(fits.is_err(), "sequencer: a request of a burst fails");
             })
