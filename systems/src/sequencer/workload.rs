@@ -80,6 +80,7 @@ pub async fn bursts(cx: Client<Params>, args: Bursts) {
     let pool = Rc::new(rsm::Clients::<Numbers>::new(rsm::servers(), cx.params.timeouts()));
     let burst = async |number: u64| {
         let (deadline, kind) = (time::now() + args.pace().deadline(), rand::below(3));
+        let is_dropped = rand::chance(0.2);
         let request = |nth| {
             let (pool, echo) = (pool.clone(), format!("{number}.{nth}"));
             task::spawn(async move {
@@ -92,7 +93,7 @@ pub async fn bursts(cx: Client<Params>, args: Bursts) {
                     }
                 };
                 // A dropped request must not cost the pool anything.
-                if rand::chance(0.1) {
+                if is_dropped {
                     let _ = time::timeout(rand::duration(Duration::ZERO, Duration::from_millis(2)), fits).await;
                     return;
                 }
