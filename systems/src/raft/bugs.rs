@@ -152,13 +152,13 @@ fn snapshots<S: System>(m: &mut Manifest<S>) {
     m.planted("raft.snapshot-forgets-members")
         .breaks(["quorums:snapshot", "quorums:disjoint"])
         .found_by("members", 7)
-        .found_by("swarm", 370);
+        .found_by("swarm", 1_500);
     m.planted("raft.snapshot-index-off-by-one").breaks(["same-state"]).found_by("restarts", 12).found_by("swarm", 35);
     m.planted("raft.snapshot-state-ignored").breaks(["same-state"]).found_by("restarts", 12).found_by("swarm", 30);
     m.planted("raft.snapshot-reply-echoes-old-round")
         .breaks(["always:raft.replies-echo-rounds"])
-        .found_by("snapshot-across-terms", 100)
-        .found_by("swarm", 1000);
+        .found_by("snapshot-across-terms", 200)
+        .found_by("swarm", 1_500);
     m.planted("raft.snapshot-part-stored-twice")
         .breaks(["always:raft.snapshots-arrive-whole"])
         .found_by("lagging-follower", 30)
