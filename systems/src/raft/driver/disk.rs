@@ -16,7 +16,7 @@ use crate::raft::events;
 use crate::raft::message::{Entry, HardState, Index, Position, SnapshotMeta, Term};
 use crate::storage::StorageError;
 use crate::storage::checkpointed::{Checkpointed, Opened};
-use crate::storage::snapshot::Snapshot;
+use crate::storage::snapshot::{Skipped, Snapshot};
 use crate::storage::wal::{self, Finding, Location, Marking, Read};
 
 /// A record of the log.
@@ -106,14 +106,14 @@ impl Disk {
                 EmptyDisk::Lost => return Err(StartError::Forgotten { first: 0, last: 0 }),
             }
         }
-        let entries = disk.replay(kept.meta.last).await?;
+        let entries = disk.replay(kept.meta.last, &skipped).await?;
         disk.store.discard(&skipped).await;
         let restored = Restored { hard_state: disk.hard_state, snapshot: kept.meta.clone(), entries };
         Ok(Found { disk, restored, kept, state })
     }
 
-    /// The entries behind the snapshot.
-    async fn replay(&mut self, snapshot: Position) -> Result<Vec<Entry>, StartError> {
+    /// The entries behind the snapshot. `damaged` are newer snapshots that cannot be read.
+    async fn replay(&mut self, snapshot: Position, damaged: &[Skipped]) -> Result<Vec<Entry>, StartError> {
         let mut entries: Vec<Entry> = Vec::new();
         // Without a snapshot up to this index, the log has no meaning.
         let mut only = 0;
@@ -156,7 +156,11 @@ impl Disk {
         // The snapshot before these entries has rotted, and the previous snapshot ends too early.
         let gap = entries.first().is_some_and(|first| first.index > snapshot.index + 1);
         let end = entries.last().map_or(snapshot.index, |last| last.index);
-        if gap || snapshot.index < only || end < highest {
+        // A leader's snapshot is acknowledged before the log records it. The log replaces such a snapshot only if it reaches as far,
+        // and agrees with the leader's log: an entry of the present term proves that.
+        let agrees = entries.last().is_some_and(|last| last.term == self.hard_state.term);
+        let is_irreplaceable = damaged.iter().any(|&Skipped { index, .. }| index > highest && (end < index || !agrees));
+        if gap || snapshot.index < only || end < highest || is_irreplaceable {
             reachable!("raft: a server has lost the snapshot that its log continues");
             return Err(StartError::Forgotten { first: wal.first(), last: wal.last() });
         }
