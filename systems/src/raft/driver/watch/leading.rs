@@ -18,6 +18,8 @@ pub struct Leading {
     membership: Option<Index>,
     /// The rounds of the last election timeout, each with the time of its first message.
     rounds: VecDeque<(u64, u64)>,
+    /// The last rounds that were begun and sent.
+    begun: u64,
     round: u64,
     /// The unanswered requests for a read index: asker and number, and the last round before the request.
     reads: Vec<((Id, u64), u64)>,
@@ -47,6 +49,7 @@ impl Leading {
             peers: Vec::new(),
             membership: None,
             rounds: VecDeque::new(),
+            begun: 0,
             round: 0,
             reads: Vec::new(),
             commit: core.log().commit_index(),
@@ -93,7 +96,13 @@ impl Leading {
         is_quorum(core, |id| self.peers.iter().any(|peer| peer.id == id && holds(peer)))
     }
 
-    pub fn ticked(&mut self, core: &Core) {
+    pub fn ticked(&mut self, core: &Core, sent: &[Message]) {
+        // After a pause the rounds of many ticks leave together, but each counts from its own tick.
+        for message in sent {
+            if let Body::AppendEntries { round, .. } = message.body {
+                self.begins(core, round);
+            }
+        }
         let (now, election) = (core.now(), core.election_ticks());
         let has_contact = self.has_quorum(core, |peer| now - peer.heard_at <= 2 * election);
         always!(has_contact || !core.config.check_quorum, "raft.steps-down-without-quorum");
@@ -161,13 +170,18 @@ impl Leading {
         }
     }
 
+    fn begins(&mut self, core: &Core, round: u64) {
+        if round > self.begun {
+            self.begun = round;
+            self.rounds.push_back((round, core.now()));
+            while self.rounds.pop_front_if(|(_, at)| *at + core.election_ticks() < core.now()).is_some() {}
+        }
+    }
+
     fn appends(&mut self, core: &Core, to: Id, entries: &[Entry], round: u64) {
         let now = core.now();
-        if round > self.round {
-            self.round = round;
-            self.rounds.push_back((round, now));
-            while self.rounds.pop_front_if(|(_, at)| *at + core.election_ticks() < now).is_some() {}
-        }
+        self.begins(core, round);
+        self.round = self.round.max(round);
         if let Some(peer) = self.peer(to) {
             peer.sent_at = now;
         }

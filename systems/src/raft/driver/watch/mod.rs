@@ -79,7 +79,7 @@ impl Watch {
         }
         self.voting.ticked(core, before.0);
         if let Some(leading) = self.leading(core) {
-            leading.ticked(core);
+            leading.ticked(core, &core.output.messages[sent..]);
         }
         let (now, election) = (core.now(), core.election_ticks());
         let is_candidate = matches!(core.role(), Role::PreCandidate(_) | Role::Candidate(_));
