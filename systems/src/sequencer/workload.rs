@@ -16,14 +16,18 @@ crate::args! {
     /// Arguments of `mixed`.
     pub struct Mixed {
         /// Share of queries among all operations, 0 to 1.
+        #[schemars(range(min = 0, max = 1))]
         reads: f64 = 0.3,
         /// Share of queries that go to any server, not just to the leader.
+        #[schemars(range(min = 0, max = 1))]
         anywhere: f64 = 0.3,
         /// Share of commands that have a session.
+        #[schemars(range(min = 0, max = 1))]
         sessions: f64 = 0.6,
         /// Whether a client tries the servers in turn instead of at random.
         round_robin: bool = false,
         /// Share of operations that the client drops within 10 ms, wherever they stand.
+        #[schemars(range(min = 0, max = 1))]
         cancelled: f64 = 0.0,
     } paced { think_ms: (5, 100), deadline_ms: 4_000 }
 }
@@ -71,6 +75,7 @@ crate::args! {
     /// Arguments of `bursts`.
     pub struct Bursts {
         /// The number of requests that begin at the same time.
+        #[schemars(range(min = 1, max = 100_000))]
         size: usize = 20,
     } paced { think_ms: (200, 800), deadline_ms: 10_000 }
 }
