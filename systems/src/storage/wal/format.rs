@@ -68,7 +68,7 @@ impl Name {
 /// A number in a file name.
 pub fn hex(digits: impl AsRef<[u8]>) -> Option<u64> {
     let digits: [u8; 16] = digits.as_ref().try_into().ok()?;
-    // Checks parse a name for each record, and `from_str_radix` mispredicts a branch at every other digit of a salt.
+    // Checks parse a name for each record, so this decodes without a branch for each digit.
     let is_valid = digits.iter().fold(true, |all, digit| all & digit.is_ascii_hexdigit());
     let values = digits.map(|digit| (digit & 15) + 9 * (digit >> 6));
     is_valid.then(|| values.iter().fold(0, |number, &value| number << 4 | u64::from(value)))
