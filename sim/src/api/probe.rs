@@ -94,9 +94,7 @@ macro_rules! planted {
 #[track_caller]
 #[inline]
 pub fn always(site: &'static Probe, holds: bool, details: impl FnOnce() -> String) {
-    if holds {
-        world::try_with(|world| world.probes.hit(site));
-    } else {
+    if !holds {
         violated(site, Box::new(details));
     }
 }
@@ -133,7 +131,12 @@ pub fn sometimes(site: &'static Probe, holds: bool) {
 }
 
 #[doc(hidden)]
+#[inline]
 pub fn buggify(site: &'static Probe) -> bool {
+    world::try_with(|world| world.probes.is_on(site)) == Some(true) && fires(site)
+}
+
+fn fires(site: &'static Probe) -> bool {
     let fired = world::try_with(|world| {
         let node = world.kernel.current.node;
         let fired = world.probes.draw_buggify(site, node);

@@ -49,6 +49,7 @@ pub trait Event: Any + Debug + Hash + Serialize {
 
 /// The position in the catalogue: dense, so that a subscription is found by indexing. It depends on the order in which
 /// the linker laid out the entries, so it is used to find things and never reaches a digest or an order.
+#[inline]
 pub(crate) fn dense_id(kind: &'static EventKind) -> usize {
     (std::ptr::from_ref(kind).addr() - EVENTS.as_ptr().addr()) / size_of::<EventKind>()
 }

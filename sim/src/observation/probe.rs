@@ -42,11 +42,6 @@ pub struct Probe {
 #[linkme::distributed_slice]
 pub static PROBES: [Probe];
 
-/// The position in the catalogue; like an event's, only ever used to find things.
-fn dense_id(probe: &'static Probe) -> usize {
-    (std::ptr::from_ref(probe).addr() - PROBES.as_ptr().addr()) / size_of::<Probe>()
-}
-
 /// How likely an enabled buggify point fires each time it is reached.
 const BUGGIFY_FIRES: f64 = 0.25;
 /// How likely a point is enabled in a run.
@@ -54,9 +49,11 @@ const BUGGIFY_ENABLED: f64 = 0.25;
 
 /// The state of all probes in one run.
 pub(crate) struct Probes {
+    /// [`PROBES`], which is slow to reach.
+    catalogue: &'static [Probe],
     /// How often each event happened.
     events: Vec<u64>,
-    /// How often each site held (always, sometimes, reachable) or fired (buggify, planted).
+    /// How often each site held (sometimes, reachable) or fired (buggify, planted).
     hits: Vec<u64>,
     planted: Vec<bool>,
     buggify: Vec<Buggify>,
@@ -79,12 +76,19 @@ struct Buggify {
 impl Probes {
     pub fn new() -> Probes {
         Probes {
+            catalogue: &PROBES,
             events: vec![0; EVENTS.len()],
             hits: vec![0; PROBES.len()],
             planted: vec![false; PROBES.len()],
             buggify: vec![Buggify { enabled: false, forced: 0, key: None, reached: 0 }; PROBES.len()],
             fires: Probability::new(BUGGIFY_FIRES),
         }
+    }
+
+    /// The position of a site in the catalogue; like an event's, only ever used to find things.
+    #[inline]
+    fn id(&self, site: &'static Probe) -> usize {
+        (std::ptr::from_ref(site).addr() - self.catalogue.as_ptr().addr()) / size_of::<Probe>()
     }
 
     /// Counts an event. Returns the hash of its name, for the digest.
@@ -98,20 +102,29 @@ impl Probes {
     /// Counts a site that held or fired.
     #[inline]
     pub fn hit(&mut self, site: &'static Probe) {
-        self.hits[dense_id(site)] += 1;
+        let id = self.id(site);
+        self.hits[id] += 1;
     }
 
     /// Whether a known bug is on, which counts as a hit.
     pub fn is_planted(&mut self, site: &'static Probe) -> bool {
-        let id = dense_id(site);
+        let id = self.id(site);
         self.hits[id] += u64::from(self.planted[id]);
         self.planted[id]
     }
 
-    /// Whether a buggify point fires this time.
+    /// Whether a buggify point is on, for the run or by a fault.
+    #[inline]
+    pub fn is_on(&self, site: &'static Probe) -> bool {
+        let point = &self.buggify[self.id(site)];
+        point.enabled || point.forced > 0
+    }
+
+    /// Whether a buggify point that is on fires this time.
     pub fn draw_buggify(&mut self, site: &'static Probe, node: NodeId) -> bool {
-        let point = &mut self.buggify[dense_id(site)];
-        let Some(key) = point.key.filter(|_| point.enabled || point.forced > 0) else { return false };
+        let id = self.id(site);
+        let point = &mut self.buggify[id];
+        let Some(key) = point.key else { return false };
         point.reached += 1;
         key.draw(u64::from(node.0), point.reached).chance(self.fires)
     }
