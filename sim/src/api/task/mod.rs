@@ -94,6 +94,29 @@ impl<T> Drop for Completion<T> {
     }
 }
 
+pin_project_lite::pin_project! {
+    /// The future of a task. An `async` block would hold `F` twice, and copy it at the first poll.
+    struct Spawned<F: Future> {
+        #[pin]
+        future: Option<F>,
+        completion: Completion<F::Output>,
+    }
+}
+
+impl<F: Future> Future for Spawned<F> {
+    type Output = ();
+
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
+        let mut this = self.project();
+        let future = this.future.as_mut().as_pin_mut().expect("the kernel polls no finished task");
+        let value = std::task::ready!(future.poll(cx));
+        // A task that awaits the handle finds all destructors done.
+        this.future.set(None);
+        this.completion.set(Ok(value));
+        Poll::Ready(())
+    }
+}
+
 /// Starts a task on the node whose code is running. It ends with its node's incarnation.
 #[track_caller]
 pub fn spawn<F>(future: F) -> JoinHandle<F::Output>
@@ -103,10 +126,7 @@ where
 {
     let shared = Rc::new(RefCell::new(Shared { result: None, finished: false, waiter: None }));
     let completion = Completion(shared.clone());
-    let future = Box::pin(async move {
-        let value = future.await;
-        completion.set(Ok(value));
-    });
+    let future = Box::pin(Spawned { future: Some(future), completion });
     let place = Location::caller();
     let task = world::with(|world| world.kernel.spawn(future, place));
     JoinHandle { task, shared }
