@@ -28,7 +28,8 @@ pub fn check(
     description: &Description,
     nodes: &[NodeSpec],
 ) -> Result<(), ScenarioError> {
-    let problems = unknown_names(&Places::of(scenario.draft().tree()), plan, description, Some(nodes));
+    let problems =
+        Places::errors(scenario.draft().tree(), |places| unknown_names(places, plan, description, Some(nodes)));
     if problems.is_empty() { Ok(()) } else { Err(scenario.error(problems)) }
 }
 

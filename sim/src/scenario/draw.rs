@@ -97,10 +97,19 @@ pub(super) fn resolve(root: &mut Table, choices: Choices) -> Draws {
     draws
 }
 
+/// Whether a value is a draw or contains one. Other values need no key path.
+fn may_draw(value: &Spanned<Value>) -> bool {
+    match value.get_ref() {
+        Value::Table(table) => parts(value.get_ref()).is_some() || table.values().any(may_draw),
+        Value::Array(array) => array.iter().any(may_draw),
+        _ => false,
+    }
+}
+
 impl Draws {
     fn visit_rule(&mut self, path: &str, rule: &mut Value) {
         let Value::Table(rule) = rule else { return };
-        for (key, value) in rule {
+        for (key, value) in rule.iter_mut().filter(|(_, value)| may_draw(value)) {
             let path = [path, ".", key.get_ref()].concat();
             match (key.get_ref().as_str(), parts(value.get_ref())) {
                 ("every" | "for", _) => {}
@@ -111,8 +120,6 @@ impl Draws {
     }
 
     fn visit_children(&mut self, path: &str, value: &mut Value) {
-        // Most values are scalars, which need no key path.
-        let may_draw = |value: &Spanned<Value>| matches!(value.get_ref(), Value::Table(_) | Value::Array(_));
         match value {
             Value::Table(table) => {
                 for (key, value) in table.iter_mut().filter(|(_, value)| may_draw(value)) {

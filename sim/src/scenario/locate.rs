@@ -4,6 +4,7 @@ use std::ops::Range;
 
 use toml::Spanned;
 
+use super::error::Diagnostic;
 use super::target::Target;
 use crate::base::document::{Table, Value};
 
@@ -26,6 +27,11 @@ impl<'t> Places<'t> {
         each(root, &mut |item, span| items.push((span, item)));
         items.sort_by_key(|(span, _)| span.start);
         Places(items)
+    }
+
+    /// The errors that `check` finds. Each run validates its plan and only an error needs a place, so the first pass has no places.
+    pub fn errors(root: &'t Table, check: impl Fn(&Places<'t>) -> Vec<Diagnostic>) -> Vec<Diagnostic> {
+        if check(&Places(Vec::new())).is_empty() { Vec::new() } else { check(&Places::of(root)) }
     }
 
     /// The first bytes that satisfy `wanted` inside of `within`.

@@ -71,10 +71,12 @@ impl Description {
     /// The fault points that belong to the system. The prefix of their names, as in `raft.late-write`, matches the
     /// system, one of its events or one of its planted bugs. Points without a prefix belong to every system.
     pub(super) fn fault_points(&self) -> Vec<&'static str> {
-        let prefix = |name: &'_ str| name.split_once('.').map(|(prefix, _)| prefix.to_owned());
+        fn prefix(name: &str) -> Option<&str> {
+            name.split_once('.').map(|(prefix, _)| prefix)
+        }
         let names = self.events.iter().map(|event| &event.name).chain(self.planted.iter().map(|bug| &bug.name));
-        let mut prefixes: BTreeSet<Option<String>> = names.map(|name| prefix(name)).collect();
-        prefixes.extend([None, Some(self.name.clone())]);
+        let mut prefixes: BTreeSet<Option<&str>> = names.map(|name| prefix(name)).collect();
+        prefixes.extend([None, Some(self.name.as_str())]);
         let points = PROBES.iter().filter(|probe| probe.kind == ProbeKind::Buggify).map(|probe| probe.name);
         // Sorted, since the linker decides about the order of the catalogue.
         let points: BTreeSet<&str> = points.filter(|name| prefixes.contains(&prefix(name))).collect();

@@ -21,8 +21,10 @@ use crate::base::document::{Table, Value};
 /// All errors of a plan, without follow-up errors. `tree` is the source of the plan, so list entries have the same
 /// indexes.
 pub(super) fn problems(plan: &Plan, tree: &Table, suppressed: &Suppressed) -> Vec<Diagnostic> {
-    let places = &Places::of(tree);
-    let mut rules = Rules { plan, tree, places, suppressed, problems: Vec::new() };
+    Places::errors(tree, |places| apply(Rules { plan, tree, places, suppressed, problems: Vec::new() }))
+}
+
+fn apply(mut rules: Rules<'_>) -> Vec<Diagnostic> {
     rules.integers();
     rules.system();
     rules.run();
@@ -30,7 +32,7 @@ pub(super) fn problems(plan: &Plan, tree: &Table, suppressed: &Suppressed) -> Ve
     rules.images();
     rules.workloads();
     rules.names();
-    for (index, rule) in plan.faults.iter().enumerate() {
+    for (index, rule) in rules.plan.faults.iter().enumerate() {
         rules.trigger(index, rule);
         rules.times(index, rule);
         rules.action(rule);
