@@ -33,6 +33,9 @@ use crate::storage::error::Context;
 /// The longest time between write and sync of a batch, if a fault point delays it.
 const LATE: Duration = Duration::from_millis(5);
 
+/// The most bytes of one batch whose memory is kept for the next.
+const RETAINED: usize = 4096;
+
 /// An entry of the queue. Each entry has a ticket, which ascends in the order of the queue.
 #[derive(Debug)]
 enum Entry {
@@ -151,23 +154,30 @@ impl Shared {
 }
 
 /// The records of one write.
-struct Batch {
+struct Batch<'a> {
     segment: Segment,
     /// Whether the segment is new, so that its name must be synced as well.
     unnamed: bool,
+    records: &'a Records,
+    mark: Mark,
+}
+
+/// Encoded records and their places. The committer uses the memory for one batch after another.
+#[derive(Default)]
+struct Records {
     bytes: Vec<u8>,
     places: Vec<Place>,
-    mark: Mark,
 }
 
 /// Runs the committer. `lock` excludes other writers.
 pub async fn run(shared: Rc<Shared>, lock: Lock) {
+    let mut records = Records::default();
     while !shared.closed.get() {
         if shared.wanted.get() <= shared.done.get() {
             shared.work.notified().await;
             continue;
         }
-        if let Err(error) = step(&shared).await {
+        if let Err(error) = step(&shared, &mut records).await {
             sim::sometimes!(error.is_full(), "wal: a full disk poisons the log");
             *shared.failed.borrow_mut() = Some(error);
             break;
@@ -179,12 +189,12 @@ pub async fn run(shared: Rc<Shared>, lock: Lock) {
 }
 
 /// Writes one batch, or performs one truncation.
-async fn step(shared: &Shared) -> Result<(), StorageError> {
+async fn step(shared: &Shared, records: &mut Records) -> Result<(), StorageError> {
     let before = match shared.queue.borrow().front().expect("somebody waits for an entry") {
         Entry::Record(_) => None,
         Entry::Prefix(before) => Some(*before),
     };
-    let Some(before) = before else { return write(shared).await };
+    let Some(before) = before else { return write(shared, records).await };
     drop_before(shared, before).await?;
     shared.queue.borrow_mut().pop_front();
     shared.finish(shared.done.get() + 1);
@@ -192,13 +202,13 @@ async fn step(shared: &Shared) -> Result<(), StorageError> {
 }
 
 /// Writes a batch and makes it durable.
-async fn write(shared: &Shared) -> Result<(), StorageError> {
+async fn write(shared: &Shared, records: &mut Records) -> Result<(), StorageError> {
     rotate(shared).await?;
-    let batch = gather(shared);
+    let batch = gather(shared, records);
     let marks = shared.log.borrow().marks.clone();
     let marking = shared.log.borrow().options.marking;
     let segment = &batch.segment;
-    segment.file.write_all_at(&batch.bytes, segment.end).await.context("write", &segment.path)?;
+    segment.file.write_all_at(&batch.records.bytes, segment.end).await.context("write", &segment.path)?;
     let beside = marking == Marking::WithBatch;
     if beside {
         marks.write(&batch.mark).await?;
@@ -260,11 +270,14 @@ async fn rotate(shared: &Shared) -> Result<(), StorageError> {
 }
 
 /// Takes records from the queue: as many as fit into the segment, and at least one.
-fn gather(shared: &Shared) -> Batch {
+fn gather<'a>(shared: &Shared, records: &'a mut Records) -> Batch<'a> {
     let log = shared.log.borrow();
     let mut queue = shared.queue.borrow_mut();
     let segment = log.active();
-    let (mut bytes, mut places) = (Vec::new(), Vec::new());
+    let Records { bytes, places } = records;
+    bytes.clear();
+    bytes.shrink_to(RETAINED);
+    places.clear();
     while let Some(Entry::Record(record)) = queue.front() {
         let end = segment.end + bytes.len() as u64;
         let fits = end + format::size(record.len()) <= log.options.segment;
@@ -272,7 +285,7 @@ fn gather(shared: &Shared) -> Batch {
             break;
         }
         let index = log.last + 1 + places.len() as u64;
-        let offset = format::put(&mut bytes, &segment.name, segment.end, Kind::Data, index, log.last, record);
+        let offset = format::put(bytes, &segment.name, segment.end, Kind::Data, index, log.last, record);
         places.push(Place { offset, len: record.len() as u32 });
         queue.pop_front();
     }
@@ -290,20 +303,20 @@ fn gather(shared: &Shared) -> Batch {
         file: segment.file.clone(),
         ..*segment
     };
-    Batch { segment, unnamed: log.unnamed, bytes, places, mark }
+    Batch { segment, unnamed: log.unnamed, records, mark }
 }
 
 /// Adds a durable batch to the log.
-fn apply(shared: &Shared, batch: &Batch) {
+fn apply(shared: &Shared, batch: &Batch<'_>) {
     let mut log = shared.log.borrow_mut();
     let segment = log.segments.last_mut().expect("an open log has a segment");
-    segment.places.extend(&batch.places);
+    segment.places.extend(&batch.records.places);
     segment.end = batch.mark.end;
     log.last = batch.mark.written;
     log.mark = batch.mark;
     log.unnamed = false;
     drop(log);
-    shared.finish(shared.done.get() + batch.places.len() as u64);
+    shared.finish(shared.done.get() + batch.records.places.len() as u64);
 }
 
 /// Removes the segments whose records are all below `before`. First the mark gets the new first record. Otherwise removed files

@@ -47,7 +47,14 @@ impl Name {
 
     /// The file name.
     pub fn file_name(&self) -> String {
-        format!("segment-{:016x}-{:016x}-{:016x}", self.sequence, self.first, self.salt)
+        // The formatter would pad the numbers zero by zero.
+        let mut name = b"segment-0123456789abcdef-0123456789abcdef-0123456789abcdef".to_vec();
+        for (field, number) in name["segment".len()..].chunks_mut(17).zip([self.sequence, self.first, self.salt]) {
+            for (digit, nth) in field[1..].iter_mut().rev().zip(0..) {
+                *digit = b"0123456789abcdef"[(number >> (4 * nth) & 15) as usize];
+            }
+        }
+        String::from_utf8(name).expect("the name is ASCII")
     }
 
     /// The name in a file name.
