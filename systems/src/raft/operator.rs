@@ -3,7 +3,7 @@
 //! An action concerns one group of servers: the group that its arguments name, or a random one. The arguments name a server by its
 //! position in the group, from 0: server 2 of the group `shard-1` is the node `shard-1-2`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use schemars::JsonSchema;
@@ -133,16 +133,27 @@ pub async fn converged(group: GroupId, goal: Option<Index>, mut ask: impl AsyncF
     }
 }
 
-/// Sends a request to the servers of a group, one after another, until a server accepts it, at most ten times. `ask` sends
-/// the request to a server; a server that rejects the request may name another.
+/// The number of attempts after which an operator may give up.
+const ATTEMPTS: u32 = 10;
+
+/// Sends a request to random servers of a group, one after another, until a server accepts it. `ask` sends the request to a server; a
+/// server that rejects the request may name the leader.
+///
+/// The operator gives up after ten attempts, but not before it has asked the last named leader, or each server if none was named. Ten
+/// draws alone may all hit spares, which know no leader.
 pub async fn insist(group: GroupId, ask: impl AsyncFn(u64) -> Result<(), Option<u64>>) {
     let servers = servers(group);
-    let mut at = any(&servers);
-    for _ in 0..10 {
-        match ask(at).await {
-            Ok(()) => return,
-            Err(other) => at = other.unwrap_or_else(|| any(&servers)),
-        }
+    let (mut at, mut leader, mut asked) = (any(&servers), None, BTreeSet::new());
+    for attempt in 1.. {
+        asked.insert(at);
+        let Err(named) = ask(at).await else { return };
+        leader = named.or(leader);
+        at = named.unwrap_or_else(|| any(&servers));
         time::sleep(Duration::from_millis(20)).await;
+        if attempt >= ATTEMPTS {
+            let due = leader.as_ref().map_or(&servers[..], std::slice::from_ref);
+            let Some(&next) = due.iter().find(|server| !asked.contains(server)) else { return };
+            at = next;
+        }
     }
 }
