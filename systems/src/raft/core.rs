@@ -104,10 +104,6 @@ pub struct Output {
 }
 
 impl Output {
-    /// No work.
-    pub const NONE: Output =
-        Output { persist: None, messages: vec![], committed: vec![], reads: vec![], wanted: vec![], store: vec![] };
-
     /// Whether the driver has nothing to do.
     pub fn is_empty(&self) -> bool {
         self.persist.is_none()
@@ -424,6 +420,14 @@ impl Core {
 
     /// Takes the pending work. The driver must perform every write, in order.
     pub fn output(&mut self) -> Output {
+        let mut output = Output::default();
+        self.output_into(&mut output);
+        output
+    }
+
+    /// As [`Core::output`], into an empty output whose memory the core uses again.
+    pub fn output_into(&mut self, output: &mut Output) {
+        debug_assert!(output.is_empty(), "the driver has performed the last output");
         self.before_output();
         if self.is_unsaved() {
             self.last_write += 1;
@@ -440,8 +444,8 @@ impl Core {
             self.output.persist = Some(Persist { number: self.last_write, hard_state, entries });
         }
         self.release();
-        self.output.committed = self.log.take_committed();
-        std::mem::take(&mut self.output)
+        self.output.committed.extend_from_slice(self.log.take_committed());
+        std::mem::swap(&mut self.output, output);
     }
 
     /// Reports that all writes up to `number` are durable.

@@ -51,7 +51,7 @@ impl Core {
     }
 
     fn other_voters(&self) -> Vec<Id> {
-        self.membership().voters.voters().filter(|&voter| voter != self.id).collect()
+        self.membership().voters.voters().into_iter().filter(|&voter| voter != self.id).collect()
     }
 
     /// Whether the server must refuse votes because a leader may hold a lease on it: the server heard from a leader within
@@ -81,8 +81,7 @@ impl Core {
             return;
         }
         votes.insert(from, granted);
-        let votes = votes.clone();
-        match self.membership().voters.tally(|voter| votes.get(&voter).copied()) {
+        match self.log.membership().voters.tally(|voter| votes.get(&voter).copied()) {
             VoteResult::Won => self.start_election(false),
             VoteResult::Lost => {
                 reachable!("raft: a pre-vote is lost");
@@ -117,8 +116,7 @@ impl Core {
     pub(super) fn on_request_vote_reply(&mut self, from: Id, granted: bool) {
         let Role::Candidate(votes) = &mut self.role else { return };
         votes.insert(from, granted);
-        let votes = votes.clone();
-        match self.membership().voters.tally(|voter| votes.get(&voter).copied()) {
+        match self.log.membership().voters.tally(|voter| votes.get(&voter).copied()) {
             VoteResult::Won => self.become_leader(),
             VoteResult::Lost => self.become_follower(self.term),
             VoteResult::Pending => {}

@@ -234,9 +234,9 @@ pub(super) fn members_applied(group: GroupId, index: Index, membership: &Members
 }
 
 fn ids(membership: &Membership) -> (Vec<u64>, Vec<u64>, Vec<u64>) {
-    let ids = |ids: &std::collections::BTreeSet<super::Id>| ids.iter().map(|id| id.0).collect();
+    let ids = |ids: &[super::Id]| ids.iter().map(|id| id.0).collect();
     let voters = &membership.voters;
-    (ids(voters.incoming.voters()), ids(voters.outgoing.voters()), ids(&membership.learners))
+    (ids(voters.incoming.voters()), ids(voters.outgoing.voters()), membership.learners.iter().map(|id| id.0).collect())
 }
 
 /// The hash of an entry's content; 0 for an empty entry.

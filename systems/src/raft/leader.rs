@@ -1,6 +1,6 @@
 //! The leader: log replication (section 5.3), the commit rule (5.4.2), leadership transfer and stepping down.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use bytes::Bytes;
 use sim::{buggify, planted, reachable, sometimes};
@@ -8,7 +8,7 @@ use sim::{buggify, planted, reachable, sometimes};
 use super::core::{ChunkWanted, Core, Role};
 use super::membership::{ChangeError, Membership, Target};
 use super::message::{Body, Conflict, Entry, Id, Index, Payload, Term};
-use super::progress::{Progress, ReplicationState};
+use super::progress::{Progress, ProgressMap, ReplicationState};
 use super::quorum::Majority;
 use super::read::Reads;
 
@@ -16,7 +16,7 @@ use super::read::Reads;
 #[derive(Clone, Debug)]
 pub struct Leader {
     /// `nextIndex` and `matchIndex` of every other member.
-    pub(super) progress: BTreeMap<Id, Progress>,
+    pub(super) progress: ProgressMap,
     /// The number of the latest heartbeat round, from 1. Appends between two rounds carry the number of the earlier round.
     pub(super) round: u64,
     /// Number and send tick of the rounds that may still be acknowledged, oldest first.
@@ -91,7 +91,7 @@ impl Core {
         }
         let next = self.membership().enter_joint(target)?;
         let enough = self.log.last().index.saturating_sub(self.config.catch_up);
-        let behind = |id: &&Id| **id != self.id && leader.progress.get(id).is_none_or(|of| of.match_index < enough);
+        let behind = |id: &&Id| **id != self.id && leader.progress.get(**id).is_none_or(|of| of.match_index < enough);
         let had_a_vote = |id: &Id| self.membership().voters.has(*id);
         if let Some(&id) = target.voters.iter().filter(|id| !had_a_vote(id)).find(behind) {
             return Err(ChangeError::Behind(id));
@@ -129,7 +129,7 @@ impl Core {
     /// The leader's progress record of another member; `None` on other servers.
     pub fn progress(&self, of: Id) -> Option<&Progress> {
         let Role::Leader(leader) = &self.role else { return None };
-        leader.progress.get(&of)
+        leader.progress.get(of)
     }
 
     fn send_timeout_now_if_caught_up(&mut self) {
@@ -138,7 +138,7 @@ impl Core {
         if let Some((to, _)) = leader.transfer
             && leader
                 .progress
-                .get(&to)
+                .get(to)
                 .is_some_and(|of| of.match_index == last || planted!("raft.transfer-before-caught-up"))
         {
             if let Role::Leader(leader) = &mut self.role {
@@ -154,7 +154,7 @@ impl Core {
         let term_start = self.log.last().index + 1;
         let uncommitted_bytes = self.log.entries_from(self.log.commit_index() + 1).iter().map(command_bytes).sum();
         self.role = Role::Leader(Box::new(Leader {
-            progress: BTreeMap::new(),
+            progress: ProgressMap::default(),
             round: 0,
             rounds: VecDeque::new(),
             reads: Reads::default(),
@@ -174,12 +174,19 @@ impl Core {
 
     /// Brings the set of progress records in line with the membership in force.
     pub(super) fn update_progress_set(&mut self) {
-        let members = self.log.membership().members().filter(|&member| member != self.id).collect::<Vec<_>>();
-        let (next, now) = (self.log.last().index + 1, self.now);
         let Role::Leader(leader) = &mut self.role else { return };
-        leader.progress.retain(|id, _| members.contains(id));
-        for member in members {
-            leader.progress.entry(member).or_insert_with(|| Progress::new(next, now));
+        let members = self.log.membership().members().filter(|&member| member != self.id);
+        leader.progress.set_members(members, &Progress::new(self.log.last().index + 1, self.now));
+    }
+
+    /// Calls `f` with the id of each other member, if this server is the leader.
+    fn for_each_peer(&mut self, mut f: impl FnMut(&mut Core, Id)) {
+        let mut nth = 0;
+        while let Role::Leader(leader) = &self.role
+            && nth < leader.progress.len()
+        {
+            f(self, leader.progress.id(nth));
+            nth += 1;
         }
     }
 
@@ -210,7 +217,7 @@ impl Core {
     pub(super) fn quorum_contact(&self) -> u64 {
         let Role::Leader(leader) = &self.role else { return 0 };
         self.membership().voters.reached(|id| {
-            if id == self.id { self.now } else { leader.progress.get(&id).map_or(0, |of| of.round_sent_at) }
+            if id == self.id { self.now } else { leader.progress.get(id).map_or(0, |of| of.round_sent_at) }
         })
     }
 
@@ -229,12 +236,11 @@ impl Core {
                 of.become_probe(of.match_index + 1);
             }
         }
-        let members: Vec<Id> = leader.progress.keys().copied().collect();
-        for to in members {
-            if !self.send_append(to) {
-                self.send_heartbeat(to);
+        self.for_each_peer(|core, to| {
+            if !core.send_append(to) {
+                core.send_heartbeat(to);
             }
-        }
+        });
         self.send_timeout_now_if_caught_up();
     }
 
@@ -243,7 +249,7 @@ impl Core {
         let commit = self.log.commit_index();
         let Role::Leader(leader) = &mut self.role else { return };
         let round = leader.round;
-        let Some(of) = leader.progress.get_mut(&to) else { return };
+        let Some(of) = leader.progress.get_mut(to) else { return };
         of.sent_commit = commit;
         // A server that receives a snapshot has no entry before `next_index`, but surely the one at `match_index`.
         let at = if matches!(of.state, ReplicationState::Snapshot { .. }) { of.match_index } else { of.next_index - 1 };
@@ -259,7 +265,7 @@ impl Core {
         let commit = self.log.commit_index();
         let Role::Leader(leader) = &mut self.role else { return false };
         let round = leader.round;
-        let Some(of) = leader.progress.get_mut(&to) else { return false };
+        let Some(of) = leader.progress.get_mut(to) else { return false };
         if let ReplicationState::Snapshot { last, offset, awaiting_reply } = &mut of.state {
             if !*awaiting_reply {
                 *awaiting_reply = true;
@@ -298,35 +304,31 @@ impl Core {
     /// Sends all pending entries and commit indexes, just before the driver takes the output.
     pub(super) fn before_output(&mut self) {
         self.begin_reads();
-        let last = self.log.last().index;
-        let Role::Leader(leader) = &mut self.role else { return };
-        let committed = self.log.commit_index();
-        let behind = |of: &Progress| of.lacks_entries(last);
-        let lacks_commit = |of: &Progress| of.lacks_commit(committed);
-        let waiting = leader.progress.iter().filter(|(_, of)| behind(of) || lacks_commit(of));
-        let members: Vec<(Id, bool)> = waiting.map(|(&id, of)| (id, behind(of))).collect();
-        for (to, behind) in members {
+        let (last, committed) = (self.log.last().index, self.log.commit_index());
+        self.for_each_peer(|core, to| {
             let mut sent = false;
-            // What is not sent now goes out with the next heartbeat.
-            if behind && buggify!("raft.late-append") {
-                continue;
-            }
-            while behind && self.send_append(to) {
-                sent = true;
+            if core.progress(to).is_some_and(|of| of.lacks_entries(last)) {
+                // What is not sent now goes out with the next heartbeat.
+                if buggify!("raft.late-append") {
+                    return;
+                }
+                while core.send_append(to) {
+                    sent = true;
+                }
             }
             // Without this message an idle follower would learn the commit index only from the next heartbeat.
-            let Role::Leader(leader) = &self.role else { return };
-            if !sent && leader.progress.get(&to).is_some_and(lacks_commit) && !buggify!("raft.late-commit-index") {
-                self.send_heartbeat(to);
+            let lacks_commit = core.progress(to).is_some_and(|of| of.lacks_commit(committed));
+            if !sent && lacks_commit && !buggify!("raft.late-commit-index") {
+                core.send_heartbeat(to);
             }
-        }
+        });
     }
 
     /// Handles the acknowledgement of `round`. The sender accepted this server as the leader after the round was sent.
     pub(super) fn on_round_acked(&mut self, from: Id, round: u64) {
         let Role::Leader(leader) = &mut self.role else { return };
-        let sent = leader.rounds.iter().find(|(of, _)| *of == round).map(|(_, at)| *at);
-        let Some(of) = leader.progress.get_mut(&from) else { return };
+        let sent = leader.rounds.iter().rfind(|(of, _)| *of == round).map(|(_, at)| *at);
+        let Some(of) = leader.progress.get_mut(from) else { return };
         of.acked_round = of.acked_round.max(round);
         let sent = if planted!("raft.lease-from-reply-time") { Some(self.now) } else { sent };
         of.round_sent_at = of.round_sent_at.max(sent.unwrap_or(0));
@@ -338,7 +340,7 @@ impl Core {
         self.on_round_acked(from, round);
         let last = self.log.last().index;
         let Role::Leader(leader) = &mut self.role else { return };
-        let Some(of) = leader.progress.get_mut(&from) else { return };
+        let Some(of) = leader.progress.get_mut(from) else { return };
         match result {
             Ok(matched) => {
                 let matched = if planted!("raft.match-index-from-next-index") { of.next_index - 1 } else { matched };
@@ -365,11 +367,11 @@ impl Core {
         let Role::Leader(leader) = &self.role else { return };
         let reached = self.membership().voters.reached(|id| {
             let own = if planted!("raft.leader-counts-unsynced") { self.log.last().index } else { self.log.durable() };
-            if id == self.id { own } else { leader.progress.get(&id).map_or(0, |of| of.match_index) }
+            if id == self.id { own } else { leader.progress.get(id).map_or(0, |of| of.match_index) }
         });
         let reached = match planted!("raft.learners-count") {
             true => self.membership().members().collect::<Majority>().reached(|id| {
-                if id == self.id { self.log.durable() } else { leader.progress.get(&id).map_or(0, |of| of.match_index) }
+                if id == self.id { self.log.durable() } else { leader.progress.get(id).map_or(0, |of| of.match_index) }
             }),
             false => reached,
         };

@@ -223,11 +223,9 @@ impl Log {
     }
 
     /// Takes the committed entries that are not applied yet, and advances `lastApplied` past them.
-    pub fn take_committed(&mut self) -> Vec<Entry> {
-        let n = (self.commit_index - self.last_applied) as usize;
-        let committed = self.entries_from(self.last_applied + 1)[..n].to_vec();
-        self.last_applied = self.commit_index;
-        committed
+    pub fn take_committed(&mut self) -> &[Entry] {
+        let applied = std::mem::replace(&mut self.last_applied, self.commit_index);
+        &self.entries_from(applied + 1)[..(self.commit_index - applied) as usize]
     }
 
     /// Discards the entries up to `index`, which a snapshot replaces.

@@ -58,8 +58,11 @@ impl Membership {
 
     /// All voters and learners, each once, in the order of their ids.
     pub fn members(&self) -> impl Iterator<Item = Id> + '_ {
-        let voters: BTreeSet<Id> = self.voters.voters().collect();
-        voters.union(&self.learners).copied().collect::<Vec<_>>().into_iter()
+        let mut members = self.voters.voters();
+        members.extend(&self.learners);
+        members.sort_unstable();
+        members.dedup();
+        members.into_iter()
     }
 
     /// Whether the server is a voter or a learner.
@@ -78,7 +81,7 @@ impl Membership {
             return Err(ChangeError::NoVoters);
         }
         let learners: BTreeSet<Id> = target.learners.difference(&target.voters).copied().collect();
-        if target.voters == *self.voters.incoming.voters() && learners == self.learners {
+        if target.voters.iter().eq(self.voters.incoming.voters()) && learners == self.learners {
             return Err(ChangeError::NoChange);
         }
         let incoming: Majority = target.voters.iter().copied().collect();

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use super::config::Config;
-use super::message::{Index, Position};
+use super::message::{Id, Index, Position};
 
 /// The replication state of a server, as the leader sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -165,6 +165,42 @@ impl Progress {
     fn reset_inflight(&mut self) {
         self.inflight.clear();
         self.inflight_bytes = 0;
+    }
+}
+
+/// The records of all other members, in the order of their ids (etcd's `ProgressMap`). Clusters are small, so this is a list.
+#[derive(Clone, Debug, Default)]
+pub(super) struct ProgressMap(Vec<(Id, Progress)>);
+
+impl ProgressMap {
+    pub fn get(&self, id: Id) -> Option<&Progress> {
+        self.0.iter().find(|(of, _)| *of == id).map(|(_, progress)| progress)
+    }
+
+    pub fn get_mut(&mut self, id: Id) -> Option<&mut Progress> {
+        self.0.iter_mut().find(|(of, _)| *of == id).map(|(_, progress)| progress)
+    }
+
+    pub fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    /// The id of the n-th member.
+    pub fn id(&self, nth: usize) -> Id {
+        self.0[nth].0
+    }
+
+    pub fn values(&self) -> impl Iterator<Item = &Progress> {
+        self.0.iter().map(|(_, progress)| progress)
+    }
+
+    pub fn values_mut(&mut self) -> impl Iterator<Item = &mut Progress> {
+        self.0.iter_mut().map(|(_, progress)| progress)
+    }
+
+    /// Keeps the records of these members, whose ids ascend. New members get the record `new`.
+    pub fn set_members(&mut self, members: impl Iterator<Item = Id>, new: &Progress) {
+        self.0 = members.map(|id| (id, self.get(id).unwrap_or(new).clone())).collect();
     }
 }
 

@@ -59,7 +59,7 @@ impl Core {
             // A server outside the membership receives no entries, so it could never apply the read index.
             // As if the request were lost: the follower's request times out.
             Role::Leader(_) if buggify!("raft.read-request-dropped") => {}
-            Role::Leader(leader) if leader.progress.contains_key(&from) => {
+            Role::Leader(leader) if leader.progress.get(from).is_some() => {
                 leader.reads.new.push(Asker::Remote(from, request));
             }
             _ => self.answer(Asker::Remote(from, request), None),
@@ -76,12 +76,13 @@ impl Core {
     /// Starts the round that confirms the new requests, once the leader knows the commit index. With a valid lease the leader
     /// answers them at once.
     pub(super) fn begin_reads(&mut self) {
+        if !matches!(&self.role, Role::Leader(leader) if leader.reads.has_new()) {
+            return;
+        }
         let (committed, leased) = (self.log.commit_index(), self.holds_leader_lease());
         let Role::Leader(leader) = &mut self.role else { return };
-        let ready = committed >= leader.term_start || planted!("raft.read-before-own-commit");
-        if leader.reads.new.is_empty() || !ready {
-            sometimes!(!ready && !leader.reads.new.is_empty(), "raft: a read waits for the first commit of the term");
-            return;
+        if committed < leader.term_start && !planted!("raft.read-before-own-commit") {
+            return reachable!("raft: a read waits for the first commit of the term");
         }
         let new = std::mem::take(&mut leader.reads.new);
         if leased {
@@ -99,8 +100,11 @@ impl Core {
     /// Answers the requests whose round a quorum has acknowledged.
     pub(super) fn answer_reads(&mut self) {
         let Role::Leader(leader) = &self.role else { return };
+        if leader.reads.waiting.is_empty() {
+            return;
+        }
         let confirmed = self.membership().voters.reached(|id| {
-            if id == self.id { leader.round } else { leader.progress.get(&id).map_or(0, |of| of.acked_round) }
+            if id == self.id { leader.round } else { leader.progress.get(id).map_or(0, |of| of.acked_round) }
         });
         loop {
             let Role::Leader(leader) = &mut self.role else { return };

@@ -42,7 +42,7 @@ impl Core {
     pub fn send_chunk(&mut self, to: Id, meta: SnapshotMeta, offset: u64, data: Bytes, done: bool) {
         let Role::Leader(leader) = &mut self.role else { return };
         let round = leader.round;
-        let Some(of) = leader.progress.get_mut(&to) else { return };
+        let Some(of) = leader.progress.get_mut(to) else { return };
         let ReplicationState::Snapshot { last, .. } = &mut of.state else { return };
         if *last != meta.last {
             of.become_snapshot(meta.last);
@@ -113,7 +113,7 @@ impl Core {
     pub(super) fn on_install_snapshot_reply(&mut self, from: Id, last: Position, received: Received, round: u64) {
         self.on_round_acked(from, round);
         let Role::Leader(leader) = &mut self.role else { return };
-        let Some(of) = leader.progress.get_mut(&from) else { return };
+        let Some(of) = leader.progress.get_mut(from) else { return };
         let ReplicationState::Snapshot { last: sending, offset, awaiting_reply } = &mut of.state else { return };
         if *sending != last {
             return;

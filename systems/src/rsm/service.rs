@@ -1,6 +1,7 @@
 //! The service of a replica for clients and operators, and the loop that runs it.
 
 use std::marker::PhantomData;
+use std::pin::pin;
 
 use serde::{Deserialize, Serialize};
 use sim::event::note_of;
@@ -99,9 +100,10 @@ pub async fn run<S: StateMachine>(options: Options, initial: S, port: u16, start
 
 /// Serves requests until the disk fails, and returns its error.
 async fn serve<S: StateMachine>(replica: &Replica<S>, server: &mut Server<Service<S>>) -> StorageError {
+    let mut failed = pin!(replica.raft().failed());
     loop {
         select! {
-            error = replica.raft().failed() => return error,
+            error = &mut failed => return error,
             incoming = server.recv() => {
                 task::spawn(answer(replica.clone(), incoming));
             }

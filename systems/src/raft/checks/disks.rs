@@ -1,6 +1,7 @@
 //! Committed entries are on the disks of a quorum.
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 use sim::NodeId;
 use sim::check::{Invariant, Violation};
@@ -14,8 +15,9 @@ use super::memberships::{Memberships, Voters};
 
 /// The place of an entry on a disk.
 struct Place {
+    index: u64,
     term: u64,
-    path: String,
+    path: Rc<str>,
     offset: u64,
     len: u64,
 }
@@ -27,7 +29,8 @@ struct Place {
 /// and [`super::Durability`] check that a damaged server takes no part.
 #[derive(Default)]
 pub struct CommittedOnDisks {
-    places: BTreeMap<(NodeId, u64), Place>,
+    /// The places on each server's disk, by ascending index.
+    places: BTreeMap<NodeId, Vec<Place>>,
     /// The last entry that each server's snapshot includes.
     snapshots: BTreeMap<NodeId, u64>,
     memberships: Memberships,
@@ -36,14 +39,30 @@ pub struct CommittedOnDisks {
 impl CommittedOnDisks {
     fn has_snapshot(&mut self, node: NodeId, index: u64) {
         self.snapshots.insert(node, index);
-        self.places.extract_if((node, 0)..=(node, index), |_, _| true).for_each(drop);
+        self.places.entry(node).or_default().retain(|place| place.index > index);
+    }
+
+    fn wrote(&mut self, node: NodeId, &Wrote { index, term, ref path, offset, len }: &Wrote) {
+        let places = self.places.entry(node).or_default();
+        let same_file = places.last().filter(|last| *last.path == **path);
+        let path = same_file.map_or_else(|| path.as_str().into(), |last| last.path.clone());
+        let place = Place { index, term, path, offset, len };
+        match places.binary_search_by_key(&index, |place| place.index) {
+            Ok(at) => places[at] = place,
+            Err(at) => places.insert(at, place),
+        }
+    }
+
+    fn place(&self, node: NodeId, index: u64) -> Option<&Place> {
+        let places = self.places.get(&node)?;
+        places.binary_search_by_key(&index, |place| place.index).ok().map(|at| &places[at])
     }
 
     fn is_on_disk(&self, node: NodeId, index: u64, term: u64) -> bool {
         if self.snapshots.get(&node).is_some_and(|snapshot| *snapshot >= index) {
             return true;
         }
-        let Some(place) = self.places.get(&(node, index)).filter(|place| place.term == term) else { return false };
+        let Some(place) = self.place(node, index).filter(|place| place.term == term) else { return false };
         let (path, from, to) = (&place.path, place.offset, place.offset + place.len);
         let durable = fs::durable_bytes(node, path, from, to);
         durable.is_some_and(|bytes| entry_of(&bytes) == Some(Position { term, index }))
@@ -55,10 +74,7 @@ impl Invariant for CommittedOnDisks {
     const NAME: &'static str = "committed-on-disks";
 
     fn subscribe(on: &mut On<Self>) {
-        on.fold::<Wrote>(|this, moment, event| {
-            let Wrote { index, term, path, offset, len } = event.clone();
-            this.places.insert((moment.node, index), Place { term, path, offset, len });
-        });
+        on.fold::<Wrote>(|this, moment, event| this.wrote(moment.node, event));
         on.fold::<Installed>(|this, moment, event| this.has_snapshot(moment.node, event.index));
         on.fold::<Compacted>(|this, moment, event| this.has_snapshot(moment.node, event.index));
         on.fold::<Members>(|this, moment, event| {

@@ -4,6 +4,7 @@
 //! is durable, the records that it replaces are removed from the front. The previous snapshot and the records behind it are kept,
 //! so that a rotten snapshot loses nothing.
 
+use std::borrow::Cow;
 use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
@@ -21,9 +22,9 @@ use crate::storage::wal::{self, Finding, Location, Marking, Read};
 
 /// A record of the log.
 #[derive(Debug, Serialize, Deserialize)]
-enum Record {
+enum Record<'a> {
     State(HardState),
-    Entry(Entry),
+    Entry(Cow<'a, Entry>),
     /// A snapshot whose last entry is this one is durable.
     Snapshot(Position),
 }
@@ -34,6 +35,8 @@ pub(super) struct Disk {
     /// The index of the entry in each record, oldest first.
     entries: VecDeque<(Index, u64)>,
     hard_state: HardState,
+    /// The encoding of the last entry, kept for its memory.
+    encoded: Vec<u8>,
 }
 
 /// Why a server cannot start.
@@ -94,7 +97,7 @@ impl Disk {
             None => (Kept { meta: first, start: 0, len: 0 }, None),
             Some(mut snapshot) => (Kept::read(&mut snapshot).await?, Some(snapshot)),
         };
-        let mut disk = Disk { store, entries: VecDeque::new(), hard_state: HardState::default() };
+        let mut disk = Disk { store, entries: VecDeque::new(), hard_state: HardState::default(), encoded: Vec::new() };
         let wal = disk.store.wal().clone();
         if !has_snapshot && wal.last() < wal.first() {
             match empty_disk {
@@ -133,7 +136,7 @@ impl Disk {
                 Record::Entry(entry) => {
                     while entries.pop_if(|earlier| earlier.index >= entry.index).is_some() {}
                     self.wrote_entry(entry.index, at);
-                    entries.push(entry);
+                    entries.push(entry.into_owned());
                 }
                 Record::Snapshot(last) => {
                     highest = highest.max(last.index);
@@ -179,7 +182,9 @@ impl Disk {
             self.store.wal().append(&encode(&Record::State(state)))?;
         }
         for entry in &persist.entries {
-            let record = self.store.wal().append(&encode(&Record::Entry(entry.clone())))?;
+            self.encoded.clear();
+            codec::encode_into(&mut self.encoded, &Record::Entry(Cow::Borrowed(entry))).expect(SMALL);
+            let record = self.store.wal().append(&self.encoded)?;
             self.wrote_entry(entry.index, record);
         }
         Ok(self.store.wal().last())
@@ -228,8 +233,10 @@ pub(in crate::raft) fn entry_of(record: &[u8]) -> Option<Position> {
     }
 }
 
-fn encode(record: &Record) -> Vec<u8> {
-    codec::encode(record).expect("an entry is far below the limit")
+const SMALL: &str = "an entry is far below the limit";
+
+fn encode(record: &Record<'_>) -> Vec<u8> {
+    codec::encode(record).expect(SMALL)
 }
 
 #[cfg(test)]

@@ -8,12 +8,13 @@
 
 mod disk;
 mod jobs;
+mod pump;
 mod report;
 mod snapshots;
 mod ticks;
 mod watch;
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
@@ -22,14 +23,14 @@ use sim::net::UdpSocket;
 use sim::sync::watch::{Receiver, Sender, channel};
 use sim::sync::{Notify, mpsc, oneshot};
 use sim::task::JoinHandle;
-use sim::{GroupId, NodeId, codec, observe, planted, rand, task, time};
+use sim::{GroupId, observe, planted, rand, task, time};
 
 use super::config::Config;
 use super::core::{Core, Output};
 use super::events;
 use super::leader::ProposeError;
 use super::membership::{ChangeError, Membership, Target};
-use super::message::{Id, Index, Message, Payload, Position, SnapshotMeta, Term};
+use super::message::{Id, Index, Position, SnapshotMeta, Term};
 use crate::storage::StorageError;
 use crate::storage::snapshot::Snapshot;
 pub use disk::StartError;
@@ -137,6 +138,8 @@ struct Server {
     stops: Notify,
     /// Signals that a follower needs a part of a snapshot.
     wants: Notify,
+    /// An empty output, kept for its memory.
+    output: Cell<Option<Box<Output>>>,
 }
 
 struct State {
@@ -154,6 +157,8 @@ struct State {
     next_read: u64,
     unconfirmed_reads: u64,
     traffic: Traffic,
+    /// The buffers of received messages, for the next ones to send.
+    buffers: Vec<Vec<u8>>,
     stopped: Option<StorageError>,
     clock: Clock,
     /// The last term of leadership, the last term, and the last commit index that were reported as events.
@@ -192,6 +197,7 @@ impl Raft {
             next_read: if planted!("raft.read-numbers-reused") { 0 } else { rand::below(u64::MAX) },
             unconfirmed_reads: 0,
             traffic: Traffic::default(),
+            buffers: Vec::new(),
             stopped: None,
             clock: Clock::new(options.config.tick()),
             led: 0,
@@ -206,6 +212,7 @@ impl Raft {
             leads: RefCell::new(Some(channel(None).0)),
             stops: Notify::new(),
             wants: Notify::new(),
+            output: Cell::default(),
         }));
         let tasks = vec![
             task::spawn(raft.clone().ticks()),
@@ -369,85 +376,5 @@ impl Raft {
         self.pump();
         self.advance_alarm();
         result
-    }
-
-    /// Performs the output of the core.
-    fn pump(&self) {
-        static NOTHING: Output = Output::NONE;
-        let mut is_reported = false;
-        loop {
-            let mut borrowed = self.0.state.borrow_mut();
-            let state = &mut *borrowed;
-            let is_idle = state.core.is_idle();
-            if state.stopped.is_some() || is_idle && is_reported {
-                return;
-            }
-            let taken = (!is_idle).then(|| state.core.output());
-            let output = taken.as_ref().unwrap_or(&NOTHING);
-            let clock = || state.clock.ticks();
-            state.watch.output(&state.core, output, clock);
-            drop(borrowed);
-            self.report(output);
-            is_reported = true;
-            match taken {
-                Some(output) if !output.is_empty() => self.carry_out(output),
-                _ => return,
-            }
-        }
-    }
-
-    fn carry_out(&self, output: Output) {
-        let server = &*self.0;
-        for read in output.reads {
-            let answer = server.state.borrow_mut().reads.remove(&read.request);
-            if let Some(answer) = answer {
-                let _ = answer.send(read.index);
-            }
-        }
-        if let Some(persist) = output.persist {
-            let _ = server.jobs.send(Job::Write(persist));
-        }
-        for message in output.messages {
-            self.send(message);
-        }
-        for entry in output.committed {
-            let (index, term) = (entry.index, entry.term);
-            observe!(group: server.options.group, events::Applied { index, term, hash: events::hash(&entry) });
-            if let Payload::Membership(membership) = &entry.payload {
-                events::members_applied(server.options.group, index, membership);
-            }
-            let _ = server.applies.send(match entry.payload {
-                Payload::Command(command) => Apply::Command { index, term, command },
-                Payload::Noop | Payload::Membership(_) => Apply::Nothing { index, term },
-            });
-        }
-        for chunk in output.store {
-            let _ = server.jobs.send(Job::Store(Box::new(chunk)));
-        }
-        if !output.wanted.is_empty() {
-            server.state.borrow_mut().wanted.extend(output.wanted.into_iter().map(|wanted| (wanted.to, wanted)));
-            server.wants.notify_one();
-        }
-    }
-
-    fn send(&self, message: Message) {
-        let to = NodeId::new(message.to.0 as u16).port(self.0.options.port);
-        let bytes = codec::encode(&message).expect("messages are limited by the configuration");
-        let state = &mut *self.0.state.borrow_mut();
-        state.traffic.messages += 1;
-        state.traffic.bytes += bytes.len() as u64;
-        if let Some(socket) = &state.socket {
-            socket.send_to(bytes, to);
-        }
-    }
-
-    async fn receives(self, socket: Rc<UdpSocket>) {
-        while self.stopped().is_none() {
-            let datagram = socket.recv_from().await;
-            // Other datagrams do not come from servers.
-            if let Ok(message) = codec::decode::<Message>(&datagram.payload) {
-                self.watched(|watch, core| watch.step(core, message));
-            }
-        }
     }
 }

@@ -26,14 +26,17 @@ impl Joint {
         self.incoming.voters().contains(&id) || self.outgoing.voters().contains(&id)
     }
 
-    /// The voters of both sets, each once.
-    pub fn voters(&self) -> impl Iterator<Item = Id> + '_ {
-        self.incoming.voters().union(self.outgoing.voters()).copied()
+    /// The voters of both sets, each once, in ascending order.
+    pub fn voters(&self) -> Vec<Id> {
+        let mut voters = [self.incoming.voters(), self.outgoing.voters()].concat();
+        voters.sort_unstable();
+        voters.dedup();
+        voters
     }
 
     /// The highest number that a majority of both sets has reached.
     pub fn reached(&self, mut reached: impl FnMut(Id) -> u64) -> u64 {
-        if planted!("raft.joint-is-one-majority") {
+        if !self.is_joint() || planted!("raft.joint-is-one-majority") {
             return self.incoming.reached(&mut reached);
         }
         self.incoming.reached(&mut reached).min(self.outgoing.reached(&mut reached))

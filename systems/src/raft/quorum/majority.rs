@@ -10,11 +10,12 @@ use crate::raft::Id;
 
 /// A set of voters, of which more than half decide.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Majority(BTreeSet<Id>);
+#[serde(from = "BTreeSet<Id>")]
+pub struct Majority(Vec<Id>);
 
 impl Majority {
-    /// The voters.
-    pub fn voters(&self) -> &BTreeSet<Id> {
+    /// The voters in ascending order, each once.
+    pub fn voters(&self) -> &[Id] {
         &self.0
     }
 
@@ -68,9 +69,15 @@ impl Majority {
     }
 }
 
+impl From<BTreeSet<Id>> for Majority {
+    fn from(ids: BTreeSet<Id>) -> Self {
+        Majority(ids.into_iter().collect())
+    }
+}
+
 impl FromIterator<Id> for Majority {
     fn from_iter<T: IntoIterator<Item = Id>>(ids: T) -> Self {
-        Majority(ids.into_iter().collect())
+        BTreeSet::from_iter(ids).into()
     }
 }
 

@@ -61,7 +61,7 @@ fn a_leader_that_stays_without_a_quorum_is_noticed() {
 fn a_missing_heartbeat_is_noticed() {
     let (mut core, mut watch) = leader(|config| config.heartbeat_ticks = 1);
     watch.tick(&mut core);
-    watch.output(&core, &Output::NONE, || 1);
+    watch.output(&core, &Output::default(), || 1);
 }
 
 #[test]
