@@ -62,7 +62,9 @@ impl Coordinators {
     pub async fn ask(&mut self, request: &Request, deadline: Instant) -> Option<Reply> {
         let pause = Pause::UpTo(Duration::from_millis(20));
         let reply = retry(deadline, pause, async || {
-            match self.backoff.call::<Coordination>(self.route.next(), request, deadline).await {
+            let reply = self.backoff.call::<Coordination>(self.route.next(), request, deadline).await;
+            self.backoff.judge(!matches!(reply, None | Some(Reply::Elsewhere(_))));
+            match reply {
                 Some(Reply::Elsewhere(leader)) => self.route.redirect(leader),
                 Some(reply) => return ControlFlow::Break(reply),
                 None => self.route.anywhere(),
