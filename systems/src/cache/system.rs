@@ -16,8 +16,7 @@ use super::workload::{self, CacheOp};
 use super::write_back::events::Changed;
 use super::write_back::{self, LOCKS, STORAGE};
 use super::{bugs, directory};
-use crate::raft;
-use crate::rsm::operator;
+use crate::rsm::{self, operator};
 
 /// Coherent caches.
 pub struct Caches;
@@ -44,7 +43,7 @@ impl System for Caches {
             .suggest(Phase::Main, "mixed")
             .suggest(Phase::Final, "each");
         operator::declare(m, "cache", &[LOCKS, STORAGE, DATABASE]);
-        raft::declare(m);
+        rsm::checks::declare(m);
         m.check::<Linearizable<models::Store>>()
             .invariant::<LatestValue>()
             .invariant::<SingleWriter>()

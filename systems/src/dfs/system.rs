@@ -12,8 +12,7 @@ use super::params::Params;
 use super::server::MASTER;
 use super::visible::{Acknowledged, TooFewReplicas};
 use super::{bugs, chunkserver, server, workload};
-use crate::raft;
-use crate::rsm::operator;
+use crate::rsm::{self, operator};
 
 /// The role of the chunkservers.
 const CHUNKSERVER: &str = "chunkserver";
@@ -39,7 +38,7 @@ impl System for Dfs {
             .suggest(Phase::Main, "mixed")
             .suggest(Phase::Final, "settle");
         operator::declare(m, "dfs", &[MASTER]);
-        raft::declare(m);
+        rsm::checks::declare(m);
         m.check::<RegularReads>()
             .check::<RecordsStay>()
             .check::<Linearizable<Names>>()

@@ -13,8 +13,7 @@ use crate::dfs::events::{
     Acked, Applied, Confirmed, Copies, Damaged, Dropped, Forgot, Joined, Leads, Leased, Members, Replicas,
 };
 use crate::dfs::server::MASTER;
-use crate::raft;
-use crate::rsm::operator;
+use crate::rsm::{self, operator};
 
 /// MapReduce on a distributed file system.
 pub struct MapReduce;
@@ -47,7 +46,7 @@ impl System for MapReduce {
             .suggest(Phase::Main, "jobs")
             .suggest(Phase::Final, "last");
         operator::declare(m, "mapreduce", &[MASTER, SCHEDULER]);
-        raft::declare(m);
+        rsm::checks::declare(m);
         m.check::<SameAsSequential>()
             .invariant::<CommittedOnce>()
             .invariant::<OnAllMembers>()

@@ -12,7 +12,7 @@ use super::events::{ReadServed, Served};
 use super::params::Params;
 use super::visible::{ExecutedByOwners, NotSeen, NotServed};
 use super::{bugs, groups, operator, server, skewed, workload};
-use crate::{raft, rsm};
+use crate::rsm;
 
 /// A sharded key/value store.
 pub struct ShardKv;
@@ -39,7 +39,7 @@ impl System for ShardKv {
             .suggest(Phase::Main, "mixed")
             .suggest(Phase::Final, "settle");
         rsm::operator::declare(m, "shardkv", &[groups::CONTROLLER, groups::SHARD]);
-        raft::declare(m);
+        rsm::checks::declare(m);
         m.check::<Linearizable<models::Store>>()
             .invariant::<OneOwner>()
             .invariant::<ServedByOwner>()
