@@ -217,6 +217,15 @@ mod tests {
     }
 
     #[test]
+    fn a_client_waits_longer_when_refusals_interrupt_the_silences() {
+        let mut backoff = Backoff { ended_silence: true, ..Backoff::new(Duration::from_millis(10), 3) };
+        (0..16).for_each(|_| backoff.judge(false));
+        assert_eq!(backoff.timeout().as_millis(), 20);
+        backoff.judge(true);
+        assert_eq!(backoff.timeout().as_millis(), 10);
+    }
+
+    #[test]
     fn pauses_are_within_their_bounds() {
         in_world(|| async {
             let twenty = Duration::from_millis(20);

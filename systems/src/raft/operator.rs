@@ -157,3 +157,48 @@ pub async fn insist(group: GroupId, ask: impl AsyncFn(u64) -> Result<(), Option<
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::cell::RefCell;
+
+    use super::*;
+
+    /// The servers that an operator asks, in a group of twenty whose servers give these answers.
+    fn asked(seed: u64, answer: fn(u64) -> Result<(), Option<u64>>) -> Vec<u64> {
+        let run = sim::simulate(seed, move |sim| {
+            for nth in 0..20 {
+                sim.node_in_role("server", &format!("server-{nth}"), || async {});
+            }
+            let operator = sim.client("operator", async move {
+                let asked = RefCell::new(Vec::new());
+                let ask = async |server| {
+                    asked.borrow_mut().push(server);
+                    answer(server)
+                };
+                insist(group::lookup("server").unwrap(), ask).await;
+                asked.into_inner()
+            });
+            sim.wait(operator, Duration::from_secs(10))
+        });
+        run.unwrap().value.unwrap()
+    }
+
+    #[test]
+    fn an_operator_finds_the_one_server_that_knows_the_leader() {
+        for seed in 0..20 {
+            let asked = asked(seed, |server| match server {
+                3 => Ok(()),
+                0 => Err(Some(3)),
+                _ => Err(None),
+            });
+            assert_eq!(asked.last(), Some(&3), "{asked:?}");
+        }
+    }
+
+    #[test]
+    fn an_operator_gives_up_when_the_leader_refuses_or_nobody_knows_one() {
+        assert_eq!(asked(1, |_| Err(Some(3))).len(), ATTEMPTS as usize);
+        assert_eq!(BTreeSet::from_iter(asked(1, |_| Err(None))).len(), 20);
+    }
+}

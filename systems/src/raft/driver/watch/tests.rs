@@ -175,6 +175,11 @@ breaks! {
         core.now += ELECTION;
         core.transfer_leadership(Id(1));
     });
+    an_election_before_the_deadline: "acts-at-deadlines", {
+        let mut core = server();
+        core.election_timeout = 1;
+        Watch::new(GroupId::new(0)).tick(&mut core)
+    };
     a_leader_that_was_never_heard: "follows-the-leader", {
         let mut core = server();
         core.leader = Some(Id(1));
