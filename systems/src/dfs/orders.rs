@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use sim::{NodeId, observe, planted};
+use sim::{NodeId, observe, planted, reachable};
 
 use super::Handle;
 use super::chunk::{Chunk, Joining, Origin};
@@ -68,6 +68,7 @@ impl Reporting<'_> {
         let (me, now) = (self.me, self.at.now);
         // A server that has crashed knows nothing of its leases.
         if chunk.lease.is_some_and(|lease| lease.holder == me && lease.incarnation < self.incarnation) {
+            reachable!("dfs: a restarted primary loses its lease");
             chunk.end_lease();
         }
         match listed {
@@ -106,6 +107,7 @@ impl Reporting<'_> {
                 // The list may be older than the replica, unless the server has lost its disk.
                 let is_lost = matches!(chunk.origin, Origin::Complete(index) if index <= self.since || self.is_reborn);
                 if is_lost && chunk.members.remove(&me).is_some() {
+                    reachable!("dfs: a member has lost its replica");
                     chunk.damaged.remove(&me);
                     Members::observe(self.at, handle, chunk);
                 }
@@ -167,6 +169,7 @@ impl Reporting<'_> {
             // Those who want to write come first after an attempt. A crashed one makes none.
             let is_over = now > joining.since + 3 * still || !self.servers.is_live(joining.server, now);
             if is_over && (is_mine || !planted!("dfs.copies-never-given-up")) {
+                reachable!("dfs: the master gives a copy up");
                 chunk.joining = None;
             } else if is_mine && now < joining.since + still {
                 copies += 1;

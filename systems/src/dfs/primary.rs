@@ -9,7 +9,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use sim::rpc::CallOptions;
 use sim::time::Instant;
-use sim::{NodeId, observe, planted, rpc, time};
+use sim::{NodeId, observe, planted, reachable, rpc, sometimes, time};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::chunk::Origin;
@@ -68,6 +68,7 @@ impl ChunkServer {
         let Some(data) = self.pushed(id) else { return Reply::NoData };
         // Since the lease was granted the master may have taken the replica away. Where it ended, nobody knows here.
         let len = self.store.len_of(handle).or(planted!("dfs.appends-without-its-replica").then_some(0));
+        sometimes!(len.is_none(), "dfs: a primary has lost its replica");
         let Some(len) = len else { return Reply::Failed };
         let (offset, content, reply) = match offset {
             Some(offset) => (offset, Content::Pushed(id, Bytes::new()), Reply::Written(offset)),
@@ -93,6 +94,7 @@ impl ChunkServer {
             return Reply::Failed;
         }
         if self.end_of(handle) <= time::now() && !planted!("dfs.writes-after-its-lease") {
+            reachable!("dfs: a lease ends during a write");
             return Reply::Failed;
         }
         observe!(Acked { handle, version, serial });
@@ -187,6 +189,7 @@ impl ChunkServer {
                 if reply == Ok(Reply::NoData)
                     && let Some(push) = this.push_for(&request)
                 {
+                    reachable!("dfs: a primary pushes data that a member lacks");
                     let _ = call(&push).await;
                     reply = call(&request).await;
                 }
@@ -210,6 +213,7 @@ impl ChunkServer {
 
     /// Gives the lease up, and names the members that have not taken a change.
     async fn give_up(&self, handle: Handle, led: &mut Led, missing: Vec<NodeId>) {
+        sometimes!(!missing.is_empty(), "dfs: a primary gives its lease up because a member is silent");
         let version = std::mem::take(&mut led.version);
         self.count_on(handle, time::now());
         let resign = Command::Resign { handle, version, missing };

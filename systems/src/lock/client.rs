@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use sim::time::Instant;
-use sim::{OpError, observe, planted, time};
+use sim::{OpError, observe, planted, reachable, time};
 
 use super::events::{Acquired, Released};
 use super::table::{CLOCK_DRIFT, Command, Table, Token};
@@ -38,6 +38,7 @@ pub async fn acquire(
     let until = from + lease.mul_f64((1.0 - CLOCK_DRIFT) / (1.0 + CLOCK_DRIFT));
     let left = until.duration_since(time::now());
     if left.is_zero() {
+        reachable!("lock: a grant arrives after its lease");
         return Ok(None);
     }
     observe!(Acquired { name: name.to_owned(), token, left_ns: left.as_nanos() as u64 });

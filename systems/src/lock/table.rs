@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use sim::planted;
+use sim::{planted, sometimes};
 
 use crate::rsm::{At, StateMachine};
 
@@ -44,6 +44,10 @@ impl StateMachine for Table {
                 Some(at.index)
             }
             Command::Release(name, token) => {
+                sometimes!(
+                    self.query(&name).is_some_and(|held| held != token),
+                    "lock: a release arrives after the next grant"
+                );
                 if self.query(&name) == Some(token) || planted!("lock.anyone-releases") {
                     self.0.remove(&name);
                 }

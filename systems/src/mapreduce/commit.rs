@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use sim::{observe, planted, time};
+use sim::{observe, planted, reachable, time};
 
 use super::JobId;
 use super::events::Renamed;
@@ -79,6 +79,7 @@ pub(super) async fn name_outputs(params: Rc<Params>, replica: Replica<Scheduler>
 async fn clean_up(client: &mut Client, replica: &Replica<Scheduler>) {
     for (job, file) in drafts(client, WITHIN).await.unwrap_or_default() {
         if replica.peek(|state| state.state().is_finished(job)) && !planted!("mapreduce.late-files-stay") {
+            reachable!("mapreduce: the file of a late attempt is removed");
             let _ = client.delete(&file, WITHIN).await;
         }
     }
@@ -90,7 +91,9 @@ async fn rename(client: &mut Client, attempt: Attempt, output: &str) -> bool {
     match client.rename(&draft(attempt), &output_of(output, task.nth), WITHIN).await {
         Ok(()) => observe!(Renamed { job: task.job, task: task.nth, attempt: number }),
         // An earlier leader has done it.
-        Err(Error::Name(NameError::NotFound | NameError::Exists)) => {}
+        Err(Error::Name(NameError::NotFound | NameError::Exists)) => {
+            reachable!("mapreduce: an output has its name already")
+        }
         Err(_) => return false,
     }
     true

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use sim::{NodeId, always, observe, planted, sometimes};
+use sim::{NodeId, always, observe, planted, reachable, sometimes};
 
 use super::JobId;
 use super::events::{Committed, Finished, Skipped, Started, Submitted};
@@ -115,6 +115,7 @@ impl StateMachine for Scheduler {
                 let task = self.task(task).filter(|_| is_needed);
                 let is_done = |task: &&mut Task| task.done.as_ref().is_some_and(|done| done.attempt == number);
                 if let Some(task) = task.filter(is_done).filter(|_| !planted!("mapreduce.lost-outputs-ignored")) {
+                    reachable!("mapreduce: the output of a map task is lost");
                     task.done = None;
                 }
             }
@@ -234,6 +235,7 @@ impl Scheduler {
                     Some(task) => {
                         // The worker counts as failed, and is not.
                         if !task.running.iter().any(|(running, ..)| *running == number) {
+                            reachable!("mapreduce: a worker that counted as failed goes on");
                             task.running.push((number, worker, at.now));
                         }
                         Orders::GoOn
@@ -305,6 +307,7 @@ impl Scheduler {
         let is_there =
             task.done.as_ref().is_some_and(|done| is_kept(done) || planted!("mapreduce.dead-workers-trusted"));
         if is_there && !planted!("mapreduce.both-attempts-committed") {
+            reachable!("mapreduce: a second attempt completes a task");
             let is_done = task.done.as_ref().is_some_and(is_kept) || !live.contains(&worker);
             always!(
                 is_done,

@@ -8,7 +8,7 @@ use std::time::Duration;
 use sim::rpc::{CallOptions, Incoming, RpcError, Server};
 use sim::sync::Notify;
 use sim::task::JoinHandle;
-use sim::{NodeId, always, buggify, node, observe, planted, rpc, task, time};
+use sim::{NodeId, always, buggify, node, observe, planted, rpc, sometimes, task, time};
 
 use super::events::{Fetched, Mapped, MappedLocally};
 use super::job::{self, Counters, Pair, Pairs, Record};
@@ -199,6 +199,7 @@ impl Worker {
             };
             let attempt = Attempt { task: TaskId { is_map: true, nth, ..task }, number };
             let mut part = None;
+            sometimes!(silent.contains(&worker), "mapreduce: a reduce task skips a silent worker");
             if !silent.contains(&worker) {
                 match self.fetch_one(worker, Fetch { attempt, part: task.nth }).await {
                     Ok(found) => part = found,

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use sim::{NodeId, buggify, observe, planted, task};
+use sim::{NodeId, buggify, observe, planted, reachable, sometimes, task};
 
 use super::events::{ReadRepaired, Written};
 use super::members::Status;
@@ -30,6 +30,7 @@ impl Node {
         let replies = tasks.join().await;
         let found: Vec<(NodeId, Versions)> = replies.into_iter().filter_map(|(node, of)| Some((node, of?))).collect();
         if found.len() < self.params.read_quorum.min(owners.len()) && !self.params.sloppy || found.is_empty() {
+            reachable!("ring: a read has no quorum");
             return None;
         }
         let (mut all, is_complete) = (Versions::default(), found.len() == owners.len());
@@ -85,6 +86,7 @@ impl Node {
             false => (!self.params.sloppy || is_leaving).then_some(Reply::Failed),
         };
         if let Some(refusal) = refusal {
+            sometimes!(is_leaving, "ring: a node that has given its keys away refuses a write");
             return self.done(self.store.refuse(id).await)?.then_some(refusal);
         }
         // No reply if the disk fails: the write may be there after the next start.
@@ -120,6 +122,7 @@ impl Node {
             for _ in 0..lacks {
                 for other in others.by_ref().filter(|other| self.view.members(|all| all.is_alive(*other))) {
                     if let Some(Reply::Ok) = self.ask(other, &merge).await {
+                        reachable!("ring: a node stands in for an owner");
                         all.insert(other, true);
                         break;
                     }

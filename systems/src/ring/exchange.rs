@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use sim::{NodeId, buggify, observe, planted, rand, time};
+use sim::{NodeId, buggify, observe, planted, rand, reachable, sometimes, time};
 
 use super::events::{HandedOver, Synchronized};
 use super::hash_tree::Span;
@@ -93,6 +93,7 @@ impl Node {
             }
             // An exchange that was under way when it was removed may have brought something.
             if self.status() == Status::Left && !self.store.keys().is_empty() {
+                reachable!("ring: a removed node drops keys that arrived late");
                 self.done(self.store.clear().await);
                 continue;
             }
@@ -102,6 +103,7 @@ impl Node {
                 for owner in self.view.rings().writers(partition) {
                     have_it &= self.give(owner, entries.clone()).await.is_some();
                 }
+                sometimes!(!have_it, "ring: a hint is kept because an owner is silent");
                 have_it |= planted!("ring.hint-dropped");
                 // It may take more for the same owners meanwhile.
                 if buggify!("ring.keeps-hints-longer") {

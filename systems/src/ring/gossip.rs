@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use sim::time::Instant;
-use sim::{NodeId, observe, planted, rand, time};
+use sim::{NodeId, observe, planted, rand, reachable, time};
 
 use super::events::{DeclaredDead, Refuted, StatusChanged, Suspected};
 use super::members::{Health, Member, Members, Status};
@@ -80,6 +80,7 @@ impl Node {
             let (incarnation, since) = *suspects.entry(node).or_insert((member.incarnation, time::now()));
             if incarnation != member.incarnation {
                 suspects.remove(&node);
+                reachable!("ring: a suspect is suspected anew in a later incarnation");
             } else if since.elapsed() >= Duration::from_millis(self.params.suspicion_ms) {
                 self.say(node, Health::Dead);
                 observe!(DeclaredDead { node });
@@ -108,6 +109,7 @@ impl Node {
         let (_, has_changed) = self.view.change(|all| all.merge(theirs));
         let now = self.view.members(|all| all.get(self.me))?;
         if now.status == Status::Left && before != Status::Left {
+            reachable!("ring: a node hears that it was removed");
             // It was removed. Others have its writes, and may have forgotten what was deleted since.
             observe!(StatusChanged { status: Status::Left });
             self.done(self.store.clear().await)?;

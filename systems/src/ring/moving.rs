@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use sim::{NodeId, observe, planted, rpc, time};
+use sim::{NodeId, observe, planted, rpc, sometimes, time};
 
 use super::events::{Moved, StatusChanged};
 use super::members::{Member, Status};
@@ -100,6 +100,7 @@ impl Node {
             }
         }
         observe!(Moved { partitions: silent.len() as u64, keys });
+        sometimes!(silent.values().any(|(most, silent)| silent > most), "ring: a move waits for silent owners");
         silent.values().all(|(most, silent)| silent <= most)
     }
 }

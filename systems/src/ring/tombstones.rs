@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use sim::{NodeId, buggify, observe, planted, time};
+use sim::{NodeId, buggify, observe, planted, reachable, time};
 
 use super::events::Forgotten;
 use super::members::Status;
@@ -48,6 +48,7 @@ impl Node {
                     self.ask_all(&others, &Request::MayForget(old.clone(), self.view.members(Clone::clone))).await
                 {
                     let Some(Reply::Keys(agreed)) = reply else {
+                        reachable!("ring: a delete is kept because a node is silent");
                         old.clear();
                         break;
                     };

@@ -8,7 +8,7 @@ use std::time::Duration;
 use sim::rpc::{Incoming, Server};
 use sim::sync::Notify;
 use sim::time::Instant;
-use sim::{NodeId, OpError, always, buggify, node, observe, planted, rand, rpc, task, time};
+use sim::{NodeId, OpError, always, buggify, node, observe, planted, rand, reachable, rpc, sometimes, task, time};
 
 use super::DIRECTORY;
 use super::events::{Lapsed, Read, Step, Wrote};
@@ -209,6 +209,8 @@ impl Cache {
         self.expire(line);
         let is_recalled =
             self.copies.borrow()[&line].recalled >= grant.epoch && !planted!("cache.recalled-grant-taken");
+        sometimes!(is_recalled, "cache: a recall overtakes its grant");
+        sometimes!(until <= time::now(), "cache: a grant arrives after its lease");
         if is_recalled || until <= time::now() {
             return false;
         }
@@ -248,6 +250,7 @@ impl Cache {
             let mut copies = self.copies.borrow_mut();
             let copy = copies.entry(line).or_insert_with(Copy::new);
             if epoch == copy.recalled && !planted!("cache.answers-recalls-anew") {
+                reachable!("cache: a repeated recall gets the first answer");
                 return copy.answer;
             }
             if epoch < copy.epoch.max(copy.recalled) {

@@ -13,7 +13,7 @@ use std::rc::Rc;
 use sim::rpc::{Incoming, Server};
 use sim::sync::Mutex;
 use sim::time::Instant;
-use sim::{NodeId, buggify, node, observe, planted, rpc, task, time};
+use sim::{NodeId, buggify, node, observe, planted, reachable, rpc, sometimes, task, time};
 
 use super::events::{Granted, Recovered};
 use super::messages::{Answer, CACHE_PORT, Cache, DIRECTORY_PORT, Directory, Grant, Recall, Reply, Request};
@@ -50,6 +50,7 @@ pub async fn boot(params: Rc<Params>) {
     let mut lines: BTreeMap<LineId, Rc<Entry>> = BTreeMap::new();
     let has_crashed = node::incarnation() > 1;
     if has_crashed && !planted!("cache.restarts-at-once") {
+        reachable!("cache: a restarted directory waits for its leases");
         time::sleep(params.lease()).await;
     }
     let incarnations = Incarnations::default();
@@ -94,6 +95,10 @@ impl Turn {
             Request::Get(_, id, writes) => self.get(from, id, writes).await.map(Reply::Granted),
             Request::Put(_, epoch, value) => {
                 let line = &mut *self.entry.line.borrow_mut();
+                sometimes!(
+                    line.owner.is_none_or(|(_, of, _)| of != epoch),
+                    "cache: a line comes back after its recall"
+                );
                 // Else it was recalled in the meantime.
                 if line.owner.is_some_and(|(owner, of, _)| owner == from && of == epoch)
                     || planted!("cache.late-value-taken")
@@ -115,6 +120,7 @@ impl Turn {
     async fn get(&self, from: NodeId, id: RequestId, writes: bool) -> Option<Grant> {
         // A late message of an earlier incarnation must not take the line from the present one.
         if id.session.incarnation < self.incarnations.borrow()[&from] {
+            reachable!("cache: a request of an earlier incarnation is ignored");
             return None;
         }
         match self.entry.line.borrow().granted.seen(id).copied() {
