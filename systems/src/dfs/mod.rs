@@ -20,20 +20,21 @@
 //!
 //! # Promises
 //!
-//! | promise | check |
-//! |---|---|
-//! | A write that was acknowledged is on the disks of all members, and so is a record, at the same offset | [`checks::OnAllMembers`] |
-//! | At any moment at most one server counts on the lease of a chunk, if clocks run within [`CLOCK_DRIFT`] | [`checks::OnePrimary`] |
-//! | Whoever misses a change that was acknowledged serves the chunk no more | [`checks::NothingStaleServed`] |
-//! | A read returns the last write that was acknowledged before it began, or one that was under way since | [`checks::RegularReads`] |
-//! | That holds for a chunk that a snapshot has shared only after `located_ms`, since clients remember where chunks are | [`checks::RegularReads`] |
-//! | A record that was acknowledged is read at its offset, whichever server is asked; nothing else is read as a record | [`checks::RecordsStay`] |
-//! | What a server wrote is damaged only by faults of its disk, and all damage is found and repaired | [`checks::DamageHasACause`] |
-//! | A snapshot has nothing that was written after it | [`checks::RegularReads`] |
-//! | Operations on names are linearizable | [`Linearizable`](sim::check::Linearizable) of [`checks::Names`] |
-//! | A chunk loses members below `least_replicas` only with their disks | `always!` in [`chunk::Chunk::exclude`] |
-//! | While servers are down, the others make new replicas | [`workload::restored`] in `dead-swarm` |
-//! | When all is healed, each chunk has all its replicas, none of them damaged, and no server has a replica that it should not have | [`workload::settle`], the final workload |
+//! | promise | check | scenario |
+//! |---|---|---|
+//! | A write that was acknowledged is on the disks of all members, and so is a record, at the same offset | [`checks::OnAllMembers`] | `crashes` |
+//! | At any moment at most one server counts on the lease of a chunk, if clocks run within [`CLOCK_DRIFT`] | [`checks::OnePrimary`] | `leases` |
+//! | Whoever misses a change that was acknowledged serves the chunk no more | [`checks::NothingStaleServed`] | `cut-off` |
+//! | A read returns the last write that was acknowledged before it began, or one that was under way since | [`checks::RegularReads`] | `crashes` |
+//! | That holds for a chunk that a snapshot has shared only after `located_ms`, since clients remember where chunks are | [`checks::RegularReads`] | `snapshots` |
+//! | A record that was acknowledged is read at its offset, whichever server is asked; nothing else is read as a record | [`checks::RecordsStay`] | `records` |
+//! | What a server wrote is damaged only by faults of its disk, and all damage is found and repaired | [`checks::DamageHasACause`] | `rot` |
+//! | A snapshot has nothing that was written after it | [`checks::RegularReads`] | `snapshots` |
+//! | Operations on names are linearizable | [`Linearizable`](sim::check::Linearizable) of [`checks::Names`] | `names` |
+//! | A chunk loses members below `least_replicas` only with their disks | `always!` in [`chunk::Chunk::exclude`] | `copies` |
+//! | While servers are down, the others make new replicas | [`workload::restored`] | `dead-swarm` |
+//! | Clients go on while a zone is cut off | `during` in `[expect]` | `zones` |
+//! | When all is healed, each chunk has all its replicas, none of them damaged, and no server has a replica that it should not have | [`workload::settle`], the final workload | `lost-disks` |
 //!
 //! Writes of several clients to the same place leave one of them in each chunk, the same on all servers. After a write that failed, some servers
 //! may have it and others not, until another write succeeds there. A record may be there more than once if its client has tried again: readers

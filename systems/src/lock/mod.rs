@@ -7,12 +7,12 @@
 //! This system is the template of a system on [`crate::rsm`]: a state machine, a client, a workload, a check, known bugs, a swarm
 //! and a scenario.
 //!
-//! | promise | check |
-//! |---|---|
-//! | No client believes in a lease while another does, if clocks run within [`table::CLOCK_DRIFT`] | [`checks::MutualExclusion`] |
-//! | Tokens of a lock ascend in the order of its grants | [`checks::MutualExclusion`] |
-//! | All replicas end a lease at the same entry | [`crate::raft::checks::SameState`] |
-//! | A lock whose holder crashed is granted again | [`workload::each`], the final workload: it ends when the client has held each lock |
+//! | promise | check | scenario |
+//! |---|---|---|
+//! | No client believes in a lease while another does, if clocks run within [`table::CLOCK_DRIFT`] | [`checks::MutualExclusion`] | `expiry` |
+//! | Tokens of a lock ascend in the order of its grants | [`checks::MutualExclusion`] | `expiry` |
+//! | All replicas end a lease at the same entry | [`crate::raft::checks::SameState`] | `swarm` |
+//! | A lock whose holder crashed is granted again | [`workload::each`], the final workload: it ends when the client has held each lock | `swarm` |
 //!
 //! Gray and Cheriton, "Leases: An Efficient Fault-Tolerant Mechanism for Distributed File Cache Consistency", 1989; Burrows, "The
 //! Chubby Lock Service for Loosely-Coupled Distributed Systems", 2006, section 2.4 (sequencers).

@@ -39,17 +39,17 @@
 //!
 //! # Promises
 //!
-//! | promise | check |
-//! |---|---|
-//! | The output of a job is that of the same job on one machine, byte for byte | [`checks::SameAsSequential`] |
-//! | Each task is committed by one attempt, whose output alone becomes visible | [`checks::CommittedOnce`] |
-//! | A reduce task uses the output of committed map tasks only | [`checks::CommittedOnce`] |
-//! | Without a failure or a straggler no task runs twice | the scenario `no-failure` |
-//! | No attempt begins while another one of the task runs, unless that takes very long, nor when the output is in the file system | `always!` in [`scheduler`] |
-//! | A job that has ended stays known, and the outputs of its map tasks go | `always!` in [`client`], and [`workload::last`] |
-//! | A submission is one job, however often it is sent, and no job writes over the output of an earlier one | `always!` in [`workload`] |
-//! | A job of which the client is told that it failed never begins | `always!` in [`workload::last`] |
-//! | A job ends, whatever crashes on the way, when all is healed | [`workload::last`], the final workload |
+//! | promise | check | scenario |
+//! |---|---|---|
+//! | The output of a job is that of the same job on one machine, byte for byte | [`checks::SameAsSequential`] | `crashes` |
+//! | Each task is committed by one attempt, whose output alone becomes visible | [`checks::CommittedOnce`] | `late-workers` |
+//! | A reduce task uses the output of committed map tasks only | [`checks::CommittedOnce`] | `late-workers` |
+//! | Without a failure or a straggler no task runs twice | `[expect]` | `no-failure` |
+//! | No attempt begins while another one of the task runs, unless that takes very long, nor when the output is in the file system | `always!` in [`scheduler`] | `stragglers` |
+//! | A job that has ended stays known, and the outputs of its map tasks go | `always!` in [`client`], and [`workload::last`] | `late-losses` |
+//! | A submission is one job, however often it is sent, and no job writes over the output of an earlier one | `always!` in [`workload`] | `same-output-swarm` |
+//! | A job of which the client is told that it failed never begins | `always!` in [`workload::last`] | `lost-answers` |
+//! | A job ends, whatever crashes on the way, when all is healed | [`workload::last`], the final workload | `dead-worker` |
 //!
 //! # Where tasks run
 //!

@@ -12,16 +12,17 @@
 //!
 //! # Promises
 //!
-//! | promise | check |
-//! |---|---|
-//! | No acknowledged write is lost: it is there, or a client that had seen it has replaced it | [`checks::NothingLost`] |
-//! | What was replaced or deleted does not come back | [`checks::ReplacedStaysReplaced`] |
-//! | Within a key, a client reads its own writes, and never goes back to older versions | [`checks::SessionGuarantees`] |
-//! | A read reflects every earlier write, if quorums overlap and nobody stands in for owners | [`checks::FreshReads`] |
-//! | When all is healed, all nodes know the same members, owners of a key have the same, and nobody holds anything for others | [`workload::settle`], the final workload |
-//! | A key has as many different owners as `replicas` says, in different zones, and none owns more than its bound | [`hashing`]'s tests |
-//! | What a node knows of a key never shrinks | `always!` in [`store`] |
-//! | Keys move only from nodes that leave and to nodes that join, unless loads are bounded | `always!` in [`view`] |
+//! | promise | check | scenario |
+//! |---|---|---|
+//! | No acknowledged write is lost: it is there, or a client that had seen it has replaced it | [`checks::NothingLost`] | `partition`, `stand-ins` |
+//! | What was replaced or deleted does not come back | [`checks::ReplacedStaysReplaced`] | `deletes` |
+//! | Within a key, a client reads its own writes, and never goes back to older versions | [`checks::SessionGuarantees`] | `partition` |
+//! | A read reflects every earlier write, if quorums overlap and nobody stands in for owners | [`checks::FreshReads`] | `strict` |
+//! | Operations go on in each part of a partitioned network, and without a zone | `during` in `[expect]` | `partition`, `stand-ins`, `zones` |
+//! | When all is healed, all nodes know the same members, owners of a key have the same, and nobody holds anything for others | [`workload::settle`], the final workload | `members` |
+//! | A key has as many different owners as `replicas` says, in different zones, and none owns more than its bound | [`hashing`]'s tests | `balance` |
+//! | What a node knows of a key never shrinks | `always!` in [`store`] | `partition` |
+//! | Keys move only from nodes that leave and to nodes that join, unless loads are bounded | `always!` in [`view`] | `members` |
 //!
 //! With `sloppy = true` a read may miss the latest write: the store prefers an old answer to none. With `conflicts = "last-writer-wins"` an
 //! acknowledged write is lost if another one has a later timestamp, as it can have by a clock that is fast.

@@ -20,20 +20,20 @@
 //!
 //! # Promises
 //!
-//! | promise | check |
-//! |---|---|
-//! | Transactions are strictly serializable with `locking`, and strong snapshot isolated with `snapshot` | [`Isolated`](sim::check::Isolated) |
-//! | No two participants decide differently | [`checks::AtomicCommit`] |
-//! | A transaction is committed only if all participants have voted yes | [`checks::AtomicCommit`] |
-//! | A commit is in the coordinator's log before a participant hears of it (two-phase commit) | [`checks::AtomicCommit`] |
-//! | A participant that has voted yes does not abort by itself (two-phase commit) | [`checks::AtomicCommit`] |
-//! | No coordinator commits after its successor has begun | [`checks::AtomicCommit`] |
-//! | What a transaction has read and written stays locked from the vote to the decision, across crashes | [`checks::LocksHeld`] |
-//! | An older transaction never gives way to a younger one | [`checks::OldestFirst`] |
-//! | A transaction that has given way stays aborted | [`checks::TwoPhaseLocking`] |
-//! | In three-phase commit no participant that is up is uncertain while another commits | [`checks::NonBlocking`] |
-//! | The sum of all accounts is the same in every snapshot | [`checks::Conserved`] |
-//! | When all is healed, each transaction gets a decision, and its locks are free | [`workload::settle`], the final workload |
+//! | promise | check | scenario |
+//! |---|---|---|
+//! | Transactions are strictly serializable with `locking`, and strong snapshot isolated with `snapshot` | [`Isolated`](sim::check::Isolated) | `write-skew`, `snapshot` |
+//! | No two participants decide differently | [`checks::AtomicCommit`] | `coordinator-crash` |
+//! | A transaction is committed only if all participants have voted yes | [`checks::AtomicCommit`] | `participant-crash` |
+//! | A commit is in the coordinator's log before a participant hears of it (two-phase commit) | [`checks::AtomicCommit`] | `coordinator-crash` |
+//! | A participant that has voted yes does not abort by itself (two-phase commit) | [`checks::AtomicCommit`] | `coordinator-crash` |
+//! | No coordinator commits after its successor has begun | [`checks::AtomicCommit`] | `elected-again` |
+//! | What a transaction has read and written stays locked from the vote to the decision, across crashes | [`checks::LocksHeld`] | `participant-crash` |
+//! | An older transaction never gives way to a younger one | [`checks::OldestFirst`] | `wait-die` |
+//! | A transaction that has given way stays aborted | [`checks::TwoPhaseLocking`] | `late-requests` |
+//! | In three-phase commit no participant that is up is uncertain while another commits | [`checks::NonBlocking`] | `half-told` |
+//! | The sum of all accounts is the same in every snapshot | [`checks::Conserved`] | `bank` |
+//! | When all is healed, each transaction gets a decision, and its locks are free | [`workload::settle`], the final workload | `leaders` |
 //!
 //! What is *not* promised: two-phase commit blocks participants while the coordinator is down, which `servers = 3` makes rare.
 //! Three-phase commit does not block if servers only crash, a request and its reply take less than a quarter of `vote_ms`, and not all

@@ -9,12 +9,13 @@
 //!
 //! # Promises
 //!
-//! | promise | check |
-//! |---|---|
-//! | A read returns the latest write | [`LatestValue`](super::checks::LatestValue) |
-//! | While a client writes, nobody else counts on a copy, if clocks run within [`CLOCK_DRIFT`](super::CLOCK_DRIFT) | [`SingleWriter`](super::checks::SingleWriter) |
-//! | A write is lost only if its client has crashed, or was not heard of for a lease, or if the directory has crashed | [`LatestValue`](super::checks::LatestValue) |
-//! | No client waits for ever for a line | [`each`](super::workload::each), the final workload |
+//! | promise | check | scenario |
+//! |---|---|---|
+//! | A read returns the latest write | [`LatestValue`](super::checks::LatestValue) | `contention` |
+//! | While a client writes, nobody else counts on a copy, if clocks run within [`CLOCK_DRIFT`](super::CLOCK_DRIFT) | [`SingleWriter`](super::checks::SingleWriter) | `leases` |
+//! | A write is lost only if its client has crashed, or was not heard of for a lease, or if the directory has crashed | [`LatestValue`](super::checks::LatestValue) | `crashes`, `evictions` |
+//! | Other clients go on while one is paused or cut off | `during` in `[expect]` | `leases` |
+//! | No client waits for ever for a line | [`each`](super::workload::each), the final workload | `leases` |
 //!
 //! # Limits
 //!

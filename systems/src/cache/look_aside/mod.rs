@@ -21,11 +21,12 @@
 //!
 //! # Promises
 //!
-//! | promise | check |
-//! |---|---|
-//! | A cached value was the latest at some moment within its time to live, whatever is cut off or crashes | [`BoundedStaleness`](super::checks::BoundedStaleness) |
-//! | A cache server that has heard of a change never answers with an older value | [`BoundedStaleness`](super::checks::BoundedStaleness) |
-//! | Everybody can read and write again when all is healed, and every cache server hears of every change | [`each`](super::workload::each), the final workload |
+//! | promise | check | scenario |
+//! |---|---|---|
+//! | A cached value was the latest at some moment within its time to live, whatever is cut off or crashes | [`BoundedStaleness`](super::checks::BoundedStaleness) | `gutter` |
+//! | A cache server that has heard of a change never answers with an older value | [`BoundedStaleness`](super::checks::BoundedStaleness) | `stale-fills` |
+//! | Clients go on while a cache server is away | `during` in `[expect]` | `gutter` |
+//! | Everybody can read and write again when all is healed, and every cache server hears of every change | [`each`](super::workload::each), the final workload | `restarts` |
 //!
 //! Reads are not linearizable: that is the price of a cache that nobody waits for.
 //!

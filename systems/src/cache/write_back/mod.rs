@@ -19,12 +19,12 @@
 //!
 //! # Promises
 //!
-//! | promise | check |
-//! |---|---|
-//! | Reads and writes are linearizable, whoever crashes: no acknowledged write is lost | [`Linearizable`](sim::check::Linearizable) |
-//! | While a client writes, nobody else counts on a copy | [`SingleWriter`](super::checks::SingleWriter) |
-//! | A log is replayed once | [`ReplayedOnce`](super::checks::ReplayedOnce) |
-//! | Lines of a client that has crashed can be used again | [`each`](super::workload::each), the final workload |
+//! | promise | check | scenario |
+//! |---|---|---|
+//! | Reads and writes are linearizable, whoever crashes: no acknowledged write is lost | [`Linearizable`](sim::check::Linearizable) | `write-back-crashes` |
+//! | While a client writes, nobody else counts on a copy | [`SingleWriter`](super::checks::SingleWriter) | `write-back-leases` |
+//! | A log is replayed once | [`ReplayedOnce`](super::checks::ReplayedOnce) | `write-back-crashes` |
+//! | Lines of a client that has crashed can be used again | [`each`](super::workload::each), the final workload | `write-back-crashes` |
 //!
 //! # Sources
 //!
