@@ -59,6 +59,7 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .breaks(["damage-has-a-cause"])
         .found_by("power-loss", 150)
         .found_by("swarm", 1_500);
+    m.planted("dfs.write-error-is-damage").breaks(["damage-has-a-cause"]).found_by("full-swarm", 15);
     m.planted("dfs.locations-kept").breaks(["regular-reads"]).found_by("snapshots", 300).found_by("swarm", 600);
     m.planted("dfs.copies-without-the-source").breaks(["liveness"]).found_by("swarm", 1_500);
     m.planted("dfs.leaves-although-it-is-back").breaks(["liveness"]).found_by("swarm", 1_500);

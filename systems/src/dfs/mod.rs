@@ -29,6 +29,7 @@
 //! | That holds for a chunk that a snapshot has shared only after `located_ms`, since clients remember where chunks are | [`checks::RegularReads`] | `snapshots` |
 //! | A record that was acknowledged is read at its offset, whichever server is asked; nothing else is read as a record | [`checks::RecordsStay`] | `records` |
 //! | What a server wrote is damaged only by faults of its disk, and all damage is found and repaired | [`checks::DamageHasACause`] | `rot` |
+//! | A full or failing disk costs no replica | [`checks::DamageHasACause`] | `full-swarm` |
 //! | A snapshot has nothing that was written after it | [`checks::RegularReads`] | `snapshots` |
 //! | Operations on names are linearizable | [`Linearizable`](sim::check::Linearizable) of [`checks::Names`] | `names` |
 //! | A chunk loses members below `least_replicas` only with their disks | `always!` in [`chunk::Chunk::exclude`] | `copies` |

@@ -4,6 +4,8 @@
 //! changes in the log are written again, so a torn file becomes whole. From time to time the files are synced, the list of replicas with their
 //! checksums becomes a snapshot, and the log begins anew.
 //!
+//! A server that cannot write these changes does not start, unless the file is damaged.
+//!
 //! If the log has lost a record, nobody knows which replica misses a change. The server then gives all of them up, and copies them from others.
 
 use std::cell::{Cell, RefCell};
@@ -15,7 +17,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use sim::fs::{self, File, OpenOptions};
 use sim::sync::Mutex;
-use sim::{codec, observe, planted, sometimes, time};
+use sim::{codec, observe, planted, reachable, sometimes, time};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::events::{Applied, Damaged, Dropped};
@@ -24,7 +26,7 @@ use super::{Handle, Version};
 use crate::storage::checkpointed::{Checkpointed, Opened};
 use crate::storage::error::Context;
 use crate::storage::wal::{self, Marking, Read};
-use crate::storage::{StorageError, replace};
+use crate::storage::{StorageError, TRIES, replace};
 
 /// The directory of the files.
 const DIR: &str = "chunks";
@@ -143,6 +145,26 @@ async fn write_file(file: u64, changes: &[(u32, Bytes)]) -> Result<(), StorageEr
     Ok(())
 }
 
+/// Writes the logged changes of a file again. Returns `false` if the file is damaged: a part of a sector cannot be written if the rest
+/// cannot be read.
+///
+/// # Errors
+///
+/// Other errors may pass. A full disk may also strike all members of a chunk at once, so the replica must not be given up.
+async fn write_again(file: u64, changes: &[(u32, Bytes)]) -> Result<bool, StorageError> {
+    let Err(error) = write_file(file, changes).await else { return Ok(true) };
+    if planted!("dfs.write-error-is-damage") {
+        return Ok(false);
+    }
+    for _ in 0..TRIES {
+        if !fs::read(path_of(file)).await.is_err_and(|error| error.raw_os_error() == Some(libc::EIO)) {
+            reachable!("dfs: a chunkserver cannot write a logged change again");
+            return Err(error);
+        }
+    }
+    Ok(false)
+}
+
 impl Store {
     /// Opens the disk of this node, for chunks of so many bytes with blocks of so many.
     ///
@@ -193,9 +215,8 @@ impl Store {
         for (handle, replica) in &mut replicas {
             if let Some(changes) = changes.get(&replica.file) {
                 replica.volatile.is_dirty = !planted!("dfs.replayed-not-synced");
-                // A part of a sector cannot be written if the rest cannot be read.
-                if write_file(replica.file, changes).await.is_err() {
-                    observe!(Damaged { handle: *handle, lasts: false });
+                if !write_again(replica.file, changes).await? {
+                    observe!(Damaged { handle: *handle, lasts: true });
                     damaged.push(*handle);
                 }
             }

@@ -17,7 +17,7 @@ pub(super) const WINDOW: usize = 64 * 1024;
 
 /// The number of reads before a sector counts as lost. With 16 reads, a disk that fails every third read loses one sector in forty
 /// million.
-pub(super) const TRIES: usize = 16;
+pub(crate) const TRIES: usize = 16;
 
 /// The unit in which disks fail, in bytes.
 const SECTOR: usize = 512;
