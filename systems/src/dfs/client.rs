@@ -453,7 +453,14 @@ impl Client {
                 Ok(messages::Reply::Full) => return Ok(Changed::Full),
                 Ok(messages::Reply::Version(version)) => located.version = version,
                 Ok(messages::Reply::Primary(other)) => *primary = other,
-                Ok(messages::Reply::NoData) => is_pushed = false,
+                Ok(messages::Reply::NoData) => {
+                    // The master has not named a member that it took for dead, and that member has the lease now.
+                    if !located.servers.contains(primary) {
+                        sim::reachable!("dfs: a client hears of a primary that the master has not named");
+                        located.servers.push(*primary);
+                    }
+                    is_pushed = false;
+                }
                 refused => {
                     must_prepare = refused == Ok(messages::Reply::AskMaster);
                     self.located.remove(&(path.to_owned(), nth));
