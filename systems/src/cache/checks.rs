@@ -159,7 +159,8 @@ impl Invariant for BoundedStaleness {
         on.fold::<Crashed>(|this, moment, _| this.heard.retain(|(node, _), _| *node != moment.node));
         on.event::<Hit>(|this, moment, Hit { line, value, within_ns }| {
             let Some(changes) = this.changes.get(line) else { return Ok(()) };
-            let change = changes.iter().find(|change| change.value == *value);
+            // A workload that runs in two phases writes its values twice.
+            let change = changes.iter().rfind(|change| change.value == *value);
             ensure!(change.is_some(), about = "unwritten", "answers {value}, which line {line} never was");
             let change = change.expect("it is there");
             let age_ns = moment.at_ns - change.replaced_ns.unwrap_or(moment.at_ns);
