@@ -125,6 +125,8 @@ pub struct Store {
     replicas: RefCell<BTreeMap<Handle, Replica>>,
     /// Changes come one after another.
     changing: Mutex<()>,
+    /// Whether a logged change is only partly in its file. The list fits the files again after the next opening.
+    is_poisoned: Cell<bool>,
 }
 
 fn path_of(file: u64) -> String {
@@ -236,6 +238,7 @@ impl Store {
             logged: Cell::new(logged),
             replicas: RefCell::new(replicas),
             changing: Mutex::new(()),
+            is_poisoned: Cell::new(false),
         };
         if is_lost {
             // The next start finds the loss again unless a snapshot stands for it.
@@ -261,12 +264,18 @@ impl Store {
         self.replicas.borrow().get(&handle).map(|replica| replica.len)
     }
 
+    fn usable(&self) -> Result<(), StorageError> {
+        if self.is_poisoned.get() { Err(StorageError::Poisoned) } else { Ok(()) }
+    }
+
     fn get(&self, handle: Handle) -> Result<Replica, StoreError> {
+        self.usable()?;
         self.replicas.borrow().get(&handle).cloned().ok_or(StoreError::Missing)
     }
 
     /// Writes a record durably.
     async fn log(&self, record: &Record) -> Result<(), StorageError> {
+        self.usable()?;
         let bytes = codec::encode(record).expect("a record can be encoded");
         self.logged.set(self.logged.get() + bytes.len());
         let index = self.disk.wal().append(&bytes)?;
@@ -354,8 +363,7 @@ impl Store {
             return Err(StoreError::Missing);
         }
         if let Err(error) = write_file(replica.file, &[(offset, bytes)]).await {
-            // Readers that wait for the change go on, and find what does not fit its checksums.
-            self.update(handle, |of| of.volatile.changes += 1);
+            self.is_poisoned.set(true);
             return Err(error.into());
         }
         self.update(handle, |of| {
@@ -429,7 +437,7 @@ impl Store {
     ///
     /// # Errors
     ///
-    /// `Missing`; `Damaged` if a block cannot be read, which the list says from then on.
+    /// `Missing`; `Damaged` if a block cannot be read, which the list says from then on; `Disk` after a failed change.
     pub async fn read(&self, handle: Handle, offset: u32, len: u32) -> Result<Bytes, StoreError> {
         loop {
             let replica = self.get(handle)?;
