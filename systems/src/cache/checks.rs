@@ -261,4 +261,11 @@ mod tests {
         assert_eq!(violations(1, 15), ["bounded-staleness:age"], "replaced 20 ms ago");
         assert_eq!(violations(2, 50), ["bounded-staleness:invalidated"]);
     }
+
+    #[test]
+    fn a_value_that_is_written_again_is_new() {
+        let change = |index, value| at(0, move || observe!(RowChanged { line: 1, value, index }));
+        let hit = at(1, || observe!(Hit { line: 1, value: 10, within_ns: MS }));
+        assert_eq!(violations_of::<BoundedStaleness>(vec![change(1, 10), change(2, 20), change(3, 10), hit]), [""; 0]);
+    }
 }
