@@ -8,31 +8,30 @@
 //!
 //! If the log has lost a record, nobody knows which replica misses a change. The server then gives all of them up, and copies them from others.
 
+mod blocks;
+mod recovery;
+
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, BTreeSet};
-use std::io;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use sim::fs::{self, File, OpenOptions};
 use sim::sync::Mutex;
-use sim::{codec, observe, planted, reachable, sometimes, time};
+use sim::{codec, observe, planted, time};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::events::{Applied, Damaged, Dropped};
 use super::master::Listed;
 use super::{Handle, Version};
-use crate::storage::checkpointed::{Checkpointed, Opened};
+use crate::storage::checkpointed::Checkpointed;
 use crate::storage::error::Context;
-use crate::storage::wal::{self, Marking, Read};
-use crate::storage::{StorageError, TRIES, replace};
+use crate::storage::{StorageError, replace};
+use blocks::checksum;
 
 /// The directory of the files.
 const DIR: &str = "chunks";
-
-/// A block that cannot be read so often is damaged.
-const ATTEMPTS: u32 = 4;
 
 /// A replica of a chunk.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -133,11 +132,6 @@ fn path_of(file: u64) -> String {
     format!("{DIR}/{file:016x}")
 }
 
-/// The checksum of a block covers its place, so that a block which landed elsewhere is found.
-fn checksum(file: u64, block: usize, bytes: &[u8]) -> u32 {
-    crc32c::crc32c_append(crc32c::crc32c(&(file ^ (block as u64) << 40).to_le_bytes()), bytes)
-}
-
 async fn write_file(file: u64, changes: &[(u32, Bytes)]) -> Result<(), StorageError> {
     let path = path_of(file);
     let open = OpenOptions::new().write(true).create(true).open(&path).await.context("open", &path)?;
@@ -147,107 +141,7 @@ async fn write_file(file: u64, changes: &[(u32, Bytes)]) -> Result<(), StorageEr
     Ok(())
 }
 
-/// Writes the logged changes of a file again. Returns `false` if the file is damaged: a part of a sector cannot be written if the rest
-/// cannot be read.
-///
-/// # Errors
-///
-/// Other errors may pass. A full disk may also strike all members of a chunk at once, so the replica must not be given up.
-async fn write_again(file: u64, changes: &[(u32, Bytes)]) -> Result<bool, StorageError> {
-    let Err(error) = write_file(file, changes).await else { return Ok(true) };
-    if planted!("dfs.write-error-is-damage") {
-        return Ok(false);
-    }
-    for _ in 0..TRIES {
-        if !fs::read(path_of(file)).await.is_err_and(|error| error.raw_os_error() == Some(libc::EIO)) {
-            reachable!("dfs: a chunkserver cannot write a logged change again");
-            return Err(error);
-        }
-    }
-    Ok(false)
-}
-
 impl Store {
-    /// Opens the disk of this node, for chunks of so many bytes with blocks of so many.
-    ///
-    /// # Errors
-    ///
-    /// Errors of the disk: another attempt may succeed.
-    pub async fn open(chunk: u32, block: u32) -> Result<Store, StorageError> {
-        fs::create_dir_all(DIR).await.context("create", DIR)?;
-        let max_record = chunk as usize + 8 * (chunk / block) as usize + 256;
-        let log = wal::Options {
-            dir: "chunk-log".to_owned(),
-            segment: 2 * max_record as u64,
-            max_record,
-            // Else a crash alone could leave it open whether a record was acknowledged.
-            marking: Marking::AfterBatch,
-        };
-        let Opened { store: disk, snapshot, skipped, .. } = Checkpointed::open("chunk-lists", log).await?;
-        let (mut replicas, mut last) = (BTreeMap::new(), 0);
-        if let Some(mut snapshot) = snapshot {
-            let next: u64;
-            ((replicas, next), last) = (snapshot.get().await?, snapshot.index());
-            after(next);
-        }
-        let mut is_lost = disk.wal().first() > last + 1;
-        let mut changes: BTreeMap<u64, Vec<(u32, Bytes)>> = BTreeMap::new();
-        // A server that crashes often must get to its next snapshot, too.
-        let mut logged = 0;
-        let mut reader = disk.wal().read(last + 1);
-        while let Some(read) = reader.next().await? {
-            match read {
-                Read::Record { payload, .. } => {
-                    logged += payload.len();
-                    let record = codec::decode(&payload).expect("a record is what was encoded");
-                    if let Record::Insert(_, Replica { file, .. }) = &record {
-                        after(*file);
-                    }
-                    replay(&mut replicas, &mut changes, record);
-                }
-                Read::Lost { .. } => is_lost = !planted!("dfs.lost-records-ignored"),
-            }
-        }
-        drop(reader);
-        sometimes!(is_lost, "dfs: a chunkserver gives all replicas up, since its log has lost a record");
-        if is_lost {
-            replicas.clear();
-        }
-        let mut damaged = Vec::new();
-        for (handle, replica) in &mut replicas {
-            if let Some(changes) = changes.get(&replica.file) {
-                replica.volatile.is_dirty = !planted!("dfs.replayed-not-synced");
-                if !write_again(replica.file, changes).await? {
-                    observe!(Damaged { handle: *handle, lasts: true });
-                    damaged.push(*handle);
-                }
-            }
-        }
-        replicas.retain(|handle, _| !damaged.contains(handle));
-        for name in fs::read_dir(DIR).await.context("list", DIR)? {
-            let path = format!("{DIR}/{name}");
-            if !replicas.values().any(|replica| path_of(replica.file) == path) {
-                fs::remove_file(&path).await.context("remove", &path)?;
-            }
-            after(u64::from_str_radix(&name, 16).unwrap_or(0));
-        }
-        let store = Store {
-            disk,
-            block,
-            log_bytes: 4 * max_record,
-            logged: Cell::new(logged),
-            replicas: RefCell::new(replicas),
-            changing: Mutex::new(()),
-            is_poisoned: Cell::new(false),
-        };
-        if is_lost {
-            // The next start finds the loss again unless a snapshot stands for it.
-            store.checkpoint().await?;
-        }
-        store.disk.discard(&skipped).await;
-        Ok(store)
-    }
-
     /// All replicas.
     pub fn list(&self) -> Vec<Listed> {
         let listed = |(handle, replica): (&Handle, &Replica)| Listed {
@@ -389,50 +283,6 @@ impl Store {
         }
     }
 
-    /// Computes length and checksums as they are after a change. The old parts of the first and the last block must be whole.
-    async fn sum_up(&self, replica: &mut Replica, offset: u32, bytes: &[u8]) -> Result<(), StoreError> {
-        let (block, end) = (self.block, offset + bytes.len() as u32);
-        let len = replica.len.max(end);
-        let (first, last) = (offset / block, end.div_ceil(block));
-        let begin = first * block;
-        let mut blocks = vec![0; ((last * block).min(len) - begin) as usize];
-        // The blocks in between are replaced as a whole.
-        for at in BTreeSet::from([first, last - 1]) {
-            let (from, to) = (at * block, ((at + 1) * block).min(replica.len));
-            let is_replaced = offset <= from && end >= to;
-            if from < to && !is_replaced {
-                let old = self.read_block(replica, at as usize).await?;
-                let at = (from - begin) as usize;
-                blocks[at..at + old.len()].copy_from_slice(&old);
-            }
-        }
-        blocks[(offset - begin) as usize..(end - begin) as usize].copy_from_slice(bytes);
-        replica.sums.resize(len.div_ceil(block) as usize, 0);
-        for (at, block) in (first as usize..).zip(blocks.chunks(block as usize)) {
-            replica.sums[at] = checksum(replica.file, at, block);
-        }
-        replica.len = len;
-        Ok(())
-    }
-
-    /// Reads a block of a replica that nobody changes.
-    async fn read_block(&self, replica: &Replica, at: usize) -> Result<Vec<u8>, StoreError> {
-        let from = at as u32 * self.block;
-        let (path, mut lasts, mut last) = (path_of(replica.file), false, None);
-        for _ in 0..ATTEMPTS {
-            let mut bytes = vec![0; (replica.len - from).min(self.block) as usize];
-            let read = async { File::open(&path).await?.read_exact_at(&mut bytes, u64::from(from)).await };
-            let is_read = read.await.is_ok();
-            if is_read && checksum(replica.file, at, &bytes) == replica.sums[at] {
-                return Ok(bytes);
-            }
-            let found = is_read.then_some(bytes);
-            lasts = found.is_some() && found == last;
-            last = found;
-        }
-        Err(StoreError::Damaged(lasts))
-    }
-
     /// Reads up to `len` bytes of a replica from an offset on; fewer only at the end.
     ///
     /// # Errors
@@ -458,32 +308,6 @@ impl Store {
         }
     }
 
-    async fn read_range(&self, replica: &Replica, from: u32, to: u32) -> Result<Bytes, StoreError> {
-        if from >= to {
-            return Ok(Bytes::new());
-        }
-        if planted!("dfs.checksums-not-verified") {
-            let mut bytes = vec![0; (to - from) as usize];
-            let file = File::open(&path_of(replica.file)).await.map_err(|_| StoreError::Damaged(false))?;
-            file.read_exact_at(&mut bytes, u64::from(from)).await.map_err(|_| StoreError::Damaged(false))?;
-            return Ok(bytes.into());
-        }
-        let first = from / self.block;
-        let begin = first * self.block;
-        let mut bytes = vec![0; ((to.div_ceil(self.block) * self.block).min(replica.len) - begin) as usize];
-        let path = path_of(replica.file);
-        let read = async { File::open(&path).await?.read_exact_at(&mut bytes, u64::from(begin)).await };
-        // The zeros of an attempt that has failed may look like a block of zeros.
-        let is_read = read.await.is_ok();
-        for (at, block) in (first as usize..).zip(bytes.chunks_mut(self.block as usize)) {
-            if !is_read || checksum(replica.file, at, block) != replica.sums[at] {
-                block.copy_from_slice(&self.read_block(replica, at).await?);
-            }
-        }
-        let skipped = (from - begin) as usize;
-        Ok(Bytes::from(bytes).slice(skipped..skipped + (to - from) as usize))
-    }
-
     /// Drops a replica: from the call on nobody reads it.
     ///
     /// # Errors
@@ -499,51 +323,6 @@ impl Store {
         }
         let _ = fs::remove_file(path_of(replica.file)).await;
         Ok(())
-    }
-
-    /// Syncs the files, and replaces the log by a snapshot. To be called by whoever changes the store.
-    async fn checkpoint(&self) -> Result<(), StorageError> {
-        let dirty: Vec<(Handle, u64)> = {
-            let replicas = self.replicas.borrow();
-            let dirty = replicas.iter().filter(|(_, replica)| replica.volatile.is_dirty);
-            dirty.map(|(handle, replica)| (*handle, replica.file)).collect()
-        };
-        for (handle, file) in dirty {
-            let path = path_of(file);
-            match OpenOptions::new().write(true).open(&path).await {
-                // It was dropped in the meantime.
-                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
-                open => open.context("open", &path)?.sync_all().await.context("sync", &path)?,
-            }
-            self.update(handle, |of| of.volatile.is_dirty = false);
-        }
-        fs::sync_dir(DIR).await.context("sync the directory", DIR)?;
-        let mut writer = self.disk.begin(self.disk.wal().last()).await?;
-        let list = (self.replicas.borrow().clone(), after(0));
-        writer.put(&list).await?;
-        self.disk.commit(writer).await?;
-        if let Some(older) = self.disk.older() {
-            self.disk.cut(older + 1).await?;
-        }
-        self.logged.set(0);
-        Ok(())
-    }
-}
-
-/// Applies a record to the list of replicas, and notes what is to be written to files.
-fn replay(replicas: &mut BTreeMap<Handle, Replica>, changes: &mut BTreeMap<u64, Vec<(u32, Bytes)>>, record: Record) {
-    match record {
-        Record::Insert(handle, replica) => drop(replicas.insert(handle, replica)),
-        Record::Adopt(handle, version) => {
-            if let Some(replica) = replicas.get_mut(&handle) {
-                (replica.version, replica.serial) = (version, 0);
-            }
-        }
-        Record::Write(handle, replica, offset, bytes) => {
-            changes.entry(replica.file).or_default().push((offset, bytes));
-            replicas.insert(handle, replica);
-        }
-        Record::Drop(handle) => drop(replicas.remove(&handle)),
     }
 }
 

@@ -16,8 +16,8 @@ pub enum StorageError {
         /// The error of the file system.
         error: Arc<io::Error>,
     },
-    /// An earlier write or sync of this log failed, so the contents of the disk are unknown.
-    #[error("an earlier write or sync of the log failed, so the contents of the disk are unknown: open the log again")]
+    /// An earlier write or sync failed, so the contents of the disk are unknown.
+    #[error("an earlier write or sync failed, so the contents of the disk are unknown: open the storage again")]
     Poisoned,
     /// The log is open already. Two writers would destroy it.
     #[error("the log in {dir} is open already: drop it first")]

@@ -96,3 +96,24 @@ fn damage_is_found_and_a_copy_heals_it() {
         assert!(!store.list()[0].is_damaged);
     });
 }
+
+#[test]
+fn a_failed_change_stops_the_store_and_the_next_opening_completes_the_change() {
+    on_a_disk(async || {
+        let store = open().await;
+        store.insert(7, 5, b"").await.unwrap();
+        store.insert(8, 5, b"other").await.unwrap();
+        // The change is logged, and then its file cannot be opened.
+        let path = path_of(store.get(7).unwrap().file);
+        fs::create_dir_all(&path).await.unwrap();
+        assert!(matches!(
+            store.write(7, change(5, 1, 0, b"abc")).await,
+            Err(StoreError::Disk(StorageError::Io { .. }))
+        ));
+        assert!(matches!(store.read(8, 0, 9).await, Err(StoreError::Disk(StorageError::Poisoned))));
+        assert!(matches!(store.insert(9, 5, b"").await, Err(StoreError::Disk(StorageError::Poisoned))));
+        fs::remove_dir(&path).await.unwrap();
+        drop(store);
+        assert_eq!(open().await.read(7, 0, 9).await.unwrap(), b"abc"[..]);
+    });
+}
