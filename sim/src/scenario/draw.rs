@@ -5,6 +5,7 @@
 //! each time it fires: `every`, `for`, and the `one_of` directly under `do`.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use serde::Deserialize;
 use serde::de::value::{Error, StrDeserializer};
@@ -70,10 +71,14 @@ enum Kind {
 
 /// The kind and the argument of a draw, which is a table with `draw`, `one_of` or `chance` as its only key.
 fn parts(value: &Value) -> Option<(Kind, &Spanned<Value>)> {
-    let table = value.as_table().filter(|table| table.len() == 1)?;
-    [("draw", Kind::Draw), ("one_of", Kind::OneOf), ("chance", Kind::Chance)]
-        .into_iter()
-        .find_map(|(name, kind)| Some((kind, table.get(name)?)))
+    let (key, argument) = value.as_table().filter(|table| table.len() == 1)?.first_key_value()?;
+    let kind = match key.get_ref().as_str() {
+        "draw" => Kind::Draw,
+        "one_of" => Kind::OneOf,
+        "chance" => Kind::Chance,
+        _ => return None,
+    };
+    Some((kind, argument))
 }
 
 /// Replaces every draw in `root` by its result.
@@ -108,7 +113,7 @@ fn may_draw(value: &Spanned<Value>) -> bool {
 
 impl Draws {
     fn visit_rule(&mut self, path: &str, rule: &mut Value) {
-        let Value::Table(rule) = rule else { return };
+        let Some(rule) = rule.as_table_mut() else { return };
         for (key, value) in rule.iter_mut().filter(|(_, value)| may_draw(value)) {
             let path = [path, ".", key.get_ref()].concat();
             match (key.get_ref().as_str(), parts(value.get_ref())) {
@@ -121,8 +126,8 @@ impl Draws {
 
     fn visit_children(&mut self, path: &str, value: &mut Value) {
         match value {
-            Value::Table(table) => {
-                for (key, value) in table.iter_mut().filter(|(_, value)| may_draw(value)) {
+            Value::Table(table) if table.values().any(may_draw) => {
+                for (key, value) in Arc::make_mut(table).iter_mut().filter(|(_, value)| may_draw(value)) {
                     self.visit(&[path, ".", key.get_ref()].concat(), value);
                 }
             }

@@ -75,7 +75,7 @@ fn name_faults(root: &mut Table) {
     let Some(Value::Array(faults)) = root.get_mut("fault").map(Spanned::get_mut) else { return };
     for (i, fault) in faults.iter_mut().enumerate() {
         let span = fault.span();
-        if let Value::Table(fault) = fault.get_mut()
+        if let Some(fault) = fault.get_mut().as_table_mut()
             && !fault.contains_key("name")
         {
             let name = Value::String(format!("fault-{}", i + 1));
@@ -87,10 +87,7 @@ fn name_faults(root: &mut Table) {
 /// Keeps the tables of a list that satisfy `keep`. Other values stay for the deserializer to report.
 fn retain(root: &mut Table, list: &str, mut keep: impl FnMut(&mut Table) -> bool) {
     let Some(Value::Array(entries)) = root.get_mut(list).map(Spanned::get_mut) else { return };
-    entries.retain_mut(|entry| match entry.get_mut() {
-        Value::Table(table) => keep(table),
-        _ => true,
-    });
+    entries.retain_mut(|entry| entry.get_mut().as_table_mut().is_none_or(&mut keep));
 }
 
 fn text(entry: &Table, key: &str) -> Option<String> {

@@ -58,7 +58,7 @@ pub(super) fn value_mut<'t>(tree: &'t mut Table, path: &[Step]) -> Option<&'t mu
     let (first, rest) = path.split_first()?;
     let Step::Key(first) = first else { return None };
     rest.iter().try_fold(tree.get_mut(first.as_str())?, |value, step| match (value.get_mut(), step) {
-        (Value::Table(table), Step::Key(key)) => table.get_mut(key.as_str()),
+        (value, Step::Key(key)) => value.as_table_mut()?.get_mut(key.as_str()),
         (Value::Array(array), Step::Index(index)) => array.get_mut(*index),
         _ => None,
     })
@@ -76,7 +76,7 @@ pub(super) fn remove(tree: &mut Table, path: &[Step]) -> Option<Spanned<Value>> 
     match path.split_last()? {
         (Step::Key(key), []) => tree.remove(key.as_str()),
         (last, parent) => match (value_mut(tree, parent)?.get_mut(), last) {
-            (Value::Table(table), Step::Key(key)) => table.remove(key.as_str()),
+            (value, Step::Key(key)) => value.as_table_mut()?.remove(key.as_str()),
             (Value::Array(array), Step::Index(index)) => Some(array.remove(*index)),
             _ => None,
         },

@@ -16,7 +16,7 @@ use super::error::{Diagnostic, nearest};
 use super::paths::{find, key_span, keys, remove, spans, value, value_mut};
 use super::plan::Plan;
 use super::translate;
-use crate::base::document::{self, ErrorKind, ReadError, Step, Table, Value};
+use crate::base::document::{self, ErrorKind, ReadError, Step, Table};
 
 /// The parts of a scenario that could not be read. Further errors about them are suppressed.
 #[derive(Clone, Debug, Default)]
@@ -173,7 +173,7 @@ impl Recovery {
     fn complete_entry(&mut self, tree: &mut Table, path: &[Step], key: &str, placeholder: toml::Value) {
         let Some(entry) = value_mut(tree, path) else { return };
         let span = entry.span();
-        if let Value::Table(table) = entry.get_mut()
+        if let Some(table) = entry.get_mut().as_table_mut()
             && !table.contains_key(key)
         {
             insert(table, key, placeholder, span);

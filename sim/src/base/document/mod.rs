@@ -8,6 +8,7 @@ mod error;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::Arc;
 
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
@@ -28,7 +29,8 @@ pub(crate) enum Value {
     Float(f64),
     Boolean(bool),
     Array(Vec<Spanned<Value>>),
-    Table(Table),
+    /// Shared between copies until a copy changes it: each run resolves its draws in a copy of the scenario's tree.
+    Table(Arc<Table>),
 }
 
 /// One step of a path through a document.
@@ -71,7 +73,7 @@ fn owned(value: Spanned<DeValue<'_>>, errors: &mut Vec<SyntaxError>) -> Spanned<
         DeValue::Boolean(value) => Some(Value::Boolean(value)),
         DeValue::Datetime(date) => Some(Value::String(date.to_string())),
         DeValue::Array(array) => Some(Value::Array(array.into_iter().map(|value| owned(value, errors)).collect())),
-        DeValue::Table(table) => Some(Value::Table(owned_table(table, errors))),
+        DeValue::Table(table) => Some(Value::Table(Arc::new(owned_table(table, errors)))),
     };
     if value.is_none() {
         errors.push(Spanned::new(span.clone(), "the number does not fit into 64 bits".to_owned()));
@@ -88,9 +90,9 @@ pub(crate) fn with_span(value: toml::Value, span: &Range<usize>) -> Spanned<Valu
         toml::Value::Boolean(value) => Value::Boolean(value),
         toml::Value::Datetime(date) => Value::String(date.to_string()),
         toml::Value::Array(array) => Value::Array(array.into_iter().map(|value| with_span(value, span)).collect()),
-        toml::Value::Table(table) => Value::Table(
+        toml::Value::Table(table) => Value::Table(Arc::new(
             table.into_iter().map(|(key, value)| (Spanned::new(span.clone(), key), with_span(value, span))).collect(),
-        ),
+        )),
     };
     Spanned::new(span.clone(), value)
 }
@@ -103,6 +105,10 @@ impl Value {
 
     pub fn as_table(&self) -> Option<&Table> {
         if let Value::Table(table) = self { Some(table) } else { None }
+    }
+
+    pub fn as_table_mut(&mut self) -> Option<&mut Table> {
+        if let Value::Table(table) = self { Some(Arc::make_mut(table)) } else { None }
     }
 
     pub fn as_array(&self) -> Option<&[Spanned<Value>]> {
