@@ -37,10 +37,10 @@ pub struct Watch<T> {
 
 impl<T: Consistency> Watch<T> {
     /// Calls `step` at each event of type `E`.
-    pub fn event<E: Event>(&mut self, step: fn(&mut T, &mut Spans, &Moment, &E)) -> &mut Self {
+    pub fn event<E: Event>(&mut self, step: impl Fn(&mut T, &mut Spans, &Moment, &E) + 'static) -> &mut Self {
         let folds = self.folds.clone();
         world::subscribe(E::kind(), OWNER, folds.scope, move |moment, event| {
-            if let Some(event) = event.as_any().downcast_ref::<E>() {
+            if let Some(event) = event.downcast::<E>() {
                 folds.at(moment, |of| step(&mut of.state, &mut of.spans, moment, event));
             }
             Ok(())
@@ -49,7 +49,7 @@ impl<T: Consistency> Watch<T> {
     }
 
     /// Calls `step` at each [`note`](crate::event::note) of type `N`.
-    pub fn note<N: 'static>(&mut self, step: fn(&mut T, &mut Spans, &Moment, &N)) -> &mut Self {
+    pub fn note<N: 'static>(&mut self, step: impl Fn(&mut T, &mut Spans, &Moment, &N) + 'static) -> &mut Self {
         let folds = self.folds.clone();
         world::subscribe_to_notes(OWNER, folds.scope, move |moment, note| {
             folds.at(moment, |of| step(&mut of.state, &mut of.spans, moment, note));

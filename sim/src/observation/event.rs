@@ -110,18 +110,21 @@ pub struct Moment {
 }
 
 /// An event whose type is not known.
-pub(crate) trait AnyEvent: Debug {
+pub(crate) trait AnyEvent: Any + Debug {
     fn hashed(&self) -> u64;
-    fn as_any(&self) -> &dyn Any;
     fn fields(&self) -> toml::Table;
+}
+
+impl dyn AnyEvent {
+    #[inline]
+    pub fn downcast<E: Event>(&self) -> Option<&E> {
+        (self as &dyn Any).downcast_ref()
+    }
 }
 
 impl<E: Event> AnyEvent for E {
     fn hashed(&self) -> u64 {
         ValueHasher::hash(self)
-    }
-    fn as_any(&self) -> &dyn Any {
-        self
     }
     fn fields(&self) -> toml::Table {
         to_table(serde_json::to_value(self).unwrap_or_default())

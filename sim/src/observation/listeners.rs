@@ -5,7 +5,7 @@ use std::any::{Any, TypeId};
 use std::rc::Rc;
 
 use super::event::{AnyEvent, EVENTS, EventKind, Moment, dense_id};
-use crate::base::{NodeId, Violation};
+use crate::base::NodeId;
 
 /// The scope of one fold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,7 +16,7 @@ pub(crate) enum Scope {
     Group,
 }
 
-type EventListener = Rc<dyn Fn(&Moment, &dyn AnyEvent) -> Result<(), Violation>>;
+type EventListener = Rc<dyn Fn(&Moment, &dyn AnyEvent)>;
 type NoteListener = Rc<dyn Fn(&Moment, &dyn Any)>;
 type OpListener = Rc<dyn Fn(&Moment, &'static str)>;
 type StrikeListener = Rc<dyn Fn(&Moment)>;

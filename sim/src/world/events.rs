@@ -111,6 +111,9 @@ pub(crate) fn subscribe(
     scope: Scope,
     listener: impl Fn(&Moment, &dyn AnyEvent) -> Result<(), Violation> + 'static,
 ) {
+    let listener = move |moment: &Moment, event: &dyn AnyEvent| {
+        tell(owner, "events", scope, moment, || listener(moment, event));
+    };
     with(|world| world.listeners.subscribe(kind, Subscription { owner, scope, listener: Rc::new(listener) }));
 }
 
@@ -122,13 +125,23 @@ pub(crate) fn subscribe_to_notes<N: 'static>(
 ) {
     let listener = move |moment: &Moment, note: &dyn Any| {
         let note = note.downcast_ref().expect("listeners are kept by type");
-        if let Some(Err(violation)) =
-            guarded(&format_args!("`{owner}`, which listens to notes,"), || listener(moment, note))
-        {
-            fail(owner, scope, moment, &violation);
-        }
+        tell(owner, "notes", scope, moment, || listener(moment, note));
     };
     with(|world| Rc::make_mut(&mut world.listeners.notes).push((TypeId::of::<N>(), Rc::new(listener))));
+}
+
+/// Calls a listener to `kind`, which is events or notes. A violation or a panic fails the run.
+#[inline(always)]
+fn tell(
+    owner: &'static str,
+    kind: &str,
+    scope: Scope,
+    moment: &Moment,
+    listener: impl FnOnce() -> Result<(), Violation>,
+) {
+    if let Some(Err(violation)) = guarded(|| format!("`{owner}`, which listens to {kind},"), listener) {
+        fail(owner, scope, moment, &violation);
+    }
 }
 
 /// Passes a note of the running node to its listeners. Does nothing outside of a simulation.
@@ -151,7 +164,8 @@ pub(crate) fn observe(kind: &'static EventKind, group: Option<GroupId>, event: &
     });
     let Some((observation, subscriptions)) = observed.flatten() else { return };
     if let Some(subscriptions) = subscriptions {
-        publish(&subscriptions, &observation.moment, event, &[observation.moment.group]);
+        // The world is released, since listeners may resolve selectors and apply faults.
+        subscriptions.iter().for_each(|subscription| (subscription.listener)(&observation.moment, event));
     }
     observation.strike_if_due();
 }
@@ -164,23 +178,11 @@ pub(super) fn announce<E: Event>(node: NodeId, event: &E) {
         world.record_event(E::kind(), &moment, hash, text);
         Some((world.listeners.of(E::kind())?, moment, world.node(node).groups.clone()))
     });
-    if let Some((subscriptions, moment, groups)) = heard {
-        publish(&subscriptions, &moment, event, &groups);
-    }
-}
-
-/// Calls the listeners to an event about `groups`. The world is released, since they may resolve selectors and apply faults.
-fn publish(subscriptions: &[Subscription], moment: &Moment, event: &dyn AnyEvent, groups: &[GroupId]) {
-    for Subscription { owner, scope, listener } in subscriptions {
-        let tell = |moment: &Moment| {
-            let found = guarded(&format_args!("`{owner}`, which listens to events,"), || listener(moment, event));
-            if let Some(Err(violation)) = found {
-                fail(owner, *scope, moment, &violation);
-            }
-        };
+    let Some((subscriptions, moment, groups)) = heard else { return };
+    for Subscription { scope, listener, .. } in subscriptions.iter() {
         match scope {
-            Scope::System => tell(moment),
-            Scope::Group => groups.iter().for_each(|&group| tell(&Moment { group, ..*moment })),
+            Scope::System => listener(&moment, event),
+            Scope::Group => groups.iter().for_each(|&group| listener(&Moment { group, ..moment }, event)),
         }
     }
 }

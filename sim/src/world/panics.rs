@@ -114,15 +114,17 @@ pub(crate) fn failure(prefix: &str, now: u64, whose: &str, payload: &(dyn Any + 
 
 /// Calls the code of an invariant or a selector, which runs inside polls and outside of any. If it panics, that is a
 /// failure of the run, and there is no answer.
-pub(crate) fn guarded<R>(whose: &dyn Display, code: impl FnOnce() -> R) -> Option<R> {
-    catch_unwind(AssertUnwindSafe(code))
-        .map_err(|payload| {
-            with(|world| {
-                let failure = failure("panic", world.kernel.now, &whose.to_string(), payload.as_ref());
-                world.fail(failure);
-            });
-        })
-        .ok()
+#[inline(always)]
+pub(crate) fn guarded<R>(whose: impl FnOnce() -> String, code: impl FnOnce() -> R) -> Option<R> {
+    catch_unwind(AssertUnwindSafe(code)).map_err(|payload| in_guarded(&whose(), payload)).ok()
+}
+
+#[cold]
+fn in_guarded(whose: &str, payload: Box<dyn Any + Send>) {
+    with(|world| {
+        let failure = failure("panic", world.kernel.now, whose, payload.as_ref());
+        world.fail(failure);
+    });
 }
 
 /// A task panicked while it was being polled. Its node crashes, as a process would.

@@ -28,16 +28,23 @@ impl<T: Default> Folds<T> {
     }
 
     /// Lets the fold that the moment belongs to do something.
+    #[inline]
     pub fn at<R>(&self, moment: &Moment, step: impl FnOnce(&mut T) -> R) -> R {
         let index = match self.scope {
             Scope::System => 0,
             Scope::Group => moment.group.index(),
         };
         let states = &mut *self.states.borrow_mut();
-        if index >= states.len() {
-            states.resize_with(index + 1, || None);
-        }
-        step(states[index].get_or_insert_default())
+        step(match states.get_mut(index) {
+            Some(Some(state)) => state,
+            _ => Self::begin(states, index),
+        })
+    }
+
+    #[cold]
+    fn begin(states: &mut Vec<Option<T>>, index: usize) -> &mut T {
+        states.resize_with(states.len().max(index + 1), || None);
+        states[index].insert(T::default())
     }
 
     /// Maps each state, in the order of the groups.
@@ -58,9 +65,12 @@ impl<T: Default + 'static> On<T> {
     }
 
     /// Calls `step` at each event of type `E`. An error is a violation.
-    pub fn event<E: Event>(&mut self, step: fn(&mut T, &Moment, &E) -> Result<(), Violation>) -> &mut Self {
+    pub fn event<E: Event>(
+        &mut self,
+        step: impl Fn(&mut T, &Moment, &E) -> Result<(), Violation> + 'static,
+    ) -> &mut Self {
         let folds = self.folds.clone();
-        subscribe(E::kind(), self.owner, folds.scope, move |moment, event| match event.as_any().downcast_ref::<E>() {
+        subscribe(E::kind(), self.owner, folds.scope, move |moment, event| match event.downcast::<E>() {
             Some(event) => folds.at(moment, |state| step(state, moment, event)),
             None => Ok(()),
         });
@@ -68,7 +78,10 @@ impl<T: Default + 'static> On<T> {
     }
 
     /// Calls `step` at each [`note`](super::note) of type `N`. An error is a violation.
-    pub fn note<N: 'static>(&mut self, step: fn(&mut T, &Moment, &N) -> Result<(), Violation>) -> &mut Self {
+    pub fn note<N: 'static>(
+        &mut self,
+        step: impl Fn(&mut T, &Moment, &N) -> Result<(), Violation> + 'static,
+    ) -> &mut Self {
         let folds = self.folds.clone();
         subscribe_to_notes(self.owner, folds.scope, move |moment, note| {
             folds.at(moment, |state| step(state, moment, note))
@@ -77,10 +90,10 @@ impl<T: Default + 'static> On<T> {
     }
 
     /// As [`On::event`], where `step` only takes note and has nothing to object to.
-    pub fn fold<E: Event>(&mut self, step: fn(&mut T, &Moment, &E)) -> &mut Self {
+    pub fn fold<E: Event>(&mut self, step: impl Fn(&mut T, &Moment, &E) + 'static) -> &mut Self {
         let folds = self.folds.clone();
         subscribe(E::kind(), self.owner, folds.scope, move |moment, event| {
-            if let Some(event) = event.as_any().downcast_ref::<E>() {
+            if let Some(event) = event.downcast::<E>() {
                 folds.at(moment, |state| step(state, moment, event));
             }
             Ok(())

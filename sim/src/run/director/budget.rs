@@ -12,7 +12,8 @@ impl Director {
     /// The reason why the budget rejects the fault; `None` if the budget allows it.
     pub(super) fn over_budget(&self, fault: &Fault<Vec<NodeId>>) -> Option<String> {
         if !fault.destroys().is_empty() || !fault.damages().is_empty() {
-            let mut each = self.protected.iter().filter_map(|groups| guarded(&"what is protected", || groups()));
+            let mut each =
+                self.protected.iter().filter_map(|groups| guarded(|| "what is protected".to_owned(), || groups()));
             if let Some(why) = each.find_map(|protected| loses(fault, &protected)) {
                 return Some(why.to_owned());
             }

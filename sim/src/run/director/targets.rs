@@ -116,7 +116,7 @@ impl Director {
     /// The nodes of a selector, or else of a name in the cluster.
     pub(super) fn named(&self, name: &str) -> Vec<NodeId> {
         if let Some(selector) = self.selectors.iter().find(|selector| selector.name == name) {
-            return guarded(&format_args!("the selector `{name}`"), || (selector.nodes)()).unwrap_or_default();
+            return guarded(|| format!("the selector `{name}`"), || (selector.nodes)()).unwrap_or_default();
         }
         self.roster.named(name).into_iter().map(id).collect()
     }
