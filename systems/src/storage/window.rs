@@ -1,4 +1,4 @@
-//! Reads a file of any length through a buffer of fixed size, from a disk whose reads may fail or flip bits.
+//! Reads a file of any length through a buffer of limited size, from a disk whose reads may fail or flip bits.
 //!
 //! A failed read may succeed when it is repeated, and so may a read that returned a flipped bit. A sector that stays unreadable
 //! reads as zeros. All stored data have checksums, so zeros are recognised as damage, and only the data in that sector are lost.
@@ -12,7 +12,7 @@ use sim::time::{self, Duration};
 use super::StorageError;
 use super::error::Context;
 
-/// The size of the buffer.
+/// The largest size of the buffer.
 pub(super) const WINDOW: usize = 64 * 1024;
 
 /// The number of reads before a sector counts as lost. With 16 reads, a disk that fails every third read loses one sector in forty
@@ -31,10 +31,8 @@ pub(super) struct Window {
     file: File,
     path: String,
     start: u64,
-    /// The buffer: empty before the first read, then of constant size.
+    /// The bytes from `start` on: at most [`WINDOW`].
     buffer: Vec<u8>,
-    /// The number of bytes in the buffer that were read from the file. The rest has no meaning.
-    length: usize,
     /// The offsets of sectors that count as lost. They are not read again.
     bad: BTreeSet<u64>,
     /// The total number of bytes read from the file.
@@ -43,11 +41,12 @@ pub(super) struct Window {
 
 impl Window {
     pub fn new(file: File, path: &str) -> Window {
-        Window { file, path: path.to_owned(), start: 0, buffer: Vec::new(), length: 0, bad: BTreeSet::new(), read: 0 }
+        Window { file, path: path.to_owned(), start: 0, buffer: Vec::new(), bad: BTreeSet::new(), read: 0 }
     }
 
     /// Turns to another file. The buffer stays, since opening a log reads many short files.
     pub fn turn_to(&mut self, file: &File, path: &str) {
+        self.forget();
         let buffer = std::mem::take(&mut self.buffer);
         *self = Window { buffer, ..Window::new(file.clone(), path) };
     }
@@ -59,18 +58,18 @@ impl Window {
 
     /// Empties the buffer, so that the next access reads the disk.
     pub fn forget(&mut self) {
-        self.length = 0;
+        self.buffer.clear();
     }
 
-    /// Returns the buffered bytes from `offset` on: at least `len` bytes, except at the end of the file. `len` is at most the size
-    /// of the buffer less a sector.
+    /// Returns the buffered bytes from `offset` on: at least `len` bytes, except at the end of the file. `len` is at most
+    /// [`WINDOW`] less a sector.
     pub async fn at(&mut self, offset: u64, len: usize) -> Result<&[u8], StorageError> {
-        let held = self.start..self.start + self.length as u64;
+        let held = self.start..self.start + self.buffer.len() as u64;
         if !held.contains(&offset) || offset + len as u64 > held.end {
             self.load(offset).await?;
         }
-        let skip = ((offset - self.start) as usize).min(self.length);
-        Ok(&self.buffer[skip..self.length])
+        let skip = ((offset - self.start) as usize).min(self.buffer.len());
+        Ok(&self.buffer[skip..])
     }
 
     /// Calls `f` with the bytes `offset..offset + len`, piece by piece. Returns `false` if the file is shorter.
@@ -90,63 +89,64 @@ impl Window {
 
     async fn load(&mut self, offset: u64) -> Result<(), StorageError> {
         self.start = offset / SECTOR as u64 * SECTOR as u64;
-        self.length = 0;
-        self.buffer.resize(WINDOW, 0);
-        let mut length = 0;
+        // The window stays empty if the load fails or is cancelled.
+        let mut buffer = std::mem::take(&mut self.buffer);
+        buffer.clear();
         // Each stretch between lost sectors takes one read. Any read may flip a bit, so a long record that is read sector by sector
         // would hardly ever be right.
-        while length < WINDOW {
-            let at = self.start + length as u64;
+        while buffer.len() < WINDOW {
+            let at = self.start + buffer.len() as u64;
             let lost = self.bad.range(at..self.start + WINDOW as u64).next();
             let end = lost.map_or(WINDOW, |lost| (lost - self.start) as usize);
-            if end == length {
-                self.buffer[length..][..SECTOR].fill(0);
-                length += SECTOR;
+            if end == buffer.len() {
+                pad(&mut buffer);
                 continue;
             }
-            let whole = again(&self.file, &mut self.buffer[length..end], at, TRIES / 4).await;
-            length = match whole.context("read", &self.path)? {
-                Some(n) => length + n,
-                None => self.load_by_sector(length, end).await?,
-            };
-            if length < end {
+            if !self.read_up_to(&mut buffer, end, TRIES / 4).await? {
+                self.read_by_sector(&mut buffer, end).await?;
+            }
+            if buffer.len() < end {
                 break;
             }
         }
-        self.length = length;
-        self.read += self.length as u64;
+        self.read += buffer.len() as u64;
+        self.buffer = buffer;
         Ok(())
     }
 
-    /// At least one sector between `length` and `end` of the buffer is unreadable: finds out which. Returns the new length.
-    async fn load_by_sector(&mut self, mut length: usize, end: usize) -> Result<usize, StorageError> {
-        for sector in self.buffer[length..end].chunks_mut(SECTOR) {
-            let at = self.start + length as u64;
-            let n = again(&self.file, sector, at, TRIES).await.context("read", &self.path)?;
-            if n.is_none() {
+    /// At least one sector before `end` of the buffer is unreadable: finds out which.
+    async fn read_by_sector(&mut self, buffer: &mut Vec<u8>, end: usize) -> Result<(), StorageError> {
+        for from in (buffer.len()..end).step_by(SECTOR) {
+            if !self.read_up_to(buffer, from + SECTOR, TRIES).await? {
                 sim::reachable!("storage: a sector stays unreadable");
-                self.bad.insert(at);
-                sector.fill(0);
+                self.bad.insert(self.start + from as u64);
+                pad(buffer);
             }
-            length += n.unwrap_or(SECTOR);
-            if n.is_some_and(|n| n < SECTOR) {
+            if buffer.len() < from + SECTOR {
                 break;
             }
         }
-        Ok(length)
+        Ok(())
+    }
+
+    /// Fills the buffer up to `end` or to the end of the file, and repeats the read if the device fails. `false` if all attempts
+    /// failed. Other errors are returned at once.
+    async fn read_up_to(&self, buffer: &mut Vec<u8>, end: usize, tries: usize) -> Result<bool, StorageError> {
+        let (limit, offset) = (end - buffer.len(), self.start + buffer.len() as u64);
+        for _ in 0..tries {
+            match self.file.read_into(buffer, limit, offset).await {
+                Err(error) if is_device(&error) => time::sleep(PAUSE).await,
+                read => return read.map(|_| true).context("read", &self.path),
+            }
+        }
+        Ok(false)
     }
 }
 
-/// Reads, and repeats the read if the device fails. `None` if all attempts failed. Other errors are returned at once.
-async fn again(file: &File, buf: &mut [u8], offset: u64, tries: usize) -> io::Result<Option<usize>> {
-    for _ in 0..tries {
-        match file.read_at(buf, offset).await {
-            Ok(n) => return Ok(Some(n)),
-            Err(error) if is_device(&error) => time::sleep(PAUSE).await,
-            Err(error) => return Err(error),
-        }
-    }
-    Ok(None)
+/// Appends the zeros that stand for a lost sector.
+fn pad(buffer: &mut Vec<u8>) {
+    buffer.reserve_exact(SECTOR);
+    buffer.resize(buffer.len() + SECTOR, 0);
 }
 
 /// Whether the device failed (EIO).

@@ -61,29 +61,48 @@ impl File {
     ///
     /// EIO if the device fails, or if a sector of that part cannot be read.
     pub async fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
+        self.read(buf.len(), offset, |n| &mut buf[..n]).await
+    }
+
+    /// Reads up to `limit` bytes at `offset` as [`File::read_at`] does, and appends them to `buf`. A large limit costs nothing.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`File::read_at`]. `buf` then stays as it was.
+    pub async fn read_into(&self, buf: &mut Vec<u8>, limit: usize, offset: u64) -> io::Result<usize> {
+        let before = buf.len();
+        let read = self.read(limit, offset, |n| {
+            buf.reserve_exact(n);
+            buf.resize(before + n, 0);
+            &mut buf[before..]
+        });
+        read.await.inspect_err(|_| buf.truncate(before))
+    }
+
+    /// Reads up to `limit` bytes. `room` provides the memory when their number is known.
+    async fn read<'b>(&self, limit: usize, offset: u64, room: impl FnOnce(usize) -> &'b mut [u8]) -> io::Result<usize> {
         self.access.may_read()?;
         // At the end of the file there is less to read.
-        let passes = self.inode.content.borrow().readable(buf.len(), offset);
+        let passes = self.inode.content.borrow().readable(limit, offset);
         let wrong_bit = serving::read(passes).await?;
         let read = self.with(|world, inode| {
+            let buf = room(inode.content.borrow().readable(limit, offset));
             let read = inode.content.borrow().read(buf, offset);
-            if let Ok(n) = read
-                && world.mutations.is_on(Mutation::StaleReads)
-            {
-                read_stale(world, inode, &mut buf[..n], offset);
+            if read.is_ok() && world.mutations.is_on(Mutation::StaleReads) {
+                read_stale(world, inode, buf, offset);
             }
             world.effects.bad_reads += u64::from(read.is_err());
             let n = read.as_ref().map_or(u64::MAX, |&n| n as u64);
             world.record_disk_op("read", inode.number, fold(offset ^ SPREAD, n ^ SPREAD), || {
-                format!("{}: {} bytes at {offset}", self.path, buf.len())
+                format!("{}: {limit} bytes at {offset}", self.path)
             });
-            read
+            read.map(|_| buf)
         });
-        let n = read.await?;
+        let buf = read.await?;
         if let Some(bit) = wrong_bit {
-            serving::flip(&mut buf[..n], bit);
+            serving::flip(buf, bit);
         }
-        Ok(n)
+        Ok(buf.len())
     }
 
     /// Reads all of `buf` at `offset`.

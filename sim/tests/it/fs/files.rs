@@ -91,6 +91,10 @@ fn what_was_written_is_read_synced_or_not() {
             assert_eq!(&buf[..6], b"World!");
             assert_eq!(other.read_at(&mut buf, 99).await.unwrap(), 0);
             assert_eq!(len(&other).await, 12);
+            let mut read = b"> ".to_vec();
+            assert_eq!(other.read_into(&mut read, 5, 0).await.unwrap(), 5);
+            assert_eq!(other.read_into(&mut read, usize::MAX, 11).await.unwrap(), 1);
+            assert_eq!(read, b"> hello!");
         },
         async || {},
     );
