@@ -264,10 +264,10 @@ mod tests {
         let Location { path, offset, len } = wal.locate(index).expect("it is durable");
         if !sync {
             let mut bytes = vec![0; (offset + len) as usize];
-            fs::File::open(&path).await.expect("it is there").read_exact_at(&mut bytes, 0).await.expect("it is there");
-            fs::remove_file(&path).await.expect("it is there");
+            fs::File::open(&*path).await.expect("it is there").read_exact_at(&mut bytes, 0).await.expect("it is there");
+            fs::remove_file(&*path).await.expect("it is there");
             fs::sync_dir(LOG).await.expect("the disk is sound");
-            let file = fs::File::create(&path).await.expect("there is space");
+            let file = fs::File::create(&*path).await.expect("there is space");
             file.write_all_at(&bytes, 0).await.expect("there is space");
         }
         Acked { index, record: id_of(BYTES), path, offset, len }
@@ -275,7 +275,7 @@ mod tests {
 
     /// Where nothing is.
     fn acked(record: u64) -> Acked {
-        Acked { index: 1, record, path: "log/1".to_owned(), offset: 40, len: BYTES.len() as u64 }
+        Acked { index: 1, record, path: "log/1".into(), offset: 40, len: BYTES.len() as u64 }
     }
 
     fn recovered(records: &[(u64, u64)], lost: &[Lost]) -> Recovered {
@@ -341,7 +341,7 @@ mod tests {
             Box::pin(async {
                 let acked = write(true).await;
                 observe!(acked.clone());
-                fs::remove_file(&acked.path).await.expect("it is there");
+                fs::remove_file(&*acked.path).await.expect("it is there");
                 fs::sync_dir(LOG).await.expect("the disk is sound");
                 observe!(Recovering { attempt: 1 });
             })

@@ -3,6 +3,8 @@
 //! The oracles take from the clients *what* was sent, answered and read, and from the journal only *where* on the disk to
 //! look for it.
 
+use std::rc::Rc;
+
 use std::fmt;
 
 use serde::Serialize;
@@ -105,7 +107,7 @@ event! {
         /// Its identity.
         pub record: u64,
         /// The file that it is in; empty if it is in snapshots only.
-        pub path: String,
+        pub path: Rc<str>,
         /// Where in the file its bytes begin.
         pub offset: u64,
         /// How many they are.

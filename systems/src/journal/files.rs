@@ -44,6 +44,6 @@ pub fn find(image: &CrashImage, index: u64) -> Option<Place> {
     let may_begin = |at: &usize| bytes[*at..].chunks(8).take(HEADER / 8).any(|word| word == index.to_le_bytes());
     (0..bytes.len()).step_by(8).filter(may_begin).find_map(|at| {
         let (_, payload) = wal::decode(path, at as u64, &bytes[at..]).filter(|(number, _)| *number == index)?;
-        Some(Place { path: path.to_owned(), offset: (at + HEADER) as u64, len: payload.len() as u64 })
+        Some(Place { path: path.into(), offset: (at + HEADER) as u64, len: payload.len() as u64 })
     })
 }

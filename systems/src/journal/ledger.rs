@@ -2,6 +2,7 @@
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
 use sim::NodeId;
 use sim::fs::{self, CrashImage, Loss};
@@ -17,7 +18,7 @@ use crate::storage::wal::{self, HEADER};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Place {
     /// The file.
-    pub path: String,
+    pub path: Rc<str>,
     /// Where in it they begin.
     pub offset: u64,
     /// How many they are.

@@ -142,7 +142,7 @@ fn a_record_is_durable_before_it_is_shown() {
 #[test]
 fn marks_cover_what_is_promised() {
     assert_eq!(told::<Marked>(async |open| compact(&open, 4).await), "");
-    let unmarked = async |_| observe!(Acked { index: 4, record: 1, path: String::new(), offset: 0, len: 0 });
+    let unmarked = async |_| observe!(Acked { index: 4, record: 1, path: "".into(), offset: 0, len: 0 });
     assert_eq!(told::<Marked>(unmarked), "marked:acked");
     assert_eq!(told::<Marked>(async |_| observe!(Compacted { first: 2 })), "marked:cut");
     assert_eq!(told::<Marked>(async |_| recovered(invented())), "marked:recovered");
@@ -150,7 +150,7 @@ fn marks_cover_what_is_promised() {
 
 /// Empties the segment of a record, which is no fault of the disk.
 async fn erase(open: Open, index: u64) {
-    fs::File::create(open.store.wal().locate(index).unwrap().path).await.unwrap();
+    fs::File::create(&*open.store.wal().locate(index).unwrap().path).await.unwrap();
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! The events that servers of every system on Raft report. [`super::checks`] judges them.
 
+use std::rc::Rc;
+
 use sim::{GroupId, event, observe};
 
 use super::core::Core;
@@ -70,7 +72,7 @@ event! {
         /// The entry's term.
         pub term: u64,
         /// The file that has the entry.
-        pub path: String,
+        pub path: Rc<str>,
         /// The offset of the entry in the file, in bytes.
         pub offset: u64,
         /// The length of the entry in the file, in bytes.

@@ -10,7 +10,7 @@ use sim::{Manifest, NodeId, System, ensure};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::{At, Limits, Outcome, Request, Sessions, StateMachine};
-use crate::raft::checks::CertainOutcomes;
+use crate::raft::checks::{CertainOutcomes, LogMap};
 use crate::raft::events::Applied;
 use crate::raft::{self, Index, Term};
 
@@ -124,7 +124,7 @@ pub struct SessionRules {
     /// As [`Loaded::table`].
     table: u64,
     /// The model's results and tables, by ascending index.
-    results: Vec<(Index, After, u64)>,
+    results: LogMap<Index, (After, u64)>,
 }
 
 impl SessionRules {
@@ -176,18 +176,17 @@ impl Invariant for SessionRules {
     fn subscribe(on: &mut On<Self>) {
         on.note::<Step>(|this, _, step| {
             let Step { index, asked, after, .. } = *step;
-            let at = this.results.partition_point(|(earlier, ..)| *earlier < index);
-            if at == this.results.len() {
+            if this.results.last().is_none_or(|(last, _)| *last < index) {
                 let result = this.apply(step);
-                this.results.push((index, result, this.table));
+                this.results.insert(index, (result, this.table));
             }
-            let (_, expected, _) = this.results[at];
+            let (_, (expected, _)) = this.results.from(index)[0];
             ensure!(after == expected, "entry {index}, {asked:?}, leaves {after:?} instead of {expected:?}");
             Ok(())
         });
         on.note::<Loaded>(|this, _, &Loaded { index, now, table }| {
-            let last = this.results.iter().rfind(|(at, ..)| *at <= index);
-            let expected = last.map(|(_, after, table)| (after.now, *table)).unwrap_or_default();
+            let last = this.results.from(0).iter().rfind(|(at, _)| *at <= index);
+            let expected = last.map(|(_, (after, table))| (after.now, *table)).unwrap_or_default();
             ensure!(
                 (now, table) == expected,
                 about = "snapshot",

@@ -11,11 +11,11 @@ use sim::fs;
 use super::super::driver::entry_of;
 use super::super::events::{Appended, Committed, Compacted, Installed, Members, Wrote};
 use super::super::message::Position;
+use super::log_map::LogMap;
 use super::memberships::{Memberships, Voters};
 
 /// The place of an entry on a disk.
 struct Place {
-    index: u64,
     term: u64,
     path: Rc<str>,
     offset: u64,
@@ -29,8 +29,8 @@ struct Place {
 /// and [`super::Durability`] check that a damaged server takes no part.
 #[derive(Default)]
 pub struct CommittedOnDisks {
-    /// The places on each server's disk, by ascending index.
-    places: BTreeMap<NodeId, Vec<Place>>,
+    /// The places on each server's disk, by index.
+    places: BTreeMap<NodeId, LogMap<u64, Place>>,
     /// The last entry that each server's snapshot includes.
     snapshots: BTreeMap<NodeId, u64>,
     memberships: Memberships,
@@ -39,23 +39,15 @@ pub struct CommittedOnDisks {
 impl CommittedOnDisks {
     fn has_snapshot(&mut self, node: NodeId, index: u64) {
         self.snapshots.insert(node, index);
-        self.places.entry(node).or_default().retain(|place| place.index > index);
+        self.places.entry(node).or_default().compact(index + 1);
     }
 
     fn wrote(&mut self, node: NodeId, &Wrote { index, term, ref path, offset, len }: &Wrote) {
-        let places = self.places.entry(node).or_default();
-        let same_file = places.last().filter(|last| *last.path == **path);
-        let path = same_file.map_or_else(|| path.as_str().into(), |last| last.path.clone());
-        let place = Place { index, term, path, offset, len };
-        match places.binary_search_by_key(&index, |place| place.index) {
-            Ok(at) => places[at] = place,
-            Err(at) => places.insert(at, place),
-        }
+        self.places.entry(node).or_default().insert(index, Place { term, path: path.clone(), offset, len });
     }
 
     fn place(&self, node: NodeId, index: u64) -> Option<&Place> {
-        let places = self.places.get(&node)?;
-        places.binary_search_by_key(&index, |place| place.index).ok().map(|at| &places[at])
+        self.places.get(&node)?.get(index)
     }
 
     fn is_on_disk(&self, node: NodeId, index: u64, term: u64) -> bool {

@@ -7,6 +7,7 @@ use sim::check::{Invariant, Violation};
 use sim::event::{Booted, On};
 
 use super::super::events::{Appended, Applied, Installed, Restored};
+use super::log_map::LogMap;
 
 /// Leader Append-Only: a leader never overwrites or deletes entries in its log (section 5.3).
 #[derive(Default)]
@@ -35,7 +36,7 @@ impl Invariant for LeaderAppendOnly {
 /// Log Matching: two logs with an entry of the same index and term agree up to that entry (section 5.3). It suffices, by
 /// induction, that entries of the same index and term have the same content and follow an entry of the same term.
 #[derive(Default)]
-pub struct LogMatching(BTreeMap<(u64, u64), (u64, u64)>);
+pub struct LogMatching(LogMap<(u64, u64), (u64, u64)>);
 
 impl Invariant for LogMatching {
     const NAME: &'static str = "log-matching";
@@ -43,7 +44,7 @@ impl Invariant for LogMatching {
     fn subscribe(on: &mut On<Self>) {
         on.event::<Appended>(|this, _, event| {
             let Appended { index, term, prev_term, hash, .. } = *event;
-            let first = *this.0.entry((index, term)).or_insert((prev_term, hash));
+            let first = *this.0.get_or_insert((index, term), (prev_term, hash));
             if first.0 != prev_term {
                 let text = format!(
                     "entry {index} of term {term} follows one of term {prev_term}, and one of {} elsewhere",
@@ -63,7 +64,7 @@ impl Invariant for LogMatching {
 /// server applies every entry once, in order (`order`), and never installs a snapshot older than its state (`back`).
 #[derive(Default)]
 pub struct StateMachineSafety {
-    entries: BTreeMap<u64, (u64, u64)>,
+    entries: LogMap<u64, (u64, u64)>,
     applied: BTreeMap<NodeId, u64>,
 }
 
@@ -91,7 +92,7 @@ impl Invariant for StateMachineSafety {
                 return Err(Violation::about("order", text));
             }
             *applied = index;
-            let first = *this.entries.entry(index).or_insert((term, hash));
+            let first = *this.entries.get_or_insert(index, (term, hash));
             if first == (term, hash) {
                 return Ok(());
             }

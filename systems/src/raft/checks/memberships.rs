@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use sim::NodeId;
 
+use super::log_map::LogMap;
+
 /// A membership.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Voters {
@@ -33,17 +35,10 @@ impl Voters {
     }
 }
 
-/// Removes the entries from `index` on. Mostly there are none, and `split_off` would allocate all the same.
-pub fn truncate<T>(log: &mut BTreeMap<u64, T>, index: u64) {
-    while let Some(last) = log.last_entry().filter(|last| *last.key() >= index) {
-        last.remove();
-    }
-}
-
 /// The memberships in each server's log, by index.
 #[derive(Default)]
 pub struct Memberships {
-    logs: BTreeMap<NodeId, BTreeMap<u64, Voters>>,
+    logs: BTreeMap<NodeId, LogMap<u64, Voters>>,
     /// The highest index in `logs` so far. Nearly all appends are behind it.
     highest: u64,
 }
@@ -54,7 +49,7 @@ impl Memberships {
         if index <= self.highest
             && let Some(log) = self.logs.get_mut(&node)
         {
-            truncate(log, index);
+            log.truncate(index);
         }
     }
 
@@ -62,7 +57,7 @@ impl Memberships {
     pub fn has(&mut self, node: NodeId, index: u64, base: bool, voters: Voters) {
         let log = self.logs.entry(node).or_default();
         if base {
-            log.clear();
+            *log = LogMap::default();
         }
         log.insert(index, voters);
         self.highest = self.highest.max(index);
@@ -70,7 +65,7 @@ impl Memberships {
 
     /// The latest membership in a server's log.
     pub fn in_force(&self, node: NodeId) -> Option<&Voters> {
-        self.logs.get(&node)?.values().next_back()
+        self.logs.get(&node)?.last().map(|(_, voters)| voters)
     }
 }
 

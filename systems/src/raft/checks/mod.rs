@@ -12,6 +12,7 @@
 mod disks;
 mod leaders;
 mod leading;
+mod log_map;
 mod logs;
 mod memberships;
 mod memory;
@@ -26,6 +27,7 @@ pub(crate) mod testing;
 pub use disks::CommittedOnDisks;
 pub use leaders::{ElectionSafety, Leader, LeaderCompleteness};
 pub use leading::{FastBackup, TransferTargetUpToDate};
+pub(crate) use log_map::LogMap;
 pub use logs::{LeaderAppendOnly, LogMatching, StateMachineSafety};
 pub use memory::{Durability, DurableVote, Monotonic, Ordering};
 pub use outcomes::CertainOutcomes;

@@ -104,7 +104,7 @@ pub enum Finding {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Location {
     /// The file.
-    pub path: String,
+    pub path: Rc<str>,
     /// The offset of the payload in the file.
     pub offset: u64,
     /// The length of the payload.

@@ -65,7 +65,7 @@ impl Segment {
 
     /// The place of a record's payload.
     pub fn location(&self, place: Place) -> Location {
-        Location { path: self.path.to_string(), offset: place.offset + HEADER as u64, len: u64::from(place.len) }
+        Location { path: self.path.clone(), offset: place.offset + HEADER as u64, len: u64::from(place.len) }
     }
 
     /// Opens the file of a segment without reading it.

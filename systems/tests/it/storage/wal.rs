@@ -193,7 +193,7 @@ fn what_was_given_up_stays_given_up() {
 #[test]
 fn bytes_behind_the_last_batch_are_torn() {
     let harm = async |six: Location| {
-        let file = OpenOptions::new().write(true).open(&six.path).await.unwrap();
+        let file = OpenOptions::new().write(true).open(&*six.path).await.unwrap();
         file.append(&[7; 700]).await.unwrap();
         file.sync_all().await.unwrap();
     };
@@ -203,7 +203,7 @@ fn bytes_behind_the_last_batch_are_torn() {
 #[test]
 fn a_batch_that_is_longer_than_its_file_is_torn() {
     let harm = async |six: Location| {
-        let file = OpenOptions::new().write(true).open(&six.path).await.unwrap();
+        let file = OpenOptions::new().write(true).open(&*six.path).await.unwrap();
         file.set_len(six.offset + 2).await.unwrap();
         file.sync_all().await.unwrap();
     };
@@ -214,8 +214,8 @@ fn a_batch_that_is_longer_than_its_file_is_torn() {
 fn records_of_another_place_are_none() {
     // The whole segment once more behind itself, as a file system may do with old blocks.
     let harm = async |six: Location| {
-        let bytes = fs::read(&six.path).await.unwrap();
-        let file = OpenOptions::new().write(true).open(&six.path).await.unwrap();
+        let bytes = fs::read(&*six.path).await.unwrap();
+        let file = OpenOptions::new().write(true).open(&*six.path).await.unwrap();
         file.append(&bytes).await.unwrap();
         file.sync_all().await.unwrap();
     };
