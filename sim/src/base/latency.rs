@@ -44,6 +44,20 @@ impl Latency {
     /// The latency that `draw` stands for, in nanoseconds.
     #[inline]
     pub(crate) fn sample(&self, draw: Draw) -> u64 {
+        self.sample_with(self.sigma(), draw)
+    }
+
+    /// The shape of a log-normal distribution; zero for the others.
+    #[inline]
+    pub(crate) fn sigma(&self) -> f64 {
+        let Latency::LogNormal { median, p99 } = *self else { return 0.0 };
+        // 2.326 is the 99th percentile of the standard normal.
+        libm::log((p99.nanos().max(1) as f64) / (median.nanos().max(1) as f64)) / 2.326
+    }
+
+    /// As [`Latency::sample`], for a caller that samples often and keeps [`Latency::sigma`].
+    #[inline]
+    pub(crate) fn sample_with(&self, sigma: f64, draw: Draw) -> u64 {
         match *self {
             Latency::Constant(time) => time.nanos(),
             Latency::Uniform(low, high) => draw.between(low.nanos(), high.nanos()),
@@ -52,11 +66,7 @@ impl Latency {
                 let extra = -libm::log(1.0 - draw.unit()) * mean.nanos() as f64;
                 min.nanos().saturating_add(extra as u64)
             }
-            Latency::LogNormal { median, p99 } => {
-                // 2.326 is the 99th percentile of the standard normal.
-                let sigma = libm::log((p99.nanos().max(1) as f64) / (median.nanos().max(1) as f64)) / 2.326;
-                (median.nanos() as f64 * libm::exp(sigma * normal(draw))) as u64
-            }
+            Latency::LogNormal { median, .. } => (median.nanos() as f64 * libm::exp(sigma * normal(draw))) as u64,
             Latency::Bimodal { fast, slow, slow_chance } => {
                 if draw.chance(Probability::new(slow_chance)) {
                     slow.nanos()

@@ -192,9 +192,8 @@ fn digest(run: &Run<'_>, world: u128, faults: &[String]) -> u128 {
     let mut hasher = Xxh3::new();
     hasher.update(&world.to_le_bytes());
     hasher.update(&run.seed.to_le_bytes());
-    for line in run.plan.draws.iter().map(|(path, value)| format!("{path}={value}")).chain(faults.iter().cloned()) {
-        hasher.update(line.as_bytes());
-        hasher.update(&[0]);
-    }
+    let draws = run.plan.draws.iter().flat_map(|(path, value)| [path, "=", value, "\0"]);
+    let faults = faults.iter().flat_map(|line| [line, "\0"]);
+    draws.chain(faults).for_each(|text| hasher.update(text.as_bytes()));
     hasher.digest128()
 }

@@ -33,7 +33,7 @@ impl World {
     }
 
     /// Puts a message on its link. `delay` adds to its latency.
-    #[inline]
+    #[inline(always)]
     pub(super) fn transmit(&mut self, message: Message, delay: u64) {
         let now = self.kernel.now;
         let schedule =

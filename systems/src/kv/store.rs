@@ -176,7 +176,7 @@ impl StateMachine for Store {
                 if before.len() + value.len() > self.limits.value {
                     return Reply::Refused;
                 }
-                let whole = format!("{before}{value}");
+                let whole = [before, &value].concat();
                 self.set(key, whole, Reply::Done)
             }
             Command::Cas(key, expected, new) => match self.map.get(&key) == expected.as_ref() {

@@ -19,13 +19,26 @@ pub(crate) fn parts(path: &str) -> io::Result<impl Iterator<Item = &str>> {
     if path.len() > LONGEST_PATH {
         return Err(error::name_too_long());
     }
-    let parts = path.split('/').filter(|part| !part.is_empty() && *part != ".");
     // `..` is not supported: a disk has no links, so no path needs it.
     let is_suspect = path.bytes().fold(false, |any, byte| any | (byte == 0) | (byte == b'.'));
-    if is_suspect && parts.clone().any(|part| part == ".." || part.contains('\0')) {
+    if is_suspect && split(path).any(|part| part == ".." || part.contains('\0')) {
         return Err(error::invalid());
     }
-    Ok(parts)
+    Ok(split(path))
+}
+
+/// The names in a path, without `.`. Names are short, and `str::split` takes longer to set up a search than a loop takes to end.
+fn split(mut path: &str) -> impl Iterator<Item = &str> {
+    std::iter::from_fn(move || {
+        while !path.is_empty() {
+            let (part, rest) = path.split_at(path.bytes().position(|byte| byte == b'/').unwrap_or(path.len()));
+            path = rest.strip_prefix('/').unwrap_or(rest);
+            if !matches!(part, "" | ".") {
+                return Some(part);
+            }
+        }
+        None
+    })
 }
 
 /// Whether the path can only name a directory.
@@ -39,7 +52,7 @@ pub(crate) fn check_name(name: &str) -> io::Result<()> {
 
 /// The path as an image spells it.
 pub(crate) fn normal(path: &str) -> String {
-    path.split('/').filter(|part| !part.is_empty() && *part != ".").collect::<Vec<_>>().join("/")
+    split(path).collect::<Vec<_>>().join("/")
 }
 
 /// The path without its last name.

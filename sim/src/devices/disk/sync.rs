@@ -44,6 +44,12 @@ impl Content {
         let Some(under_way) = self.syncing.take() else { return 0 };
         let mut written = 0;
         let damage = &mut self.damage;
+        // Mostly the sync covers all sectors, and removals at the end of the map move nothing.
+        let is_covered = |shadow: &Shadow| shadow.dirty && shadow.seq <= under_way.since && shadow.pending.is_none();
+        while let Some(last) = self.shadows.last_entry().filter(|last| is_covered(last.get())) {
+            mend(damage, *last.key(), last.remove().tainted);
+            written += 1;
+        }
         self.shadows.retain(|&sector, shadow| {
             if let Some(version) = shadow.pending.take() {
                 mend(damage, sector, version.tainted);

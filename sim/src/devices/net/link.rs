@@ -149,6 +149,7 @@ pub(crate) struct Link {
     /// Patches in force, by fault, oldest first.
     patches: Vec<(u32, LinkPatch)>,
     effective: LinkConfig,
+    sigma: f64,
     loss: Probability,
     duplicate: Probability,
     reorder: Probability,
@@ -186,6 +187,7 @@ impl Link {
             base,
             patches: Vec::new(),
             effective: base,
+            sigma: 0.0,
             loss: Probability::ZERO,
             duplicate: Probability::ZERO,
             reorder: Probability::ZERO,
@@ -243,6 +245,7 @@ impl Link {
     fn settle(&mut self) {
         let config = self.patches.iter().fold(self.base, |config, (_, patch)| config.patched(patch));
         self.effective = config;
+        self.sigma = config.latency.sigma();
         self.loss = Probability::new(config.loss);
         self.duplicate = Probability::new(config.duplicate);
         self.reorder = Probability::new(config.reorder);
@@ -272,7 +275,7 @@ impl Link {
         self.sent += 1;
         let i = self.sent;
         let draw = |slot: u64| self.key.draw(i, slot);
-        let mut latency = self.effective.latency.sample(draw(0));
+        let mut latency = self.effective.latency.sample_with(self.sigma, draw(0));
         let reordered = !self.reorder.is_zero() && draw(1).chance(self.reorder);
         if reordered {
             latency += draw(2).below(self.effective.reorder_by.nanos());
@@ -283,7 +286,7 @@ impl Link {
             latency,
             reordered,
             duplicate: (!self.duplicate.is_zero() && draw(6).chance(self.duplicate))
-                .then(|| self.effective.latency.sample(draw(7))),
+                .then(|| self.effective.latency.sample_with(self.sigma, draw(7))),
             order: draw(8),
         }
     }

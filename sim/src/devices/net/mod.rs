@@ -176,7 +176,7 @@ impl Net {
 
     /// Puts a message on its link, or gives it back with the reason for its loss. For each copy in flight, `schedule` gets the time
     /// for [`Net::arrive`] and a draw that breaks ties.
-    #[inline]
+    #[inline(always)]
     pub fn send(
         &mut self,
         now: u64,

@@ -136,8 +136,9 @@ impl Director {
         {
             world::with(|world| {
                 world.effects.refused += 1;
-                let text = format!("refused: {} ({why})", fault::describe(world, &fault));
-                world.record(NodeId::HOST, Kind::Fault, |_| text);
+                world.record(NodeId::HOST, Kind::Fault, |world| {
+                    format!("refused: {} ({why})", fault::describe(world, &fault))
+                });
             });
             self.state.borrow_mut().rules[index].skip(why);
             return;
