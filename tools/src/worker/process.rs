@@ -55,6 +55,9 @@ const SECOND_ENVIRONMENT: [(&str, &str); 7] = [
     ("GLIBC_TUNABLES", "glibc.malloc.tcache_count=0"),
 ];
 
+/// Each run frees its whole heap. These settings make glibc keep up to 32 MiB for the next run, instead of faulting the pages in again.
+const KEEP_HEAP: [(&str, &str); 2] = [("MALLOC_TRIM_THRESHOLD_", "33554432"), ("MALLOC_MMAP_THRESHOLD_", "4194304")];
+
 /// How to start a worker.
 pub struct Launch {
     program: PathBuf,
@@ -251,6 +254,7 @@ fn spawn(launch: &Launch, side: Side) -> io::Result<Process> {
         let linked = std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"LD_"));
         command.env_clear().envs(linked).envs(SECOND_ENVIRONMENT).current_dir("/");
     }
+    command.envs(KEEP_HEAP);
     // Ctrl-C must reach only the sweep, which then ends its workers.
     command.process_group(0);
     let child = command.spawn()?;
