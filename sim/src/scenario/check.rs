@@ -106,8 +106,8 @@ impl Names<'_> {
             if self.known("event", "events", event, &names, self.find(span, Item::Text(event)))
                 && let Some(info) = description.events.iter().find(|info| info.name == *event)
             {
-                for field in when.fields.keys().filter(|field| !info.fields.contains(field)) {
-                    let help = suggest(field, "its fields", info.fields.iter().map(String::as_str));
+                for field in when.fields.keys().filter(|field| !info.fields.contains(&field.as_str())) {
+                    let help = suggest(field, "its fields", info.fields.iter().copied());
                     let problem = Diagnostic::error(format!("the event `{event}` has no field `{field}`"));
                     let place = self.find(span, Item::Key(field));
                     self.report(problem.at(place).label("not a field of this event").help(help));
@@ -151,6 +151,32 @@ impl Names<'_> {
             && !can.clone().any(|node| node.group == group)
         {
             self.unknown_group(group, can, &format!("a group of the role `{roles}`"), within);
+        } else {
+            self.positions(action, args, can, within);
+        }
+    }
+
+    /// Checks that each group that an action may choose has the nodes that the arguments name by position.
+    fn positions<'n>(
+        &mut self,
+        action: &str,
+        args: &Table,
+        nodes: impl Iterator<Item = &'n NodeSpec>,
+        within: &Range<usize>,
+    ) {
+        let named = args.get("group").and_then(Value::as_str);
+        let groups = nodes.map(|node| &*node.group).filter(|group| named.is_none_or(|named| named == *group));
+        let size = |group| self.nodes.unwrap_or_default().iter().filter(|node| node.group == group).count();
+        let Some((size, group)) = groups.map(|group| (size(group), group)).min() else { return };
+        for key in self.description.positions.get(action).into_iter().flatten() {
+            let Some(value) = args.get(key) else { continue };
+            let positions = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
+            if let Some(beyond) = positions.iter().filter_map(Value::as_integer).find(|nth| *nth >= size as i64) {
+                let problem = Diagnostic::error(format!("the group `{group}` has no node at position {beyond}"));
+                let (place, help) =
+                    (self.find(within, Item::Key(key)), "the parameters in [system] decide a group's size");
+                self.report(problem.at(place).label(format!("expected 0 to {}", size - 1)).help(help));
+            }
         }
     }
 
@@ -241,6 +267,10 @@ impl Names<'_> {
     /// `random(..)` or the like.
     fn target(&mut self, target: &Target, name: &str, selectors: bool, drawn: bool, within: &Range<usize>) {
         let Description { roles, selectors: known, .. } = self.description;
+        // Each run checks its plan, and most names are roles.
+        if roles.iter().any(|role| role == name) {
+            return;
+        }
         let mut choices: Vec<&str> = vec!["all"];
         let nodes = self.nodes.unwrap_or_default();
         choices.extend(nodes.iter().flat_map(|node| [&*node.name, &*node.role, &*node.group]));

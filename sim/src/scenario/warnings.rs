@@ -453,9 +453,9 @@ fn injects(what: &What, name: &str) -> bool {
 }
 
 /// The Rust type of a field.
-fn type_of<'e>(event: &'e EventInfo, field: &str) -> Option<&'e str> {
-    let index = event.fields.iter().position(|known| known == field)?;
-    event.types.get(index).map(String::as_str)
+fn type_of(event: &EventInfo, field: &str) -> Option<&'static str> {
+    let index = event.fields.iter().position(|known| *known == field)?;
+    event.types.get(index).copied()
 }
 
 /// Whether a field of this Rust type can have the value. An unknown type allows every value.

@@ -25,6 +25,9 @@ pub struct Description {
     pub actions: Vec<String>,
     /// The actions on one group of nodes, and the roles of these groups.
     pub group_actions: BTreeMap<String, Vec<String>>,
+    /// The arguments of group actions that name nodes by their positions in the group.
+    #[serde(skip)]
+    pub positions: BTreeMap<String, Vec<String>>,
     /// The default workloads for phases that a scenario does not specify, in the order of the phases.
     pub suggested: Vec<Suggested>,
     /// The kinds of its client operations.
@@ -62,9 +65,9 @@ pub struct EventInfo {
     /// As in `raft.became_leader`.
     pub name: String,
     /// The names of its fields.
-    pub fields: Vec<String>,
+    pub fields: &'static [&'static str],
     /// Their types, as they are written in Rust.
-    pub types: Vec<String>,
+    pub types: &'static [&'static str],
 }
 
 impl Description {
@@ -75,8 +78,8 @@ impl Description {
             name.split_once('.').map(|(prefix, _)| prefix)
         }
         let names = self.events.iter().map(|event| &event.name).chain(self.planted.iter().map(|bug| &bug.name));
-        let mut prefixes: BTreeSet<Option<&str>> = names.map(|name| prefix(name)).collect();
-        prefixes.extend([None, Some(self.name.as_str())]);
+        let mut prefixes = BTreeSet::from([None, Some(self.name.as_str())]);
+        prefixes.extend(names.map(|name| prefix(name)));
         let points = PROBES.iter().filter(|probe| probe.kind == ProbeKind::Buggify).map(|probe| probe.name);
         // Sorted, since the linker decides about the order of the catalogue.
         let points: BTreeSet<&str> = points.filter(|name| prefixes.contains(&prefix(name))).collect();

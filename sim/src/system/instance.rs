@@ -94,7 +94,8 @@ pub struct ClientSlot {
 
 impl<S: System> DynSystem for S {
     fn description(&self) -> Description {
-        Manifest::<S>::of().description
+        let description = Manifest::<S>::of().description;
+        Description { buggify: description.fault_points(), ..description }
     }
 
     fn schemas(&self, generator: &mut SchemaGenerator) -> Schemas {

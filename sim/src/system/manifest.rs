@@ -140,7 +140,6 @@ impl<S: System> Manifest<S> {
             suggested.extend(first.map(|workload| Suggested { phase: Phase::Main, workload, on: None }));
         }
         suggested.sort_by_key(|suggested| suggested.phase);
-        manifest.description.buggify = manifest.description.fault_points();
         manifest
     }
 
@@ -187,11 +186,7 @@ impl<S: System> Manifest<S> {
     }
 
     fn event_kind(&mut self, kind: &EventKind) -> &mut Self {
-        self.description.events.push(EventInfo {
-            name: kind.name.to_owned(),
-            fields: kind.fields.iter().map(|&field| field.to_owned()).collect(),
-            types: kind.types.iter().map(|&name| name.to_owned()).collect(),
-        });
+        self.description.events.push(EventInfo { name: kind.name.to_owned(), fields: kind.fields, types: kind.types });
         self
     }
 
@@ -272,6 +267,13 @@ impl<S: System> Manifest<S> {
         let roles = roles.iter().map(|&role| role.to_owned()).collect();
         self.description.group_actions.insert(name.to_owned(), roles);
         self.action(name, start)
+    }
+
+    /// Declares the arguments of a [`Manifest::group_action`] that name nodes by their positions in the group, from 0. Each argument is a
+    /// number or a list of numbers. A position beyond a group that the action may choose is an error of the scenario.
+    pub fn positions(&mut self, action: &str, args: &[&str]) -> &mut Self {
+        self.description.positions.insert(action.to_owned(), args.iter().map(|&arg| arg.to_owned()).collect());
+        self
     }
 
     /// An oracle on finished runs.

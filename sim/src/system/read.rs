@@ -17,6 +17,10 @@ use crate::base::document::{self, ReadError, Step, Value};
 pub(super) fn read<T: DeserializeOwned + JsonSchema>(table: toml::Table) -> Result<T, ReadError> {
     let table = document::with_span(table.into(), &(0..0));
     let typed = document::from_value(&table)?;
+    // Most actions have no arguments, and a schema is expensive.
+    if table.get_ref().as_table().is_some_and(|table| table.is_empty()) {
+        return Ok(typed);
+    }
     let mut generator = SchemaSettings::draft07().with(|it| it.inline_subschemas = true).into_generator();
     check_bounds(table.get_ref(), generator.subschema_for::<T>().as_value())?;
     Ok(typed)

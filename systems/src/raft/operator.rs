@@ -23,6 +23,9 @@ pub struct TransferTo {
 }
 
 impl TransferTo {
+    /// The arguments for [`Manifest::positions`](sim::Manifest::positions).
+    pub const POSITIONS: &[&str] = &["to"];
+
     /// The id of the target, drawn from the group by default.
     ///
     /// # Panics
@@ -47,6 +50,9 @@ pub struct MembersAre {
 }
 
 impl MembersAre {
+    /// The arguments for [`Manifest::positions`](sim::Manifest::positions).
+    pub const POSITIONS: &[&str] = &["voters", "learners"];
+
     /// The ids of the voters and of the learners, drawn from the group by default.
     ///
     /// # Panics

@@ -3,6 +3,7 @@
 use sim::{Cluster, Manifest, Phase, System};
 
 use super::checks::{AckedIsApplied, CertainOutcomes};
+use super::operator::{MembersAre, TransferTo};
 use super::ordered::Ordered;
 use super::params::Params;
 use super::server::{self, Acked};
@@ -23,7 +24,9 @@ impl System for RaftLog {
         m.workload("mixed", workload::mixed)
             .workload("read-all", workload::read_all)
             .group_action("raft.transfer", &[GROUP], workload::transfer)
+            .positions("raft.transfer", TransferTo::POSITIONS)
             .group_action("raft.members", &[GROUP], workload::members)
+            .positions("raft.members", MembersAre::POSITIONS)
             .suggest(Phase::Main, "mixed")
             .suggest(Phase::Final, "read-all");
         super::declare(m);

@@ -15,8 +15,11 @@ const ATTEMPT: Duration = Duration::from_millis(200);
 
 /// Declares the actions `SYSTEM.transfer` and `SYSTEM.members` on groups of replicas: those whose servers have one of these roles.
 pub fn declare<S: System>(m: &mut Manifest<S>, system: &str, roles: &'static [&'static str]) {
-    m.group_action(&format!("{system}.transfer"), roles, move |_: Client<S::Params>, args| transfer(args, roles))
-        .group_action(&format!("{system}.members"), roles, move |_: Client<S::Params>, args| members(args, roles));
+    let (transfers, changes) = (format!("{system}.transfer"), format!("{system}.members"));
+    m.group_action(&transfers, roles, move |_: Client<S::Params>, args| transfer(args, roles))
+        .positions(&transfers, TransferTo::POSITIONS)
+        .group_action(&changes, roles, move |_: Client<S::Params>, args| members(args, roles))
+        .positions(&changes, MembersAre::POSITIONS);
 }
 
 /// Transfers leadership of the group that the arguments name, or of a random one of these roles.

@@ -301,6 +301,10 @@ fn names() {
             "an action on a group of another role",
             "[[fault]]\nat = \"1s\"\ndo = { action = { name = \"transfer\", args = { group = \"client\" } } }",
         ),
+        (
+            "an action on nodes beyond its group",
+            "[[fault]]\nat = \"1s\"\ndo = { action = { name = \"transfer\", args = { to = 3, voters = [2, 9] } } }",
+        ),
         ("an action for which there is no group", "[[fault]]\nat = \"1s\"\ndo = { action = { name = \"rebalance\" } }"),
         (
             "several at once",

@@ -109,11 +109,8 @@ fn description() -> Description {
         group_actions: [("transfer", "server"), ("rebalance", "shard")]
             .map(|(action, role)| (action.to_owned(), strings(&[role])))
             .into(),
-        events: vec![EventInfo {
-            name: "pb.became_primary".to_owned(),
-            fields: strings(&["view"]),
-            types: strings(&["u64"]),
-        }],
+        positions: [("transfer".to_owned(), strings(&["to", "voters"]))].into(),
+        events: vec![EventInfo { name: "pb.became_primary".to_owned(), fields: &["view"], types: &["u64"] }],
         ..Description::default()
     }
 }
