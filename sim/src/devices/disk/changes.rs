@@ -34,7 +34,7 @@ impl Entry {
 #[derive(Clone, Debug)]
 pub(super) struct Set {
     pub dir: DirNo,
-    pub name: String,
+    pub name: Rc<str>,
     pub value: Option<Entry>,
 }
 

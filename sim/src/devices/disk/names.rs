@@ -8,7 +8,7 @@ use super::changes::{Change, Changes, DirNo, Entry, Set};
 use super::inode::Inode;
 use super::{error, path};
 
-type Entries = BTreeMap<String, Entry>;
+type Entries = BTreeMap<Rc<str>, Entry>;
 
 /// A directory.
 #[derive(Debug, Default)]
@@ -18,7 +18,7 @@ struct Directory {
     /// Where it is in the cache.
     parent: DirNo,
     /// The last change of each entry that is not durable.
-    pending: BTreeMap<String, u64>,
+    pending: BTreeMap<Rc<str>, u64>,
     /// The change that put it where it is, if that is not durable.
     linked: Option<u64>,
 }
@@ -109,7 +109,7 @@ impl Names {
     /// The names in a directory.
     pub fn list(&self, path: &str) -> io::Result<Vec<String>> {
         let dir = self.directory(path)?;
-        Ok(self.dirs[&dir].cached.keys().cloned().collect())
+        Ok(self.dirs[&dir].cached.keys().map(|name| String::from(&**name)).collect())
     }
 
     fn is_empty(&self, dir: DirNo) -> bool {
@@ -184,7 +184,7 @@ impl Names {
     fn make(&mut self, path: &str, entry: Entry, seq: u64) -> io::Result<()> {
         match self.locate(path)? {
             Spot::At { dir, name, entry: None } => {
-                let set = Set { dir, name: name.to_owned(), value: Some(entry.clone()) };
+                let set = Set { dir, name: name.into(), value: Some(entry.clone()) };
                 if let Entry::Dir(number) = entry {
                     self.dirs.insert(number, Directory::default());
                 }
@@ -199,7 +199,7 @@ impl Names {
         match self.locate(path)? {
             Spot::At { entry: Some(Entry::File(_)), .. } if path::names_dir(path) => Err(error::not_a_directory()),
             Spot::At { dir, name, entry: Some(Entry::File(_)) } => {
-                let set = Set { dir, name: name.to_owned(), value: None };
+                let set = Set { dir, name: name.into(), value: None };
                 self.change(seq, vec![set], []);
                 Ok(())
             }
@@ -215,7 +215,7 @@ impl Names {
             Spot::At { entry: Some(Entry::File(_)), .. } => Err(error::not_a_directory()),
             Spot::At { entry: Some(Entry::Dir(removed)), .. } if !self.is_empty(*removed) => Err(error::not_empty()),
             Spot::At { dir, name, entry: Some(Entry::Dir(removed)) } => {
-                let set = Set { dir, name: name.to_owned(), value: None };
+                let set = Set { dir, name: name.into(), value: None };
                 // Entries that were moved out of the directory must not be lost with it.
                 let emptied = self.pending(*removed);
                 self.change(seq, vec![set], emptied);
@@ -262,8 +262,8 @@ impl Names {
         }
         let is_garbage = replaced.is_some_and(|entry| directory(entry).is_some());
         let sets = vec![
-            Set { dir, name: name.to_owned(), value: None },
-            Set { dir: to_dir, name: to_name.to_owned(), value: Some(entry.clone()) },
+            Set { dir, name: name.into(), value: None },
+            Set { dir: to_dir, name: to_name.into(), value: Some(entry.clone()) },
         ];
         if let Entry::Dir(_) = entry {
             // A dependency on all other changes prevents cycles and orphaned trees.
@@ -429,7 +429,7 @@ impl Names {
             // An unsynced change may be lost, and so may its predecessors.
             let mut changed = self.changes.iter().flat_map(|(_, change)| &change.sets);
             let is_touched = dir.pending.contains_key(part)
-                && changed.any(|set| (set.dir, set.name.as_str()) == (number, part) && !is_it(set.value.as_ref()));
+                && changed.any(|set| (set.dir, &*set.name) == (number, part) && !is_it(set.value.as_ref()));
             if is_touched || !is_it(dir.durable.get(part)) {
                 return None;
             }
@@ -470,7 +470,7 @@ fn walk<'a>(entries: impl Fn(DirNo) -> Option<&'a Entries>) -> Vec<(String, Rc<I
     let mut open = vec![(String::new(), ROOT)];
     while let Some((above, dir)) = open.pop() {
         for (name, entry) in entries(dir).into_iter().flatten() {
-            let path = if above.is_empty() { name.clone() } else { [&above, "/", name].concat() };
+            let path = if above.is_empty() { String::from(&**name) } else { [&above, "/", &**name].concat() };
             match entry {
                 Entry::File(inode) => files.push((path, inode.clone())),
                 Entry::Dir(below) => open.push((path, *below)),
