@@ -88,7 +88,7 @@ fn in_parallel<T: Sync>(items: &[T], work: impl Fn(&T) + Sync) {
 }
 
 /// Events that happen only in a scenario of `scenarios/large`.
-const RARE: [&str; 3] = ["shardkv.balance", "shardkv.improved", "shardkv.rested"];
+const RARE: [&str; 4] = ["shardkv.balance", "shardkv.improved", "shardkv.rested", "shardkv.unaffected"];
 
 /// The most seeds that it may take until every event has happened.
 const MOST: u64 = 20;
