@@ -6,17 +6,20 @@ use std::path::PathBuf;
 use std::sync::LazyLock;
 
 use serde::{Deserialize, Serialize};
-use xxhash_rust::xxh3::Xxh3;
+use twox_hash::XxHash3_128;
 
 /// The placeholder for an unknown commit or executable.
 const UNKNOWN: &str = "unknown";
+
+/// The executable is hashed in blocks of this many bytes.
+const BLOCK: usize = 1 << 16;
 
 /// Two programs with the same one do the same with the same seed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Build {
     /// The git commit of this crate: with `-dirty` if there were uncommitted changes, `unknown` without git.
     pub commit: String,
-    /// XXH3-128 of the file that runs.
+    /// A hash of the file that runs: 32 hexadecimal digits.
     pub executable: String,
 }
 
@@ -54,14 +57,14 @@ fn executable() -> io::Result<String> {
     // A rebuild may have replaced the executable, but this link still leads to the running file.
     let running = PathBuf::from("/proc/self/exe");
     let mut file = File::open(if running.exists() { running } else { std::env::current_exe()? })?;
-    let mut hasher = Xxh3::new();
-    let mut buffer = vec![0; 1 << 16];
-    loop {
-        match file.read(&mut buffer)? {
-            0 => return Ok(format!("{:032x}", hasher.digest128())),
-            read => hasher.update(&buffer[..read]),
-        }
+    let mut hasher = XxHash3_128::new();
+    let mut block = Vec::with_capacity(BLOCK);
+    // The streaming hasher is compiled into this crate, which a debug build does not optimise. The hash of a block is not.
+    while file.by_ref().take(BLOCK as u64).read_to_end(&mut block)? > 0 {
+        hasher.write(&XxHash3_128::oneshot(&block).to_le_bytes());
+        block.clear();
     }
+    Ok(format!("{:032x}", hasher.finish_128()))
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 use sim::Scenario;
 use sim::scenario::plan::Frozen;
 use sim::scenario::{Diagnostic, Draft, ScenarioError, Source, suggest};
-use xxhash_rust::xxh3::xxh3_128;
+use twox_hash::XxHash3_128;
 
 use crate::exit::{BadInput, BadScenarios};
 use crate::registry::{Entry, Registry};
@@ -55,7 +55,9 @@ impl Loaded<'_> {
     pub fn hash(&self) -> String {
         format!(
             "{:032x}",
-            xxh3_128((self.scenario.source().to_owned() + &crate::text::known_flags(&self.scenario)).as_bytes())
+            XxHash3_128::oneshot(
+                (self.scenario.source().to_owned() + &crate::text::known_flags(&self.scenario)).as_bytes()
+            )
         )
     }
 }

@@ -10,7 +10,7 @@ use std::fmt::Write;
 use std::rc::Rc;
 
 use serde::{Serialize, ser};
-use xxhash_rust::xxh3::xxh3_64;
+use twox_hash::XxHash3_64;
 
 /// A longer text is cut. It bounds the time for a snapshot, too.
 const LIMIT: usize = 600;
@@ -59,12 +59,12 @@ pub(crate) fn note<T: Serialize + ?Sized>(bytes: &[u8], value: &T) {
 
 /// Stores the description of `bytes`.
 pub(crate) fn remember(bytes: &[u8], content: Content) {
-    KNOWN.with_borrow_mut(|known| known.insert(xxh3_64(bytes), Rc::new(content)));
+    KNOWN.with_borrow_mut(|known| known.insert(XxHash3_64::oneshot(bytes), Rc::new(content)));
 }
 
 /// The description of `bytes`, if this run encoded them.
 pub(crate) fn of(bytes: &[u8]) -> Option<Rc<Content>> {
-    KNOWN.with_borrow(|known| known.get(&xxh3_64(bytes)).cloned())
+    KNOWN.with_borrow(|known| known.get(&XxHash3_64::oneshot(bytes)).cloned())
 }
 
 fn of_value<T: Serialize + ?Sized>(value: &T) -> Content {

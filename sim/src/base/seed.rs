@@ -8,7 +8,7 @@
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
-use xxhash_rust::xxh3::xxh3_128;
+use twox_hash::XxHash3_128;
 
 /// The purpose of a stream of draws. The name is part of the key, so renaming a purpose changes every run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,7 +63,7 @@ impl Seed {
     /// The key of the stream for `purpose` and `name`. Equal arguments give equal keys; any difference gives an
     /// independent one.
     pub fn key(self, purpose: Purpose, name: &str) -> Key {
-        let label = xxh3_128(&[purpose.tag().as_bytes(), &[0], name.as_bytes()].concat());
+        let label = XxHash3_128::oneshot(&[purpose.tag().as_bytes(), &[0], name.as_bytes()].concat());
         let mut bytes = [0; 32];
         bytes[..8].copy_from_slice(&self.0.to_le_bytes());
         bytes[8..24].copy_from_slice(&label.to_le_bytes());

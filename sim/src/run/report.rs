@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use xxhash_rust::xxh3::Xxh3;
+use twox_hash::XxHash3_128;
 
 use super::judge::{Judged, is_unknown};
 use super::phases::Ended;
@@ -189,11 +189,11 @@ impl Judged<'_> {
 
 /// The digest of a run covers the digest of its world, its seed, its draws and its faults.
 fn digest(run: &Run<'_>, world: u128, faults: &[String]) -> u128 {
-    let mut hasher = Xxh3::new();
-    hasher.update(&world.to_le_bytes());
-    hasher.update(&run.seed.to_le_bytes());
+    let mut hasher = XxHash3_128::new();
+    hasher.write(&world.to_le_bytes());
+    hasher.write(&run.seed.to_le_bytes());
     let draws = run.plan.draws.iter().flat_map(|(path, value)| [path, "=", value, "\0"]);
     let faults = faults.iter().flat_map(|line| [line, "\0"]);
-    draws.chain(faults).for_each(|text| hasher.update(text.as_bytes()));
-    hasher.digest128()
+    draws.chain(faults).for_each(|text| hasher.write(text.as_bytes()));
+    hasher.finish_128()
 }

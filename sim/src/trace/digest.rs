@@ -2,7 +2,7 @@
 
 use std::hash::Hasher;
 
-use xxhash_rust::xxh3::{Xxh3, xxh3_64};
+use twox_hash::{XxHash3_64, XxHash3_128};
 
 /// The kind of an event in the digest.
 #[derive(Clone, Copy, Debug)]
@@ -31,13 +31,13 @@ const BUFFER: usize = 64;
 /// A streaming XXH3-128 over fixed-size records, buffered so that an event costs a few stores.
 pub(crate) struct Digest {
     buffer: Vec<[[u8; 8]; 3]>,
-    hasher: Box<Xxh3>,
+    hasher: Box<XxHash3_128>,
     flushed: u64,
 }
 
 impl Default for Digest {
     fn default() -> Self {
-        Digest { buffer: Vec::with_capacity(BUFFER), hasher: Box::new(Xxh3::new()), flushed: 0 }
+        Digest { buffer: Vec::with_capacity(BUFFER), hasher: Box::new(XxHash3_128::new()), flushed: 0 }
     }
 }
 
@@ -53,7 +53,7 @@ impl Digest {
 
     #[cold]
     fn flush(&mut self) {
-        self.hasher.update(self.buffer.as_flattened().as_flattened());
+        self.hasher.write(self.buffer.as_flattened().as_flattened());
         self.flushed += self.buffer.len() as u64;
         self.buffer.clear();
     }
@@ -61,7 +61,7 @@ impl Digest {
     /// The digest of all events so far.
     pub fn value(&mut self) -> u128 {
         self.flush();
-        self.hasher.digest128()
+        self.hasher.finish_128()
     }
 
     /// How many events it stands for.
@@ -73,7 +73,7 @@ impl Digest {
 /// The hash of some bytes, as it enters the digest.
 #[inline]
 pub(crate) fn hash_bytes(bytes: &[u8]) -> u64 {
-    xxh3_64(bytes)
+    XxHash3_64::oneshot(bytes)
 }
 
 /// A `Hasher` for values that implement `Hash`: events and operations. Deterministic, unlike std's.
@@ -82,7 +82,7 @@ pub(crate) struct ValueHasher {
     /// hasher.
     short: [u8; SHORT],
     used: usize,
-    long: Option<Xxh3>,
+    long: Option<Box<XxHash3_64>>,
 }
 
 /// Most events and operations have less.
@@ -98,11 +98,11 @@ impl ValueHasher {
     #[cold]
     fn write_long(&mut self, bytes: &[u8]) {
         let long = self.long.get_or_insert_with(|| {
-            let mut long = Xxh3::new();
-            long.update(&self.short[..self.used]);
+            let mut long = Box::new(XxHash3_64::new());
+            long.write(&self.short[..self.used]);
             long
         });
-        long.update(bytes);
+        long.write(bytes);
     }
 }
 
@@ -119,6 +119,6 @@ impl Hasher for ValueHasher {
     }
 
     fn finish(&self) -> u64 {
-        self.long.as_ref().map_or_else(|| xxh3_64(&self.short[..self.used]), Xxh3::digest)
+        self.long.as_ref().map_or_else(|| XxHash3_64::oneshot(&self.short[..self.used]), Hasher::finish)
     }
 }

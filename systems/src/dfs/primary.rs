@@ -10,7 +10,7 @@ use bytes::Bytes;
 use sim::rpc::CallOptions;
 use sim::time::Instant;
 use sim::{NodeId, observe, planted, reachable, rpc, sometimes, time};
-use xxhash_rust::xxh3::xxh3_64;
+use twox_hash::XxHash3_64;
 
 use super::chunk::Origin;
 use super::chunkserver::ChunkServer;
@@ -237,5 +237,5 @@ impl ChunkServer {
 
 /// The id of a record: that of the request, as a number.
 fn hash_of(id: RequestId) -> u64 {
-    xxh3_64(&sim::codec::encode(&id).expect("it is a few numbers"))
+    XxHash3_64::oneshot(&sim::codec::encode(&id).expect("it is a few numbers"))
 }

@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use sim::fs::{self, File, OpenOptions};
 use sim::sync::Mutex;
 use sim::{codec, observe, planted, time};
-use xxhash_rust::xxh3::xxh3_64;
+use twox_hash::XxHash3_64;
 
 use super::events::{Applied, Damaged, Dropped};
 use super::master::Listed;
@@ -241,7 +241,7 @@ impl Store {
             return Err(StoreError::Version(replica.version));
         }
         let Change { version, serial, offset, bytes } = change;
-        let applied = Applied { handle, version, serial, offset, hash: xxh3_64(bytes) };
+        let applied = Applied { handle, version, serial, offset, hash: XxHash3_64::oneshot(bytes) };
         if serial <= replica.serial {
             observe!(applied);
             return Ok(());

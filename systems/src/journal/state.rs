@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use sim::codec::{self, CodecError};
-use xxhash_rust::xxh3::xxh3_64;
+use twox_hash::XxHash3_64;
 
 use crate::kit::session::{Replies, RequestId};
 
@@ -29,7 +29,7 @@ impl Record {
 
 /// The identity of a record that has these bytes.
 pub fn id_of(bytes: &[u8]) -> u64 {
-    xxh3_64(bytes)
+    XxHash3_64::oneshot(bytes)
 }
 
 /// Records that are lost, and may or may not have been acknowledged.

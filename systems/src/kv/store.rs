@@ -6,7 +6,7 @@ use std::ops::Bound;
 use serde::{Deserialize, Serialize};
 use sim::models::{StoreOp, StoreRet};
 use sim::{OpError, reachable, sometimes};
-use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+use twox_hash::XxHash3_64;
 
 use crate::rsm::{At, StateMachine};
 
@@ -159,7 +159,7 @@ impl Store {
 }
 
 fn hash(key: &str, value: &str) -> u64 {
-    xxh3_64_with_seed(value.as_bytes(), xxh3_64(key.as_bytes()))
+    XxHash3_64::oneshot_with_seed(XxHash3_64::oneshot(key.as_bytes()), value.as_bytes())
 }
 
 impl StateMachine for Store {

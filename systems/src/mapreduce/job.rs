@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use xxhash_rust::xxh3::xxh3_64;
+use twox_hash::XxHash3_64;
 
 /// A line of the input.
 #[derive(Clone, Copy, Debug)]
@@ -64,7 +64,7 @@ pub trait Job {
 
     /// The reduce task that gets the key, of so many. The files of the output are in the order of the tasks.
     fn partition(&self, key: &str, parts: u32) -> u32 {
-        (xxh3_64(key.as_bytes()) % u64::from(parts)) as u32
+        (XxHash3_64::oneshot(key.as_bytes()) % u64::from(parts)) as u32
     }
 
     /// Draws a line such as the job expects, for the files that simulations make. By default they have lines of a few words.

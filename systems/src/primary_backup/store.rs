@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use sim::codec;
 use sim::models::{KvOp, KvRet};
-use xxhash_rust::xxh3::xxh3_64_with_seed;
+use twox_hash::XxHash3_64;
 
 use crate::kit::session::{Replies, RequestId, Seen};
 
@@ -71,7 +71,7 @@ impl Store {
         };
         self.replies.insert(request.id, answer.clone());
         self.applied += 1;
-        self.digest = xxh3_64_with_seed(&codec::encode(request).expect("requests are small"), self.digest);
+        self.digest = XxHash3_64::oneshot_with_seed(self.digest, &codec::encode(request).expect("requests are small"));
         answer
     }
 }

@@ -4,7 +4,7 @@
 
 use sim::event::Crashed;
 use sim::metric::{Consistency, InOrder, Watch};
-use xxhash_rust::xxh3::xxh3_64;
+use twox_hash::XxHash3_64;
 
 use super::events::ViewDecided;
 use crate::kit::session::RequestId;
@@ -27,7 +27,7 @@ fn key(RequestId { session, number }: RequestId) -> u64 {
     bytes[2..6].copy_from_slice(&session.incarnation.to_le_bytes());
     bytes[6..10].copy_from_slice(&session.nth.to_le_bytes());
     bytes[10..].copy_from_slice(&number.to_le_bytes());
-    xxh3_64(&bytes)
+    XxHash3_64::oneshot(&bytes)
 }
 
 /// Says that a client begins a write.

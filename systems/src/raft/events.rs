@@ -252,5 +252,5 @@ pub fn hash(entry: &Entry) -> u64 {
 
 /// The hash of a command.
 pub fn hash_of(command: &[u8]) -> u64 {
-    xxhash_rust::xxh3::xxh3_64(command)
+    twox_hash::XxHash3_64::oneshot(command)
 }

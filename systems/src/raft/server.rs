@@ -203,7 +203,7 @@ impl Host {
             Apply::Command { index, term, command } => {
                 let mut state = self.state.borrow_mut();
                 state.count += 1;
-                state.hash = xxhash_rust::xxh3::xxh3_64_with_seed(&command, state.hash);
+                state.hash = twox_hash::XxHash3_64::oneshot_with_seed(state.hash, &command);
                 (index, Some(term))
             }
             Apply::Nothing { index, term } => (index, Some(term)),

@@ -8,7 +8,7 @@
 //! (Mirrokni, Thorup, Zadimoghaddam, "Consistent Hashing with Bounded Loads", SODA 2018).
 
 use sim::{NodeId, planted};
-use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+use twox_hash::XxHash3_64;
 
 /// How a ring is made of its nodes.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -48,7 +48,7 @@ impl Layout {
 
 /// The position of a key on the circle.
 pub fn position_of(key: &str) -> u64 {
-    xxh3_64(key.as_bytes())
+    XxHash3_64::oneshot(key.as_bytes())
 }
 
 /// The positions of all nodes on a circle, and the owners of each partition.
@@ -64,7 +64,7 @@ pub struct HashRing {
 impl HashRing {
     /// The ring of these nodes.
     pub fn new(nodes: &[NodeId], layout: Layout) -> HashRing {
-        let position = |node: NodeId, nth: u32| xxh3_64_with_seed(&nth.to_le_bytes(), node.index() as u64);
+        let position = |node: NodeId, nth: u32| XxHash3_64::oneshot_with_seed(node.index() as u64, &nth.to_le_bytes());
         let of_node =
             |node: &NodeId| (0..layout.virtual_nodes.max(1)).map(|nth| (position(*node, nth), *node)).collect();
         let mut positions: Vec<(u64, NodeId)> = nodes.iter().flat_map::<Vec<_>, _>(of_node).collect();

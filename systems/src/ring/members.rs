@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use sim::{NodeId, codec};
-use xxhash_rust::xxh3::xxh3_64;
+use twox_hash::XxHash3_64;
 
 /// The part that a node plays in the ring.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -114,7 +114,7 @@ impl Members {
 
     /// Equal tables have equal hashes.
     pub fn hash(&self) -> u64 {
-        xxh3_64(&codec::encode(self).expect("a table is small"))
+        XxHash3_64::oneshot(&codec::encode(self).expect("a table is small"))
     }
 }
 

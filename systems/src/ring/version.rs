@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sim::{codec, planted};
-use xxhash_rust::xxh3::xxh3_64;
+use twox_hash::XxHash3_64;
 
 /// A source of dots: a random number.
 pub type Actor = u64;
@@ -143,7 +143,7 @@ impl Versions {
 
     /// Equal versions have equal hashes.
     pub fn hash(&self) -> u64 {
-        xxh3_64(&codec::encode(self).expect("versions are small"))
+        XxHash3_64::oneshot(&codec::encode(self).expect("versions are small"))
     }
 }
 

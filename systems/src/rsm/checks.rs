@@ -7,7 +7,7 @@ use sim::check::Invariant;
 use sim::event::On;
 use sim::time::{self, Instant};
 use sim::{Manifest, NodeId, System, ensure};
-use xxhash_rust::xxh3::xxh3_64_with_seed;
+use twox_hash::XxHash3_64;
 
 use super::{At, Limits, Outcome, Request, Sessions, StateMachine};
 use crate::raft::checks::{CertainOutcomes, LogMap};
@@ -109,7 +109,7 @@ impl Loaded {
 }
 
 fn fingerprint(id: u64, (used, last): (Duration, Option<u64>)) -> u64 {
-    xxh3_64_with_seed(&(used.as_nanos() << 64 | u128::from(last.unwrap_or(u64::MAX))).to_le_bytes(), id)
+    XxHash3_64::oneshot_with_seed(id, &(used.as_nanos() << 64 | u128::from(last.unwrap_or(u64::MAX))).to_le_bytes())
 }
 
 /// Each replica treats each request as a reference model of sessions does (thesis, section 6.3). A command is executed once, and a session

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use sim::{planted, reachable, time};
-use xxhash_rust::xxh3::xxh3_64_with_seed;
+use twox_hash::XxHash3_64;
 
 use super::{At, StateMachine};
 use crate::kit::session::{Latest, Seen};
@@ -188,7 +188,7 @@ impl<S: StateMachine> Sessions<S> {
             Outcome::Expired => 4,
             Outcome::Superseded => 5,
         };
-        self.head.history_hash = xxh3_64_with_seed(encoded, self.head.history_hash.wrapping_add(kind));
+        self.head.history_hash = XxHash3_64::oneshot_with_seed(self.head.history_hash.wrapping_add(kind), encoded);
         outcome
     }
 

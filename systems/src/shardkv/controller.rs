@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use sim::event::note;
 use sim::{node, observe, planted, reachable};
-use xxhash_rust::xxh3::xxh3_64;
+use twox_hash::XxHash3_64;
 
 use super::audit::{self, ControllerStep, Looked};
 use super::config::{Cause, Config};
@@ -267,7 +267,7 @@ impl StateMachine for Controller {
 
     fn digest(&self) -> u64 {
         let owners = self.latest().owners.iter().flat_map(|owner| owner.unwrap_or(0).to_le_bytes());
-        xxh3_64(&owners.collect::<Vec<u8>>()) ^ self.latest().number ^ self.loads.digest()
+        XxHash3_64::oneshot(&owners.collect::<Vec<u8>>()) ^ self.latest().number ^ self.loads.digest()
     }
 }
 

@@ -86,7 +86,7 @@ pub mod workload;
 
 pub use params::Params;
 pub use system::ShardKv;
-use xxhash_rust::xxh3::xxh3_64;
+use twox_hash::XxHash3_64;
 
 /// The number of a replica group, from 1: its nodes are the group `shard-1`, and so on.
 pub type Gid = u16;
@@ -99,5 +99,5 @@ pub type ClientId = u64;
 
 /// The shard of a key, of so many shards.
 pub fn shard_of(key: &str, shards: ShardId) -> ShardId {
-    (xxh3_64(key.as_bytes()) % u64::from(shards.max(1))) as ShardId
+    (XxHash3_64::oneshot(key.as_bytes()) % u64::from(shards.max(1))) as ShardId
 }

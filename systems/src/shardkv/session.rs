@@ -14,7 +14,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use sim::time::{self, Instant, SystemTime};
 use sim::{always, planted, reachable};
-use xxhash_rust::xxh3::xxh3_64_with_seed;
+use twox_hash::XxHash3_64;
 
 use super::ClientId;
 use crate::kit::session::{self, Latest, Seen};
@@ -153,7 +153,7 @@ impl Sessions {
     /// A hash of everything but the times, which each group counts anew.
     pub fn hash(&self) -> u64 {
         let of = |(client, session): (ClientId, &Session<_, _>)| {
-            xxh3_64_with_seed(format!("{:?}", session.latest).as_bytes(), client)
+            XxHash3_64::oneshot_with_seed(client, format!("{:?}", session.latest).as_bytes())
         };
         self.table.from(0).map(of).fold(self.floor, |all, one| all ^ one)
     }

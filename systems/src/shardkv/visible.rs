@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use sim::GroupId;
 use sim::event::Moment;
 use sim::metric::{Consistency, Spans, Watch};
-use xxhash_rust::xxh3::xxh3_64_with_seed;
+use twox_hash::XxHash3_64;
 
 use super::events::{GaveUp, Installed, ReadServed, Served};
 use super::{ClientId, ShardId};
@@ -23,7 +23,7 @@ struct Executes(u64);
 
 /// Which command: a hash, since the id of a client and the number of its command do not fit into one number.
 fn key(client: ClientId, number: u64) -> u64 {
-    xxh3_64_with_seed(&client.to_le_bytes(), number)
+    XxHash3_64::oneshot_with_seed(number, &client.to_le_bytes())
 }
 
 /// Says that a client begins a command.

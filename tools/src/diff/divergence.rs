@@ -32,7 +32,7 @@ impl<'a> Trace<'a> {
     /// A trace that was read from a file.
     pub fn read(text: &str) -> Trace<'static> {
         let lines: Vec<String> = text.lines().map(str::to_owned).collect();
-        let hashes = lines.iter().map(|line| xxhash_rust::xxh3::xxh3_64(line.as_bytes())).collect();
+        let hashes = lines.iter().map(|line| twox_hash::XxHash3_64::oneshot(line.as_bytes())).collect();
         let within = move |range: Range<usize>| {
             let end = range.end.min(lines.len());
             Ok(lines[range.start.min(end)..end].to_vec())

@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use anyhow::{Result, anyhow};
 use sim::{Report, Scenario};
-use xxhash_rust::xxh3::xxh3_128;
+use twox_hash::XxHash3_128;
 
 use super::case::Case;
 use super::observations::Observations;
@@ -87,7 +87,7 @@ impl Judge<'_> {
         let mut open = Vec::new();
         for (index, case) in candidates.iter().enumerate() {
             let text = case.text(&self.entry.description.suggested, &[]);
-            let hash = xxh3_128(format!("{}\n{text}", case.seed).as_bytes());
+            let hash = XxHash3_128::oneshot(format!("{}\n{text}", case.seed).as_bytes());
             if !self.rejected.contains(&hash)
                 && open.iter().all(|(_, other, _, _)| *other != hash)
                 && let Ok(scenario) = Scenario::parse(PATH, &text)

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 use sim::Report;
 use tempfile::TempDir;
-use xxhash_rust::xxh3::xxh3_64;
+use twox_hash::XxHash3_64;
 
 use super::Target;
 use super::summary::{Failure, Summary};
@@ -138,7 +138,7 @@ fn name(failure: &Failure) -> String {
     let whole = if seed.is_none() { format!("\0{scenario}") } else { String::new() };
     let words = signature.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
     let slug: String = words.collect::<Vec<_>>().join("-").to_lowercase().chars().take(LONGEST_SLUG).collect();
-    let hash = xxh3_64(format!("{system}\0{signature}{whole}").as_bytes()) >> 32;
+    let hash = XxHash3_64::oneshot(format!("{system}\0{signature}{whole}").as_bytes()) >> 32;
     let slug = if slug.is_empty() { "failure" } else { slug.trim_end_matches('-') };
     format!("{slug}-{hash:08x}")
 }

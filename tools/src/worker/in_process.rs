@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use sim::trace::record::{Kind, Record, Recorder};
 use sim::{Report, RunOptions, Stamp};
-use xxhash_rust::xxh3::xxh3_64;
+use twox_hash::XxHash3_64;
 
 use super::bundle::write_bundle;
 use super::remains::write_remains;
@@ -63,7 +63,7 @@ impl Runner for InProcess<'_> {
         self.kept = std::mem::take(&mut lines.lock().unwrap_or_else(PoisonError::into_inner));
         match ran {
             RunResult::Broken(why) => Err(why),
-            _ => Ok(self.kept.iter().map(|line| xxh3_64(line.as_bytes())).collect()),
+            _ => Ok(self.kept.iter().map(|line| XxHash3_64::oneshot(line.as_bytes())).collect()),
         }
     }
 

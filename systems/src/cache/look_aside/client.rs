@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use sim::time::Instant;
 use sim::{Addr, GroupId, OpError, always, group, observe, rand, rpc, time};
-use xxhash_rust::xxh3::xxh3_64_with_seed;
+use twox_hash::XxHash3_64;
 
 use super::database::Database;
 use super::events::GutterAsked;
@@ -163,6 +163,6 @@ impl Client {
 
 /// The server that has a line: that with the greatest hash of both (rendezvous hashing: Thaler and Ravishankar, 1998).
 fn server_of(group: GroupId, line: LineId) -> Addr {
-    let weight = |server: &Addr| xxh3_64_with_seed(&line.to_le_bytes(), server.node.index() as u64);
+    let weight = |server: &Addr| XxHash3_64::oneshot_with_seed(server.node.index() as u64, &line.to_le_bytes());
     group.addrs(PORT).into_iter().max_by_key(weight).expect("a cluster has servers")
 }

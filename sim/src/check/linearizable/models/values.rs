@@ -7,7 +7,7 @@ use std::fmt::{self, Debug};
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+use twox_hash::XxHash3_64;
 
 /// Keys with their values, in order of the keys. A key without a value is not there.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -68,7 +68,7 @@ impl Values {
 }
 
 fn hash_of(key: &str, value: &str) -> u64 {
-    xxh3_64_with_seed(value.as_bytes(), xxh3_64(key.as_bytes()))
+    XxHash3_64::oneshot_with_seed(XxHash3_64::oneshot(key.as_bytes()), value.as_bytes())
 }
 
 #[cfg(test)]
