@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use sim::sync::mpsc;
 use sim::{buggify, rand, time};
 
+use super::Queue;
 use super::Raft;
 use super::disk::Disk;
 use super::snapshots::NewSnapshot;
@@ -30,7 +30,7 @@ pub(super) enum Job {
 
 impl Raft {
     /// The only task that writes. All jobs that arrived while the disk was busy share one sync.
-    pub(super) async fn writes(self, mut todo: mpsc::UnboundedReceiver<Job>) {
+    pub(super) async fn writes(self, mut todo: Queue<Job>) {
         let mut written = Vec::new();
         while let Some(job) = todo.recv().await {
             if buggify!("raft.late-write") {
@@ -44,7 +44,7 @@ impl Raft {
                         let record = self.disk(|disk| disk.append(&persist)).and_then(|record| record);
                         batch = Some(Batch { number: persist.number, record });
                         written.extend(persist.entries.iter().map(|entry| (entry.index, entry.term)));
-                        next = if buggify!("raft.unshared-sync") { None } else { todo.try_recv().ok() };
+                        next = if buggify!("raft.unshared-sync") { None } else { todo.try_recv() };
                         continue;
                     }
                     other => {
@@ -55,7 +55,7 @@ impl Raft {
                         }
                     }
                 }
-                next = todo.try_recv().ok();
+                next = todo.try_recv();
             }
             if let Err(error) = self.finish(batch, &mut written).await {
                 return self.fail(error);
