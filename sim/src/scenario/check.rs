@@ -173,8 +173,8 @@ impl Names<'_> {
             let positions = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
             if let Some(beyond) = positions.iter().filter_map(Value::as_integer).find(|nth| *nth >= size as i64) {
                 let problem = Diagnostic::error(format!("the group `{group}` has no node at position {beyond}"));
-                let (place, help) =
-                    (self.find(within, Item::Key(key)), "the parameters in [system] decide a group's size");
+                let place = self.find(within, Item::Integer(key, beyond.into()));
+                let help = "the parameters in [system] decide a group's size";
                 self.report(problem.at(place).label(format!("expected 0 to {}", size - 1)).help(help));
             }
         }

@@ -18,7 +18,7 @@ pub(super) fn value_at<'t>(root: &'t Table, path: &[&str]) -> Option<&'t Spanned
     })
 }
 
-/// The keys and the strings of a tree, in the order of the file.
+/// The keys, strings and integers of a tree, in the order of the file.
 pub(super) struct Places<'t>(Vec<(Range<usize>, Item<'t>)>);
 
 impl<'t> Places<'t> {
@@ -55,19 +55,22 @@ pub(super) enum Item<'t> {
     Key(&'t str),
     /// A string.
     Text(&'t str),
+    /// An integer, with the key of its value or of its list.
+    Integer(&'t str, i128),
 }
 
 fn each<'t>(table: &'t Table, visit: &mut dyn FnMut(Item<'t>, Range<usize>)) {
     for (key, value) in table {
         visit(Item::Key(key.get_ref()), key.span());
-        each_value(value, visit);
+        each_value(key.get_ref(), value, visit);
     }
 }
 
-fn each_value<'t>(value: &'t Spanned<Value>, visit: &mut dyn FnMut(Item<'t>, Range<usize>)) {
+fn each_value<'t>(key: &'t str, value: &'t Spanned<Value>, visit: &mut dyn FnMut(Item<'t>, Range<usize>)) {
     match value.get_ref() {
         Value::String(text) => visit(Item::Text(text), value.span()),
-        Value::Array(array) => array.iter().for_each(|value| each_value(value, visit)),
+        Value::Integer(number) => visit(Item::Integer(key, *number), value.span()),
+        Value::Array(array) => array.iter().for_each(|value| each_value(key, value, visit)),
         Value::Table(table) => each(table, visit),
         _ => {}
     }

@@ -466,7 +466,7 @@ fn may_be(kind: &str, value: &toml::Value) -> bool {
         "u8" | "u16" | "u32" | "u64" | "usize" | "i8" | "i16" | "i32" | "i64" | "isize" => value.is_integer(),
         _ if EventKind::is_node(kind) => value.is_integer(),
         "bool" => value.is_bool(),
-        "String" | "&'staticstr" => value.is_str(),
+        "String" | "&'staticstr" | "Rc<str>" => value.is_str(),
         _ => true,
     }
 }
