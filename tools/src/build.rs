@@ -59,7 +59,7 @@ fn executable() -> io::Result<String> {
     let mut file = File::open(if running.exists() { running } else { std::env::current_exe()? })?;
     let mut hasher = XxHash3_128::new();
     let mut block = Vec::with_capacity(BLOCK);
-    // The streaming hasher is compiled into this crate, which a debug build does not optimise. The hash of a block is not.
+    // A debug build optimises `oneshot`, but not the streaming hasher, which is compiled into this crate.
     while file.by_ref().take(BLOCK as u64).read_to_end(&mut block)? > 0 {
         hasher.write(&XxHash3_128::oneshot(&block).to_le_bytes());
         block.clear();

@@ -6,7 +6,13 @@ use crate::world::World;
 
 /// A fault that is resolved: `crash server-0`, `partition {server-0 | server-1 server-2}`.
 pub(crate) fn describe(world: &World, fault: &Fault<Vec<NodeId>>) -> String {
-    fault.describe(|nodes| nodes.iter().map(|node| &*world.nodes[node.index()].name).collect::<Vec<_>>().join(" "))
+    fault.describe(|nodes| {
+        nodes
+            .iter()
+            .map(|node| world.nodes.get(node.index()).map_or("?", |node| &*node.name))
+            .collect::<Vec<_>>()
+            .join(" ")
+    })
 }
 
 impl<N> Fault<N> {

@@ -3,9 +3,8 @@
 //! The oracles take from the clients *what* was sent, answered and read, and from the journal only *where* on the disk to
 //! look for it.
 
-use std::rc::Rc;
-
 use std::fmt;
+use std::rc::Rc;
 
 use serde::Serialize;
 use sim::event;

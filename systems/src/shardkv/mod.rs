@@ -41,11 +41,11 @@
 //! | A shard that an operator moved stays until groups join, leave or change their weight | [`checks::Balanced`] | `restless-load` |
 //! | Operations count once as load, however often a report is sent | [`checks::LoadCountedOnce`] | `reports` |
 //! | The controller moves at most so many shards by load within a minute, and none while a shard is on its way | [`checks::MovesBounded`] | `restless-load`, `stuck-leaver` |
-//! | Each move by load is the best by the reports, and no move that is due is left out | [`checks::ControllerModel`] | `restless-load`, `hot-shard` |
+//! | Each move by load is the best by the reports, and no move that is due is left out | [`checks::ControllerModel`] | `restless-load`, `hot-shard` (large) |
 //! | The moves improve the balance of the clients' real load, and a steady load comes to rest | [`skewed`] | `shifting-load`, `rebalancing` (both large) |
 //! | Clients need the controller only for shards that have moved, and need no group that has left | [`checks::Clerks`], `[expect]` | `controller-down`, `stale-cache`, `retired-group` |
 //! | A move is prompt, and needs only majorities of its two groups once both have adopted it | `[expect]` | `prompt-move`, `partial-handover`, `move-without-controller` |
-//! | Shards that do not move are served as before while another one moves | [`workload::steady`] | `large-shard` |
+//! | Shards that do not move are served as before while another one moves | [`workload::steady`] | `large-shard` (large) |
 //! | Waiting fills neither the network nor the logs | `[expect]` | `idle` |
 //! | When all is healed, each client completes operations, and each group comes to the latest configuration, reports in it, and holds only what it owns | [`workload::settle`], [`checks::HeldOnce`] | `disks`, `members`, `far-apart` |
 //! | The state of all replicas of a group is the same, and a snapshot has all of it | [`crate::raft::checks::SameState`], trial snapshots | `snapshots` |

@@ -36,7 +36,7 @@ pub const NAME_HANG: Signal = Signal::SIGUSR2;
 /// The environment of a worker, which must not affect its runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Side {
-    /// The parent's environment.
+    /// The parent's environment, and the allocator's settings that both sides have.
     #[default]
     First,
     /// Other variables, locale, time zone, working directory, thread count and addresses than the parent's.

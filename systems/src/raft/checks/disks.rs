@@ -39,7 +39,7 @@ pub struct CommittedOnDisks {
 impl CommittedOnDisks {
     fn has_snapshot(&mut self, node: NodeId, index: u64) {
         self.snapshots.insert(node, index);
-        self.places.entry(node).or_default().compact(index + 1);
+        self.places.entry(node).or_default().compact(index.saturating_add(1));
     }
 
     fn wrote(&mut self, node: NodeId, &Wrote { index, term, ref path, offset, len }: &Wrote) {

@@ -4,10 +4,9 @@ use std::time::Duration;
 
 use sim::{buggify, rand, time};
 
-use super::Queue;
-use super::Raft;
 use super::disk::Disk;
 use super::snapshots::NewSnapshot;
+use super::{Queue, Raft};
 use crate::raft::core::{Persist, StoreChunk};
 use crate::raft::message::{Index, Term};
 use crate::storage::StorageError;

@@ -22,7 +22,7 @@ impl<T> Queue<T> {
         self.0.recv().await
     }
 
-    /// The next item, if the queue has one now.
+    /// The next item, if the queue has one now. Only a later poll of [`Queue::recv`] makes a new item wake the task.
     pub fn try_recv(&mut self) -> Option<T> {
         match pin!(self.recv()).poll(&mut Context::from_waker(Waker::noop())) {
             Poll::Ready(item) => item,

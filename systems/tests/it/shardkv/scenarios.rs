@@ -23,6 +23,7 @@ fn a_move_is_measured_from_the_entry_that_gives_the_shard_up() {
 #[test]
 fn the_large_shard_is_on_its_way_for_five_seconds() {
     let report = SWEPT.report(&SWEPT.scenario("../large/shardkv/large-shard"), 0);
+    assert_eq!(report.failure, None);
     let moves = &report.metrics.recovery["move"].time_ns;
     assert_eq!(moves.count(), 1);
     assert!(moves.percentile(50) >= Some(5_000_000_000), "{:?}", moves.percentile(50));
