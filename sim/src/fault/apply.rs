@@ -28,12 +28,11 @@ pub(crate) trait SystemHooks {
     fn action(&self, name: &str, args: &toml::Table, on: Option<&[NodeId]>) -> Option<(NodeId, BoxFuture)>;
 }
 
-/// Applies a fault under a number that its undo will be known by.
-pub(crate) fn apply(id: u32, fault: &Resolved, hooks: &dyn SystemHooks) {
+/// Applies a fault under a number that its undo will be known by. `text` describes the fault.
+pub(crate) fn apply(id: u32, fault: &Resolved, text: &str, hooks: &dyn SystemHooks) {
     world::with(|world| {
-        let text = describe(world, fault);
         world.kernel.hash(Tag::Fault, u64::from(id), hash_bytes(text.as_bytes()));
-        world.record(NodeId::HOST, Kind::Fault, |_| text);
+        world.record(NodeId::HOST, Kind::Fault, |_| text.to_owned());
         if let Some(coverage) = &mut world.coverage {
             fault.targets().into_iter().flatten().for_each(|&node| coverage.fault(node, fault.name()));
         }

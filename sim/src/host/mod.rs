@@ -132,7 +132,8 @@ impl Sim {
             world.injected += 1;
             world.injected
         });
-        fault::apply(id, &fault, &NoSystem);
+        let text = world::with(|world| fault::describe(world, &fault));
+        fault::apply(id, &fault, &text, &NoSystem);
         world::bury();
         Injected { id, fault }
     }

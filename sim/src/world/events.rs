@@ -146,12 +146,14 @@ fn tell(
 
 /// Passes a note of the running node to its listeners. Does nothing outside of a simulation.
 pub(crate) fn note(group: Option<GroupId>, note: &dyn Any) {
+    let kind = note.type_id();
     let heard = try_with(|world| {
-        let current = world.kernel.current;
-        current.alive.then(|| (world.moment(current.node, group), world.listeners.notes.clone()))
+        let (current, listeners) = (world.kernel.current, &world.listeners.notes);
+        let first = listeners.iter().position(|(of, _)| *of == kind).filter(|_| current.alive)?;
+        Some((world.moment(current.node, group), listeners.clone(), first))
     });
-    let (Some((moment, listeners)), kind) = (heard.flatten(), note.type_id()) else { return };
-    listeners.iter().filter(|(of, _)| *of == kind).for_each(|(_, listener)| listener(&moment, note));
+    let Some((moment, listeners, first)) = heard.flatten() else { return };
+    listeners[first..].iter().filter(|(of, _)| *of == kind).for_each(|(_, listener)| listener(&moment, note));
 }
 
 /// Reports an event of the running node. Does nothing outside of a simulation.

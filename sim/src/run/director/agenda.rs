@@ -50,6 +50,8 @@ pub(super) struct Firing {
 pub(super) struct Happened {
     pub name: String,
     pub fault: Fault<Vec<NodeId>>,
+    /// The fault in words.
+    pub text: String,
     pub exact: Exact,
     pub lasts: Option<u64>,
 }

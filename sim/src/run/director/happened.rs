@@ -5,10 +5,9 @@ use std::ops::Range;
 use super::agenda::Happened;
 use super::{Director, Rule};
 use crate::base::{Dose, NodeId, Stamp, Time};
-use crate::fault::{self, Fault};
+use crate::fault::Fault;
 use crate::scenario::counters::counted_as;
 use crate::scenario::freeze::FrozenFault;
-use crate::world;
 
 impl Director {
     pub fn add_to(&self, dose: &mut Dose) {
@@ -86,14 +85,11 @@ impl Director {
     /// One line for each fault that happened.
     pub fn lines(&self) -> Vec<String> {
         let state = self.state.borrow();
-        world::with(|world| {
-            let line = |happened: &Happened| {
-                let lasts = happened.lasts.map_or(String::new(), |lasts| format!(" for {:#}", Time::from_nanos(lasts)));
-                let at = Stamp(happened.exact.ns);
-                format!("{at} {}: {}{lasts}", happened.name, fault::describe(world, &happened.fault))
-            };
-            state.happened.iter().map(line).collect()
-        })
+        let line = |Happened { name, text, exact, lasts, .. }: &Happened| match lasts {
+            Some(lasts) => format!("{} {name}: {text} for {:#}", Stamp(exact.ns), Time::from_nanos(*lasts)),
+            None => format!("{} {name}: {text}", Stamp(exact.ns)),
+        };
+        state.happened.iter().map(line).collect()
     }
 }
 

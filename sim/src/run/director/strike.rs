@@ -143,6 +143,7 @@ impl Director {
             self.state.borrow_mut().rules[index].skip(why);
             return;
         }
+        let text = world::with(|world| fault::describe(world, &fault));
         let (id, exact, before) = world::with(|world| {
             world.injected += 1;
             let observation = moment.map_or(0, |moment| moment.observation);
@@ -156,7 +157,7 @@ impl Director {
             rule.happened += 1;
             rule.fired += u64::from(ends_rule);
             let name = rule.name.clone();
-            state.happened.push(Happened { name, fault: fault.clone(), exact, lasts });
+            state.happened.push(Happened { name, fault: fault.clone(), text: text.clone(), exact, lasts });
             if !fault.is_momentary() {
                 state.active.insert(id, Active { rule: index, fault: fault.clone(), ends_rule, before });
             }
@@ -165,7 +166,7 @@ impl Director {
             }
             state.applying = true;
         }
-        fault::apply(id, &fault, self);
+        fault::apply(id, &fault, &text, self);
         self.state.borrow_mut().applying = false;
         if ends_rule && (lasts.is_none() || fault.is_momentary()) {
             self.over(index);
