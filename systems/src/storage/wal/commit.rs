@@ -14,7 +14,7 @@ use std::collections::VecDeque;
 use std::future::{Future, poll_fn};
 use std::pin::pin;
 use std::rc::Rc;
-use std::task::Poll;
+use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use sim::sync::Notify;
@@ -60,7 +60,8 @@ pub struct Shared {
     failed: RefCell<Option<StorageError>>,
     closed: Cell<bool>,
     ended: Cell<bool>,
-    work: Notify,
+    /// The committer, while it is idle.
+    work: RefCell<Option<Waker>>,
     progress: Notify,
 }
 
@@ -77,7 +78,7 @@ impl Shared {
             failed: RefCell::default(),
             closed: Cell::new(false),
             ended: Cell::new(false),
-            work: Notify::new(),
+            work: RefCell::default(),
             progress: Notify::new(),
         })
     }
@@ -116,7 +117,7 @@ impl Shared {
     /// Waits until a ticket is done.
     pub async fn wait_for(&self, ticket: u64) -> Result<(), StorageError> {
         self.wanted.set(self.wanted.get().max(ticket));
-        self.work.notify_one();
+        self.wake_committer();
         loop {
             let progress = self.progress.notified();
             if self.done.get() >= ticket {
@@ -132,7 +133,7 @@ impl Shared {
     /// All handles were dropped.
     pub fn close(&self) {
         self.closed.set(true);
-        self.work.notify_one();
+        self.wake_committer();
     }
 
     /// Whether the committer has only to finish.
@@ -145,6 +146,21 @@ impl Shared {
         while !self.ended.get() {
             self.progress.notified().await;
         }
+    }
+
+    fn wake_committer(&self) {
+        self.work.take().into_iter().for_each(Waker::wake);
+    }
+
+    /// Waits until somebody waits for an entry, or closes the log.
+    fn idle(&self) -> impl Future<Output = ()> {
+        poll_fn(|cx| {
+            if self.closed.get() || self.wanted.get() > self.done.get() {
+                return Poll::Ready(());
+            }
+            self.work.replace(Some(cx.waker().clone()));
+            Poll::Pending
+        })
     }
 
     fn finish(&self, ticket: u64) {
@@ -174,7 +190,7 @@ pub async fn run(shared: Rc<Shared>, lock: Lock) {
     let mut records = Records::default();
     while !shared.closed.get() {
         if shared.wanted.get() <= shared.done.get() {
-            shared.work.notified().await;
+            shared.idle().await;
             continue;
         }
         if let Err(error) = step(&shared, &mut records).await {
