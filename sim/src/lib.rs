@@ -1,7 +1,7 @@
 //! Deterministic simulation testing: a whole distributed system runs in one thread, and one seed is one execution.
 //!
-//! The simulator controls time, scheduling, network, disk and randomness. Scenario files inject crashes, partitions and other
-//! faults. Any failure can be replayed exactly from its seed.
+//! The simulator controls time, scheduling, network, disk and randomness. Scenario files inject crashes, partitions and
+//! other faults. Any failure can be replayed exactly from its seed.
 //!
 //! # The map
 //!
@@ -50,37 +50,40 @@
 #![doc = include_str!("../examples/register.rs")]
 //! ```
 //!
-//! `cargo dst new system NAME` writes a crate of such a system, which builds and sweeps as it is. Pass a system to `tools::main` to get a
-//! `dst` command with sweep, replay and the rest. One more line in `describe` measures the consistency latency: see [`metric`].
+//! `cargo dst new system NAME` writes a crate of such a system, which builds and sweeps as it is. Pass a system to
+//! `tools::main` to get a `dst` command with sweep, replay and the rest. One more line in `describe` measures the
+//! consistency latency: see [`metric`].
 //!
 //! # Put your crate under test
 //!
-//! A crate that reads and writes files need not be changed: a storage engine, a log, a cache on disk, in Rust or in C. Call it in
-//! [`task::blocking`]. There `std::fs` and the C library's file calls are answered by the disk of the node, which loses power, is slow, runs
-//! full and fails as scenarios say, also in the middle of a call. [`task::block_on`] waits there for the rest of the simulator. The table
-//! in [`boundary`] says which calls are answered, and which fail the run by their names.
+//! A crate that reads and writes files need not be changed: a storage engine, a log, a cache on disk, in Rust or in C.
+//! Call it in [`task::blocking`]. There `std::fs` and the C library's file calls are answered by the disk of the node,
+//! which loses power, is slow, runs full and fails as scenarios say, also in the middle of a call. [`task::block_on`]
+//! waits there for the rest of the simulator. The table in [`boundary`] says which calls are answered, and which fail
+//! the run by their names.
 //!
-//! 1. Write a system around the crate: a role that opens it in [`task::blocking`] and serves requests, and clients that send them.
-//! 2. Say what must hold: that it opens after every crash, that nothing is lost that was acknowledged. Here a check of linearizability
-//!    says so.
+//! 1. Write a system around the crate: a role that opens it in [`task::blocking`] and serves requests, and clients that
+//!    send them.
+//! 2. Say what must hold: that it opens after every crash, that nothing is lost that was acknowledged. Here a check of
+//!    linearizability says so.
 //! 3. Write a scenario that crashes the node (`sim/examples/number.toml`), and run it with many seeds.
 //!
 //! ```
 #![doc = include_str!("../examples/number.rs")]
 //! ```
 //!
-//! `systems/adapters` does the same for SQLite, redb and others, with a kit that has the node, the workload and the checks for any storage
-//! crate. What does not fit: threads, and memory that is mapped from files.
+//! `systems/adapters` does the same for SQLite, redb and others, with a kit that has the node, the workload and the
+//! checks for any storage crate. What does not fit: threads, and memory that is mapped from files.
 //!
 //! # Rules for code under test
 //!
-//! Other code under test is ordinary async Rust. It uses `sim::time`, `sim::task`, `sim::net`, `sim::rpc`, `sim::fs`, `sim::rand`,
-//! `sim::sync`, [`select!`] and [`node_local!`] in place of tokio and std. std's `Instant::now`, `SystemTime::now` and
-//! `HashMap` order are deterministic inside a run, but show the simulator's clock instead of the node's. What would reach the
-//! machine itself (files, sockets, threads, child processes, a sleep in real time) fails the run, and the failure names the
-//! call, its caller and what to use instead: the table in [`boundary`] says what is virtual, what is refused, and what only
-//! a sweep with `--verify` finds. `tokio::time`, `tokio::spawn` and mutable statics are not supported; the `clippy.toml` of the
-//! crate `systems` finds them before a run does.
+//! Other code under test is ordinary async Rust. It uses `sim::time`, `sim::task`, `sim::net`, `sim::rpc`, `sim::fs`,
+//! `sim::rand`, `sim::sync`, [`select!`] and [`node_local!`] in place of tokio and std. std's `Instant::now`,
+//! `SystemTime::now` and `HashMap` order are deterministic inside a run, but show the simulator's clock instead of the
+//! node's. What would reach the machine itself (files, sockets, threads, child processes, a sleep in real time) fails
+//! the run, and the failure names the call, its caller and what to use instead: the table in [`boundary`] says what is
+//! virtual, what is refused, and what only a sweep with `--verify` finds. `tokio::time`, `tokio::spawn` and mutable
+//! statics are not supported; the `clippy.toml` of the crate `systems` finds them before a run does.
 
 #[cfg(not(madsim))]
 compile_error!(

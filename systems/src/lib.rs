@@ -16,11 +16,12 @@
 //! | `bugs.rs` | the known bugs, with the oracles that may report them and the scenarios that find them |
 //! | `system.rs` | the [`sim::System`], which puts the rooms together |
 //!
-//! A known bug of a library is declared by the system that shows it: those of `storage` by [`journal`], those of Raft by [`raft`],
-//! those of `rsm` by [`kv`] and [`sequencer`].
+//! A known bug of a library is declared by the system that shows it: those of `storage` by [`journal`], those of Raft
+//! by [`raft`], those of `rsm` by [`kv`] and [`sequencer`].
 //!
-//! To write a system of your own on Raft, begin with a copy of [`lock`], and add it to [`all`]. It needs scenarios in a folder of its
-//! name, one of them called `swarm`. The tests of all systems then show that its scenarios hold and find its known bugs.
+//! To write a system of your own on Raft, begin with a copy of [`lock`], and add it to [`all`]. It needs scenarios in a
+//! folder of its name, one of them called `swarm`. The tests of all systems then show that its scenarios hold and find
+//! its known bugs.
 //!
 //! | folder | what |
 //! |---|---|

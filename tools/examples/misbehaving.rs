@@ -1,8 +1,8 @@
-//! A `dst` whose system does with some seeds what no system should: it hangs, aborts, overflows its stack. The tests of the
-//! sweep see to it that each costs that one seed.
+//! A `dst` whose system does with some seeds what no system should: it hangs, aborts, overflows its stack. The tests of
+//! the sweep see to it that each costs that one seed.
 //!
-//! Its parameters say which seeds: `seeds = { hang = [3], abort = [5, 7] }`. With `MISBEHAVING_WORKER` in the environment its
-//! workers are no workers.
+//! Its parameters say which seeds: `seeds = { hang = [3], abort = [5, 7] }`. With `MISBEHAVING_WORKER` in the
+//! environment its workers are no workers.
 
 use std::collections::BTreeMap;
 use std::hint::black_box;
@@ -224,7 +224,8 @@ fn held_by_another() -> Locks {
     Locks(lock)
 }
 
-/// Takes about a processor cycle for each step. The C library does the work, so the time does not depend on optimisation.
+/// Takes about a processor cycle for each step. The C library does the work, so the time does not depend on
+/// optimisation.
 fn compute(steps: u64) {
     let (from, mut to) = ([1_u8; 16 << 10], [0; 16 << 10]);
     for _ in 0..steps / 1_000 {

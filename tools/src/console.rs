@@ -1,7 +1,7 @@
 //! Terminal output. Results go to stdout, and everything else to stderr.
 //!
-//! Text is written with colours. The streams strip the colours if the output is not a terminal, or `NO_COLOR` is set. A closed
-//! pipe (`| head`) is not an error: the command continues without output, because its exit code still matters.
+//! Text is written with colours. The streams strip the colours if the output is not a terminal, or `NO_COLOR` is set. A
+//! closed pipe (`| head`) is not an error: the command continues without output, because its exit code still matters.
 
 use std::fs::File;
 use std::io::{self, ErrorKind, IsTerminal, Write};

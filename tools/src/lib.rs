@@ -78,14 +78,15 @@
 //! 2. The folder `scenarios/` has the scenario files, which `cargo dst sweep` runs by default.
 //!
 //!    A planted bug names its scenarios as the files in `scenarios/SYSTEM/` are named, without `.toml`: see
-//!    [`found_by`](sim::system::Planted::found_by). `cargo dst corpus run` searches for the bugs, with or without a corpus in
-//!    `seeds/`.
+//!    [`found_by`](sim::system::Planted::found_by). `cargo dst corpus run` searches for the bugs, with or without a
+//!    corpus in `seeds/`.
 //!
-//! 3. CI runs `cargo dst sweep --seeds 1000 --verify --json`. The exit code is the verdict ([`Exit`]), and the last line of
-//!    output is the summary.
+//! 3. CI runs `cargo dst sweep --seeds 1000 --verify --json`. The exit code is the verdict ([`Exit`]), and the last
+//!    line of output is the summary.
 //!
-//! Tests call [`run_from`] with a [`Console`] that writes to a buffer. The `dst` program makes the runs of a sweep in worker
-//! processes, by starting itself again. [`run_from`] makes them in the calling process, because its caller is another program.
+//! Tests call [`run_from`] with a [`Console`] that writes to a buffer. The `dst` program makes the runs of a sweep in
+//! worker processes, by starting itself again. [`run_from`] makes them in the calling process, because its caller is
+//! another program.
 
 // `.clippy.toml` forbids these methods for code inside a run.
 #![allow(clippy::disallowed_methods, reason = "the tools run on the machine's own clock and files")]

@@ -1,7 +1,7 @@
 //! `dst merge`: merges the shards of a sweep into the summary of the whole sweep.
 //!
-//! Shards are written on different machines and at different times, so nothing is taken on trust: a shard that is missing, is
-//! there twice, or comes from another build, other seeds, scenarios or planted bugs is refused.
+//! Shards are written on different machines and at different times, so nothing is taken on trust: a shard that is
+//! missing, is there twice, or comes from another build, other seeds, scenarios or planted bugs is refused.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -62,8 +62,8 @@ impl Loaded<'_> {
     }
 }
 
-/// The files that are named: each file itself, the `*.toml` below each folder, and those below [`FOLDER`] if nothing is named. Sorted,
-/// each once.
+/// The files that are named: each file itself, the `*.toml` below each folder, and those below [`FOLDER`] if nothing is
+/// named. Sorted, each once.
 ///
 /// # Errors
 ///

@@ -20,8 +20,8 @@ pub struct Stop {
 }
 
 impl Stop {
-    /// From now on the first SIGINT, SIGTERM or SIGHUP interrupts and the second one kills. A SIGHUP that is ignored, as
-    /// by nohup(1), stays ignored.
+    /// From now on the first SIGINT, SIGTERM or SIGHUP interrupts and the second one kills. A SIGHUP that is ignored,
+    /// as by nohup(1), stays ignored.
     ///
     /// # Errors
     ///
@@ -67,8 +67,8 @@ impl Stop {
     }
 }
 
-/// Whether the process that started this one asked for the signal to be ignored: the mask in proc_pid_status(5). Where there is
-/// no such file, it did not.
+/// Whether the process that started this one asked for the signal to be ignored: the mask in proc_pid_status(5). Where
+/// there is no such file, it did not.
 fn is_ignored(signal: i32) -> bool {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));

@@ -8,7 +8,8 @@
 //!
 //! The scenarios are left in `target/tmp/minimal`.
 //!
-//! These tests have their own program because they link `systems`, whose probes would appear in the reports of the other tests.
+//! These tests have their own program because they link `systems`, whose probes would appear in the reports of the
+//! other tests.
 
 #![allow(clippy::disallowed_methods, reason = "the tests start processes, and read and write the machine's own files")]
 

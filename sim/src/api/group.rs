@@ -1,15 +1,16 @@
 //! Groups: named lists of nodes that belong together, such as the members of one Raft cluster.
 //!
-//! A *role* is the code of a node; a *group* is a set of peers. Ten replica groups of a sharded store are ten groups of one role.
-//! [`Cluster::group`](crate::Cluster::group) makes them; a node that was added without a group is in the group of its role's
-//! name. This is the node's *home group*, and it does not change.
+//! A *role* is the code of a node; a *group* is a set of peers. Ten replica groups of a sharded store are ten groups of
+//! one role. [`Cluster::group`](crate::Cluster::group) makes them; a node that was added without a group is in the
+//! group of its role's name. This is the node's *home group*, and it does not change.
 //!
 //! A node may take part in other groups too: a library that runs a member of a group says so with each event, as in
-//! `observe!(group: self.group, BecameLeader { term })`. Without it, an event belongs to the home group of the node that observes it.
+//! `observe!(group: self.group, BecameLeader { term })`. Without it, an event belongs to the home group of the node
+//! that observes it.
 //!
 //! Invariants, selectors, protections and consistency metrics that are declared
-//! [`per_group`](crate::Manifest::per_group) are kept once for each group, so each sees the events of one group alone. Groups are not
-//! part of the digest.
+//! [`per_group`](crate::Manifest::per_group) are kept once for each group, so each sees the events of one group alone.
+//! Groups are not part of the digest.
 
 use crate::base::{Addr, GroupId, NodeId};
 use crate::world;

@@ -1,8 +1,9 @@
 //! The history: the invocations of clients, and their outcomes.
 //!
-//! An operation begins with [`invoke`] and ends with one of [`Call::ok`], [`Call::fail`] (it certainly did not happen) and
-//! [`Call::unknown`] (it may have, or may yet). A call that is dropped is unknown. A process (in the sense of
-//! linearizability: one operation at a time) whose operation ended unknown is retired, and its node goes on as a new one.
+//! An operation begins with [`invoke`] and ends with one of [`Call::ok`], [`Call::fail`] (it certainly did not happen)
+//! and [`Call::unknown`] (it may have, or may yet). A call that is dropped is unknown. A process (in the sense of
+//! linearizability: one operation at a time) whose operation ended unknown is retired, and its node goes on as a new
+//! one.
 
 use std::marker::PhantomData;
 use std::rc::Rc;

@@ -12,8 +12,8 @@ pub struct NodeLocal<T: 'static> {
 }
 
 impl<T: 'static> NodeLocal<T> {
-    /// Runs `f` on the value of the calling node. On a crashed node, for example in a destructor, `f` gets a fresh value that is
-    /// dropped afterwards.
+    /// Runs `f` on the value of the calling node. On a crashed node, for example in a destructor, `f` gets a fresh
+    /// value that is dropped afterwards.
     pub fn with<R>(&'static self, f: impl FnOnce(&T) -> R) -> R {
         // The address only finds the variable; order never depends on it.
         let key = std::ptr::from_ref(self).addr();

@@ -1,12 +1,12 @@
 //! The network: datagrams that carry real bytes over directed links, each with its own latency and faults.
 //!
-//! A datagram arrives once, late, twice or not at all, and datagrams arrive in any order. A checksum detects altered datagrams,
-//! and the receiver drops them. Sends never block and never fail. A sender that needs to know whether a message arrived uses
-//! [`crate::rpc`].
+//! A datagram arrives once, late, twice or not at all, and datagrams arrive in any order. A checksum detects altered
+//! datagrams, and the receiver drops them. Sends never block and never fail. A sender that needs to know whether a
+//! message arrived uses [`crate::rpc`].
 //!
-//! A crash closes the node's sockets, and loses the datagrams in their mailboxes and on loopback. Datagrams in flight to other
-//! nodes still arrive. Datagrams in flight *to* the node reach the port of a later incarnation if it is bound by then, as with
-//! UDP.
+//! A crash closes the node's sockets, and loses the datagrams in their mailboxes and on loopback. Datagrams in flight
+//! to other nodes still arrive. Datagrams in flight *to* the node reach the port of a later incarnation if it is bound
+//! by then, as with UDP.
 //!
 //! With [`Order::Fifo`] each link keeps the order of sending. [`Connections`] also tell both ends of every loss.
 //!
@@ -34,8 +34,8 @@ pub struct Datagram {
     pub payload: Vec<u8>,
 }
 
-/// A bound port that sends and receives datagrams. It belongs to the incarnation that bound it: code that keeps it over a crash,
-/// or hands it to another node, panics when it uses it.
+/// A bound port that sends and receives datagrams. It belongs to the incarnation that bound it: code that keeps it over
+/// a crash, or hands it to another node, panics when it uses it.
 #[derive(Debug)]
 pub struct UdpSocket {
     local: Addr,

@@ -66,12 +66,12 @@ macro_rules! reachable {
 }
 
 /// `buggify!("name")`: true now and then, in the runs in which the point is enabled: a quarter of them, if the scenario
-/// allows buggify at all. For faults that code may commit without being wrong: a short batch, a needless delay. Like all faults
-/// it ends with the heal, so that it may cost progress but never safety.
+/// allows buggify at all. For faults that code may commit without being wrong: a short batch, a needless delay. Like
+/// all faults it ends with the heal, so that it may cost progress but never safety.
 ///
-/// A point keeps every promise of its module however often it fires. It leaves replicated state alone, because replicas do not
-/// draw alike. (FoundationDB's `BUGGIFY`; Zhou et al., "FoundationDB: A Distributed Unbundled Transactional Key Value Store",
-/// SIGMOD 2021, section 4.)
+/// A point keeps every promise of its module however often it fires. It leaves replicated state alone, because replicas
+/// do not draw alike. (FoundationDB's `BUGGIFY`; Zhou et al., "FoundationDB: A Distributed Unbundled Transactional Key
+/// Value Store", SIGMOD 2021, section 4.)
 #[macro_export]
 macro_rules! buggify {
     ($name:literal) => {
@@ -81,8 +81,8 @@ macro_rules! buggify {
 
 /// `planted!("raft.forget-vote")`: true if the run asked for this known bug. They prove that the harness finds bugs.
 ///
-/// The site is half of a known bug; the other half is its declaration, [`Manifest::planted`](crate::Manifest::planted), which
-/// names the oracles that it breaks and the scenarios that find it.
+/// The site is half of a known bug; the other half is its declaration, [`Manifest::planted`](crate::Manifest::planted),
+/// which names the oracles that it breaks and the scenarios that find it.
 #[macro_export]
 macro_rules! planted {
     ($name:literal) => {

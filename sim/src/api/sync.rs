@@ -1,8 +1,8 @@
 //! Channels and locks between the tasks of a node.
 //!
 //! These are tokio's, which need no runtime and are deterministic on one thread: all queues in them are first come,
-//! first served. The exception is `tokio::sync::watch`, which picks a waiter list by a random or a process-global number;
-//! [`watch`] here is ours. `tokio::select!` starts at a random branch; use [`crate::select!`].
+//! first served. The exception is `tokio::sync::watch`, which picks a waiter list by a random or a process-global
+//! number; [`watch`] here is ours. `tokio::select!` starts at a random branch; use [`crate::select!`].
 //!
 //! ```
 //! use std::rc::Rc;

@@ -1,9 +1,9 @@
 //! Virtual time, shaped like `tokio::time`, with nanosecond resolution and no floor.
 //!
-//! [`Instant`] reads the node's monotonic clock, which never goes back, not even in a restart. [`SystemTime`] reads the node's
-//! wall clock, which may be stepped in either direction and must not be used to measure durations. Both clocks stand still
-//! during a poll. A scenario's `clock` fault makes the clocks run fast or slow, and sleeps and timeouts with them. A timer that
-//! is pending when its clock becomes faster fires late; no timer fires early.
+//! [`Instant`] reads the node's monotonic clock, which never goes back, not even in a restart. [`SystemTime`] reads the
+//! node's wall clock, which may be stepped in either direction and must not be used to measure durations. Both clocks
+//! stand still during a poll. A scenario's `clock` fault makes the clocks run fast or slow, and sleeps and timeouts
+//! with them. A timer that is pending when its clock becomes faster fires late; no timer fires early.
 //!
 //! | std and tokio 1.54 | here |
 //! |---|---|
@@ -348,8 +348,8 @@ pub fn interval_at(start: Instant, period: Duration) -> Interval {
 /// The lateness up to which a tick counts as on time: tokio's tolerance (`tokio::time::interval`).
 const ON_TIME: Duration = Duration::from_millis(5);
 
-/// The behaviour of an interval after a late tick, for example after a pause of the node. A tick up to 5 ms late counts as on
-/// time.
+/// The behaviour of an interval after a late tick, for example after a pause of the node. A tick up to 5 ms late counts
+/// as on time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum MissedTickBehavior {
     /// Ticks without waiting until it has caught up.

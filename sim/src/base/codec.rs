@@ -16,8 +16,8 @@ use super::content;
 
 pub use pieces::{Pieces, decode_pieces};
 
-/// The largest value that is encoded as a whole, in bytes: 16 MiB, far above any message of a healthy system. Larger values are
-/// encoded in [`Pieces`].
+/// The largest value that is encoded as a whole, in bytes: 16 MiB, far above any message of a healthy system. Larger
+/// values are encoded in [`Pieces`].
 pub const LIMIT: u64 = 16 * 1024 * 1024;
 
 /// A value could not be encoded or decoded. The message says why, in bincode's words.

@@ -24,8 +24,8 @@ pub(crate) struct Content {
     pub text: String,
 }
 
-// These belong to one run, and are not in its `World`, because that knows the kernel, and the codec knows neither: imports point
-// downwards. The `World` calls `end` when it is emptied.
+// These belong to one run, and are not in its `World`, because that knows the kernel, and the codec knows neither:
+// imports point downwards. The `World` calls `end` when it is emptied.
 thread_local! {
     /// Whether a recorder is on. A separate cell makes the test one instruction.
     static ON: Cell<bool> = const { Cell::new(false) };

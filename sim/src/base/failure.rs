@@ -7,8 +7,8 @@ use super::{Cycle, Details, Explanation, glob_matches};
 /// One violation in one run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Failure {
-    /// The signature, the same for the same bug with all seeds: the kind of check, its name and its subject, but no times, keys
-    /// or line numbers.
+    /// The signature, the same for the same bug with all seeds: the kind of check, its name and its subject, but no
+    /// times, keys or line numbers.
     pub signature: String,
     /// The virtual time of the failure, in nanoseconds.
     pub at_ns: u64,
@@ -51,7 +51,8 @@ impl Failure {
         }
     }
 
-    /// Whether the signature is `name`, or begins with `name` and a colon. A `name` with `*` is a pattern for the whole signature.
+    /// Whether the signature is `name`, or begins with `name` and a colon. A `name` with `*` is a pattern for the whole
+    /// signature.
     pub fn is_of(&self, name: &str) -> bool {
         is_of(&self.signature, name) || glob_matches(name, &self.signature)
     }
@@ -104,7 +105,8 @@ impl Violation {
     }
 }
 
-/// Returns a [`Violation`](crate::check::Violation) from an oracle, unless a condition holds. The explanation is formatted only then.
+/// Returns a [`Violation`](crate::check::Violation) from an oracle, unless a condition holds. The explanation is
+/// formatted only then.
 ///
 /// ```
 /// use sim::check::Violation;

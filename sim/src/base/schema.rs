@@ -1,4 +1,5 @@
-//! JSON schemas of the values that scenarios write as text with a unit: see [`System::schemas`](crate::DynSystem::schemas).
+//! JSON schemas of the values that scenarios write as text with a unit: see
+//! [`System::schemas`](crate::DynSystem::schemas).
 
 use std::borrow::Cow;
 

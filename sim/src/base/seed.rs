@@ -72,8 +72,8 @@ impl Seed {
     }
 }
 
-/// The golden ratio in 64 bits: odd, so that multiplying by it is a permutation, and with no pattern of its own. It keeps small
-/// inputs of [`fold`] far apart.
+/// The golden ratio in 64 bits: odd, so that multiplying by it is a permutation, and with no pattern of its own. It
+/// keeps small inputs of [`fold`] far apart.
 pub(crate) const SPREAD: u64 = 0x9E37_79B9_7F4A_7C15;
 
 /// The key of one stream of draws.

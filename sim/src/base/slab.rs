@@ -8,8 +8,8 @@ const GENERATIONS: u32 = 1 << 24;
 
 /// The key of a value in a [`Slab`]: a slot and its generation. The key is invalid once the value is removed.
 pub(crate) struct Id<T> {
-    /// The generation in the upper half, the slot in the lower half. One word is stored and loaded whole: a load of two separately
-    /// stored halves stalls the processor.
+    /// The generation in the upper half, the slot in the lower half. One word is stored and loaded whole: a load of two
+    /// separately stored halves stalls the processor.
     bits: u64,
     of: PhantomData<fn() -> T>,
 }

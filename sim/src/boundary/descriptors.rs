@@ -1,7 +1,7 @@
 //! The C library's view of simulated files: descriptors, positions, directories and locks on top of [`crate::fs`].
 //!
-//! A node is one process with one disk, whose root `/` is the working directory. A descriptor table ends with its node's
-//! incarnation.
+//! A node is one process with one disk, whose root `/` is the working directory. A descriptor table ends with its
+//! node's incarnation.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -50,8 +50,8 @@ struct Table {
     device: u32,
 }
 
-/// Each incarnation gets a device number that is unique in this process. Libraries keep locks by device and inode in statics, and
-/// a crashed incarnation never releases its locks. No run may depend on the number.
+/// Each incarnation gets a device number that is unique in this process. Libraries keep locks by device and inode in
+/// statics, and a crashed incarnation never releases its locks. No run may depend on the number.
 static DEVICES: AtomicU32 = AtomicU32::new(1);
 
 crate::node_local! {

@@ -11,16 +11,16 @@ use crate::world::fatal;
 /// The thread of the run that began last; 0 if that has ended.
 static RUN: AtomicUsize = AtomicUsize::new(0);
 
-/// The number of signals to skip while the code is in the C library, where it may hold the allocator's lock. Code that stays
-/// there longer is blocked on something else.
+/// The number of signals to skip while the code is in the C library, where it may hold the allocator's lock. Code that
+/// stays there longer is blocked on something else.
 const MAX_SKIPPED: u32 = 20;
 
 /// The number of skipped signals.
 static SKIPPED: AtomicU32 = AtomicU32::new(0);
 
-/// From now on this signal ends the process if a run is under way, and names the node, the task and the source line that
-/// runs. The text goes to stderr, in one line. The signal must be sent again and again until the process has ended: code that
-/// allocates memory at that moment cannot answer.
+/// From now on this signal ends the process if a run is under way, and names the node, the task and the source line
+/// that runs. The text goes to stderr, in one line. The signal must be sent again and again until the process has
+/// ended: code that allocates memory at that moment cannot answer.
 ///
 /// # Errors
 ///
@@ -37,7 +37,8 @@ pub fn name_hangs_on(signal: i32) -> std::io::Result<()> {
     }
 }
 
-/// Formatting and unwinding are not async-signal-safe. The process is lost already, and its parent waits for a limited time.
+/// Formatting and unwinding are not async-signal-safe. The process is lost already, and its parent waits for a limited
+/// time.
 extern "C" fn on_signal(signal: c_int, _: *mut libc::siginfo_t, context: *mut c_void) {
     if refuse::is_inside() {
         if object_of(interrupted(context)) == object_of(libc::malloc as *const () as usize)
@@ -49,7 +50,8 @@ extern "C" fn on_signal(signal: c_int, _: *mut libc::siginfo_t, context: *mut c_
     }
     let run = RUN.load(Ordering::Relaxed);
     if run != 0 {
-        // SAFETY: the thread of a run lives until this is zero again. A thread that has ended since is no longer looked for.
+        // SAFETY: the thread of a run lives until this is zero again. A thread that has ended since is no longer looked
+        // for.
         unsafe { libc::pthread_kill(run as libc::pthread_t, signal) };
     }
 }

@@ -1,8 +1,8 @@
 //! The process boundary: entered once per run, on a thread of its own.
 //!
-//! Code under test is meant to reach the world through `sim` alone. Any other call would make a run depend on the machine. Most
-//! such calls go through the C library, so the program defines its own versions of these functions: madsim defines some,
-//! `intercept` the others. They act on the threads of runs only.
+//! Code under test is meant to reach the world through `sim` alone. Any other call would make a run depend on the
+//! machine. Most such calls go through the C library, so the program defines its own versions of these functions:
+//! madsim defines some, `intercept` the others. They act on the threads of runs only.
 //!
 //! | what code asks the machine for | answer in a run |
 //! |---|---|
@@ -26,18 +26,18 @@
 //! | environment variables, the time zone, `Thread::id`, addresses of memory, `static` variables that outlive a run (also those of `ahash`, `foldhash`, `fastrand` and the C library's `rand`), the processor's own counters and random numbers, system calls without the C library on other machines; `vfork`, `execl` and `syslog` on other processors than x86-64 | passed; only `--verify` finds them |
 //! | a lock that another task holds | passed: the run hangs, and the end of it names the place |
 //!
-//! A refused call fails with "permission denied" and is a failure of the run, with the signature `boundary:CALL:FILE`. The
-//! failure names the node, the task, the call, its caller, and the replacement. A call that ends the process prints the same in a
-//! line that begins with [`LAST_WORDS`]. The host program of a test, outside of any node, may use files and the like, but no
-//! threads. Interception needs glibc on Linux; other platforms have only madsim's part.
+//! A refused call fails with "permission denied" and is a failure of the run, with the signature `boundary:CALL:FILE`.
+//! The failure names the node, the task, the call, its caller, and the replacement. A call that ends the process prints
+//! the same in a line that begins with [`LAST_WORDS`]. The host program of a test, outside of any node, may use files
+//! and the like, but no threads. Interception needs glibc on Linux; other platforms have only madsim's part.
 //!
 //! The rest follows from how madsim does it:
 //!
 //! - std's `HashMap` keys are initialised once per thread, so the runtime must be the first thing on its thread. A late
 //!   initialisation would make `HashMap` order random: it is checked here, and is a harness failure.
 //! - A clock that is refused ends the process of the run.
-//! - Crates that call `tokio::time` or `tokio::spawn` find no runtime and are not supported. Per-node state that would be a
-//!   `static` is a [`crate::node_local!`].
+//! - Crates that call `tokio::time` or `tokio::spawn` find no runtime and are not supported. Per-node state that would
+//!   be a `static` is a [`crate::node_local!`].
 
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod descriptors;
@@ -79,7 +79,8 @@ pub enum HarnessError {
 /// Stack of a run's thread. Futures are polled on it, so it bounds how deep a system's own recursion may go.
 const STACK: usize = 8 << 20;
 
-/// Runs `program` in a fresh world on a fresh thread. However the program ends, all destructors run while the world still exists.
+/// Runs `program` in a fresh world on a fresh thread. However the program ends, all destructors run while the world
+/// still exists.
 pub(crate) fn enter<R: Send>(config: Config, program: impl FnOnce() -> R + Send) -> Result<R, HarnessError> {
     let (mut program, mut value) = (Some(program), None);
     on_new_thread(config, &mut || value = program.take().map(|program| program()))?;

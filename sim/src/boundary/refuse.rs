@@ -46,8 +46,8 @@ pub(super) fn is_inside() -> bool {
     context(|context| context.entered.get() && !context.passing.get())
 }
 
-/// Whether a call is refused, which fails the run. Calls that print a backtrace pass. So do calls of the host program, except for
-/// threads.
+/// Whether a call is refused, which fails the run. Calls that print a backtrace pass. So do calls of the host program,
+/// except for threads.
 #[cold]
 pub(super) fn is_refused(kind: Kind, call: &str, about: Option<&str>) -> bool {
     let _passing = Passing::begin();
@@ -91,8 +91,8 @@ pub(super) enum End {
     Abort,
 }
 
-/// The run ends its process, by a call that does not return. An exit ends it with code 1, whatever was asked for: no run that
-/// ended so has passed.
+/// The run ends its process, by a call that does not return. An exit ends it with code 1, whatever was asked for: no
+/// run that ended so has passed.
 #[cold]
 pub(super) fn ends(how: End) {
     context(|context| context.passing.set(true));

@@ -7,8 +7,9 @@ use crate::base::Violation;
 
 /// An oracle on crash images, which `[images]` in a scenario switches on. `P` is the system's parameters.
 ///
-/// An image is the disk that a power loss would leave at some moment (Pillai et al., "All File Systems Are Not Created Equal", OSDI
-/// 2014). The oracle is a fold over events that knows the promises made so far. Each image gets a clone of the fold from its moment.
+/// An image is the disk that a power loss would leave at some moment (Pillai et al., "All File Systems Are Not Created
+/// Equal", OSDI 2014). The oracle is a fold over events that knows the promises made so far. Each image gets a clone of
+/// the fold from its moment.
 ///
 /// Images are opened after the run, so they do not change it. The node then boots with the image for its disk and with
 /// [`open`](ImageCheck::open) for its code. All other nodes are down, and no invariant hears its events.
@@ -52,10 +53,10 @@ pub trait ImageCheck<P>: Clone + Default + 'static {
     /// Subscribes to the events of the fold.
     fn subscribe(on: &mut On<Self>);
 
-    /// Recovers from the node's disk with the system's own code, and compares the result with the fold. `params` are the node's at the
-    /// moment of the image.
+    /// Recovers from the node's disk with the system's own code, and compares the result with the fold. `params` are
+    /// the node's at the moment of the image.
     ///
-    /// If the recovery writes, a second image is taken at one of its writes and opened with the same fold. So the function must not
-    /// add data of its own.
+    /// If the recovery writes, a second image is taken at one of its writes and opened with the same fold. So the
+    /// function must not add data of its own.
     fn open(self, params: Rc<P>) -> impl Future<Output = Result<(), Violation>> + 'static;
 }

@@ -1,7 +1,8 @@
 //! Oracles: the properties that a run must satisfy.
 //!
-//! An [`Invariant`] is a fold over observed events and fails the run at the very event that breaks it. A [`Check`] looks
-//! at the finished run: its history. An [`ImageCheck`] opens the disks that crashes would have left. A verdict of `unknown` is never a pass.
+//! An [`Invariant`] is a fold over observed events and fails the run at the very event that breaks it. A [`Check`]
+//! looks at the finished run: its history. An [`ImageCheck`] opens the disks that crashes would have left. A verdict of
+//! `unknown` is never a pass.
 
 mod image;
 pub mod linearizable;

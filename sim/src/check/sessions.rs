@@ -1,8 +1,9 @@
 //! Session guarantees of a store that keeps concurrent writes.
 //!
-//! Terry et al., "Session Guarantees for Weakly Consistent Replicated Data" (PDIS 1994), for stores in which a write names the values
-//! that it replaces, and a read returns all values that nobody has replaced. A read *reflects* a write if it returned the write's value, or
-//! one that has replaced it, directly or through others. Each guarantee holds within one key:
+//! Terry et al., "Session Guarantees for Weakly Consistent Replicated Data" (PDIS 1994), for stores in which a write
+//! names the values that it replaces, and a read returns all values that nobody has replaced. A read *reflects* a write
+//! if it returned the write's value, or one that has replaced it, directly or through others. Each guarantee holds
+//! within one key:
 //!
 //! | guarantee | a read reflects |
 //! |---|---|
@@ -11,7 +12,8 @@
 //! | monotonic writes | with each write, the earlier writes of that write's session |
 //! | writes follow reads | with each write, the writes that earlier reads of that write's session reflected |
 //!
-//! The four together are causal consistency of each key (Brzezinski et al., "From Session Causality to Causal Consistency", PDP 2004).
+//! The four together are causal consistency of each key (Brzezinski et al., "From Session Causality to Causal
+//! Consistency", PDP 2004).
 //!
 //! ```
 //! use sim::check::linearizable::{Operation, Outcome};
@@ -78,9 +80,9 @@ pub fn check<'h, O, R>(
     wrong.min_by_key(|violation| violation.at_ns).map_or(Ok(()), Err)
 }
 
-/// Checks that reads are not stale: each reflects every write of its key that ended more than `bound_ns` before the read began. Without a
-/// bound, that is what quorums promise which overlap (Gifford, "Weighted Voting for Replicated Data", SOSP 1979). `access` is as for
-/// [`check`].
+/// Checks that reads are not stale: each reflects every write of its key that ended more than `bound_ns` before the
+/// read began. Without a bound, that is what quorums promise which overlap (Gifford, "Weighted Voting for Replicated
+/// Data", SOSP 1979). `access` is as for [`check`].
 ///
 /// ```
 /// use sim::check::linearizable::{Operation, Outcome};
@@ -396,7 +398,8 @@ mod tests {
         reads.filter(is_stale).map(|read| read.invoked + 5).collect()
     }
 
-    /// An operation at random: its session, its key, whether it is a read and has ended, and which earlier values it has seen.
+    /// An operation at random: its session, its key, whether it is a read and has ended, and which earlier values it
+    /// has seen.
     type Drawn = (u32, usize, bool, bool, u16);
 
     fn history(drawn: Vec<Drawn>) -> Vec<Operation<Op, ()>> {

@@ -23,8 +23,8 @@ pub(crate) trait SystemHooks {
     /// Puts other parameters on top of a node's, under the number of the fault, or takes them off again.
     fn reconfigure(&self, node: NodeId, fault: u32, with: Option<&toml::Table>);
 
-    /// An action that the system offers, and the node that it runs on: the first of these that is up, or else of all operators.
-    /// `None` if there is none.
+    /// An action that the system offers, and the node that it runs on: the first of these that is up, or else of all
+    /// operators. `None` if there is none.
     fn action(&self, name: &str, args: &toml::Table, on: Option<&[NodeId]>) -> Option<(NodeId, BoxFuture)>;
 }
 
@@ -136,8 +136,8 @@ fn cuts(fault: &Resolved, all: usize) -> Vec<(NodeId, NodeId)> {
     links
 }
 
-/// The peers that a node in a ring of `n` hears: its nearest neighbours, alternating, up to a majority with itself. Each node
-/// gets a different majority.
+/// The peers that a node in a ring of `n` hears: its nearest neighbours, alternating, up to a majority with itself.
+/// Each node gets a different majority.
 fn heard_in_ring(place: usize, n: usize) -> Vec<usize> {
     let by_distance = (1..n).flat_map(|distance| [(place + distance) % n, (place + n - distance) % n]);
     let mut heard: Vec<usize> = Vec::new();

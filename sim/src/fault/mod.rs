@@ -1,8 +1,8 @@
 //! Faults as data: every fault is one value that can be read from a scenario, applied, undone, printed, counted, and
 //! recorded at an exact virtual time.
 //!
-//! The type parameter names the nodes: [`crate::scenario::Targets`] in a scenario file, where `"primary"` is resolved when the
-//! fault fires; [`NodeId`]s after that; plain names in a frozen file.
+//! The type parameter names the nodes: [`crate::scenario::Targets`] in a scenario file, where `"primary"` is resolved
+//! when the fault fires; [`NodeId`]s after that; plain names in a frozen file.
 
 mod apply;
 mod describe;
@@ -44,8 +44,8 @@ pub enum Fault<N> {
         #[serde(default)]
         in_flight: InFlight,
     },
-    /// The nodes stand in a ring, in this order. Each node hears only its nearest neighbours, up to a majority with itself
-    /// (Jepsen's majorities-ring). Of three nodes each hears only the next node.
+    /// The nodes stand in a ring, in this order. Each node hears only its nearest neighbours, up to a majority with
+    /// itself (Jepsen's majorities-ring). Of three nodes each hears only the next node.
     Ring(N),
     /// Nothing gets from `from` to `to`; the other direction works.
     OneWay {
@@ -75,8 +75,8 @@ pub enum Fault<N> {
         /// The changed settings.
         set: LinkPatch,
     },
-    /// Skews the nodes' clocks: wall clocks are stepped by `offset`, and both clocks run faster or slower by `drift_ppm`. Undone:
-    /// the rate and the wall clocks are correct again; a monotonic clock keeps its gain or loss.
+    /// Skews the nodes' clocks: wall clocks are stepped by `offset`, and both clocks run faster or slower by
+    /// `drift_ppm`. Undone: the rate and the wall clocks are correct again; a monotonic clock keeps its gain or loss.
     Clock {
         /// The affected nodes.
         nodes: N,
@@ -141,8 +141,8 @@ pub enum Fault<N> {
         #[schemars(with = "BTreeMap<String, serde_json::Value>")]
         with: toml::Table,
     },
-    /// The processes are killed, and start again at once with another value of the system's parameter `version`. They keep the
-    /// version after the heal, since few formats can be downgraded.
+    /// The processes are killed, and start again at once with another value of the system's parameter `version`. They
+    /// keep the version after the heal, since few formats can be downgraded.
     RestartAs {
         /// The affected nodes.
         nodes: N,

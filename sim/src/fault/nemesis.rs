@@ -1,7 +1,7 @@
 //! Nemeses: patterns that produce several faults in sequence, or draw one fault.
 //!
-//! A nemesis is never applied itself. Its nodes are resolved once, when its rule fires. Then it produces [`Fault`]s, which are
-//! counted, budgeted, undone and frozen like all others.
+//! A nemesis is never applied itself. Its nodes are resolved once, when its rule fires. Then it produces [`Fault`]s,
+//! which are counted, budgeted, undone and frozen like all others.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -1,7 +1,7 @@
 //! Experiments: a program outside of the world that has clients do something and waits for the result.
 //!
-//! [`Sim::client`] runs test code on a node of its own and gives its value back, [`Sim::wait`] and [`Sim::until`] let time pass,
-//! and [`Sim::partition`] cuts nodes into sides. An experiment reads like the test of a real cluster:
+//! [`Sim::client`] runs test code on a node of its own and gives its value back, [`Sim::wait`] and [`Sim::until`] let
+//! time pass, and [`Sim::partition`] cuts nodes into sides. An experiment reads like the test of a real cluster:
 //!
 //! ```
 //! use std::time::Duration;
@@ -125,8 +125,8 @@ pub enum WaitError {
 }
 
 impl Sim {
-    /// Runs `code` on a new node of the role `client`. The code runs once: if its node crashes, it ends there, and a later boot
-    /// does not begin it again.
+    /// Runs `code` on a new node of the role `client`. The code runs once: if its node crashes, it ends there, and a
+    /// later boot does not begin it again.
     ///
     /// # Panics
     /// If there is a node of that name.
@@ -149,8 +149,8 @@ impl Sim {
         Job { node, result }
     }
 
-    /// As [`Sim::client`], on an existing node, so that an experiment needs no new node for each request. A crash of the node
-    /// ends the code.
+    /// As [`Sim::client`], on an existing node, so that an experiment needs no new node for each request. A crash of
+    /// the node ends the code.
     ///
     /// # Panics
     /// If the node is down.
@@ -167,8 +167,8 @@ impl Sim {
         Job { node, result }
     }
 
-    /// Lets time pass until the job is done, for at most `most`, and returns its value. No time passes after the poll in which the
-    /// job completes.
+    /// Lets time pass until the job is done, for at most `most`, and returns its value. No time passes after the poll
+    /// in which the job completes.
     ///
     /// # Errors
     /// If the job takes longer, or the run fails.
@@ -186,8 +186,8 @@ impl Sim {
         job.result.value.take().ok_or_else(|| not_done(most))
     }
 
-    /// Lets time pass until the condition holds, for at most `most`. The condition is evaluated now and after each millisecond of
-    /// virtual time, between polls.
+    /// Lets time pass until the condition holds, for at most `most`. The condition is evaluated now and after each
+    /// millisecond of virtual time, between polls.
     ///
     /// # Errors
     /// If it does not hold in time, or the run fails before it does.
@@ -217,8 +217,8 @@ impl Sim {
         Ok(())
     }
 
-    /// Partitions nodes into sides. Nodes on no side reach all others. Messages in flight between sides are lost, and empty sides
-    /// are ignored. The partition heals when the guard is dropped.
+    /// Partitions nodes into sides. Nodes on no side reach all others. Messages in flight between sides are lost, and
+    /// empty sides are ignored. The partition heals when the guard is dropped.
     #[must_use = "the partition heals when the guard is dropped"]
     pub fn partition<Side: Into<Vec<NodeId>>>(&self, sides: impl IntoIterator<Item = Side>) -> Injected {
         let sides = sides.into_iter().map(Into::into);

@@ -1,7 +1,7 @@
 //! The host: the program that owns a simulation and acts on it from outside, between polls.
 //!
-//! A [`Simulation`](crate::Simulation) enters a world and hands out a [`Sim`] to add nodes, let time pass, and inject faults.
-//! Scenario runs are built on it, and so are small simulations of your own:
+//! A [`Simulation`](crate::Simulation) enters a world and hands out a [`Sim`] to add nodes, let time pass, and inject
+//! faults. Scenario runs are built on it, and so are small simulations of your own:
 //!
 //! ```
 //! use std::time::Duration;

@@ -1,7 +1,7 @@
 //! A simulation of your own: the settings of its world, and the program that drives it.
 //!
-//! [`Simulation::builder`] configures a world, and [`Simulation::run`] runs a program in it that adds nodes, lets time pass
-//! and injects faults through a [`Sim`]. [`simulate`] is the short form for a world with the defaults.
+//! [`Simulation::builder`] configures a world, and [`Simulation::run`] runs a program in it that adds nodes, lets time
+//! pass and injects faults through a [`Sim`]. [`simulate`] is the short form for a world with the defaults.
 //!
 //! ```
 //! use std::time::Duration;
@@ -76,7 +76,8 @@ pub fn simulate<R: Send>(seed: u64, program: impl FnOnce(&Sim) -> R + Send) -> R
 pub struct Simulation(Config);
 
 impl Simulation {
-    /// A world with the defaults: seed 0, [`Policy::Random`], a local network, disks that fail only where a fault is injected.
+    /// A world with the defaults: seed 0, [`Policy::Random`], a local network, disks that fail only where a fault is
+    /// injected.
     pub fn builder() -> Builder {
         Builder::default()
     }
@@ -143,7 +144,8 @@ impl Builder {
         self
     }
 
-    /// How many polls of a node without an idle moment make a livelock: [`LIVELOCK_POLLS`](crate::LIVELOCK_POLLS) by default.
+    /// How many polls of a node without an idle moment make a livelock: [`LIVELOCK_POLLS`](crate::LIVELOCK_POLLS) by
+    /// default.
     pub fn livelock_after(mut self, polls: u32) -> Builder {
         self.0.livelock_polls = polls;
         self

@@ -1,7 +1,8 @@
 //! A node's two clocks, and how wrong they are.
 //!
-//! The monotonic clock counts nanoseconds since the run began, at a rate that may drift. It never goes back, and keeps its gain
-//! or loss. The wall clock has the same rate and may be stepped. It is corrected when the drift ends, as by a time server.
+//! The monotonic clock counts nanoseconds since the run began, at a rate that may drift. It never goes back, and keeps
+//! its gain or loss. The wall clock has the same rate and may be stepped. It is corrected when the drift ends, as by a
+//! time server.
 
 /// A deadline as far away as this, 146 years, never comes.
 pub const NEVER: u64 = u64::MAX / 4;
@@ -39,8 +40,8 @@ impl Clock {
         self.shown.saturating_add(passed.unwrap_or(u64::MAX))
     }
 
-    /// The first true time at which the monotonic clock will show `deadline`, if nothing changes; the end of time if it is
-    /// too far away to come.
+    /// The first true time at which the monotonic clock will show `deadline`, if nothing changes; the end of time if it
+    /// is too far away to come.
     #[inline]
     pub fn true_time_of(&self, deadline: u64) -> u64 {
         if deadline >= NEVER {

@@ -77,8 +77,8 @@ impl Kernel {
         cpu.incarnation
     }
 
-    /// Ends the incarnation, and moves its futures to the graveyard in spawn order. A future in the middle of its poll follows when
-    /// the poll returns. Returns the owner for other remains of the incarnation.
+    /// Ends the incarnation, and moves its futures to the graveyard in spawn order. A future in the middle of its poll
+    /// follows when the poll returns. Returns the owner for other remains of the incarnation.
     pub fn stop_cpu(&mut self, node: NodeId) -> Current {
         let cpu = &mut self.cpus[node.index()];
         cpu.up = false;

@@ -1,8 +1,8 @@
 //! The event queue: everything that will happen at a known virtual time.
 //!
-//! Most events are among the earliest when they are pushed (messages, wakes, disk operations), or among the latest (timeouts and
-//! periods). A sorted list takes both kinds, by a few steps of insertion sort from its nearer end. A heap takes the events that
-//! belong far inside the list, so a push is never worse than logarithmic.
+//! Most events are among the earliest when they are pushed (messages, wakes, disk operations), or among the latest
+//! (timeouts and periods). A sorted list takes both kinds, by a few steps of insertion sort from its nearer end. A heap
+//! takes the events that belong far inside the list, so a push is never worse than logarithmic.
 
 use dary_heap::QuaternaryHeap;
 
@@ -23,7 +23,8 @@ pub(crate) enum Event {
     Deliver(Id<()>),
     /// A wake that was delayed by jitter takes effect.
     Wake(TaskId),
-    /// A node's CPU is free for the next task in its run queue. The slot is the node, and the generation is its incarnation.
+    /// A node's CPU is free for the next task in its run queue. The slot is the node, and the generation is its
+    /// incarnation.
     CpuFree(Id<NodeId>),
 }
 
@@ -162,8 +163,8 @@ pub(super) struct Queue {
     list: List,
     heap: QuaternaryHeap<Entry>,
     sequence: u32,
-    /// The entries of cancelled timers. They are swept out together once they are the majority, so a cancel takes amortised
-    /// constant time, and the queue stays proportional to its live entries.
+    /// The entries of cancelled timers. They are swept out together once they are the majority, so a cancel takes
+    /// amortised constant time, and the queue stays proportional to its live entries.
     cancelled: usize,
 }
 

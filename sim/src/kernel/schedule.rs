@@ -158,7 +158,8 @@ impl Kernel {
         self.ready.push(Ready { rank, task: id });
     }
 
-    /// Schedules a [`Step::Deliver`](super::Step::Deliver) of `token`. The draw orders the deliveries of one nanosecond.
+    /// Schedules a [`Step::Deliver`](super::Step::Deliver) of `token`. The draw orders the deliveries of one
+    /// nanosecond.
     #[inline]
     pub fn deliver_at(&mut self, at: u64, order: Draw, token: Id<()>) {
         let priority = if self.policy == Policy::Fifo { 0 } else { (order.0 >> 32) as u32 };

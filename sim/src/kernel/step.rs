@@ -25,7 +25,8 @@ pub(crate) enum Stop {
 
 /// Work for the owner of the kernel.
 pub(crate) enum Step {
-    /// Poll the future of the current task, then call [`Kernel::polled`]. `spins` marks the last poll before a livelock.
+    /// Poll the future of the current task, then call [`Kernel::polled`]. `spins` marks the last poll before a
+    /// livelock.
     Poll { future: BoxFuture, spins: bool },
     /// Wake this foreign waker.
     Wake(Waker),

@@ -42,8 +42,8 @@ impl Kernel {
         self.clock(self.current.node).true_time_of(deadline)
     }
 
-    /// Sets a timer for the time at which the running node's clock shows `deadline`. If the clock slows down in the meantime,
-    /// the timer fires early, and its owner must check the clock again.
+    /// Sets a timer for the time at which the running node's clock shows `deadline`. If the clock slows down in the
+    /// meantime, the timer fires early, and its owner must check the clock again.
     #[inline]
     pub fn add_timer(&mut self, deadline: u64, waker: &Waker) -> TimerId {
         let at = if self.drifts { self.true_time_of(deadline) } else { deadline };

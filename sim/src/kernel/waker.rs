@@ -1,7 +1,8 @@
 //! Wakers without allocation: a waker *is* the id of its task.
 //!
-//! The data pointer holds slot, generation and run, packed into 64 bits, and points to nothing. A clone is a copy, and a drop does
-//! nothing. A waker that outlives its task, its run or its thread finds no such task, and its wake is ignored.
+//! The data pointer holds slot, generation and run, packed into 64 bits, and points to nothing. A clone is a copy, and
+//! a drop does nothing. A waker that outlives its task, its run or its thread finds no such task, and its wake is
+//! ignored.
 
 use std::task::{RawWakerVTable, Waker};
 
@@ -62,7 +63,8 @@ impl Wakers {
 pub(crate) enum Waiter {
     /// The kernel wakes this task by itself.
     Task(TaskId),
-    /// The waker of a combinator, for example. Its functions are code under test. The box keeps a waiter in two registers.
+    /// The waker of a combinator, for example. Its functions are code under test. The box keeps a waiter in two
+    /// registers.
     Foreign(Box<Waker>),
 }
 

@@ -1,9 +1,10 @@
 //! How often which value came: percentiles within one percent, in little memory, and two are added up exactly.
 //!
-//! Values below 128 have a bucket each; above, each power of two is parted into 64 buckets of the same width. A percentile is
-//! given as the middle of its bucket, so it is off by 1/128 at most. This is the layout of HdrHistogram, but only buckets
-//! that are not empty are kept: each run has several histograms of few values, and all of them go from process to process
-//! and into files. (The crate `hdrhistogram` has dense arrays and a format of its own, `sketches-ddsketch` counts in floats.)
+//! Values below 128 have a bucket each; above, each power of two is parted into 64 buckets of the same width. A
+//! percentile is given as the middle of its bucket, so it is off by 1/128 at most. This is the layout of HdrHistogram,
+//! but only buckets that are not empty are kept: each run has several histograms of few values, and all of them go from
+//! process to process and into files. (The crate `hdrhistogram` has dense arrays and a format of its own,
+//! `sketches-ddsketch` counts in floats.)
 
 use serde::{Deserialize, Serialize};
 
@@ -44,8 +45,8 @@ impl Histogram {
         self.bounds.map(|(_, max)| max)
     }
 
-    /// The least value that is not exceeded by `percent` of a hundred, within one percent of itself. `None` if there are no
-    /// values.
+    /// The least value that is not exceeded by `percent` of a hundred, within one percent of itself. `None` if there
+    /// are no values.
     pub fn percentile(&self, percent: u32) -> Option<u64> {
         let (min, max) = self.bounds?;
         let rank = (u128::from(self.count()) * u128::from(percent)).div_ceil(100).max(1);

@@ -55,8 +55,8 @@ impl Work {
 }
 
 impl Measures {
-    /// `consistency` and `recovery` are the folds that the system declares, `work` are the events that it declares to be work, and `shares` the
-    /// pairs of events that it declares.
+    /// `consistency` and `recovery` are the folds that the system declares, `work` are the events that it declares to
+    /// be work, and `shares` the pairs of events that it declares.
     pub(crate) fn new(
         consistency: Vec<Outcomes>,
         recovery: Vec<(&'static str, Outcomes)>,

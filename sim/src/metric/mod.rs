@@ -7,8 +7,9 @@
 //! | *load balance* | the work of the busiest node divided by the mean over nodes, and the coefficient of variation (standard deviation divided by mean) | ratios, one value per run | datagrams that reached each node, or events: [`Manifest::work`](crate::Manifest::work) |
 //! | *share* | how many of the events of two types are of the first one, such as the input that was read from a node's own disk | ratio, one value per run | the system's declaration with [`Manifest::share`](crate::Manifest::share) |
 //!
-//! A run has [`Metrics`], and a sweep has the sum over its runs. They are [`Histogram`]s, whose percentiles are accurate to one
-//! percent and do not depend on the order of addition. A span that did not end within its run is counted separately.
+//! A run has [`Metrics`], and a sweep has the sum over its runs. They are [`Histogram`]s, whose percentiles are
+//! accurate to one percent and do not depend on the order of addition. A span that did not end within its run is
+//! counted separately.
 //!
 //! Metrics do not affect a run, and are not part of the digest.
 //!

@@ -1,8 +1,8 @@
-//! Fault recovery time: from the moment at which a fault strikes to the end of the first operation that was invoked after it
-//! and completed with a result.
+//! Fault recovery time: from the moment at which a fault strikes to the end of the first operation that was invoked
+//! after it and completed with a result.
 //!
-//! The metric needs no declaration: it uses the history and the list of faults. A fault without effect has a short recovery
-//! time: the time until the next operation is invoked and completed. Operators' operations do not count.
+//! The metric needs no declaration: it uses the history and the list of faults. A fault without effect has a short
+//! recovery time: the time until the next operation is invoked and completed. Operators' operations do not count.
 
 use std::collections::BTreeMap;
 

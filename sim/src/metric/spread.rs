@@ -52,8 +52,8 @@ impl<B: Keyed, S: Keyed> Consistency for OnEach<B, S> {
     }
 }
 
-/// A part of a [`Consistency`] for systems that bring all operations into one order, such as a replicated log: an operation
-/// has a position, and is visible when each node that must have it has come that far, in whichever way.
+/// A part of a [`Consistency`] for systems that bring all operations into one order, such as a replicated log: an
+/// operation has a position, and is visible when each node that must have it has come that far, in whichever way.
 #[derive(Default)]
 pub struct InOrder {
     must: Vec<NodeId>,

@@ -1,7 +1,7 @@
 //! The coverage of a run: the situations that it reached, as a set of hashes.
 //!
-//! A situation is a pair of names. The pairs are hashed into 2¹⁶ buckets, as a fuzzer does with edges (AFL's bitmap). A scenario
-//! reaches a few thousand situations, so a collision hides a few in a hundred.
+//! A situation is a pair of names. The pairs are hashed into 2¹⁶ buckets, as a fuzzer does with edges (AFL's bitmap). A
+//! scenario reaches a few thousand situations, so a collision hides a few in a hundred.
 
 use crate::base::NodeId;
 use crate::base::seed::{SPREAD, fold};

@@ -144,11 +144,13 @@ crate::event! {
         pub incarnation: u32,
     }
 
-    /// A node lost its memory, and its unsynced data unless it was killed. Or the node was down already, and lost its disk.
+    /// A node lost its memory, and its unsynced data unless it was killed. Or the node was down already, and lost its
+    /// disk.
     "sim.crashed" => pub struct Crashed {
         /// The incarnation that ended, now or before.
         pub incarnation: u32,
-        /// Whether only the process died. The page cache is kept: a check may demand all that was written, synced or not.
+        /// Whether only the process died. The page cache is kept: a check may demand all that was written, synced or
+        /// not.
         pub killed: bool,
         /// Whether its disk is gone too.
         pub wiped: bool,

@@ -99,8 +99,8 @@ pub struct Line {
     pub ended_ns: Option<u64>,
 }
 
-/// The process of each line, as Jepsen numbers them. Clients count from 0. After an unknown outcome a client continues as a new
-/// process, whose number is higher by the number of clients.
+/// The process of each line, as Jepsen numbers them. Clients count from 0. After an unknown outcome a client continues
+/// as a new process, whose number is higher by the number of clients.
 ///
 /// ```
 /// use sim::history::{Line, jepsen_processes};
@@ -158,8 +158,8 @@ pub struct Operation<O, R> {
 
 /// The outcome of an operation.
 ///
-/// `A` precedes `B` only if `A` completed strictly before `B` was invoked. If the two times are equal, the operations are
-/// concurrent, independently of their order in the history.
+/// `A` precedes `B` only if `A` completed strictly before `B` was invoked. If the two times are equal, the operations
+/// are concurrent, independently of their order in the history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome<R> {
     /// The operation took effect once, between its invocation and `at`, and returned `ret`.
@@ -245,7 +245,8 @@ impl History {
         self.entries.iter().filter(|entry| entry.ended.is_none()).count() as u64
     }
 
-    /// The operation that the node has invoked last, if it has not ended: its place among the entries, and when it was invoked.
+    /// The operation that the node has invoked last, if it has not ended: its place among the entries, and when it was
+    /// invoked.
     pub(crate) fn under_way(&self, node: NodeId) -> Option<(usize, u64)> {
         let last = self.entries.iter().rposition(|entry| entry.node == node)?;
         let entry = &self.entries[last];

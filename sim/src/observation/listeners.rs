@@ -1,5 +1,5 @@
-//! The listeners of one run. They may call back into the world, so each list is shared: a caller clones it, releases the world, and
-//! then calls the listeners.
+//! The listeners of one run. They may call back into the world, so each list is shared: a caller clones it, releases
+//! the world, and then calls the listeners.
 
 use std::any::{Any, TypeId};
 use std::rc::Rc;
@@ -54,7 +54,8 @@ impl Listeners {
         self.events.get(dense_id(kind))?.clone()
     }
 
-    /// The names of the events that `owner` listens to. They are sorted, since the linker decides the order of the catalogue.
+    /// The names of the events that `owner` listens to. They are sorted, since the linker decides the order of the
+    /// catalogue.
     pub fn heard_by(&self, owner: &str) -> Vec<&'static str> {
         let hears =
             |kind: &&'static EventKind| self.of(kind).is_some_and(|all| all.iter().any(|one| one.owner == owner));

@@ -1,4 +1,5 @@
-//! The reports of a system about itself, as plain values: events and their listeners, probes, and the history of client operations.
+//! The reports of a system about itself, as plain values: events and their listeners, probes, and the history of client
+//! operations.
 
 pub(crate) mod coverage;
 pub(crate) mod event;

@@ -74,7 +74,8 @@ fn fork(node: NodeId, seed: u64) -> Disk {
 }
 
 impl Ended<'_> {
-    /// Opens the images in order, up to the first failure. A run that has failed may still have faults in force, and opens none.
+    /// Opens the images in order, up to the first failure. A run that has failed may still have faults in force, and
+    /// opens none.
     pub fn open_images(mut self) -> Self {
         let (run, images) = (self.prepared.run, self.prepared.images.take());
         let Some(table) = run.images().filter(|_| self.finished.healed_ns.is_some() && !world::has_failed()) else {
@@ -125,7 +126,8 @@ impl Ended<'_> {
     }
 }
 
-/// Takes an image after a uniformly drawn change of the next recovery (reservoir sampling), with the number of that change.
+/// Takes an image after a uniformly drawn change of the next recovery (reservoir sampling), with the number of that
+/// change.
 fn sample_recovery(key: Key, number: u64) -> Rc<Cell<Option<(u64, Disk)>>> {
     let (sample, changes) = (Rc::new(Cell::new(None)), Cell::new(0));
     let taken = sample.clone();

@@ -38,7 +38,8 @@ use reseed::Reseed;
 pub struct RunOptions {
     /// Known bugs to switch on.
     pub planted: Vec<String>,
-    /// The only checks and invariants that are on; all of them if the list is empty. `always` stands for all assertions.
+    /// The only checks and invariants that are on; all of them if the list is empty. `always` stands for all
+    /// assertions.
     pub checks: Vec<String>,
     /// Gets the trace. The digest is the same with and without a recorder.
     pub recorder: Option<Recorder>,
@@ -46,7 +47,8 @@ pub struct RunOptions {
     pub freeze: bool,
     /// Whether to give the client operations out.
     pub history: bool,
-    /// Gets the client operations once the clients are done, before any check looks at them: a check may take the process with it.
+    /// Gets the client operations once the clients are done, before any check looks at them: a check may take the
+    /// process with it.
     pub on_history: Option<HistorySink>,
     /// Whether to measure [`Report::coverage`].
     pub coverage: bool,
@@ -106,12 +108,13 @@ fn run_until(
     })?
 }
 
-/// Checks a scenario against its system, without running it: parameters, arguments of workloads, and the system's names.
+/// Checks a scenario against its system, without running it: parameters, arguments of workloads, and the system's
+/// names.
 ///
 /// # Errors
 ///
-/// All mistakes found with each alternative of each draw, and with some seeds. A rare alternative of a very large `one_of` may
-/// still be wrong: [`run()`] reports it for the seed that draws it.
+/// All mistakes found with each alternative of each draw, and with some seeds. A rare alternative of a very large
+/// `one_of` may still be wrong: [`run()`] reports it for the seed that draws it.
 pub fn validate(system: &dyn DynSystem, scenario: &Scenario) -> Result<(), ScenarioError> {
     let findings = scenario::examine(scenario.draft(), Some(system)).findings;
     if findings.has_errors() { Err(findings) } else { Ok(()) }

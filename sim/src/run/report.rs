@@ -60,8 +60,8 @@ pub struct Report {
     pub metrics: Metrics,
     /// The names of the `sometimes!` and `reachable!` probes that held.
     pub held_probes: Vec<String>,
-    /// The situations that the run reached, as sorted hashes, if they were requested: probes that held, consecutive events of a node,
-    /// neighbouring events of two nodes, and each fault with the last event of its node.
+    /// The situations that the run reached, as sorted hashes, if they were requested: probes that held, consecutive
+    /// events of a node, neighbouring events of two nodes, and each fault with the last event of its node.
     pub coverage: Option<Vec<u16>>,
     /// Probable mistakes of the system that fail no run. The texts are the same for all seeds.
     pub warnings: Vec<String>,
@@ -173,8 +173,8 @@ impl Judged<'_> {
             world: format!("{world:032x}"),
         };
         let mut plan = run.plan.clone().with_defaults(instance.as_ref());
-        // A minimum stays only if this run failed by it: otherwise it would fail the file once a fault is removed or the bug is fixed.
-        // A maximum is a promise of the system, and always stays.
+        // A minimum stays only if this run failed by it: otherwise it would fail the file once a fault is removed or
+        // the bug is fixed. A maximum is a promise of the system, and always stays.
         plan.expect.run.retain(|name, bounds| {
             let is_unmet =
                 self.failures.iter().chain(&self.declared).any(|failure| failure.signature == format!("dose:{name}"));

@@ -1,7 +1,7 @@
 //! The faults of a plan before it runs, as far as the seed alone decides them.
 //!
-//! The times, actions and durations of a timed [`Rule`] do not depend on the run. Only the run can tell the targets, and the
-//! times of rules with a trigger.
+//! The times, actions and durations of a timed [`Rule`] do not depend on the run. Only the run can tell the targets,
+//! and the times of rules with a trigger.
 
 use std::collections::BTreeMap;
 use std::sync::mpsc;
@@ -33,8 +33,8 @@ pub struct Planned {
 /// More of one rule than this are of no use to a reader.
 const MOST: usize = 1_000;
 
-/// When the main phase of a run begins, in virtual nanoseconds; none if the setup fails. How long the setup phase takes is known only
-/// in the run, so that phase is run, if it has a workload.
+/// When the main phase of a run begins, in virtual nanoseconds; none if the setup fails. How long the setup phase takes
+/// is known only in the run, so that phase is run, if it has a workload.
 ///
 /// # Errors
 ///
@@ -51,8 +51,8 @@ pub fn main_begins(system: &dyn DynSystem, scenario: &Scenario, seed: u64) -> Re
     Ok(phases.try_iter().find(|(phase, _)| phase == "main").map(|(_, at)| at))
 }
 
-/// The planned faults of a seed: timed rules in order of time, then the first occurrence of each triggered rule. `begins` is the
-/// beginning of the main phase: see [`main_begins`].
+/// The planned faults of a seed: timed rules in order of time, then the first occurrence of each triggered rule.
+/// `begins` is the beginning of the main phase: see [`main_begins`].
 pub fn timeline(plan: &Plan, seed: u64, begins: u64) -> Vec<Planned> {
     let seed = plan.frozen.as_ref().map_or(seed, |frozen| frozen.seed);
     let rules = Rule::all(&plan.faults, Seed(seed));

@@ -33,8 +33,8 @@ pub fn check(
     if problems.is_empty() { Ok(()) } else { Err(scenario.error(problems)) }
 }
 
-/// All unknown names. Without nodes, because the parameters that they follow from are wrong, any number of a role counts
-/// as a node.
+/// All unknown names. Without nodes, because the parameters that they follow from are wrong, any number of a role
+/// counts as a node.
 pub(super) fn unknown_names(
     places: &Places<'_>,
     plan: &Plan,

@@ -30,7 +30,8 @@ pub(crate) fn counted(ops: &[String]) -> Vec<String> {
 pub(crate) enum Availability<'a> {
     /// `unavailable_ms`: the longest time in the main phase without a successful operation.
     Unavailable,
-    /// `during.RULE` or `during.RULE.CLIENTS`: the successful operations that began and ended within one fault of a rule.
+    /// `during.RULE` or `during.RULE.CLIENTS`: the successful operations that began and ended within one fault of a
+    /// rule.
     During { rule: &'a str, clients: &'a str },
 }
 

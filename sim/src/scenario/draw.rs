@@ -83,8 +83,8 @@ fn parts(value: &Value) -> Option<(Kind, &Spanned<Value>)> {
 
 /// Replaces every draw in `root` by its result.
 ///
-/// In key paths, entries count from one, as the default names of faults do. A named fault goes by its name, so that the removal of
-/// another fault does not change its draws.
+/// In key paths, entries count from one, as the default names of faults do. A named fault goes by its name, so that the
+/// removal of another fault does not change its draws.
 pub(super) fn resolve(root: &mut Table, choices: Choices) -> Draws {
     let mut draws = Draws { choices, made: Vec::new(), widest: 1, problems: Vec::new() };
     for (key, value) in root {

@@ -122,8 +122,8 @@ impl SystemCheck<'_> {
         }
     }
 
-    /// Tables of faults that only the system can read. A `reconfigure` with others would restart nodes and change nothing,
-    /// and an action would do nothing at all.
+    /// Tables of faults that only the system can read. A `reconfigure` with others would restart nodes and change
+    /// nothing, and an action would do nothing at all.
     fn faults(&self, instance: &dyn Instance, problems: &mut Vec<Diagnostic>) {
         let mut roles: Vec<String> = instance.nodes().into_iter().map(|node| node.role).collect();
         roles.sort_unstable();

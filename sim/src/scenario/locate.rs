@@ -29,7 +29,8 @@ impl<'t> Places<'t> {
         Places(items)
     }
 
-    /// The errors that `check` finds. Each run validates its plan and only an error needs a place, so the first pass has no places.
+    /// The errors that `check` finds. Each run validates its plan and only an error needs a place, so the first pass
+    /// has no places.
     pub fn errors(root: &'t Table, check: impl Fn(&Places<'t>) -> Vec<Diagnostic>) -> Vec<Diagnostic> {
         if check(&Places(Vec::new())).is_empty() { Vec::new() } else { check(&Places::of(root)) }
     }

@@ -34,8 +34,9 @@ impl Limit {
     }
 }
 
-/// The fault budget: a fault that would exceed it does not happen. One limit for every group, or a table of limits by the name of
-/// groups or roles, in which `*` stands for any characters; a minority where the table says nothing. Operators have no limit.
+/// The fault budget: a fault that would exceed it does not happen. One limit for every group, or a table of limits by
+/// the name of groups or roles, in which `*` stands for any characters; a minority where the table says nothing.
+/// Operators have no limit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MaxDown {
     /// By pattern, the longest first.

@@ -1,7 +1,7 @@
 //! Scenario files: a system, its workloads and its faults.
 //!
-//! A file is parsed once ([`Scenario::parse`]) and planned for each seed ([`Scenario::plan`]): planning makes every draw
-//! and gives a typed [`Plan`]. Errors carry file, line, column and caret.
+//! A file is parsed once ([`Scenario::parse`]) and planned for each seed ([`Scenario::plan`]): planning makes every
+//! draw and gives a typed [`Plan`]. Errors carry file, line, column and caret.
 
 mod action;
 mod bounds;

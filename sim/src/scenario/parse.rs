@@ -1,7 +1,8 @@
 //! From a text to a [`Plan`].
 //!
-//! The text is parsed once, into a tree in which each key and value has its span. A plan starts from a copy of that tree: draws are
-//! resolved, disabled entries are removed, and the result is deserialized and validated. A file without draws is planned only once.
+//! The text is parsed once, into a tree in which each key and value has its span. A plan starts from a copy of that
+//! tree: draws are resolved, disabled entries are removed, and the result is deserialized and validated. A file without
+//! draws is planned only once.
 
 use std::collections::BTreeSet;
 use std::ops::Range;

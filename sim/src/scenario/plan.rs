@@ -116,8 +116,8 @@ impl Plan {
         self
     }
 
-    /// With all parameters of the system and all arguments of the workloads, so that a later change of a default changes nothing.
-    /// `instance` is the system with this plan's parameters.
+    /// With all parameters of the system and all arguments of the workloads, so that a later change of a default
+    /// changes nothing. `instance` is the system with this plan's parameters.
     #[must_use]
     pub fn with_defaults(mut self, instance: &dyn Instance) -> Plan {
         self.system.get_mut().extend(instance.params());
@@ -423,10 +423,12 @@ pub struct Expect {
     pub run: BTreeMap<String, Bounds>,
     /// Over a whole sweep.
     pub sweep: BTreeMap<String, Bounds>,
-    /// Failures that the scenario is there to show: a run that fails so has passed, and a sweep in which none does fails.
+    /// Failures that the scenario is there to show: a run that fails so has passed, and a sweep in which none does
+    /// fails.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub fails: Vec<String>,
-    /// Signatures of failures that are counted and fail no run. The run goes on after a known violation of an invariant or assertion.
+    /// Signatures of failures that are counted and fail no run. The run goes on after a known violation of an invariant
+    /// or assertion.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub known: Vec<String>,
     /// Whether a known failure ends its run, so that its consequences are not reported as other failures.

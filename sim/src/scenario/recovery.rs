@@ -1,11 +1,11 @@
 //! Error recovery: a value that cannot be read is reported and removed from the tree, and the rest is read again.
 //!
-//! One pass thus reports all errors. A removal must not cause follow-up errors: [`Suppressed`] records what was removed, and later
-//! stages stay silent about those parts.
+//! One pass thus reports all errors. A removal must not cause follow-up errors: [`Suppressed`] records what was
+//! removed, and later stages stay silent about those parts.
 //!
-//! An error removes at most one *unit*: a key of a table or of an entry, or one alternative of a `one_of` under `do`. Inside a unit,
-//! only the wrong value is removed at first, because its neighbours may be wrong too. If the remainder is incomplete, the whole unit
-//! is removed without another error.
+//! An error removes at most one *unit*: a key of a table or of an entry, or one alternative of a `one_of` under `do`.
+//! Inside a unit, only the wrong value is removed at first, because its neighbours may be wrong too. If the remainder
+//! is incomplete, the whole unit is removed without another error.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -64,7 +64,8 @@ impl Suppressed {
         }
     }
 
-    /// Suppresses errors elsewhere that depend on the setting at `keys`. `entry` is the offset of the setting's `[[fault]]`.
+    /// Suppresses errors elsewhere that depend on the setting at `keys`. `entry` is the offset of the setting's
+    /// `[[fault]]`.
     fn add_setting(&mut self, keys: &[&str], entry: usize) {
         match keys {
             ["run"] | ["run", "main"] => self.main = true,

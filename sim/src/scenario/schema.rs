@@ -1,4 +1,5 @@
-//! The scenario format as a JSON schema, for editors: made of the types that scenarios are read into, with their documentation.
+//! The scenario format as a JSON schema, for editors: made of the types that scenarios are read into, with their
+//! documentation.
 //!
 //! The schema uses draft 7, which TOML language servers support. They complete keys from `anyOf`, but not from `then`.
 //! So keys that depend on the name of a system, workload or action appear in both: `then` validates them, and an

@@ -31,8 +31,8 @@ pub enum Target {
     Rest,
     /// The node that observed the event, or invoked the operation, that triggered the fault.
     This,
-    /// A node (`server-0`), a group (`shard-1`), a role (`server`), a zone (`zone-1`), a selector (`primary`) or a glob (`server-*`):
-    /// told apart when resolved.
+    /// A node (`server-0`), a group (`shard-1`), a role (`server`), a zone (`zone-1`), a selector (`primary`) or a glob
+    /// (`server-*`): told apart when resolved.
     Name(String),
     /// Every node that is not among these.
     Not(Box<Target>),

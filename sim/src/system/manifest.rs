@@ -175,9 +175,9 @@ impl<S: System> Manifest<S> {
         self.event_kind(E::kind())
     }
 
-    /// That event and all others that are declared in the same module, by name: a module's events are one vocabulary, which a
-    /// system speaks as a whole. An event that only some of the systems report that share a vocabulary is declared in a module of
-    /// its own, so that no system has an event which none of its lines reports.
+    /// That event and all others that are declared in the same module, by name: a module's events are one vocabulary,
+    /// which a system speaks as a whole. An event that only some of the systems report that share a vocabulary is
+    /// declared in a module of its own, so that no system has an event which none of its lines reports.
     pub fn events_beside<E: Event>(&mut self) -> &mut Self {
         let module = E::kind().module;
         // The order must not depend on the linker.
@@ -256,9 +256,9 @@ impl<S: System> Manifest<S> {
         self
     }
 
-    /// As [`Manifest::action`], for an action on one group of nodes, which must have one of these roles. A scenario may name the group
-    /// with the argument `group`; the name of another group, or of none, is an error of the scenario. Without the argument, the action
-    /// chooses among [`group::of_roles`](crate::group::of_roles).
+    /// As [`Manifest::action`], for an action on one group of nodes, which must have one of these roles. A scenario may
+    /// name the group with the argument `group`; the name of another group, or of none, is an error of the scenario.
+    /// Without the argument, the action chooses among [`group::of_roles`](crate::group::of_roles).
     pub fn group_action<A, F, Fut>(&mut self, name: &str, roles: &[&str], start: F) -> &mut Self
     where
         A: Serialize + DeserializeOwned + JsonSchema + 'static,
@@ -270,8 +270,9 @@ impl<S: System> Manifest<S> {
         self.action(name, start)
     }
 
-    /// Declares the arguments of a [`Manifest::group_action`] that name nodes by their positions in the group, from 0. Each argument is a
-    /// number or a list of numbers. A position beyond a group that the action may choose is an error of the scenario.
+    /// Declares the arguments of a [`Manifest::group_action`] that name nodes by their positions in the group, from 0.
+    /// Each argument is a number or a list of numbers. A position beyond a group that the action may choose is an error
+    /// of the scenario.
     pub fn positions(&mut self, action: &str, args: &[&str]) -> &mut Self {
         self.description.positions.insert(action.to_owned(), args.iter().map(|&arg| arg.to_owned()).collect());
         self
@@ -304,8 +305,8 @@ impl<S: System> Manifest<S> {
         self
     }
 
-    /// Spans in which something is out of service, of a kind that the system knows: how long a shard that moves is not served. They count
-    /// as fault recovery times of that kind. See [`metric`].
+    /// Spans in which something is out of service, of a kind that the system knows: how long a shard that moves is not
+    /// served. They count as fault recovery times of that kind. See [`metric`].
     pub fn recovery<C: Consistency>(&mut self, kind: &'static str) -> &mut Self {
         self.recoveries.push((kind, Rc::new(|| metric::install::<C>(Scope::System))));
         self
@@ -324,7 +325,8 @@ impl<S: System> Manifest<S> {
         self
     }
 
-    /// A known bug: everything about it but its site, which is [`planted!`](crate::planted!) of the same name. See [`Planted`].
+    /// A known bug: everything about it but its site, which is [`planted!`](crate::planted!) of the same name. See
+    /// [`Planted`].
     ///
     /// Each system that exposes a bug of a library may declare that bug, with its own scenarios.
     pub fn planted(&mut self, name: &str) -> Planted<'_> {
@@ -379,8 +381,8 @@ impl<S: System> Manifest<S> {
     }
 }
 
-/// Declares folds of which each [group](mod@crate::group) of nodes has its own, made at the first event of the group: an invariant that
-/// knows one Raft cluster is so right for many.
+/// Declares folds of which each [group](mod@crate::group) of nodes has its own, made at the first event of the group:
+/// an invariant that knows one Raft cluster is so right for many.
 ///
 /// A fold sees the events of its group. An event belongs to the observing node's group, unless the node names another
 /// group. The simulator's events ([`Booted`](crate::event::Booted), [`Crashed`](crate::event::Crashed)) reach the

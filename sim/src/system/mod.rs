@@ -4,9 +4,9 @@
 //! so it suffices for listing, validation and completion. [`System::build`] creates the nodes for given parameters. The
 //! system's code runs on those nodes and uses `sim::{time, task, net, rpc, fs, rand}`.
 //!
-//! A system has the events that its own lines report, or those of a library that it uses. [`Manifest::events_beside`] adds all
-//! events of a module at once, since a module's events are one vocabulary. A known bug is declared in one place, with everything
-//! that tests and tools need to search for it: see [`Planted`].
+//! A system has the events that its own lines report, or those of a library that it uses. [`Manifest::events_beside`]
+//! adds all events of a module at once, since a module's events are one vocabulary. A known bug is declared in one
+//! place, with everything that tests and tools need to search for it: see [`Planted`].
 
 mod description;
 mod images;
@@ -113,8 +113,8 @@ impl Cluster {
         self
     }
 
-    /// Refuses parameters that do not go together: the scenario is an error then, with this explanation. A single parameter that cannot
-    /// be is refused where it is read.
+    /// Refuses parameters that do not go together: the scenario is an error then, with this explanation. A single
+    /// parameter that cannot be is refused where it is read.
     ///
     /// ```
     /// use sim::Cluster;

@@ -23,16 +23,16 @@ impl<'a> Planted<'a> {
         Planted(info)
     }
 
-    /// The oracles that may report the bug: a run that fails in another way has not found it. Each is the name of a check or
-    /// an invariant, or the beginning of a signature that the simulator itself gives, up to a colon: `always:raft.election-in-time`,
-    /// `panic`, `liveness`.
+    /// The oracles that may report the bug: a run that fails in another way has not found it. Each is the name of a
+    /// check or an invariant, or the beginning of a signature that the simulator itself gives, up to a colon:
+    /// `always:raft.election-in-time`, `panic`, `liveness`.
     pub fn breaks<const N: usize>(self, oracles: [&str; N]) -> Planted<'a> {
         self.0.breaks.extend(oracles.map(str::to_owned));
         self
     }
 
-    /// A scenario that finds the bug, and within how many seeds, from seed 0 on. The scenario is named as its file in the
-    /// system's own folder is: `reads` of the system `kv` is `scenarios/kv/reads.toml`.
+    /// A scenario that finds the bug, and within how many seeds, from seed 0 on. The scenario is named as its file in
+    /// the system's own folder is: `reads` of the system `kv` is `scenarios/kv/reads.toml`.
     ///
     /// The seed that finds the bug may change with the code, but one of the first `within` seeds must find it. To
     /// choose `within`, measure the share of seeds that find the bug, and divide five by that share. The search then

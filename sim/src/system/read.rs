@@ -1,4 +1,5 @@
-//! Reads the tables of a scenario that only the system knows: its parameters, and the arguments of its workloads and actions.
+//! Reads the tables of a scenario that only the system knows: its parameters, and the arguments of its workloads and
+//! actions.
 
 use std::any::TypeId;
 use std::sync::OnceLock;
@@ -24,7 +25,8 @@ pub(super) fn read<T: DeserializeOwned + JsonSchema + 'static>(table: toml::Tabl
     Ok(typed)
 }
 
-/// A list of the schemas that the process has generated. Readers take no lock, since a run must not wait for another thread.
+/// A list of the schemas that the process has generated. Readers take no lock, since a run must not wait for another
+/// thread.
 struct Generated {
     of: TypeId,
     schema: Json,
@@ -33,8 +35,8 @@ struct Generated {
 
 /// The schema of a type, which is generated at the first call.
 ///
-/// That call must come before any run: the generator may create hash maps, which would shift the hash keys of one run alone. A system's
-/// description makes the call for all its types, and each run asks for the description first.
+/// That call must come before any run: the generator may create hash maps, which would shift the hash keys of one run
+/// alone. A system's description makes the call for all its types, and each run asks for the description first.
 pub(super) fn schema_of<T: JsonSchema + 'static>() -> &'static Json {
     static FIRST: OnceLock<Box<Generated>> = OnceLock::new();
     let generate = || {

@@ -1,7 +1,7 @@
 //! Causality: the edges between the records of a run.
 //!
-//! A record is named by its position in the recording. The records of a task form one chain, over all its polls. Chains meet
-//! where one task spawns or wakes another, and where a message arrives.
+//! A record is named by its position in the recording. The records of a task form one chain, over all its polls. Chains
+//! meet where one task spawns or wakes another, and where a message arrives.
 
 use std::collections::BTreeMap;
 

@@ -78,8 +78,8 @@ pub(crate) fn hash_bytes(bytes: &[u8]) -> u64 {
 
 /// A `Hasher` for values that implement `Hash`: events and operations. Deterministic, unlike std's.
 pub(crate) struct ValueHasher {
-    /// The bytes so far, while they are few. Most values are short, and hashing them costs less than setting up a streaming
-    /// hasher.
+    /// The bytes so far, while they are few. Most values are short, and hashing them costs less than setting up a
+    /// streaming hasher.
     short: [u8; SHORT],
     used: usize,
     long: Option<Box<XxHash3_64>>,

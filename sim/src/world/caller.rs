@@ -95,8 +95,8 @@ impl Backtrace {
         Backtrace(frames)
     }
 
-    /// The file to blame for a panic in `file`: the innermost file of the crate under test. That crate is the outermost library on
-    /// the stack. Without a library, a panic in std belongs to its caller.
+    /// The file to blame for a panic in `file`: the innermost file of the crate under test. That crate is the outermost
+    /// library on the stack. Without a library, a panic in std belongs to its caller.
     pub fn culprit<'a>(&'a self, file: &'a str) -> &'a str {
         let mut files = [file].into_iter().chain(self.0.iter().map(|(_, site)| site.file.as_str()));
         let crate_of = |file: &'a str| short(file).split('/').next();
@@ -154,7 +154,8 @@ impl Caller {
     }
 }
 
-/// Whether a function prints a backtrace or a panic, or says that memory is exhausted. It reads the program's own files for that.
+/// Whether a function prints a backtrace or a panic, or says that memory is exhausted. It reads the program's own files
+/// for that.
 fn is_report(name: &str, file: &str) -> bool {
     let catches = ["catch_unwind", "do_call", "try"].iter().any(|end| name.contains(end));
     let is_of = |part: &str| file.contains(part);
@@ -166,8 +167,8 @@ fn is_report(name: &str, file: &str) -> bool {
         || is_of("/backtrace-0.")
 }
 
-/// Whether a file is of the way from the project's code to the call: the standard library's, the C library's, or the cell of
-/// a run's world.
+/// Whether a file is of the way from the project's code to the call: the standard library's, the C library's, or the
+/// cell of a run's world.
 fn is_between(file: &str) -> bool {
     let is_std = file.starts_with("/rustc/") || file.starts_with("library/") || file.contains("/rustlib/src/");
     is_std || !file.ends_with(".rs") || file.contains("sim/src/world/") || file.contains("sim/src/kernel/")

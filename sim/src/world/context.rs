@@ -1,7 +1,8 @@
 //! The one thread-local of a run.
 //!
-//! Beside the world it has the cells that are read while the world is borrowed: by the panic hook, by intercepted calls, and by wakers.
-//! A [`Context`] has no destructor, so that reaching it costs only an address; [`Entered`] empties it.
+//! Beside the world it has the cells that are read while the world is borrowed: by the panic hook, by intercepted
+//! calls, and by wakers. A [`Context`] has no destructor, so that reaching it costs only an address; [`Entered`]
+//! empties it.
 
 use std::cell::{Cell, RefCell};
 use std::mem::ManuallyDrop;

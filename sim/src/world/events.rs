@@ -44,7 +44,8 @@ impl World {
         Some(Observation { moment, is_struck: self.strike == Some((moment.poll, moment.observation)) })
     }
 
-    /// The present moment on a node. Its coordinates (poll, observation) let a frozen fault strike at the same place again.
+    /// The present moment on a node. Its coordinates (poll, observation) let a frozen fault strike at the same place
+    /// again.
     #[inline]
     pub fn moment(&self, node: NodeId, group: Option<GroupId>) -> Moment {
         Moment {
@@ -74,7 +75,8 @@ impl World {
         }
     }
 
-    /// A value's `Debug` text on one line, with nodes by name and without the type's name: `{ view: 3, primary: server-0 }`.
+    /// A value's `Debug` text on one line, with nodes by name and without the type's name:
+    /// `{ view: 3, primary: server-0 }`.
     fn show(&self, text: &str) -> String {
         let text = match text.find(" { ") {
             Some(at) if text[..at].chars().all(char::is_alphanumeric) => &text[at + 1..],
@@ -97,14 +99,15 @@ impl World {
     }
 }
 
-/// The text of a value, if a recorder shows lines of this kind. `Debug` is code under test, so it runs with the world released.
+/// The text of a value, if a recorder shows lines of this kind. `Debug` is code under test, so it runs with the world
+/// released.
 #[inline]
 pub(crate) fn format_if_shown(kind: Kind, value: &dyn Debug) -> Option<String> {
     try_with(|world| world.kernel.shows(kind))?.then(|| format!("{value:?}"))
 }
 
-/// Calls `listener` at each event of a kind. `owner` names the invariant that a violation belongs to. An [`announce`]d event reaches a
-/// listener of scope [`Scope::Group`] once for each group of the node.
+/// Calls `listener` at each event of a kind. `owner` names the invariant that a violation belongs to. An [`announce`]d
+/// event reaches a listener of scope [`Scope::Group`] once for each group of the node.
 pub(crate) fn subscribe(
     kind: &'static EventKind,
     owner: &'static str,

@@ -22,8 +22,8 @@ pub(crate) enum Crash {
 }
 
 impl World {
-    /// Ends the incarnation of a node, if it is up. The order is part of every digest: the digest's own entry, then the tasks in spawn
-    /// order, the node-locals and the sockets.
+    /// Ends the incarnation of a node, if it is up. The order is part of every digest: the digest's own entry, then the
+    /// tasks in spawn order, the node-locals and the sockets.
     pub(super) fn kill(&mut self, id: NodeId) {
         let Some(incarnation) = self.kernel.live_incarnation(id) else { return };
         let node = &mut self.nodes[id.index()];
@@ -64,8 +64,8 @@ pub(crate) fn set_main(node: NodeId, main: RoleMain) {
     drop(with(|world| world.node(node).main.replace(main)));
 }
 
-/// Crashes nodes, all at once: listeners get the events when all are down. The futures are dropped now, or at the end of the current
-/// poll if that belongs to one of the nodes.
+/// Crashes nodes, all at once: listeners get the events when all are down. The futures are dropped now, or at the end
+/// of the current poll if that belongs to one of the nodes.
 pub(crate) fn crash(nodes: &[NodeId], crash: Crash) {
     let (is_polled, events): (bool, Vec<_>) = with(|world| {
         let current = world.kernel.current.node;
@@ -104,7 +104,8 @@ pub(crate) fn spawn_on(node: NodeId, future: BoxFuture) {
     with(|world| world.kernel.spawn_on(node, future, place));
 }
 
-/// Drops all values of the code under test, nodes in order. Their destructors find the world released, and have no effect.
+/// Drops all values of the code under test, nodes in order. Their destructors find the world released, and have no
+/// effect.
 pub(crate) fn end() {
     with(|world| (0..world.nodes.len() as u16).for_each(|node| world.kill(NodeId(node))));
     bury();

@@ -1,7 +1,7 @@
 //! The world of one run: the kernel, the devices and the observations, and all that couples them.
 //!
-//! Code on a node reaches the [`World`] through [`with`], which borrows it from the one thread-local of a run. Methods of `World` never
-//! run code under test. The free functions of this module do, and release the world first.
+//! Code on a node reaches the [`World`] through [`with`], which borrows it from the one thread-local of a run. Methods
+//! of `World` never run code under test. The free functions of this module do, and release the world first.
 //!
 //! | file | contents |
 //! |---|---|
@@ -19,8 +19,8 @@
 //!
 //! - *No user code runs while a kernel structure is borrowed.* Polls, drops, foreign wakers, invariants and selectors
 //!   are all called with the world released; values to drop wait in the graveyard until then.
-//! - *A crash drops all futures of the node at once*, in spawn order. Their destructors run on a crashed node, where sends,
-//!   spawns, sleeps and panics have no effect.
+//! - *A crash drops all futures of the node at once*, in spawn order. Their destructors run on a crashed node, where
+//!   sends, spawns, sleeps and panics have no effect.
 //! - *A crash at an `observe!` takes effect there*: the rest of that poll has no effect.
 //! - *Nothing of an old incarnation reaches the new one*: no task, timer, socket, mailbox, reply or disk completion.
 //!   (Datagrams that peers sent are the network's, not the incarnation's: they may arrive after a restart.)

@@ -8,10 +8,11 @@ use crate::base::seed::{Draw, Key, Purpose, Seed};
 use crate::devices::net::Message;
 use crate::trace::record::Kind;
 
-/// A way to weaken the world. It breaks one assumption of the code under test, to show whether a scenario's checks notice
-/// (mutation testing: DeMillo, Lipton and Sayward, "Hints on Test Data Selection", 1978).
+/// A way to weaken the world. It breaks one assumption of the code under test, to show whether a scenario's checks
+/// notice (mutation testing: DeMillo, Lipton and Sayward, "Hints on Test Data Selection", 1978).
 ///
-/// A mutation is switched on like a planted bug, by its [`name`](Mutation::name). In a scenario it lasts until the heal.
+/// A mutation is switched on like a planted bug, by its [`name`](Mutation::name). In a scenario it lasts until the
+/// heal.
 ///
 /// ```
 /// use std::time::Duration;

@@ -68,7 +68,8 @@ pub(crate) fn capture() {
     });
 }
 
-/// Only dependencies and std have absolute paths. A location in the project's own code says enough, and costs no debug information.
+/// Only dependencies and std have absolute paths. A location in the project's own code says enough, and costs no debug
+/// information.
 fn backtrace_from(file: &str) -> Backtrace {
     let _reads_the_program = Passing::begin();
     let is_foreign = file.starts_with('/') || file.starts_with("library/");
@@ -161,8 +162,8 @@ fn end(world: &mut World, node: NodeId, failure: Failure) {
     world.kill(node);
 }
 
-/// A destructor panicked. On a live node that is a panic like any other. On a crashed node it is an artefact, since a crashed
-/// machine runs no destructors: the panic is only counted and traced.
+/// A destructor panicked. On a live node that is a panic like any other. On a crashed node it is an artefact, since a
+/// crashed machine runs no destructors: the panic is only counted and traced.
 pub(super) fn in_destructor(current: Current, payload: Box<dyn Any + Send>) {
     with(|world| {
         if current.alive {

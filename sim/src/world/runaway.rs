@@ -1,4 +1,5 @@
-//! The budget of events. A message storm lets time creep on, so it is no livelock, and would otherwise take minutes of real time.
+//! The budget of events. A message storm lets time creep on, so it is no livelock, and would otherwise take minutes of
+//! real time.
 
 use std::cmp::Reverse;
 

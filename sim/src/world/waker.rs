@@ -1,4 +1,5 @@
-//! The functions behind the wakers of tasks. They act on the world of the calling thread, and do nothing without a world.
+//! The functions behind the wakers of tasks. They act on the world of the calling thread, and do nothing without a
+//! world.
 
 use std::mem::ManuallyDrop;
 use std::sync::atomic::{AtomicU16, Ordering};

@@ -77,7 +77,8 @@ fn a_crash_ends_code_in_the_middle_of_a_sync_and_runs_none_of_its_destructors() 
                 let _tells = Tells(drops);
                 let mut file = File::options().append(true).create(true).open("/log").unwrap();
                 file.write_all(b"x").unwrap();
-                // The first one of all incarnations but the last is cut short. It must not stay under way for the next incarnation.
+                // The first one of all incarnations but the last is cut short. It must not stay under way for the next
+                // incarnation.
                 file.sync_all().unwrap();
                 syncs.set(syncs.get() + 1);
             })

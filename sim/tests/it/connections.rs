@@ -13,8 +13,8 @@ const TIMEOUT: Duration = Duration::from_millis(100);
 const A: NodeId = NodeId::new(0);
 const B: NodeId = NodeId::new(1);
 
-/// Each incarnation of two nodes sends `count` numbers to the other node, 5 ms apart. `strike` acts after 300 ms, and the run ends with
-/// it. Returns the events of both nodes.
+/// Each incarnation of two nodes sends `count` numbers to the other node, 5 ms apart. `strike` acts after 300 ms, and
+/// the run ends with it. Returns the events of both nodes.
 fn talk(seed: u64, network: LinkConfig, count: u64, strike: impl FnOnce(&Sim) + Send) -> [Vec<ConnectionEvent>; 2] {
     let run = Simulation::builder().seed(seed).network(network).build().unwrap().run(|sim| {
         let events = [("a", B), ("b", A)].map(|(name, peer)| {

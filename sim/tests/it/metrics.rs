@@ -1,7 +1,7 @@
 //! Metrics of scripted runs whose values are known, and that they move when they should.
 //!
-//! Everything is exact: first come, first served, polls are free, each datagram takes a millisecond. Client `c` invokes a write
-//! every ten milliseconds, sends it to all servers, and waits for the first one: two milliseconds.
+//! Everything is exact: first come, first served, polls are free, each datagram takes a millisecond. Client `c` invokes
+//! a write every ten milliseconds, sends it to all servers, and waits for the first one: two milliseconds.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -205,8 +205,8 @@ fn recovery_is_from_the_crash_to_the_first_write_that_is_done_again() {
         assert_eq!(recovery.keys().collect::<Vec<_>>(), ["crash"]);
         (recovery["crash"].time_ns.clone(), recovery["crash"].unrecovered)
     };
-    // The server is back at 310ms. A write is given up after 20ms, so they begin at 210, 240, 270, 300 (a millisecond under
-    // way, too early), 330, which is done at 332.
+    // The server is back at 310ms. A write is given up after 20ms, so they begin at 210, 240, 270, 300 (a millisecond
+    // under way, too early), 330, which is done at 332.
     let (times, unrecovered) = crash("105ms");
     assert_eq!((times.count(), times.max(), unrecovered), (1, Some(127_000_000), 0));
     let (longer, _) = crash("405ms");
@@ -219,7 +219,8 @@ fn each_fault_counts_under_its_kind() {
                  [[fault]]\nname = \"gc\"\nevery = \"400ms\"\nfor = \"1ms\"\ndo = { pause = \"server-1\" }";
     let recovery = passed("", rules).recovery;
     let found: Vec<_> = recovery.iter().map(|(kind, of)| (kind.as_str(), ms(&of.time_ns), of.unrecovered)).collect();
-    // Nobody waits for server-1. Strictly after the fault at 400ms and 800ms the next write begins ten milliseconds later.
+    // Nobody waits for server-1. Strictly after the fault at 400ms and 800ms the next write begins ten milliseconds
+    // later.
     assert_eq!(found, [("partition", (1, 67, 67), 0), ("pause", (2, 12, 12), 0)]);
 }
 

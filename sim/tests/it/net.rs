@@ -31,8 +31,8 @@ fn on_a_node<F: Future<Output = ()> + 'static>(program: impl Fn() -> F + Send + 
 type Arrivals = Vec<(u64, u64)>;
 
 /// Sends `count` numbered datagrams from each of three nodes to each other, a millisecond apart, and returns what
-/// arrived on each link. With each number the first node sends `chatter` more to a port of the second that is not bound.
-/// `strike` acts on the network before.
+/// arrived on each link. With each number the first node sends `chatter` more to a port of the second that is not
+/// bound. `strike` acts on the network before.
 fn traffic(
     network: LinkConfig,
     count: u64,

@@ -1,7 +1,7 @@
 //! Recorded histories with known verdicts: how they are read. Shared by a test and a bench.
 //!
-//! The folder is named by `DST_HISTORIES`. The verdicts are those of the table in its README, so a file without a row is not
-//! checked, and a row without a file fails.
+//! The folder is named by `DST_HISTORIES`. The verdicts are those of the table in its README, so a file without a row
+//! is not checked, and a row without a file fails.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -19,8 +19,8 @@ fn end(moment: &Moment, left_ns: u64) -> u64 {
     moment.at_ns + (left_ns as f64 / (1.0 - CLOCK_DRIFT)) as u64
 }
 
-/// With a directory: a read returns the latest write. Writes are lost only with a cache that has crashed, or that was not heard of for a lease: then the value that
-/// the directory has is the latest again.
+/// With a directory: a read returns the latest write. Writes are lost only with a cache that has crashed, or that was
+/// not heard of for a lease: then the value that the directory has is the latest again.
 #[derive(Default)]
 pub struct LatestValue {
     latest: BTreeMap<LineId, u64>,
@@ -121,7 +121,8 @@ impl Invariant for ReplayedOnce {
     }
 }
 
-/// Look-aside: a cached value was the latest within its time to live, and is no older than the last change that its server has heard of.
+/// Look-aside: a cached value was the latest within its time to live, and is no older than the last change that its
+/// server has heard of.
 #[derive(Default)]
 pub struct BoundedStaleness {
     /// The changes of each line in order: the entry, the value, and when it was replaced.

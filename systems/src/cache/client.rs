@@ -51,7 +51,8 @@ impl Cache {
     ///
     /// # Errors
     ///
-    /// [`OpError::Failed`] after `within`: nothing was written. [`OpError::Unknown`] if the value may be there, now or later.
+    /// [`OpError::Failed`] after `within`: nothing was written. [`OpError::Unknown`] if the value may be there, now or
+    /// later.
     pub async fn write(&self, line: LineId, value: u64, within: Duration) -> Result<(), OpError> {
         match self {
             Cache::Directory(cache) => cache.write(line, value, within).await,

@@ -6,8 +6,9 @@
 //! | [`write_back`] | in shared storage, with a log for each client | the latest write | never |
 //! | [`look_aside`] | in a database, with cache servers in front | a value that was the latest a short time ago | never |
 //!
-//! The first two rely on *leases*: a client counts on its copies only for a time, so that others need not wait for ever when it is silent (Gray and
-//! Cheriton, "Leases: An Efficient Fault-Tolerant Mechanism for Distributed File Cache Consistency", SOSP 1989).
+//! The first two rely on *leases*: a client counts on its copies only for a time, so that others need not wait for ever
+//! when it is silent (Gray and Cheriton, "Leases: An Efficient Fault-Tolerant Mechanism for Distributed File Cache
+//! Consistency", SOSP 1989).
 //!
 //! Each protocol is a folder, which says what it promises and by which check.
 

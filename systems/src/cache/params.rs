@@ -20,7 +20,8 @@ pub enum Protocol {
 }
 
 crate::rsm::params! {
-    /// The keys of `[system]`. `servers`, and what is about Raft, is for the lock service, the storage and the database.
+    /// The keys of `[system]`. `servers`, and what is about Raft, is for the lock service, the storage and the
+    /// database.
     pub struct Params {
         /// How copies are kept coherent: `directory`, `write-back` or `look-aside`.
         protocol: Protocol = Protocol::Directory,
@@ -33,7 +34,8 @@ crate::rsm::params! {
         /// How long a client may count on copies without hearing from the directory, or from the lock service.
         #[schemars(range(min = 1, max = 3_600_000))]
         lease_ms: u64 = 1_000,
-        /// How long caches wait for a reply before they ask again. The directory, and clients of cache servers, wait as long for them.
+        /// How long caches wait for a reply before they ask again. The directory, and clients of cache servers, wait as
+        /// long for them.
         #[schemars(range(min = 1, max = 3_600_000))]
         cache_attempt_ms: u64 = 30,
         /// Write-back: a client writes its changes to the lines when its log has so many records. At least 1.

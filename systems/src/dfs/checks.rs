@@ -106,8 +106,9 @@ impl Span {
     }
 }
 
-/// A read returns the last write that was acknowledged before it began, or one that was under way since then: a *regular register* (Lamport, "On
-/// Interprocess Communication", 1986) for each word. A snapshot is a read whose result stays.
+/// A read returns the last write that was acknowledged before it began, or one that was under way since then: a
+/// *regular register* (Lamport, "On Interprocess Communication", 1986) for each word. A snapshot is a read whose result
+/// stays.
 pub struct RegularReads;
 
 /// The writes of a part of a file, by value.
@@ -167,7 +168,8 @@ fn regular_reads(history: &[Operation<FileOp, FileRet>]) -> Result<(), Violation
     Ok(())
 }
 
-/// The file of which this one is a copy, if it is one, and when that was made. The copy may be in a directory that was copied.
+/// The file of which this one is a copy, if it is one, and when that was made. The copy may be in a directory that was
+/// copied.
 fn source_of(snapshots: &BTreeMap<&str, (&str, Span)>, file: &str) -> Option<(String, Span)> {
     let ends = file.match_indices('/').map(|(at, _)| at).chain([file.len()]);
     ends.map(|end| file.split_at(end)).find_map(|(path, rest)| {
@@ -176,7 +178,8 @@ fn source_of(snapshots: &BTreeMap<&str, (&str, Span)>, file: &str) -> Option<(St
     })
 }
 
-/// A record that was acknowledged is at its place whenever the file is read, nothing else is read as a record, and copies of a record have one id.
+/// A record that was acknowledged is at its place whenever the file is read, nothing else is read as a record, and
+/// copies of a record have one id.
 pub struct RecordsStay;
 
 impl Check for RecordsStay {

@@ -1,11 +1,12 @@
 //! What the master knows of a chunk: who has it, and who may change it.
 //!
-//! The *members* have all that was ever acknowledged of the chunk. One of them, the *primary*, has a lease, and orders the changes; a change is
-//! acknowledged when all members have it. Each lease has a new *version*, which the members adopt before they take changes, and then they
-//! refuse those of earlier ones. A member that is silent is none any more when the lease has begun, and what it has is stale then.
+//! The *members* have all that was ever acknowledged of the chunk. One of them, the *primary*, has a lease, and orders
+//! the changes; a change is acknowledged when all members have it. Each lease has a new *version*, which the members
+//! adopt before they take changes, and then they refuse those of earlier ones. A member that is silent is none any more
+//! when the lease has begun, and what it has is stale then.
 //!
-//! A chunk is *still* when nobody may change it: no lease is left, and all live members have adopted a version that no lease has. Then it can
-//! be copied to another server, and a snapshot can share it.
+//! A chunk is *still* when nobody may change it: no lease is left, and all live members have adopted a version that no
+//! lease has. Then it can be copied to another server, and a snapshot can share it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -54,7 +55,8 @@ pub struct Chunk {
     pub version: Version,
     /// The members, and the version that each has last reported.
     pub members: BTreeMap<NodeId, Version>,
-    /// Members that are silent, and are out when the primary says that the lease has begun. If it never does, nothing has changed.
+    /// Members that are silent, and are out when the primary says that the lease has begun. If it never does, nothing
+    /// has changed.
     pub silent: BTreeMap<NodeId, Version>,
     /// The members with damage: they have the rest, and copy the chunk from others.
     pub damaged: BTreeSet<NodeId>,
@@ -120,7 +122,8 @@ impl Chunk {
         live
     }
 
-    /// Makes the chunk still, until this time at least. True when it is. Otherwise the master has to ask again, when servers have reported.
+    /// Makes the chunk still, until this time at least. True when it is. Otherwise the master has to ask again, when
+    /// servers have reported.
     pub fn still(&mut self, until: Duration, servers: &Servers, now: Duration) -> bool {
         self.hold = self.hold.max(until);
         if self.lease(now).is_some() {
@@ -159,8 +162,8 @@ impl Chunk {
         self.members.extend(servers.iter().map(|server| (*server, 0)));
     }
 
-    /// Takes a member out, and leaves so many at least. It may serve the chunk until it has reported, or is silent for so long that it has
-    /// stopped.
+    /// Takes a member out, and leaves so many at least. It may serve the chunk until it has reported, or is silent for
+    /// so long that it has stopped.
     pub fn exclude(&mut self, member: NodeId, least: usize) {
         if self.members.remove(&member).is_some() {
             self.damaged.remove(&member);

@@ -1,7 +1,7 @@
 //! A chunkserver: it has replicas, and reports them to the master.
 //!
-//! It serves a replica only as long as the master counts it among the members, so that nobody reads what is stale: each answered report is good
-//! for a while, which the server measures from when it sent the report.
+//! It serves a replica only as long as the master counts it among the members, so that nobody reads what is stale: each
+//! answered report is good for a while, which the server measures from when it sent the report.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

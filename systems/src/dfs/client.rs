@@ -100,7 +100,8 @@ impl Client {
         }
     }
 
-    /// From now on reads ask only the server of that number among those of each chunk. None: any that answers. For checks.
+    /// From now on reads ask only the server of that number among those of each chunk. None: any that answers. For
+    /// checks.
     pub fn ask_only(&mut self, nth: Option<usize>) {
         self.asks = nth;
     }
@@ -137,7 +138,8 @@ impl Client {
         self.name(Command::Rename(from.to_owned(), to.to_owned()), within).await
     }
 
-    /// Makes a copy of a file or a directory that shares its chunks until they are written. Writes wait in the meantime.
+    /// Makes a copy of a file or a directory that shares its chunks until they are written. Writes wait in the
+    /// meantime.
     ///
     /// # Errors
     ///

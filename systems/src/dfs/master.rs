@@ -1,7 +1,8 @@
 //! The master: the names of files, their chunks, and who has them. A replicated state machine.
 //!
-//! The master decides only where an entry is applied, so each of its replicas decides alike, and a new leader knows all leases. It sends
-//! nothing by itself: a chunkserver reports what it has ([`Report`]), and the answer says what it is to do ([`Orders`]).
+//! The master decides only where an entry is applied, so each of its replicas decides alike, and a new leader knows all
+//! leases. It sends nothing by itself: a chunkserver reports what it has ([`Report`]), and the answer says what it is
+//! to do ([`Orders`]).
 
 mod commands;
 

@@ -1,8 +1,8 @@
 //! A distributed file system after GFS: large files in chunks, each with several replicas.
 //!
-//! The *master* has the names of files, and knows the chunks of each ([`master`]). It is a replicated state machine on [`crate::rsm`].
-//! *Chunkservers* have the chunks on their disks ([`chunkserver`], [`store`]). Clients ask the master where a chunk is, and read and write it at
-//! the chunkservers ([`client`]).
+//! The *master* has the names of files, and knows the chunks of each ([`master`]). It is a replicated state machine on
+//! [`crate::rsm`]. *Chunkservers* have the chunks on their disks ([`chunkserver`], [`store`]). Clients ask the master
+//! where a chunk is, and read and write it at the chunkservers ([`client`]).
 //!
 //! # A write
 //!
@@ -14,9 +14,9 @@
 //!                     └── lease? ──▶ master
 //! ```
 //!
-//! One of the servers of a chunk is its *primary*: it has a lease, and gives all changes an order (`primary`). Each lease has a new *version*,
-//! by which servers that have missed changes are known: see [`chunk`]. A record can be *appended* without an offset; then the primary says where
-//! it goes.
+//! One of the servers of a chunk is its *primary*: it has a lease, and gives all changes an order (`primary`). Each
+//! lease has a new *version*, by which servers that have missed changes are known: see [`chunk`]. A record can be
+//! *appended* without an offset; then the primary says where it goes.
 //!
 //! # Promises
 //!
@@ -37,15 +37,16 @@
 //! | Clients go on while a zone is cut off | `during` in `[expect]` | `zones` |
 //! | When all is healed, each chunk has all its replicas, none of them damaged, and no server has a replica that it should not have | [`workload::settle`], the final workload | `lost-disks` |
 //!
-//! Writes of several clients to the same place leave one of them in each chunk, the same on all servers. After a write that failed, some servers
-//! may have it and others not, until another write succeeds there. A record may be there more than once if its client has tried again: readers
-//! know it by its id.
+//! Writes of several clients to the same place leave one of them in each chunk, the same on all servers. After a write
+//! that failed, some servers may have it and others not, until another write succeeds there. A record may be there more
+//! than once if its client has tried again: readers know it by its id.
 //!
 //! # Where it is not as the paper has it
 //!
 //! - The master has no locks on paths: entries of its log are applied one after another.
 //! - The master keeps in its log which servers have a chunk, so that a new leader need not ask.
-//! - A chunkserver that does not hear from the master stops to serve. So reads are never stale because a server was cut off.
+//! - A chunkserver that does not hear from the master stops to serve. So reads are never stale because a server was cut
+//!   off.
 //! - A chunk is not written while it is copied.
 //!
 //! # Limits
@@ -83,7 +84,8 @@ pub use system::Dfs;
 /// The name of a chunk: the entry of the master's log that made it.
 pub type Handle = u64;
 
-/// The name of a file that stays when it is renamed: the entry of the master's log that made it, times [`FILES`], and a number.
+/// The name of a file that stays when it is renamed: the entry of the master's log that made it, times [`FILES`], and a
+/// number.
 pub type FileId = u64;
 
 /// A snapshot makes fewer files than this.

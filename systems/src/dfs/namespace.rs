@@ -1,5 +1,5 @@
-//! The names of files: full paths, as in section 4.1 of the paper. There are no directories of their own: a directory is there as long as a
-//! file is in it.
+//! The names of files: full paths, as in section 4.1 of the paper. There are no directories of their own: a directory
+//! is there as long as a file is in it.
 //!
 //! A deleted file gets a hidden name that says when that was. It can be renamed back until the master forgets it.
 
@@ -134,8 +134,8 @@ impl Namespace {
         }
     }
 
-    /// Copies the names of a file or a directory. The copies have the same chunks, and ids from this one on; they are returned. Both names
-    /// were checked.
+    /// Copies the names of a file or a directory. The copies have the same chunks, and ids from this one on; they are
+    /// returned. Both names were checked.
     pub fn copy(&mut self, from: &str, to: &str, first: FileId) -> Vec<File> {
         let mut copies = Vec::new();
         for (id, path) in (first..).zip(self.tree(from).unwrap_or_default()) {

@@ -1,5 +1,5 @@
-//! What the master learns from a report, and what it orders then: stale replicas are dropped, missing ones are made, damaged ones are made anew,
-//! and servers with much give to those with little (sections 4.3 to 4.5 of the paper).
+//! What the master learns from a report, and what it orders then: stale replicas are dropped, missing ones are made,
+//! damaged ones are made anew, and servers with much give to those with little (sections 4.3 to 4.5 of the paper).
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -14,8 +14,8 @@ crate::rsm::params! {
         /// How many replicas a chunk has: 1 to 10.
         #[schemars(range(min = 1, max = 10))]
         replicas: usize = 3,
-        /// A chunk with fewer live replicas without damage is copied before it is changed again: 1 to `replicas`, and to `chunkservers`.
-        /// With 1, a chunk may be lost with one disk.
+        /// A chunk with fewer live replicas without damage is copied before it is changed again: 1 to `replicas`, and
+        /// to `chunkservers`. With 1, a chunk may be lost with one disk.
         #[schemars(range(min = 1, max = 10))]
         least_replicas: usize = 2,
         /// Chunkservers are in so many zones, one after another: 1 to 100.
@@ -39,7 +39,8 @@ crate::rsm::params! {
         /// A chunkserver that has not reported for so long serves nothing.
         #[schemars(range(min = 1, max = 3_600_000))]
         silence_ms: u64 = 700,
-        /// How long a chunk may be still while it is copied: the time of four reports at least, so that all members know of it.
+        /// How long a chunk may be still while it is copied: the time of four reports at least, so that all members
+        /// know of it.
         #[schemars(range(min = 1, max = 3_600_000))]
         still_ms: u64 = 1_000,
         /// How long a client remembers where a chunk is.
@@ -99,7 +100,8 @@ impl Params {
     }
 }
 
-/// How long a server may count on what the master has granted for that long: its clock may be slow, and the master's fast.
+/// How long a server may count on what the master has granted for that long: its clock may be slow, and the master's
+/// fast.
 pub(super) fn counted(granted: Duration) -> Duration {
     granted.mul_f64((1.0 - CLOCK_DRIFT) / (1.0 + CLOCK_DRIFT))
 }

@@ -1,8 +1,8 @@
-//! The primary of a chunk: it has a lease, gives changes their order, and acknowledges each when all members have it (section 3.1 of the
-//! paper).
+//! The primary of a chunk: it has a lease, gives changes their order, and acknowledges each when all members have it
+//! (section 3.1 of the paper).
 //!
-//! It performs one change of a chunk after another. If a member does not take a change, the primary gives the lease up and says so: the next
-//! lease goes without that member.
+//! It performs one change of a chunk after another. If a member does not take a change, the primary gives the lease up
+//! and says so: the next lease goes without that member.
 
 use std::rc::Rc;
 

@@ -5,7 +5,8 @@
 //! 4       4       8         4         length, then zeros up to a multiple of 4
 //! ```
 //!
-//! The checksum covers the place of the record in its chunk. So bytes of a record that look like another record are none.
+//! The checksum covers the place of the record in its chunk. So bytes of a record that look like another record are
+//! none.
 
 use bytes::Bytes;
 

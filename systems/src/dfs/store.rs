@@ -1,12 +1,13 @@
 //! The disk of a chunkserver: a file for each replica, with a checksum for each block.
 //!
-//! A change is written to a log first, and acknowledged when it is durable there. Then it is written to the replica's file. After a crash the
-//! changes in the log are written again, so a torn file becomes whole. From time to time the files are synced, the list of replicas with their
-//! checksums becomes a snapshot, and the log begins anew.
+//! A change is written to a log first, and acknowledged when it is durable there. Then it is written to the replica's
+//! file. After a crash the changes in the log are written again, so a torn file becomes whole. From time to time the
+//! files are synced, the list of replicas with their checksums becomes a snapshot, and the log begins anew.
 //!
 //! A server that cannot write these changes does not start, unless the file is damaged.
 //!
-//! If the log has lost a record, nobody knows which replica misses a change. The server then gives all of them up, and copies them from others.
+//! If the log has lost a record, nobody knows which replica misses a change. The server then gives all of them up, and
+//! copies them from others.
 
 mod blocks;
 mod recovery;
@@ -179,7 +180,8 @@ impl Store {
         self.disk.wal().sync(index).await
     }
 
-    /// Makes a replica with these bytes, which are what the chunk had when it got this version. It takes the place of one that there is.
+    /// Makes a replica with these bytes, which are what the chunk had when it got this version. It takes the place of
+    /// one that there is.
     ///
     /// # Errors
     ///

@@ -1,5 +1,5 @@
-//! When a write is visible everywhere it must be: when it is acknowledged, since all members have it by then. And for how long a chunk has too
-//! few replicas.
+//! When a write is visible everywhere it must be: when it is acknowledged, since all members have it by then. And for
+//! how long a chunk has too few replicas.
 
 use std::collections::BTreeMap;
 

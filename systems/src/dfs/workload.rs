@@ -191,8 +191,9 @@ async fn healthy(client: &mut Client, within: Duration) {
     }
 }
 
-/// Waits until every chunk has its replicas, while another client writes. Then it lists the directories, reads all files from each replica, and
-/// writes and copies all files. It does not give up: chunks that stay without replicas, or that nobody can write, are a failure.
+/// Waits until every chunk has its replicas, while another client writes. Then it lists the directories, reads all
+/// files from each replica, and writes and copies all files. It does not give up: chunks that stay without replicas, or
+/// that nobody can write, are a failure.
 pub async fn settle(cx: Context<Params>, args: Settle) {
     let within = Duration::from_millis(args.deadline_ms);
     let mut files = Recorded { cx: &cx, client: Client::new(&cx.params), slot_bytes: args.slot_bytes, within };

@@ -18,8 +18,8 @@ use crate::storage::StorageError;
 /// The promised rest after a first failure, and the longest rest. The check does not share them with the server.
 const REST: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(320));
 
-/// The journal closes only for an error of its disk, and opens again with exponential backoff. It answers each request, and each
-/// answer but an acknowledgement has its reason.
+/// The journal closes only for an error of its disk, and opens again with exponential backoff. It answers each request,
+/// and each answer but an acknowledgement has its reason.
 #[derive(Default)]
 pub struct Answers {
     max_record: usize,

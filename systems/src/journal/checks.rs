@@ -1,7 +1,8 @@
 //! The invariants: what was acknowledged is on the disk, and what is on the disk is read back.
 //!
-//! Both are judged from outside. What a record is, the client that sent it says; whether it is on the disk, the simulator
-//! does, by what would survive a loss of power at that very moment; and what a fault has destroyed, the simulator does too.
+//! Both are judged from outside. What a record is, the client that sent it says; whether it is on the disk, the
+//! simulator does, by what would survive a loss of power at that very moment; and what a fault has destroyed, the
+//! simulator does too.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,8 +16,8 @@ use super::events::{Acked, Answered, Asked, Audited, Contents, Listed, LostRecor
 use super::ledger::{Ledger, Place};
 use super::notes::Served;
 
-/// An acknowledged record would survive a crash: from the moment of the acknowledgement on, and for ever, unless a fault
-/// destroys the sectors that it is in. A record that a recovery or a read returns counts as acknowledged.
+/// An acknowledged record would survive a crash: from the moment of the acknowledgement on, and for ever, unless a
+/// fault destroys the sectors that it is in. A record that a recovery or a read returns counts as acknowledged.
 #[derive(Default)]
 pub struct Durable {
     asked: BTreeSet<u64>,

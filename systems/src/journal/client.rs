@@ -41,9 +41,8 @@ impl Clerk {
     ///
     /// # Errors
     ///
-    /// [`OpError::Failed`] if the record is too large.
-    /// [`OpError::Unknown`] when the time is up, also if each attempt was refused: the network may have duplicated a request, and the
-    /// journal may have kept the other copy.
+    /// [`OpError::Failed`] if the record is too large. [`OpError::Unknown`] when the time is up, also if each attempt
+    /// was refused: the network may have duplicated a request, and the journal may have kept the other copy.
     pub async fn append(&self, record: &Record, within: Duration) -> Result<u64, OpError> {
         let call = Call::Append(record.clone());
         let mut outcome = if planted!("journal.refused-is-failed") { OpError::Failed } else { OpError::Unknown };

@@ -1,7 +1,7 @@
 //! What the journal and its clients say about themselves.
 //!
-//! The oracles take from the clients *what* was sent, answered and read, and from the journal only *where* on the disk to
-//! look for it.
+//! The oracles take from the clients *what* was sent, answered and read, and from the journal only *where* on the disk
+//! to look for it.
 
 use std::fmt;
 use std::rc::Rc;

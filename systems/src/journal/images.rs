@@ -13,7 +13,8 @@ use crate::storage::StorageError;
 use crate::storage::checkpointed::Checkpointed;
 use crate::storage::wal::{Finding, Marking, Options};
 
-/// The journal opens with all records that it has promised, and finds nothing corrupt. For scenarios without damage to the disk.
+/// The journal opens with all records that it has promised, and finds nothing corrupt. For scenarios without damage to
+/// the disk.
 #[derive(Clone, Default)]
 pub struct Reopens(Rc<BTreeMap<u64, u64>>);
 

@@ -102,8 +102,8 @@ impl Ledger {
         self.destroyed.extend(self.kept.keys());
     }
 
-    /// Looks at the disk of `node`. Remembers which records a fault has destroyed: the damage is gone when it is written
-    /// over. Returns the first record that is gone without such an excuse.
+    /// Looks at the disk of `node`. Remembers which records a fault has destroyed: the damage is gone when it is
+    /// written over. Returns the first record that is gone without such an excuse.
     pub fn inspect(&mut self, node: NodeId) -> Option<(u64, Kept)> {
         let disk = Disk::of(node);
         let mut gone = None;

@@ -8,8 +8,8 @@ use super::events::{Acked, Compacted, Recovered, Recovering};
 use super::{Params, files};
 use crate::storage::wal::{self, Mark, MarkWritten, Marking};
 
-/// While the log is open, two copies of a mark cover each acknowledged record, whatever a crash does. After a recovery and after a
-/// cut, no older mark is left. Clients notice a missing mark only if a crash and rot hit the same batch.
+/// While the log is open, two copies of a mark cover each acknowledged record, whatever a crash does. After a recovery
+/// and after a cut, no older mark is left. Clients notice a missing mark only if a crash and rot hit the same batch.
 #[derive(Default)]
 pub struct Marked {
     marking: Marking,
@@ -20,8 +20,8 @@ pub struct Marked {
 }
 
 impl Marked {
-    /// The number of copies, up to `enough`, whose durable mark passes the test. With `certain`, every crash must leave the copy. A
-    /// fault excuses a copy.
+    /// The number of copies, up to `enough`, whose durable mark passes the test. With `certain`, every crash must leave
+    /// the copy. A fault excuses a copy.
     fn copies(&self, node: NodeId, enough: usize, certain: bool, test: impl Fn(Mark) -> bool) -> usize {
         let Some(path) = &self.path else { return enough };
         let mark = |at| wal::decode_mark(path, at, &fs::durable_bytes(node, path, at, at + 512)?);

@@ -1,7 +1,7 @@
 //! A journal: one node that appends records to its disk, and acknowledges each when it would survive a crash.
 //!
-//! There is nothing distributed about it, on purpose: it is what `systems::storage` is tested with. Whatever a disk does to
-//! a log and its snapshots happens to this node, and there is no replica that could hide it.
+//! There is nothing distributed about it, on purpose: it is what `systems::storage` is tested with. Whatever a disk
+//! does to a log and its snapshots happens to this node, and there is no replica that could hide it.
 //!
 //! # Promises
 //!
@@ -31,8 +31,8 @@
 //! | A number is never given out twice, even if the log lost more than its end | [`recovery`] |
 //! | A client's record is known by its session and number, so that sending it again is harmless | [`crate::kit::session`] |
 //!
-//! The log and the snapshots are those of [`crate::storage`]. "Can Applications Recover from fsync Failures?" (Rebello et
-//! al., ATC 2020) has what is done after a failed sync, and "Protocol-Aware Recovery for Consensus-Based Storage"
+//! The log and the snapshots are those of [`crate::storage`]. "Can Applications Recover from fsync Failures?" (Rebello
+//! et al., ATC 2020) has what is done after a failed sync, and "Protocol-Aware Recovery for Consensus-Based Storage"
 //! (Alagappan et al., FAST 2018) the distinction between what was torn and what has rotted.
 
 pub mod answers;

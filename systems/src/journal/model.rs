@@ -10,8 +10,9 @@ use super::notes::Served;
 use super::state::State;
 use crate::storage::snapshot;
 
-/// The journal holds what its last recovery returned, and what it has appended since. Each read and each snapshot is a prefix of that.
-/// A recovery may lose records, which other checks judge, but it brings back no record and takes back no number.
+/// The journal holds what its last recovery returned, and what it has appended since. Each read and each snapshot is a
+/// prefix of that. A recovery may lose records, which other checks judge, but it brings back no record and takes back
+/// no number.
 #[derive(Default)]
 pub struct Model {
     held: Contents,

@@ -1,7 +1,7 @@
 //! The check on what clients saw: order kept, nothing invented, nothing twice.
 //!
-//! Nothing can excuse a violation of these, so they are judged from the history alone, disk faults or not. That nothing is
-//! *missing* is another matter: see [`super::checks::ReadBack`].
+//! Nothing can excuse a violation of these, so they are judged from the history alone, disk faults or not. That nothing
+//! is *missing* is another matter: see [`super::checks::ReadBack`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,8 +32,8 @@ struct Sent {
     refused: bool,
     /// When the client was told its number, and the number.
     acked: Option<(u64, u64)>,
-    /// All numbers that it ever had. More than one, if the record was lost before its client was told the number, and sent
-    /// again.
+    /// All numbers that it ever had. More than one, if the record was lost before its client was told the number, and
+    /// sent again.
     places: BTreeSet<u64>,
 }
 

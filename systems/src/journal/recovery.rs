@@ -123,9 +123,10 @@ fn lose(state: &mut State, first: u64, last: u64, ambiguous: bool) {
     }
 }
 
-/// A log that ends before the snapshot would give out numbers again that the snapshot knows, and what came under them would be
-/// taken for known the next time. Empty records bring it up to there. Damage does not shorten a log, so that this only is if
-/// the disk said that something was durable which was not, or somebody has put an older log in its place.
+/// A log that ends before the snapshot would give out numbers again that the snapshot knows, and what came under them
+/// would be taken for known the next time. Empty records bring it up to there. Damage does not shorten a log, so that
+/// this only is if the disk said that something was durable which was not, or somebody has put an older log in its
+/// place.
 async fn fill(wal: &Wal, state: &mut State) -> Result<(), StorageError> {
     if wal.last() >= state.last() {
         return Ok(());

@@ -10,8 +10,9 @@ use super::events::{Compacted, Recovered, Recovering, SnapshotFailed, SnapshotSk
 use super::files;
 use crate::storage::wal::Recovery;
 
-/// The log gives up only records that two snapshots on the disk have, and a snapshot stays until it is damaged or has two
-/// successors. [`Durable`](super::checks::Durable) cannot see a missing second copy, since the rot of the first copy excuses the loss.
+/// The log gives up only records that two snapshots on the disk have, and a snapshot stays until it is damaged or has
+/// two successors. [`Durable`](super::checks::Durable) cannot see a missing second copy, since the rot of the first
+/// copy excuses the loss.
 #[derive(Default)]
 pub struct Redundant {
     /// The last record that the log has given up.

@@ -1,8 +1,8 @@
 //! The journal's node.
 //!
-//! Appends go into the log's buffer as they come; each waits until the log says that it is durable, many on one sync. When a
-//! write or a sync fails, nobody knows what of the log is on disk: everything in memory is given up, and the log is opened
-//! anew as after a restart.
+//! Appends go into the log's buffer as they come; each waits until the log says that it is durable, many on one sync.
+//! When a write or a sync fails, nobody knows what of the log is on disk: everything in memory is given up, and the log
+//! is opened anew as after a restart.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -174,7 +174,8 @@ impl Server {
     }
 
     fn compact_if_due(self: &Rc<Self>, open: &Rc<Open>) {
-        // A record may be acknowledged after a later batch has failed. Nothing would stop that compaction before the next recovery.
+        // A record may be acknowledged after a later batch has failed. Nothing would stop that compaction before the
+        // next recovery.
         if !self.is_present(open) && !planted!("journal.compact-after-failure") {
             return;
         }

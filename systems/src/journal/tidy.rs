@@ -9,7 +9,8 @@ use super::events::{Acked, Compacted, Recovered, Recovering, SnapshotFailed, Sna
 use super::{Params, files};
 use crate::storage::wal;
 
-/// A compaction that is due begins before so many more records for each client are acknowledged. Its task needs one poll.
+/// A compaction that is due begins before so many more records for each client are acknowledged. Its task needs one
+/// poll.
 const GRACE: u64 = 5;
 
 /// Compactions run when they are due, one at a time, and cut all that they may. No file is left that nothing needs.

@@ -1,5 +1,5 @@
-//! When a record is durable, which is all that there is to consistency with one node: when the journal is about to acknowledge
-//! it.
+//! When a record is durable, which is all that there is to consistency with one node: when the journal is about to
+//! acknowledge it.
 
 use sim::metric::{Keyed, OnEach};
 

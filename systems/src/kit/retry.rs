@@ -1,9 +1,9 @@
 //! Retries until a deadline, and the choice of the next server.
 //!
-//! A client cannot distinguish a lost request, a lost reply and a slow server. So it repeats the request ([`retry`]), and its
-//! requests have numbers ([`super::session`]). In a group with a leader, a client sends its requests to the server that it takes
-//! for the leader. It follows a redirection, and tries any other server if there is no reply ([`Route`]). If no server
-//! replies, it waits longer for each ([`Backoff`]).
+//! A client cannot distinguish a lost request, a lost reply and a slow server. So it repeats the request ([`retry`]),
+//! and its requests have numbers ([`super::session`]). In a group with a leader, a client sends its requests to the
+//! server that it takes for the leader. It follows a redirection, and tries any other server if there is no reply
+//! ([`Route`]). If no server replies, it waits longer for each ([`Backoff`]).
 
 use std::ops::ControlFlow;
 use std::time::Duration;
@@ -33,9 +33,9 @@ impl Pause {
     }
 }
 
-/// Calls `attempt` until it breaks with a result, with a pause after each failure. Returns `None` after the deadline. No attempt
-/// begins after the deadline, but the last one may end later unless it checks the deadline itself. Dropping the future drops the
-/// present attempt.
+/// Calls `attempt` until it breaks with a result, with a pause after each failure. Returns `None` after the deadline.
+/// No attempt begins after the deadline, but the last one may end later unless it checks the deadline itself. Dropping
+/// the future drops the present attempt.
 ///
 /// ```
 /// use std::ops::ControlFlow;
@@ -65,11 +65,12 @@ pub async fn retry<T>(deadline: Instant, pause: Pause, mut attempt: impl AsyncFn
     None
 }
 
-/// How long a client waits for a reply. The time doubles, at most three times, whenever as many requests in a row had no reply as there
-/// are servers: then they are slow rather than down, and a fixed time would never get the reply of a service that takes a little longer.
+/// How long a client waits for a reply. The time doubles, at most three times, whenever as many requests in a row had
+/// no reply as there are servers: then they are slow rather than down, and a fixed time would never get the reply of a
+/// service that takes a little longer.
 ///
-/// A slow leader may also hide among followers that refuse at once. So the time doubles as well with every 16th refusal that follows a
-/// silence, until a request is served: see [`Backoff::judge`].
+/// A slow leader may also hide among followers that refuse at once. So the time doubles as well with every 16th refusal
+/// that follows a silence, until a request is served: see [`Backoff::judge`].
 #[derive(Clone, Debug)]
 pub struct Backoff {
     first: Duration,
@@ -133,7 +134,8 @@ impl Route {
         route
     }
 
-    /// Makes [`Route::anywhere`] take the servers in turn. Random choices can hit one dead server until the deadline has passed.
+    /// Makes [`Route::anywhere`] take the servers in turn. Random choices can hit one dead server until the deadline
+    /// has passed.
     pub fn round_robin(self) -> Route {
         Route { is_round_robin: true, ..self }
     }
@@ -153,8 +155,8 @@ impl Route {
         self.servers[self.random()]
     }
 
-    /// Follows a redirection to the leader with this id. Without an id, or with the id of a server that was just asked, the next
-    /// server is random.
+    /// Follows a redirection to the leader with this id. Without an id, or with the id of a server that was just asked,
+    /// the next server is random.
     pub fn redirect(&mut self, leader: Option<u64>) {
         let named = self.servers.iter().position(|server| Some(id_of(*server)) == leader);
         self.next = named.filter(|named| *named != self.next).unwrap_or_else(|| self.random());

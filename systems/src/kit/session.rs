@@ -1,13 +1,13 @@
 //! Client sessions: a request that is sent twice is executed once.
 //!
-//! A client has one request in progress, and numbers its requests. A server keeps the latest request of each session with its reply
-//! ([`Replies`]). So it distinguishes new requests, repeated ones, and those that a later request has overtaken (the client table
-//! of Liskov and Cowling, "Viewstamped Replication Revisited", section 4). The table is part of a server's state: it is replicated,
-//! transferred and recovered together with the state.
+//! A client has one request in progress, and numbers its requests. A server keeps the latest request of each session
+//! with its reply ([`Replies`]). So it distinguishes new requests, repeated ones, and those that a later request has
+//! overtaken (the client table of Liskov and Cowling, "Viewstamped Replication Revisited", section 4). The table is
+//! part of a server's state: it is replicated, transferred and recovered together with the state.
 //!
-//! These sessions begin without a server: [`Session::begin`] makes a unique name. They never end, which suits short runs with few
-//! clients. [`crate::rsm`] opens sessions through its log and ends them by the log's time (Ongaro's thesis, section 6.3): see
-//! [`session_table`](super::session_table).
+//! These sessions begin without a server: [`Session::begin`] makes a unique name. They never end, which suits short
+//! runs with few clients. [`crate::rsm`] opens sessions through its log and ends them by the log's time (Ongaro's
+//! thesis, section 6.3): see [`session_table`](super::session_table).
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -32,7 +32,8 @@ pub struct Session {
 }
 
 impl Session {
-    /// Begins a session of the running client. No other session has the same name, including those of earlier incarnations.
+    /// Begins a session of the running client. No other session has the same name, including those of earlier
+    /// incarnations.
     pub fn begin() -> Session {
         let nth = BEGUN.with(|begun| begun.replace(begun.get() + 1));
         Session { node: node::this(), incarnation: node::incarnation(), nth }
@@ -60,8 +61,8 @@ impl Requests {
         Requests { last: RequestId { session: Session::begin(), number: 0 } }
     }
 
-    /// Returns the name of the next request. The previous request must have ended, since the server forgets its reply when the next
-    /// request arrives.
+    /// Returns the name of the next request. The previous request must have ended, since the server forgets its reply
+    /// when the next request arrives.
     pub fn next_id(&mut self) -> RequestId {
         self.last.number += 1;
         self.last

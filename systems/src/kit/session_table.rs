@@ -1,7 +1,7 @@
 //! The sessions of a replicated state, which end when clients do not use them.
 //!
-//! Sessions are known by number and ordered by their last use, in the time of the replicated log: all replicas end a session at the
-//! same entry (Ongaro's thesis, section 6.3). `T` is that time.
+//! Sessions are known by number and ordered by their last use, in the time of the replicated log: all replicas end a
+//! session at the same entry (Ongaro's thesis, section 6.3). `T` is that time.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -21,11 +21,11 @@ impl Pace {
         Duration::from_millis(self.deadline_ms)
     }
 
-    /// Performs one operation after another, with a pause after each. `operation` gets a number, from 1 in a client's first
-    /// incarnation. Ends after [`Pace::ops`] operations, or with the phase of the workload.
+    /// Performs one operation after another, with a pause after each. `operation` gets a number, from 1 in a client's
+    /// first incarnation. Ends after [`Pace::ops`] operations, or with the phase of the workload.
     pub async fn run<P>(&self, cx: &Client<P>, mut operation: impl AsyncFnMut(u64)) {
-        // Values are unique by these numbers, so a restarted client continues far above the numbers of earlier incarnations. They
-        // stay below 2^32, since some workloads put the number of the client above that.
+        // Values are unique by these numbers, so a restarted client continues far above the numbers of earlier
+        // incarnations. They stay below 2^32, since some workloads put the number of the client above that.
         let before = u64::from(node::incarnation() - 1) << 20;
         let mut number = 0;
         while cx.running() && (self.ops == 0 || number < self.ops) {
@@ -37,7 +37,8 @@ impl Pace {
 }
 
 crate::args! {
-    /// Arguments of `registers`: gets and puts of whole values. Several systems have this workload, so that one scenario can compare them.
+    /// Arguments of `registers`: gets and puts of whole values. Several systems have this workload, so that one
+    /// scenario can compare them.
     pub struct Registers {
         /// How many keys there are.
         keys: u64 = 6,
@@ -108,8 +109,8 @@ impl Zipf {
     }
 }
 
-/// Declares the arguments of a workload, each with its default. `paced` adds the fields of [`Pace`], and the method `pace` that
-/// returns it.
+/// Declares the arguments of a workload, each with its default. `paced` adds the fields of [`Pace`], and the method
+/// `pace` that returns it.
 ///
 /// ```
 /// systems::args! {

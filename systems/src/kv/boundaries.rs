@@ -1,7 +1,8 @@
-//! The workload `boundaries`: operations at the edges of keys, values and limits, each compared with a model that knows the limits.
+//! The workload `boundaries`: operations at the edges of keys, values and limits, each compared with a model that knows
+//! the limits.
 //!
-//! To linearizability a refusal is only an operation without effect. Whether the refusal was due depends on all keys, so this client must
-//! be the only writer.
+//! To linearizability a refusal is only an operation without effect. Whether the refusal was due depends on all keys,
+//! so this client must be the only writer.
 
 use std::collections::BTreeMap;
 

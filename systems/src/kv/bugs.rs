@@ -1,5 +1,5 @@
-//! The known bugs, the oracles that may report them, and the scenarios that find them: those of the store itself, and those of
-//! `rsm`, which is shown by this system.
+//! The known bugs, the oracles that may report them, and the scenarios that find them: those of the store itself, and
+//! those of `rsm`, which is shown by this system.
 
 use sim::{Manifest, System};
 

@@ -1,8 +1,8 @@
 //! A fault-tolerant key/value store, replicated with Raft.
 //!
-//! The store follows the MIT 6.824 lab "fault-tolerant key/value service", and adds compare-and-swap, delete, range scans, reads
-//! without log entries, expiring sessions and membership changes. The map itself is a state machine ([`store`]). Replication
-//! and the filtering of duplicate requests are in [`crate::rsm`] and [`crate::raft`].
+//! The store follows the MIT 6.824 lab "fault-tolerant key/value service", and adds compare-and-swap, delete, range
+//! scans, reads without log entries, expiring sessions and membership changes. The map itself is a state machine
+//! ([`store`]). Replication and the filtering of duplicate requests are in [`crate::rsm`] and [`crate::raft`].
 //!
 //! # Promises
 //!
@@ -28,8 +28,8 @@
 //!
 //! # Sources
 //!
-//! Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm" (extended version), 2014, section 8; Ongaro's
-//! thesis, chapter 6.
+//! Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm" (extended version), 2014, section 8;
+//! Ongaro's thesis, chapter 6.
 
 pub mod boundaries;
 mod bugs;

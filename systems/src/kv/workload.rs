@@ -77,8 +77,8 @@ pub async fn registers(cx: Client<Params>, args: Registers) {
     pace.run(&cx, once).await;
 }
 
-/// Writes and reads every key once, and the first client then waits until all members have applied the same. It does not give
-/// up: when all is healed, a cluster that does not come to agree is a failure.
+/// Writes and reads every key once, and the first client then waits until all members have applied the same. It does
+/// not give up: when all is healed, a cluster that does not come to agree is a failure.
 pub async fn read_all(cx: Client<Params>, args: ReadAll) {
     let mut clerk = Clerk::new(&cx.params);
     for at in 0..args.keys {

@@ -20,7 +20,8 @@ pub struct Held {
     pub until: Instant,
 }
 
-/// Acquires the lock of that name for `lease`; `None` if another grant holds it. The lease counts from before the request leaves.
+/// Acquires the lock of that name for `lease`; `None` if another grant holds it. The lease counts from before the
+/// request leaves.
 ///
 /// # Errors
 ///

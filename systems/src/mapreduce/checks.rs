@@ -71,7 +71,8 @@ fn same_as_sequential(history: &[Operation<Run, JobResult>]) -> Result<(), Viola
 /// A task; whether it is a map task; and its job.
 type Task = (JobId, bool, u32);
 
-/// Only the output of committed attempts is used: reduce tasks read that of map tasks, and the scheduler's leader names that of reduce tasks, once.
+/// Only the output of committed attempts is used: reduce tasks read that of map tasks, and the scheduler's leader names
+/// that of reduce tasks, once.
 #[derive(Default)]
 pub struct CommittedOnce {
     /// The attempts that were committed, with the entry. A map task may be done again.

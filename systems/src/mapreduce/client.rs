@@ -49,8 +49,8 @@ pub enum SubmitError {
     /// There would be no output.
     #[error("a job needs a reduce task at least")]
     NoReduces,
-    /// An error of the file system: `Exists` if there is something in the place of the output, or another job writes there. After `Unknown` the
-    /// job may have begun.
+    /// An error of the file system: `Exists` if there is something in the place of the output, or another job writes
+    /// there. After `Unknown` the job may have begun.
     #[error(transparent)]
     Files(#[from] Error),
 }
@@ -149,7 +149,8 @@ impl Client {
         finished.await.ok_or(OpError::Unknown)
     }
 
-    /// Whether something is left of a finished job that nobody needs: outputs of map tasks with workers, or files of attempts. It goes soon.
+    /// Whether something is left of a finished job that nobody needs: outputs of map tasks with workers, or files of
+    /// attempts. It goes soon.
     ///
     /// # Errors
     ///

@@ -14,7 +14,8 @@ pub struct Record<'r> {
     pub line: &'r str,
 }
 
-/// A job cannot handle a record. Pairs that it has emitted for the record do not count. A record on which two attempts have failed is skipped.
+/// A job cannot handle a record. Pairs that it has emitted for the record do not count. A record on which two attempts
+/// have failed is skipped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the job cannot handle the record: {0}")]
 pub struct BadRecord(pub &'static str);
@@ -44,7 +45,8 @@ impl Pairs {
     }
 }
 
-/// A job. What `map`, `reduce`, `combine` and `partition` return must depend on nothing but their arguments: a task may run several times.
+/// A job. What `map`, `reduce`, `combine` and `partition` return must depend on nothing but their arguments: a task may
+/// run several times.
 pub trait Job {
     /// Emits pairs for a record, or none.
     ///
@@ -53,7 +55,8 @@ pub trait Job {
     /// If the job cannot handle the record: see [`BadRecord`].
     fn map(&self, record: &Record, pairs: &mut Pairs) -> Result<(), BadRecord>;
 
-    /// Writes lines for a key, given all its values: in the order of the job's files, and of the lines in them. Keys come in ascending order.
+    /// Writes lines for a key, given all its values: in the order of the job's files, and of the lines in them. Keys
+    /// come in ascending order.
     fn reduce(&self, key: &str, values: &[String], line: &mut dyn FnMut(String));
 
     /// Replaces values of a key by one before they are sent to another machine. By default they stay.
@@ -67,7 +70,8 @@ pub trait Job {
         (XxHash3_64::oneshot(key.as_bytes()) % u64::from(parts)) as u32
     }
 
-    /// Draws a line such as the job expects, for the files that simulations make. By default they have lines of a few words.
+    /// Draws a line such as the job expects, for the files that simulations make. By default they have lines of a few
+    /// words.
     fn sample(&self) -> Option<String> {
         None
     }
@@ -116,8 +120,8 @@ pub fn reduce(job: &dyn Job, mut pairs: Vec<Pair>) -> String {
     output
 }
 
-/// What a job does on one machine, with so many reduce tasks: the files of its output, given names and texts of the input. Bad records are
-/// left out.
+/// What a job does on one machine, with so many reduce tasks: the files of its output, given names and texts of the
+/// input. Bad records are left out.
 pub fn sequential(job: &dyn Job, input: &[(String, String)], parts: u32) -> Vec<String> {
     let mut all: Vec<BTreeMap<String, Vec<String>>> = vec![BTreeMap::new(); parts as usize];
     for (file, line) in input.iter().flat_map(|(file, text)| text.split_terminator('\n').map(move |line| (file, line)))

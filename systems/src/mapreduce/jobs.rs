@@ -144,8 +144,8 @@ impl Job for ReverseLinks {
     }
 }
 
-/// The orders of each customer, with the customer's name. The input has lines `customer ID NAME`, of which the first of an ID counts, and `order ID
-/// ITEM`.
+/// The orders of each customer, with the customer's name. The input has lines `customer ID NAME`, of which the first of
+/// an ID counts, and `order ID ITEM`.
 pub struct Join;
 
 impl Job for Join {

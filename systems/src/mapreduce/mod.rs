@@ -1,13 +1,14 @@
 //! MapReduce on a distributed file system: jobs in two steps, whose tasks run wherever there is a machine.
 //!
-//! A *job* says what becomes of a line of text ([`job::Job`]). Its input is in files of [`crate::dfs`]. Each chunk is a *split*, and a *map task*
-//! turns it into pairs of keys and values. Each *reduce task* gets all pairs of its part of the keys, and writes one file. The *scheduler*
-//! assigns tasks to *workers* ([`scheduler`]). It is a replicated state machine, so a new leader goes on where the last one was.
+//! A *job* says what becomes of a line of text ([`job::Job`]). Its input is in files of [`crate::dfs`]. Each chunk is a
+//! *split*, and a *map task* turns it into pairs of keys and values. Each *reduce task* gets all pairs of its part of
+//! the keys, and writes one file. The *scheduler* assigns tasks to *workers* ([`scheduler`]). It is a replicated state
+//! machine, so a new leader goes on where the last one was.
 //!
 //! # A job of your own
 //!
-//! A job is a value that implements [`job::Job`]. [`jobs`] has some, and the list by which workers find them. This one tells for each word the
-//! longest line that it is in:
+//! A job is a value that implements [`job::Job`]. [`jobs`] has some, and the list by which workers find them. This one
+//! tells for each word the longest line that it is in:
 //!
 //! ```
 //! use systems::mapreduce::job::{BadRecord, Job, Pairs, Record, sequential};
@@ -31,11 +32,12 @@
 //! assert!(sequential(&LongestLine, &input, 1)[0].contains("be: or not to be\n"));
 //! ```
 //!
-//! With a line in [`jobs::JOBS`] the system can run it. `scenarios/mapreduce/join.toml` names its job with `args = { job = "join" }`, and
-//! `cargo dst sweep scenarios/mapreduce/join.toml --seeds 100` runs it while machines fail. The output is compared with that of one machine.
+//! With a line in [`jobs::JOBS`] the system can run it. `scenarios/mapreduce/join.toml` names its job with
+//! `args = { job = "join" }`, and `cargo dst sweep scenarios/mapreduce/join.toml --seeds 100` runs it while machines
+//! fail. The output is compared with that of one machine.
 //!
-//! By default, simulations make the input of lines of a few words. A job that reads other lines draws its own: see [`job::Job::sample`] and
-//! [`jobs::Join`].
+//! By default, simulations make the input of lines of a few words. A job that reads other lines draws its own: see
+//! [`job::Job::sample`] and [`jobs::Join`].
 //!
 //! # Promises
 //!
@@ -53,23 +55,25 @@
 //!
 //! # Where tasks run
 //!
-//! A worker gets a map task whose split is on its own disk, if there is one, and reads it there. Reports have the share of such tasks as
-//! `locality`: the part of the input that needs no network (section 3.4 of the paper).
+//! A worker gets a map task whose split is on its own disk, if there is one, and reads it there. Reports have the share
+//! of such tasks as `locality`: the part of the input that needs no network (section 3.4 of the paper).
 //!
 //! # How it survives
 //!
-//! - An *attempt* of a task has a number. The scheduler's log says which attempt has done a task. The output of a map task stays on the worker's
-//!   disk. That of a reduce task is a file in the directory `.attempts`, until the scheduler's leader gives it its final name. Files of other attempts go
-//!   when the job is finished.
+//! - An *attempt* of a task has a number. The scheduler's log says which attempt has done a task. The output of a map
+//!   task stays on the worker's disk. That of a reduce task is a file in the directory `.attempts`, until the
+//!   scheduler's leader gives it its final name. Files of other attempts go when the job is finished.
 //! - A worker that is silent for too long counts as failed. Its tasks are run again, also map tasks that it has done.
-//! - When no other task is left, a worker gets a *backup* attempt of one that takes much longer than others (section 3.6 of the paper).
+//! - When no other task is left, a worker gets a *backup* attempt of one that takes much longer than others (section
+//!   3.6 of the paper).
 //! - A line on which a job has failed twice is skipped (section 4.6).
 //!
 //! # Limits
 //!
 //! - A job whose input is deleted never ends. Other jobs come before it.
 //! - The scheduler remembers each job, with some bytes for each of its tasks.
-//! - A file that somebody else puts into the output directory of a running job, under the name of an output, stays there instead of that output.
+//! - A file that somebody else puts into the output directory of a running job, under the name of an output, stays
+//!   there instead of that output.
 //!
 //! # Sources
 //!

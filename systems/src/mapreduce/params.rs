@@ -6,8 +6,8 @@ use super::scheduler::Policy;
 use crate::dfs;
 
 crate::args! {
-    /// The keys of `[system]`. The table `dfs` has those of the file system: its `servers` are the masters as well as the schedulers, and its
-    /// `clients` submit jobs. The first `chunkservers` machines have chunks.
+    /// The keys of `[system]`. The table `dfs` has those of the file system: its `servers` are the masters as well as
+    /// the schedulers, and its `clients` submit jobs. The first `chunkservers` machines have chunks.
     pub struct Params {
         /// The file system.
         dfs: dfs::Params = dfs::Params::default(),

@@ -34,7 +34,8 @@ struct Task {
 }
 
 impl Task {
-    /// Whether it must be done, or done again: what a failed worker has mapped is lost. What it has reduced is in the file system.
+    /// Whether it must be done, or done again: what a failed worker has mapped is lost. What it has reduced is in the
+    /// file system.
     fn is_open(&self, is_map: bool, live: &BTreeSet<NodeId>) -> bool {
         self.done.as_ref().is_none_or(|done| is_map && !live.contains(&done.worker))
     }
@@ -109,7 +110,8 @@ impl StateMachine for Scheduler {
             Command::Complete(worker, attempt, counters) => self.complete(at, worker, attempt, counters),
             Command::Fail(attempt, record) => self.fail(at, attempt, record),
             Command::Lost(Attempt { task, number }) => {
-                // When all reduce tasks are done, an attempt that is late may still look for outputs. Nobody needs them.
+                // When all reduce tasks are done, an attempt that is late may still look for outputs. Nobody needs
+                // them.
                 let is_reduced = |job: &JobState| job.reduces.iter().all(|task| task.done.is_some());
                 let is_needed = !self.jobs.get(&task.job).is_some_and(is_reduced);
                 let task = self.task(task).filter(|_| is_needed);

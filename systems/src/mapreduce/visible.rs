@@ -1,4 +1,5 @@
-//! When a job is visible everywhere it must be: when all of its output has its final names. This is the time that jobs take.
+//! When a job is visible everywhere it must be: when all of its output has its final names. This is the time that jobs
+//! take.
 
 use sim::metric::{Consistency, Watch};
 

@@ -184,8 +184,8 @@ impl Worker {
         Ok(client.write(&path, 0, output.as_bytes(), WITHIN).await?)
     }
 
-    /// The pairs of all map tasks for a reduce task, in the order of the map tasks. If one is missing, the attempt has failed: the worker may
-    /// be needed to run that map task again.
+    /// The pairs of all map tasks for a reduce task, in the order of the map tasks. If one is missing, the attempt has
+    /// failed: the worker may be needed to run that map task again.
     async fn fetch(&self, Attempt { task, .. }: Attempt) -> Result<Vec<Pair>, Failed> {
         let mut scheduler = scheduler_client(&self.params);
         let outputs = scheduler.query(Query::Outputs(task.job), time::now() + WITHIN).await;

@@ -68,8 +68,8 @@ sim::node_local! {
     static FAILED: RefCell<Vec<String>> = RefCell::default();
 }
 
-/// Waits until no job is left, and nothing of those that have ended but their output. Looks for output of jobs that have failed, and runs one
-/// more job. It does not give up: when all is healed, a job that does not end is a failure.
+/// Waits until no job is left, and nothing of those that have ended but their output. Looks for output of jobs that
+/// have failed, and runs one more job. It does not give up: when all is healed, a job that does not end is a failure.
 pub async fn last(cx: Context<Params>, args: Jobs) {
     let mut client = Client::new(&cx.params);
     all_finished(&mut client).await;
@@ -104,7 +104,8 @@ async fn all_finished(client: &mut Client) {
     }
 }
 
-/// Lines for a job, of this length together at least: its own, or a few words, and now and then a line that is much longer.
+/// Lines for a job, of this length together at least: its own, or a few words, and now and then a line that is much
+/// longer.
 fn text(job: &dyn Job, bytes: usize, word: usize, bad: f64) -> String {
     let (words, mut text) = (Zipf::new(40, 1), String::new());
     while text.len() < bytes {

@@ -34,7 +34,8 @@ impl Invariant for OneServerPerView {
     }
 }
 
-/// View numbers have no gaps, each view is acknowledged before the next, and each primary had a role in the view before.
+/// View numbers have no gaps, each view is acknowledged before the next, and each primary had a role in the view
+/// before.
 #[derive(Default)]
 pub struct ViewOrder {
     last: Option<ViewDecided>,
@@ -84,11 +85,11 @@ impl Invariant for PrimaryHasState {
     }
 }
 
-/// Servers apply the same operations in the same order: within a view always, and across views once the primary has applied
-/// an operation.
+/// Servers apply the same operations in the same order: within a view always, and across views once the primary has
+/// applied an operation.
 ///
-/// An operation that only a backup has applied is unconfirmed: no client has an answer. If the backup crashes and the primary
-/// is deposed, the next primary may put another operation at that index.
+/// An operation that only a backup has applied is unconfirmed: no client has an answer. If the backup crashes and the
+/// primary is deposed, the next primary may put another operation at that index.
 #[derive(Default)]
 pub struct ReplicasAgree {
     confirmed: BTreeMap<u64, u64>,
@@ -150,9 +151,9 @@ impl Selector for Backup {
     }
 }
 
-/// Protects the last copy of the data from faults. The primary has a copy, and so has the backup once the view service knows
-/// that it is ready. A fault may destroy one copy only while the view service is sure that the other server is alive.
-/// Otherwise the view service could replace the live server and wait forever for the crashed one.
+/// Protects the last copy of the data from faults. The primary has a copy, and so has the backup once the view service
+/// knows that it is ready. A fault may destroy one copy only while the view service is sure that the other server is
+/// alive. Otherwise the view service could replace the live server and wait forever for the crashed one.
 #[derive(Default)]
 pub struct Holders {
     /// The last durable view.

@@ -18,7 +18,8 @@ const ATTEMPT: Duration = Duration::from_millis(200);
 /// How long it rests before it tries again.
 const PAUSE: Pause = Pause::Fixed(Duration::from_millis(30));
 
-/// A client of the service. It remembers the primary, and asks the view service only when a request to the primary fails.
+/// A client of the service. It remembers the primary, and asks the view service only when a request to the primary
+/// fails.
 pub struct Clerk {
     requests: Requests,
     primary: Option<NodeId>,

@@ -15,7 +15,8 @@ event! {
         pub primary_incarnation: u32,
     }
 
-    /// The view service decided on a view, which is now durable. A restarted view service reports its last decision again.
+    /// The view service decided on a view, which is now durable. A restarted view service reports its last decision
+    /// again.
     "pb.view" => pub struct ViewDecided {
         /// The number of the view.
         pub number: u64,
@@ -73,7 +74,8 @@ event! {
         pub index: u64,
         /// The hash of all operations up to this one, in order.
         pub digest: u64,
-        /// Whether the operation is confirmed: true on the primary, which applies after the backup; false on the backup.
+        /// Whether the operation is confirmed: true on the primary, which applies after the backup; false on the
+        /// backup.
         pub confirmed: bool,
     }
 

@@ -1,5 +1,5 @@
-//! The invariant that views change when they must, and only then. Safety needs neither, and every run heals before it must make
-//! progress, so no other check notices a view service that is hasty or slow.
+//! The invariant that views change when they must, and only then. Safety needs neither, and every run heals before it
+//! must make progress, so no other check notices a view service that is hasty or slow.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,8 +21,8 @@ pub(super) struct Stepped {
     pub ready: bool,
 }
 
-/// By the pings that the view service has heard, only failed servers lose a role, only live servers get one, and no role stays
-/// vacant that could be filled. Times are on the view service's clock.
+/// By the pings that the view service has heard, only failed servers lose a role, only live servers get one, and no
+/// role stays vacant that could be filled. Times are on the view service's clock.
 #[derive(Default)]
 pub struct Failover {
     view: View,
@@ -111,7 +111,8 @@ impl Invariant for Failover {
 mod tests {
     use super::*;
 
-    /// The verdict at one second on a step from primary 0 and backup 1. Three servers were last seen at these milliseconds.
+    /// The verdict at one second on a step from primary 0 and backup 1. Three servers were last seen at these
+    /// milliseconds.
     fn verdict(seen: [u64; 3], next: Option<(u32, u32)>) -> String {
         let run = sim::simulate(1, move |sim| {
             let nodes = ["a", "b", "c"].map(|name| sim.node(name, || async {}));

@@ -1,9 +1,9 @@
 //! Primary/backup replication of a key/value store, with a view service.
 //!
 //! The design is that of the MIT 6.824 labs of 2012–2015, after Alsberg & Day ("A principle for resilient sharing of
-//! distributed resources", ICSE 1976) and Bressoud & Schneider's fault-tolerant virtual machines (1996). A *view service*
-//! assigns the roles of primary and backup. The primary answers a client once the backup has the operation. If the primary
-//! crashes, the backup takes over.
+//! distributed resources", ICSE 1976) and Bressoud & Schneider's fault-tolerant virtual machines (1996). A *view
+//! service* assigns the roles of primary and backup. The primary answers a client once the backup has the operation. If
+//! the primary crashes, the backup takes over.
 //!
 //! # Promises
 //!
@@ -17,8 +17,9 @@
 //! | On a good network the service is back within a second after a crash | `unavailable_ms` | `failover` |
 //! | Crashes of the view service and of idle servers change no view and stop no client that knows the primary | `"pb.proposed"`, `during`, `unavailable_ms` | `undisturbed` |
 //!
-//! Servers keep their data only in memory. If primary and backup crash, the data is lost and the service stops for good. The store has
-//! no quota and refuses no operation. The state travels in one message, so it must fit [`sim::codec::LIMIT`].
+//! Servers keep their data only in memory. If primary and backup crash, the data is lost and the service stops for
+//! good. The store has no quota and refuses no operation. The state travels in one message, so it must fit
+//! [`sim::codec::LIMIT`].
 //!
 //! # Rules
 //!
@@ -35,14 +36,14 @@
 //!
 //! # Differences from the labs
 //!
-//! In the labs a primary acknowledges a view in one step. Here the primary takes two steps: it acknowledges a view when it
-//! enters the view, and declares its backup *ready* when the backup has the state. With a single step, a backup that crashes
-//! before it has the state would leave a view that is never acknowledged.
+//! In the labs a primary acknowledges a view in one step. Here the primary takes two steps: it acknowledges a view when
+//! it enters the view, and declares its backup *ready* when the backup has the state. With a single step, a backup that
+//! crashes before it has the state would leave a view that is never acknowledged.
 //!
-//! In the labs a ping proves that a server is alive when the ping arrives. Here a ping echoes the time stamp of the last
-//! answer, so it proves that the server was alive at that time on the view service's clock. A delayed ping therefore proves
-//! nothing about the present. The view service replaces a failed backup only while it knows that the primary is alive: a view
-//! with a crashed primary is never acknowledged, so no view could follow it.
+//! In the labs a ping proves that a server is alive when the ping arrives. Here a ping echoes the time stamp of the
+//! last answer, so it proves that the server was alive at that time on the view service's clock. A delayed ping
+//! therefore proves nothing about the present. The view service replaces a failed backup only while it knows that the
+//! primary is alive: a view with a crashed primary is never acknowledged, so no view could follow it.
 
 mod bugs;
 pub mod checks;

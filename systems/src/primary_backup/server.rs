@@ -174,7 +174,8 @@ impl Server {
         }
     }
 
-    /// Executes a request once the backup has confirmed it. `None` for an outdated request of a session that has moved on.
+    /// Executes a request once the backup has confirmed it. `None` for an outdated request of a session that has moved
+    /// on.
     async fn run(&self, request: &Request) -> Option<Answer> {
         loop {
             let view = self.view.get();

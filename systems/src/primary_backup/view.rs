@@ -12,9 +12,9 @@ use sim::{planted, reachable, sometimes};
 pub const PING: Duration = Duration::from_millis(100);
 /// The view service considers a server failed after this time without a sign of life: five pings, as in the labs.
 pub const FAILURE_TIMEOUT: Duration = Duration::from_millis(500);
-/// The view service considers a server alive for this time after its last sign of life. Only a server known to be alive gets
-/// a role, and a backup is replaced only while the primary is known to be alive. A round trip to the view service must
-/// therefore take less than `ALIVE_WINDOW - PING`.
+/// The view service considers a server alive for this time after its last sign of life. Only a server known to be alive
+/// gets a role, and a backup is replaced only while the primary is known to be alive. A round trip to the view service
+/// must therefore take less than `ALIVE_WINDOW - PING`.
 pub const ALIVE_WINDOW: Duration = Duration::from_millis(250);
 
 /// One incarnation of a server.
@@ -106,9 +106,9 @@ impl Core {
         self.ready
     }
 
-    /// Handles a ping. The server is in view `number` and was alive at `alive`. `ready` is the primary's declaration that its
-    /// backup has the whole state. Returns whether the ping acknowledged the present view; the next view may have followed at
-    /// once.
+    /// Handles a ping. The server is in view `number` and was alive at `alive`. `ready` is the primary's declaration
+    /// that its backup has the whole state. Returns whether the ping acknowledged the present view; the next view may
+    /// have followed at once.
     pub fn ping(&mut self, server: Server, number: u64, ready: bool, alive: Option<Duration>, now: Duration) -> bool {
         let liveness =
             self.liveness.entry(server.node).or_insert(Liveness { incarnation: server.incarnation, last_seen: None });

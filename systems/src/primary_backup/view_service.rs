@@ -18,8 +18,8 @@ use crate::storage::{self, StorageError};
 const FILE: &str = "view";
 const DRAFT: &str = "view.new";
 
-/// The boot function of the view service's node. After an error of its disk the service starts again from its last durable view. It does
-/// not recognise rotten sectors: the file of the view has no checksum.
+/// The boot function of the view service's node. After an error of its disk the service starts again from its last
+/// durable view. It does not recognise rotten sectors: the file of the view has no checksum.
 pub async fn boot(_: Rc<Params>) {
     storage::restart(serve).await
 }
@@ -102,8 +102,8 @@ fn clock() -> Duration {
     Duration::from_nanos(time::now().as_nanos())
 }
 
-/// Loads the decision of the previous incarnation, which may have crashed before the decision was durable or announced. So
-/// this incarnation first makes the decision durable and then announces it.
+/// Loads the decision of the previous incarnation, which may have crashed before the decision was durable or announced.
+/// So this incarnation first makes the decision durable and then announces it.
 async fn load() -> Result<Saved, StorageError> {
     let file = match fs::File::open(FILE).await {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Saved::default()),

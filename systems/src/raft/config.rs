@@ -6,7 +6,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sim::planted;
 
-/// The configuration of a server. Times are in ticks. Every extension of the paper's basic algorithm can be switched off.
+/// The configuration of a server. Times are in ticks. Every extension of the paper's basic algorithm can be switched
+/// off.
 ///
 /// A system on Raft has it among its own parameters, as `raft`, so that its scenarios can set it:
 ///
@@ -24,8 +25,8 @@ pub struct Config {
     /// The bytes after which a segment of the log on disk is closed and the next one begins. Only the driver uses it.
     #[schemars(range(min = 1, max = 1_073_741_824))]
     pub segment: u64,
-    /// The minimum election timeout, in ticks, at least 1. A follower that hears from no leader starts an election after a
-    /// random time between `election_ticks` and twice that.
+    /// The minimum election timeout, in ticks, at least 1. A follower that hears from no leader starts an election
+    /// after a random time between `election_ticks` and twice that.
     #[schemars(range(min = 1, max = 100_000))]
     pub election_ticks: u64,
     /// The interval between a leader's heartbeats, in ticks; below `election_ticks`.
@@ -35,18 +36,18 @@ pub struct Config {
     pub pre_vote: bool,
     /// Check-quorum: a leader that has not heard from a quorum for `election_ticks` steps down (thesis, section 6.2).
     pub check_quorum: bool,
-    /// Leader stickiness: a server that has heard from a leader within `election_ticks` refuses to vote (thesis, section
-    /// 4.2.3). Leader leases need it.
+    /// Leader stickiness: a server that has heard from a leader within `election_ticks` refuses to vote (thesis,
+    /// section 4.2.3). Leader leases need it.
     pub stickiness: bool,
-    /// A new leader appends an empty entry at once, which commits the entries of earlier terms (thesis, section 6.4). Without
-    /// it, reads and membership changes wait for the first proposal of the term.
+    /// A new leader appends an empty entry at once, which commits the entries of earlier terms (thesis, section 6.4).
+    /// Without it, reads and membership changes wait for the first proposal of the term.
     pub noop: bool,
     /// Followers forward proposals to the leader. Otherwise they reject them and name the leader.
     pub forward: bool,
     /// The leader answers reads without a heartbeat round while its lease is valid (thesis, section 6.4.1).
     pub lease_reads: bool,
-    /// The largest rate error of a clock, fast or slow, as a fraction from 0 to 1. It shortens the lease. If a clock drifts
-    /// more, lease reads may be stale.
+    /// The largest rate error of a clock, fast or slow, as a fraction from 0 to 1. It shortens the lease. If a clock
+    /// drifts more, lease reads may be stale.
     #[schemars(range(min = 0, max = 1))]
     pub clock_drift: f64,
     /// The limit on the bytes of entries in one `AppendEntries`. A larger single entry is sent alone.
@@ -101,9 +102,9 @@ impl Config {
     /// The length of a leader lease in ticks of the leader's clock, from the send tick of the round that a quorum
     /// acknowledged.
     ///
-    /// A follower that acknowledged the round refuses other votes for `election_ticks` of its own clock. That clock may run
-    /// fast by `clock_drift` while the leader's clock runs slow by it. One tick is subtracted because the follower's next tick
-    /// may come immediately.
+    /// A follower that acknowledged the round refuses other votes for `election_ticks` of its own clock. That clock may
+    /// run fast by `clock_drift` while the leader's clock runs slow by it. One tick is subtracted because the
+    /// follower's next tick may come immediately.
     pub fn lease_ticks(&self) -> u64 {
         let drift = if planted!("raft.lease-ignores-drift") { 0.0 } else { self.clock_drift };
         let slowest = (1.0 - drift) / (1.0 + drift);

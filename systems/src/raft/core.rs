@@ -1,9 +1,10 @@
-//! The Raft server as a pure state machine (section 5, Figure 2): messages, ticks and proposals go in; messages, writes and
-//! committed entries come out. The driver owns the clock, the network and the disk.
+//! The Raft server as a pure state machine (section 5, Figure 2): messages, ticks and proposals go in; messages, writes
+//! and committed entries come out. The driver owns the clock, the network and the disk.
 //!
-//! The driver reports each input through a method and takes the results from the next [`Output`]. A reply must not leave
-//! before the state that it promises is on disk. The core holds such replies back until the driver reports the write as
-//! durable ([`Core::wrote`]). The leader sends new entries in parallel with its own disk write (thesis, section 10.2.1).
+//! The driver reports each input through a method and takes the results from the next [`Output`]. A reply must not
+//! leave before the state that it promises is on disk. The core holds such replies back until the driver reports the
+//! write as durable ([`Core::wrote`]). The leader sends new entries in parallel with its own disk write (thesis,
+//! section 10.2.1).
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -250,7 +251,8 @@ impl Core {
         }
     }
 
-    /// The first tick at which the server may act without another input. Earlier ticks only count, so a driver may deliver them late.
+    /// The first tick at which the server may act without another input. Earlier ticks only count, so a driver may
+    /// deliver them late.
     pub fn next_deadline(&self) -> u64 {
         let Config { election_ticks, heartbeat_ticks, .. } = self.config;
         let earliest = self.timer_reset_at + election_ticks;

@@ -1,4 +1,5 @@
-//! The declarations of every system on Raft: events, the selector `leader`, the protection of disks, and the invariants.
+//! The declarations of every system on Raft: events, the selector `leader`, the protection of disks, and the
+//! invariants.
 
 use sim::{Manifest, System};
 
@@ -9,7 +10,8 @@ use super::checks::{
 };
 use super::events::BecameLeader;
 
-/// Declares the events, selectors, protections and invariants, for each group of nodes that runs Raft: see [`sim::group`].
+/// Declares the events, selectors, protections and invariants, for each group of nodes that runs Raft: see
+/// [`sim::group`].
 pub fn declare<S: System>(m: &mut Manifest<S>) {
     m.events_beside::<BecameLeader>();
     m.per_group()

@@ -1,4 +1,5 @@
-//! Leader election (sections 5.2 and 5.4.1), pre-vote (thesis, section 9.6) and disruptive servers (thesis, section 4.2.3).
+//! Leader election (sections 5.2 and 5.4.1), pre-vote (thesis, section 9.6) and disruptive servers (thesis, section
+//! 4.2.3).
 
 use std::collections::BTreeMap;
 
@@ -54,9 +55,9 @@ impl Core {
         self.membership().voters.voters().into_iter().filter(|&voter| voter != self.id).collect()
     }
 
-    /// Whether the server must refuse votes because a leader may hold a lease on it: the server heard from a leader within
-    /// the minimum election timeout. With lease reads, a server that started within that time refuses votes too, because it
-    /// cannot know when it last heard from a leader.
+    /// Whether the server must refuse votes because a leader may hold a lease on it: the server heard from a leader
+    /// within the minimum election timeout. With lease reads, a server that started within that time refuses votes too,
+    /// because it cannot know when it last heard from a leader.
     pub(super) fn in_leader_lease(&self) -> bool {
         self.config.stickiness
             && (self.is_leader() || self.now - self.leader_heard_at < self.config.election_ticks)

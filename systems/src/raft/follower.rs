@@ -1,8 +1,9 @@
 //! The receiver of `AppendEntries` (Figure 2; section 5.3).
 //!
-//! The leader pipelines its appends, and the network may deliver them in any order. An append that overtakes an earlier one does
-//! not match the log yet. The follower holds such an append for a moment instead of refusing it: a refusal would make the leader
-//! send the whole window again. If the missing append does not come within a tick or two, it is lost, and the follower refuses.
+//! The leader pipelines its appends, and the network may deliver them in any order. An append that overtakes an earlier
+//! one does not match the log yet. The follower holds such an append for a moment instead of refusing it: a refusal
+//! would make the leader send the whole window again. If the missing append does not come within a tick or two, it is
+//! lost, and the follower refuses.
 
 use std::collections::BTreeMap;
 
@@ -110,13 +111,14 @@ impl Core {
             self.log.truncate_from(append.prev.index + 1);
         }
         self.log.append_from_leader(append.entries);
-        // Figure 2, rule 5: entries after `last_new` may stem from other leaders, so they are not committed by this message.
+        // Figure 2, rule 5: entries after `last_new` may stem from other leaders, so they are not committed by this
+        // message.
         self.log.commit(append.commit.min(last_new).max(self.log.commit_index()));
         self.pipeline.matched = self.pipeline.matched.max(last_new);
     }
 
-    /// The log does not have the entry before the new ones. Until the leader knows how far the logs agree, it waits for the answer.
-    /// After that it pipelines, so an append before this one is probably still on its way.
+    /// The log does not have the entry before the new ones. Until the leader knows how far the logs agree, it waits for
+    /// the answer. After that it pipelines, so an append before this one is probably still on its way.
     fn on_gap(&mut self, from: Id, append: Append) {
         let Append { prev, round, .. } = append;
         let Pipeline { matched, early, .. } = &self.pipeline;

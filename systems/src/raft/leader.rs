@@ -17,17 +17,19 @@ use super::read::Reads;
 pub struct Leader {
     /// `nextIndex` and `matchIndex` of every other member.
     pub(super) progress: ProgressMap,
-    /// The number of the latest heartbeat round, from 1. Appends between two rounds carry the number of the earlier round.
+    /// The number of the latest heartbeat round, from 1. Appends between two rounds carry the number of the earlier
+    /// round.
     pub(super) round: u64,
     /// Number and send tick of the rounds that may still be acknowledged, oldest first.
     rounds: VecDeque<(u64, u64)>,
     pub(super) reads: Reads,
-    /// The index of the first entry of this leader's term. The leader knows the commit index once this entry is committed.
+    /// The index of the first entry of this leader's term. The leader knows the commit index once this entry is
+    /// committed.
     pub(super) term_start: Index,
     /// The target of a leadership transfer, and the tick at which the transfer is given up.
     pub(super) transfer: Option<(Id, u64)>,
-    /// Whether a `TimeoutNow` was sent in this term. The message may arrive at any later time, and the election that it causes
-    /// ignores leader leases. So this leader has no lease for the rest of its term.
+    /// Whether a `TimeoutNow` was sent in this term. The message may arrive at any later time, and the election that it
+    /// causes ignores leader leases. So this leader has no lease for the rest of its term.
     pub(super) timeout_now_sent: bool,
     /// The total size of the uncommitted commands.
     uncommitted_bytes: usize,
@@ -54,8 +56,9 @@ pub enum ProposeError {
 }
 
 impl Core {
-    /// Appends a command to the leader's log and returns the index and term of its entry. The command is committed if an
-    /// entry of that term is applied at that index. The command is lost if an entry of another term is applied there.
+    /// Appends a command to the leader's log and returns the index and term of its entry. The command is committed if
+    /// an entry of that term is applied at that index. The command is lost if an entry of another term is applied
+    /// there.
     pub fn propose(&mut self, command: Bytes) -> Result<(Index, Term), ProposeError> {
         let limit = self.config.max_uncommitted_bytes;
         let Role::Leader(leader) = &mut self.role else {
@@ -79,8 +82,8 @@ impl Core {
         Ok((self.append(Payload::Command(command)), self.term))
     }
 
-    /// Starts a membership change by joint consensus (section 6): the leader appends the joint membership, and appends the
-    /// target membership once the joint membership is committed. Returns the index of the first entry.
+    /// Starts a membership change by joint consensus (section 6): the leader appends the joint membership, and appends
+    /// the target membership once the joint membership is committed. Returns the index of the first entry.
     pub fn change_membership(&mut self, target: &Target) -> Result<Index, ChangeError> {
         let Role::Leader(leader) = &self.role else { return Err(ChangeError::NotLeader) };
         if self.log.membership_index() > self.log.commit_index() {
@@ -107,8 +110,8 @@ impl Core {
 
     /// Starts a leadership transfer: sends `TimeoutNow` to the voter `to` once that server has the whole log (thesis,
     /// section 3.10). During the transfer the leader rejects proposals and has no lease. The transfer is given up after
-    /// [`election_ticks`](super::Config::election_ticks). Returns false if this server is not the leader, `to` is not another
-    /// voter, or a transfer is in progress.
+    /// [`election_ticks`](super::Config::election_ticks). Returns false if this server is not the leader, `to` is not
+    /// another voter, or a transfer is in progress.
     pub fn transfer_leadership(&mut self, to: Id) -> bool {
         let until = self.now + self.config.election_ticks;
         let can = to != self.id && self.membership().voters.has(to);
@@ -257,8 +260,8 @@ impl Core {
         self.send(to, Body::AppendEntries { prev, entries: Vec::new(), commit, round });
     }
 
-    /// Sends the next entries, or requests the next part of the snapshot from the driver. Returns whether a message was sent:
-    /// there may be nothing to send, or the window of messages in flight may be full.
+    /// Sends the next entries, or requests the next part of the snapshot from the driver. Returns whether a message was
+    /// sent: there may be nothing to send, or the window of messages in flight may be full.
     fn send_append(&mut self, to: Id) -> bool {
         let last = self.log.last().index;
         let snapshot = self.log.snapshot().last;
@@ -360,9 +363,9 @@ impl Core {
         }
     }
 
-    /// Advances `commitIndex` to the highest index that a quorum has on disk, if the entry there is of the leader's own term
-    /// (Figure 2, Leaders). Entries of earlier terms are committed with it, never by counting replicas (section 5.4.2,
-    /// Figure 8).
+    /// Advances `commitIndex` to the highest index that a quorum has on disk, if the entry there is of the leader's own
+    /// term (Figure 2, Leaders). Entries of earlier terms are committed with it, never by counting replicas (section
+    /// 5.4.2, Figure 8).
     pub(super) fn advance_commit_index(&mut self) {
         let Role::Leader(leader) = &self.role else { return };
         let reached = self.membership().voters.reached(|id| {
@@ -390,7 +393,8 @@ impl Core {
         }
     }
 
-    /// Leaves a committed joint membership. A leader that is no voter of the committed membership steps down (section 6).
+    /// Leaves a committed joint membership. A leader that is no voter of the committed membership steps down (section
+    /// 6).
     fn after_commit(&mut self) {
         if self.log.membership_index() > self.log.commit_index() {
             return;

@@ -84,8 +84,8 @@ impl Log {
         index.checked_sub(self.snapshot.last.index + 1).map(|slot| slot as usize)
     }
 
-    /// The term of the entry at `index`, including the snapshot's last entry. `None` for indexes before the snapshot's last
-    /// entry and after the log's end.
+    /// The term of the entry at `index`, including the snapshot's last entry. `None` for indexes before the snapshot's
+    /// last entry and after the log's end.
     pub fn term(&self, index: Index) -> Option<Term> {
         if index == self.snapshot.last.index {
             return Some(self.snapshot.last.term);
@@ -98,8 +98,8 @@ impl Log {
         self.term(index).map(|term| Position { term, index })
     }
 
-    /// Whether the log has an entry with this index and term. By the Log Matching Property (section 5.3) the logs then agree on
-    /// all earlier entries.
+    /// Whether the log has an entry with this index and term. By the Log Matching Property (section 5.3) the logs then
+    /// agree on all earlier entries.
     pub fn contains(&self, position: Position) -> bool {
         self.term(position.index) == Some(position.term)
     }
@@ -141,9 +141,9 @@ impl Log {
         until.checked_sub(1).map_or(&self.snapshot.membership, |at| &self.memberships[at].1)
     }
 
-    /// Whether the server may start elections: it is a voter in the committed membership or in any later one. A server that
-    /// is being removed must still start elections, because it may be the only server that has the entry which removes it
-    /// (thesis, section 4.2.2).
+    /// Whether the server may start elections: it is a voter in the committed membership or in any later one. A server
+    /// that is being removed must still start elections, because it may be the only server that has the entry which
+    /// removes it (thesis, section 4.2.2).
     pub fn is_promotable(&self, id: Id) -> bool {
         self.membership_at(self.commit_index).voters.has(id)
             || self.memberships.iter().any(|(at, membership)| *at > self.commit_index && membership.voters.has(id))
@@ -254,8 +254,8 @@ impl Log {
         SnapshotMeta { last, membership: self.membership_at(index).clone() }
     }
 
-    /// Installs a leader's snapshot. Later entries stay if the log has the snapshot's last entry; otherwise all entries are
-    /// discarded (Figure 13, rules 6 and 7).
+    /// Installs a leader's snapshot. Later entries stay if the log has the snapshot's last entry; otherwise all entries
+    /// are discarded (Figure 13, rules 6 and 7).
     pub fn install(&mut self, snapshot: SnapshotMeta) {
         let last = snapshot.last;
         if self.contains(last) {

@@ -70,9 +70,9 @@ impl Membership {
         self.voters.has(id) || self.learners.contains(&id)
     }
 
-    /// The first membership on the way to `target`: the joint one, in which decisions need a majority of both voter sets. A
-    /// server that is in neither set of the target stays until the joint membership is left. A change of learners alone takes
-    /// one step.
+    /// The first membership on the way to `target`: the joint one, in which decisions need a majority of both voter
+    /// sets. A server that is in neither set of the target stays until the joint membership is left. A change of
+    /// learners alone takes one step.
     pub fn enter_joint(&self, target: &Target) -> Result<Membership, ChangeError> {
         if self.is_joint() {
             return Err(ChangeError::UnderWay);

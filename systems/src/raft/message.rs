@@ -61,8 +61,8 @@ pub struct Position {
 }
 
 impl Position {
-    /// Whether a log that ends at `self` is at least as up to date as a log that ends at `other` (section 5.4.1): a later last
-    /// term wins; with equal terms the longer log wins.
+    /// Whether a log that ends at `self` is at least as up to date as a log that ends at `other` (section 5.4.1): a
+    /// later last term wins; with equal terms the longer log wins.
     pub fn is_up_to_date(self, other: Position) -> bool {
         if planted!("raft.vote-ignores-last-term") {
             return self.index >= other.index;
@@ -106,8 +106,8 @@ pub struct Message {
 }
 
 impl Message {
-    /// Lets this acknowledgement of appends stand for a later one to the same leader, too. Returns whether it does: both must be
-    /// acknowledgements.
+    /// Lets this acknowledgement of appends stand for a later one to the same leader, too. Returns whether it does:
+    /// both must be acknowledgements.
     pub(super) fn acknowledges_with(&mut self, later: &Message) -> bool {
         if (self.to, self.term) != (later.to, later.term) {
             return false;
@@ -220,8 +220,8 @@ pub enum Received {
     Installed,
 }
 
-/// A conflict between a follower's log and an `AppendEntries`, with enough data for the leader to skip a whole term at a
-/// time (the end of section 5.3).
+/// A conflict between a follower's log and an `AppendEntries`, with enough data for the leader to skip a whole term at
+/// a time (the end of section 5.3).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Conflict {
     /// The `prevLogIndex` that was refused.

@@ -1,7 +1,8 @@
 //! Raft: a replicated log that survives the loss of any minority of its servers.
 //!
-//! Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm (Extended Version)", 2014 ("the paper"; sections
-//! and figures without a name are in the paper), and Ongaro, "Consensus: Bridging Theory and Practice", 2014 ("the thesis").
+//! Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm (Extended Version)", 2014 ("the paper";
+//! sections and figures without a name are in the paper), and Ongaro, "Consensus: Bridging Theory and Practice", 2014
+//! ("the thesis").
 //!
 //! # Promises
 //!
@@ -21,15 +22,15 @@
 //! | A transfer blocks proposals for one timeout at most | `transfer-ends`, `no-proposals-during-transfer` | `transfers` |
 //! | Appends and uncommitted commands keep their limits | `appends-are-limited`, `back-pressure-is-exact` | `swarm` |
 //!
-//! An empty disk looks the same on a new server and on a server that lost its disk, so the starter of the server must tell the two apart
-//! ([`driver::EmptyDisk`]).
+//! An empty disk looks the same on a new server and on a server that lost its disk, so the starter of the server must
+//! tell the two apart ([`driver::EmptyDisk`]).
 //!
 //! # Modules
 //!
 //! [`message`] defines the RPCs, [`core`] the state machine of a server. The `impl Core` blocks are split by topic over
-//! `election`, `follower`, [`leader`], [`snapshot`] and [`read`]; they use [`log`], [`progress`], [`quorum`] and [`membership`].
-//! [`driver`] adds a clock, a network and a disk. The other modules make a system under test of it: [`server`], [`workload`],
-//! the observed [`events`], and the [`checks`] and [`ordered`] that judge them.
+//! `election`, `follower`, [`leader`], [`snapshot`] and [`read`]; they use [`log`], [`progress`], [`quorum`] and
+//! [`membership`]. [`driver`] adds a clock, a network and a disk. The other modules make a system under test of it:
+//! [`server`], [`workload`], the observed [`events`], and the [`checks`] and [`ordered`] that judge them.
 //!
 //! # From the paper to the code
 //!
@@ -52,16 +53,19 @@
 //!
 //! # Differences from the paper
 //!
-//! - Replies wait in the core until the driver reports the write that they depend on ([`core::Core::wrote`]). The leader's own
-//!   write runs in parallel with its messages and counts once it is durable (thesis, section 10.2.1).
-//! - A refused append names the term and the first index of the conflict, so the leader skips a whole term at a time (the end
-//!   of section 5.3; checked by [`FastBackup`](checks::FastBackup)).
-//! - The leader pipelines appends ([`progress`]), so a reply says up to which index the logs agree. A follower holds an append that
-//!   overtook another one for a moment, instead of refusing it (`follower`).
-//! - Memberships change by joint consensus (section 6), one change at a time, and only after the leader has committed an entry
-//!   of its own term (checked by [`Quorums`](checks::Quorums)). The same change adds, promotes and demotes learners.
-//! - The receiver acknowledges each part of a snapshot, so a transfer resumes after lost messages or a change of leader.
-//! - [`Config`] can switch off pre-vote, check-quorum, leader stickiness, the new leader's empty entry, forwarding and leases.
+//! - Replies wait in the core until the driver reports the write that they depend on ([`core::Core::wrote`]). The
+//!   leader's own write runs in parallel with its messages and counts once it is durable (thesis, section 10.2.1).
+//! - A refused append names the term and the first index of the conflict, so the leader skips a whole term at a time
+//!   (the end of section 5.3; checked by [`FastBackup`](checks::FastBackup)).
+//! - The leader pipelines appends ([`progress`]), so a reply says up to which index the logs agree. A follower holds an
+//!   append that overtook another one for a moment, instead of refusing it (`follower`).
+//! - Memberships change by joint consensus (section 6), one change at a time, and only after the leader has committed
+//!   an entry of its own term (checked by [`Quorums`](checks::Quorums)). The same change adds, promotes and demotes
+//!   learners.
+//! - The receiver acknowledges each part of a snapshot, so a transfer resumes after lost messages or a change of
+//!   leader.
+//! - [`Config`] can switch off pre-vote, check-quorum, leader stickiness, the new leader's empty entry, forwarding and
+//!   leases.
 mod bugs;
 pub mod checks;
 pub mod config;

@@ -1,7 +1,8 @@
-//! Operator actions of every system on Raft: leadership transfers, membership changes, and waiting until servers have converged.
+//! Operator actions of every system on Raft: leadership transfers, membership changes, and waiting until servers have
+//! converged.
 //!
-//! An action concerns one group of servers: the group that its arguments name, or a random one. The arguments name a server by its
-//! position in the group, from 0: server 2 of the group `shard-1` is the node `shard-1-2`.
+//! An action concerns one group of servers: the group that its arguments name, or a random one. The arguments name a
+//! server by its position in the group, from 0: server 2 of the group `shard-1` is the node `shard-1-2`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -107,10 +108,12 @@ pub enum Progress {
     Gone,
 }
 
-/// Waits until all members of a group have applied `goal`. Without a goal, it is the last entry that a server had applied when all were
-/// asked for the first time. `ask` asks a server for its progress; a server that has reached a given goal is not asked again.
+/// Waits until all members of a group have applied `goal`. Without a goal, it is the last entry that a server had
+/// applied when all were asked for the first time. `ask` asks a server for its progress; a server that has reached a
+/// given goal is not asked again.
 pub async fn converged(group: GroupId, goal: Option<Index>, mut ask: impl AsyncFnMut(u64) -> Option<Progress>) {
-    // Kept from round to round: on a bad network the servers hardly ever answer all at once, and applied indexes never decrease.
+    // Kept from round to round: on a bad network the servers hardly ever answer all at once, and applied indexes never
+    // decrease.
     let mut applied: BTreeMap<u64, Index> = BTreeMap::new();
     let mut newest = (0, Vec::new());
     let (enough, mut goal) = (goal.unwrap_or(Index::MAX), goal.unwrap_or(0));
@@ -142,11 +145,11 @@ pub async fn converged(group: GroupId, goal: Option<Index>, mut ask: impl AsyncF
 /// The number of attempts after which an operator may give up.
 const ATTEMPTS: u32 = 10;
 
-/// Sends a request to random servers of a group, one after another, until a server accepts it. `ask` sends the request to a server; a
-/// server that rejects the request may name the leader.
+/// Sends a request to random servers of a group, one after another, until a server accepts it. `ask` sends the request
+/// to a server; a server that rejects the request may name the leader.
 ///
-/// The operator gives up after ten attempts, but not before it has asked the last named leader, or each server if none was named. Ten
-/// draws alone may all hit spares, which know no leader.
+/// The operator gives up after ten attempts, but not before it has asked the last named leader, or each server if none
+/// was named. Ten draws alone may all hit spares, which know no leader.
 pub async fn insist(group: GroupId, ask: impl AsyncFn(u64) -> Result<(), Option<u64>>) {
     let servers = servers(group);
     let (mut at, mut leader, mut asked) = (any(&servers), None, BTreeSet::new());

@@ -22,9 +22,9 @@ pub struct Params {
     pub raft: Config,
     /// The number of entries between two snapshots; 0 is never.
     pub snapshot_every: u64,
-    /// Whether servers mark their disks, to tell a lost disk from a new one. A server writes the mark when it first starts; if the
-    /// mark is gone later, the server does not take part any more. For scenarios that wipe disks. If a server crashes before it has
-    /// written the mark, it counts as wiped.
+    /// Whether servers mark their disks, to tell a lost disk from a new one. A server writes the mark when it first
+    /// starts; if the mark is gone later, the server does not take part any more. For scenarios that wipe disks. If a
+    /// server crashes before it has written the mark, it counts as wiped.
     pub marks_disks: bool,
     /// The approximate number of bytes of a snapshot.
     #[schemars(range(max = 1_073_741_824))]

@@ -134,8 +134,8 @@ impl Progress {
             ReplicationState::Replicate => true,
             ReplicationState::Snapshot { .. } => false,
         };
-        // The server has the entries up to `match_index` on its disk. If the leader reacted to a refusal of those entries, the
-        // two would exchange the same append and refusal in a tight loop.
+        // The server has the entries up to `match_index` on its disk. If the leader reacted to a refusal of those
+        // entries, the two would exchange the same append and refusal in a tight loop.
         !is_due || refused <= self.match_index
     }
 
@@ -168,7 +168,8 @@ impl Progress {
     }
 }
 
-/// The records of all other members, in the order of their ids (etcd's `ProgressMap`). Clusters are small, so this is a list.
+/// The records of all other members, in the order of their ids (etcd's `ProgressMap`). Clusters are small, so this is a
+/// list.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ProgressMap(Vec<(Id, Progress)>);
 

@@ -1,8 +1,8 @@
 //! Linearizable reads without log entries: ReadIndex (thesis, section 6.4) and leader leases (section 6.4.1).
 //!
-//! A leader knows the commit index once it has committed an entry of its own term. When a quorum acknowledges a heartbeat
-//! round that was sent after a read arrived, no later leader had been elected when the read arrived. The commit index at
-//! that time is therefore the read index. All pending reads share one round.
+//! A leader knows the commit index once it has committed an entry of its own term. When a quorum acknowledges a
+//! heartbeat round that was sent after a read arrived, no later leader had been elected when the read arrived. The
+//! commit index at that time is therefore the read index. All pending reads share one round.
 
 use std::collections::VecDeque;
 
@@ -73,8 +73,8 @@ impl Core {
         }
     }
 
-    /// Starts the round that confirms the new requests, once the leader knows the commit index. With a valid lease the leader
-    /// answers them at once.
+    /// Starts the round that confirms the new requests, once the leader knows the commit index. With a valid lease the
+    /// leader answers them at once.
     pub(super) fn begin_reads(&mut self) {
         if !matches!(&self.role, Role::Leader(leader) if leader.reads.has_new()) {
             return;
@@ -115,8 +115,8 @@ impl Core {
         }
     }
 
-    /// Whether the leader's lease is valid: no other leader can have been elected yet, as long as clocks drift by at most
-    /// [`clock_drift`](super::Config::clock_drift).
+    /// Whether the leader's lease is valid: no other leader can have been elected yet, as long as clocks drift by at
+    /// most [`clock_drift`](super::Config::clock_drift).
     fn holds_leader_lease(&self) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
         self.config.lease_reads

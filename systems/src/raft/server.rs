@@ -1,7 +1,7 @@
 //! The server of the system `raft`: a replicated log to which clients append commands.
 //!
-//! The state machine counts and hashes the applied commands, so equal histories have equal states. Snapshots are padded to a size
-//! from the scenario, so that a transfer has many parts.
+//! The state machine counts and hashes the applied commands, so equal histories have equal states. Snapshots are padded
+//! to a size from the scenario, so that a transfer has many parts.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;

@@ -22,8 +22,8 @@ pub struct Receiving {
 }
 
 impl Receiving {
-    /// The round for a reply in `term`. Each term counts its rounds anew, so the round of an earlier term would confirm reads that the
-    /// leader has yet to begin. No leader waits for round 0.
+    /// The round for a reply in `term`. Each term counts its rounds anew, so the round of an earlier term would confirm
+    /// reads that the leader has yet to begin. No leader waits for round 0.
     fn round(&self, term: Term) -> u64 {
         let (of, round) = self.sent_in;
         sometimes!(of < term, "raft: the term changes while a part of a snapshot is stored");
@@ -37,8 +37,8 @@ impl Core {
         self.log.compact(index);
     }
 
-    /// Sends a requested part of a snapshot. If `meta` is another snapshot than the requested one, the transfer starts over
-    /// with that snapshot.
+    /// Sends a requested part of a snapshot. If `meta` is another snapshot than the requested one, the transfer starts
+    /// over with that snapshot.
     pub fn send_chunk(&mut self, to: Id, meta: SnapshotMeta, offset: u64, data: Bytes, done: bool) {
         let Role::Leader(leader) = &mut self.role else { return };
         let round = leader.round;
@@ -94,8 +94,8 @@ impl Core {
         self.send_after_sync(to, Body::InstallSnapshotReply { last, received: Received::Bytes(total), round });
     }
 
-    /// Reports that the whole snapshot is durable. Returns true if the snapshot becomes the state: `lastApplied` is then its
-    /// last entry. Returns false if the server has committed later entries in the meantime.
+    /// Reports that the whole snapshot is durable. Returns true if the snapshot becomes the state: `lastApplied` is
+    /// then its last entry. Returns false if the server has committed later entries in the meantime.
     pub fn installed(&mut self, meta: SnapshotMeta) -> bool {
         let last = meta.last;
         if let Some(receiving) = self.receiving.take_if(|receiving| receiving.meta.last == last) {
@@ -120,9 +120,9 @@ impl Core {
         }
         match received {
             Received::Bytes(stored) => {
-                // Only progress triggers the next part at once. If every reply did, duplicated replies would multiply: each
-                // would trigger a part, and each part a reply. A receiver with fewer bytes than before has started over; the
-                // next heartbeat serves it.
+                // Only progress triggers the next part at once. If every reply did, duplicated replies would multiply:
+                // each would trigger a part, and each part a reply. A receiver with fewer bytes than before has started
+                // over; the next heartbeat serves it.
                 *awaiting_reply &= stored <= *offset;
                 *offset = stored;
             }

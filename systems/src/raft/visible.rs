@@ -1,7 +1,9 @@
-//! The consistency metric of Raft: a command is visible once every member has applied its entry, or a snapshot that includes it.
+//! The consistency metric of Raft: a command is visible once every member has applied its entry, or a snapshot that
+//! includes it.
 //!
-//! The members are the voters and learners of the newest membership that any server has applied. A member that is down must
-//! apply the entry after its restart. A member that applied the entry and then crashed counts, unless it lost its disk.
+//! The members are the voters and learners of the newest membership that any server has applied. A member that is down
+//! must apply the entry after its restart. A member that applied the entry and then crashed counts, unless it lost its
+//! disk.
 
 use std::collections::BTreeSet;
 
@@ -53,7 +55,8 @@ impl ByMembers {
         });
     }
 
-    /// A server has applied all entries up to an index. `key` is the operation of the entry at that index, if it has one.
+    /// A server has applied all entries up to an index. `key` is the operation of the entry at that index, if it has
+    /// one.
     pub fn applied(&mut self, spans: &mut Spans, moment: &Moment, index: Index, key: Option<u64>) {
         if let Some(key) = key {
             self.log.placed(spans, key, index);

@@ -1,8 +1,8 @@
 //! The table of requests that wait for entries of the log.
 //!
-//! A server that takes a proposal knows its index and term. The request succeeds if an entry of that term is applied at that
-//! index; it fails if an entry of another term is. A snapshot from the leader can skip over the index, and then the outcome is
-//! unknown.
+//! A server that takes a proposal knows its index and term. The request succeeds if an entry of that term is applied at
+//! that index; it fails if an entry of another term is. A snapshot from the leader can skip over the index, and then
+//! the outcome is unknown.
 
 use std::collections::BTreeMap;
 
@@ -30,8 +30,8 @@ pub struct Decided<T> {
 impl<T> Waiting<T> {
     /// Adds a request for the entry of `term` at `index`.
     ///
-    /// Returns the request that waited for the entry of an earlier term at that index. That entry is no longer in this log, but
-    /// another server may have it and become leader, so its outcome is unknown.
+    /// Returns the request that waited for the entry of an earlier term at that index. That entry is no longer in this
+    /// log, but another server may have it and become leader, so its outcome is unknown.
     pub fn insert(&mut self, index: Index, term: Term, request: T) -> Option<T> {
         self.0.insert(index, (term, request)).map(|(_, earlier)| earlier)
     }
@@ -42,8 +42,8 @@ impl<T> Waiting<T> {
         self.0.remove(&index).map(|(_, request)| request)
     }
 
-    /// Removes the requests that are decided when the entry of `term` at `index` is applied. `is_same` compares the term that a
-    /// request waits for with `term`.
+    /// Removes the requests that are decided when the entry of `term` at `index` is applied. `is_same` compares the
+    /// term that a request waits for with `term`.
     pub fn applied(&mut self, index: Index, term: Term, is_same: impl Fn(Term, Term) -> bool) -> Decided<T> {
         let mut decided = Decided { applied: None, overwritten: Vec::new() };
         if let Some((of, request)) = self.0.remove(&index) {

@@ -74,16 +74,16 @@ pub async fn mixed(cx: Client<Params>, args: Mixed) {
     pace.run(&cx, one).await;
 }
 
-/// Appends, and reads what there is, and the first client then waits until all members have applied what it read. Nobody gives up:
-/// when all is healed, a cluster that does not do it is a failure.
+/// Appends, and reads what there is, and the first client then waits until all members have applied what it read.
+/// Nobody gives up: when all is healed, a cluster that does not do it is a failure.
 pub async fn read_all(cx: Client<Params>, _: NoArgs) {
     let mut route = Route::new(servers().addrs(PORTS[1]));
     let within = Duration::from_secs(2);
     let last = (cx.index as u64) << 32 | u64::from(u32::MAX);
     let mut tries = 0;
     let read = loop {
-        // Each try appends a command of its own: the one before may yet be done. A new leader that commits no entry by itself
-        // answers no reads before somebody appends.
+        // Each try appends a command of its own: the one before may yet be done. A new leader that commits no entry by
+        // itself answers no reads before somebody appends.
         let id = last - tries;
         tries += 1;
         let append = Request::Append(command(id, 8));

@@ -115,9 +115,9 @@ impl Written {
     }
 }
 
-/// No acknowledged write is lost: its value is there in the end, or was replaced by a write whose client had seen it, and that one is not
-/// lost either. Where the last writer wins, a write may be replaced by any that did not end before it began. And nobody reads a value that
-/// was never written.
+/// No acknowledged write is lost: its value is there in the end, or was replaced by a write whose client had seen it,
+/// and that one is not lost either. Where the last writer wins, a write may be replaced by any that did not end before
+/// it began. And nobody reads a value that was never written.
 pub struct NothingLost;
 
 impl Check for NothingLost {
@@ -169,8 +169,8 @@ impl Check for ReplacedStaysReplaced {
     }
 }
 
-/// Within a key, a client reads its own writes and never goes back, and a write is seen with what its client had seen: see [`sessions`].
-/// Keys that somebody has deleted are left out: a read does not say that it has seen a delete.
+/// Within a key, a client reads its own writes and never goes back, and a write is seen with what its client had seen:
+/// see [`sessions`]. Keys that somebody has deleted are left out: a read does not say that it has seen a delete.
 pub struct SessionGuarantees;
 
 impl Check for SessionGuarantees {
@@ -184,8 +184,8 @@ impl Check for SessionGuarantees {
     }
 }
 
-/// A read reflects every write that was acknowledged before it began, where the quorums of reads and writes overlap. Keys that somebody has
-/// deleted are left out.
+/// A read reflects every write that was acknowledged before it began, where the quorums of reads and writes overlap.
+/// Keys that somebody has deleted are left out.
 pub struct FreshReads;
 
 impl Check for FreshReads {

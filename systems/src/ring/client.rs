@@ -29,10 +29,11 @@ struct Known {
     at: Instant,
 }
 
-/// A client's session. It remembers what it has seen of each key, so that it never goes back to older versions, whichever node it asks.
+/// A client's session. It remembers what it has seen of each key, so that it never goes back to older versions,
+/// whichever node it asks.
 ///
-/// A write is sent once. If no reply comes, its outcome is unknown: a second copy at another node would be another write, which could bring
-/// a value back that somebody has replaced meanwhile.
+/// A write is sent once. If no reply comes, its outcome is unknown: a second copy at another node would be another
+/// write, which could bring a value back that somebody has replaced meanwhile.
 pub struct Clerk {
     params: Rc<Params>,
     backoff: Backoff,
@@ -119,11 +120,13 @@ impl Clerk {
         known.versions.values()
     }
 
-    /// Writes a key: the value replaces those that this client has seen. No value deletes them. Returns the values that are there now.
+    /// Writes a key: the value replaces those that this client has seen. No value deletes them. Returns the values that
+    /// are there now.
     ///
     /// # Errors
     ///
-    /// [`OpError::Failed`] after `within`, if no node has taken the write. [`OpError::Unknown`] if it may have an effect.
+    /// [`OpError::Failed`] after `within`, if no node has taken the write. [`OpError::Unknown`] if it may have an
+    /// effect.
     pub async fn put(&mut self, key: &str, value: Option<u64>, within: Duration) -> Result<Vec<u64>, OpError> {
         let deadline = time::now() + within;
         let context = match self.known.get(key) {

@@ -1,8 +1,8 @@
 //! Reads and writes of clients, which any node can coordinate.
 //!
-//! A write goes to all owners of the key. If one of them does not answer, another node takes the write for it and hands it over later (a
-//! *sloppy quorum* with *hinted handoff*: Dynamo, section 4.6). While nodes join or leave, a write goes to the owners before and after, and
-//! needs a quorum of each.
+//! A write goes to all owners of the key. If one of them does not answer, another node takes the write for it and hands
+//! it over later (a *sloppy quorum* with *hinted handoff*: Dynamo, section 4.6). While nodes join or leave, a write
+//! goes to the owners before and after, and needs a quorum of each.
 
 use std::collections::BTreeMap;
 
@@ -43,7 +43,8 @@ impl Node {
         Some(Reply::Found(all, self.alive(owners), is_complete))
     }
 
-    /// Those of these nodes that are worth asking: a node that is known to be down costs time. A strict quorum may need it all the same.
+    /// Those of these nodes that are worth asking: a node that is known to be down costs time. A strict quorum may need
+    /// it all the same.
     fn reachable(&self, nodes: &[NodeId]) -> Vec<NodeId> {
         let up = self.alive(nodes);
         if up.is_empty() || !self.params.sloppy { nodes.to_vec() } else { up }

@@ -16,8 +16,8 @@ use super::store::Entries;
 const BATCH: usize = 32;
 
 impl Node {
-    /// Makes this node and another one have the same keys in some partitions. Returns how many differed; none if the other one did not
-    /// answer. What it has done by then stays done.
+    /// Makes this node and another one have the same keys in some partitions. Returns how many differed; none if the
+    /// other one did not answer. What it has done by then stays done.
     pub(super) async fn exchange(&self, other: NodeId, partitions: &[u32]) -> Option<usize> {
         let mut open: VecDeque<Span> = partitions.iter().map(|partition| self.span(*partition)).collect();
         let mut differing = 0;

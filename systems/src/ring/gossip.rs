@@ -1,7 +1,9 @@
-//! Who is up: each node asks the others in turn, and they tell each other what they know (SWIM: Das, Gupta, Motivala, DSN 2002).
+//! Who is up: each node asks the others in turn, and they tell each other what they know (SWIM: Das, Gupta, Motivala,
+//! DSN 2002).
 //!
-//! A node that does not answer is asked by two others before it is suspected, since the network between two nodes may be at fault. A
-//! suspicion that is not refuted in time makes it dead. Tables of members travel with these questions, whenever they differ.
+//! A node that does not answer is asked by two others before it is suspected, since the network between two nodes may
+//! be at fault. A suspicion that is not refuted in time makes it dead. Tables of members travel with these questions,
+//! whenever they differ.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

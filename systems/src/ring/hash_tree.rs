@@ -1,8 +1,8 @@
-//! A hash tree over the positions of keys, by which two nodes find the keys that differ without sending all (Merkle 1987; Dynamo, section
-//! 4.7).
+//! A hash tree over the positions of keys, by which two nodes find the keys that differ without sending all (Merkle
+//! 1987; Dynamo, section 4.7).
 //!
-//! The hash of a span is the exclusive or of the hashes of its keys. So a change costs a few steps, and a tree that is made anew equals one
-//! that was kept. Keys and versions are not secrets here: nobody makes them collide.
+//! The hash of a span is the exclusive or of the hashes of its keys. So a change costs a few steps, and a tree that is
+//! made anew equals one that was kept. Keys and versions are not secrets here: nobody makes them collide.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -111,7 +111,8 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig { cases: 100, failure_persistence: None, ..ProptestConfig::default() })]
 
-        /// A tree that was kept through changes equals one that is made of what is left, and differs where the contents differ.
+        /// A tree that was kept through changes equals one that is made of what is left, and differs where the contents
+        /// differ.
         #[test]
         fn it_is_what_its_keys_are(changes in prop::collection::vec((any::<u8>(), prop::option::of(1..4_u64)), 1..60)) {
             let position = |key: u8| u64::from(key).wrapping_mul(0x9e37_79b9_7f4a_7c15);

@@ -1,11 +1,12 @@
 //! Consistent hashing: who owns which part of the key space.
 //!
-//! Each node has many positions on a circle (virtual nodes: Karger et al., STOC 1997). The key space is divided into partitions of the same
-//! size, which never change. The owners of a partition are the first nodes that follow its beginning on the circle (Dynamo, section 6.2,
-//! strategy 3). A node that joins or leaves moves only the partitions that it gains or loses.
+//! Each node has many positions on a circle (virtual nodes: Karger et al., STOC 1997). The key space is divided into
+//! partitions of the same size, which never change. The owners of a partition are the first nodes that follow its
+//! beginning on the circle (Dynamo, section 6.2, strategy 3). A node that joins or leaves moves only the partitions
+//! that it gains or loses.
 //!
-//! Owners are in different zones if there are enough zones. With a load bound a node that owns its share of partitions is skipped
-//! (Mirrokni, Thorup, Zadimoghaddam, "Consistent Hashing with Bounded Loads", SODA 2018).
+//! Owners are in different zones if there are enough zones. With a load bound a node that owns its share of partitions
+//! is skipped (Mirrokni, Thorup, Zadimoghaddam, "Consistent Hashing with Bounded Loads", SODA 2018).
 
 use sim::{NodeId, planted};
 use twox_hash::XxHash3_64;
@@ -214,7 +215,8 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig { cases: 60, failure_persistence: None, ..ProptestConfig::default() })]
 
-        /// Whatever the layout: owners are different, in different zones while there are zones, and those that stand in are all others.
+        /// Whatever the layout: owners are different, in different zones while there are zones, and those that stand in
+        /// are all others.
         #[test]
         fn owners_are_different(
             members in prop::collection::btree_set(0..40_u16, 1..20),

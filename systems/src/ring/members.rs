@@ -1,8 +1,8 @@
 //! Who is a member of the ring, and who is up, as a node knows it.
 //!
-//! Each node says of itself whether it joins or leaves. Others say of it that they suspect it, or take it for dead (SWIM: Das, Gupta,
-//! Motivala, DSN 2002, section 4.2). What is said later wins: a node that hears a suspicion of itself takes a new *incarnation*, and
-//! so refutes it. Tables that are merged in any order come to be the same.
+//! Each node says of itself whether it joins or leaves. Others say of it that they suspect it, or take it for dead
+//! (SWIM: Das, Gupta, Motivala, DSN 2002, section 4.2). What is said later wins: a node that hears a suspicion of
+//! itself takes a new *incarnation*, and so refutes it. Tables that are merged in any order come to be the same.
 
 use std::collections::BTreeMap;
 

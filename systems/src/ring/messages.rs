@@ -21,8 +21,8 @@ impl Service for Ring {
     type Reply = Reply;
 }
 
-/// A request of a client, of another node, or of an operator. A node that cannot do what is asked replies [`Reply::Failed`]; then nothing was
-/// done.
+/// A request of a client, of another node, or of an operator. A node that cannot do what is asked replies
+/// [`Reply::Failed`]; then nothing was done.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Request {
     /// A client reads a key: [`Reply::Found`].
@@ -46,8 +46,8 @@ pub enum Request {
     Merge(Entries),
     /// The sender has these hashes of spans: [`Reply::Differ`].
     Compare(Vec<(Span, u64)>),
-    /// Are these all that this node has of them, and for long enough? Or has it nothing of them? [`Reply::Keys`] has those. With the members
-    /// that the sender knows: a removed node may have older versions.
+    /// Are these all that this node has of them, and for long enough? Or has it nothing of them? [`Reply::Keys`] has
+    /// those. With the members that the sender knows: a removed node may have older versions.
     MayForget(Entries, Members),
     /// Forget these: [`Reply::Ok`].
     Forget(Entries),

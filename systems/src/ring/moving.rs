@@ -1,4 +1,5 @@
-//! Nodes that join and leave. Each moves what changes owners, and only that; what it has moved when it crashes stays moved.
+//! Nodes that join and leave. Each moves what changes owners, and only that; what it has moved when it crashes stays
+//! moved.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -76,8 +77,9 @@ impl Node {
         }
     }
 
-    /// Exchanges the partitions that this node gains, with their present owners, or those that it loses, with their next ones. Says whether
-    /// enough of them have answered: then this node has every acknowledged write, or a quorum of them has.
+    /// Exchanges the partitions that this node gains, with their present owners, or those that it loses, with their
+    /// next ones. Says whether enough of them have answered: then this node has every acknowledged write, or a quorum
+    /// of them has.
     async fn exchange_changing(&self, gains: bool) -> bool {
         let rings = self.view.rings();
         let mut by_node: BTreeMap<NodeId, Vec<u32>> = BTreeMap::new();

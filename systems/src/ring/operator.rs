@@ -1,11 +1,12 @@
 //! What operators do: nodes join and leave, and crashed nodes are removed. What the arguments leave open is drawn.
 //!
-//! A ring with strict quorums keeps its nodes: those that do not know of a change yet would read from the wrong ones. There, nothing happens.
+//! A ring with strict quorums keeps its nodes: those that do not know of a change yet would read from the wrong ones.
+//! There, nothing happens.
 //!
 //! # Panics
 //!
-//! An action that names a node that is none fails its run. One that does not fit the ring of that moment, such as a join of a member, is
-//! refused.
+//! An action that names a node that is none fails its run. One that does not fit the ring of that moment, such as a
+//! join of a member, is refused.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -52,7 +53,8 @@ pub async fn join(cx: Client<Params>, args: Which) {
     act(&cx, &args, fits, |node| (Some(node), Request::Join)).await;
 }
 
-/// A node leaves the ring, if more nodes stay than a key has owners. One after another: the next one must know that this one has left.
+/// A node leaves the ring, if more nodes stay than a key has owners. One after another: the next one must know that
+/// this one has left.
 pub async fn leave(cx: Client<Params>, args: Which) {
     let owners = cx.params.replicas;
     let fits = |members: &Members, node| {
@@ -76,7 +78,8 @@ pub async fn remove(cx: Client<Params>, args: Which) {
     one_at_a_time(&cx, async || act(&cx, &args, fits, |node| (None, Request::Remove(node))).await).await;
 }
 
-/// Makes the ring smaller, and waits until the nodes that stay have all that they own. Does nothing while another node is on its way out.
+/// Makes the ring smaller, and waits until the nodes that stay have all that they own. Does nothing while another node
+/// is on its way out.
 async fn one_at_a_time(cx: &Client<Params>, act: impl AsyncFn() -> bool) {
     if SHRINKS.with(|shrinks| shrinks.replace(true)) {
         return;
@@ -102,8 +105,8 @@ async fn is_whole(params: &Params) -> bool {
         && keys.iter().all(|(node, has)| has_its_own((*node, has)))
 }
 
-/// Looks at what a node knows of the members, and sends a request to a node that fits, or to any node, until one has done it. Says whether
-/// one has.
+/// Looks at what a node knows of the members, and sends a request to a node that fits, or to any node, until one has
+/// done it. Says whether one has.
 async fn act(
     cx: &Client<Params>,
     args: &Which,

@@ -36,8 +36,8 @@ crate::args! {
         sloppy: bool = true,
         /// What becomes of concurrent writes.
         conflicts: Conflicts = Conflicts::Siblings,
-        /// The owners of a key are in so many different zones, if there are. The n-th node is in zone n modulo this number, as with
-        /// `zones` of `[run]`.
+        /// The owners of a key are in so many different zones, if there are. The n-th node is in zone n modulo this
+        /// number, as with `zones` of `[run]`.
         #[schemars(range(min = 1, max = 100))]
         zones: u16 = 1,
         /// By how much a node may own more than the average, as a share of it; 0 is without a bound.
@@ -95,8 +95,8 @@ impl Params {
         (!partitions.is_power_of_two()).then(|| format!("`partitions` must be a power of two, and is {partitions}"))
     }
 
-    /// Whether a read must reflect every write that was acknowledged before it began: the owners that answer a read and those that have
-    /// a write have a node in common, and they are always the same nodes.
+    /// Whether a read must reflect every write that was acknowledged before it began: the owners that answer a read and
+    /// those that have a write have a node in common, and they are always the same nodes.
     pub fn is_strict(&self) -> bool {
         let owners = self.replicas.min(self.nodes);
         let overlap = self.read_quorum.min(owners) + self.write_quorum.min(owners) > owners;

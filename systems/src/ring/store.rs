@@ -111,8 +111,8 @@ impl Store {
                     store.apply(codec::decode(&payload).expect("a record is what was encoded"));
                 }
                 Read::Lost { .. } if planted!("ring.reads-up-to-a-loss") => break,
-                // Other nodes have what is lost, and may have dots that this one does not know any more: it begins new ones.
-                // Copies whose removal is lost are there again, and a later record may know less than they do.
+                // Other nodes have what is lost, and may have dots that this one does not know any more: it begins new
+                // ones. Copies whose removal is lost are there again, and a later record may know less than they do.
                 Read::Lost { .. } => {
                     store.contents.borrow_mut().copies.values_mut().for_each(|copy| copy.actor = None);
                 }
@@ -168,7 +168,8 @@ impl Store {
         old.map(|key| (key.clone(), self.get(key))).collect()
     }
 
-    /// Executes a client's write, durably. None if it was executed before, or is overtaken by a later one of its client.
+    /// Executes a client's write, durably. None if it was executed before, or is overtaken by a later one of its
+    /// client.
     ///
     /// # Errors
     ///
@@ -191,8 +192,8 @@ impl Store {
         Ok(Some(versions))
     }
 
-    /// Refuses a client's write, durably: a copy of the request that comes later must not be executed, since the client goes to another node.
-    /// False if it was executed or refused before.
+    /// Refuses a client's write, durably: a copy of the request that comes later must not be executed, since the client
+    /// goes to another node. False if it was executed or refused before.
     ///
     /// # Errors
     ///

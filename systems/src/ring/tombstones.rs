@@ -1,8 +1,8 @@
 //! When the traces of deletes can go.
 //!
-//! A node that has an old value, and has missed the delete, would bring the value back. So a trace stays for a grace time, and goes only if
-//! all members agree: each has the same trace, unchanged for so long, or nothing. With the question they hear of removed nodes, and from
-//! then on take nothing from these, since nobody asks them.
+//! A node that has an old value, and has missed the delete, would bring the value back. So a trace stays for a grace
+//! time, and goes only if all members agree: each has the same trace, unchanged for so long, or nothing. With the
+//! question they hear of removed nodes, and from then on take nothing from these, since nobody asks them.
 
 use std::time::Duration;
 

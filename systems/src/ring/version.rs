@@ -1,11 +1,12 @@
 //! Versions of a key: dotted version vectors (Preguiça et al., "Dotted Version Vectors", 2010; Riak).
 //!
-//! Each write has a *dot*: an actor, and a count. A *context* says which dots somebody has seen. A write replaces the values whose dots are
-//! in the context that its client has read, and no others. So concurrent writes leave *siblings*, and the next write that has seen them all
-//! replaces them. A delete is a write without a value: what it leaves is a *tombstone*, by which old versions are recognised.
+//! Each write has a *dot*: an actor, and a count. A *context* says which dots somebody has seen. A write replaces the
+//! values whose dots are in the context that its client has read, and no others. So concurrent writes leave *siblings*,
+//! and the next write that has seen them all replaces them. A delete is a write without a value: what it leaves is a
+//! *tombstone*, by which old versions are recognised.
 //!
-//! An actor is one node's copy of one key, from its creation to its removal. So its dots are counted without a gap, and a copy that was
-//! removed and comes back never uses a dot again.
+//! An actor is one node's copy of one key, from its creation to its removal. So its dots are counted without a gap, and
+//! a copy that was removed and comes back never uses a dot again.
 
 use std::collections::BTreeMap;
 

@@ -73,8 +73,9 @@ crate::args! {
     }
 }
 
-/// Waits until all nodes know the same members and nobody holds anything for others, until nobody takes a member for dead, and until all
-/// owners of each key have the same. Then the last read is what they have. Nodes that never agree are a failure.
+/// Waits until all nodes know the same members and nobody holds anything for others, until nobody takes a member for
+/// dead, and until all owners of each key have the same. Then the last read is what they have. Nodes that never agree
+/// are a failure.
 pub async fn settle(cx: Client<Params>, args: Settle) {
     if cx.index > 0 {
         return;

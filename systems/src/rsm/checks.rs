@@ -112,8 +112,8 @@ fn fingerprint(id: u64, (used, last): (Duration, Option<u64>)) -> u64 {
     XxHash3_64::oneshot_with_seed(id, &(used.as_nanos() << 64 | u128::from(last.unwrap_or(u64::MAX))).to_le_bytes())
 }
 
-/// Each replica treats each request as a reference model of sessions does (thesis, section 6.3). A command is executed once, and a session
-/// ends exactly when it is idle for too long, or is the least recently used of too many.
+/// Each replica treats each request as a reference model of sessions does (thesis, section 6.3). A command is executed
+/// once, and a session ends exactly when it is idle for too long, or is the least recently used of too many.
 #[derive(Default)]
 pub struct SessionRules {
     /// The last use and the last executed command of each session.
@@ -197,7 +197,8 @@ impl Invariant for SessionRules {
     }
 }
 
-/// The log's time follows the monotonic clock of each leader. Otherwise it only catches up with the entries of earlier leaders.
+/// The log's time follows the monotonic clock of each leader. Otherwise it only catches up with the entries of earlier
+/// leaders.
 ///
 /// A state machine may [`note`](sim::event::note) the [`At`] of a command, which is then compared with the entry.
 #[derive(Default)]
@@ -249,8 +250,8 @@ pub(super) enum Queried {
     Answered(Instant, Index),
 }
 
-/// A query is answered from a state with all entries that any replica had applied when the query arrived. A history shows a stale answer
-/// only if a missing entry has changed the queried key.
+/// A query is answered from a state with all entries that any replica had applied when the query arrived. A history
+/// shows a stale answer only if a missing entry has changed the queried key.
 #[derive(Default)]
 pub struct FreshQueries {
     applied: Index,

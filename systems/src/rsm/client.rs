@@ -67,7 +67,8 @@ impl<S: StateMachine> Client<S> {
         Client { group, timeouts, backoff, route, session: None, watch, state: std::marker::PhantomData }
     }
 
-    /// After a request without a reply, the client looks for the leader at the following server: see [`Route::round_robin`].
+    /// After a request without a reply, the client looks for the leader at the following server: see
+    /// [`Route::round_robin`].
     pub fn round_robin(self) -> Self {
         Client { route: self.route.round_robin(), ..self }
     }
@@ -76,8 +77,9 @@ impl<S: StateMachine> Client<S> {
     ///
     /// # Errors
     ///
-    /// [`OpError::Failed`] if the command was not executed and never will be: there was no session before the deadline, or the
-    /// command is too large. [`OpError::Unknown`] if the command may have been executed, or may be executed later.
+    /// [`OpError::Failed`] if the command was not executed and never will be: there was no session before the deadline,
+    /// or the command is too large. [`OpError::Unknown`] if the command may have been executed, or may be executed
+    /// later.
     pub async fn execute(&mut self, command: S::Command, deadline: Instant) -> Result<S::Reply, OpError> {
         self.watch.begins(deadline);
         if self.session.as_ref().is_some_and(|session| time::now() > session.used + self.timeouts.session) {
@@ -127,12 +129,13 @@ impl<S: StateMachine> Client<S> {
         self.end(result)
     }
 
-    /// Executes a command without a session, at least once. The request may be executed again later, so the state machine must
-    /// recognise it.
+    /// Executes a command without a session, at least once. The request may be executed again later, so the state
+    /// machine must recognise it.
     ///
     /// # Errors
     ///
-    /// [`OpError::Failed`] if the command is too large, so it was not executed. [`OpError::Unknown`] after the deadline.
+    /// [`OpError::Failed`] if the command is too large, so it was not executed. [`OpError::Unknown`] after the
+    /// deadline.
     pub async fn command(&mut self, command: S::Command, deadline: Instant) -> Result<S::Reply, OpError> {
         self.watch.begins(deadline);
         let request = service::Request::Client(Request::Command(command));
@@ -166,8 +169,8 @@ impl<S: StateMachine> Client<S> {
         self.end(answer.ok_or(OpError::Failed))
     }
 
-    /// Asks any server a query. The answer is as fresh as the leader's. With [`Reads::Log`](super::Reads::Log) only the leader
-    /// answers.
+    /// Asks any server a query. The answer is as fresh as the leader's. With [`Reads::Log`](super::Reads::Log) only the
+    /// leader answers.
     ///
     /// # Errors
     ///

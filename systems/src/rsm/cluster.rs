@@ -22,8 +22,8 @@ pub fn servers() -> GroupId {
     group::lookup(SERVER).expect("the system has servers")
 }
 
-/// Declares servers that run `replica`, clients, and what every system on Raft declares. `replica` is called on each server at each
-/// boot; it returns the options of the replica and the state before the first command.
+/// Declares servers that run `replica`, clients, and what every system on Raft declares. `replica` is called on each
+/// server at each boot; it returns the options of the replica and the state before the first command.
 pub fn declare<Sys: System, S: StateMachine>(
     m: &mut Manifest<Sys>,
     replica: impl Fn(&Sys::Params) -> (Options, S) + 'static,
@@ -44,7 +44,8 @@ pub fn declare<Sys: System, S: StateMachine>(
 /// Declares the parameters of a system: those of replicas and their clients, and the system's own with their defaults.
 ///
 /// The struct has the methods `replicas`, which gives the number of nodes in a group, `options`, which gives the
-/// [`Options`](super::Options) of a node's replica, and `timeouts`, which gives the [`Timeouts`](super::Timeouts) of its clients.
+/// [`Options`](super::Options) of a node's replica, and `timeouts`, which gives the [`Timeouts`](super::Timeouts) of
+/// its clients.
 macro_rules! params {
     ($(#[$meta:meta])* pub struct $name:ident { $($own:tt)* }) => {
         $crate::args! {
@@ -64,14 +65,15 @@ macro_rules! params {
                 /// The configuration of Raft.
                 #[serde(deserialize_with = "crate::rsm::raft_config")]
                 raft: $crate::raft::Config = $crate::raft::Config::default(),
-                /// A snapshot replaces the log when the log has more bytes than this, and more than the last snapshot; 0 is never.
+                /// A snapshot replaces the log when the log has more bytes than this, and more than the last snapshot;
+                /// 0 is never.
                 #[schemars(range(max = 1_073_741_824))]
                 snapshot_bytes: usize = 4_000,
                 /// A session expires when the log has had no command of it for this long.
                 #[schemars(range(min = 1, max = 3_600_000))]
                 session_idle_ms: u64 = 60_000,
-                /// When there are more sessions than this, the least recently used one expires. At most 100,000, since sessions are
-                /// part of snapshots.
+                /// When there are more sessions than this, the least recently used one expires. At most 100,000, since
+                /// sessions are part of snapshots.
                 #[schemars(range(min = 1, max = 100_000))]
                 max_sessions: usize = 10_000,
                 /// A client opens a new session if it has not used its session for this long.

@@ -10,7 +10,8 @@ use sim::{GroupId, NodeId};
 pub struct First(BTreeMap<GroupId, (u64, NodeId, u64)>);
 
 impl First {
-    /// Whether the entry at `index` is now applied for the first time in the group. All events of an entry have one moment.
+    /// Whether the entry at `index` is now applied for the first time in the group. All events of an entry have one
+    /// moment.
     pub fn is_first(&mut self, moment: &Moment, index: u64) -> bool {
         let this = (index, moment.node, moment.at_ns);
         let last = self.0.entry(moment.group).or_insert(this);

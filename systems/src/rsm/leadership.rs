@@ -10,22 +10,23 @@ use sim::sync::watch::Receiver;
 use super::{Replica, StateMachine, watch};
 use crate::raft::Term;
 
-/// Watches whether a replica leads. Most work of leaders needs only [`Replica::while_leading`]; this is for a server that also has to
-/// do something when a term is over.
+/// Watches whether a replica leads. Most work of leaders needs only [`Replica::while_leading`]; this is for a server
+/// that also has to do something when a term is over.
 ///
 /// # What it promises
 ///
-/// - No loss of leadership is missed. Terms distinguish one leadership from the next: if a watcher looks too late to see the loss
-///   of term 3, [`Leadership::lost`] of term 3 returns at once, and [`Leadership::gained`] returns the later term.
+/// - No loss of leadership is missed. Terms distinguish one leadership from the next: if a watcher looks too late to
+///   see the loss of term 3, [`Leadership::lost`] of term 3 returns at once, and [`Leadership::gained`] returns the
+///   later term.
 /// - A leader that was paused or isolated for at least two election timeouts loses leadership before the work in
 ///   [`Leadership::hold`] continues. This needs [`check_quorum`](crate::raft::Config::check_quorum).
 /// - When [`Leadership::gained`] returns, the replica has applied everything that earlier leaders committed.
 ///
 /// # What it does not promise
 ///
-/// That no other replica leads at the same time. An isolated leader learns of its loss one to two election timeouts later, and
-/// another leader may be elected in the meantime. An action that two leaders must not both perform goes through the log:
-/// [`Replica::submit`] fails on the deposed one.
+/// That no other replica leads at the same time. An isolated leader learns of its loss one to two election timeouts
+/// later, and another leader may be elected in the meantime. An action that two leaders must not both perform goes
+/// through the log: [`Replica::submit`] fails on the deposed one.
 pub struct Leadership<S: StateMachine> {
     replica: Replica<S>,
     watched: Receiver<Option<Term>>,
@@ -39,8 +40,8 @@ pub struct Leadership<S: StateMachine> {
 pub struct Stopped;
 
 impl<S: StateMachine> Replica<S> {
-    /// Does `work` whenever this replica leads, once in each of its terms. When the replica loses leadership, `work` is dropped where
-    /// it stands. Returns when the replica has stopped. [`Leadership`] says what this promises.
+    /// Does `work` whenever this replica leads, once in each of its terms. When the replica loses leadership, `work` is
+    /// dropped where it stands. Returns when the replica has stopped. [`Leadership`] says what this promises.
     ///
     /// ```
     /// # use systems::rsm::{Replica, StateMachine};
@@ -63,10 +64,11 @@ impl<S: StateMachine> Leadership<S> {
         Leadership { replica, watched, last: 0 }
     }
 
-    /// Waits until the replica leads in a later term than the last returned one, and has applied an entry of that term. Returns the
-    /// term.
+    /// Waits until the replica leads in a later term than the last returned one, and has applied an entry of that term.
+    /// Returns the term.
     ///
-    /// Without [`noop`](crate::raft::Config::noop) entries, a new leader has an entry of its term only after a client's request.
+    /// Without [`noop`](crate::raft::Config::noop) entries, a new leader has an entry of its term only after a client's
+    /// request.
     ///
     /// # Errors
     ///
@@ -94,8 +96,8 @@ impl<S: StateMachine> Leadership<S> {
         while self.replica.raft().leads() == Some(term) && self.watched.changed().await.is_ok() {}
     }
 
-    /// Runs `work` while the replica leads in `term`. Returns `None` if the replica loses leadership first, and drops `work`.
-    /// Before each poll of `work`, the replica checks by its clock that it still leads.
+    /// Runs `work` while the replica leads in `term`. Returns `None` if the replica loses leadership first, and drops
+    /// `work`. Before each poll of `work`, the replica checks by its clock that it still leads.
     pub async fn hold<T>(&mut self, term: Term, work: impl Future<Output = T>) -> Option<T> {
         let replica = self.replica.clone();
         let (mut lost, mut work) = (pin!(self.lost(term)), pin!(work));

@@ -1,4 +1,5 @@
-//! Actions of operators: transfers of leadership, changes of the membership, and waiting until the replicas have converged.
+//! Actions of operators: transfers of leadership, changes of the membership, and waiting until the replicas have
+//! converged.
 
 use std::time::Duration;
 
@@ -13,7 +14,8 @@ use crate::raft::operator::{self, MembersAre, Progress, TransferTo, group_of};
 /// How long an operator waits for a reply.
 const ATTEMPT: Duration = Duration::from_millis(200);
 
-/// Declares the actions `SYSTEM.transfer` and `SYSTEM.members` on groups of replicas: those whose servers have one of these roles.
+/// Declares the actions `SYSTEM.transfer` and `SYSTEM.members` on groups of replicas: those whose servers have one of
+/// these roles.
 pub fn declare<S: System>(m: &mut Manifest<S>, system: &str, roles: &'static [&'static str]) {
     let (transfers, changes) = (format!("{system}.transfer"), format!("{system}.members"));
     m.group_action(&transfers, roles, move |_: Client<S::Params>, args| transfer(args, roles))
@@ -63,8 +65,8 @@ async fn insist(group: GroupId, request: Admin) {
     .await;
 }
 
-/// Stands for the state machine of any group. An operator's requests, and the replies to them, have nothing of a state machine, so their
-/// encoding is the same for all.
+/// Stands for the state machine of any group. An operator's requests, and the replies to them, have nothing of a state
+/// machine, so their encoding is the same for all.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Any;
 

@@ -16,10 +16,11 @@ use crate::raft::{Config, Id, driver};
 pub enum Reads {
     /// By an entry of the log for each query. This is the slowest way.
     Log,
-    /// By ReadIndex: the leader asks a quorum whether it still leads, and many queries share a round (thesis, section 6.4).
+    /// By ReadIndex: the leader asks a quorum whether it still leads, and many queries share a round (thesis, section
+    /// 6.4).
     Index,
-    /// By the leader's lease, without messages. This relies on clocks that drift by no more than the configured bound (thesis,
-    /// section 6.4.1).
+    /// By the leader's lease, without messages. This relies on clocks that drift by no more than the configured bound
+    /// (thesis, section 6.4.1).
     Lease,
 }
 
@@ -43,11 +44,11 @@ pub struct Options {
     pub raft: driver::Options,
     /// How queries are answered.
     pub reads: Reads,
-    /// A snapshot replaces the entries of the log when they have more bytes than this, and more than the last snapshot times the
-    /// expansion factor. 0 is never.
+    /// A snapshot replaces the entries of the log when they have more bytes than this, and more than the last snapshot
+    /// times the expansion factor. 0 is never.
     pub snapshot_bytes: usize,
-    /// The expansion factor in hundredths (thesis, section 5.1.3). With 100, snapshots at most double the written bytes. With 25,
-    /// the log is at most a quarter of the state, and each byte may be written five times.
+    /// The expansion factor in hundredths (thesis, section 5.1.3). With 100, snapshots at most double the written
+    /// bytes. With 25, the log is at most a quarter of the state, and each byte may be written five times.
     pub expansion_percent: usize,
     /// The limits of sessions.
     pub limits: Limits,
@@ -57,8 +58,8 @@ pub struct Options {
 const SNAPSHOT_BYTES: usize = 4_000;
 
 impl Options {
-    /// The replica of this node in its home group, of which the first `voters` nodes vote at the beginning. The replica keeps its
-    /// files in `dir`. Its id is the node's number.
+    /// The replica of this node in its home group, of which the first `voters` nodes vote at the beginning. The replica
+    /// keeps its files in `dir`. Its id is the node's number.
     pub fn of_home_group(dir: &str, config: Config, voters: usize) -> Options {
         let id = |node: NodeId| Id(node.index() as u64);
         let group = group::home();

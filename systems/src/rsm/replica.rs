@@ -25,7 +25,8 @@ use crate::storage::snapshot::Snapshot;
 /// The greatest length of an entry in bytes.
 const LARGEST: usize = 1 << 20;
 
-/// The longest time that a request waits for its entry, or a query for the log. The client has then tried another server.
+/// The longest time that a request waits for its entry, or a query for the log. The client has then tried another
+/// server.
 pub(super) const GIVE_UP: Duration = Duration::from_secs(10);
 
 /// The pause before a leader proposes a command again that was not executed.
@@ -157,7 +158,8 @@ impl<S: StateMachine> Replica<S> {
         }
     }
 
-    /// Reads the present state of this replica, which may be stale. While a snapshot is being loaded, it is the initial state.
+    /// Reads the present state of this replica, which may be stale. While a snapshot is being loaded, it is the initial
+    /// state.
     pub fn peek<R>(&self, f: impl FnOnce(&Sessions<S>) -> R) -> R {
         f(&self.0.state.borrow())
     }
@@ -172,8 +174,8 @@ impl<S: StateMachine> Replica<S> {
         self.0.progress.notify_waiters();
     }
 
-    /// Proposes a request as an entry of the log, and waits until the entry is applied or overwritten. Gives up after ten seconds
-    /// without a quorum.
+    /// Proposes a request as an entry of the log, and waits until the entry is applied or overwritten. Gives up after
+    /// ten seconds without a quorum.
     ///
     /// A query is answered at its place in the log, whatever [`Reads`] is.
     ///
@@ -233,8 +235,8 @@ impl<S: StateMachine> Replica<S> {
         result
     }
 
-    /// Executes a command without a session, at least once: for a task on the leader. `None` if this replica does not lead any more, or
-    /// the command is too large; then it may have been executed.
+    /// Executes a command without a session, at least once: for a task on the leader. `None` if this replica does not
+    /// lead any more, or the command is too large; then it may have been executed.
     pub async fn execute(&self, command: S::Command) -> Option<S::Reply> {
         while self.0.raft.leads().is_some() {
             match self.submit(Request::Command(command.clone())).await {
@@ -247,8 +249,8 @@ impl<S: StateMachine> Replica<S> {
         None
     }
 
-    /// The log's time for the next entry: the time at the leader's first proposal in its term, plus the time on its own clock since
-    /// then.
+    /// The log's time for the next entry: the time at the leader's first proposal in its term, plus the time on its own
+    /// clock since then.
     fn log_time(&self) -> u64 {
         let inner = &*self.0;
         let (term, now, applied) = (inner.raft.status().0, time::now(), inner.state.borrow().now().as_nanos() as u64);

@@ -76,9 +76,9 @@ pub enum Reply<S: StateMachine> {
     Gone,
 }
 
-/// Runs a server. After a failure of its disk the replica is started again, and `started` is called with each new replica. If the
-/// disk has lost promises that others rely on, the server must never take part again: it answers every request with
-/// [`Reply::Gone`].
+/// Runs a server. After a failure of its disk the replica is started again, and `started` is called with each new
+/// replica. If the disk has lost promises that others rely on, the server must never take part again: it answers every
+/// request with [`Reply::Gone`].
 pub async fn run<S: StateMachine>(options: Options, initial: S, port: u16, started: impl Fn(&Replica<S>)) {
     let mut server = Server::<Service<S>>::bind(port).expect("the port is free");
     let start = async || match Replica::start(options.clone(), initial.clone()).await {

@@ -1,7 +1,7 @@
 //! Client sessions: a command that is sent twice is executed once.
 //!
-//! Sessions are part of the replicated state and of its snapshots. They expire by the log's time (see the [module](super)), so
-//! all replicas end a session at the same entry.
+//! Sessions are part of the replicated state and of its snapshots. They expire by the log's time (see the
+//! [module](super)), so all replicas end a session at the same entry.
 
 use std::time::Duration;
 
@@ -67,7 +67,8 @@ pub enum Request<S: StateMachine> {
     },
     /// Answer a query.
     Query(S::Query),
-    /// Execute a command without a session, each time that the request arrives. The state machine recognises a repeated command.
+    /// Execute a command without a session, each time that the request arrives. The state machine recognises a repeated
+    /// command.
     Command(S::Command),
 }
 

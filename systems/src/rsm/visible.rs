@@ -1,9 +1,10 @@
-//! The consistency metric of replicated state machines: a command is visible once every member has executed it, or has a snapshot
-//! that includes it.
+//! The consistency metric of replicated state machines: a command is visible once every member has executed it, or has
+//! a snapshot that includes it.
 //!
 //! [`declare`](super::declare) declares it. Any other system needs one line in its manifest:
-//! `m.per_group().consistency::<rsm::ExecutedByAll>()`. The members are those of the Raft group, as in [`crate::raft::visible`].
-//! Each group numbers its sessions, so a command is known by its group, its session and its number.
+//! `m.per_group().consistency::<rsm::ExecutedByAll>()`. The members are those of the Raft group, as in
+//! [`crate::raft::visible`]. Each group numbers its sessions, so a command is known by its group, its session and its
+//! number.
 
 use sim::GroupId;
 use sim::metric::{Consistency, Watch};

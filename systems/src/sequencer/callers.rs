@@ -1,5 +1,5 @@
-//! Tasks that use a replica directly, at random times and whether it leads or not. The work of a leader is dropped with its term, and
-//! so never sees how a call ends afterwards.
+//! Tasks that use a replica directly, at random times and whether it leads or not. The work of a leader is dropped with
+//! its term, and so never sees how a call ends afterwards.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! The workload `conformance`: one client sends each kind of request to a cluster without faults, where each has one right reply.
-//! The judged requests bypass [`rsm::Client`], whose retries hide wrong replies.
+//! The workload `conformance`: one client sends each kind of request to a cluster without faults, where each has one
+//! right reply. The judged requests bypass [`rsm::Client`], whose retries hide wrong replies.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! A sequencer: it hands out consecutive numbers. The system proves [`crate::rsm`], as `journal` proves `storage`.
 //!
-//! Every other system uses a part of that library, and often hides a mistake of the library by a retry of its own. The sequencer uses
-//! all of the library, and holds each call to its documentation.
+//! Every other system uses a part of that library, and often hides a mistake of the library by a retry of its own. The
+//! sequencer uses all of the library, and holds each call to its documentation.
 //!
 //! | promise | check | scenario |
 //! |---|---|---|

@@ -9,8 +9,8 @@ crate::rsm::params! {
         /// The pause between two commands of the leader's own task. With 0 the task ends after one command.
         #[schemars(range(max = 3_600_000))]
         heartbeat_ms: u64 = 0,
-        /// The longest pause of two further tasks on each server, which call the replica and watch its leadership whether it leads or
-        /// not. With 0 there are no such tasks.
+        /// The longest pause of two further tasks on each server, which call the replica and watch its leadership
+        /// whether it leads or not. With 0 there are no such tasks.
         #[schemars(range(max = 3_600_000))]
         callers_ms: u64 = 0,
     }

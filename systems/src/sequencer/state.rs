@@ -69,8 +69,8 @@ sim::node_local! {
     static COPIES: RefCell<Rc<()>> = RefCell::default();
 }
 
-/// Counts from zero for a new replica. Unfinished requests may keep the state of a closed replica for a while. Returns the
-/// reference of the last replica's states.
+/// Counts from zero for a new replica. Unfinished requests may keep the state of a closed replica for a while. Returns
+/// the reference of the last replica's states.
 pub fn count_copies_anew() -> Weak<()> {
     Rc::downgrade(&COPIES.with(RefCell::take))
 }

@@ -13,7 +13,8 @@ use super::load::Report;
 use super::{ClientId, Gid, Params, ShardId, controller, group};
 use crate::rsm::{At, Data};
 
-/// A server of the controller boots. The models read limits and policy from the parameters, and do not trust the copies in the servers' states.
+/// A server of the controller boots. The models read limits and policy from the parameters, and do not trust the copies
+/// in the servers' states.
 pub(super) struct Booted(pub Rc<Params>);
 
 /// A replica of a group has applied a command.
@@ -43,7 +44,8 @@ pub(super) struct Looked {
     pub is_worth: bool,
     /// The rate of each shard.
     pub rates: Vec<u64>,
-    /// The move that this state would make, now and at later moments of the log's time. So a short run tests rounds and the budget.
+    /// The move that this state would make, now and at later moments of the log's time. So a short run tests rounds and
+    /// the budget.
     pub moves: Vec<(Duration, Option<(ShardId, Gid)>)>,
     /// The answers of this state to some queries.
     pub answers: Vec<(controller::Query, controller::Answer)>,

@@ -27,7 +27,8 @@ pub struct Clerk {
     controller: rsm::Client<Controller>,
     /// The latest configuration that it knows.
     config: Config,
-    /// The shards whose owner refused a request or was silent. The next attempt on such a shard asks the controller first.
+    /// The shards whose owner refused a request or was silent. The next attempt on such a shard asks the controller
+    /// first.
     in_doubt: BTreeSet<ShardId>,
     groups: BTreeMap<Gid, rsm::Client<Group>>,
     id: ClientId,
@@ -66,8 +67,9 @@ impl Clerk {
     ///
     /// # Errors
     ///
-    /// [`OpError::Failed`] if it certainly had no effect and never will: the store refused it, it only reads, it is a scan (there are
-    /// no operations on several keys), or the controller named no owner. [`OpError::Unknown`] if it may have an effect.
+    /// [`OpError::Failed`] if it certainly had no effect and never will: the store refused it, it only reads, it is a
+    /// scan (there are no operations on several keys), or the controller named no owner. [`OpError::Unknown`] if it may
+    /// have an effect.
     pub async fn perform(&mut self, op: StoreOp, anywhere: bool, within: Duration) -> Result<StoreRet, OpError> {
         let deadline = time::now() + within;
         match (&op, store::Command::of(&op)) {
@@ -136,8 +138,8 @@ impl Clerk {
         if fits { reply.result() } else { Err(OpError::Unknown) }
     }
 
-    /// The group that owns the shard, as far as this client knows, and the deadline for this group. Asks the controller if the owner is
-    /// unknown or in doubt.
+    /// The group that owns the shard, as far as this client knows, and the deadline for this group. Asks the controller
+    /// if the owner is unknown or in doubt.
     async fn owner(&mut self, shard: ShardId, deadline: Instant) -> Option<(&mut rsm::Client<Group>, Instant)> {
         note(ClientStep::Routes { client: self.id, config: self.config.number });
         if self.in_doubt.remove(&shard) || self.config.owner(shard).is_none() {
@@ -168,7 +170,8 @@ impl Clerk {
         }
     }
 
-    /// The shard may have another owner. The configuration stays, because the other shards must not depend on the controller.
+    /// The shard may have another owner. The configuration stays, because the other shards must not depend on the
+    /// controller.
     fn look_again(&mut self, shard: ShardId) {
         self.in_doubt.insert(shard);
     }

@@ -39,7 +39,8 @@ pub struct Config {
     pub number: u64,
     /// What it was made for.
     pub cause: Cause,
-    /// The groups, each with its weight, which is at least 1: a group of weight 2 owns twice as many shards as one of weight 1.
+    /// The groups, each with its weight, which is at least 1: a group of weight 2 owns twice as many shards as one of
+    /// weight 1.
     pub groups: BTreeMap<Gid, u32>,
     /// The owner of each shard.
     pub owners: Vec<Option<Gid>>,
@@ -88,15 +89,15 @@ impl Config {
     }
 }
 
-/// How many shards a group may own in a balanced configuration: its share by weight, rounded down, and whether some groups of
-/// that share own one more.
+/// How many shards a group may own in a balanced configuration: its share by weight, rounded down, and whether some
+/// groups of that share own one more.
 pub fn share(shards: usize, weight: u32, total: u64) -> (usize, bool) {
     let exact = shards as u64 * u64::from(weight);
     ((exact / total) as usize, !exact.is_multiple_of(total))
 }
 
-/// Gives each shard to one of the groups, such that each group owns its share by weight, rounded up or down, and as few shards as
-/// possible change their owner. Depends on nothing but its arguments.
+/// Gives each shard to one of the groups, such that each group owns its share by weight, rounded up or down, and as few
+/// shards as possible change their owner. Depends on nothing but its arguments.
 fn balance(owners: &[Option<Gid>], groups: &BTreeMap<Gid, u32>) -> Vec<Option<Gid>> {
     let total: u64 = groups.values().map(|weight| u64::from(*weight)).sum();
     if total == 0 {
@@ -108,7 +109,8 @@ fn balance(owners: &[Option<Gid>], groups: &BTreeMap<Gid, u32>) -> Vec<Option<Gi
             *count += 1;
         }
     }
-    // Where shares are no whole numbers, some groups own one shard more: first those that own it already, since nothing moves then.
+    // Where shares are no whole numbers, some groups own one shard more: first those that own it already, since nothing
+    // moves then.
     let mut quota: BTreeMap<Gid, usize> = BTreeMap::new();
     let mut may_own_more: Vec<(bool, std::cmp::Reverse<u64>, Gid)> = Vec::new();
     let equal = planted!("shardkv.weights-ignored").then_some((1, groups.len() as u64));

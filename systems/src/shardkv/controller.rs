@@ -54,8 +54,8 @@ impl Change {
 /// A command to the controller.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// Makes the next configuration. With `after`, only if the latest has that number: nobody's change is lost on an operator that
-    /// decided by an older one.
+    /// Makes the next configuration. With `after`, only if the latest has that number: nobody's change is lost on an
+    /// operator that decided by an older one.
     Change {
         /// The change.
         change: Change,

@@ -1,5 +1,5 @@
-//! The events of the sharded store. Replicas observe what they apply, so each entry of a log is observed once by each replica, and
-//! again by one that applies it again after a restart: `index` tells the first time from the others.
+//! The events of the sharded store. Replicas observe what they apply, so each entry of a log is observed once by each
+//! replica, and again by one that applies it again after a restart: `index` tells the first time from the others.
 
 use sim::event;
 
@@ -57,7 +57,8 @@ event! {
         pub config: u64,
     }
 
-    /// A replica does not serve a shard any more, which another group owns now. From here on its contents do not change.
+    /// A replica does not serve a shard any more, which another group owns now. From here on its contents do not
+    /// change.
     "shardkv.gave_up" => pub struct GaveUp {
         /// The index of the entry.
         pub index: u64,
@@ -145,7 +146,8 @@ event! {
         pub shard: ShardId,
     }
 
-    /// While a shard was on its way, a client's operations on the others took at most twice as long as before, in the 99th percentile.
+    /// While a shard was on its way, a client's operations on the others took at most twice as long as before, in the
+    /// 99th percentile.
     "shardkv.unaffected" => pub struct Unaffected {
         /// The 99th percentile before, in nanoseconds.
         pub before_ns: u64,

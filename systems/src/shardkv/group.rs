@@ -60,8 +60,8 @@ pub enum Command {
 pub enum Reply {
     /// The command is executed, now or earlier.
     Executed(store::Reply),
-    /// The command is not executed now, but may have been: its session has ended, or a later command of its client was executed.
-    /// The shard has executed no number above this one.
+    /// The command is not executed now, but may have been: its session has ended, or a later command of its client was
+    /// executed. The shard has executed no number above this one.
     Stale(u64),
     /// The command is not executed now: the group does not serve the shard.
     NotServed(NotServed),

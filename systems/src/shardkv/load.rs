@@ -1,11 +1,11 @@
 //! Balancing by load: which shard to move where, from what groups report.
 //!
-//! After the weighted-move algorithm of Adya et al., "Slicer: Auto-Sharding for Datacenter Applications", OSDI 2016, section 4.4.1:
-//! the move that helps most, within a budget of moves.
+//! After the weighted-move algorithm of Adya et al., "Slicer: Auto-Sharding for Datacenter Applications", OSDI 2016,
+//! section 4.4.1: the move that helps most, within a budget of moves.
 //!
-//! Reports of a steady load vary by chance, so a load near a threshold crosses the threshold sooner or later. Shards therefore move in
-//! *rounds*, with hysteresis: only a large imbalance begins a round, and the round also makes the moves that help a little. It leaves
-//! the load far from every threshold that begins the next round.
+//! Reports of a steady load vary by chance, so a load near a threshold crosses the threshold sooner or later. Shards
+//! therefore move in *rounds*, with hysteresis: only a large imbalance begins a round, and the round also makes the
+//! moves that help a little. It leaves the load far from every threshold that begins the next round.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
@@ -38,7 +38,8 @@ struct Thresholds {
 }
 
 impl Policy {
-    /// The two sets are at least three standard deviations apart, if a rate is the mean of a thousand operations of each group.
+    /// The two sets are at least three standard deviations apart, if a rate is the mean of a thousand operations of
+    /// each group.
     fn thresholds(self, is_in_round: bool) -> Thresholds {
         match is_in_round {
             true => Thresholds { sender: self.hysteresis_percent.midpoint(100), relief: 4, margin: 10 },
@@ -126,8 +127,9 @@ impl Loads {
         self.rates.get(&shard).map_or(0, |rate| rate.mean)
     }
 
-    /// The move that helps most, if one is worth it: all groups have settled in this configuration, the budget allows it, one group has
-    /// much more load than the mean, and the move makes the busier of the two groups less busy by enough.
+    /// The move that helps most, if one is worth it: all groups have settled in this configuration, the budget allows
+    /// it, one group has much more load than the mean, and the move makes the busier of the two groups less busy by
+    /// enough.
     pub fn best_move(&self, config: &Config, policy: Policy, now: Duration) -> Option<(ShardId, Gid)> {
         let recent = self.moved.iter().filter(|at| now.saturating_sub(**at) < Duration::from_secs(60)).count();
         if recent >= policy.moves_per_minute && !planted!("shardkv.moves-without-bound") {

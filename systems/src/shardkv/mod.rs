@@ -1,9 +1,10 @@
-//! A sharded key/value store: groups of replicas, each of which owns a part of the keys, and a controller that decides which.
+//! A sharded key/value store: groups of replicas, each of which owns a part of the keys, and a controller that decides
+//! which.
 //!
 //! Keys are divided into *shards* by their hash ([`shard_of`]). A *configuration* says which group owns which shard
-//! ([`config::Config`]). The *controller* makes one configuration after another: when groups join or leave, when an operator moves a
-//! shard, and when a group has too much load. Each group is a replicated state machine ([`group::Group`]) of its own, and so is the
-//! controller ([`controller::Controller`]), both on [`crate::rsm`].
+//! ([`config::Config`]). The *controller* makes one configuration after another: when groups join or leave, when an
+//! operator moves a shard, and when a group has too much load. Each group is a replicated state machine
+//! ([`group::Group`]) of its own, and so is the controller ([`controller::Controller`]), both on [`crate::rsm`].
 //!
 //! # How a shard moves
 //!
@@ -18,9 +19,9 @@
 //! deletes the shard
 //! ```
 //!
-//! A group adopts configurations in the order of their numbers, each through its own log, and the next one only when everything of the
-//! one before is installed and handed over. All decisions are made where an entry is applied, so all replicas make the same, and a
-//! leader that crashes in the middle is followed by one that goes on from there.
+//! A group adopts configurations in the order of their numbers, each through its own log, and the next one only when
+//! everything of the one before is installed and handed over. All decisions are made where an entry is applied, so all
+//! replicas make the same, and a leader that crashes in the middle is followed by one that goes on from there.
 //!
 //! # Promises
 //!
@@ -55,13 +56,15 @@
 //!
 //! # Limits
 //!
-//! There are no operations on several keys. The controller keeps all configurations. If a group crashes for good, its shards stay
-//! with it. Only leaders report load, so reads that followers answer do not count. Load moves no shard that has less than 4% of the
-//! mean load of a group. A client whose wall clock is behind by more than the life of a session may hear "unknown" for a new command.
+//! There are no operations on several keys. The controller keeps all configurations. If a group crashes for good, its
+//! shards stay with it. Only leaders report load, so reads that followers answer do not count. Load moves no shard that
+//! has less than 4% of the mean load of a group. A client whose wall clock is behind by more than the life of a session
+//! may hear "unknown" for a new command.
 //!
 //! # Sources
 //!
-//! The MIT 6.824 labs "sharded key/value service"; Adya et al., "Slicer: Auto-Sharding for Datacenter Applications", OSDI 2016.
+//! The MIT 6.824 labs "sharded key/value service"; Adya et al., "Slicer: Auto-Sharding for Datacenter Applications",
+//! OSDI 2016.
 
 mod audit;
 mod bugs;

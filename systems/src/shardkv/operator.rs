@@ -1,13 +1,15 @@
-//! What operators do: groups join and leave, shards are moved, groups get another weight. What the arguments leave open is drawn.
+//! What operators do: groups join and leave, shards are moved, groups get another weight. What the arguments leave open
+//! is drawn.
 //!
 //! An operator decides by the latest configuration, and its change is made only if that is still the latest then
-//! ([`Command::Change`]): otherwise it looks again and decides anew. A change is one command, so an operator that is cut off
-//! leaves either nothing behind, or a configuration that the groups carry out without an operator.
+//! ([`Command::Change`]): otherwise it looks again and decides anew. A change is one command, so an operator that is
+//! cut off leaves either nothing behind, or a configuration that the groups carry out without an operator.
 //!
 //! # Panics
 //!
-//! An action that names a group, a shard or a weight that cannot be fails its run, as a scenario that asks for nothing. A change that
-//! is only without sense in the configuration of that moment, such as a join of a member, is refused by the controller.
+//! An action that names a group, a shard or a weight that cannot be fails its run, as a scenario that asks for nothing.
+//! A change that is only without sense in the configuration of that moment, such as a join of a member, is refused by
+//! the controller.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

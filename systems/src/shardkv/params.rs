@@ -14,8 +14,8 @@ crate::rsm::params! {
         /// The number of groups: 1 to 1,000.
         #[schemars(range(min = 1, max = 1_000))]
         groups: Gid = 3,
-        /// The number of groups in the first configuration: those with the lowest numbers, or all groups if there are fewer. At
-        /// least 1.
+        /// The number of groups in the first configuration: those with the lowest numbers, or all groups if there are
+        /// fewer. At least 1.
         #[schemars(range(min = 1, max = 1_000))]
         joined: Gid = 2,
         /// The number of shards: 1 to 10,000.
@@ -24,7 +24,8 @@ crate::rsm::params! {
         /// The number of operators, which act at the same time: 1 to 100.
         #[schemars(range(min = 1, max = 100))]
         operators: usize = 1,
-        /// The expansion factor of snapshots in hundredths: see [`Options::expansion_percent`](crate::rsm::Options::expansion_percent).
+        /// The expansion factor of snapshots in hundredths: see
+        /// [`Options::expansion_percent`](crate::rsm::Options::expansion_percent).
         #[schemars(range(max = 1_000_000))]
         expansion_percent: usize = 100,
         /// The most bytes of a value.
@@ -47,7 +48,8 @@ crate::rsm::params! {
         report_ms: u64 = 500,
         /// The most shards that the controller moves by load within a minute; 0 is none.
         moves_per_minute: usize = 0,
-        /// The controller begins to move shards by load only when a group has at least this load, in hundredths of the mean load.
+        /// The controller begins to move shards by load only when a group has at least this load, in hundredths of the
+        /// mean load.
         #[schemars(range(max = 1_000_000))]
         hysteresis_percent: u64 = 130,
     }

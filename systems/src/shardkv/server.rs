@@ -14,7 +14,8 @@ use super::params::Params;
 use super::{Gid, transfer};
 use crate::rsm::{self, Limits, Options, PORT, Replica, service};
 
-/// The options of this node's replica. `session_idle_ms` and `max_sessions` are limits of shards, not of the log's own sessions.
+/// The options of this node's replica. `session_idle_ms` and `max_sessions` are limits of shards, not of the log's own
+/// sessions.
 fn options(params: &Params, dir: &str) -> Options {
     Options { expansion_percent: params.expansion_percent, limits: Limits::default(), ..params.options(dir) }
 }

@@ -1,11 +1,13 @@
 //! Sessions: a command is executed at most once, whichever groups own its shard.
 //!
-//! A shard has one session for each client, with the highest executed number and its reply. A session begins with the client's first
-//! command on the shard, so it costs no entry of the log. A shard must then tell a first command from a late duplicate whose session has
-//! expired. It keeps a *floor*, the highest number of any ended session, and only a command above the floor begins a session.
+//! A shard has one session for each client, with the highest executed number and its reply. A session begins with the
+//! client's first command on the shard, so it costs no entry of the log. A shard must then tell a first command from a
+//! late duplicate whose session has expired. It keeps a *floor*, the highest number of any ended session, and only a
+//! command above the floor begins a session.
 //!
-//! The floor is shared by all clients, so they number their commands by their wall clocks. Safety does not depend on clocks.
-//! A client whose clock is too far behind hears "unknown" for a command, and continues above the numbers of that shard.
+//! The floor is shared by all clients, so they number their commands by their wall clocks. Safety does not depend on
+//! clocks. A client whose clock is too far behind hears "unknown" for a command, and continues above the numbers of
+//! that shard.
 //!
 //! Source: Liskov, Shrira and Wroclawski, "Efficient At-Most-Once Messages Based on Synchronized Clocks", TOCS 1991.
 
@@ -28,7 +30,8 @@ pub(super) fn new_client_id() -> ClientId {
     u64::from(nth) << 40 | u64::from(incarnation - 1) << 16 | node.index() as u64
 }
 
-/// The numbers of a client's commands: microseconds of a clock that never goes back, and is never behind the wall clock.
+/// The numbers of a client's commands: microseconds of a clock that never goes back, and is never behind the wall
+/// clock.
 pub(super) struct Numbers {
     last: u64,
     at: Instant,
@@ -52,7 +55,8 @@ impl Numbers {
     }
 }
 
-/// A session on its way to another group. Each group has a time of its own, so the idle time replaces the time of the last use.
+/// A session on its way to another group. Each group has a time of its own, so the idle time replaces the time of the
+/// last use.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Moved {
     pub client: ClientId,
@@ -85,7 +89,8 @@ impl Sessions {
         }
     }
 
-    /// Records the latest command of a client. If there are more than `most` sessions then, the least recently used one ends.
+    /// Records the latest command of a client. If there are more than `most` sessions then, the least recently used one
+    /// ends.
     pub fn record(&mut self, client: ClientId, latest: Latest<Reply>, now: Duration, most: usize) {
         let expected = (self.table.len() + usize::from(!self.table.contains(client))).min(most);
         self.table.insert(client, Session { used: now, latest: Some(latest) });

@@ -30,8 +30,8 @@ pub enum Outcome {
     Executed(store::Reply),
     /// It was executed before, and this was the reply.
     Repeated(store::Reply),
-    /// It is not executed now, but may have been: its session has ended, or a later command of its client was executed. The shard has
-    /// executed no number above this one.
+    /// It is not executed now, but may have been: its session has ended, or a later command of its client was executed.
+    /// The shard has executed no number above this one.
     Stale(u64),
 }
 
@@ -139,17 +139,20 @@ impl Shard {
         }
     }
 
-    /// A hash that is cheap enough for each entry of the log: keys, values, and the number and the floor of the sessions.
+    /// A hash that is cheap enough for each entry of the log: keys, values, and the number and the floor of the
+    /// sessions.
     pub fn digest(&self) -> u64 {
         self.store.digest() ^ self.sessions.digest()
     }
 
-    /// A hash of keys, values and sessions, the same at each owner: without the times of sessions, which each group counts anew.
+    /// A hash of keys, values and sessions, the same at each owner: without the times of sessions, which each group
+    /// counts anew.
     pub fn hash(&self) -> u64 {
         self.store.digest() ^ self.sessions.hash()
     }
 
-    /// The contents from `from` on, as many as fit into so many bytes, and at least one session or key if there are any.
+    /// The contents from `from` on, as many as fit into so many bytes, and at least one session or key if there are
+    /// any.
     pub fn chunk(&self, from: &Cursor, bytes: usize, now: Duration) -> Chunk {
         let (mut chunk, mut left) = (Chunk { sent: now, floor: self.sessions.floor(), ..Chunk::default() }, bytes);
         let after_key = match from {

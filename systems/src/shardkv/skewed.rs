@@ -1,8 +1,8 @@
 //! A skewed load, and the oracle of balancing by load.
 //!
-//! The oracle computes the load of each shard from the distribution of the clients' keys. It uses no count of the servers and no rate of
-//! the controller, so it notices a mistake anywhere between an operation and a move. It needs a run without long outages, and enough
-//! operations: about twenty in each report, for each unit of a group's weight.
+//! The oracle computes the load of each shard from the distribution of the clients' keys. It uses no count of the
+//! servers and no rate of the controller, so it notices a mistake anywhere between an operation and a move. It needs a
+//! run without long outages, and enough operations: about twenty in each report, for each unit of a group's weight.
 
 use std::time::Duration;
 
@@ -61,15 +61,17 @@ pub async fn skewed(cx: Client<Params>, args: Skewed) {
     pace.run(&cx, one).await;
 }
 
-/// By how much of the mean load the controller's rates may be wrong: four standard deviations of the difference of two groups.
+/// By how much of the mean load the controller's rates may be wrong: four standard deviations of the difference of two
+/// groups.
 const NOISE: f64 = 0.25;
 
-/// The controller must move a shard that takes this much of the mean load off a busy group, if the receiver stays below the sender's
-/// former load by [`MARGIN`].
+/// The controller must move a shard that takes this much of the mean load off a busy group, if the receiver stays below
+/// the sender's former load by [`MARGIN`].
 const RELIEF: f64 = 0.15;
 const MARGIN: f64 = 0.3 + NOISE;
 
-/// After so many reports the controller's rates have followed a change: less than a twentieth of the old load is left in them.
+/// After so many reports the controller's rates have followed a change: less than a twentieth of the old load is left
+/// in them.
 const CONVERGED: u32 = 50;
 
 /// The load of the clients, as one configuration spreads it over the groups.

@@ -1,8 +1,8 @@
-//! What the leader of a group does besides answering clients: it adopts configurations, hands over the shards that its group
-//! gives up, and reports the group's load.
+//! What the leader of a group does besides answering clients: it adopts configurations, hands over the shards that its
+//! group gives up, and reports the group's load.
 //!
-//! Nothing here decides anything: each step is a command, which is judged where it is applied. So a leader may stop anywhere, two may
-//! act at once, and a step may be repeated.
+//! Nothing here decides anything: each step is a command, which is judged where it is applied. So a leader may stop
+//! anywhere, two may act at once, and a step may be repeated.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -29,8 +29,8 @@ pub(super) async fn move_shards(params: Rc<Params>, replica: Replica<Group>) {
     replica.while_leading(async || follow(&params, &replica).await).await;
 }
 
-/// Reports the load, whenever this replica leads. What it applies as a follower is counted by the leader, so the report of one that is
-/// not the leader any more must not be sent.
+/// Reports the load, whenever this replica leads. What it applies as a follower is counted by the leader, so the report
+/// of one that is not the leader any more must not be sent.
 pub(super) async fn report_load(params: Rc<Params>, gid: Gid, replica: Replica<Group>) {
     replica.while_leading(async || report(&params, gid, &replica).await).await;
 }
@@ -101,8 +101,8 @@ async fn hand_over_all(params: &Rc<Params>, replica: &Replica<Group>, leaving: V
     tasks.join().await;
 }
 
-/// Sends a shard to its new owner until that has all of it, and then deletes it here. Begins where the new owner is, which may have
-/// parts of it from an earlier leader.
+/// Sends a shard to its new owner until that has all of it, and then deletes it here. Begins where the new owner is,
+/// which may have parts of it from an earlier leader.
 async fn hand_over(params: &Params, replica: &Replica<Group>, config: u64, shard: ShardId, to: Gid) {
     let Some(mut client) = groups::group_client(params, to) else { return };
     let mut progress = None;
@@ -159,8 +159,8 @@ async fn arrived(client: &mut rsm::Client<Group>, config: u64, shard: ShardId) -
     }
 }
 
-/// Reports to the controller, again and again, how many operations this server has served on each shard. A report whose outcome is
-/// unknown is not repeated: its operations may have been counted.
+/// Reports to the controller, again and again, how many operations this server has served on each shard. A report whose
+/// outcome is unknown is not repeated: its operations may have been counted.
 async fn report(params: &Params, gid: Gid, replica: &Replica<Group>) {
     let mut controller = groups::controller_client(params);
     LOAD.with(|load| load.borrow_mut().clear());

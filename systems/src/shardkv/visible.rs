@@ -1,7 +1,8 @@
-//! When a command is visible everywhere it must be: each replica of the group that executed it has it, or a snapshot that stands for
-//! it. The replicas of a group are known as in [`crate::raft::visible`].
+//! When a command is visible everywhere it must be: each replica of the group that executed it has it, or a snapshot
+//! that stands for it. The replicas of a group are known as in [`crate::raft::visible`].
 //!
-//! And for how long a shard is not served that moves: by the groups ([`NotServed`]), and as its clients see it ([`NotSeen`]).
+//! And for how long a shard is not served that moves: by the groups ([`NotServed`]), and as its clients see it
+//! ([`NotSeen`]).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -61,8 +62,8 @@ impl Consistency for ExecutedByOwners {
     }
 }
 
-/// From the entry by which a group gives a shard up to the entry by which the next group has all of it, each where it is applied
-/// first.
+/// From the entry by which a group gives a shard up to the entry by which the next group has all of it, each where it
+/// is applied first.
 #[derive(Default)]
 pub struct NotServed {
     /// By configuration and shard.

@@ -176,8 +176,9 @@ crate::args! {
     }
 }
 
-/// Reads and deletes every key, and the first client then waits until all groups have come to the latest configuration and hold
-/// what they own and nothing else. It does not give up: when all is healed, groups that do not settle are a failure.
+/// Reads and deletes every key, and the first client then waits until all groups have come to the latest configuration
+/// and hold what they own and nothing else. It does not give up: when all is healed, groups that do not settle are a
+/// failure.
 pub async fn settle(cx: Client<Params>, args: Settle) {
     let mut clerk = Clerk::new(cx.params.clone());
     for at in 0..args.keys {
@@ -207,7 +208,8 @@ async fn reported(params: &Params) {
     }
 }
 
-/// Waits until each group has adopted the latest configuration, and serves what it holds. Observes what each holds then.
+/// Waits until each group has adopted the latest configuration, and serves what it holds. Observes what each holds
+/// then.
 pub async fn settled(params: &Params) {
     let mut controller = groups::controller_client(params);
     let step = Duration::from_secs(1);

@@ -1,10 +1,12 @@
 //! A state that is stored as a snapshot and a log of later changes.
 //!
-//! At the start the system loads the snapshot ([`Opened::snapshot`]) and applies the later records of the log. Then it appends
-//! records. From time to time it writes a snapshot ([`Checkpointed::begin`], [`Checkpointed::commit`]) and truncates the log
-//! ([`Checkpointed::cut`]). The log keeps all records after the *older* of the two snapshots on disk, so either snapshot may rot.
+//! At the start the system loads the snapshot ([`Opened::snapshot`]) and applies the later records of the log. Then it
+//! appends records. From time to time it writes a snapshot ([`Checkpointed::begin`], [`Checkpointed::commit`]) and
+//! truncates the log ([`Checkpointed::cut`]). The log keeps all records after the *older* of the two snapshots on disk,
+//! so either snapshot may rot.
 //!
-//! The system chooses the meaning of a snapshot's index: the number of the last record in the snapshot, or an index of its own.
+//! The system chooses the meaning of a snapshot's index: the number of the last record in the snapshot, or an index of
+//! its own.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -54,8 +56,9 @@ impl Checkpointed {
         Ok(Opened { store, snapshot, skipped, recovery })
     }
 
-    /// Removes the files of corrupt snapshots if there is a valid one: two snapshots are kept, and a corrupt one must not take the
-    /// place of a valid one. To be called only when the state is complete without them. Until then they are evidence of a loss.
+    /// Removes the files of corrupt snapshots if there is a valid one: two snapshots are kept, and a corrupt one must
+    /// not take the place of a valid one. To be called only when the state is complete without them. Until then they
+    /// are evidence of a loss.
     pub async fn discard(&self, skipped: &[Skipped]) {
         for skipped in skipped.iter().filter(|_| self.newest().is_some()) {
             sim::reachable!("storage: the older snapshot replaces a corrupt one");
@@ -78,7 +81,8 @@ impl Checkpointed {
         self.kept.borrow().back().copied()
     }
 
-    /// The index of the older snapshot on disk; `None` if there are fewer than two. The log must have all records after it.
+    /// The index of the older snapshot on disk; `None` if there are fewer than two. The log must have all records after
+    /// it.
     pub fn older(&self) -> Option<u64> {
         let kept = self.kept.borrow();
         kept.front().copied().filter(|_| kept.len() == KEPT)

@@ -6,11 +6,12 @@ use sim::planted;
 use super::StorageError;
 use super::error::Context;
 
-/// The ending of a file name until the file is complete. Such files are removed at the start, since nothing refers to them.
+/// The ending of a file name until the file is complete. Such files are removed at the start, since nothing refers to
+/// them.
 pub(super) const DRAFT: &str = ".tmp";
 
-/// Creates a directory, and makes its name and those of its parents durable. This also applies to a directory that exists: after a
-/// crash of the process alone, its name may be only in the page cache.
+/// Creates a directory, and makes its name and those of its parents durable. This also applies to a directory that
+/// exists: after a crash of the process alone, its name may be only in the page cache.
 ///
 /// # Errors
 ///
@@ -45,8 +46,8 @@ pub(super) async fn remove(path: &str) -> Result<(), StorageError> {
     fs::remove_file(path).await.context("remove", path)
 }
 
-/// Replaces the file `path` by the draft `file`, durably and atomically: syncs the bytes, renames the draft, syncs the directory.
-/// After a crash `path` is the whole old file or the whole new file.
+/// Replaces the file `path` by the draft `file`, durably and atomically: syncs the bytes, renames the draft, syncs the
+/// directory. After a crash `path` is the whole old file or the whole new file.
 ///
 /// ```
 /// # use systems::storage;

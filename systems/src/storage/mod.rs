@@ -1,21 +1,22 @@
-//! Durable storage on disks that tear writes, rot, fail and fill up: a write-ahead log, snapshot files, and both together.
+//! Durable storage on disks that tear writes, rot, fail and fill up: a write-ahead log, snapshot files, and both
+//! together.
 //!
-//! A library, not a system. A large state is kept as a snapshot and a log ([`Checkpointed`]); a small state is one file that is
-//! replaced as a whole ([`replace`]). A server whose disk has failed starts again ([`restart()`]).
+//! A library, not a system. A large state is kept as a snapshot and a log ([`Checkpointed`]); a small state is one file
+//! that is replaced as a whole ([`replace`]). A server whose disk has failed starts again ([`restart()`]).
 //!
 //! # Guarantees
 //!
 //! - An acknowledged record survives a crash at any moment, unless the disk destroys the sectors that hold the record.
-//! - Records that the disk destroys are reported as lost, one by one, and no other record is lost with them. If a record may be
-//!   torn or may be destroyed, it is reported as ambiguous. A single copy cannot tell more; a system with replicas asks the
-//!   replicas.
-//! - A record that was not acknowledged may survive a crash or not. Of each batch a prefix survives. A record that a recovery has
-//!   returned stays, and a record that it has not returned never reappears; neither does a truncated one.
+//! - Records that the disk destroys are reported as lost, one by one, and no other record is lost with them. If a
+//!   record may be torn or may be destroyed, it is reported as ambiguous. A single copy cannot tell more; a system with
+//!   replicas asks the replicas.
+//! - A record that was not acknowledged may survive a crash or not. Of each batch a prefix survives. A record that a
+//!   recovery has returned stays, and a record that it has not returned never reappears; neither does a truncated one.
 //! - After a failed write or sync, nothing is acknowledged until the log is opened again.
 //!
-//! There is no guarantee on a disk that reports a sync which it did not do (`lying_sync`). And if a disk writes both copies of a
-//! mark to the wrong place, the newest mark is unknown without a trace: damage in its batch, before the next batch is written, is
-//! then taken for a torn write.
+//! There is no guarantee on a disk that reports a sync which it did not do (`lying_sync`). And if a disk writes both
+//! copies of a mark to the wrong place, the newest mark is unknown without a trace: damage in its batch, before the
+//! next batch is written, is then taken for a torn write.
 //!
 //! # Rules
 //!
@@ -38,11 +39,11 @@
 //!
 //! # Sources
 //!
-//! Group commit: DeWitt et al., "Implementation Techniques for Main Memory Database Systems", SIGMOD 1984. Orders of writes that
-//! survive on real file systems: Pillai et al., "All File Systems Are Not Created Equal", OSDI 2014. Failed syncs: Rebello et al.,
-//! "Can Applications Recover from fsync Failures?", ATC 2020. Torn or corrupt: Alagappan et al., "Protocol-Aware Recovery for
-//! Consensus-Based Storage", FAST 2018. Rot and misdirected writes: Bairavasundaram et al., "An Analysis of Data Corruption in the
-//! Storage Stack", FAST 2008.
+//! Group commit: DeWitt et al., "Implementation Techniques for Main Memory Database Systems", SIGMOD 1984. Orders of
+//! writes that survive on real file systems: Pillai et al., "All File Systems Are Not Created Equal", OSDI 2014. Failed
+//! syncs: Rebello et al., "Can Applications Recover from fsync Failures?", ATC 2020. Torn or corrupt: Alagappan et al.,
+//! "Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018. Rot and misdirected writes: Bairavasundaram et
+//! al., "An Analysis of Data Corruption in the Storage Stack", FAST 2008.
 
 pub mod checkpointed;
 mod directory;
@@ -58,7 +59,8 @@ pub use error::StorageError;
 pub use restart::restart;
 pub(crate) use window::TRIES;
 
-/// The checksum of these numbers and a short header. One call over 64 bytes at most is much cheaper than a call for each part.
+/// The checksum of these numbers and a short header. One call over 64 bytes at most is much cheaper than a call for
+/// each part.
 #[inline]
 fn checksum<const N: usize>(numbers: [u64; N], header: &[u8]) -> u32 {
     let (mut bytes, end) = ([0; 64], 8 * N + header.len());

@@ -9,8 +9,8 @@ use super::StorageError;
 /// The pause between a failure of the disk and the next start.
 const BACK_OFF: Duration = Duration::from_millis(50);
 
-/// Calls `run` until it succeeds, with a pause after each failure of the disk. `run` starts a server from its disk, and serves until
-/// the disk fails. A crash ends it like all code of the node.
+/// Calls `run` until it succeeds, with a pause after each failure of the disk. `run` starts a server from its disk, and
+/// serves until the disk fails. A crash ends it like all code of the node.
 ///
 /// ```
 /// use std::time::Duration;

@@ -1,14 +1,16 @@
 //! Snapshot files. After a crash a snapshot is complete, or does not exist.
 //!
-//! A snapshot is written to a draft, piece by piece, and gets its name by [`replace`](super::replace). Until then nothing may rely
-//! on the snapshot, and nothing that it replaces may be removed. The previous snapshot is kept as well: if the newest one rots, the
-//! state is made of the previous one and the log behind it. So the log must keep all records after the *older* of the two.
+//! A snapshot is written to a draft, piece by piece, and gets its name by [`replace`](super::replace). Until then
+//! nothing may rely on the snapshot, and nothing that it replaces may be removed. The previous snapshot is kept as
+//! well: if the newest one rots, the state is made of the previous one and the log behind it. So the log must keep all
+//! records after the *older* of the two.
 //!
-//! A snapshot is a sequence of bytes ([`Writer::write`], [`Snapshot::read`]), of values ([`Writer::put`], [`Snapshot::get`]), or of
-//! both, and is read as it was written. Values may have any length. Any part can be read by its offset ([`Snapshot::seek`]).
+//! A snapshot is a sequence of bytes ([`Writer::write`], [`Snapshot::read`]), of values ([`Writer::put`],
+//! [`Snapshot::get`]), or of both, and is read as it was written. Values may have any length. Any part can be read by
+//! its offset ([`Snapshot::seek`]).
 //!
-//! Writing holds one frame and one piece of a value in memory, whatever the length of both. Reading holds the part of a value's encoding
-//! that is not decoded yet, so it takes about as much memory as the value that it returns.
+//! Writing holds one frame and one piece of a value in memory, whatever the length of both. Reading holds the part of a
+//! value's encoding that is not decoded yet, so it takes about as much memory as the value that it returns.
 //!
 //! A file begins with the snapshot's index, in eight bytes. Frames follow; all but the last two have the same length:
 //!
@@ -19,8 +21,8 @@
 //! | 8..16 | number of bytes of data in earlier frames |
 //! | 16.. | data |
 //!
-//! The checksum covers index and offset, so a frame of another file or from another place is not valid. Without the last frame the
-//! file is truncated.
+//! The checksum covers index and offset, so a frame of another file or from another place is not valid. Without the
+//! last frame the file is truncated.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -65,8 +67,8 @@ pub struct Snapshots {
     drafts: Rc<Cell<u64>>,
 }
 
-/// A snapshot that is being written. [`Writer::commit`] makes it exist. The draft of a dropped writer is removed by the next
-/// [`Snapshots::open`], or by [`Writer::discard`].
+/// A snapshot that is being written. [`Writer::commit`] makes it exist. The draft of a dropped writer is removed by the
+/// next [`Snapshots::open`], or by [`Writer::discard`].
 #[derive(Debug)]
 pub struct Writer {
     snapshots: Snapshots,
@@ -111,8 +113,8 @@ pub struct Skipped {
 }
 
 impl Snapshots {
-    /// Opens the directory, or creates it, and removes drafts. The snapshots in it are durable from now on: after a crash of the
-    /// process alone, their names may be only in the page cache.
+    /// Opens the directory, or creates it, and removes drafts. The snapshots in it are durable from now on: after a
+    /// crash of the process alone, their names may be only in the page cache.
     pub async fn open(dir: &str) -> Result<Snapshots, StorageError> {
         directory::create_dir(dir).await?;
         directory::tidy(dir).await?;
@@ -188,7 +190,8 @@ impl Snapshots {
         Snapshot::open(&self.path(index), index).await
     }
 
-    /// Removes the drafts of snapshots that failed. No snapshot may be in progress. After a failure the next opening removes them.
+    /// Removes the drafts of snapshots that failed. No snapshot may be in progress. After a failure the next opening
+    /// removes them.
     pub async fn tidy(&self) {
         let _ = directory::tidy(&self.dir).await;
     }
@@ -287,8 +290,8 @@ impl Writer {
     ///
     /// # Errors
     ///
-    /// Errors of the file system. The snapshot may then exist or not, and nothing that it would replace may be removed. Another
-    /// attempt begins with [`Snapshots::create`].
+    /// Errors of the file system. The snapshot may then exist or not, and nothing that it would replace may be removed.
+    /// Another attempt begins with [`Snapshots::create`].
     pub async fn commit(mut self) -> Result<(), StorageError> {
         self.finish().await?;
         directory::replace(&self.file, &self.draft, &self.path).await?;

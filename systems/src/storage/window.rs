@@ -1,7 +1,8 @@
 //! Reads a file of any length through a buffer of limited size, from a disk whose reads may fail or flip bits.
 //!
-//! A failed read may succeed when it is repeated, and so may a read that returned a flipped bit. A sector that stays unreadable
-//! reads as zeros. All stored data have checksums, so zeros are recognised as damage, and only the data in that sector are lost.
+//! A failed read may succeed when it is repeated, and so may a read that returned a flipped bit. A sector that stays
+//! unreadable reads as zeros. All stored data have checksums, so zeros are recognised as damage, and only the data in
+//! that sector are lost.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -15,8 +16,8 @@ use super::error::Context;
 /// The largest size of the buffer.
 pub(super) const WINDOW: usize = 64 * 1024;
 
-/// The number of reads before a sector counts as lost. With 16 reads, a disk that fails every third read loses one sector in forty
-/// million.
+/// The number of reads before a sector counts as lost. With 16 reads, a disk that fails every third read loses one
+/// sector in forty million.
 pub(crate) const TRIES: usize = 16;
 
 /// The unit in which disks fail, in bytes.
@@ -61,8 +62,8 @@ impl Window {
         self.buffer.clear();
     }
 
-    /// Returns the buffered bytes from `offset` on: at least `len` bytes, except at the end of the file. `len` is at most
-    /// [`WINDOW`] less a sector.
+    /// Returns the buffered bytes from `offset` on: at least `len` bytes, except at the end of the file. `len` is at
+    /// most [`WINDOW`] less a sector.
     pub async fn at(&mut self, offset: u64, len: usize) -> Result<&[u8], StorageError> {
         let held = self.start..self.start + self.buffer.len() as u64;
         if !held.contains(&offset) || offset + len as u64 > held.end {
@@ -92,8 +93,8 @@ impl Window {
         // The window stays empty if the load fails or is cancelled.
         let mut buffer = std::mem::take(&mut self.buffer);
         buffer.clear();
-        // Each stretch between lost sectors takes one read. Any read may flip a bit, so a long record that is read sector by sector
-        // would hardly ever be right.
+        // Each stretch between lost sectors takes one read. Any read may flip a bit, so a long record that is read
+        // sector by sector would hardly ever be right.
         while buffer.len() < WINDOW {
             let at = self.start + buffer.len() as u64;
             let lost = self.bad.range(at..self.start + WINDOW as u64).next();
@@ -129,8 +130,8 @@ impl Window {
         Ok(())
     }
 
-    /// Fills the buffer up to `end` or to the end of the file, and repeats the read if the device fails. `false` if all attempts
-    /// failed. Other errors are returned at once.
+    /// Fills the buffer up to `end` or to the end of the file, and repeats the read if the device fails. `false` if all
+    /// attempts failed. Other errors are returned at once.
     async fn read_up_to(&self, buffer: &mut Vec<u8>, end: usize, tries: usize) -> Result<bool, StorageError> {
         let (limit, offset) = (end - buffer.len(), self.start + buffer.len() as u64);
         for _ in 0..tries {

@@ -139,7 +139,8 @@ pub(super) struct Accessed {
     pub txn: TxnId,
 }
 
-/// A transaction that has lost its locks at a participant gets no others there: the two-phase rule (Eswaran et al. 1976). Kept per group.
+/// A transaction that has lost its locks at a participant gets no others there: the two-phase rule (Eswaran et al.
+/// 1976). Kept per group.
 #[derive(Default)]
 pub struct TwoPhaseLocking {
     /// The entry by which each transaction gave way.
@@ -167,15 +168,17 @@ struct Voter {
     coordinator: u64,
 }
 
-/// The rules by which three-phase commit does not block: while one participant commits, no other is uncertain, and while one aborts, no
-/// other is pre-committed, so those that are left can decide; and whoever has told a new coordinator how far it is listens to no earlier one.
+/// The rules by which three-phase commit does not block: while one participant commits, no other is uncertain, and
+/// while one aborts, no other is pre-committed, so those that are left can decide; and whoever has told a new
+/// coordinator how far it is listens to no earlier one.
 ///
 /// Skeen 1981; Bernstein, Hadzilacos, Goodman 1987, section 7.5.
 #[derive(Default)]
 pub struct NonBlocking {
     first: First,
     voters: BTreeMap<(TxnId, ShardId), Voter>,
-    /// The new coordinators that have heard of a vote that all voted yes, by somebody that has not crashed since its own.
+    /// The new coordinators that have heard of a vote that all voted yes, by somebody that has not crashed since its
+    /// own.
     informed: BTreeSet<(TxnId, u64)>,
 }
 
@@ -248,8 +251,8 @@ impl Invariant for NonBlocking {
     }
 }
 
-/// What a transaction has read and written stays locked from the vote to the decision: of two that are between them, none writes what
-/// the other has used.
+/// What a transaction has read and written stays locked from the vote to the decision: of two that are between them,
+/// none writes what the other has used.
 #[derive(Default)]
 pub struct LocksHeld {
     first: First,

@@ -58,12 +58,13 @@ impl Clerk {
         Clerk { params, clock, coordinator, participants: BTreeMap::new(), given_up: None }
     }
 
-    /// Executes a transaction, again and again until it is committed. `only_reads` promises that it writes nothing: then it reads a
-    /// snapshot, without locks.
+    /// Executes a transaction, again and again until it is committed. `only_reads` promises that it writes nothing:
+    /// then it reads a snapshot, without locks.
     ///
     /// # Errors
     ///
-    /// [`OpError::Failed`] if it is aborted when the time is over. [`OpError::Unknown`] if the coordinator did not tell the outcome.
+    /// [`OpError::Failed`] if it is aborted when the time is over. [`OpError::Unknown`] if the coordinator did not tell
+    /// the outcome.
     pub async fn transact<T>(
         &mut self,
         only_reads: bool,

@@ -1,8 +1,9 @@
 //! The coordinator: it collects the votes, decides, and tells the participants.
 //!
-//! Only decisions to commit are in the log ([`Decisions`]). Everything else is in the memory of the leader, and ends with it. A
-//! transaction's id has the leader's *incarnation*, which each leader begins by an entry. From that entry on, no transaction of an
-//! earlier incarnation can be committed. So a leader may say of an earlier transaction without a record that it is aborted.
+//! Only decisions to commit are in the log ([`Decisions`]). Everything else is in the memory of the leader, and ends
+//! with it. A transaction's id has the leader's *incarnation*, which each leader begins by an entry. From that entry
+//! on, no transaction of an earlier incarnation can be committed. So a leader may say of an earlier transaction without
+//! a record that it is aborted.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -137,7 +138,8 @@ impl Leader {
         }
     }
 
-    /// Tells the participants all commits of earlier leaders that they may not know, and looks after what its clients have left.
+    /// Tells the participants all commits of earlier leaders that they may not know, and looks after what its clients
+    /// have left.
     async fn work(self: Rc<Self>) {
         let commits = self.replica.peek(|state| state.state().commits().clone());
         for (txn, commit) in commits {
@@ -157,7 +159,8 @@ impl Leader {
         }
     }
 
-    /// Commit wait: nobody hears of a commit before its timestamp has passed on all clocks. Whoever begins later has a later one.
+    /// Commit wait: nobody hears of a commit before its timestamp has passed on all clocks. Whoever begins later has a
+    /// later one.
     async fn passed(&self, ts: Ts) {
         if self.params.timestamps == Timestamps::Clocks && !planted!("txn.no-commit-wait") {
             self.clock.passed(ts).await;

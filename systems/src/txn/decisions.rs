@@ -1,5 +1,5 @@
-//! The replicated state of the coordinator: its decisions to commit. What it has no record of is aborted (presumed abort: Mohan,
-//! Lindsay and Obermarck, 1986).
+//! The replicated state of the coordinator: its decisions to commit. What it has no record of is aborted (presumed
+//! abort: Mohan, Lindsay and Obermarck, 1986).
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,8 @@ use crate::rsm::{At, StateMachine};
 /// What changes the state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// A new leader begins an incarnation: [`Reply::Incarnation`]. No transaction of an earlier one can be committed from now on.
+    /// A new leader begins an incarnation: [`Reply::Incarnation`]. No transaction of an earlier one can be committed
+    /// from now on.
     Begin,
     /// Commit a transaction: [`Reply::Committed`], or [`Reply::TooLate`] if a later incarnation has begun.
     Commit(TxnId, Stamp, Vec<ShardId>),

@@ -2,12 +2,14 @@
 //!
 //! The leader of each participant asks the coordinator. If that does not answer, it depends on the protocol:
 //!
-//! - *Two-phase commit*: it asks the other participants (cooperative termination: Bernstein, Hadzilacos and Goodman, 1987, section
-//!   7.4). One that knows the decision tells it. One that has not voted refuses for good, so the transaction is aborted. If all have voted
-//!   yes and nobody knows more, they are blocked until the coordinator is back.
-//! - *Three-phase commit*: a participant takes over as the coordinator (Skeen, 1981). It asks all participants how far they are.
-//!   If one knows the decision, that is it. If one knows that all have voted yes, the others are told so, and then to commit. Else the
-//!   transaction is aborted. Who does not answer is taken for crashed, which is wrong if the network is partitioned.
+//! - *Two-phase commit*: it asks the other participants (cooperative termination: Bernstein, Hadzilacos and Goodman,
+//!   1987, section 7.4). One that knows the decision tells it. One that has not voted refuses for good, so the
+//!   transaction is aborted. If all have voted yes and nobody knows more, they are blocked until the coordinator is
+//!   back.
+//! - *Three-phase commit*: a participant takes over as the coordinator (Skeen, 1981). It asks all participants how far
+//!   they are. If one knows the decision, that is it. If one knows that all have voted yes, the others are told so, and
+//!   then to commit. Else the transaction is aborted. Who does not answer is taken for crashed, which is wrong if the
+//!   network is partitioned.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -205,7 +207,8 @@ impl Leader {
         if is_fenced(&states) { None } else { Some(decided(&states).unwrap_or(Some(ts))) }
     }
 
-    /// After a crash a participant does not know what the others have decided since. If all have crashed, they know together.
+    /// After a crash a participant does not know what the others have decided since. If all have crashed, they know
+    /// together.
     async fn recover(&self, txn: TxnId, participants: &[ShardId], number: u64) {
         let states = self.states(participants, &Command::Refuse(txn)).await;
         if let Some(decision) = decided(&states) {
@@ -215,7 +218,8 @@ impl Leader {
         if states.iter().filter(|one| has_crashed(one)).count() < participants.len() {
             return;
         }
-        // The first coordinator may still be there: from now on nobody listens to it, and what they say is the last word.
+        // The first coordinator may still be there: from now on nobody listens to it, and what they say is the last
+        // word.
         let states = self.states(participants, &Command::Collect(txn, number)).await;
         if states.iter().filter(|one| has_crashed(one)).count() == participants.len() {
             reachable!("txn: all participants have crashed, and decide together");

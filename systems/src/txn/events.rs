@@ -1,4 +1,5 @@
-//! The events of transactions. Replicas observe what they apply: `index` is the index of the entry in the log of their group.
+//! The events of transactions. Replicas observe what they apply: `index` is the index of the entry in the log of their
+//! group.
 
 use std::ops::Range;
 
@@ -32,7 +33,8 @@ event! {
         pub txn: TxnId,
     }
 
-    /// A transaction was aborted, because an older one wants its locks (wound-wait) or has those that it wants (wait-die).
+    /// A transaction was aborted, because an older one wants its locks (wound-wait) or has those that it wants
+    /// (wait-die).
     "txn.gave_way" => pub struct GaveWay {
         /// The index of the entry.
         pub index: u64,
@@ -118,7 +120,8 @@ event! {
         pub coordinator: u64,
     }
 
-    /// Three-phase commit: a participant has told a new coordinator how far it is, and ignores earlier ones from now on.
+    /// Three-phase commit: a participant has told a new coordinator how far it is, and ignores earlier ones from now
+    /// on.
     "txn.collected" => pub struct Collected {
         /// The index of the entry.
         pub index: u64,

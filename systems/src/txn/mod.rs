@@ -1,9 +1,9 @@
 //! Distributed transactions: two-phase and three-phase commit over several participants.
 //!
-//! Keys are divided among *participants* ([`participant::Participant`]). A transaction reads and writes keys at any of them. Then the
-//! *coordinator* ([`coordinator`]) asks all of them to vote, decides, and tells them the decision. Each participant, and the
-//! coordinator, is a replicated state machine on [`crate::rsm`]. With `servers = 1` each is a single server with a write-ahead log,
-//! and the protocol is the classic one.
+//! Keys are divided among *participants* ([`participant::Participant`]). A transaction reads and writes keys at any of
+//! them. Then the *coordinator* ([`coordinator`]) asks all of them to vote, decides, and tells them the decision. Each
+//! participant, and the coordinator, is a replicated state machine on [`crate::rsm`]. With `servers = 1` each is a
+//! single server with a write-ahead log, and the protocol is the classic one.
 //!
 //! ```text
 //! client            coordinator                       participants
@@ -35,17 +35,19 @@
 //! | The sum of all accounts is the same in every snapshot | [`checks::Conserved`] | `bank` |
 //! | When all is healed, each transaction gets a decision, and its locks are free | [`workload::settle`], the final workload | `leaders` |
 //!
-//! What is *not* promised: two-phase commit blocks participants while the coordinator is down, which `servers = 3` makes rare.
-//! Three-phase commit does not block if servers only crash, a request and its reply take less than a quarter of `vote_ms`, and not all
-//! participants crash. If the network is partitioned, participants may decide differently. The scenarios `blocked`, `not-blocked` and `split` show this.
-//! Its participants remember all outcomes. With `clocks`, a wall clock whose error exceeds `clock_error_ms` may show old data.
+//! What is *not* promised: two-phase commit blocks participants while the coordinator is down, which `servers = 3`
+//! makes rare. Three-phase commit does not block if servers only crash, a request and its reply take less than a
+//! quarter of `vote_ms`, and not all participants crash. If the network is partitioned, participants may decide
+//! differently. The scenarios `blocked`, `not-blocked` and `split` show this. Its participants remember all outcomes.
+//! With `clocks`, a wall clock whose error exceeds `clock_error_ms` may show old data.
 //!
 //! # Sources
 //!
-//! Mohan, Lindsay, Obermarck, "Transaction Management in the R* Distributed Database Management System", 1986 (presumed abort);
-//! Bernstein, Hadzilacos, Goodman, "Concurrency Control and Recovery in Database Systems", 1987, chapter 7; Skeen, "Nonblocking Commit
-//! Protocols", 1981; Rosenkrantz, Stearns, Lewis, "System Level Concurrency Control for Distributed Database Systems", 1978 (wait-die,
-//! wound-wait); Peng and Dabek, "Percolator", OSDI 2010; Corbett et al., "Spanner", OSDI 2012.
+//! Mohan, Lindsay, Obermarck, "Transaction Management in the R* Distributed Database Management System", 1986 (presumed
+//! abort); Bernstein, Hadzilacos, Goodman, "Concurrency Control and Recovery in Database Systems", 1987, chapter 7;
+//! Skeen, "Nonblocking Commit Protocols", 1981; Rosenkrantz, Stearns, Lewis, "System Level Concurrency Control for
+//! Distributed Database Systems", 1978 (wait-die, wound-wait); Peng and Dabek, "Percolator", OSDI 2010; Corbett et al.,
+//! "Spanner", OSDI 2012.
 
 mod bugs;
 pub mod checks;

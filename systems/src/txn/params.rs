@@ -14,8 +14,8 @@ use super::ShardId;
 pub enum Protocol {
     /// Two-phase commit with presumed abort. A participant that has voted yes is blocked while the coordinator is down.
     TwoPhase,
-    /// Three-phase commit. The participants decide by themselves when the coordinator has crashed. Not safe when the network is
-    /// partitioned.
+    /// Three-phase commit. The participants decide by themselves when the coordinator has crashed. Not safe when the
+    /// network is partitioned.
     ThreePhase,
 }
 
@@ -66,8 +66,8 @@ crate::rsm::params! {
         /// The greatest error of a wall clock, in either direction; only with `clocks`.
         #[schemars(range(max = 3_600_000))]
         clock_error_ms: u64 = 5,
-        /// How long the coordinator waits for votes, and a participant for the coordinator: 10 ms to one minute. Nothing commits if a
-        /// request and its reply take longer.
+        /// How long the coordinator waits for votes, and a participant for the coordinator: 10 ms to one minute.
+        /// Nothing commits if a request and its reply take longer.
         #[schemars(range(min = 10, max = 60_000))]
         vote_ms: u64 = 1_000,
         /// After this time without a decision a participant asks for it: 1 ms to one minute.

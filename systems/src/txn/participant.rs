@@ -1,4 +1,5 @@
-//! The replicated state of a participant: its keys, the transactions that use them, and what it has promised to the coordinator.
+//! The replicated state of a participant: its keys, the transactions that use them, and what it has promised to the
+//! coordinator.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -29,11 +30,14 @@ pub enum Command {
     Refuse(TxnId),
     /// Abort transactions that have done nothing for too long.
     Expire,
-    /// Three-phase commit: all have voted yes. Ignored if a later coordinator has taken over, of which the number tells.
+    /// Three-phase commit: all have voted yes. Ignored if a later coordinator has taken over, of which the number
+    /// tells.
     PreCommit(TxnId, Ts, u64),
-    /// Three-phase commit: as [`Command::Refuse`], for a new coordinator with that number. Earlier ones are ignored from now on.
+    /// Three-phase commit: as [`Command::Refuse`], for a new coordinator with that number. Earlier ones are ignored
+    /// from now on.
     Collect(TxnId, u64),
-    /// Three-phase commit: this participant has crashed, so it no longer counts for the transactions that it has voted on.
+    /// Three-phase commit: this participant has crashed, so it no longer counts for the transactions that it has voted
+    /// on.
     Recover,
 }
 

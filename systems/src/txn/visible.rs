@@ -1,5 +1,5 @@
-//! When a transaction is visible everywhere it must be: all participants have installed its writes ([`Installed`]). And for how long a
-//! participant waits for a decision that it had to ask for ([`Blocked`]).
+//! When a transaction is visible everywhere it must be: all participants have installed its writes ([`Installed`]). And
+//! for how long a participant waits for a decision that it had to ask for ([`Blocked`]).
 
 use std::collections::{BTreeMap, BTreeSet};
 

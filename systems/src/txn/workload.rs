@@ -181,8 +181,8 @@ crate::args! {
     }
 }
 
-/// Reads all keys and writes one at each participant, and tries until that is committed. Then it waits until no participant is in doubt: a
-/// lock that is never freed is a failure.
+/// Reads all keys and writes one at each participant, and tries until that is committed. Then it waits until no
+/// participant is in doubt: a lock that is never freed is a failure.
 pub async fn settle(cx: Client<Params>, args: Settle) {
     if cx.index > 0 {
         return;

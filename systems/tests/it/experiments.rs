@@ -1,5 +1,5 @@
-//! What experiments have in common. An experiment acts from outside: it starts servers and clients, crashes and cuts off whom it wants, and
-//! looks at what clients were answered.
+//! What experiments have in common. An experiment acts from outside: it starts servers and clients, crashes and cuts
+//! off whom it wants, and looks at what clients were answered.
 
 use std::cell::Cell;
 use std::fmt::Debug;
@@ -69,7 +69,8 @@ pub fn assert_holds<R: PartialEq + Debug>(seeds: Range<u64>, expected: &R, run: 
     }
 }
 
-/// Asserts that an experiment detects a planted bug, with which `run` runs it: with some seed it does not end as it should.
+/// Asserts that an experiment detects a planted bug, with which `run` runs it: with some seed it does not end as it
+/// should.
 pub fn assert_detects<R: PartialEq + Debug>(
     bug: &str,
     seeds: Range<u64>,

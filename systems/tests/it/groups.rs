@@ -1,5 +1,5 @@
-//! Two replicated counters in one cluster, and a node that is a member of both: Raft's invariants hold for each group alone, and a
-//! violation names its group.
+//! Two replicated counters in one cluster, and a node that is a member of both: Raft's invariants hold for each group
+//! alone, and a violation names its group.
 
 use std::rc::Rc;
 use std::time::Duration;

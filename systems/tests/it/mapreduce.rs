@@ -7,7 +7,8 @@ use crate::swept::Swept;
 
 const SWEPT: Swept = Swept { system: &MapReduce };
 
-/// With one worker no two tasks of a kind run at the same time, and with two workers some do: also after the last map task.
+/// With one worker no two tasks of a kind run at the same time, and with two workers some do: also after the last map
+/// task.
 #[test]
 fn tasks_of_a_kind_run_at_the_same_time() {
     let at_once = |workers| {

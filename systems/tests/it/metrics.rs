@@ -91,7 +91,8 @@ fn primary_backup_writes_are_visible_when_both_have_them() {
 fn the_work_of_primary_backup_is_what_its_servers_apply() {
     let balance = metrics(&PrimaryBackup, "", SEED).balance.expect("there was work");
     assert_eq!(balance.work, "pb.applied");
-    // Primary and backup apply the same, the third server nothing; the view service, which gets the most datagrams, is no server.
+    // Primary and backup apply the same, the third server nothing; the view service, which gets the most datagrams, is
+    // no server.
     let busiest = balance.max_over_mean.max().expect("one run");
     assert!((1_490_000..=1_560_000).contains(&busiest), "{busiest}");
 }

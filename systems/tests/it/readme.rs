@@ -1,5 +1,5 @@
-//! The scenario in the README is one that a user could write, and it does what it says; the failure that it shows is that of
-//! the run that it names.
+//! The scenario in the README is one that a user could write, and it does what it says; the failure that it shows is
+//! that of the run that it names.
 
 use std::sync::{Arc, Mutex};
 

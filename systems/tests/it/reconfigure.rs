@@ -1,5 +1,5 @@
-//! Parameters that a system cannot read, in its table or in a fault that would give them to it, are an error of the scenario,
-//! with their place.
+//! Parameters that a system cannot read, in its table or in a fault that would give them to it, are an error of the
+//! scenario, with their place.
 
 use sim::{Scenario, validate};
 use systems::kv::Kv;

@@ -1,4 +1,5 @@
-//! What replicated state machines promise, from outside: a counter on three servers that crash, are cut off, and start anew.
+//! What replicated state machines promise, from outside: a counter on three servers that crash, are cut off, and start
+//! anew.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -312,8 +313,8 @@ fn queries_are_not_stale() {
     });
 }
 
-/// The log's time goes on with entries: by what has passed since the last one, if the same leader took both, and not at all from
-/// one leader to the next.
+/// The log's time goes on with entries: by what has passed since the last one, if the same leader took both, and not at
+/// all from one leader to the next.
 #[test]
 fn the_logs_time_never_goes_faster_than_clocks() {
     const PAUSE: Duration = Duration::from_secs(5);

@@ -1,4 +1,5 @@
-//! What a watch on leadership promises: no loss is missed, terms are told apart, and a leader that was paused acts no more.
+//! What a watch on leadership promises: no loss is missed, terms are told apart, and a leader that was paused acts no
+//! more.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -87,7 +88,8 @@ fn run<R: Send>(seed: u64, experiment: impl FnOnce(&Sim) -> R + Send) -> R {
     run.value
 }
 
-/// While a leader is paused the others elect another. When the pause is over, the first thing that it does is to look at its clock.
+/// While a leader is paused the others elect another. When the pause is over, the first thing that it does is to look
+/// at its clock.
 #[test]
 fn a_paused_leader_learns_of_the_loss_before_it_acts() {
     for seed in 0..20 {

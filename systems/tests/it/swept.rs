@@ -1,5 +1,5 @@
-//! What is shown of every system in the same way: its scenarios hold, each known bug is found as it is declared, and a frozen
-//! run is the same run.
+//! What is shown of every system in the same way: its scenarios hold, each known bug is found as it is declared, and a
+//! frozen run is the same run.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
@@ -49,7 +49,8 @@ impl Swept<'_> {
         found.get(&path)?.get(bug).copied()
     }
 
-    /// One of the first seeds reports the bug by an oracle that it declares: the recorded one, as long as the code is the same.
+    /// One of the first seeds reports the bug by an oracle that it declares: the recorded one, as long as the code is
+    /// the same.
     fn is_found(&self, bug: &PlantedInfo, name: &str, within: u64) {
         let scenario = self.scenario(name);
         let recorded = self.recorded(&bug.name, name).filter(|seed| *seed < within);
@@ -93,8 +94,8 @@ const RARE: [&str; 4] = ["shardkv.balance", "shardkv.improved", "shardkv.rested"
 /// The most seeds that it may take until every event has happened.
 const MOST: u64 = 20;
 
-/// Every scenario holds with a few seeds; sweeps have more. In these runs every event happens: an event that no system reports must not be
-/// listed. A system need not report all events of the libraries that it uses.
+/// Every scenario holds with a few seeds; sweeps have more. In these runs every event happens: an event that no system
+/// reports must not be listed. A system need not report all events of the libraries that it uses.
 #[test]
 fn every_scenario_holds() {
     let systems = systems::all();

@@ -1,4 +1,5 @@
-//! The transcript of a run of Raft servers, line by line: what clients and experiments do, and what servers say of themselves.
+//! The transcript of a run of Raft servers, line by line: what clients and experiments do, and what servers say of
+//! themselves.
 //!
 //! What servers do at the same time is one line, with their numbers.
 

@@ -1,5 +1,5 @@
-//! Snapshots of large states: they are made and sent in pieces, survive crashes and damage, and cost little memory and disk.
-//! A program of its own, because its allocator counts.
+//! Snapshots of large states: they are made and sent in pieces, survive crashes and damage, and cost little memory and
+//! disk. A program of its own, because its allocator counts.
 
 mod any;
 mod states;
@@ -23,7 +23,8 @@ const PAGE: usize = 64 * KIB;
 /// Within this any step is done.
 const LONG: Duration = Duration::from_secs(120);
 
-// ---- memory ----------------------------------------------------------------------------------------------------------
+// ----
+// memory ----------------------------------------------------------------------------------------------------------
 
 /// Counts the bytes that each thread has. A world runs on a thread of its own.
 struct Counting;
@@ -71,7 +72,8 @@ fn live_from_here() -> isize {
     live
 }
 
-// ---- the state machine -----------------------------------------------------------------------------------------------
+// ---- the state
+// machine -----------------------------------------------------------------------------------------------
 
 /// Pages of bytes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -115,7 +117,8 @@ impl StateMachine for Pages {
     }
 }
 
-// ---- the cluster -----------------------------------------------------------------------------------------------------
+// ---- the
+// cluster -----------------------------------------------------------------------------------------------------
 
 type Replicas = Rc<RefCell<Vec<Option<Replica<Pages>>>>>;
 
@@ -149,7 +152,8 @@ impl<'a> Lab<'a> {
         Lab { sim, servers: nodes, replicas, starts, clients: Cell::new(0) }
     }
 
-    /// A client fills pages until `is_enough`, asked after each, and says how many. The commands go around `pages` pages.
+    /// A client fills pages until `is_enough`, asked after each, and says how many. The commands go around `pages`
+    /// pages.
     fn fill(&self, pages: usize, fill: &Fill, is_enough: impl Fn(usize) -> bool + 'static) -> usize {
         let number = self.clients.replace(self.clients.get() + 1);
         let fill = fill.clone();
@@ -202,7 +206,8 @@ fn large_page() -> Fill {
     Fill { page: 0, len: PAGE, with: 0, padding: String::new() }
 }
 
-// ---- memory ----------------------------------------------------------------------------------------------------------
+// ----
+// memory ----------------------------------------------------------------------------------------------------------
 
 /// What a virtual disk alone takes while such a snapshot is written, and when it is there.
 fn disk_alone(pages: usize) -> (isize, isize) {
@@ -284,7 +289,8 @@ fn a_fresh_follower_gets_32_mib_with_less_than_4_mib_of_memory() {
     assert!(peak > needed / 2, "the state was not transferred: {peak} bytes");
 }
 
-// ---- crashes and damage ----------------------------------------------------------------------------------------------
+// ---- crashes and
+// damage ----------------------------------------------------------------------------------------------
 
 /// Two servers with a snapshot of 2 MiB, and one that has nothing and starts now.
 fn with_a_fresh_follower(seed: u64, experiment: impl FnOnce(&Lab) + Send) {
@@ -343,10 +349,11 @@ fn a_damaged_piece_is_found_and_not_sent() {
     }
 }
 
-// ---- when ------------------------------------------------------------------------------------------------------------
+// ----
+// when ------------------------------------------------------------------------------------------------------------
 
-/// The bytes of snapshots that are written for each byte of the log, when a state of so many pages of so many bytes is written
-/// over and over, by commands of the pages' size.
+/// The bytes of snapshots that are written for each byte of the log, when a state of so many pages of so many bytes is
+/// written over and over, by commands of the pages' size.
 fn written_per_byte_applied(pages: usize, len: usize, rounds: usize) -> f64 {
     run(1, move |sim| {
         let lab = Lab::new(sim, 1, 4_000);

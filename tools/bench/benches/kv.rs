@@ -2,10 +2,10 @@
 //! read everything at the end, crashes and partitions, and the check of
 //! the history. An element is a virtual second.
 //!
-//! Then the same under `perf`, where that is installed: where the time goes, by the file of ours whose line it was, also where that
-//! was inlined into another. Time in a library or in the allocator is counted for the innermost line of ours that called it, and
-//! what it takes to drop a value for whoever declared its type. (No profiler in the process: its signal handler would read the
-//! clock that the simulator has replaced.)
+//! Then the same under `perf`, where that is installed: where the time goes, by the file of ours whose line it was,
+//! also where that was inlined into another. Time in a library or in the allocator is counted for the innermost line of
+//! ours that called it, and what it takes to drop a value for whoever declared its type. (No profiler in the process:
+//! its signal handler would read the clock that the simulator has replaced.)
 
 use std::collections::BTreeMap;
 use std::hint::black_box;
@@ -100,8 +100,8 @@ const PARTS: [(&str, &str); 14] = [
     ("systems/", "the system"),
 ];
 
-/// The part that a frame of a stack belongs to, if it is ours: a function, and the line in it. Old versions of perf give a function
-/// that was inlined the line of what was inlined into it: then its name says more.
+/// The part that a frame of a stack belongs to, if it is ours: a function, and the line in it. Old versions of perf
+/// give a function that was inlined the line of what was inlined into it: then its name says more.
 fn part_of(function: &str, line: &str) -> Option<&'static str> {
     let of = |path: &str| PARTS.iter().find(|(beginning, _)| path.starts_with(beginning)).map(|(_, part)| *part);
     // `drop_in_place<alloc::vec::Vec<systems::raft::message::Entry>>`, `<sim::net::Socket as ..>::recv`

@@ -1,7 +1,8 @@
-//! The checker on histories with scans, and on recorded ones against the times of the reference that stand in their table.
+//! The checker on histories with scans, and on recorded ones against the times of the reference that stand in their
+//! table.
 //!
-//! `DST_HISTORIES=folder cargo bench -p bench --bench linearizable`. A time is the median of some checks, each from the parsed
-//! history to the verdict and, where that is a violation, its explanation. The reference gives verdicts only.
+//! `DST_HISTORIES=folder cargo bench -p bench --bench linearizable`. A time is the median of some checks, each from the
+//! parsed history to the verdict and, where that is a violation, its explanation. The reference gives verdicts only.
 
 // Of the tests that check the same histories.
 #[path = "../../../sim/tests/it/recorded.rs"]
@@ -55,7 +56,8 @@ fn main() {
     println!("rows that are not faster than the reference: {slower}");
 }
 
-/// 20 clients, 2,000 operations, 10 keys, all of which 5 % of the operations scan; as they are, and with one get made wrong.
+/// 20 clients, 2,000 operations, 10 keys, all of which 5 % of the operations scan; as they are, and with one get made
+/// wrong.
 fn with_scans() {
     let (mut right, mut wrong) = (Vec::new(), Vec::new());
     for seed in 0..SEEDS {

@@ -1,9 +1,9 @@
-//! The core of Raft against the crate `raft` (tikv/raft-rs), doing the same work in one run: a leader is given commands in
-//! batches, messages go through a queue in memory, writes are in memory and done at once, and an iteration ends when every
-//! server has applied everything.
+//! The core of Raft against the crate `raft` (tikv/raft-rs), doing the same work in one run: a leader is given commands
+//! in batches, messages go through a queue in memory, writes are in memory and done at once, and an iteration ends when
+//! every server has applied everything.
 //!
-//! And the whole of it in the simulator: five servers and 1,000 proposals in a virtual second, with clients, network, disks
-//! and every check. There an element is a virtual second.
+//! And the whole of it in the simulator: five servers and 1,000 proposals in a virtual second, with clients, network,
+//! disks and every check. There an element is a virtual second.
 
 use std::collections::VecDeque;
 use std::hint::black_box;

@@ -1,8 +1,10 @@
-//! The checker of transactions beside the crate `adya`, an independent implementation of Elle's approach, on the same histories.
+//! The checker of transactions beside the crate `adya`, an independent implementation of Elle's approach, on the same
+//! histories.
 //!
-//! First both judge many small histories for each isolation level; a verdict that differs ends the program. Then come times, each the
-//! least of three, from the parsed history to the verdict. `cargo run --release -p bench` does both, with `-- --agree` only the first part;
-//! `-- --large` has a million transactions, which the other side is not asked for.
+//! First both judge many small histories for each isolation level; a verdict that differs ends the program. Then come
+//! times, each the least of three, from the parsed history to the verdict. `cargo run --release -p bench` does both,
+//! with `-- --agree` only the first part; `-- --large` has a million transactions, which the other side is not asked
+//! for.
 
 use std::time::Instant;
 
@@ -32,7 +34,8 @@ impl Draws {
     }
 }
 
-/// A transaction that is under way: when it began, how many were done then, what it wants (to read or write which key), and what it has done.
+/// A transaction that is under way: when it began, how many were done then, what it wants (to read or write which key),
+/// and what it has done.
 type Open = (u64, usize, Vec<(bool, u64)>, Vec<Access>);
 
 /// Transactions of ten processes, of which one makes a step at a time. A key is used for so many writes.
@@ -132,8 +135,9 @@ fn for_adya(history: &[Transaction]) -> History {
     History::from_json(&text).expect("the text is a history")
 }
 
-/// What the other side calls a level; none if it does not know it. The two differ in what read uncommitted says of reads: here a read that
-/// fits no order of writes does not count against it, and there it does if a transaction contradicts its own earlier read.
+/// What the other side calls a level; none if it does not know it. The two differ in what read uncommitted says of
+/// reads: here a read that fits no order of writes does not count against it, and there it does if a transaction
+/// contradicts its own earlier read.
 fn name(level: Level) -> Option<String> {
     let isolation = match level.isolation {
         Isolation::ReadCommitted => "read-committed",

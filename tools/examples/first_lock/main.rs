@@ -1,7 +1,7 @@
 //! A lock service to start from: one server grants a lock for a lease, and clients take it in turns.
 //!
-//! Each grant has a *fencing token*. What the lock protects refuses a token that is smaller than one that it has seen, so tokens
-//! must ascend for ever, also over crashes of the server. That is the invariant; the known bug breaks it.
+//! Each grant has a *fencing token*. What the lock protects refuses a token that is smaller than one that it has seen,
+//! so tokens must ascend for ever, also over crashes of the server. That is the invariant; the known bug breaks it.
 
 use std::io;
 use std::process::ExitCode;
@@ -123,7 +123,8 @@ async fn client(cx: Client<Params>, _: NoArgs) {
     while cx.running() {
         let asked = time::now();
         if let Some(Reply::Granted { token }) = ask(Request::Acquire).await
-            // By the client's own clock, from before the server's grant: a client that was paused meanwhile has no lease.
+            // By the client's own clock, from before the server's grant: a client that was paused meanwhile has no
+            // lease.
             && asked.elapsed() < LEASE
         {
             observe!(Acquired { token });

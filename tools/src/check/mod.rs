@@ -1,7 +1,7 @@
 //! `dst check`: reports errors in scenarios, and warns of settings that can have no effect.
 //!
-//! The command runs nothing, but for the setup phase with `--plan`. `sweep` and `replay` reject the same errors; only `check` shows
-//! warnings, and errors in the declarations of planted bugs.
+//! The command runs nothing, but for the setup phase with `--plan`. `sweep` and `replay` reject the same errors; only
+//! `check` shows warnings, and errors in the declarations of planted bugs.
 
 mod declared;
 mod plan;

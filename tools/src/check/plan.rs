@@ -1,7 +1,7 @@
 //! `dst check --plan`: the draws and the scheduled faults of a seed.
 //!
-//! Times count from the start of the run, as in traces and reports. Only the run shows when its main phase begins, so the setup phase is
-//! run.
+//! Times count from the start of the run, as in traces and reports. Only the run shows when its main phase begins, so
+//! the setup phase is run.
 
 use anyhow::Result;
 use owo_colors::OwoColorize;

@@ -8,7 +8,8 @@ use super::Limits;
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES, override_usage = USAGE)]
 pub struct DiffArgs {
-    /// A scenario file and two seeds; or two files: frozen runs, corpus entries, traces, or folders that `sweep --out` wrote
+    /// A scenario file and two seeds; or two files: frozen runs, corpus entries, traces, or folders that `sweep --out`
+    /// wrote
     #[arg(value_name = "RUN", required = true, num_args = 1..=3)]
     pub runs: Vec<String>,
     /// Compare the run of one seed, which fails, with the most similar run that passes

@@ -14,14 +14,15 @@ use crate::sweep::shard::Shard;
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct SweepArgs {
-    /// Scenario files, or folders to look for them in; folders named `large` below these are left out [default: scenarios]
+    /// Scenario files, or folders to look for them in; folders named `large` below these are left out [default:
+    /// scenarios]
     #[arg(value_name = "SCENARIO|FOLDER")]
     pub scenarios: Vec<PathBuf>,
     /// The seeds of each scenario: A to B-1, or 0 to N-1
     #[arg(long, value_name = "A..B|N", value_parser = seeds)]
     pub seeds: Option<Range<u64>>,
-    /// Start no run after this time; scenarios share the time equally, and each runs at least once [default: 60s, unless
-    /// --seeds is given]
+    /// Start no run after this time; scenarios share the time equally, and each runs at least once [default: 60s,
+    /// unless --seeds is given]
     #[arg(long = "for", value_name = "DURATION", value_parser = duration)]
     pub lasts: Option<Duration>,
     /// The number of parallel runs, which does not affect the results [default: one per core]

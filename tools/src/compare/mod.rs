@@ -1,4 +1,5 @@
-//! `dst compare`: runs a scenario with two systems, and shows what clients of each saw before, during and after a partition.
+//! `dst compare`: runs a scenario with two systems, and shows what clients of each saw before, during and after a
+//! partition.
 //!
 //! | module | contents |
 //! |---|---|

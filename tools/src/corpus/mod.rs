@@ -55,7 +55,8 @@ pub fn run(command: &Command, registry: &Registry<'_>, console: &Console, worker
     }
 }
 
-/// The files that are named, and all `*.toml` in each folder that is; [`FOLDER`] if nothing is named. Sorted, each once.
+/// The files that are named, and all `*.toml` in each folder that is; [`FOLDER`] if nothing is named. Sorted, each
+/// once.
 fn find(named: &[PathBuf]) -> Result<Vec<PathBuf>> {
     let default = [PathBuf::from(FOLDER)];
     let mut found = BTreeSet::new();

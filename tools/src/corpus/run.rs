@@ -203,7 +203,8 @@ fn last_lines(counts: &Counts, exit: Exit, has_recorded: bool) -> String {
     format!("{text}\n{line}\n")
 }
 
-/// The machine contract: fields are added, never renamed. Of a search, `within` is no `null`, and `entry` is the planted bug.
+/// The machine contract: fields are added, never renamed. Of a search, `within` is no `null`, and `entry` is the
+/// planted bug.
 fn object(case: &Case<'_>, checked: &Checked) -> serde_json::Value {
     let report = checked.report.as_ref();
     let mut line = json!({

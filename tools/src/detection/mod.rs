@@ -1,4 +1,5 @@
-//! Measures how well scenarios detect bugs: the planted bugs of a system (`dst bugs`), and mutations of the world (`dst mutate`).
+//! Measures how well scenarios detect bugs: the planted bugs of a system (`dst bugs`), and mutations of the world
+//! (`dst mutate`).
 
 pub(crate) mod bugs;
 pub(crate) mod mutate;

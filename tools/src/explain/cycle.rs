@@ -1,7 +1,7 @@
 //! The picture of transactions that no order explains, as a part of the page.
 //!
-//! A lane for each transaction, with a bar from its beginning to its commit, and an arrow to each one that must come after it. Time is
-//! not to scale. Below is the reason for each arrow.
+//! A lane for each transaction, with a bar from its beginning to its commit, and an arrow to each one that must come
+//! after it. Time is not to scale. Below is the reason for each arrow.
 
 use std::fmt::Write as _;
 

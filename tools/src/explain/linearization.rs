@@ -1,8 +1,8 @@
 //! The picture of a history that is not linearizable, as a part of the page.
 //!
-//! Each process has a lane, and each operation a bar. Numbered points show the longest legal order, and operations outside
-//! that order are red. Time is not to scale, because only the order matters: each invocation and response has its own
-//! column. A table below gives the state after each operation.
+//! Each process has a lane, and each operation a bar. Numbered points show the longest legal order, and operations
+//! outside that order are red. Time is not to scale, because only the order matters: each invocation and response has
+//! its own column. A table below gives the state after each operation.
 
 use std::fmt::Write as _;
 

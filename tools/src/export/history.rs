@@ -1,8 +1,8 @@
 //! Writes and reads client histories in the formats of other checkers.
 //!
-//! JSON lines have an operation a line. Jepsen's EDN has two maps for it, `:invoke` and `:ok`, `:fail` or `:info`, in order of time;
-//! `:value` is data, and `:input` and `:output` are the texts that it was made from, so that nothing is lost on the way back.
-//! Histories of Jepsen's own have no such texts.
+//! JSON lines have an operation a line. Jepsen's EDN has two maps for it, `:invoke` and `:ok`, `:fail` or `:info`, in
+//! order of time; `:value` is data, and `:input` and `:output` are the texts that it was made from, so that nothing is
+//! lost on the way back. Histories of Jepsen's own have no such texts.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -51,7 +51,8 @@ pub fn read(file: &Path) -> Result<Vec<Line>> {
     })
 }
 
-/// Numbers processes as Jepsen does: client `i` of `n` is process `i`, and after each unknown outcome a new one, `n` further on.
+/// Numbers processes as Jepsen does: client `i` of `n` is process `i`, and after each unknown outcome a new one, `n`
+/// further on.
 pub fn renumbered(lines: &[Line]) -> Vec<Line> {
     let mut clients: Vec<&str> = lines.iter().map(|line| &*line.node).collect();
     clients.sort_unstable();
@@ -97,7 +98,8 @@ fn edn(lines: &[Line]) -> String {
     out
 }
 
-/// `{:index 0, :time 500, :type :invoke, :process 3, :f :put, :value {:key "k"}, :node "client-3", :input "Put { key: \"k\" }"}`
+/// `{:index 0, :time 500, :type :invoke, :process 3, :f :put, :value {:key "k"}, :node "client-3", :input "Put { key:
+/// \"k\" }"}`
 fn moment(line: &Line, index: usize, is_end: bool) -> String {
     let Line { process, kind, node, input, output, .. } = line;
     let (at, what, key, text) = match (is_end, line.outcome) {

@@ -1,7 +1,8 @@
 //! The network as a capture: pcapng (draft-ietf-opsawg-pcapng), which Wireshark and tshark read.
 //!
-//! Each node is an interface. A message is an IPv4 packet with a UDP datagram on the interface of its sender, and one more on that
-//! of its receiver for each copy that arrives. The comment of a packet says what the message says, and why it was lost.
+//! Each node is an interface. A message is an IPv4 packet with a UDP datagram on the interface of its sender, and one
+//! more on that of its receiver for each copy that arrives. The comment of a packet says what the message says, and why
+//! it was lost.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
 //! The run on a timeline: Chrome's trace-event format as JSON, which ui.perfetto.dev opens.
 //!
-//! A node is a process, and each of its tasks a thread; a poll is a slice. Messages are flows from the poll that sends them to the
-//! thread `network` of the receiver. Operations and faults are slices, events are instants.
+//! A node is a process, and each of its tasks a thread; a poll is a slice. Messages are flows from the poll that sends
+//! them to the thread `network` of the receiver. Operations and faults are slices, events are instants.
 
 use std::collections::BTreeMap;
 

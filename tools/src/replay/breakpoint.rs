@@ -1,7 +1,7 @@
 //! `--break-at`: prints the async backtrace of an event, and stops there under a debugger.
 //!
-//! The recorder receives an event inside the poll that produces it. Each future polls the future that it awaits, so the stack at
-//! that moment is the task's chain of awaits.
+//! The recorder receives an event inside the poll that produces it. Each future polls the future that it awaits, so the
+//! stack at that moment is the task's chain of awaits.
 
 use std::collections::BTreeMap;
 use std::path::Path;

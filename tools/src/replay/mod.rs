@@ -1,7 +1,7 @@
 //! `dst replay`: repeats and explains the run of one seed.
 //!
-//! The output has the plan, the trace (with `--trace`), the faults, the verdict and the digests. A note tells if a frozen
-//! run no longer has its world digest. For a corpus entry, the exit code tells whether the expectation holds.
+//! The output has the plan, the trace (with `--trace`), the faults, the verdict and the digests. A note tells if a
+//! frozen run no longer has its world digest. For a corpus entry, the exit code tells whether the expectation holds.
 
 mod breakpoint;
 mod expectation;

@@ -1,8 +1,8 @@
-//! A trial run in a worker process. A hang, an abort, a stack overflow or exhausted memory ends only the worker, and the
-//! command reports that as a sweep does.
+//! A trial run in a worker process. A hang, an abort, a stack overflow or exhausted memory ends only the worker, and
+//! the command reports that as a sweep does.
 //!
-//! A run that finishes is repeated in this process, which streams its trace and output. For any other run, a second copy of
-//! this command prints the trace.
+//! A run that finishes is repeated in this process, which streams its trace and output. For any other run, a second
+//! copy of this command prints the trace.
 
 use std::io::{self, BufRead, BufReader};
 use std::process::{Child, Command, Stdio};

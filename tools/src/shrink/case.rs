@@ -158,7 +158,8 @@ impl Case {
         text.trim_end().to_owned() + "\n"
     }
 
-    /// The workloads that the file must list. Suggested workloads are implied, so an empty phase needs a disabled entry.
+    /// The workloads that the file must list. Suggested workloads are implied, so an empty phase needs a disabled
+    /// entry.
     pub fn workloads_to_write(&self, suggested: &[Suggested]) -> Vec<Table> {
         let mut written = Vec::new();
         for phase in [Phase::Setup, Phase::Main, Phase::Final] {

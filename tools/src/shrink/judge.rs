@@ -132,7 +132,8 @@ impl Judge<'_> {
         Ok(None)
     }
 
-    /// For each case, how many of the next `seeds` seeds reproduce the failure. These runs do not count against the limit.
+    /// For each case, how many of the next `seeds` seeds reproduce the failure. These runs do not count against the
+    /// limit.
     ///
     /// # Errors
     ///
@@ -169,8 +170,8 @@ impl Judge<'_> {
         if self.batch.stop.is_interrupted() { Ok(Observations::default()) } else { observations }
     }
 
-    /// Whether the first violation has the original signature. A vacuous run does not count, because the scenario must pass
-    /// once the bug is fixed.
+    /// Whether the first violation has the original signature. A vacuous run does not count, because the scenario must
+    /// pass once the bug is fixed.
     fn reproduces(&self, report: &Report) -> bool {
         report.failure.as_ref().is_some_and(|failure| failure.signature == self.signature)
             && (self.may_be_vacuous || !is_vacuous(report))

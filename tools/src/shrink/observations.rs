@@ -63,7 +63,8 @@ impl Observations {
         Ok(observations)
     }
 
-    /// The trigger for the given observation of the poll at `at_ns`. `None` for observation 0, which lies between polls.
+    /// The trigger for the given observation of the poll at `at_ns`. `None` for observation 0, which lies between
+    /// polls.
     pub fn observed(&self, at_ns: u64, observation: u64) -> Option<Table> {
         let index = usize::try_from(observation).ok()?.checked_sub(1)?;
         // The simulator's own events are observed between two steps.
@@ -72,8 +73,8 @@ impl Observations {
         (!found.name.is_empty()).then(|| found.trigger())
     }
 
-    /// Triggers for the last event of each name before `at_ns`, latest first, each with its distance in nanoseconds. `node`
-    /// restricts the events to one node.
+    /// Triggers for the last event of each name before `at_ns`, latest first, each with its distance in nanoseconds.
+    /// `node` restricts the events to one node.
     pub fn before(&self, at_ns: u64, node: Option<&str>, most: usize) -> Vec<(Table, u64)> {
         let mut names = Vec::new();
         let mut found = Vec::new();
@@ -102,7 +103,8 @@ impl Observed {
     }
 }
 
-/// The kind of an operation that a trace shows as a value: `Append(7)` is an `append`. Empty if no kind is named like it.
+/// The kind of an operation that a trace shows as a value: `Append(7)` is an `append`. Empty if no kind is named like
+/// it.
 fn kind_of<'a>(op: &str, ops: &'a [String]) -> &'a str {
     let plain = |name: &str| name.chars().filter(char::is_ascii_alphanumeric).collect::<String>().to_lowercase();
     let shown = plain(op.split([' ', '(', '{']).next().unwrap_or_default());

@@ -59,7 +59,8 @@ pub fn smallest(original: &Original, mut judge: Judge<'_>) -> Result<Shrunk> {
 }
 
 impl Search<'_> {
-    /// Tries all passes, other seeds and event triggers. Rounding costs many runs per fault, so it waits until few faults remain.
+    /// Tries all passes, other seeds and event triggers. Rounding costs many runs per fault, so it waits until few
+    /// faults remain.
     fn explore(&mut self) -> Result<()> {
         self.reduce(&passes::structural())?;
         self.reduce(&passes::with_other_seeds())?;

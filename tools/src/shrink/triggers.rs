@@ -1,7 +1,7 @@
 //! Event triggers in place of times, and the necessity of each fault.
 //!
-//! A timed fault hits the critical moment with one seed only. An event trigger hits that moment with other seeds too, and
-//! names it.
+//! A timed fault hits the critical moment with one seed only. An event trigger hits that moment with other seeds too,
+//! and names it.
 
 use std::cmp::Reverse;
 

@@ -35,7 +35,8 @@ pub struct Example {
 /// How many examples are kept besides the best one.
 pub const EXAMPLES: usize = 5;
 
-/// The bugs that a sweep has found, by system and signature. Its size depends on how many there are, not on how many runs.
+/// The bugs that a sweep has found, by system and signature. Its size depends on how many there are, not on how many
+/// runs.
 #[derive(Default)]
 pub struct Bugs {
     /// By system and signature.

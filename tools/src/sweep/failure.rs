@@ -29,8 +29,8 @@ pub struct Failure {
     pub explanation: String,
     /// The command that replays that run.
     pub replay: String,
-    /// Whether the run was the same when it was made again in a fresh process. If not, it depends on more than its seed, and
-    /// `harness` has the difference.
+    /// Whether the run was the same when it was made again in a fresh process. If not, it depends on more than its
+    /// seed, and `harness` has the difference.
     #[serde(default = "yes")]
     pub repeats: bool,
     /// In how many runs of each scenario.

@@ -1,11 +1,12 @@
 //! `dst sweep`: runs many seeds of many scenarios, and reports the bugs found.
 //!
-//! `plan` determines the extent of the sweep, and `schedule` the order of the runs. `pool` has several threads, each with a
-//! `lane` that makes runs (`verify` makes each of them twice), and delivers the results in the order of the runs. `tally` counts
-//! the results (`bugs`, `planted`), and `again` makes the run of each bug once more. `summary` draws conclusions (`failure`, `probes`, `cpu`).
-//! `human` prints them, and `pages` writes them for other programs (`junit`, `markdown`). `bundle` writes a folder for each distinct failure. `shard`
-//! splits a sweep and merges its parts. Because results are counted in a fixed order, the summary does not depend on the number
-//! of threads, except for the times; neither does the run at which a sweep stops.
+//! `plan` determines the extent of the sweep, and `schedule` the order of the runs. `pool` has several threads, each
+//! with a `lane` that makes runs (`verify` makes each of them twice), and delivers the results in the order of the
+//! runs. `tally` counts the results (`bugs`, `planted`), and `again` makes the run of each bug once more. `summary`
+//! draws conclusions (`failure`, `probes`, `cpu`). `human` prints them, and `pages` writes them for other programs
+//! (`junit`, `markdown`). `bundle` writes a folder for each distinct failure. `shard` splits a sweep and merges its
+//! parts. Because results are counted in a fixed order, the summary does not depend on the number of threads, except
+//! for the times; neither does the run at which a sweep stops.
 
 mod again;
 mod bugs;

@@ -1,8 +1,8 @@
 //! A thread pool whose results have a fixed order.
 //!
-//! Each thread has a runner, and takes jobs from the schedule. The calling thread consumes the results in the order of the
-//! jobs, so the outcome, including a stop, is the same with any number of threads. A thread that is far ahead of the slowest
-//! one waits, so that results do not pile up.
+//! Each thread has a runner, and takes jobs from the schedule. The calling thread consumes the results in the order of
+//! the jobs, so the outcome, including a stop, is the same with any number of threads. A thread that is far ahead of
+//! the slowest one waits, so that results do not pile up.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;

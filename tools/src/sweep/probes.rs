@@ -18,8 +18,8 @@ pub struct Never {
     pub at: String,
 }
 
-/// The `sometimes!` and `reachable!` sites that never held, although a swept scenario may reach them. `held` has the names that
-/// held, and `known` has all systems.
+/// The `sometimes!` and `reachable!` sites that never held, although a swept scenario may reach them. `held` has the
+/// names that held, and `known` has all systems.
 pub fn never(held: &BTreeMap<String, u64>, targets: &[Target<'_>], known: &BTreeSet<&str>) -> Vec<Never> {
     let lines = sites().filter(|probe| !held.contains_key(probe.name)).filter(|probe| {
         let reaching = targets.iter().filter(|target| !target.loaded.expect.is_unreachable(probe.name));
@@ -38,8 +38,8 @@ fn sites() -> impl Iterator<Item = &'static Probe> {
     PROBES.iter().filter(|probe| matches!(probe.kind, ProbeKind::Sometimes | ProbeKind::Reachable))
 }
 
-/// A module's path tells its system if a segment of it is the system's name. Other modules are shared: they belong to the
-/// sweep if all systems were swept, or if another of their sites held.
+/// A module's path tells its system if a segment of it is the system's name. Other modules are shared: they belong to
+/// the sweep if all systems were swept, or if another of their sites held.
 fn belongs(probe: &Probe, held: &BTreeMap<String, u64>, swept: &BTreeSet<&str>, known: &BTreeSet<&str>) -> bool {
     let mut segments = probe.module.split("::");
     match segments.find(|segment| known.contains(segment)) {

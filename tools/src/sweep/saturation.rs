@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 /// The number of last seeds that saturation is judged by.
 pub const WINDOW: u64 = 100;
 
-/// The situations that a scenario's runs reached. The value depends neither on the order of the runs nor on their shards.
+/// The situations that a scenario's runs reached. The value depends neither on the order of the runs nor on their
+/// shards.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Coverage {
     /// Each situation with the first seed that reached it, sorted.

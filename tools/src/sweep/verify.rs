@@ -1,5 +1,5 @@
-//! `--verify`: makes each run twice, in two processes, and compares the reports. If the reports differ, both processes repeat
-//! the run with a recorder, to name the first event that differs.
+//! `--verify`: makes each run twice, in two processes, and compares the reports. If the reports differ, both processes
+//! repeat the run with a recorder, to name the first event that differs.
 //!
 //! The second process makes the runs of a batch in reverse, with another environment, locale, time zone, working
 //! directory, thread count and address layout. The comparison thus exposes state that leaks between runs or from the

@@ -92,8 +92,8 @@ fn without_thread_id(line: &str) -> String {
     }
 }
 
-/// The report of a run whose worker died. It has no digest, because the progress of the run is unknown. The run has passed if
-/// the scenario declares or knows this failure.
+/// The report of a run whose worker died. It has no digest, because the progress of the run is unknown. The run has
+/// passed if the scenario declares or knows this failure.
 pub fn report(task: &Task<'_>, seed: u64, failure: Failure) -> Report {
     let expect = task.scenario.plan(seed).map(|plan| plan.expect).unwrap_or_default();
     let mut report = Report::new(task.scenario.path(), task.scenario.system(), seed);

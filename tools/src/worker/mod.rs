@@ -1,5 +1,5 @@
-//! Worker processes make the runs of a sweep and of the corpus, so that a run that hangs, aborts, overflows its stack or
-//! exhausts its memory costs one run instead of the command.
+//! Worker processes make the runs of a sweep and of the corpus, so that a run that hangs, aborts, overflows its stack
+//! or exhausts its memory costs one run instead of the command.
 //!
 //! | module | contents |
 //! |---|---|
@@ -15,8 +15,8 @@
 //! | `death` | turns the death of a worker into the failure of its run |
 //! | `output` | the output of a worker |
 //!
-//! A worker is another process of the same program. The two exchange messages over a socket, which is the worker's stdin. The
-//! worker's stdout and stderr are a pipe, so output of the code under test is never mistaken for a message.
+//! A worker is another process of the same program. The two exchange messages over a socket, which is the worker's
+//! stdin. The worker's stdout and stderr are a pipe, so output of the code under test is never mistaken for a message.
 
 pub(crate) mod bundle;
 pub(crate) mod death;

@@ -55,8 +55,8 @@ const SECOND_ENVIRONMENT: [(&str, &str); 7] = [
     ("GLIBC_TUNABLES", "glibc.malloc.tcache_count=0"),
 ];
 
-/// The allocator's settings on the first side, unless the parent has its own. Each run frees its whole heap: glibc then keeps up to
-/// 32 MiB for the next run, and has no fast bins to merge.
+/// The allocator's settings on the first side, unless the parent has its own. Each run frees its whole heap: glibc then
+/// keeps up to 32 MiB for the next run, and has no fast bins to merge.
 const TUNABLES: &str = "glibc.malloc.trim_threshold=33554432:glibc.malloc.mmap_threshold=4194304:glibc.malloc.mxfast=0";
 
 /// How to start a worker.

@@ -16,8 +16,8 @@ use crate::stop::Stop;
 
 /// The default limit on the real time of a run. Runs take milliseconds, and slow runs on a busy machine take seconds.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
-/// The default memory limit of a worker: far more than a run needs, and less than a machine has. Only Linux counts address
-/// space in a way that makes a limit useful.
+/// The default memory limit of a worker: far more than a run needs, and less than a machine has. Only Linux counts
+/// address space in a way that makes a limit useful.
 const DEFAULT_MEMORY: Memory = Memory(if cfg!(target_os = "linux") { Some(4 << 30) } else { None });
 
 impl Limits {

@@ -1,4 +1,5 @@
-//! A headless Chromium, driven over its debugging pipe: JSON messages of the DevTools protocol, each with a zero byte behind it.
+//! A headless Chromium, driven over its debugging pipe: JSON messages of the DevTools protocol, each with a zero byte
+//! behind it.
 
 use std::io::{BufRead, BufReader, Write, stderr};
 use std::os::unix::fs::MetadataExt;

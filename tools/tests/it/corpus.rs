@@ -1,5 +1,5 @@
-//! The corpus of this repository holds: every entry does what it is kept for. That every planted bug is found is shown by the
-//! tests of its system.
+//! The corpus of this repository holds: every entry does what it is kept for. That every planted bug is found is shown
+//! by the tests of its system.
 
 use std::fs;
 use std::path::Path;

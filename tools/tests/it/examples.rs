@@ -1,5 +1,5 @@
-//! Every command line that help texts, READMEs and docs show is one that works: it is run, over copies of this repository's
-//! scenarios and corpus, with a seed or a few in place of thousands.
+//! Every command line that help texts, READMEs and docs show is one that works: it is run, over copies of this
+//! repository's scenarios and corpus, with a seed or a few in place of thousands.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -104,7 +104,8 @@ fn rust_files(folder: &Path, files: &mut Vec<PathBuf>) {
     }
 }
 
-/// The command that a line of a help text or of a console consists of. What comes two spaces after it explains it. A `cd` stays before it.
+/// The command that a line of a help text or of a console consists of. What comes two spaces after it explains it. A
+/// `cd` stays before it.
 fn command_line(line: &str) -> Option<String> {
     let (before, words) = line.trim_start().trim_start_matches("$ ").split_once("cargo dst")?;
     let is_command = before.is_empty() || (before.starts_with("cd ") && before.ends_with(" && "));

@@ -1,4 +1,5 @@
-//! The output that the README shows for `explain`, `shrink`, `mutate`, `bugs` and the debugger is real. A line `...` stands for omitted lines.
+//! The output that the README shows for `explain`, `shrink`, `mutate`, `bugs` and the debugger is real. A line `...`
+//! stands for omitted lines.
 
 use std::fs;
 use std::process::Command;

@@ -1,8 +1,8 @@
 //! Protocol events: the reports of a system about itself, and their listeners.
 //!
-//! An event is a small struct declared with [`crate::event!`] and reported with [`crate::observe!`]. Invariants, selectors,
-//! metrics and scenario triggers subscribe to events by type; nobody looks into a system's private state. An event is hashed into
-//! the digest; it is serialised only where a recorder or a trigger's `where` asks for its fields.
+//! An event is a small struct declared with [`crate::event!`] and reported with [`crate::observe!`]. Invariants,
+//! selectors, metrics and scenario triggers subscribe to events by type; nobody looks into a system's private state. An
+//! event is hashed into the digest; it is serialised only where a recorder or a trigger's `where` asks for its fields.
 
 mod fold;
 
@@ -24,8 +24,9 @@ pub fn observe_of<E: Event>(group: GroupId, event: E) {
     world::observe(E::kind(), Some(group), &event);
 }
 
-/// Passes a value to the invariants and metrics that listen to its type, about the home group of the node. A note is for details that
-/// would crowd a trace: it enters neither trace nor digest, and triggers no fault. A note from a crashed node has no effect.
+/// Passes a value to the invariants and metrics that listen to its type, about the home group of the node. A note is
+/// for details that would crowd a trace: it enters neither trace nor digest, and triggers no fault. A note from a
+/// crashed node has no effect.
 pub fn note<N: 'static>(note: N) {
     world::note(None, &note);
 }
@@ -35,11 +36,11 @@ pub fn note_of<N: 'static>(group: GroupId, note: N) {
     world::note(Some(group), &note);
 }
 
-/// Reports a protocol event: `observe!(BecameLeader { term })`. Invariants see it at once, and a fault that is triggered
-/// by it takes effect here: after a crash nothing that the rest of the poll does has an effect.
+/// Reports a protocol event: `observe!(BecameLeader { term })`. Invariants see it at once, and a fault that is
+/// triggered by it takes effect here: after a crash nothing that the rest of the poll does has an effect.
 ///
-/// `observe!(group: group, BecameLeader { term })` says that the event is about another group than the node's home group: see
-/// [`group`](mod@crate::group).
+/// `observe!(group: group, BecameLeader { term })` says that the event is about another group than the node's home
+/// group: see [`group`](mod@crate::group).
 #[macro_export]
 macro_rules! observe {
     (group: $group:expr, $event:expr) => {

@@ -1,7 +1,7 @@
 //! A file for storage traits: its calls block, and it is `Send` and `Sync`.
 //!
-//! Many engines take their storage as a trait object with these bounds. This file works in [`task::blocking`], and does not need the
-//! interception of the C library.
+//! Many engines take their storage as a trait object with these bounds. This file works in [`task::blocking`], and does
+//! not need the interception of the C library.
 //!
 //! ```
 //! use std::time::Duration;
@@ -44,7 +44,8 @@ crate::node_local! {
 ///
 /// # Errors
 ///
-/// Outside of [`task::blocking`] each call fails with `Unsupported`. On another node or in another incarnation it fails with `EBADF`.
+/// Outside of [`task::blocking`] each call fails with `Unsupported`. On another node or in another incarnation it fails
+/// with `EBADF`.
 pub struct File {
     key: u64,
 }

@@ -12,7 +12,8 @@ use crate::devices::disk::{FailedSync, Inode, Metadata, Synced, error};
 use crate::trace::digest::hash_bytes;
 use crate::world::{Mutation, World};
 
-/// An open file. It belongs to the incarnation that opened it; in another incarnation every operation on it fails (EBADF).
+/// An open file. It belongs to the incarnation that opened it; in another incarnation every operation on it fails
+/// (EBADF).
 #[derive(Debug, Clone)]
 pub struct File {
     inode: Rc<Inode>,
@@ -64,7 +65,8 @@ impl File {
         self.read(buf.len(), offset, |n| &mut buf[..n]).await
     }
 
-    /// Reads up to `limit` bytes at `offset` as [`File::read_at`] does, and appends them to `buf`. A large limit costs nothing.
+    /// Reads up to `limit` bytes at `offset` as [`File::read_at`] does, and appends them to `buf`. A large limit costs
+    /// nothing.
     ///
     /// # Errors
     ///
@@ -121,8 +123,9 @@ impl File {
         Ok(())
     }
 
-    /// Writes `data` at `offset`, in the page cache, and returns how many bytes that were: fewer only if the disk is full in
-    /// the middle, or if a sector cannot be read of which it covers only a part. A gap before it reads as zeros.
+    /// Writes `data` at `offset`, in the page cache, and returns how many bytes that were: fewer only if the disk is
+    /// full in the middle, or if a sector cannot be read of which it covers only a part. A gap before it reads as
+    /// zeros.
     ///
     /// # Errors
     ///
@@ -197,8 +200,8 @@ impl File {
     ///
     /// # Errors
     ///
-    /// EINVAL if it was not opened for writing, ENOSPC if there is no space for all of it, EFBIG beyond 1 GiB, EIO if the
-    /// sector cannot be read that the new end is in.
+    /// EINVAL if it was not opened for writing, ENOSPC if there is no space for all of it, EFBIG beyond 1 GiB, EIO if
+    /// the sector cannot be read that the new end is in.
     pub async fn set_len(&self, len: u64) -> io::Result<()> {
         self.access.may_cut()?;
         self.with(|world, inode| {
@@ -214,8 +217,8 @@ impl File {
         .await
     }
 
-    /// Makes bytes and length durable, also after a truncation: fdatasync(2) covers a change of size. The simulated disk has no
-    /// other metadata, so this call equals [`File::sync_all`].
+    /// Makes bytes and length durable, also after a truncation: fdatasync(2) covers a change of size. The simulated
+    /// disk has no other metadata, so this call equals [`File::sync_all`].
     ///
     /// # Errors
     ///
@@ -224,13 +227,13 @@ impl File {
         self.sync_all().await
     }
 
-    /// Makes bytes and length durable. When the call returns, everything written before the call is durable. A crash may lose
-    /// bytes written during the call.
+    /// Makes bytes and length durable. When the call returns, everything written before the call is durable. A crash
+    /// may lose bytes written during the call.
     ///
     /// # Errors
     ///
-    /// EIO if the device fails. Some dirty pages are then dropped and marked clean: later syncs skip them, and a crash loses
-    /// their bytes. Only writing the bytes again helps.
+    /// EIO if the device fails. Some dirty pages are then dropped and marked clean: later syncs skip them, and a crash
+    /// loses their bytes. Only writing the bytes again helps.
     pub async fn sync_all(&self) -> io::Result<()> {
         let _turn = self.inode.syncs.lock().await;
         let bytes = self.with(|world, inode| {

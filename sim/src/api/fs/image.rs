@@ -65,33 +65,33 @@ pub fn crash_image(node: NodeId, loss: Loss) -> CrashImage {
     CrashImage { files: files.map(|(path, pages)| ImageFile { path, pages, bytes: OnceCell::new() }).collect() }
 }
 
-/// The durable bytes `from..to` of a file, as [`Loss::Everything`] leaves them. `None` if a crash could lose the file or the end
-/// of the range. For frequent checks of a few bytes: an image visits the whole disk.
+/// The durable bytes `from..to` of a file, as [`Loss::Everything`] leaves them. `None` if a crash could lose the file
+/// or the end of the range. For frequent checks of a few bytes: an image visits the whole disk.
 pub fn durable_bytes(node: NodeId, path: &str, from: u64, to: u64) -> Option<Vec<u8>> {
     world::with(|world| world.disk_of(node).durable(path, from, to))
 }
 
-/// Whether every power failure now leaves the bytes `from..to` of a file unchanged and under this path. For checks of promised
-/// durability: the call copies nothing. See [`damaged`] for bytes that an earlier fault has destroyed.
+/// Whether every power failure now leaves the bytes `from..to` of a file unchanged and under this path. For checks of
+/// promised durability: the call copies nothing. See [`damaged`] for bytes that an earlier fault has destroyed.
 pub fn survives(node: NodeId, path: &str, from: u64, to: u64) -> bool {
     world::with(|world| world.disk_of(node).is_certain(path, from, to))
 }
 
 /// Whether a fault destroyed any of the bytes `from..to` of a file, and no durable write has replaced them: bit rot, an
-/// unreadable sector, a misdirected write. Also true if a wipe took these bytes and the file has not regrown to that length. For
-/// checks: any other loss is a bug of the system.
+/// unreadable sector, a misdirected write. Also true if a wipe took these bytes and the file has not regrown to that
+/// length. For checks: any other loss is a bug of the system.
 pub fn damaged(node: NodeId, path: &str, from: u64, to: u64) -> bool {
     world::with(|world| world.disk_of(node).is_damaged_at(path, from, to))
 }
 
-/// Whether a fault destroyed any byte of a file, as [`damaged`] says it of some. Also true if the disk was wiped and the file is
-/// shorter now than it was then, or gone.
+/// Whether a fault destroyed any byte of a file, as [`damaged`] says it of some. Also true if the disk was wiped and
+/// the file is shorter now than it was then, or gone.
 pub fn damaged_file(node: NodeId, path: &str) -> bool {
     world::with(|world| world.disk_of(node).is_file_damaged(path))
 }
 
-/// Whether a fault may have destroyed data on a disk: a sector is [`damaged`], a sync lied, nothing was synced since a wipe, or
-/// the settings allow lying syncs or misdirected writes. For checks that cannot name the missing bytes.
+/// Whether a fault may have destroyed data on a disk: a sector is [`damaged`], a sync lied, nothing was synced since a
+/// wipe, or the settings allow lying syncs or misdirected writes. For checks that cannot name the missing bytes.
 pub fn damaged_disk(node: NodeId) -> bool {
     world::with(|world| world.disk_of(node).is_damaged())
 }

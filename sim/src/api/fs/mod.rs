@@ -1,13 +1,13 @@
 //! Files on a simulated disk, shaped like `tokio::fs` plus positioned I/O.
 //!
-//! Writes go to the page cache, and later reads see them. Only synced data is sure to survive a crash. [`File::sync_all`]
-//! makes a file's bytes and length durable. Names are data of their directory: [`sync_dir`] makes created, renamed and
-//! removed names durable.
+//! Writes go to the page cache, and later reads see them. Only synced data is sure to survive a crash.
+//! [`File::sync_all`] makes a file's bytes and length durable. Names are data of their directory: [`sync_dir`] makes
+//! created, renamed and removed names durable.
 //!
-//! Any part of the unsynced data may survive a crash too: single sectors of 512 bytes, each as it was at any moment since the
-//! last sync, a length without its bytes, a rename without the bytes of the file. The crash draws the surviving parts. File
-//! systems differ; [`DiskConfig`] says what this one does with a `set_len`, with the pages of a failed sync, and in which unit it
-//! tears.
+//! Any part of the unsynced data may survive a crash too: single sectors of 512 bytes, each as it was at any moment
+//! since the last sync, a length without its bytes, a rename without the bytes of the file. The crash draws the
+//! surviving parts. File systems differ; [`DiskConfig`] says what this one does with a `set_len`, with the pages of a
+//! failed sync, and in which unit it tears.
 //!
 //! ```
 //! use std::time::Duration;
@@ -47,8 +47,9 @@
 //! | `try_clone` | `clone` |
 //! | `read_to_string`, `copy`, `remove_dir_all`, `canonicalize`; links, permissions, times | none |
 //!
-//! Paths are whatever [`Path`] takes, `/`-separated and relative to the node's own disk. The directory `""` is the disk's root and
-//! always exists. Links, permissions, `..` and paths that are not UTF-8 are not supported (`InvalidInput`).
+//! Paths are whatever [`Path`] takes, `/`-separated and relative to the node's own disk. The directory `""` is the
+//! disk's root and always exists. Links, permissions, `..` and paths that are not UTF-8 are not supported
+//! (`InvalidInput`).
 
 pub mod blocking;
 mod failed;
@@ -97,8 +98,8 @@ pub async fn read(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Creates a file, or empties an existing one, and writes these bytes. Nothing of this is durable, and a crash may leave any
-/// part of it: to replace a file, write another one, sync it, and [`rename`] it.
+/// Creates a file, or empties an existing one, and writes these bytes. Nothing of this is durable, and a crash may
+/// leave any part of it: to replace a file, write another one, sync it, and [`rename`] it.
 pub async fn write(path: impl AsRef<Path>, contents: impl AsRef<[u8]>) -> io::Result<()> {
     File::create(path).await?.write_all_at(contents.as_ref(), 0).await
 }
@@ -122,8 +123,8 @@ pub async fn try_exists(path: impl AsRef<Path>) -> io::Result<bool> {
     }
 }
 
-/// Gives a file or a directory another name, replacing the file or the empty directory that had it. After a crash it was
-/// done whole, or not at all; for sure it was after a [`sync_dir`] of either directory.
+/// Gives a file or a directory another name, replacing the file or the empty directory that had it. After a crash it
+/// was done whole, or not at all; for sure it was after a [`sync_dir`] of either directory.
 pub async fn rename(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<()> {
     let (from, to) = (path::text(&from)?, path::text(&to)?);
     on_disk(
@@ -176,8 +177,8 @@ pub async fn read_dir(path: impl AsRef<Path>) -> io::Result<Vec<String>> {
     on_disk(|world| world.disk().names().list(path)).await
 }
 
-/// Makes the directory's names durable: creations, renames and removals in it that came before the call. A rename becomes
-/// durable whole, also in the other directory. The directory's own name is data of the directory above.
+/// Makes the directory's names durable: creations, renames and removals in it that came before the call. A rename
+/// becomes durable whole, also in the other directory. The directory's own name is data of the directory above.
 ///
 /// # Errors
 ///

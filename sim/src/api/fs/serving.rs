@@ -115,8 +115,8 @@ impl Serving {
             self.cancel(world);
             return Poll::Ready(number);
         }
-        // A faster device shortens queue and transfer, and the end of a stall has no timer. In both cases the device wakes the
-        // task.
+        // A faster device shortens queue and transfer, and the end of a stall has no timer. In both cases the device
+        // wakes the task.
         if stalled || op.timing.passed() > now {
             op.is_listed = true;
             let waiting = Waiting { start: op.timing.start, transfer: op.timing.transfer, waker: waker.clone() };

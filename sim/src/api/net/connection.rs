@@ -1,8 +1,9 @@
 //! Connections: messages in order and without gaps, over datagrams.
 //!
-//! Each end of a connection has a number that its node never uses again, and each frame names both ends. So a frame of an earlier
-//! connection is never taken for a frame of this connection. One rule detects loss, partition and crash: an end gives up when the
-//! next frame in order does not come in time. It then greets the peer under a higher number, which tells the peer.
+//! Each end of a connection has a number that its node never uses again, and each frame names both ends. So a frame of
+//! an earlier connection is never taken for a frame of this connection. One rule detects loss, partition and crash: an
+//! end gives up when the next frame in order does not come in time. It then greets the peer under a higher number,
+//! which tells the peer.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -19,12 +20,12 @@ use crate::base::{Addr, codec};
 
 /// A port that keeps a connection to each of its peers, for protocols that expect something like TCP.
 ///
-/// - Between [`Opened`](ConnectionEvent::Opened) and [`Broken`](ConnectionEvent::Broken), messages arrive in order, once and without
-///   gaps, whatever the links do.
-/// - A lost message breaks the connection: unlike TCP, nothing is sent again. A crash breaks it too, and so does a partition or a
-///   pause that outlasts the timeout.
-/// - Both ends are told of a break, before any later message. An end that hears nothing is told after the timeout, and at most a
-///   quarter of it later.
+/// - Between [`Opened`](ConnectionEvent::Opened) and [`Broken`](ConnectionEvent::Broken), messages arrive in order,
+///   once and without gaps, whatever the links do.
+/// - A lost message breaks the connection: unlike TCP, nothing is sent again. A crash breaks it too, and so does a
+///   partition or a pause that outlasts the timeout.
+/// - Both ends are told of a break, before any later message. An end that hears nothing is told after the timeout, and
+///   at most a quarter of it later.
 /// - The first message to a peer opens the connection. A broken connection opens again as soon as the links allow.
 ///
 /// ```
@@ -66,14 +67,14 @@ pub enum ConnectionEvent {
     Opened(Addr),
     /// The next message of a peer.
     Message(Datagram),
-    /// The connection to this peer has ended, or did not open in time for waiting messages. Its last messages may be lost, in both
-    /// directions.
+    /// The connection to this peer has ended, or did not open in time for waiting messages. Its last messages may be
+    /// lost, in both directions.
     Broken(Addr),
 }
 
 impl Connections {
-    /// Binds `port` on the calling node. All peers use the same `timeout`, which should be several round trips. After a drop, the
-    /// port is free as soon as the node runs its other tasks.
+    /// Binds `port` on the calling node. All peers use the same `timeout`, which should be several round trips. After a
+    /// drop, the port is free as soon as the node runs its other tasks.
     ///
     /// # Panics
     /// If the timeout is zero.

@@ -13,7 +13,8 @@ enum Reply {
     Here(Vec<u8>),
 }
 
-/// The open calls of one incarnation. Each id contains the incarnation, so a reply to an earlier incarnation finds no call.
+/// The open calls of one incarnation. Each id contains the incarnation, so a reply to an earlier incarnation finds no
+/// call.
 #[derive(Default)]
 pub(crate) struct Calls {
     open: Slab<Reply>,

@@ -1,7 +1,7 @@
 //! Requests and replies over datagrams.
 //!
-//! A service is a pair of types. [`call`] sends a request and awaits the reply; [`Server`] receives requests and sends replies.
-//! [`CallOptions`] chooses the semantics of a call:
+//! A service is a pair of types. [`call`] sends a request and awaits the reply; [`Server`] receives requests and sends
+//! replies. [`CallOptions`] chooses the semantics of a call:
 //!
 //! | semantics | sent | executed |
 //! |---|---|---|
@@ -9,8 +9,8 @@
 //! | plain (the default) | once | the same; after a timeout the outcome is unknown |
 //! | at-least-once ([`CallOptions::retry`]) | until answered | once or more |
 //!
-//! A request that must not take effect twice needs a name by which the service knows it again, and the table of known names
-//! belongs to the state that the service replicates or keeps on disk: a table in memory is lost in a crash.
+//! A request that must not take effect twice needs a name by which the service knows it again, and the table of known
+//! names belongs to the state that the service replicates or keeps on disk: a table in memory is lost in a crash.
 //!
 //! Replies go straight into the caller's slot of a call table that belongs to the incarnation: a reply to a call that
 //! has timed out, or to an earlier incarnation, finds no slot and is dropped. A lost call leaves nothing behind.

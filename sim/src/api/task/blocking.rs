@@ -40,9 +40,9 @@ thread_local! {
 
 /// Runs code that blocks: a crate that knows nothing of the simulator and reads and writes files, in C or in Rust.
 ///
-/// The code runs in the calling task, on a stack of its own (2 MiB). Where it blocks, the task waits and other tasks run. Its file
-/// calls, those of `std::fs` and of the C library, are answered by the node's disk, and its sleeps take virtual time: see
-/// [`boundary`](crate::boundary). With [`block_on`] it waits for anything else of the simulator's.
+/// The code runs in the calling task, on a stack of its own (2 MiB). Where it blocks, the task waits and other tasks
+/// run. Its file calls, those of `std::fs` and of the C library, are answered by the node's disk, and its sleeps take
+/// virtual time: see [`boundary`](crate::boundary). With [`block_on`] it waits for anything else of the simulator's.
 ///
 /// ```
 /// use std::time::Duration;
@@ -63,14 +63,14 @@ thread_local! {
 ///
 /// # Crashes
 ///
-/// A crash ends the code where it waits. Only the awaited future is dropped: a machine without power runs no destructors. So the
-/// stack is freed, and the code's heap memory leaks. `dst` replaces a worker process that has grown. The same happens when the
-/// future is dropped on a node that is up.
+/// A crash ends the code where it waits. Only the awaited future is dropped: a machine without power runs no
+/// destructors. So the stack is freed, and the code's heap memory leaks. `dst` replaces a worker process that has
+/// grown. The same happens when the future is dropped on a node that is up.
 ///
 /// # Panics
 ///
-/// With the panic of the code. A destructor may block while the panic unwinds; `std::thread::panicking` is true for other tasks then.
-/// A crash at that moment does not hide the panic.
+/// With the panic of the code. A destructor may block while the panic unwinds; `std::thread::panicking` is true for
+/// other tasks then. A crash at that moment does not hide the panic.
 ///
 /// An overflow of the stack ends the process, and the run fails with `process:stack-overflow`.
 #[must_use = "the code runs when the future is awaited"]
@@ -113,7 +113,8 @@ pub fn block_on<F: Future>(future: F) -> F::Output {
         if let Poll::Ready(output) = future.as_mut().poll(&mut Context::from_waker(&waker)) {
             return output;
         }
-        // SAFETY: the future stays where it is. It is reached through this pointer only to be dropped, and then the code never goes on.
+        // SAFETY: the future stays where it is. It is reached through this pointer only to be dropped, and then the
+        // code never goes on.
         let awaited = unsafe { std::ptr::from_mut(future.as_mut().get_unchecked_mut()) };
         fiber.awaited.set(Some((awaited.cast(), drop_awaited::<F>)));
         // SAFETY: the yielder is there as long as the code runs, which this is a part of.
@@ -210,8 +211,9 @@ struct Abandons<'a, T>(&'a mut Coroutine<(), (), T, DefaultStack>);
 impl<T> Drop for Abandons<'_, T> {
     fn drop(&mut self) {
         if self.0.started() && !self.0.done() {
-            // SAFETY: nothing refers to the stack: the future that was on it, and that the simulator knew of, is gone. What else the
-            // code lent to others is as far away from them as the memory of a machine that lost its power.
+            // SAFETY: nothing refers to the stack: the future that was on it, and that the simulator knew of, is gone.
+            // What else the code lent to others is as far away from them as the memory of a machine that lost its
+            // power.
             unsafe { self.0.force_reset() };
         }
     }

@@ -1,4 +1,5 @@
-//! Names the code that overflows the stack of `task::blocking`. The standard library guards only the thread's own stack.
+//! Names the code that overflows the stack of `task::blocking`. The standard library guards only the thread's own
+//! stack.
 
 #![allow(unsafe_code)]
 
@@ -56,7 +57,8 @@ extern "C" fn faulted(signal: c_int, info: *mut libc::siginfo_t, context: *mut c
             libc::sigaction(signal, &raw const *before, std::ptr::null_mut());
         },
         handler => {
-            // SAFETY: the standard library installs a handler of this kind, and so does whoever else asks for the address of a fault.
+            // SAFETY: the standard library installs a handler of this kind, and so does whoever else asks for the
+            // address of a fault.
             let handler: extern "C" fn(c_int, *mut libc::siginfo_t, *mut c_void) =
                 unsafe { std::mem::transmute(handler) };
             handler(signal, info, context);

@@ -1,7 +1,8 @@
 //! Values of any length, encoded piece by piece.
 //!
-//! Serde encodes a value in one go, and cannot wait in the middle until a piece is written. So each piece is a pass of its own: it
-//! ends between two elements, remembers the place, and the next pass skips the elements before that place without a look at them.
+//! Serde encodes a value in one go, and cannot wait in the middle until a piece is written. So each piece is a pass of
+//! its own: it ends between two elements, remembers the place, and the next pass skips the elements before that place
+//! without a look at them.
 
 use std::collections::VecDeque;
 use std::io::{self, Read};
@@ -21,8 +22,8 @@ const SHARE: usize = 16;
 /// The encoding of a value in pieces. Their concatenation equals the result of [`encode`](super::encode), without its
 /// size limit.
 ///
-/// A value below 256 KiB is one piece. Pieces of longer values have 256 KiB, or a 16th of what precedes them, and at most 8 MiB.
-/// Only a single string or byte string is never divided.
+/// A value below 256 KiB is one piece. Pieces of longer values have 256 KiB, or a 16th of what precedes them, and at
+/// most 8 MiB. Only a single string or byte string is never divided.
 ///
 /// ```
 /// use sim::codec::{self, Pieces};
@@ -39,7 +40,8 @@ const SHARE: usize = 16;
 #[derive(Debug)]
 pub struct Pieces<'a, T: ?Sized> {
     value: &'a T,
-    /// For each container that is open at the end of the last piece, from the innermost: the number of elements before that place.
+    /// For each container that is open at the end of the last piece, from the innermost: the number of elements before
+    /// that place.
     place: Vec<usize>,
     /// The number of bytes so far.
     encoded: usize,

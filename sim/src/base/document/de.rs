@@ -36,7 +36,8 @@ impl Reader<'_> {
         seed.deserialize(self).map_err(|error| error.or_at(self.0.span()))
     }
 
-    /// Visits the value. If it has the wrong type and the visitor rejects it, `wanted` replaces the name of the Rust type.
+    /// Visits the value. If it has the wrong type and the visitor rejects it, `wanted` replaces the name of the Rust
+    /// type.
     fn expect<'de, V: Visitor<'de>>(self, fits: bool, wanted: &dyn Display, visitor: V) -> Result<V::Value> {
         self.deserialize_any(visitor).map_err(|mut error| {
             if !fits

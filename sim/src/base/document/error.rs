@@ -81,7 +81,8 @@ impl fmt::Display for ReadError {
 impl std::error::Error for ReadError {}
 
 impl de::Error for ReadError {
-    /// Serde passes only one string, so a label and a help text follow the title as lines that begin with `label: ` and `help: `.
+    /// Serde passes only one string, so a label and a help text follow the title as lines that begin with `label: ` and
+    /// `help: `.
     fn custom<T: fmt::Display>(message: T) -> ReadError {
         let message = message.to_string();
         let line = |prefix| message.lines().find_map(|line| line.strip_prefix(prefix)).map(str::to_owned);

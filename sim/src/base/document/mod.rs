@@ -1,7 +1,8 @@
 //! A TOML document as an owned tree in which every key and value has its span, and a serde deserializer for that tree.
 //!
-//! The `toml` crate parses the text. Its own tree with spans borrows from the text, so a scenario could not keep that tree, and its
-//! deserializer reports errors as text only. A [`ReadError`] has a kind and a path, which error recovery needs.
+//! The `toml` crate parses the text. Its own tree with spans borrows from the text, so a scenario could not keep that
+//! tree, and its deserializer reports errors as text only. A [`ReadError`] has a kind and a path, which error recovery
+//! needs.
 
 mod de;
 mod error;

@@ -231,7 +231,8 @@ fn wrong_iops<E: Error>(found: &dyn fmt::Display) -> E {
     E::custom(format!("not a number of operations in a second\nlabel: found {found}\nhelp: {EXPECTED_IOPS}"))
 }
 
-/// Reads a text with a unit. Any other value, such as a number without a unit, gives an error that names the expected form.
+/// Reads a text with a unit. Any other value, such as a number without a unit, gives an error that names the expected
+/// form.
 struct Data {
     what: &'static str,
     help: &'static str,

@@ -1,7 +1,7 @@
 //! The calls of the C library that are about files: see `table`.
 //!
-//! Code that blocks (see [`task::blocking`]) has the node's simulated disk, and `descriptors` answers it. To other code of a run they
-//! are refused.
+//! Code that blocks (see [`task::blocking`]) has the node's simulated disk, and `descriptors` answers it. To other code
+//! of a run they are refused.
 
 use std::cell::RefCell;
 use std::ffi::{CStr, CString, c_char, c_int, c_uint, c_void};

@@ -1,8 +1,9 @@
 //! The calls of the C library that would let a run see the machine or change it, each under its own name.
 //!
-//! A function that the program defines takes the place of the C library's function of the same name, for all code that the
-//! program is linked from. Each function here asks whether its thread is in a run; everywhere else it calls the original.
-//! The C library's own inner calls do not come through here. `raw` brings the system calls that bypass the C library.
+//! A function that the program defines takes the place of the C library's function of the same name, for all code that
+//! the program is linked from. Each function here asks whether its thread is in a run; everywhere else it calls the
+//! original. The C library's own inner calls do not come through here. `raw` brings the system calls that bypass the C
+//! library.
 //!
 //! The crate's other unsafe code is in `hang`, `world::{fatal, waker}` and `task::{blocking, overflow}`.
 
@@ -45,8 +46,8 @@ fn original(known: &AtomicPtr<c_void>, name: &CStr) -> *mut c_void {
     found
 }
 
-/// Defines the functions. `KIND: name(..) -> result, answer`: in a run the answer is given if it is `Some`, and everywhere else
-/// the call goes to the original.
+/// Defines the functions. `KIND: name(..) -> result, answer`: in a run the answer is given if it is `Some`, and
+/// everywhere else the call goes to the original.
 macro_rules! calls {
     ($($name:ident ($($arg:ident: $type:ty),*) -> $result:ty, $answer:expr;)*) => {
         $(

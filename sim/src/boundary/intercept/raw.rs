@@ -1,7 +1,8 @@
 //! System calls without the C library, such as those of `rustix` and so of `tempfile`.
 //!
-//! Linux 5.11 and later can turn the system calls of a thread into signals, except for one range of addresses (Syscall User Dispatch).
-//! That range holds the shared libraries. The handler passes each call of the program's own code to the intercepted `syscall`.
+//! Linux 5.11 and later can turn the system calls of a thread into signals, except for one range of addresses (Syscall
+//! User Dispatch). That range holds the shared libraries. The handler passes each call of the program's own code to the
+//! intercepted `syscall`.
 
 use std::ffi::{c_int, c_void};
 use std::sync::Once;
@@ -40,7 +41,8 @@ pub(super) fn catch() {
 
 extern "C" fn dispatch(_: c_int, _: *mut libc::siginfo_t, context: *mut c_void) {
     use libc::{REG_R8, REG_R9, REG_R10, REG_RAX, REG_RDI, REG_RDX, REG_RSI};
-    // SAFETY: the kernel passes the registers of the caller, which has put the arguments of its call there. The signal is synchronous.
+    // SAFETY: the kernel passes the registers of the caller, which has put the arguments of its call there. The signal
+    // is synchronous.
     unsafe {
         let registers = &mut (*context.cast::<libc::ucontext_t>()).uc_mcontext.gregs;
         let [number, a, b, c, d, e, f] =

@@ -3,8 +3,8 @@
 use super::super::refuse::{Kind, is_refused};
 use super::*;
 
-/// Defines functions that fail in a run with a result of their own. `KIND => RESULT: NAMES`. A name after `on_path` has a path
-/// as its first argument, which the failure shows.
+/// Defines functions that fail in a run with a result of their own. `KIND => RESULT: NAMES`. A name after `on_path` has
+/// a path as its first argument, which the failure shows.
 ///
 /// The functions take at most seven numbers and pointers. A function with fewer parameters ignores the rest.
 macro_rules! refuse {

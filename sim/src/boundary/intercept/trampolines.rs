@@ -1,7 +1,8 @@
-//! Refused calls that no Rust function can pass on: variadic functions, and `vfork`, whose child must not return through a frame.
+//! Refused calls that no Rust function can pass on: variadic functions, and `vfork`, whose child must not return
+//! through a frame.
 //!
-//! Each function is a trampoline. It saves the argument registers of the System V ABI, asks for its target, restores the registers
-//! and jumps. The target finds the stack as the caller left it.
+//! Each function is a trampoline. It saves the argument registers of the System V ABI, asks for its target, restores
+//! the registers and jumps. The target finds the stack as the caller left it.
 
 use std::arch::naked_asm;
 

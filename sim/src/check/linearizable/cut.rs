@@ -1,13 +1,13 @@
 //! Prefixes of one key's history, and the search for the earliest illegal prefix.
 //!
-//! The prefix up to time `t` is the knowledge of an observer at `t`: operations invoked later are missing, and operations that
-//! complete later are open, with unknown results. A linearization of a longer prefix, stopped after the last operation
-//! completed by `t`, is a linearization of the prefix up to `t`. So every extension of an illegal prefix is illegal, and the
-//! earliest illegal prefix can be found by bisection.
+//! The prefix up to time `t` is the knowledge of an observer at `t`: operations invoked later are missing, and
+//! operations that complete later are open, with unknown results. A linearization of a longer prefix, stopped after the
+//! last operation completed by `t`, is a linearization of the prefix up to `t`. So every extension of an illegal prefix
+//! is illegal, and the earliest illegal prefix can be found by bisection.
 //!
-//! The failed search gives only a lower bound: it knows results from after `t`, and may fail before `t` because of such a
-//! result. (Failed operations are left out throughout, even before they failed: a read that returns the value of a failed
-//! write is the violation.)
+//! The failed search gives only a lower bound: it knows results from after `t`, and may fail before `t` because of such
+//! a result. (Failed operations are left out throughout, even before they failed: a read that returns the value of a
+//! failed write is the violation.)
 
 use super::object::Plain;
 use super::partition::{KeySet, Member, Part};

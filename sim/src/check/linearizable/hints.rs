@@ -47,14 +47,15 @@ impl<M: Model> Hints<M> {
         search: |task| search(task, &Plain(task.entries)),
     };
 
-    /// Adds the condition under which an operation returns its result, in words: `x must be 2`. `None` if it can in any state.
+    /// Adds the condition under which an operation returns its result, in words: `x must be 2`. `None` if it can in any
+    /// state.
     #[must_use]
     pub const fn needs(self, needs: fn(&M::Op, &M::Ret) -> Option<String>) -> Self {
         Hints { needs, ..self }
     }
 
-    /// Adds the projection of a read of several keys to one key: a read of that key alone, and its result. Each key is then first
-    /// checked alone, which finds most violations soon.
+    /// Adds the projection of a read of several keys to one key: a read of that key alone, and its result. Each key is
+    /// then first checked alone, which finds most violations soon.
     ///
     /// A read must fit a state exactly if all its projections do. `None` if there is no such projection.
     #[must_use]
@@ -146,11 +147,11 @@ pub trait Foresight: Model {
         true
     }
 
-    /// Whether `read`, an operation that [tells](Foresight::tells) of the state, can return its result in `state`, or in some state to
-    /// which some of `others` lead from there, in any order. `true` is always safe.
+    /// Whether `read`, an operation that [tells](Foresight::tells) of the state, can return its result in `state`, or
+    /// in some state to which some of `others` lead from there, in any order. `true` is always safe.
     ///
-    /// `placed` is the operation that led to `state`. Each of `others` shares a key with it, so `false` must be right for any values of
-    /// the keys that `placed` does not have.
+    /// `placed` is the operation that led to `state`. Each of `others` shares a key with it, so `false` must be right
+    /// for any values of the keys that `placed` does not have.
     fn may_return<'a>(
         state: &Self::State,
         placed: &Self::Op,
@@ -158,9 +159,10 @@ pub trait Foresight: Model {
         others: impl Iterator<Item = &'a Self::Op>,
     ) -> bool;
 
-    /// Whether the step from `before` to `after` by `placed`, whose outcome is unknown, can affect any of `others`. They are the
-    /// operations that may come next, up to the next read that `placed` [concerns](Foresight::concerns), with their results. `false` if
-    /// all of them, and all that follows, are possible without the step. `true` is always safe.
+    /// Whether the step from `before` to `after` by `placed`, whose outcome is unknown, can affect any of `others`.
+    /// They are the operations that may come next, up to the next read that `placed` [concerns](Foresight::concerns),
+    /// with their results. `false` if all of them, and all that follows, are possible without the step. `true` is
+    /// always safe.
     fn matters<'a>(
         before: &Self::State,
         placed: &Self::Op,
@@ -171,8 +173,8 @@ pub trait Foresight: Model {
         true
     }
 
-    /// For a read of several keys that cannot return `ret` in `state`: the keys that rule it out, each of them alone and for any values
-    /// of the other keys. None if they are unknown, which is always safe.
+    /// For a read of several keys that cannot return `ret` in `state`: the keys that rule it out, each of them alone
+    /// and for any values of the other keys. None if they are unknown, which is always safe.
     fn refused_by(state: &Self::State, op: &Self::Op, ret: &Self::Ret) -> Vec<Self::Key> {
         let _ = (state, op, ret);
         Vec::new()

@@ -1,10 +1,10 @@
 //! The search's memory: the configurations already visited.
 //!
-//! A *configuration* is the set of operations placed so far and the state they led to (Lowe 2017 §4). Two orders that reach
-//! the same configuration have the same continuations, so only the first is followed. A configuration that differs from an
-//! earlier one only by additional placed open operations is not followed either: open operations need not be placed, so the
-//! earlier configuration has all its continuations. Without this rule, every open operation whose effect is lost would double
-//! the number of configurations.
+//! A *configuration* is the set of operations placed so far and the state they led to (Lowe 2017 §4). Two orders that
+//! reach the same configuration have the same continuations, so only the first is followed. A configuration that
+//! differs from an earlier one only by additional placed open operations is not followed either: open operations need
+//! not be placed, so the earlier configuration has all its continuations. Without this rule, every open operation whose
+//! effect is lost would double the number of configurations.
 //!
 //! Hashing is fixed, and nothing ever iterates over a table, so no result depends on hash order.
 
@@ -103,11 +103,11 @@ const HEADER: usize = 4;
 /// The cost of storing a word, in word comparisons. The default budget then allows at most 640 MB.
 const STORE_COST: u64 = 64;
 
-/// The configurations visited so far: an open-addressing table of chains over one flat array. A chain has the configurations
-/// whose completed operations and state have the same hash.
+/// The configurations visited so far: an open-addressing table of chains over one flat array. A chain has the
+/// configurations whose completed operations and state have the same hash.
 pub(super) struct Visited {
-    /// Per configuration: the upper half of its hash above its state; its number above the place of the next one in its chain;
-    /// the places of its two windows; and the windows.
+    /// Per configuration: the upper half of its hash above its state; its number above the place of the next one in its
+    /// chain; the places of its two windows; and the windows.
     configurations: Vec<u64>,
     /// 1 + the place of the first configuration of the chain in this slot; 0 where it is free. A power of two long.
     slots: Vec<u32>,

@@ -10,15 +10,16 @@
 //!    exactly when each part is (locality, Herlihy & Wing §3.3; Horn & Kroening, "Faster
 //!    linearizability checking via P-compositionality", FORTE 2015).
 //!    If reads of several keys connect the keys of a part, each key is first checked alone (`projected`).
-//! 2. Each part is searched for a linearization (`search`; Wing & Gong, "Testing and verifying concurrent
-//!    objects", JPDC 1993), never visiting a configuration twice (Lowe, "Testing for linearizability", 2017). A model may say what
-//!    later reads rule out ([`Foresight`]). Some models of this crate look at all operations of a part first (`object`): what was
-//!    seen tells much of the order in which it was written.
-//! 3. A part without a linearization is cut to its earliest illegal prefix (`cut`), and the prefix is explained (`explain`).
+//! 2. Each part is searched for a linearization (`search`; Wing & Gong, "Testing and verifying concurrent objects",
+//!    JPDC 1993), never visiting a configuration twice (Lowe, "Testing for linearizability", 2017). A model may say
+//!    what later reads rule out ([`Foresight`]). Some models of this crate look at all operations of a part first
+//!    (`object`): what was seen tells much of the order in which it was written.
+//! 3. A part without a linearization is cut to its earliest illegal prefix (`cut`), and the prefix is explained
+//!    (`explain`).
 //!
-//! The search is limited by a step budget instead of a timeout. The problem is NP-complete, so a limit is needed, and a wall
-//! clock would give the same history different verdicts on different machines. Verdict, step count and explanation depend
-//! only on the history and the budget.
+//! The search is limited by a step budget instead of a timeout. The problem is NP-complete, so a limit is needed, and a
+//! wall clock would give the same history different verdicts on different machines. Verdict, step count and explanation
+//! depend only on the history and the budget.
 
 mod cut;
 mod explain;
@@ -126,11 +127,11 @@ pub trait Model: Sized + 'static {
     /// One operation in words: `append(x, 3) -> 2`.
     fn describe(op: &Self::Op, ret: Option<&Self::Ret>) -> String;
 
-    /// Whether `op` with the result `ret` changes no state: a read, or a compare-and-set that failed. Without a result, whether
-    /// `op` changes none whatever it returns.
+    /// Whether `op` with the result `ret` changes no state: a read, or a compare-and-set that failed. Without a result,
+    /// whether `op` changes none whatever it returns.
     ///
-    /// The search places such an operation at the first state that fits, and does not try later places. `false` is always safe,
-    /// and slow where there are many reads.
+    /// The search places such an operation at the first state that fits, and does not try later places. `false` is
+    /// always safe, and slow where there are many reads.
     fn keeps(op: &Self::Op, ret: Option<&Self::Ret>) -> bool {
         let _ = (op, ret);
         false

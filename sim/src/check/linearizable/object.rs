@@ -46,8 +46,9 @@ pub(super) trait Object {
         true
     }
 
-    /// Whether some of `others`, executed in some order from `state`, could lead to a state in which `read` returns its result.
-    /// `placed` is the operation that led to `state`; each of `others` shares a key with it. `true` is always safe.
+    /// Whether some of `others`, executed in some order from `state`, could lead to a state in which `read` returns its
+    /// result. `placed` is the operation that led to `state`; each of `others` shares a key with it. `true` is always
+    /// safe.
     fn may_return(
         &self,
         state: &Self::State,
@@ -59,9 +60,9 @@ pub(super) trait Object {
         true
     }
 
-    /// Whether the step from `before` to `after` by `placed`, an operation with an unknown outcome, can affect any of `others`:
-    /// the operations up to the next read that `placed` concerns, including that read. `false` if all of them, and all that
-    /// follows, are possible without the step.
+    /// Whether the step from `before` to `after` by `placed`, an operation with an unknown outcome, can affect any of
+    /// `others`: the operations up to the next read that `placed` concerns, including that read. `false` if all of
+    /// them, and all that follows, are possible without the step.
     fn matters(
         &self,
         before: &Self::State,
@@ -73,15 +74,15 @@ pub(super) trait Object {
         true
     }
 
-    /// Whether the operations that are not `placed` may have a linearization after the step from `from` to `to` by operation
-    /// `number`, which is in `placed`. `true` is always safe.
+    /// Whether the operations that are not `placed` may have a linearization after the step from `from` to `to` by
+    /// operation `number`, which is in `placed`. `true` is always safe.
     fn may_follow(&self, from: &Self::State, number: usize, to: &Self::State, placed: &BitSet) -> bool {
         let _ = (from, number, to, placed);
         true
     }
 
-    /// The keys whose values rule out that the read returns its result, each of them alone and for any values of the other keys.
-    /// None if they are unknown, which is always safe.
+    /// The keys whose values rule out that the read returns its result, each of them alone and for any values of the
+    /// other keys. None if they are unknown, which is always safe.
     fn refused_by(&self, state: &Self::State, read: usize) -> KeySet {
         let _ = (state, read);
         KeySet::default()

@@ -1,36 +1,37 @@
 //! The search for a linearization of one key's operations.
 //!
-//! The search places operations one after the other. A candidate for the next place is an operation that no unplaced operation
-//! precedes: it was invoked no later than the first completion among unplaced operations. The search places the first candidate
-//! that fits the model's state, and continues from there. If no candidate fits, the search takes back the last operation and
-//! tries the next candidate in its place (Wing & Gong 1993). A configuration is never visited twice (Lowe 2017). Invocations
-//! and completions are in a doubly linked list in order of time. Placed operations are unlinked, so the candidates are always
-//! at the front of the list.
+//! The search places operations one after the other. A candidate for the next place is an operation that no unplaced
+//! operation precedes: it was invoked no later than the first completion among unplaced operations. The search places
+//! the first candidate that fits the model's state, and continues from there. If no candidate fits, the search takes
+//! back the last operation and tries the next candidate in its place (Wing & Gong 1993). A configuration is never
+//! visited twice (Lowe 2017). Invocations and completions are in a doubly linked list in order of time. Placed
+//! operations are unlinked, so the candidates are always at the front of the list.
 //!
 //! Four rules limit the cost of open operations (unknown outcome) and reads:
 //!
-//! - Open operations are in a list of their own and are tried after completed operations, because they need not be placed.
+//! - Open operations are in a list of their own and are tried after completed operations, because they need not be
+//!   placed.
 //! - An open operation is not placed if it changes nothing, or if its effect is lost before any operation can see it
 //!   ([`Object::matters`]): the rest of the linearization is possible without it.
 //! - Among equal operations, only the operation that must come first is tried ([`Symmetry`]): the other choices are
 //!   symmetric.
-//! - A read, or another operation that changes nothing, is placed where it fits before anything else is tried, and for good: in any
-//!   linearization that has it later, it can move here.
+//! - A read, or another operation that changes nothing, is placed where it fits before anything else is tried, and for
+//!   good: in any linearization that has it later, it can move here.
 //!
-//! A fifth rule limits the orders of operations between two reads ([`Object::may_return`]): the search does not enter a state from
-//! which the next read that the operation concerns cannot return its result. A long search also looks at some later reads, because
-//! an unread write may fit many places that the next read allows and later reads rule out. And an object may know from all
-//! operations that some must come before others ([`Object::may_follow`]).
+//! A fifth rule limits the orders of operations between two reads ([`Object::may_return`]): the search does not enter a
+//! state from which the next read that the operation concerns cannot return its result. A long search also looks at
+//! some later reads, because an unread write may fit many places that the next read allows and later reads rule out.
+//! And an object may know from all operations that some must come before others ([`Object::may_follow`]).
 //!
-//! A sixth rule limits the orders of independent operations in a part with several keys. A dead end has a *conflict*: a set of
-//! keys whose operations alone have no continuation from here. The search takes back the operations of other keys that were
-//! placed since, without trying their alternatives (conflict-directed backjumping: Prosser, "Hybrid algorithms for the
-//! constraint satisfaction problem", 1993). This is sound: the operations on the keys of the conflict, taken from a
-//! linearization of all operations, would be a linearization of the conflict.
+//! A sixth rule limits the orders of independent operations in a part with several keys. A dead end has a *conflict*: a
+//! set of keys whose operations alone have no continuation from here. The search takes back the operations of other
+//! keys that were placed since, without trying their alternatives (conflict-directed backjumping: Prosser, "Hybrid
+//! algorithms for the constraint satisfaction problem", 1993). This is sound: the operations on the keys of the
+//! conflict, taken from a linearization of all operations, would be a linearization of the conflict.
 //!
-//! Open operations may lead back to a configuration that is still on the stack. Such a *cycle* is in no conflict of that
-//! configuration, because the shortest continuation has no cycles. The configurations visited on the cycle are known to have
-//! no continuation only if that configuration turns out to have none.
+//! Open operations may lead back to a configuration that is still on the stack. Such a *cycle* is in no conflict of
+//! that configuration, because the shortest continuation has no cycles. The configurations visited on the cycle are
+//! known to have no continuation only if that configuration turns out to have none.
 //!
 //! The search uses a loop with a stack of frames instead of recursion, because histories are longer than call stacks.
 

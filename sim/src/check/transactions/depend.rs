@@ -4,8 +4,8 @@ use super::graph::{Edges, Graph, Kind, Node};
 use super::index::{Index, KeyId, Read};
 use super::{Access, Status, Value};
 
-/// The dependencies between the committed transactions of a history (Adya 1999, section 3.1; Elle, section 4), and their orders by
-/// process and in real time.
+/// The dependencies between the committed transactions of a history (Adya 1999, section 3.1; Elle, section 4), and
+/// their orders by process and in real time.
 pub(super) fn dependencies(index: &Index) -> Graph {
     let mut edges = Edges::of(index.history.len());
     lists(index, &mut edges);
@@ -127,8 +127,8 @@ fn sessions(index: &Index, edges: &mut Edges) {
     }
 }
 
-/// A transaction that was committed strictly before another one was invoked comes first. A chain of nodes between them takes the place
-/// of an edge for each pair.
+/// A transaction that was committed strictly before another one was invoked comes first. A chain of nodes between them
+/// takes the place of an edge for each pair.
 fn real_time(index: &Index, edges: &mut Edges) {
     let mut invoked: Vec<(u64, Node)> = index.committed().map(|(node, t)| (t.invoked, node)).collect();
     let mut ended: Vec<(u64, Node)> = index

@@ -159,7 +159,8 @@ impl Walks {
     }
 }
 
-/// The component of each state that is on a cycle of such walks; 0 for the others. `within` tells which nodes are looked at.
+/// The component of each state that is on a cycle of such walks; 0 for the others. `within` tells which nodes are
+/// looked at.
 ///
 /// Tarjan, "Depth-First Search and Linear Graph Algorithms", 1972, without recursion.
 pub(super) struct Components {
@@ -250,7 +251,8 @@ impl Tarjan<'_> {
         state
     }
 
-    /// All open states since `root` are a component. A single one has no cycle, since no edge leads from a node to itself.
+    /// All open states since `root` are a component. A single one has no cycle, since no edge leads from a node to
+    /// itself.
     fn close(&mut self, root: State) {
         let is_cycle = self.open.last() != Some(&root);
         self.found.count += u32::from(is_cycle);

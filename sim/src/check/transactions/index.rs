@@ -104,7 +104,8 @@ impl<'h> Index<'h> {
         later.filter_map(|value| self.write(key, *value)).map(|write| write.by).find(|by| self.is_committed(*by))
     }
 
-    /// Calls `each` with every list that an access has read, including the empty lists of keys that a scan did not find.
+    /// Calls `each` with every list that an access has read, including the empty lists of keys that a scan did not
+    /// find.
     pub fn each_list<'a>(&self, access: &'a Access, mut each: impl FnMut(Read<'a>)) {
         match access {
             Access::List { key, found: Some(list) } => each(Read { key: self.id(*key), list, is_missing: false }),
@@ -122,7 +123,8 @@ impl<'h> Index<'h> {
 
     /// Numbers the keys and indexes the writes.
     fn read_history(&mut self) {
-        // The last transaction that wrote each key, as far as the loop is: from the end of each transaction to its beginning.
+        // The last transaction that wrote each key, as far as the loop is: from the end of each transaction to its
+        // beginning.
         let mut last: Vec<Node> = Vec::new();
         for (by, transaction) in (0..).zip(self.history) {
             for access in transaction.accesses.iter().rev() {

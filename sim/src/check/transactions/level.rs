@@ -14,13 +14,13 @@ pub enum Isolation {
     ReadUncommitted,
     /// Transactions read only the final writes of committed transactions (PL-2).
     ReadCommitted,
-    /// A transaction that has seen one write of another one sees all its writes from then on (Bailis et al., "Highly Available
-    /// Transactions", VLDB 2014).
+    /// A transaction that has seen one write of another one sees all its writes from then on (Bailis et al., "Highly
+    /// Available Transactions", VLDB 2014).
     MonotonicAtomicView,
     /// As serializable, except for keys that a scan did not find (PL-2.99).
     RepeatableRead,
-    /// A transaction reads one state of the database, and no other transaction that was committed since has written the same keys
-    /// (PL-SI; Cerone and Gotsman, "Analysing Snapshot Isolation", 2018).
+    /// A transaction reads one state of the database, and no other transaction that was committed since has written the
+    /// same keys (PL-SI; Cerone and Gotsman, "Analysing Snapshot Isolation", 2018).
     SnapshotIsolation,
     /// The transactions are equivalent to some sequence of them (PL-3).
     Serializable,

@@ -1,27 +1,30 @@
 //! Isolation of recorded transactions.
 //!
-//! A transaction reads and writes several keys, and is committed or aborted as a whole. An isolation [`Level`] says which orders of
-//! concurrent transactions it allows. [`check`] infers from what transactions read how they depend on each other, and reports the
-//! [anomalies](Anomaly) that no allowed order explains (Adya, "Weak Consistency", 1999; Kingsbury and Alvaro, "Elle: Inferring
-//! Isolation Anomalies from Experimental Observations", VLDB 2020).
+//! A transaction reads and writes several keys, and is committed or aborted as a whole. An isolation [`Level`] says
+//! which orders of concurrent transactions it allows. [`check`] infers from what transactions read how they depend on
+//! each other, and reports the [anomalies](Anomaly) that no allowed order explains (Adya, "Weak Consistency", 1999;
+//! Kingsbury and Alvaro, "Elle: Inferring Isolation Anomalies from Experimental Observations", VLDB 2020).
 //!
 //! # What the checker can see
 //!
 //! Each written value must be unique for its key. Then a read tells which transaction it depends on.
 //!
-//! - Of *lists* ([`Access::Append`], [`Access::List`], [`Access::Scan`]) a read also tells in which order all earlier values were
-//!   written. The order of values that no committed transaction has read is not known; they come after all that were read. A history
-//!   that ends with a read of all keys is judged exactly.
-//! - Of *registers* ([`Access::Write`], [`Access::Read`]) a read tells one value. The order of two writes is known only if the second
-//!   transaction has read what the first wrote, so there are violations that the checker cannot see.
+//! - Of *lists* ([`Access::Append`], [`Access::List`], [`Access::Scan`]) a read also tells in which order all earlier
+//!   values were written. The order of values that no committed transaction has read is not known; they come after all
+//!   that were read. A history that ends with a read of all keys is judged exactly.
+//! - Of *registers* ([`Access::Write`], [`Access::Read`]) a read tells one value. The order of two writes is known only
+//!   if the second transaction has read what the first wrote, so there are violations that the checker cannot see.
 //!
 //! The checker has no false positives.
 //!
 //! # Steps
 //!
-//! 1. The order of each key's values is the longest read of it (`index`). Reads that fit no order are anomalies by themselves.
-//! 2. Committed transactions become a graph of dependencies (`graph`, `depend`), in time and space linear in the history.
-//! 3. Each level forbids cycles of a certain form (`cycles`), which strongly connected components show. A short one is explained.
+//! 1. The order of each key's values is the longest read of it (`index`). Reads that fit no order are anomalies by
+//!    themselves.
+//! 2. Committed transactions become a graph of dependencies (`graph`, `depend`), in time and space linear in the
+//!    history.
+//! 3. Each level forbids cycles of a certain form (`cycles`), which strongly connected components show. A short one is
+//!    explained.
 //!
 //! ```
 //! use sim::check::transactions::{Access, Isolation, Order, Status, Transaction, check};
@@ -204,8 +207,8 @@ impl Report {
 
 /// Finds the anomalies of a history: for each level that is violated, at least one that the level forbids.
 ///
-/// The time is linear in the size of the history, and so is the space. The search for a *short* cycle to explain may take `budget` steps
-/// for each kind of cycle; after that any cycle is reported, which may be long.
+/// The time is linear in the size of the history, and so is the space. The search for a *short* cycle to explain may
+/// take `budget` steps for each kind of cycle; after that any cycle is reported, which may be long.
 pub fn check(history: &[Transaction], budget: u64) -> Report {
     check_of(history, &|process| format!("process {process}"), budget)
 }
@@ -242,8 +245,8 @@ impl Op for Txn {
     const KINDS: &'static [&'static str] = &["transaction"];
 }
 
-/// Each transaction is isolated as its client asked for. If clients ask for different levels, the history is judged by the strongest one
-/// that all of them imply.
+/// Each transaction is isolated as its client asked for. If clients ask for different levels, the history is judged by
+/// the strongest one that all of them imply.
 ///
 /// The signature names the anomaly: `isolation:G-single`.
 pub struct Isolated;

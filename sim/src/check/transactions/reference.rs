@@ -1,10 +1,11 @@
 //! The checker against the definitions of the levels, word for word.
 //!
-//! Serializability: some sequence of the transactions returns what was read. Snapshot isolation: some order of all starts and commits
-//! does. The weaker levels: Adya's phenomena, over a transitive closure that is computed without any of the checker's shortcuts.
+//! Serializability: some sequence of the transactions returns what was read. Snapshot isolation: some order of all
+//! starts and commits does. The weaker levels: Adya's phenomena, over a transitive closure that is computed without any
+//! of the checker's shortcuts.
 //!
-//! The histories come from stores with little isolation, so that about half of them violate something. Each ends with a transaction
-//! that reads all keys, since the order of values that nobody reads is not known.
+//! The histories come from stores with little isolation, so that about half of them violate something. Each ends with a
+//! transaction that reads all keys, since the order of values that nobody reads is not known.
 
 use std::collections::{BTreeMap, BTreeSet};
 

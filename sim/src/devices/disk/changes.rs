@@ -1,8 +1,8 @@
 //! Changes of names that are not durable yet, and their dependencies.
 //!
-//! A change sets some directory entries atomically: a rename removes one name and replaces another. A change depends on the
-//! earlier changes of the same entries, and on changes whose loss would orphan a file. A crash keeps any set of changes that is
-//! closed under these dependencies. A sync makes a change durable together with its dependencies.
+//! A change sets some directory entries atomically: a rename removes one name and replaces another. A change depends on
+//! the earlier changes of the same entries, and on changes whose loss would orphan a file. A crash keeps any set of
+//! changes that is closed under these dependencies. A sync makes a change durable together with its dependencies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -123,7 +123,8 @@ impl Changes {
         kept
     }
 
-    /// Keeps the list short: of a chain of old changes, the first becomes a part of the next. Returns whether it did anything.
+    /// Keeps the list short: of a chain of old changes, the first becomes a part of the next. Returns whether it did
+    /// anything.
     pub fn merge(&mut self, is_durable: impl Fn(&Set) -> bool) -> bool {
         if self.list.len() < self.merge_at {
             return false;

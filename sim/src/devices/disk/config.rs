@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 use super::dice::Rules;
 use crate::base::{Capacity, Iops, Latency, Problem, Rate, Time};
 
-/// The properties of a disk: the table `[disk]`. To be written with `..DiskConfig::default()`, since properties will be added.
+/// The properties of a disk: the table `[disk]`. To be written with `..DiskConfig::default()`, since properties will be
+/// added.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct DiskConfig {
@@ -28,7 +29,8 @@ pub struct DiskConfig {
     pub read_error: f64,
     /// The probability that a write fails with EIO after a part of it was written, 0 to 1.
     pub write_error: f64,
-    /// The probability that a sync fails with EIO, 0 to 1. The sync drops its dirty pages, and later syncs do not write them.
+    /// The probability that a sync fails with EIO, 0 to 1. The sync drops its dirty pages, and later syncs do not write
+    /// them.
     pub sync_error: f64,
     /// The probability that a read returns one flipped bit, 0 to 1. The bytes on the disk are right.
     pub corrupt_read: f64,

@@ -1,8 +1,8 @@
 //! The bytes of a file: the page cache, and the durable bytes where they differ.
 //!
-//! The cache has all bytes, in [`Pages`]. A [`Shadow`] exists only for a sector whose cached and durable bytes differ, so
-//! memory stays proportional to the data. A sector without a shadow is durable as cached. A sector that was never written is a
-//! hole: zeros in both.
+//! The cache has all bytes, in [`Pages`]. A [`Shadow`] exists only for a sector whose cached and durable bytes differ,
+//! so memory stays proportional to the data. A sector without a shadow is durable as cached. A sector that was never
+//! written is a hole: zeros in both.
 //!
 //! The bytes of a sector beyond the end of its file are zeros, cached and durable.
 
@@ -122,7 +122,8 @@ impl Content {
             self.touch(sector, whole, stamp);
         }
         self.bytes.write(offset as usize, data);
-        // A failed sync may have dropped the length. The sync of a write beyond the durable length must write the length again.
+        // A failed sync may have dropped the length. The sync of a write beyond the durable length must write the
+        // length again.
         if end > old {
             self.lengths.append(stamp.seq, old, end);
         } else if end > self.durable_len && self.lengths.changed().is_none() {

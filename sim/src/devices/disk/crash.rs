@@ -1,11 +1,11 @@
 //! The effect of a crash on one file.
 //!
-//! The page cache may have been written back in any order and at any time since the last sync. So each dirty sector ends as any
-//! of its versions: the cached, an overwritten, the syncing or the durable version. See [`super::tear`] for smaller and larger
-//! units. The length ends as it was at some moment since the last sync, and the bytes agree with it: truncated bytes do not
-//! reappear, a write after a truncation implies the truncation, and `set_len` adds zeros. Only appended data survives piecemeal.
-//! Where the length survives without the data, a file shows zeros, garbage, or stale bytes of the disk (Pillai et al., "All File
-//! Systems Are Not Created Equal", OSDI 2014).
+//! The page cache may have been written back in any order and at any time since the last sync. So each dirty sector
+//! ends as any of its versions: the cached, an overwritten, the syncing or the durable version. See [`super::tear`] for
+//! smaller and larger units. The length ends as it was at some moment since the last sync, and the bytes agree with it:
+//! truncated bytes do not reappear, a write after a truncation implies the truncation, and `set_len` adds zeros. Only
+//! appended data survives piecemeal. Where the length survives without the data, a file shows zeros, garbage, or stale
+//! bytes of the disk (Pillai et al., "All File Systems Are Not Created Equal", OSDI 2014).
 //!
 //! Deciding is apart from doing: the same decision makes a crash and an image of one.
 

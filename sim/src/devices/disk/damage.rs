@@ -1,7 +1,7 @@
 //! Damage at rest: sectors that rot, become unreadable, or are overwritten by a misdirected write.
 //!
-//! Damage hits only durable sectors without a newer version in the page cache, so that there is something to lose. The choice
-//! depends on the disk, on its contents, and on the number of earlier damages.
+//! Damage hits only durable sectors without a newer version in the page cache, so that there is something to lose. The
+//! choice depends on the disk, on its contents, and on the number of earlier damages.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -14,7 +14,8 @@ use crate::base::glob_matches;
 use crate::base::seed::Draw;
 
 impl Disk {
-    /// Picks distinct sectors among the [`Disk::durable_sectors`]. Returns their positions, each with a draw of its own.
+    /// Picks distinct sectors among the [`Disk::durable_sectors`]. Returns their positions, each with a draw of its
+    /// own.
     pub fn pick(&mut self, sectors: u64, files: &str) -> Vec<(u64, Draw)> {
         let all = self.durable_sectors(files);
         let mut picked = BTreeSet::new();

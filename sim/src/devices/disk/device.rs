@@ -1,11 +1,11 @@
 //! The device under the file system decides the duration and the outcome of each operation.
 //!
-//! The outcome is decided at the end of an operation, so a fault counts if it is active then. Each decision has a draw of its
-//! own, keyed by (disk, operation number), so switching on read errors does not change any latency.
+//! The outcome is decided at the end of an operation, so a fault counts if it is active then. Each decision has a draw
+//! of its own, keyed by (disk, operation number), so switching on read errors does not change any latency.
 //!
-//! An operation first queues for a limited device (`iops`, `bandwidth`), then takes its latency, then waits until no stall is
-//! active. All durations are in true time, independent of the node's clock. Writes go to the page cache and are not limited;
-//! their bytes use bandwidth when they are synced.
+//! An operation first queues for a limited device (`iops`, `bandwidth`), then takes its latency, then waits until no
+//! stall is active. All durations are in true time, independent of the node's clock. Writes go to the page cache and
+//! are not limited; their bytes use bandwidth when they are synced.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -191,7 +191,8 @@ impl Device {
         device
     }
 
-    /// Applies the active patches to the base. Returns the wakers of queued and transferring operations, if the pace has changed.
+    /// Applies the active patches to the base. Returns the wakers of queued and transferring operations, if the pace
+    /// has changed.
     fn settle(&mut self, now: u64) -> Vec<Waker> {
         let before = self.effective;
         let config = self.patches.iter().fold(self.base, |config, (_, patch)| config.patched(patch));
@@ -269,7 +270,8 @@ impl Device {
         }
     }
 
-    /// Applies the patch of a fault, or removes it with `None`. Returns the wakers of operations whose timing may have changed.
+    /// Applies the patch of a fault, or removes it with `None`. Returns the wakers of operations whose timing may have
+    /// changed.
     pub(super) fn patch(&mut self, now: u64, fault: u32, patch: Option<DiskPatch>) -> Vec<Waker> {
         self.patches.retain(|(owner, _)| *owner != fault);
         self.patches.extend(patch.map(|patch| (fault, patch)));

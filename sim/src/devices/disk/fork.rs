@@ -14,7 +14,8 @@ impl Disk {
             && self.names.inodes().values().all(|inode| inode.content.borrow().unsynced().next().is_none())
     }
 
-    /// The files that a drawn power loss leaves now, on a device without delays, limits and errors. Each seed draws its own outcome.
+    /// The files that a drawn power loss leaves now, on a device without delays, limits and errors. Each seed draws its
+    /// own outcome.
     pub fn fork(&self, seed: Seed) -> Disk {
         let instant = Latency::Constant(Time::from_nanos(0));
         let device = DiskConfig { read: instant, write: instant, sync: instant, ..DiskConfig::default() };

@@ -1,7 +1,7 @@
 //! The changes of a file's length that are not durable.
 //!
-//! A file system makes them in order: a crash keeps the first few. A `set_len` is one transaction, as journaling file systems do
-//! it. Appended data is written back piece by piece, and the length follows it.
+//! A file system makes them in order: a crash keeps the first few. A `set_len` is one transaction, as journaling file
+//! systems do it. Appended data is written back piece by piece, and the length follows it.
 
 use super::sector::{self, SECTOR};
 use crate::base::seed::Draw;
@@ -91,8 +91,8 @@ impl Lengths {
         Some(if change.last <= last { At::After(moment) } else { At::Within(change.from, change.to) })
     }
 
-    /// Draws a moment: somewhere within an append, or the end of some change. With `pieces` each change is piecemeal, as
-    /// an append is.
+    /// Draws a moment: somewhere within an append, or the end of some change. With `pieces` each change is piecemeal,
+    /// as an append is.
     pub fn drawn(&self, draw: Draw, pieces: bool) -> Option<Moment> {
         let change = self.changes.get(draw.again().below(self.changes.len() as u64) as usize)?;
         let (low, high) = (change.from.min(change.to), change.from.max(change.to));
@@ -105,14 +105,15 @@ impl Lengths {
         Some(Moment { len, seq: change.last })
     }
 
-    /// The length that a cut left after the moment, where the write of that sequence number came after the cut: the bytes
-    /// beyond are of a file that the crash did not leave.
+    /// The length that a cut left after the moment, where the write of that sequence number came after the cut: the
+    /// bytes beyond are of a file that the crash did not leave.
     pub fn undone(&self, seq: u64, moment: Moment) -> Option<u64> {
         let undone = self.cuts().filter(|cut| moment.seq < cut.last && cut.last <= seq);
         undone.map(|cut| cut.to).min()
     }
 
-    /// The smallest length that truncations left between the write `seq` and the moment. The write is lost beyond that length.
+    /// The smallest length that truncations left between the write `seq` and the moment. The write is lost beyond that
+    /// length.
     pub fn cut_to(&self, seq: u64, moment: Moment) -> Option<u64> {
         let cuts = self.cuts().filter(|cut| seq < cut.last && cut.last <= moment.seq);
         cuts.map(|cut| cut.to).min()

@@ -1,10 +1,10 @@
 //! One node's disk: names and files, and the effects of crashes and faults on them.
 //!
-//! The `device` decides the duration and the success of an operation, and the [`Disk`] then performs the operation. A disk consists
-//! of `names` (directories, with their unsynced `changes`) and `inode`s. The `content` of an inode has the `pages` of the cache, a
-//! `shadow` for each sector whose durable bytes differ from the cache, and the `lengths` since the last sync. `sync` removes shadows,
-//! `crash` resolves them by rolling `dice` (`tear` for each sector), and `damage` hits durable sectors on the `platter`. `fork`
-//! makes a second disk from the outcome of a crash.
+//! The `device` decides the duration and the success of an operation, and the [`Disk`] then performs the operation. A
+//! disk consists of `names` (directories, with their unsynced `changes`) and `inode`s. The `content` of an inode has
+//! the `pages` of the cache, a `shadow` for each sector whose durable bytes differ from the cache, and the `lengths`
+//! since the last sync. `sync` removes shadows, `crash` resolves them by rolling `dice` (`tear` for each sector), and
+//! `damage` hits durable sectors on the `platter`. `fork` makes a second disk from the outcome of a crash.
 
 mod changes;
 mod config;
@@ -296,7 +296,8 @@ impl Disk {
         self.device.key = seed.key(Purpose::Device, node);
     }
 
-    /// Applies the patch of a fault, or removes it with `None`. Returns the wakers of operations whose timing may have changed.
+    /// Applies the patch of a fault, or removes it with `None`. Returns the wakers of operations whose timing may have
+    /// changed.
     pub fn patch(&mut self, now: u64, fault: u32, patch: Option<DiskPatch>) -> Vec<Waker> {
         let wakers = self.device.patch(now, fault, patch);
         self.space.set_limit(self.device.limit());

@@ -13,7 +13,8 @@ static HOLE: [u8; SECTOR] = [0; SECTOR];
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Pages {
     len: usize,
-    /// Holes at the end are left out. A page is only one sector long as long as no other sector was written: most files are short.
+    /// Holes at the end are left out. A page is only one sector long as long as no other sector was written: most files
+    /// are short.
     pages: Vec<Option<Rc<[u8]>>>,
 }
 

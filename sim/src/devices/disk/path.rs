@@ -27,7 +27,8 @@ pub(crate) fn parts(path: &str) -> io::Result<impl Iterator<Item = &str>> {
     Ok(split(path))
 }
 
-/// The names in a path, without `.`. Names are short, and `str::split` takes longer to set up a search than a loop takes to end.
+/// The names in a path, without `.`. Names are short, and `str::split` takes longer to set up a search than a loop
+/// takes to end.
 fn split(mut path: &str) -> impl Iterator<Item = &str> {
     std::iter::from_fn(move || {
         while !path.is_empty() {

@@ -32,7 +32,8 @@ pub(super) struct Shadow {
     /// When the cached bytes were written, and whether they were made from damaged ones.
     pub seq: u64,
     pub tainted: bool,
-    /// The number of versions overwritten since the last sync, and a sample. Any of these versions may have been written back.
+    /// The number of versions overwritten since the last sync, and a sample. Any of these versions may have been
+    /// written back.
     overwritten: u64,
     pub middle: Option<Version>,
     /// The version that the running sync writes, if the cache has a newer version.

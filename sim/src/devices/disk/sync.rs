@@ -2,9 +2,10 @@
 //!
 //! A sync covers the writes before its beginning. Later writes stay dirty, and the covered bytes are copied on write.
 //!
-//! A failed sync writes a drawn part of its data, and drops at least one sector or the length. Dropped pages count as clean, as
-//! on Linux: later syncs skip them and succeed. The cache keeps the new bytes (ext4, XFS) or shows the old bytes again (Btrfs),
-//! as [`FailedSync`] says: Rebello et al., "Can Applications Recover from fsync Failures?", ATC 2020, section 3.
+//! A failed sync writes a drawn part of its data, and drops at least one sector or the length. Dropped pages count as
+//! clean, as on Linux: later syncs skip them and succeed. The cache keeps the new bytes (ext4, XFS) or shows the old
+//! bytes again (Btrfs), as [`FailedSync`] says: Rebello et al., "Can Applications Recover from fsync Failures?", ATC
+//! 2020, section 3.
 
 use super::config::FailedSync;
 use super::content::{Content, Damage, RunningSync};
@@ -68,8 +69,8 @@ impl Content {
         written
     }
 
-    /// As [`Content::finish_sync`], and returns the misdirected sectors. Their own places keep the old bytes, also in the cache,
-    /// which may evict clean pages.
+    /// As [`Content::finish_sync`], and returns the misdirected sectors. Their own places keep the old bytes, also in
+    /// the cache, which may evict clean pages.
     pub(super) fn finish_misdirected(&mut self, misdirection: Misdirection) -> (u64, Vec<MisdirectedWrite>) {
         let Some(under_way) = self.syncing else { return (0, Vec::new()) };
         let mut misdirected = Vec::new();

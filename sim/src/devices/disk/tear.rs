@@ -1,8 +1,8 @@
 //! Torn writes: the surviving version of a sector, unit by unit.
 //!
-//! The unit that is never torn is a sector of 512 bytes, or by configuration a page of 4096 bytes, a word of 8 bytes or a byte. A
-//! smaller unit tears within sectors: some units are new, the others old. A larger one keeps sectors together: all sectors of a
-//! page are as they were at one moment.
+//! The unit that is never torn is a sector of 512 bytes, or by configuration a page of 4096 bytes, a word of 8 bytes or
+//! a byte. A smaller unit tears within sectors: some units are new, the others old. A larger one keeps sectors
+//! together: all sectors of a page are as they were at one moment.
 
 use super::content::Content;
 use super::crash::Origin;
@@ -83,7 +83,8 @@ impl<'a> Place<'a> {
         version.map_or(Which::Durable, Which::Older)
     }
 
-    /// The one of the moment at which the whole page is: now, when the sync under way began, or when the page was durable.
+    /// The one of the moment at which the whole page is: now, when the sync under way began, or when the page was
+    /// durable.
     fn of_page(&self) -> Which<'a> {
         let (content, dice, shadow) = (self.content, self.dice, self.shadow);
         let sectors = (dice.rules.atomic / SECTOR) as u64;

@@ -9,7 +9,8 @@ use super::MessageId;
 use crate::base::seed::{Draw, Key, Probability};
 use crate::base::{Latency, Problem, Rate, Size, Time};
 
-/// The properties of a link: the table `[network]`. To be written with `..LinkConfig::default()`, since properties will be added.
+/// The properties of a link: the table `[network]`. To be written with `..LinkConfig::default()`, since properties will
+/// be added.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct LinkConfig {
@@ -23,8 +24,8 @@ pub struct LinkConfig {
     pub reorder: f64,
     /// The longest delay of a reordered datagram.
     pub reorder_by: Time,
-    /// The probability that a bit of a datagram is flipped, 0 to 1. The receiver's checksum detects the error and drops the
-    /// datagram.
+    /// The probability that a bit of a datagram is flipped, 0 to 1. The receiver's checksum detects the error and drops
+    /// the datagram.
     pub corrupt: f64,
     /// The bandwidth; datagrams queue for the link. Unlimited by default.
     pub bandwidth: Rate,
@@ -158,7 +159,8 @@ pub(crate) struct Link {
     busy_until: u64,
     /// The number of partitions that cut the link.
     pub cut: u16,
-    /// The number of partitions that have dropped messages in flight. A message sent before the latest of them never arrives.
+    /// The number of partitions that have dropped messages in flight. A message sent before the latest of them never
+    /// arrives.
     pub severed: u32,
     /// How many clogs hold it, and the messages they hold, in order of arrival.
     pub clogged: u16,
@@ -234,8 +236,8 @@ impl Link {
         (self.last_arrival, Draw(0))
     }
 
-    /// Queued datagrams keep their arrival times. Later datagrams wait for the queued bytes at the new rate. Otherwise a link
-    /// would stay busy and full long after a slow period.
+    /// Queued datagrams keep their arrival times. Later datagrams wait for the queued bytes at the new rate. Otherwise
+    /// a link would stay busy and full long after a slow period.
     fn change(&mut self, now: u64) {
         let waiting = self.effective.bandwidth.bytes_in(self.busy_until.saturating_sub(now));
         self.settle();
@@ -252,8 +254,8 @@ impl Link {
         self.corrupt = Probability::new(config.corrupt);
     }
 
-    /// Puts a datagram into the queue of a link of limited bandwidth. Returns how long it is until all of it is on the wire,
-    /// and how much of that it waited for others; `None` if the queue is full.
+    /// Puts a datagram into the queue of a link of limited bandwidth. Returns how long it is until all of it is on the
+    /// wire, and how much of that it waited for others; `None` if the queue is full.
     #[inline]
     pub fn enqueue(&mut self, now: u64, bytes: usize) -> Option<(u64, u64)> {
         let rate = self.effective.bandwidth;

@@ -174,8 +174,8 @@ impl Net {
         self.links[from][to] = Some(Box::new(Link::new(key, self.config)));
     }
 
-    /// Puts a message on its link, or gives it back with the reason for its loss. For each copy in flight, `schedule` gets the time
-    /// for [`Net::arrive`] and a draw that breaks ties.
+    /// Puts a message on its link, or gives it back with the reason for its loss. For each copy in flight, `schedule`
+    /// gets the time for [`Net::arrive`] and a draw that breaks ties.
     #[inline(always)]
     pub fn send(
         &mut self,

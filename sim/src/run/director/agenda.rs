@@ -1,7 +1,7 @@
 //! The agenda of future faults, outside of the scheduler and of every task.
 //!
-//! Order at one nanosecond: undoing before applying, faults in the order in which they were applied; then supervisors; then nemeses that
-//! are under way; then rules, in file order.
+//! Order at one nanosecond: undoing before applying, faults in the order in which they were applied; then supervisors;
+//! then nemeses that are under way; then rules, in file order.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};

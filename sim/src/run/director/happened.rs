@@ -37,7 +37,8 @@ impl Director {
         state.rules.iter().map(fate).collect::<Vec<_>>().join("; ")
     }
 
-    /// A line for each rule with faults that were skipped (refused by the budget, without a matching node) or never fired.
+    /// A line for each rule with faults that were skipped (refused by the budget, without a matching node) or never
+    /// fired.
     pub fn skipped(&self) -> Vec<String> {
         let state = self.state.borrow();
         let is_short = |rule: &&Rule| !rule.skipped.is_empty() || rule.tried == 0;

@@ -1,7 +1,7 @@
 //! One `[[fault]]` of the scenario in a run: its draws and its counters.
 //!
-//! The draws of a rule depend only on the seed, the rule's name, and the number of its occurrence. So a plan can predict when an
-//! `every` fires.
+//! The draws of a rule depend only on the seed, the rule's name, and the number of its occurrence. So a plan can
+//! predict when an `every` fires.
 
 use std::collections::BTreeMap;
 

@@ -136,8 +136,9 @@ impl Director {
         is_time
     }
 
-    /// Exact faults that are due at this observation. If that is at another time than it was, the run is another one since the
-    /// file was edited or the code has changed, and the fault strikes at its time: see [`Director::strike_late`].
+    /// Exact faults that are due at this observation. If that is at another time than it was, the run is another one
+    /// since the file was edited or the code has changed, and the fault strikes at its time: see
+    /// [`Director::strike_late`].
     fn strike(&self, moment: &Moment) {
         loop {
             let (exact, rule) = {

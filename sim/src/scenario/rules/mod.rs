@@ -56,8 +56,8 @@ const HOUR_NS: u64 = 3600 * 1_000_000_000;
 /// A longer time is a mistake, and could overflow the clock.
 const YEAR_NS: u64 = 365 * 24 * HOUR_NS;
 
-/// The longest phase. A cluster at work costs milliseconds of the machine's time for each virtual second, so a longer one would not
-/// come to its end.
+/// The longest phase. A cluster at work costs milliseconds of the machine's time for each virtual second, so a longer
+/// one would not come to its end.
 const DAY_NS: u64 = 24 * HOUR_NS;
 
 impl Rules<'_> {

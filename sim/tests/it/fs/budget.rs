@@ -1,7 +1,7 @@
 //! The fault budget of disks: of each group that a system declares, one stays whole.
 //!
-//! Three nodes keep a copy of the same file. It is lost for good when all three are damaged, so no fault may do that, unless the
-//! scenario says so.
+//! Three nodes keep a copy of the same file. It is lost for good when all three are damaged, so no fault may do that,
+//! unless the scenario says so.
 
 use std::rc::Rc;
 use std::time::Duration;

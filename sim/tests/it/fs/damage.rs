@@ -16,7 +16,8 @@ async fn keep(path: &str, len: usize) {
     fs::sync_dir("").await.unwrap();
 }
 
-/// The first incarnation keeps two files; the second keeps a shorter one of them again, and the third one as long as it was.
+/// The first incarnation keeps two files; the second keeps a shorter one of them again, and the third one as long as it
+/// was.
 fn keeper(sim: &Sim) -> NodeId {
     let node = sim.node("a", || async {
         match node::incarnation() {

@@ -1,5 +1,5 @@
-//! Every fault of a disk bites: something that the node sees changes while it is in force, and is as before when it is undone.
-//! What is damaged stays so until it is written again.
+//! Every fault of a disk bites: something that the node sees changes while it is in force, and is as before when it is
+//! undone. What is damaged stays so until it is written again.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -225,8 +225,8 @@ fn the_table_has_every_property_of_a_disk() {
             Fault::Disk { set, .. } => Some(toml::Table::try_from(set).unwrap().keys().next().unwrap().clone()),
             _ => None,
         })
-        // `a_disk_that_lies_loses_what_it_said_was_durable`, `after_a_failed_sync_the_data_is_gone_though_the_next_one_succeeds`,
-        // and `units`.
+        // `a_disk_that_lies_loses_what_it_said_was_durable`,
+        // `after_a_failed_sync_the_data_is_gone_though_the_next_one_succeeds`, and `units`.
         .chain(["lying_sync", "failed_sync", "lengths", "atomic"].map(str::to_owned))
         .collect();
     let all = toml::Table::try_from(DiskConfig::default()).unwrap();
@@ -366,8 +366,8 @@ fn rot_hits_so_many_different_sectors_by_one_bit_each_and_others_with_another_se
 
 // ---- sectors that go astray --------------------------------------------------------------------------------------
 
-/// A durable file of sectors of 1s, of which the first is written with `new` while all that is synced goes astray. What is
-/// durable then, and which sectors count as damaged.
+/// A durable file of sectors of 1s, of which the first is written with `new` while all that is synced goes astray. What
+/// is durable then, and which sectors count as damaged.
 fn after_going_astray(seed: u64, sectors: usize, new: u8) -> (Vec<u8>, Vec<bool>) {
     let run = simulate(seed, |sim| {
         sim.node("a", move || async move {

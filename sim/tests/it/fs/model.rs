@@ -1,9 +1,9 @@
 //! Random operations and crashes, against a model written apart from the disk: what was found after each crash must be
 //! something that the model allows, and everything that it allows must be found sometimes.
 //!
-//! The model of bytes is in [`bytes`]. The model of names: of the changes that are not durable, any may be lost, but of those of one name the
-//! later ones before the earlier ones, none halfway, and never so that a file is nowhere that was somewhere before
-//! and after.
+//! The model of bytes is in [`bytes`]. The model of names: of the changes that are not durable, any may be lost, but of
+//! those of one name the later ones before the earlier ones, none halfway, and never so that a file is nowhere that was
+//! somewhere before and after.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

@@ -1,4 +1,5 @@
-//! Random operations on a simulated disk and on the machine's own file system: the same bytes, names and errors, by number.
+//! Random operations on a simulated disk and on the machine's own file system: the same bytes, names and errors, by
+//! number.
 //!
 //! Not compared is what differs on purpose: a directory cannot be opened, and the root cannot be renamed.
 
@@ -188,8 +189,8 @@ async fn simulated(slots: &mut [Option<File>], step: &Step) -> Option<String> {
     })
 }
 
-/// Whether a rename has a trailing slash and goes onto an ancestor. For a file both ENOTDIR and ENOTEMPTY apply, and versions of Linux
-/// report different ones.
+/// Whether a rename has a trailing slash and goes onto an ancestor. For a file both ENOTDIR and ENOTEMPTY apply, and
+/// versions of Linux report different ones.
 fn has_two_errors(from: &str, to: &str) -> bool {
     let root = Path::new("/");
     (from.ends_with('/') || to.ends_with('/'))

@@ -1,5 +1,6 @@
-//! What is said to be certain is the same in every crash image, and what is said not to be is another one in some (but for
-//! names that only lead to another file with the same bytes): for random operations on a disk whose syncs take their time, fail, and go astray.
+//! What is said to be certain is the same in every crash image, and what is said not to be is another one in some (but
+//! for names that only lead to another file with the same bytes): for random operations on a disk whose syncs take
+//! their time, fail, and go astray.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,5 +1,6 @@
-//! The promise of a sync, for random operations on one file while syncs are under way, of which some fail: a byte is sure to be
-//! there after a crash if a sync that began after it was written succeeded, and none that failed came between.
+//! The promise of a sync, for random operations on one file while syncs are under way, of which some fail: a byte is
+//! sure to be there after a crash if a sync that began after it was written succeeded, and none that failed came
+//! between.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -52,7 +53,8 @@ struct Model {
     bytes: Vec<Byte>,
     step: usize,
     is_syncing: bool,
-    /// When it was cut first, and whether a sync failed since: then the zeros behind the end may be what was there before.
+    /// When it was cut first, and whether a sync failed since: then the zeros behind the end may be what was there
+    /// before.
     cut: Option<usize>,
     cut_dropped: bool,
     failed: u64,

@@ -253,8 +253,8 @@ fn freezing_a_frozen_run_changes_nothing_but_the_names_of_its_faults() {
     }
 }
 
-/// Each of these had an edge of its own: what strikes at the last moment, in the middle of a poll, at the same moment as
-/// another, for no time at all, on a node that is already down, or on a clock whose timers are set.
+/// Each of these had an edge of its own: what strikes at the last moment, in the middle of a poll, at the same moment
+/// as another, for no time at all, on a node that is already down, or on a clock whose timers are set.
 const EDGES: &str = r#"
 [[fault]]
 name = "to-the-end"
@@ -359,8 +359,8 @@ fn so_has_one_with_edges() {
     assert_eq!(seen, rules, "every rule happens");
 }
 
-/// What its expectations count by rules is counted in the frozen run too, where each fault is a rule of its own; what only
-/// rules can do, to be refused or to find nobody, is no longer expected there.
+/// What its expectations count by rules is counted in the frozen run too, where each fault is a rule of its own; what
+/// only rules can do, to be refused or to find nobody, is no longer expected there.
 #[test]
 fn so_has_one_whose_expectations_are_about_rules() {
     let rules = "[[fault]]\nname = \"down-2\"\nevery = \"300ms\"\nfor = \"500ms\"\ndo = { crash = \"server-1\" }\n\

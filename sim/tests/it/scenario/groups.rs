@@ -1,4 +1,5 @@
-//! Groups of nodes in scenarios: targets, the fault budget, zones and operators go by them, and folds are kept for each.
+//! Groups of nodes in scenarios: targets, the fault budget, zones and operators go by them, and folds are kept for
+//! each.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;

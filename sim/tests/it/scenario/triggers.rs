@@ -1,7 +1,7 @@
 //! Every fault with every trigger: its effect shows while it is in force, not before, and not after its `for`.
 //!
-//! Three gauges beat at each other and report what they see of clocks, disks and each other. What is reported is dated by
-//! the simulator's own time, so that a wrong clock spoils no measurement.
+//! Three gauges beat at each other and report what they see of clocks, disks and each other. What is reported is dated
+//! by the simulator's own time, so that a wrong clock spoils no measurement.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;

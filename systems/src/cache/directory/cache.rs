@@ -257,7 +257,8 @@ impl Cache {
                 return Answer::Clean;
             }
             copy.recalled = epoch;
-            // A directory that has crashed may repeat a grant for which nobody waits any more. There is no right to write to give up.
+            // A directory that has crashed may repeat a grant for which nobody waits any more. There is no right to
+            // write to give up.
             match copy.state {
                 State::Shared | State::GaveBack => Input::Invalidate,
                 _ if may_share => Input::Downgrade,

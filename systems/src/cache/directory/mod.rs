@@ -1,11 +1,12 @@
 //! Caches with a directory, which knows who has copies.
 //!
-//! A client that reads or writes a line asks the directory for it, and then works with its own copy. Before the directory gives a line to a
-//! writer, it recalls all other copies. A copy is *shared* by readers, *exclusive*, or *modified* (MESI): [`table`] says what becomes of it,
-//! message by message.
+//! A client that reads or writes a line asks the directory for it, and then works with its own copy. Before the
+//! directory gives a line to a writer, it recalls all other copies. A copy is *shared* by readers, *exclusive*, or
+//! *modified* (MESI): [`table`] says what becomes of it, message by message.
 //!
-//! The network may lose, repeat and reorder messages, so each grant has a number, and each copy a *lease*: the directory waits for a client that
-//! does not answer until the client's lease is over. What that client alone had is lost then.
+//! The network may lose, repeat and reorder messages, so each grant has a number, and each copy a *lease*: the
+//! directory waits for a client that does not answer until the client's lease is over. What that client alone had is
+//! lost then.
 //!
 //! # Promises
 //!
@@ -19,14 +20,14 @@
 //!
 //! # Limits
 //!
-//! The directory keeps all in memory: after a crash all lines are 0 again. A line is given to one client after another, and goes through the
-//! directory.
+//! The directory keeps all in memory: after a crash all lines are 0 again. A line is given to one client after another,
+//! and goes through the directory.
 //!
 //! # Sources
 //!
-//! Censier and Feautrier, "A New Solution to Coherence Problems in Multicache Systems", 1978; Papamarcos and Patel, "A Low-Overhead Coherence
-//! Solution for Multiprocessors with Private Cache Memories", ISCA 1984; Nagarajan, Sorin, Hill, Wood, "A Primer on Memory Consistency and Cache
-//! Coherence", 2020, chapter 8.
+//! Censier and Feautrier, "A New Solution to Coherence Problems in Multicache Systems", 1978; Papamarcos and Patel, "A
+//! Low-Overhead Coherence Solution for Multiprocessors with Private Cache Memories", ISCA 1984; Nagarajan, Sorin, Hill,
+//! Wood, "A Primer on Memory Consistency and Cache Coherence", 2020, chapter 8.
 
 pub mod cache;
 pub mod events;

@@ -1,10 +1,11 @@
 //! The directory: it has the lines, and knows who has copies.
 //!
-//! It serves one request for a line after another. It recalls copies that are in the way, and waits for each until the cache has answered or its
-//! lease is over. What it knows may name more caches than have copies, since they drop those without a word; never fewer.
+//! It serves one request for a line after another. It recalls copies that are in the way, and waits for each until the
+//! cache has answered or its lease is over. What it knows may name more caches than have copies, since they drop those
+//! without a word; never fewer.
 //!
-//! After a crash it knows nothing. It waits until all leases are over, and begins with lines that are 0. Its grants have greater numbers than
-//! those before the crash, so late messages do no harm.
+//! After a crash it knows nothing. It waits until all leases are over, and begins with lines that are 0. Its grants
+//! have greater numbers than those before the crash, so late messages do no harm.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

@@ -1,7 +1,7 @@
 //! The protocol of a cache: what becomes of its copy of a line.
 //!
-//! The names of the first four states are those of MESI. The others are transient: the cache waits for the directory, and hears of recalls in
-//! the meantime. Messages about earlier grants are left out before they come here.
+//! The names of the first four states are those of MESI. The others are transient: the cache waits for the directory,
+//! and hears of recalls in the meantime. Messages about earlier grants are left out before they come here.
 
 use serde::{Deserialize, Serialize};
 
@@ -91,7 +91,8 @@ pub const INPUTS: [Input; 10] = {
 ///
 /// - A grant is the reply to a request, so it comes only to a copy that awaits one, and of a kind that was asked for.
 /// - Only lines in the first four states are evicted, and a lease is that of a copy which may be used.
-/// - Only a copy that may be written is downgraded. A cache that shares a line, or has given it back, takes that for an invalidation.
+/// - Only a copy that may be written is downgraded. A cache that shares a line, or has given it back, takes that for an
+///   invalidation.
 pub fn step(state: State, input: Input) -> Option<(Action, State)> {
     use Action::{Ask, Hit, Ignore, PutBack, Take, Wait, Yield, YieldValue};
     use Input::{Done, Downgrade, Evict, Expire, Invalidate, Read, Write};

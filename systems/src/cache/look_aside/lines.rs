@@ -108,7 +108,8 @@ impl Lines {
         self.position
     }
 
-    /// Drops the lines that have changed between two positions. Returns the new position, which is the old one if a part is missing.
+    /// Drops the lines that have changed between two positions. Returns the new position, which is the old one if a
+    /// part is missing.
     pub fn invalidate(&mut self, since: Index, upto: Index, lines: Vec<(LineId, Index)>) -> Index {
         if since > self.position {
             return self.position;

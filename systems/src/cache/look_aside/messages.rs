@@ -45,7 +45,8 @@ pub enum Request {
     Delete(LineId),
     /// Asks how far the server has heard of changes: [`Reply::Position`].
     Position,
-    /// The lines that have changed after the entry `since` and up to `upto`, and the last change of each: [`Reply::Position`].
+    /// The lines that have changed after the entry `since` and up to `upto`, and the last change of each:
+    /// [`Reply::Position`].
     Invalidate {
         /// The position that the server must have.
         since: Index,

@@ -1,7 +1,7 @@
 //! Look-aside caches in front of a database, after memcache at Facebook.
 //!
-//! A client reads from a cache server, and from the database if that has nothing; then it fills the cache. It writes to the database, and drops
-//! the line from the cache. Caches are in *clusters*, each with its clients.
+//! A client reads from a cache server, and from the database if that has nothing; then it fills the cache. It writes to
+//! the database, and drops the line from the cache. Caches are in *clusters*, each with its clients.
 //!
 //! | part | what |
 //! |---|---|
@@ -10,14 +10,16 @@
 //! | [`server`] | the servers of the cache and of the database, and the invalidations from one to the other |
 //! | [`client`] | a client |
 //!
-//! - **Stale fills.** A client that misses gets a *token* (the paper says lease), and fills the line with it. An invalidation in the meantime
-//!   makes the token void.
+//! - **Stale fills.** A client that misses gets a *token* (the paper says lease), and fills the line with it. An
+//!   invalidation in the meantime makes the token void.
 //! - **Thundering herds.** Only one client gets a token for a line. The others wait for the value.
-//! - **Invalidations.** The leader of the database tells each cache server what has changed, in order. A server has a *position* in this stream. A
-//!   new leader, and a server that has restarted, begin with all lines, each once.
-//! - **Cold clusters.** A client whose server has just started copies from another cluster. The copy is refused if that one's position is before
-//!   the last change that the cold server knows. The paper refuses copies for two seconds after a change, which is weaker.
-//! - **Gutter.** If a server does not answer, its clients use a server of the gutter, which has no invalidations: its values expire soon.
+//! - **Invalidations.** The leader of the database tells each cache server what has changed, in order. A server has a
+//!   *position* in this stream. A new leader, and a server that has restarted, begin with all lines, each once.
+//! - **Cold clusters.** A client whose server has just started copies from another cluster. The copy is refused if that
+//!   one's position is before the last change that the cold server knows. The paper refuses copies for two seconds
+//!   after a change, which is weaker.
+//! - **Gutter.** If a server does not answer, its clients use a server of the gutter, which has no invalidations: its
+//!   values expire soon.
 //!
 //! # Promises
 //!

@@ -79,8 +79,9 @@ async fn invalidate(params: Rc<Params>, replica: Replica<Database>) {
     replica.while_leading(stream_all).await;
 }
 
-/// Tells a cache server what has changed since its position, again and again. A new leader, or a server that has restarted, begins with all lines.
-/// A server does not say that it has restarted. So the leader also asks when nothing has changed, and the answer has the server's position.
+/// Tells a cache server what has changed since its position, again and again. A new leader, or a server that has
+/// restarted, begins with all lines. A server does not say that it has restarted. So the leader also asks when nothing
+/// has changed, and the answer has the server's position.
 async fn stream(
     params: Rc<Params>,
     replica: Replica<Database>,

@@ -122,7 +122,8 @@ impl Cache {
         line.copy.get().filter(|copy| copy.session == session.id)
     }
 
-    /// The copy, with the right to use it in this way. Otherwise the others who have the line, as far as the client knows.
+    /// The copy, with the right to use it in this way. Otherwise the others who have the line, as far as the client
+    /// knows.
     async fn hold(
         &self,
         id: LineId,
@@ -161,7 +162,8 @@ impl Cache {
         observe!(Holds { line: id, left_ns: (until - time::now()).as_nanos() as u64 });
     }
 
-    /// Changes a copy, after the log has the change. The lease may end in the meantime: the lock does not before the log is closed.
+    /// Changes a copy, after the log has the change. The lease may end in the meantime: the lock does not before the
+    /// log is closed.
     async fn change(
         self: &Rc<Self>,
         id: LineId,

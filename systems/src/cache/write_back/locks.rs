@@ -1,10 +1,11 @@
 //! The lock service: which sessions may use which lines. A replicated state machine.
 //!
-//! It is not [`crate::lock`], whose locks have one holder each and are free when a lease is over. Here readers share a lock, and the
-//! locks of a crashed client must stay held until its log is replayed.
+//! It is not [`crate::lock`], whose locks have one holder each and are free when a lease is over. Here readers share a
+//! lock, and the locks of a crashed client must stay held until its log is replayed.
 //!
-//! A client has a *session*, whose lease it renews. Its locks have no leases of their own: they end with the session, but not at once. A session
-//! that is over keeps its locks until another client has replayed its log, since the log may have changes that the storage has not.
+//! A client has a *session*, whose lease it renews. Its locks have no leases of their own: they end with the session,
+//! but not at once. A session that is over keeps its locks until another client has replayed its log, since the log may
+//! have changes that the storage has not.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,8 +1,8 @@
 //! Write-back caches over shared storage, after Frangipani.
 //!
-//! Clients keep copies of lines under locks: many may read a line, or one may write it. A client writes a change to its own log in the storage,
-//! then changes its copy, and the operation is done. The line itself is written when another client asks for it, when it needs the place, or when
-//! the log is long.
+//! Clients keep copies of lines under locks: many may read a line, or one may write it. A client writes a change to its
+//! own log in the storage, then changes its copy, and the operation is done. The line itself is written when another
+//! client asks for it, when it needs the place, or when the log is long.
 //!
 //! | part | what |
 //! |---|---|
@@ -11,11 +11,12 @@
 //! | [`client`] | a client, with its copies |
 //! | [`session`] | its session: the lease, and the logs of sessions that are over |
 //!
-//! When a lease is over, the lock service asks another client to replay the log. That client closes the log, writes its records to the lines, and
-//! frees the locks. It may crash on the way: then the next client does it again, with the same result, since each line only takes later versions.
+//! When a lease is over, the lock service asks another client to replay the log. That client closes the log, writes its
+//! records to the lines, and frees the locks. It may crash on the way: then the next client does it again, with the
+//! same result, since each line only takes later versions.
 //!
-//! A client counts on its lease from the moment at which it asked, by its own clock. Reads rely on that, and on clocks within
-//! [`CLOCK_DRIFT`](super::CLOCK_DRIFT). Writes do not: a log that is closed takes nothing.
+//! A client counts on its lease from the moment at which it asked, by its own clock. Reads rely on that, and on clocks
+//! within [`CLOCK_DRIFT`](super::CLOCK_DRIFT). Writes do not: a log that is closed takes nothing.
 //!
 //! # Promises
 //!
@@ -28,8 +29,8 @@
 //!
 //! # Sources
 //!
-//! Thekkath, Mann, Lee, "Frangipani: A Scalable Distributed File System", SOSP 1997, sections 4 to 6. There a lock server asks for locks back,
-//! and here the client that wants one does.
+//! Thekkath, Mann, Lee, "Frangipani: A Scalable Distributed File System", SOSP 1997, sections 4 to 6. There a lock
+//! server asks for locks back, and here the client that wants one does.
 
 pub mod client;
 pub mod events;

@@ -128,7 +128,8 @@ impl Sessions {
         self.replays.borrow_mut().remove(&failed);
     }
 
-    /// Writes the records of a log to the lines, in order. Returns how many there were; none if the storage does not answer.
+    /// Writes the records of a log to the lines, in order. Returns how many there were; none if the storage does not
+    /// answer.
     async fn write_all(&self, failed: SessionId) -> Option<usize> {
         let within = || time::now() + self.params.lease();
         let reply = self.storage.command(storage::Command::Close(failed), within()).await;

@@ -1,7 +1,7 @@
 //! The shared storage: the lines, and a write-ahead log for each session. A replicated state machine.
 //!
-//! No clock protects what is here. A log is closed before it is replayed, and takes no records from then on. A line only takes versions that are
-//! greater than its own, and a version begins with the number of the lock.
+//! No clock protects what is here. A log is closed before it is replayed, and takes no records from then on. A line
+//! only takes versions that are greater than its own, and a version begins with the number of the lock.
 
 use std::collections::BTreeMap;
 

@@ -136,8 +136,9 @@ impl Invariant for NothingStaleServed {
     }
 }
 
-/// What a server wrote is damaged only if a fault has damaged the disk: neither a crash nor a concurrent change does it. And when all was
-/// verified, no damage is left. A copy that has never been finished does not count: nobody reads it.
+/// What a server wrote is damaged only if a fault has damaged the disk: neither a crash nor a concurrent change does
+/// it. And when all was verified, no damage is left. A copy that has never been finished does not count: nobody reads
+/// it.
 #[derive(Default)]
 pub struct DamageHasACause {
     is_verified: bool,
@@ -211,7 +212,8 @@ mod tests {
 
     #[test]
     fn who_misses_a_change_must_have_stopped_to_serve() {
-        // Every 10 ms: server 1 serves chunk 7 for so long, a lease goes to these servers, and server 0 acknowledges a change.
+        // Every 10 ms: server 1 serves chunk 7 for so long, a lease goes to these servers, and server 0 acknowledges a
+        // change.
         let violations = |left_ms: u64, handle, members: &[u16]| {
             let members: Vec<NodeId> = members.iter().copied().map(NodeId::new).collect();
             let lease =

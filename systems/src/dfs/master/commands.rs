@@ -37,10 +37,12 @@ pub enum Command {
     Delete(String),
     /// Gives a file or a directory another name: [`Reply::Done`].
     Rename(String, String),
-    /// Copies a file or a directory, which shares its chunks with the copy: [`Reply::Done`], or [`Reply::Later`] while chunks are changed.
+    /// Copies a file or a directory, which shares its chunks with the copy: [`Reply::Done`], or [`Reply::Later`] while
+    /// chunks are changed.
     Snapshot(String, String),
-    /// A client wants to write the chunk of that number: [`Reply::Located`]. The next chunk of a file is made, and a chunk that a snapshot
-    /// shares is copied; one after the next is [`Reply::TooFar`]. [`Reply::Full`], or [`Reply::Later`] if too few servers are live.
+    /// A client wants to write the chunk of that number: [`Reply::Located`]. The next chunk of a file is made, and a
+    /// chunk that a snapshot shares is copied; one after the next is [`Reply::TooFar`]. [`Reply::Full`], or
+    /// [`Reply::Later`] if too few servers are live.
     Prepare(String, u32),
     /// A chunkserver wants to order the changes of a chunk: [`Reply::Claimed`].
     Claim {
@@ -51,7 +53,8 @@ pub enum Command {
         /// The version of the lease that it has; 0 if it has none, whatever the master knows.
         has: Version,
     },
-    /// All members have adopted the version: the chunk is complete, if it was not, and silent members are out. [`Reply::Done`].
+    /// All members have adopted the version: the chunk is complete, if it was not, and silent members are out.
+    /// [`Reply::Done`].
     Complete(Handle, Version),
     /// The primary gives its lease up: [`Reply::Done`].
     Resign {
@@ -107,14 +110,15 @@ pub enum Claimed {
     Granted {
         /// The version of the lease.
         version: Version,
-        /// The members, and the incarnation of each as the master knows it: a server that has crashed since may have lost the chunk.
+        /// The members, and the incarnation of each as the master knows it: a server that has crashed since may have
+        /// lost the chunk.
         members: Vec<(NodeId, u64)>,
         /// The file that has the chunk.
         file: FileId,
         /// Where the content comes from.
         origin: Origin,
-        /// Whether the server may change the chunk when all members have adopted the version. Otherwise it says so first:
-        /// [`Command::Complete`].
+        /// Whether the server may change the chunk when all members have adopted the version. Otherwise it says so
+        /// first: [`Command::Complete`].
         is_begun: bool,
     },
     /// Another server is the primary.
@@ -198,7 +202,8 @@ pub enum Answer {
     IsFree(Result<(), NameError>),
     /// Where the chunk is; none if there is no such file.
     Found(Option<Found>),
-    /// Whether each chunk belongs to a file and has as many replicas as it should, or as there is space for, and no live server has others.
+    /// Whether each chunk belongs to a file and has as many replicas as it should, or as there is space for, and no
+    /// live server has others.
     Healthy(bool),
 }
 

@@ -17,7 +17,8 @@ pub(super) fn checksum(file: u64, block: usize, bytes: &[u8]) -> u32 {
 }
 
 impl Store {
-    /// Computes length and checksums as they are after a change. The old parts of the first and the last block must be whole.
+    /// Computes length and checksums as they are after a change. The old parts of the first and the last block must be
+    /// whole.
     pub(super) async fn sum_up(&self, replica: &mut Replica, offset: u32, bytes: &[u8]) -> Result<(), StoreError> {
         let (block, end) = (self.block, offset + bytes.len() as u32);
         let len = replica.len.max(end);

@@ -144,12 +144,13 @@ fn replay(replicas: &mut BTreeMap<Handle, Replica>, changes: &mut BTreeMap<u64, 
     }
 }
 
-/// Writes the logged changes of a file again. Returns `false` if the file is damaged: a part of a sector cannot be written if the rest
-/// cannot be read.
+/// Writes the logged changes of a file again. Returns `false` if the file is damaged: a part of a sector cannot be
+/// written if the rest cannot be read.
 ///
 /// # Errors
 ///
-/// Other errors may pass. A full disk may also strike all members of a chunk at once, so the replica must not be given up.
+/// Other errors may pass. A full disk may also strike all members of a chunk at once, so the replica must not be given
+/// up.
 async fn write_again(file: u64, changes: &[(u32, Bytes)]) -> Result<bool, StorageError> {
     let Err(error) = write_file(file, changes).await else { return Ok(true) };
     if planted!("dfs.write-error-is-damage") {

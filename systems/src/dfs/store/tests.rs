@@ -52,8 +52,8 @@ fn what_was_written_is_there_after_crashes() {
             async move {
                 let store = open().await;
                 let incarnation = u64::from(node::incarnation());
-                // Each incarnation changes a replica of its own, and the log is cut several times in it: what earlier ones wrote must not
-                // need the log.
+                // Each incarnation changes a replica of its own, and the log is cut several times in it: what earlier
+                // ones wrote must not need the log.
                 for handle in 1..incarnation {
                     let found = store.read(handle, 0, 99).await.unwrap();
                     assert_eq!(found, [handle as u8; 90][..], "replica {handle} in incarnation {incarnation}");

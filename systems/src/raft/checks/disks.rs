@@ -24,9 +24,9 @@ struct Place {
 
 /// When a leader commits an entry, the entry is on the disks of a quorum: a crash of all servers would not lose it.
 ///
-/// Bytes that a fault destroyed after they were written count as present. The server finds the damage when it restarts and
-/// then takes no part in elections, so every later leader is elected by a quorum of undamaged servers. [`super::DurableVote`]
-/// and [`super::Durability`] check that a damaged server takes no part.
+/// Bytes that a fault destroyed after they were written count as present. The server finds the damage when it restarts
+/// and then takes no part in elections, so every later leader is elected by a quorum of undamaged servers.
+/// [`super::DurableVote`] and [`super::Durability`] check that a damaged server takes no part.
 #[derive(Default)]
 pub struct CommittedOnDisks {
     /// The places on each server's disk, by index.

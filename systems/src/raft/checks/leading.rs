@@ -8,8 +8,8 @@ use sim::event::On;
 
 use super::super::events::{Installed, NextIndexDecreased, Restored, TimeoutNowSent, Wrote};
 
-/// Fast backup (the end of section 5.3): a diverged follower refuses at most once for each term of its log. After a conflict
-/// with one term, the leader does not probe that term of the follower's log again.
+/// Fast backup (the end of section 5.3): a diverged follower refuses at most once for each term of its log. After a
+/// conflict with one term, the leader does not probe that term of the follower's log again.
 #[derive(Default)]
 pub struct FastBackup {
     /// By leader's term and follower: the conflicting term of the last refusal in a row.
@@ -34,8 +34,8 @@ impl Invariant for FastBackup {
     }
 }
 
-/// The receiver of `TimeoutNow` has the leader's whole log on its disk (thesis, section 3.10). Otherwise it would depose the
-/// leader without being able to win.
+/// The receiver of `TimeoutNow` has the leader's whole log on its disk (thesis, section 3.10). Otherwise it would
+/// depose the leader without being able to win.
 #[derive(Default)]
 pub struct TransferTargetUpToDate {
     /// The last entry that is on each server's disk.

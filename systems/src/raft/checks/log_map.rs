@@ -3,8 +3,8 @@
 /// How many keys at the end a search tries before it bisects.
 const NEAR: usize = 8;
 
-/// An ordered map for keys that arrive in nearly ascending order, as the indexes of a log do. Several invariants use such a map at each
-/// event, and a `BTreeMap` descends from its root each time.
+/// An ordered map for keys that arrive in nearly ascending order, as the indexes of a log do. Several invariants use
+/// such a map at each event, and a `BTreeMap` descends from its root each time.
 pub struct LogMap<K, V>(Vec<(K, V)>);
 
 impl<K, V> Default for LogMap<K, V> {

@@ -33,8 +33,8 @@ impl Invariant for LeaderAppendOnly {
     }
 }
 
-/// Log Matching: two logs with an entry of the same index and term agree up to that entry (section 5.3). It suffices, by
-/// induction, that entries of the same index and term have the same content and follow an entry of the same term.
+/// Log Matching: two logs with an entry of the same index and term agree up to that entry (section 5.3). It suffices,
+/// by induction, that entries of the same index and term have the same content and follow an entry of the same term.
 #[derive(Default)]
 pub struct LogMatching(LogMap<(u64, u64), (u64, u64)>);
 
@@ -60,8 +60,8 @@ impl Invariant for LogMatching {
     }
 }
 
-/// State Machine Safety: no two servers apply different entries at the same index (section 5.4.3). In each incarnation a
-/// server applies every entry once, in order (`order`), and never installs a snapshot older than its state (`back`).
+/// State Machine Safety: no two servers apply different entries at the same index (section 5.4.3). In each incarnation
+/// a server applies every entry once, in order (`order`), and never installs a snapshot older than its state (`back`).
 #[derive(Default)]
 pub struct StateMachineSafety {
     entries: LogMap<u64, (u64, u64)>,

@@ -53,7 +53,8 @@ impl Memberships {
         }
     }
 
-    /// Records a membership in a server's log. `base` marks the membership of the snapshot, which replaces all earlier ones.
+    /// Records a membership in a server's log. `base` marks the membership of the snapshot, which replaces all earlier
+    /// ones.
     pub fn has(&mut self, node: NodeId, index: u64, base: bool, voters: Voters) {
         let log = self.logs.entry(node).or_default();
         if base {

@@ -12,8 +12,8 @@ use super::super::events::{
 };
 use crate::storage::snapshot;
 
-/// A server votes for at most one candidate in a term, across all its incarnations (Figure 2, RequestVote RPC), and restarts
-/// with its last vote.
+/// A server votes for at most one candidate in a term, across all its incarnations (Figure 2, RequestVote RPC), and
+/// restarts with its last vote.
 #[derive(Default)]
 pub struct DurableVote(BTreeMap<(NodeId, u64), u64>);
 
@@ -121,7 +121,8 @@ impl Invariant for Ordering {
 ///
 /// - its disk was wiped;
 /// - a file of its log is damaged;
-/// - its newest snapshot is damaged, and the log cannot replace it: it came from a leader, or no older snapshot is intact.
+/// - its newest snapshot is damaged, and the log cannot replace it: it came from a leader, or no older snapshot is
+///   intact.
 #[derive(Default)]
 pub struct Durability {
     /// Index and term of the last durable entry.
@@ -166,8 +167,8 @@ impl Invariant for Durability {
             this.durable.insert(moment.node, (event.index, event.term));
         });
         on.fold::<Appended>(|this, moment, event| {
-            // The replacing entry may reach the disk before the server learns of it, and may be of an earlier term, with the
-            // rest of the leader's log still to come. Only the entries before it are surely durable.
+            // The replacing entry may reach the disk before the server learns of it, and may be of an earlier term,
+            // with the rest of the leader's log still to come. Only the entries before it are surely durable.
             if let Some((index, term)) = this.durable.get_mut(&moment.node)
                 && event.index <= *index
                 && (event.index, event.term) != (*index, *term)

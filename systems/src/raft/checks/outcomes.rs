@@ -14,7 +14,8 @@ pub(crate) struct Settled {
     pub is_applied: bool,
 }
 
-/// A request that a server calls executed is in the log. A request that a server calls overwritten can never be committed.
+/// A request that a server calls executed is in the log. A request that a server calls overwritten can never be
+/// committed.
 #[derive(Default)]
 pub struct CertainOutcomes {
     /// The terms of the committed entries, from index 1.

@@ -11,7 +11,8 @@ use super::super::events::{Forgotten, Members};
 /// Keeps faults from damaging a majority of the disks. A server with a damaged disk may be lost for good, and without a
 /// majority the cluster cannot make progress.
 ///
-/// After the first membership change all disks are protected, because the next change may put any server into the majority.
+/// After the first membership change all disks are protected, because the next change may put any server into the
+/// majority.
 #[derive(Default)]
 pub struct MajorityOfDisks {
     /// The group of the disks.

@@ -1,8 +1,8 @@
 //! The disk of a server: a write-ahead log of records, and snapshots.
 //!
-//! Records are only appended. An entry supersedes all earlier records of entries with the same or a higher index. When a snapshot
-//! is durable, the records that it replaces are removed from the front. The previous snapshot and the records behind it are kept,
-//! so that a rotten snapshot loses nothing.
+//! Records are only appended. An entry supersedes all earlier records of entries with the same or a higher index. When
+//! a snapshot is durable, the records that it replaces are removed from the front. The previous snapshot and the
+//! records behind it are kept, so that a rotten snapshot loses nothing.
 
 use std::borrow::Cow;
 use std::collections::VecDeque;
@@ -141,7 +141,8 @@ impl Disk {
                 Record::Snapshot(last) => {
                     highest = highest.max(last.index);
                     if !has(&entries, last) {
-                        // A snapshot of the leader, whose log conflicts with this one. None of the earlier entries remains.
+                        // A snapshot of the leader, whose log conflicts with this one. None of the earlier entries
+                        // remains.
                         entries.clear();
                         only = last.index;
                     }
@@ -159,8 +160,8 @@ impl Disk {
         // The snapshot before these entries has rotted, and the previous snapshot ends too early.
         let gap = entries.first().is_some_and(|first| first.index > snapshot.index + 1);
         let end = entries.last().map_or(snapshot.index, |last| last.index);
-        // A leader's snapshot is acknowledged before the log records it. The log replaces such a snapshot only if it reaches as far,
-        // and agrees with the leader's log: an entry of the present term proves that.
+        // A leader's snapshot is acknowledged before the log records it. The log replaces such a snapshot only if it
+        // reaches as far, and agrees with the leader's log: an entry of the present term proves that.
         let agrees = entries.last().is_some_and(|last| last.term == self.hard_state.term);
         let is_irreplaceable = damaged.iter().any(|&Skipped { index, .. }| index > highest && (end < index || !agrees));
         if gap || snapshot.index < only || end < highest || is_irreplaceable {
@@ -204,8 +205,8 @@ impl Disk {
         }
     }
 
-    /// Records that a snapshot is durable, and that entries before `oldest` are not needed any more. Returns the first record that
-    /// is still needed, and the record that must be durable before earlier ones are removed.
+    /// Records that a snapshot is durable, and that entries before `oldest` are not needed any more. Returns the first
+    /// record that is still needed, and the record that must be durable before earlier ones are removed.
     pub fn has_snapshot(&mut self, last: Position, oldest: Option<Index>) -> Result<(Option<u64>, u64), StorageError> {
         let wal = self.store.wal();
         // The newest term and vote must not be removed with the other records.

@@ -1,8 +1,8 @@
 //! The driver: gives the pure core a clock, a network and a disk.
 //!
-//! A reply is sent when everything that it promises is durable. One task writes, and all writes that arrived in the meantime share
-//! one sync. The leader sends appends while its own write is in progress. Committed entries come out of [`Applies`] in order,
-//! beginning with the snapshot on the disk.
+//! A reply is sent when everything that it promises is durable. One task writes, and all writes that arrived in the
+//! meantime share one sync. The leader sends appends while its own write is in progress. Committed entries come out of
+//! [`Applies`] in order, beginning with the snapshot on the disk.
 //!
 //! A server stops when its disk fails: its handle says so, and the owner starts the server again from the disk.
 
@@ -49,8 +49,8 @@ use watch::{Watch, requests};
 pub struct Options {
     /// The id of the server.
     pub id: Id,
-    /// The group of the server, to which its events belong. Servers are the nodes of the group, and the number of a node is the id
-    /// of its server.
+    /// The group of the server, to which its events belong. Servers are the nodes of the group, and the number of a
+    /// node is the id of its server.
     pub group: GroupId,
     /// The configuration.
     pub config: Config,
@@ -64,15 +64,15 @@ pub struct Options {
     pub members: Membership,
 }
 
-/// The meaning of an empty disk when a server starts. The disk itself cannot tell a new server from one that lost its disk, but the
-/// starter of the server knows.
+/// The meaning of an empty disk when a server starts. The disk itself cannot tell a new server from one that lost its
+/// disk, but the starter of the server knows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum EmptyDisk {
     /// The server is new.
     #[default]
     New,
-    /// The server is new, and writes a mark to its disk before it does anything else. If the disk is empty again later, it was
-    /// lost.
+    /// The server is new, and writes a mark to its disk before it does anything else. If the disk is empty again later,
+    /// it was lost.
     Marked,
     /// The server has run before, and has lost its promises. It cannot start.
     Lost,
@@ -87,8 +87,8 @@ pub enum Apply {
         index: Index,
         /// The term of that entry.
         term: Term,
-        /// The state as it was written to [`NewSnapshot::state`]. `None` is the state before the first entry. If the state cannot
-        /// be read, pass the error to [`Raft::fail`].
+        /// The state as it was written to [`NewSnapshot::state`]. `None` is the state before the first entry. If the
+        /// state cannot be read, pass the error to [`Raft::fail`].
         state: Option<Box<Snapshot>>,
     },
     /// Execute a command.
@@ -240,13 +240,14 @@ impl Raft {
         drop((disk, socket));
     }
 
-    /// Appends a command to the log if this server is the leader, and returns at once. The command is committed if an entry of the
-    /// returned term is applied at the returned index.
+    /// Appends a command to the log if this server is the leader, and returns at once. The command is committed if an
+    /// entry of the returned term is applied at the returned index.
     pub fn propose(&self, command: Bytes) -> Result<(Index, Term), ProposeError> {
         self.with(|core| requests::propose(core, command))
     }
 
-    /// Waits for an index. When that index is applied here, the state includes every write that completed before the call.
+    /// Waits for an index. When that index is applied here, the state includes every write that completed before the
+    /// call.
     pub async fn read_index(&self) -> Result<Index, NotConfirmed> {
         let (answer, answered) = oneshot::channel();
         let request = {
@@ -279,8 +280,8 @@ impl Raft {
         self.with(|core| requests::transfer_leadership(core, to))
     }
 
-    /// Compacts the log after the state machine has written its state: earlier entries are not needed any more. Returns before the
-    /// snapshot is durable.
+    /// Compacts the log after the state machine has written its state: earlier entries are not needed any more. Returns
+    /// before the snapshot is durable.
     pub fn compact(&self, snapshot: NewSnapshot) {
         let _ = self.0.jobs.send(Job::Compact(Box::new(snapshot)));
     }
@@ -296,14 +297,15 @@ impl Raft {
         (state.core.term(), state.core.is_leader())
     }
 
-    /// The term that the server leads, as far as it can know. First the server counts all ticks that have passed on its clock. So a
-    /// server that was paused for two election timeouts or more knows that it is not the leader any more (with
-    /// [`Config::check_quorum`]).
+    /// The term that the server leads, as far as it can know. First the server counts all ticks that have passed on its
+    /// clock. So a server that was paused for two election timeouts or more knows that it is not the leader any more
+    /// (with [`Config::check_quorum`]).
     pub fn leads(&self) -> Option<Term> {
         self.with(|core| core.is_leader().then(|| core.term())).filter(|_| self.stopped().is_none())
     }
 
-    /// Watches the term that the server leads. The channel closes when the server stops. See [`crate::rsm::Leadership`].
+    /// Watches the term that the server leads. The channel closes when the server stops. See
+    /// [`crate::rsm::Leadership`].
     pub fn leadership(&self) -> Receiver<Option<Term>> {
         match &*self.0.leads.borrow() {
             Some(leads) => leads.subscribe(),

@@ -1,4 +1,5 @@
-//! The way from the core to the world and back: outputs become messages, jobs and applied entries, and messages become inputs.
+//! The way from the core to the world and back: outputs become messages, jobs and applied entries, and messages become
+//! inputs.
 
 use std::rc::Rc;
 

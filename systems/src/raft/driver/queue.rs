@@ -1,5 +1,5 @@
-//! The queues between the tasks of a server. Each log entry passes two of them, and they need none of the atomic operations of
-//! tokio's channels.
+//! The queues between the tasks of a server. Each log entry passes two of them, and they need none of the atomic
+//! operations of tokio's channels.
 
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};

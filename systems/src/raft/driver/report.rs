@@ -16,8 +16,8 @@ impl Raft {
         let term = core.term();
         let leads = if core.is_leader() { term } else { 0 };
         for message in &output.messages {
-            // Other servers rely on these messages. The others promise nothing that must hold after a crash, such as a pre-vote or
-            // a rejected read.
+            // Other servers rely on these messages. The others promise nothing that must hold after a crash, such as a
+            // pre-vote or a rejected read.
             let promise = matches!(
                 message.body,
                 Body::RequestVote { .. }

@@ -1,12 +1,12 @@
 //! Snapshots on the disk: those of the state machine, those received from a leader, and those sent to followers.
 //!
-//! No snapshot is in memory as a whole. The state machine writes its state in pieces ([`Raft::begin_snapshot`]). A leader reads
-//! each part that it sends from the file, and a follower writes the parts to a draft. The draft becomes a snapshot when it is
-//! complete, durable and verified. If the follower crashes before that, its state is unchanged and the transfer starts again. If
-//! the leader crashes, the next leader sends its own snapshot.
+//! No snapshot is in memory as a whole. The state machine writes its state in pieces ([`Raft::begin_snapshot`]). A
+//! leader reads each part that it sends from the file, and a follower writes the parts to a draft. The draft becomes a
+//! snapshot when it is complete, durable and verified. If the follower crashes before that, its state is unchanged and
+//! the transfer starts again. If the leader crashes, the next leader sends its own snapshot.
 //!
-//! Every read verifies the checksum ([`crate::storage::snapshot`]). A server that finds damage in its own snapshot or in a received
-//! one stops, and restarts from the previous snapshot and its log.
+//! Every read verifies the checksum ([`crate::storage::snapshot`]). A server that finds damage in its own snapshot or
+//! in a received one stops, and restarts from the previous snapshot and its log.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +20,8 @@ use crate::raft::message::{Id, Index, Position, SnapshotMeta};
 use crate::storage::StorageError;
 use crate::storage::snapshot::{Snapshot, Writer};
 
-/// The newest snapshot on the disk: its last entry, the offset of the state in its data, and the number of bytes of the state.
+/// The newest snapshot on the disk: its last entry, the offset of the state in its data, and the number of bytes of the
+/// state.
 #[derive(Clone, Debug)]
 pub(super) struct Kept {
     pub meta: SnapshotMeta,
@@ -59,11 +60,11 @@ pub(super) const TINY: usize = 8;
 pub(super) type Wanted = BTreeMap<Id, ChunkWanted>;
 
 impl Raft {
-    /// Begins a snapshot of the state after the entry at `index`, which must be applied. `None` if a snapshot includes that entry
-    /// already.
+    /// Begins a snapshot of the state after the entry at `index`, which must be applied. `None` if a snapshot includes
+    /// that entry already.
     ///
-    /// The state machine writes its state to [`NewSnapshot::state`] and passes it to [`Raft::compact`]. A dropped snapshot has no
-    /// effect.
+    /// The state machine writes its state to [`NewSnapshot::state`] and passes it to [`Raft::compact`]. A dropped
+    /// snapshot has no effect.
     ///
     /// # Errors
     ///

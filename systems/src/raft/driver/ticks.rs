@@ -1,5 +1,5 @@
-//! The clock of a server. Most ticks do nothing, so the server sleeps until the core's next deadline, and counts the ticks in between
-//! when it wakes or gets an input.
+//! The clock of a server. Most ticks do nothing, so the server sleeps until the core's next deadline, and counts the
+//! ticks in between when it wakes or gets an input.
 
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -31,8 +31,8 @@ impl Clock {
 }
 
 impl Raft {
-    /// Gives the core the ticks that are due. A server that was paused must first count the time that it missed, because its lease
-    /// may have expired.
+    /// Gives the core the ticks that are due. A server that was paused must first count the time that it missed,
+    /// because its lease may have expired.
     pub(super) fn catch_up(&self) {
         let (State { clock, watch, core, .. }, now) = (&mut *self.0.state.borrow_mut(), time::now());
         while clock.next_tick <= now && !planted!("raft.missed-ticks-ignored") {

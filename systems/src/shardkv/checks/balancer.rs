@@ -1,4 +1,5 @@
-//! The specification of balancing by load, in real numbers. It allows for the rounding of [`load`](crate::shardkv::load).
+//! The specification of balancing by load, in real numbers. It allows for the rounding of
+//! [`load`](crate::shardkv::load).
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -15,8 +15,9 @@ use crate::shardkv::events::{ReadServed, Served};
 use crate::shardkv::load::Report;
 use crate::shardkv::{ClientId, Gid, ShardId, group};
 
-/// A clerk has an id of its own, numbers its commands as [`session`](crate::shardkv::session) says, returns the reply of the log, and
-/// does not give up before its deadline without such a reply. It gives a configuration up only for a later one.
+/// A clerk has an id of its own, numbers its commands as [`session`](crate::shardkv::session) says, returns the reply
+/// of the log, and does not give up before its deadline without such a reply. It gives a configuration up only for a
+/// later one.
 #[derive(Default)]
 pub struct Clerks(BTreeMap<ClientId, Clerk>);
 
@@ -115,14 +116,15 @@ impl Invariant for Clerks {
     }
 }
 
-/// An action makes at most one change: each of its commands is applied at most once, and it decides anew only after it was overtaken.
-/// It does not end before its deadline without a final reply.
+/// An action makes at most one change: each of its commands is applied at most once, and it decides anew only after it
+/// was overtaken. It does not end before its deadline without a final reply.
 #[derive(Default)]
 pub struct ChangedOnce {
     first: First,
     /// The commands that were sent and not applied.
     pending: Vec<Command>,
-    /// The last command of each running action, and the replies to equal commands since then: the log does not name the sender.
+    /// The last command of each running action, and the replies to equal commands since then: the log does not name the
+    /// sender.
     actions: BTreeMap<u64, (Command, Vec<Reply>)>,
 }
 
@@ -175,7 +177,8 @@ fn take<T: PartialEq>(pending: &mut Vec<T>, applied: &T) -> bool {
     pending.iter().rposition(|sent| sent == applied).map(|at| pending.remove(at)).is_some()
 }
 
-/// A report comes from a leader, has exactly the operations and the time since the leader's last report, and is applied at most once.
+/// A report comes from a leader, has exactly the operations and the time since the leader's last report, and is applied
+/// at most once.
 #[derive(Default)]
 pub struct LoadCountedOnce {
     first: First,

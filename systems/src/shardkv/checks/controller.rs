@@ -15,8 +15,9 @@ use crate::shardkv::controller::{Answer, Change, Command, Query, Refusal, Reply}
 use crate::shardkv::events::Configured;
 use crate::shardkv::{Gid, Params, ShardId};
 
-/// The controller makes exactly the changes that are valid, remembers all configurations, and makes the best move by load soon after
-/// the reports call for it. [`Balanced`](super::Balanced) judges the owners after a change of the groups.
+/// The controller makes exactly the changes that are valid, remembers all configurations, and makes the best move by
+/// load soon after the reports call for it. [`Balanced`](super::Balanced) judges the owners after a change of the
+/// groups.
 #[derive(Default)]
 pub struct ControllerModel {
     params: Rc<Params>,
@@ -26,7 +27,8 @@ pub struct ControllerModel {
     /// By the latest configuration.
     owned: BTreeMap<Gid, Vec<ShardId>>,
     balancer: Balancer,
-    /// The periods in which the log has grown since the leader last balanced or saw no need. Outages therefore do not count.
+    /// The periods in which the log has grown since the leader last balanced or saw no need. Outages therefore do not
+    /// count.
     neglected: u32,
     period: u64,
 }

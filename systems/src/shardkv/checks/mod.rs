@@ -1,7 +1,7 @@
 //! What must hold, judged from what replicas apply.
 //!
-//! An entry of a group's log is applied by each replica, and decided when the first of them applies it. The checks of one moment look at
-//! the first replica alone: what others apply later is about the past.
+//! An entry of a group's log is applied by each replica, and decided when the first of them applies it. The checks of
+//! one moment look at the first replica alone: what others apply later is about the past.
 
 mod balancer;
 mod callers;
@@ -22,8 +22,8 @@ use super::events::{Adopted, Configured, Forgot, GaveUp, Installed, LoadMoved, R
 use super::{ClientId, Gid, ShardId};
 use crate::rsm::First;
 
-/// At most one group executes commands on a shard: with each configuration that moves a shard, its former owner has executed its last
-/// command before the new one executes its first.
+/// At most one group executes commands on a shard: with each configuration that moves a shard, its former owner has
+/// executed its last command before the new one executes its first.
 #[derive(Default)]
 pub struct OneOwner {
     first: First,
@@ -55,8 +55,8 @@ impl Invariant for OneOwner {
     }
 }
 
-/// A group serves a shard from its arrival to the configuration that takes it away: no command and no read outside of this time, and
-/// no refusal because of other shards. With [`Handover`], these times of two groups do not overlap.
+/// A group serves a shard from its arrival to the configuration that takes it away: no command and no read outside of
+/// this time, and no refusal because of other shards. With [`Handover`], these times of two groups do not overlap.
 #[derive(Default)]
 pub struct ServedByOwner {
     /// For each group and shard: the configurations by which the shard has arrived (`true`) or was given up.
@@ -99,8 +99,8 @@ impl Invariant for ServedByOwner {
     }
 }
 
-/// The commands of a client on a shard are executed in the order of their numbers, each at most once, over all groups. Clients seldom notice
-/// a second execution of a put, or of a command without effect.
+/// The commands of a client on a shard are executed in the order of their numbers, each at most once, over all groups.
+/// Clients seldom notice a second execution of a put, or of a command without effect.
 #[derive(Default)]
 pub struct ExecutedOnce {
     first: First,
@@ -182,7 +182,8 @@ impl Invariant for InOrder {
     }
 }
 
-/// Configurations are balanced, and move as few shards as can be. A shard that an operator moved stays until groups or weights change.
+/// Configurations are balanced, and move as few shards as can be. A shard that an operator moved stays until groups or
+/// weights change.
 #[derive(Default)]
 pub struct Balanced {
     configs: BTreeMap<u64, Configured>,
@@ -250,7 +251,8 @@ fn judge(before: Option<&Configured>, now: &Configured) -> Result<(), Violation>
     judge_pins(before, now)
 }
 
-/// The controller moves no more shards by load within a minute of the log's time than it may, and none while a shard is on its way.
+/// The controller moves no more shards by load within a minute of the log's time than it may, and none while a shard is
+/// on its way.
 #[derive(Default)]
 pub struct MovesBounded {
     first: First,

@@ -16,8 +16,8 @@ use crate::shardkv::group::{Command, NotServed, Progress, Reply};
 use crate::shardkv::shard::{Chunk, Cursor, SESSION_BYTES};
 use crate::shardkv::{ClientId, Gid, Params, ShardId, shard_of};
 
-/// Each command to a group gets the reply of the model. This covers the limits of a shard, the life of its sessions across moves,
-/// the order and the size of its parts, and the moment from which a group is settled.
+/// Each command to a group gets the reply of the model. This covers the limits of a shard, the life of its sessions
+/// across moves, the order and the size of its parts, and the moment from which a group is settled.
 #[derive(Default)]
 pub struct ShardModel {
     params: Rc<Params>,

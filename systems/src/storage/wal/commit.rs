@@ -1,13 +1,13 @@
 //! The committer: the only task that writes to an open log.
 //!
-//! Appends and truncations wait in one queue, in the order of the calls. While a caller waits for an entry of the queue, the
-//! committer takes as many records as possible, writes them with one write and one mark, and syncs both, in parallel or one after
-//! the other ([`Marking`]). All waiting callers share the syncs (group commit; DeWitt et al., "Implementation Techniques for Main
-//! Memory Database Systems", SIGMOD 1984). The committer is a task of its own, so a caller that stops waiting does not interrupt a
-//! write.
+//! Appends and truncations wait in one queue, in the order of the calls. While a caller waits for an entry of the
+//! queue, the committer takes as many records as possible, writes them with one write and one mark, and syncs both, in
+//! parallel or one after the other ([`Marking`]). All waiting callers share the syncs (group commit; DeWitt et al.,
+//! "Implementation Techniques for Main Memory Database Systems", SIGMOD 1984). The committer is a task of its own, so a
+//! caller that stops waiting does not interrupt a write.
 //!
-//! After a failed write or sync the contents of the disk are unknown, and a later successful sync proves nothing. The log is then
-//! *poisoned*: all waiting callers get the error, and the log must be opened again, which reads the disk.
+//! After a failed write or sync the contents of the disk are unknown, and a later successful sync proves nothing. The
+//! log is then *poisoned*: all waiting callers get the error, and the log must be opened again, which reads the disk.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -264,8 +264,8 @@ async fn write(shared: &Shared, records: &mut Records) -> Result<(), StorageErro
     Ok(())
 }
 
-/// Begins a new segment if the next record would exceed the length of this one. All records in the log are durable at this point,
-/// so a segment may begin.
+/// Begins a new segment if the next record would exceed the length of this one. All records in the log are durable at
+/// this point, so a segment may begin.
 async fn rotate(shared: &Shared) -> Result<(), StorageError> {
     let (dir, name) = {
         let log = shared.log.borrow();
@@ -335,8 +335,8 @@ fn apply(shared: &Shared, batch: &Batch<'_>) {
     shared.finish(shared.done.get() + batch.records.places.len() as u64);
 }
 
-/// Removes the segments whose records are all below `before`. First the mark gets the new first record. Otherwise removed files
-/// that reappear after a crash, in any order, would look like a log with holes.
+/// Removes the segments whose records are all below `before`. First the mark gets the new first record. Otherwise
+/// removed files that reappear after a crash, in any order, would look like a log with holes.
 async fn drop_before(shared: &Shared, before: u64) -> Result<(), StorageError> {
     let (dir, dead) = {
         let mut log = shared.log.borrow_mut();

@@ -1,7 +1,7 @@
 //! The format of segments.
 //!
-//! A segment is a sequence of records. Its *name* identifies it: the sequence number of the segment, the number of its first
-//! record, and a unique salt. A header in the file would repeat the name, and would be one more sector to lose.
+//! A segment is a sequence of records. Its *name* identifies it: the sequence number of the segment, the number of its
+//! first record, and a unique salt. A header in the file would repeat the name, and would be one more sector to lose.
 //!
 //! | bytes | part of the header of a record |
 //! |---|---|
@@ -14,9 +14,9 @@
 //!
 //! The payload follows, then zeros up to a multiple of eight. Numbers are little-endian.
 //!
-//! The checksum covers the name of the segment and the offset, which are not in the header. So a record is valid only in the file
-//! and at the offset where it was written. Old blocks that a file system reuses, and misdirected writes, contain records that were
-//! valid elsewhere.
+//! The checksum covers the name of the segment and the offset, which are not in the header. So a record is valid only
+//! in the file and at the offset where it was written. Old blocks that a file system reuses, and misdirected writes,
+//! contain records that were valid elsewhere.
 
 use sim::rand;
 

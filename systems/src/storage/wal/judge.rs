@@ -8,7 +8,8 @@
 //! | in between | **ambiguous** | the machine crashed before the batch was durable, or the batch rotted later |
 //! | above `written`, with an unreadable slot of the mark | **ambiguous** | the slot may have had the mark of the batch |
 //!
-//! If marks are written after their batches are durable, no record is in between. Then only damaged marks make records ambiguous.
+//! If marks are written after their batches are durable, no record is in between. Then only damaged marks make records
+//! ambiguous.
 //!
 //! Only torn records are truncated, and their numbers are used again. Numbers of corrupt and ambiguous records are not.
 
@@ -57,7 +58,8 @@ pub fn judge(facts: &Facts) -> Judgement {
     let sound = facts.sound || facts.unfinished;
     let end = match sound {
         true => written.max(facts.seen),
-        // The bytes may have been this many records. A higher estimate wastes numbers, and a lower one would hide a loss.
+        // The bytes may have been this many records. A higher estimate wastes numbers, and a lower one would hide a
+        // loss.
         false => written.max(facts.seen + facts.junk.div_ceil(HEADER as u64)),
     };
     let mut lost = facts.missing.clone();

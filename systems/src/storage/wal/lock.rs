@@ -29,7 +29,8 @@ pub struct Lock {
 }
 
 impl Lock {
-    /// Locks a directory. Waits for a log that has failed or was dropped, because its last operation may still be in progress.
+    /// Locks a directory. Waits for a log that has failed or was dropped, because its last operation may still be in
+    /// progress.
     pub async fn take(dir: &str) -> Result<Lock, StorageError> {
         loop {
             let holder = OPEN.with(|open| open.borrow().get(dir).cloned());

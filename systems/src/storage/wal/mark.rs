@@ -1,21 +1,23 @@
 //! The mark: a record of the log's progress in a file of its own.
 //!
-//! A log alone cannot distinguish a record that a crash has torn from a record that rotted after its acknowledgement. Both are
-//! bytes with a wrong checksum near the end. The first must be truncated, and the second must never be (Alagappan et al.,
-//! "Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018, section 3.3). So each batch is written together with a mark of
-//! two numbers: the last record that was durable before the batch (`synced`: if a record up to it is missing, it is damaged), and
-//! the last record of the batch (`written`: a missing record behind it was never acknowledged).
+//! A log alone cannot distinguish a record that a crash has torn from a record that rotted after its acknowledgement.
+//! Both are bytes with a wrong checksum near the end. The first must be truncated, and the second must never be
+//! (Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018, section 3.3). So each batch is
+//! written together with a mark of two numbers: the last record that was durable before the batch (`synced`: if a
+//! record up to it is missing, it is damaged), and the last record of the batch (`written`: a missing record behind it
+//! was never acknowledged).
 //!
-//! The records of the batch itself remain ambiguous. If that is not acceptable, the mark is written after the batch is durable
-//! ([`super::Marking`]), with the same number twice. A mark means the same in both cases, whatever the options of the log are.
+//! The records of the batch itself remain ambiguous. If that is not acceptable, the mark is written after the batch is
+//! durable ([`super::Marking`]), with the same number twice. A mark means the same in both cases, whatever the options
+//! of the log are.
 //!
-//! A mark is written to two places, and the next mark to two others. So a mark stays untouched while its successor is written: of
-//! the two slots with two copies each, one slot is always complete after a crash, and one rotten sector loses no mark. Only if both
-//! copies of a slot are corrupt may a newer mark be lost than the one in the other slot. Then [`Marks::sound`] is false, and damage
-//! near the end counts as ambiguous.
+//! A mark is written to two places, and the next mark to two others. So a mark stays untouched while its successor is
+//! written: of the two slots with two copies each, one slot is always complete after a crash, and one rotten sector
+//! loses no mark. Only if both copies of a slot are corrupt may a newer mark be lost than the one in the other slot.
+//! Then [`Marks::sound`] is false, and damage near the end counts as ambiguous.
 //!
-//! A mark stays true: `synced` was durable when the mark was *written*. So it does not matter whether the mark itself is durable or
-//! only in the page cache.
+//! A mark stays true: `synced` was durable when the mark was *written*. So it does not matter whether the mark itself
+//! is durable or only in the page cache.
 
 use std::rc::Rc;
 
@@ -96,8 +98,8 @@ fn seal(bytes: &[u8], salt: u64, place: u64) -> u32 {
     checksum([salt, place], bytes)
 }
 
-/// The mark at the beginning of `bytes`, if it is valid. The bytes are from the file `path` at `offset`. For checks, which look at a
-/// disk from outside.
+/// The mark at the beginning of `bytes`, if it is valid. The bytes are from the file `path` at `offset`. For checks,
+/// which look at a disk from outside.
 pub fn decode_mark(path: &str, offset: u64, bytes: &[u8]) -> Option<Mark> {
     Mark::decode(bytes, hex(path.rsplit('/').next()?.strip_prefix(PREFIX)?)?, offset)
 }
@@ -123,8 +125,8 @@ pub struct MarkFile {
 }
 
 impl MarkFile {
-    /// Reads the marks in a directory with these files. Creates the file if it does not exist; unless `fresh`, it should exist.
-    /// Returns also the window that it read through, for the files that are read next.
+    /// Reads the marks in a directory with these files. Creates the file if it does not exist; unless `fresh`, it
+    /// should exist. Returns also the window that it read through, for the files that are read next.
     pub async fn open(dir: &str, names: &[String], fresh: bool) -> Result<(MarkFile, Marks, Window), StorageError> {
         let Some(salt) = names.iter().find_map(|name| hex(name.strip_prefix(PREFIX)?)) else {
             let marks = Marks { newest: fresh.then_some(Mark::START), sound: fresh };
@@ -172,8 +174,8 @@ impl MarkFile {
         self.file.sync_data().await.context("sync", &self.path)
     }
 
-    /// Writes a mark to both slots, one after the other, durably, so that no slot has an older mark. Returns the second mark, which
-    /// is the newest.
+    /// Writes a mark to both slots, one after the other, durably, so that no slot has an older mark. Returns the second
+    /// mark, which is the newest.
     pub async fn settle(&self, mark: Mark) -> Result<Mark, StorageError> {
         for sequence in [mark.sequence, mark.sequence + 1] {
             self.write(&Mark { sequence, ..mark }).await?;

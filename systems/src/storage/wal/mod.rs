@@ -7,8 +7,9 @@
 //!                   sequence  first     salt
 //! ```
 //!
-//! To read the code, begin with `format` (the bytes) and `segment` (the two rules on which the log rests). `mark` records the
-//! progress of the log, `commit` writes, `scan` reads segments, `judge` classifies missing records, and `recover` opens a log.
+//! To read the code, begin with `format` (the bytes) and `segment` (the two rules on which the log rests). `mark`
+//! records the progress of the log, `commit` writes, `scan` reads segments, `judge` classifies missing records, and
+//! `recover` opens a log.
 
 mod commit;
 mod format;
@@ -52,12 +53,13 @@ pub struct Options {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Marking {
-    /// Together with the batch, and both are synced in parallel: an acknowledgement takes one sync. After a crash it is unknown
-    /// whether the last batch was torn, or rotted after its acknowledgement: [`Finding::Ambiguous`].
+    /// Together with the batch, and both are synced in parallel: an acknowledgement takes one sync. After a crash it is
+    /// unknown whether the last batch was torn, or rotted after its acknowledgement: [`Finding::Ambiguous`].
     #[default]
     WithBatch,
-    /// After the batch is durable, and before the acknowledgement, which takes two syncs. Records behind the newest mark were not
-    /// acknowledged, and records up to it were durable, so a crash alone never makes a record `Ambiguous`.
+    /// After the batch is durable, and before the acknowledgement, which takes two syncs. Records behind the newest
+    /// mark were not acknowledged, and records up to it were durable, so a crash alone never makes a record
+    /// `Ambiguous`.
     AfterBatch,
 }
 
@@ -79,7 +81,8 @@ pub struct Recovery {
 /// Damage in a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Finding {
-    /// The records from `from` on were being written at the crash. None of them was acknowledged, and they are truncated.
+    /// The records from `from` on were being written at the crash. None of them was acknowledged, and they are
+    /// truncated.
     Torn {
         /// The first truncated record.
         from: u64,
@@ -130,8 +133,8 @@ pub enum Read {
     },
 }
 
-/// An open log. Clones are the same log. The log closes when the last clone is dropped; then records that no caller waits for are
-/// not written.
+/// An open log. Clones are the same log. The log closes when the last clone is dropped; then records that no caller
+/// waits for are not written.
 #[derive(Clone, Debug)]
 pub struct Wal(Rc<Handle>);
 
@@ -161,8 +164,8 @@ impl Wal {
         Ok((Wal(Rc::new(Handle { shared })), recovery))
     }
 
-    /// Appends a record and returns its number. The record is durable when [`Wal::sync`] has returned. Without a call of `sync` it
-    /// is not even written.
+    /// Appends a record and returns its number. The record is durable when [`Wal::sync`] has returned. Without a call
+    /// of `sync` it is not even written.
     ///
     /// # Errors
     ///
@@ -176,13 +179,13 @@ impl Wal {
         Ok(self.shared().append(record))
     }
 
-    /// Waits until a record and all earlier ones are durable. All waiting callers share the syncs. A caller may stop waiting at any
-    /// time.
+    /// Waits until a record and all earlier ones are durable. All waiting callers share the syncs. A caller may stop
+    /// waiting at any time.
     ///
     /// # Errors
     ///
-    /// The error of the write or sync. It is then unknown whether the record is durable, and the log must be opened again.
-    /// `OutOfRange` if there is no such record.
+    /// The error of the write or sync. It is then unknown whether the record is durable, and the log must be opened
+    /// again. `OutOfRange` if there is no such record.
     pub async fn sync(&self, index: u64) -> Result<(), StorageError> {
         let shared = self.shared();
         if index > self.last() {
@@ -237,8 +240,8 @@ impl Wal {
     }
 }
 
-/// Returns number and payload of the record at the beginning of `bytes`, if it is valid. The bytes are from the file `path` at
-/// `offset`, which is [`HEADER`] bytes before the payload. For checks, which look at a disk from outside.
+/// Returns number and payload of the record at the beginning of `bytes`, if it is valid. The bytes are from the file
+/// `path` at `offset`, which is [`HEADER`] bytes before the payload. For checks, which look at a disk from outside.
 pub fn decode<'a>(path: &str, offset: u64, bytes: &'a [u8]) -> Option<(u64, &'a [u8])> {
     let name = Name::parse(path.rsplit('/').next()?)?;
     let header = Header::decode(bytes, &name, offset)?;
@@ -246,7 +249,8 @@ pub fn decode<'a>(path: &str, offset: u64, bytes: &'a [u8]) -> Option<(u64, &'a 
     (header.kind == Kind::Data && crc32c::crc32c(payload) == header.payload).then_some((header.index, payload))
 }
 
-/// The first record that may be in this file of a log, if the file has records. For checks, which look at a disk from outside.
+/// The first record that may be in this file of a log, if the file has records. For checks, which look at a disk from
+/// outside.
 pub fn first_in(path: &str) -> Option<u64> {
     Name::parse(path.rsplit('/').next()?).map(|name| name.first)
 }

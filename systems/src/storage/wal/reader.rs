@@ -23,13 +23,13 @@ impl Reader {
         Reader { shared, next: from, at: None }
     }
 
-    /// Returns the next record, or the next range of lost records. `None` at the end; the reader continues when more records are
-    /// durable.
+    /// Returns the next record, or the next range of lost records. `None` at the end; the reader continues when more
+    /// records are durable.
     ///
     /// # Errors
     ///
-    /// `OutOfRange` if the record was removed by [`Wal::truncate_prefix`](super::Wal::truncate_prefix). `Io` if the file cannot be
-    /// read at all. A record that stays unreadable is lost.
+    /// `OutOfRange` if the record was removed by [`Wal::truncate_prefix`](super::Wal::truncate_prefix). `Io` if the
+    /// file cannot be read at all. A record that stays unreadable is lost.
     pub async fn next(&mut self) -> Result<Option<Read>, StorageError> {
         loop {
             let Some(place) = self.seek()? else { return Ok(None) };

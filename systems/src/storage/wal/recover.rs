@@ -1,20 +1,20 @@
 //! Recovery: opening a log after a crash.
 //!
-//! Readable bytes are not durable bytes. After a crash of the process alone, or after a failed sync, the page cache has bytes that
-//! are not on the disk, and a failed sync marks some of them as *clean*, so that no later sync writes them (Rebello et al., "Can
-//! Applications Recover from fsync Failures?", ATC 2020). So recovery writes everything that is not known to be durable once more,
-//! the same bytes to the same place, and syncs it, before it returns the log.
+//! Readable bytes are not durable bytes. After a crash of the process alone, or after a failed sync, the page cache has
+//! bytes that are not on the disk, and a failed sync marks some of them as *clean*, so that no later sync writes them
+//! (Rebello et al., "Can Applications Recover from fsync Failures?", ATC 2020). So recovery writes everything that is
+//! not known to be durable once more, the same bytes to the same place, and syncs it, before it returns the log.
 //!
-//! A crash may interrupt recovery at any point, and recovery then starts from the beginning. Each step leaves a log with the same
-//! meaning, so the order of the steps matters:
+//! A crash may interrupt recovery at any point, and recovery then starts from the beginning. Each step leaves a log
+//! with the same meaning, so the order of the steps matters:
 //!
 //! 1. Write and sync the tail again, and sync the names. All remaining records are then durable.
-//! 2. Begin a new segment at the first torn record, or behind the last record. Its name is durable before the next step, and says
-//!    that all earlier records are settled, which is true since step 1.
+//! 2. Begin a new segment at the first torn record, or behind the last record. Its name is durable before the next
+//!    step, and says that all earlier records are settled, which is true since step 1.
 //! 3. Write the marks. Until then the old marks are valid.
-//! 4. Remove superseded files, and files before the first record. If a crash brings them back, they are still superseded, or before
-//!    the first record. This step comes last because the mark with the first record may have been in the page cache only; without
-//!    the mark, removed files would leave a hole.
+//! 4. Remove superseded files, and files before the first record. If a crash brings them back, they are still
+//!    superseded, or before the first record. This step comes last because the mark with the first record may have been
+//!    in the page cache only; without the mark, removed files would leave a hole.
 
 use sim::{event, planted, reachable, sometimes};
 
@@ -117,8 +117,8 @@ pub async fn open(options: Options) -> Result<(Log, Recovery), StorageError> {
     Ok((log, recovery))
 }
 
-/// Separates the segments that count from those that a later segment supersedes from their first record on, and from those before
-/// the first record.
+/// Separates the segments that count from those that a later segment supersedes from their first record on, and from
+/// those before the first record.
 fn list(names: Vec<Name>, first: u64) -> Listed {
     let mut listed = Listed { live: Vec::new(), dead: Vec::new() };
     let mut bound = u64::MAX;
@@ -190,8 +190,8 @@ fn within(ranges: &[(u64, u64)], index: u64) -> bool {
     after > 0 && ranges[after - 1].1 >= index
 }
 
-/// Writes and syncs the records behind `synced` again, since they may be in the page cache only. They are all in the last segment,
-/// which began when all earlier records were durable.
+/// Writes and syncs the records behind `synced` again, since they may be in the page cache only. They are all in the
+/// last segment, which began when all earlier records were durable.
 async fn rewrite(window: &mut Window, segment: &Segment, synced: u64, last: u64) -> Result<(), StorageError> {
     if planted!("wal.trust-cache") {
         return Ok(());

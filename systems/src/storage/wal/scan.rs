@@ -1,8 +1,8 @@
 //! Scanning a segment: which records are valid, and where they are.
 //!
-//! A corrupt record does not end the segment. If its header is valid, the header gives the place of the next record; otherwise the
-//! scan searches for the next valid header at each multiple of the alignment. A header is valid only at its own offset in its own
-//! segment, so a payload that looks like a header is not taken for one.
+//! A corrupt record does not end the segment. If its header is valid, the header gives the place of the next record;
+//! otherwise the scan searches for the next valid header at each multiple of the alignment. A header is valid only at
+//! its own offset in its own segment, so a payload that looks like a header is not taken for one.
 
 use sim::{planted, reachable, sometimes};
 
@@ -49,8 +49,8 @@ fn decode(bytes: &[u8], name: &Name, offset: u64) -> Option<Header> {
     if planted!("wal.trust-length") { Header::believe(bytes) } else { Header::decode(bytes, name, offset) }
 }
 
-/// Whether a writer could have put this header at `at`, behind the records found so far. Even a header with a matching checksum
-/// cannot claim more records than the file has room for.
+/// Whether a writer could have put this header at `at`, behind the records found so far. Even a header with a matching
+/// checksum cannot claim more records than the file has room for.
 fn fits(header: &Header, at: u64, segment: &Segment, scan: &Scan) -> bool {
     let between = (at - segment.end) / HEADER as u64;
     (scan.seen + 1..=scan.seen + 1 + between).contains(&header.index) && header.synced < header.index
@@ -75,8 +75,8 @@ pub async fn look(window: &mut Window, segment: &Segment, offset: u64) -> Result
     Ok(best)
 }
 
-/// The record at `offset`; `None` if it is not valid. The returned bytes themselves were verified: the next read of the same place
-/// might return others.
+/// The record at `offset`; `None` if it is not valid. The returned bytes themselves were verified: the next read of the
+/// same place might return others.
 pub async fn fetch(
     window: &mut Window,
     segment: &Segment,

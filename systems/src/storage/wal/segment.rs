@@ -2,14 +2,14 @@
 //!
 //! The whole log rests on two rules:
 //!
-//! - **A segment begins only when all earlier records are settled**: each is durable, or was given up. So the existence of a
-//!   segment is proof: a corrupt record before it is damaged, not torn.
-//! - **A later segment supersedes earlier ones** from its first record on. To truncate the log is to begin a segment at that
-//!   record: one name, which exists after a crash or does not. From that moment the bytes behind the truncation do not count, even
-//!   if a crash restores a truncated length or a removed file.
+//! - **A segment begins only when all earlier records are settled**: each is durable, or was given up. So the existence
+//!   of a segment is proof: a corrupt record before it is damaged, not torn.
+//! - **A later segment supersedes earlier ones** from its first record on. To truncate the log is to begin a segment at
+//!   that record: one name, which exists after a crash or does not. From that moment the bytes behind the truncation do
+//!   not count, even if a crash restores a truncated length or a removed file.
 //!
-//! Each opening of a log begins a segment. So the bytes of a segment are written once: each place has the bytes that were first
-//! written there, or is damaged. A writer never appends to an end that is uncertain.
+//! Each opening of a log begins a segment. So the bytes of a segment are written once: each place has the bytes that
+//! were first written there, or is damaged. A writer never appends to an end that is uncertain.
 
 use std::rc::Rc;
 
@@ -75,10 +75,11 @@ impl Segment {
         Ok(Segment { name, path: path.into(), file, places: Vec::new(), notes: Vec::new(), end: 0 })
     }
 
-    /// Begins an empty segment. Its name is durable after a sync of the directory. Until then no record in it may be acknowledged.
+    /// Begins an empty segment. Its name is durable after a sync of the directory. Until then no record in it may be
+    /// acknowledged.
     ///
-    /// `ambiguous` are ranges of records that were given up. They are noted at the beginning of the segment, and are durable before
-    /// the segment has its name. Otherwise the name would prove that those records had been durable.
+    /// `ambiguous` are ranges of records that were given up. They are noted at the beginning of the segment, and are
+    /// durable before the segment has its name. Otherwise the name would prove that those records had been durable.
     pub async fn begin(dir: &str, name: Name, ambiguous: &[(u64, u64)]) -> Result<Segment, StorageError> {
         let path = join(dir, &name.file_name());
         let draft = [&path, DRAFT].concat();

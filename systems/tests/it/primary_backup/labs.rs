@@ -220,7 +220,8 @@ mod basic_fail {
             // A sign of life is as old as the answer that the last ping echoed: up to a ping before the crash, or two.
             assert!(decided >= FAILURE_TIMEOUT - 2 * PING, "a view after {decided:?}: nobody was silent for so long");
             assert!(decided <= 10 * PING, "a view after {decided:?}");
-            // For a client that asks the crashed one until then, one more attempt (200 ms) and its rest (30 ms) are added.
+            // For a client that asks the crashed one until then, one more attempt (200 ms) and its rest (30 ms) are
+            // added.
             assert!(served <= 10 * PING + ms(230), "an answer after {served:?}");
             println!("a view after {decided:?}, an answer after {served:?}");
         }
@@ -465,7 +466,8 @@ mod repeated_crash {
     const KILLS: u64 = 10;
 
     /// For 20 seconds a server is killed every two, and starts again a second later. Each client writes a key of its
-    /// own and reads it back. How often did it read something else, and did all of them get on, at most `late` after the next crash?
+    /// own and reads it back. How often did it read something else, and did all of them get on, at most `late` after
+    /// the next crash?
     fn crashes(lab: &mut Lab, late: Duration) -> Option<(u64, bool)> {
         lab.settle()?;
         let wrong = Rc::new(Cell::new(0));

@@ -22,7 +22,8 @@ fn moved(before: &Config, after: &Config) -> usize {
     before.owners.iter().zip(&after.owners).filter(|(before, after)| before != after).count()
 }
 
-/// Whether the controller knows so many configurations, and answers with the same ones when any one of its servers is down.
+/// Whether the controller knows so many configurations, and answers with the same ones when any one of its servers is
+/// down.
 fn same_without_any_one(lab: &mut Lab, configs: u64) -> Option<bool> {
     let all = |lab: &Lab| (1..=configs).map(|number| lab.config(Query::Numbered(number))).collect::<Option<Vec<_>>>();
     let before = all(lab)?;

@@ -1,4 +1,5 @@
-//! The behaviours of the classic lab "sharded key/value service", by their names there: data and sessions follow the shards.
+//! The behaviours of the classic lab "sharded key/value service", by their names there: data and sessions follow the
+//! shards.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -307,7 +308,8 @@ fn challenge_1_what_is_handed_over_is_deleted() {
         });
         Some((sizes.sum(), on_disk))
     }
-    // Three replicas of thirty keys, of which three may be there twice, and 6000 bytes for each replica: the course's limit.
+    // Three replicas of thirty keys, of which three may be there twice, and 6000 bytes for each replica: the course's
+    // limit.
     let limit = 3 * ((30 - 3) * VALUE + 2 * 3 * VALUE + 6_000);
     for seed in SEEDS {
         // As the course's limit of one byte: a snapshot after each entry.
@@ -445,7 +447,8 @@ fn value(lab: &Lab) -> Option<String> {
     lab.wait(lab.client(async |clerk| get(clerk, "a").await), PATIENCE)?
 }
 
-/// A command is sent to the old owner, again after 300 ms, and then to the new owner. The replies to the repetitions, and the value.
+/// A command is sent to the old owner, again after 300 ms, and then to the new owner. The replies to the repetitions,
+/// and the value.
 fn repeated(lab: &mut Lab) -> Option<(Reply, Reply, String)> {
     send(lab, 1, 1)?;
     lab.sim.run_for(ms(300));

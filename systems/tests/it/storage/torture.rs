@@ -1,8 +1,9 @@
-//! The write-ahead log against a model, while everything goes wrong: crashes and kills at any moment, operations that fail,
-//! reads that lie, disks that are full, sectors that rot.
+//! The write-ahead log against a model, while everything goes wrong: crashes and kills at any moment, operations that
+//! fail, reads that lie, disks that are full, sectors that rot.
 //!
-//! The model knows, for each moment, which logs a recovery may show: all that was acknowledged, and of what was only tried
-//! as much as survived. What a recovery has shown is a promise like an acknowledgement, and the model from then on.
+//! The model knows, for each moment, which logs a recovery may show: all that was acknowledged, and of what was only
+//! tried as much as survived. What a recovery has shown is a promise like an acknowledgement, and the model from then
+//! on.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -113,8 +114,8 @@ impl Model {
         bytes.and_then(|bytes| wal::decode(&place.path, start, bytes)).is_some_and(|(number, _)| number == index)
     }
 
-    /// Holds what a recovery shows against what may be there. From now on it is what is there. `quiet`: nothing was damaged
-    /// meanwhile.
+    /// Holds what a recovery shows against what may be there. From now on it is what is there. `quiet`: nothing was
+    /// damaged meanwhile.
     fn recovered(&mut self, recovery: &Recovery, contents: Contents, quiet: bool) {
         self.look(sim::node::this());
         let seen = &mut self.seen;

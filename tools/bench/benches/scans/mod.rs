@@ -1,4 +1,5 @@
-//! Histories of an ordered store, some of whose operations are scans of all keys: made by a true store, so linearizable.
+//! Histories of an ordered store, some of whose operations are scans of all keys: made by a true store, so
+//! linearizable.
 
 use std::collections::BTreeMap;
 
@@ -23,8 +24,8 @@ enum Doing {
     Done(usize, StoreRet),
 }
 
-/// A history: of 20 clients, 2,000 operations on 10 keys, of which 5 % are scans and 2 % end unknown, some of them having
-/// taken effect.
+/// A history: of 20 clients, 2,000 operations on 10 keys, of which 5 % are scans and 2 % end unknown, some of them
+/// having taken effect.
 pub fn history(seed: u64) -> Vec<Operation<StoreOp, StoreRet>> {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let mut below = |end: u64| rng.next_u64() % end;

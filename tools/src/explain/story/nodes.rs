@@ -121,7 +121,8 @@ impl Narrator<'_> {
         self.put(event, Sentence { text, lost: true, weight: 66 });
     }
 
-    /// Roles, crashes and faults that matter: since the first operation of the story began, and the last role before that.
+    /// Roles, crashes and faults that matter: since the first operation of the story began, and the last role before
+    /// that.
     pub(super) fn tell_roles(&mut self, began: u64, told: &BTreeSet<&str>) {
         // Faults of uninvolved clients are left out.
         let others: BTreeSet<&str> =

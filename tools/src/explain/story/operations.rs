@@ -141,7 +141,8 @@ impl<'a> Narrator<'a> {
         Some((request.0, body(&message.content, &message.name)))
     }
 
-    /// Different requests of other clients with the same identifiers as the request of `op`: operation, event, identifiers.
+    /// Different requests of other clients with the same identifiers as the request of `op`: operation, event,
+    /// identifiers.
     pub(super) fn collisions(&self, op: usize) -> Vec<(usize, usize, String)> {
         let Some((_, request)) = self.request(op) else { return Vec::new() };
         let ids = numbers(request);
@@ -171,7 +172,8 @@ impl<'a> Narrator<'a> {
         found
     }
 
-    /// Describes how servers forward the command of an operation. Envelopes with different numbers are different copies.
+    /// Describes how servers forward the command of an operation. Envelopes with different numbers are different
+    /// copies.
     pub(super) fn tell_forwarding(&mut self, op: usize) {
         let Some((first, request)) = self.request(op).filter(|(_, request)| request.len() > 12) else { return };
         let client = &self.history[op].node;

@@ -1,7 +1,7 @@
 //! Fewer faults, and faults of fewer nodes.
 //!
-//! Delta debugging (Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing Input", TSE 2002), with parts that halve
-//! in size. Since draws are keyed, a run without a fault differs only in what follows from the fault.
+//! Delta debugging (Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing Input", TSE 2002), with parts
+//! that halve in size. Since draws are keyed, a run without a fault differs only in what follows from the fault.
 
 use toml::Value;
 

@@ -89,7 +89,8 @@ fn digits(ns: u64) -> usize {
     ns.to_string().trim_end_matches('0').len()
 }
 
-/// Rounds numbers such as probabilities to one digit, or to two, and lets faults follow the first event instead of a later one.
+/// Rounds numbers such as probabilities to one digit, or to two, and lets faults follow the first event instead of a
+/// later one.
 pub struct Numbers;
 
 impl Pass for Numbers {

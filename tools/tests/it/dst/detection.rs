@@ -7,7 +7,8 @@ use tools::Exit;
 
 use super::{Ended, dst};
 
-/// Runs the program with the shipped systems. Linked into this test, their probes would show in the reports of other tests.
+/// Runs the program with the shipped systems. Linked into this test, their probes would show in the reports of other
+/// tests.
 fn shipped(line: &str) -> Ended {
     let output =
         Command::new(env!("CARGO_BIN_EXE_dst")).current_dir("..").args(line.split_whitespace()).output().unwrap();

@@ -155,7 +155,8 @@ fn a_frame_draws_what_fits_the_window_however_long_the_run_is() {
     assert_eq!(browser.errors, [""; 0]);
 }
 
-/// The page's script without a page: filters, causes, the scale of time. Node is not needed to build or to use the page.
+/// The page's script without a page: filters, causes, the scale of time. Node is not needed to build or to use the
+/// page.
 #[test]
 fn the_logic_of_the_page_holds_without_a_browser() {
     let script = ["run.js", "timeline.js"].map(|file| fs::read_to_string(format!("src/explain/page/{file}")).unwrap());

@@ -86,7 +86,8 @@ fn an_editor_finds_documentation_and_defaults() {
     );
 }
 
-/// Numbers have the bounds that editors show, whatever the system: a scenario with the number below or above them is an error at its place.
+/// Numbers have the bounds that editors show, whatever the system: a scenario with the number below or above them is an
+/// error at its place.
 #[test]
 fn a_number_out_of_its_bounds_is_an_error() {
     let output = Command::new(env!("CARGO_BIN_EXE_dst")).args(["list", "--json"]).output().unwrap();

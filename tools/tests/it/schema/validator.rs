@@ -1,5 +1,5 @@
-//! As much of JSON Schema, draft 7, as `dst schema` uses. A keyword that is not known here is an error, so that nothing passes for
-//! that reason.
+//! As much of JSON Schema, draft 7, as `dst schema` uses. A keyword that is not known here is an error, so that nothing
+//! passes for that reason.
 
 use regex_lite::Regex;
 use serde_json::Value;

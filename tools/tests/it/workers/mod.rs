@@ -1,5 +1,5 @@
-//! Sweeps in real processes, over a system that does what no system should (`examples/misbehaving.rs`): whatever one seed
-//! does, every other seed's result is there, the bad one is named, and no process is left over.
+//! Sweeps in real processes, over a system that does what no system should (`examples/misbehaving.rs`): whatever one
+//! seed does, every other seed's result is there, the bad one is named, and no process is left over.
 
 #![cfg(target_os = "linux")]
 

@@ -1,4 +1,5 @@
-//! `fopen` and `mkstemp` on the simulated disk. The C library's inner calls pass no hook, so these functions are answered as a whole.
+//! `fopen` and `mkstemp` on the simulated disk. The C library's inner calls pass no hook, so these functions are
+//! answered as a whole.
 
 use std::collections::BTreeMap;
 
@@ -27,7 +28,8 @@ crate::node_local! {
     static STREAMS: RefCell<BTreeMap<c_int, usize>> = RefCell::default();
 }
 
-/// The descriptor in a cookie. The C library flushes the streams of crashed incarnations at the exit, and those have none.
+/// The descriptor in a cookie. The C library flushes the streams of crashed incarnations at the exit, and those have
+/// none.
 fn descriptor(cookie: usize) -> io::Result<c_int> {
     let is_own = task::is_blocking() && cookie >> 32 == descriptors::device() as usize;
     if is_own { Ok(cookie as c_int) } else { Err(io::Error::from_raw_os_error(libc::EBADF)) }

@@ -10,8 +10,8 @@ use super::super::search::{Conclusion, Task};
 use super::super::{Hints, Keys, Model};
 use crate::api::history::Op;
 
-/// Any number of objects that the model `M` is of: a lock for each name, a queue for each topic. They are independent of
-/// each other, and checked apart.
+/// Any number of objects that the model `M` is of: a lock for each name, a queue for each topic. They are independent
+/// of each other, and checked apart.
 pub struct Keyed<M>(PhantomData<M>);
 
 /// An operation on one object of a [`Keyed`].

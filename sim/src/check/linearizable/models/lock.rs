@@ -10,8 +10,8 @@ use crate::api::history::Op;
 
 /// A lock with one owner at a time, initially free and not reentrant.
 ///
-/// Unknown outcomes: an acquire may have taken effect, or may yet, or never: but only while the lock is free. A release may
-/// have freed the lock, if its owner held it.
+/// Unknown outcomes: an acquire may have taken effect, or may yet, or never: but only while the lock is free. A release
+/// may have freed the lock, if its owner held it.
 pub struct Lock;
 
 /// An operation on a [`Lock`].

@@ -14,8 +14,8 @@ use crate::api::history::Op;
 
 /// A first-in-first-out queue of integers, initially empty.
 ///
-/// Unknown outcomes: an enqueue may have taken effect, or may yet, or never. So may a dequeue, which then takes the first
-/// value away, whichever that is, if there is one.
+/// Unknown outcomes: an enqueue may have taken effect, or may yet, or never. So may a dequeue, which then takes the
+/// first value away, whichever that is, if there is one.
 pub struct Queue;
 
 /// An operation on a [`Queue`].
@@ -219,7 +219,8 @@ impl Occupancy {
         Occupancy { longest, filled }
     }
 
-    /// When the dequeue began that was the last to begin of all values that were there before `time`; 0 if there were none.
+    /// When the dequeue began that was the last to begin of all values that were there before `time`; 0 if there were
+    /// none.
     fn stays_longest(&self, time: u64) -> u64 {
         let before = self.longest.partition_point(|(from, _)| *from < time);
         before.checked_sub(1).map_or(0, |last| self.longest[last].1)

@@ -12,8 +12,8 @@ use crate::api::history::Op;
 /// An ordered map from strings to strings, initially empty.
 ///
 /// Keys are independent of each other, except for those in the range of one [scan](StoreOp::Scan): these are checked
-/// together. So a scan of few keys costs little, and without scans each key is checked alone. A scan that its limit ended is
-/// about the keys up to the last one that it returned, and says nothing of later ones.
+/// together. So a scan of few keys costs little, and without scans each key is checked alone. A scan that its limit
+/// ended is about the keys up to the last one that it returned, and says nothing of later ones.
 ///
 /// Unknown outcomes: a put, append, compare-and-set or delete may take effect at any later time, or never. A
 /// compare-and-set swaps if it then finds the expected value. A get or scan without a result is ignored.

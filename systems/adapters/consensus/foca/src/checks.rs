@@ -9,7 +9,8 @@ use sim::{NodeId, event};
 
 use crate::Id;
 
-/// The longest exchange of the protocol, an indirect probe, has four messages. Gossip about suspects and new identities adds some.
+/// The longest exchange of the protocol, an indirect probe, has four messages. Gossip about suspects and new identities
+/// adds some.
 pub const MOST_HOPS: u8 = 50;
 
 /// A notification about another member.

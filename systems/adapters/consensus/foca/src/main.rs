@@ -1,7 +1,7 @@
 //! Foca, an implementation of SWIM, under the simulator.
 //!
-//! Membership has no log and no disk, so the adapter does without the kit. `checks` judges each step. After the heal, each member must
-//! come to know exactly the present identities of all others.
+//! Membership has no log and no disk, so the adapter does without the kit. `checks` judges each step. After the heal,
+//! each member must come to know exactly the present identities of all others.
 
 mod checks;
 mod glue;
@@ -33,7 +33,8 @@ struct Params {
     /// The probe periods after which a suspect is down.
     #[schemars(range(min = 1))]
     suspect_periods: u32,
-    /// The size of the largest packet, in bytes. Small packets fill up in a small cluster as real packets do in a large cluster.
+    /// The size of the largest packet, in bytes. Small packets fill up in a small cluster as real packets do in a large
+    /// cluster.
     #[schemars(range(min = 28))]
     packet: usize,
     /// Whether Foca renews an identity that is down. Otherwise the application does so, within five periods.

@@ -1,4 +1,5 @@
-//! What must hold of any replicated log. These invariants object at the step that goes wrong, long before a client can notice.
+//! What must hold of any replicated log. These invariants object at the step that goes wrong, long before a client can
+//! notice.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +14,8 @@ use crate::Command;
 pub type Round = (u64, u64, u64);
 
 event! {
-    /// The durable state of a replica has changed. Lengths count from the beginning of the log, compacted entries included.
+    /// The durable state of a replica has changed. Lengths count from the beginning of the log, compacted entries
+    /// included.
     "log.state" => pub struct State {
         /// The replica accepts nothing of a lower round.
         pub promise: Round,
@@ -106,8 +108,8 @@ impl Selector for Leaders {
     }
 }
 
-/// A replica takes nothing back, not even in a crash: no promise, no vote, no decision, and no entry of the promised round. It decides
-/// only accepted entries, and discards only decided entries.
+/// A replica takes nothing back, not even in a crash: no promise, no vote, no decision, and no entry of the promised
+/// round. It decides only accepted entries, and discards only decided entries.
 #[derive(Default)]
 pub struct Monotonic(BTreeMap<NodeId, State>);
 

@@ -1,4 +1,5 @@
-//! One file of records, each behind its length and checksum. The first record that is not whole ends the file: it was never synced.
+//! One file of records, each behind its length and checksum. The first record that is not whole ends the file: it was
+//! never synced.
 
 use std::io;
 
@@ -58,7 +59,8 @@ fn decode<R: DeserializeOwned>(bytes: &[u8]) -> (Vec<R>, usize) {
     (records, bytes.len() - left.len())
 }
 
-/// A crash may leave zeros or copies of old sectors at the end of a file. So the checksum is inverted, and covers the record's offset.
+/// A crash may leave zeros or copies of old sectors at the end of a file. So the checksum is inverted, and covers the
+/// record's offset.
 fn checksum(offset: usize, body: &[u8]) -> [u8; 4] {
     (!crc32c::crc32c_append(offset as u32, body)).to_le_bytes()
 }

@@ -1,8 +1,9 @@
-//! All that a replicated log without I/O needs to run under the simulator. An adapter implements [`Replica`], and passes a [`Log`] to
-//! `tools::main`.
+//! All that a replicated log without I/O needs to run under the simulator. An adapter implements [`Replica`], and
+//! passes a [`Log`] to `tools::main`.
 //!
-//! A server hands some [`Input`]s to its replica and takes a [`Step`] from it. The records of the step go to a journal. Once they are
-//! durable, the checks see the replica's state, its messages leave, and its decided commands are applied to a register.
+//! A server hands some [`Input`]s to its replica and takes a [`Step`] from it. The records of the step go to a journal.
+//! Once they are durable, the checks see the replica's state, its messages leave, and its decided commands are applied
+//! to a register.
 //!
 //! | file | contents |
 //! |---|---|
@@ -103,7 +104,8 @@ pub enum Order {
     Members(Vec<ServerId>),
 }
 
-/// The output of a replica. All but `early` takes effect when the records of this step and of all earlier steps are durable.
+/// The output of a replica. All but `early` takes effect when the records of this step and of all earlier steps are
+/// durable.
 pub struct Step<M, R> {
     /// Messages that may leave at once.
     pub early: Vec<(ServerId, M)>,
@@ -132,7 +134,8 @@ pub struct Params<C: Default> {
     /// The number of clients.
     #[schemars(range(min = 1, max = 9))]
     pub clients: usize,
-    /// Whether servers talk over connections, which keep the order and tell both ends of each loss. Otherwise they send datagrams.
+    /// Whether servers talk over connections, which keep the order and tell both ends of each loss. Otherwise they send
+    /// datagrams.
     pub connections: bool,
     /// The most inputs of one step.
     #[schemars(range(min = 1))]

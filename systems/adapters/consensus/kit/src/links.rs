@@ -1,5 +1,6 @@
-//! The links between servers. Crates seldom say what they expect of links, so scenarios draw among three kinds: raw datagrams,
-//! datagrams in order (`[network] order = "fifo"`), and connections. The weakest kind that a defect needs is part of its report.
+//! The links between servers. Crates seldom say what they expect of links, so scenarios draw among three kinds: raw
+//! datagrams, datagrams in order (`[network] order = "fifo"`), and connections. The weakest kind that a defect needs is
+//! part of its report.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;

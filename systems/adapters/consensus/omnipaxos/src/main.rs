@@ -1,8 +1,8 @@
 //! OmniPaxos under the simulator.
 //!
-//! The crate leaves two things to its user. A stop sign ends an instance, and the user carries the log to the members of the next
-//! instance: here a server sends its `Epoch` to each server that speaks of an older epoch. An error of the storage is a panic, and
-//! the user starts again from the storage.
+//! The crate leaves two things to its user. A stop sign ends an instance, and the user carries the log to the members
+//! of the next instance: here a server sends its `Epoch` to each server that speaks of an older epoch. An error of the
+//! storage is a panic, and the user starts again from the storage.
 
 mod store;
 

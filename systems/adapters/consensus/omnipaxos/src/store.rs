@@ -1,4 +1,5 @@
-//! The crate's `Storage`, in memory. Each write is also a record for the journal, so a crash may fall between any two writes.
+//! The crate's `Storage`, in memory. Each write is also a record for the journal, so a crash may fall between any two
+//! writes.
 
 use std::cell::{Cell, Ref, RefCell};
 use std::rc::Rc;

@@ -1,4 +1,5 @@
-//! TiKV's Raft under the simulator. Each `Ready` is one step and one record, and is persisted by the crate's asynchronous interface.
+//! TiKV's Raft under the simulator. Each `Ready` is one step and one record, and is persisted by the crate's
+//! asynchronous interface.
 
 mod store;
 

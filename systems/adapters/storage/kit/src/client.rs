@@ -12,7 +12,8 @@ use sim::{Client, NoArgs, node, rand, rpc};
 use crate::transaction::Transaction;
 
 pub const PORT: u16 = 1;
-/// A database that boots sends a datagram here, like the reset of a connection. The client need not wait for a timeout then.
+/// A database that boots sends a datagram here, like the reset of a connection. The client need not wait for a timeout
+/// then.
 pub const RESET_PORT: u16 = 2;
 const TIMEOUT: Duration = Duration::from_secs(2);
 

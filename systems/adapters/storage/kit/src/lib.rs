@@ -1,7 +1,8 @@
-//! Puts a storage crate under test: you write `open`, `commit` and `read`, and the kit brings the node, the workload and the checks.
+//! Puts a storage crate under test: you write `open`, `commit` and `read`, and the kit brings the node, the workload
+//! and the checks.
 //!
-//! The crate stays as it is. Its calls of `std::fs` and of the C library reach a simulated disk, which loses power, fails and runs
-//! full in the middle of a commit.
+//! The crate stays as it is. Its calls of `std::fs` and of the C library reach a simulated disk, which loses power,
+//! fails and runs full in the middle of a commit.
 //!
 //! # A first sweep
 //!
@@ -32,12 +33,12 @@
 //!    dst = "run --quiet --"
 //!    ```
 //!
-//! 3. Copy the kit's `scenarios/*.toml` to `scenarios`, and the kit's `src/main.rs`, shown below, to `src/main.rs`. Replace the settings,
-//!    the type `Database` and the three functions; [`Batch`] and [`Contents`] are in `src/transaction.rs`.
-//!    If you change [`Engine::NAME`], change `[system] name` in the scenarios too.
-//! 4. Run `cargo build`, which takes about five CPU minutes, and `cargo dst sweep --seeds 1000` for so many seeds of each scenario.
-//!    `cargo dst list` shows the arguments of the workload. The sweep prints the command that replays a failure; `--trace` there shows each disk
-//!    operation, and `cargo dst shrink` makes the scenario small.
+//! 3. Copy the kit's `scenarios/*.toml` to `scenarios`, and the kit's `src/main.rs`, shown below, to `src/main.rs`.
+//!    Replace the settings, the type `Database` and the three functions; [`Batch`] and [`Contents`] are in
+//!    `src/transaction.rs`. If you change [`Engine::NAME`], change `[system] name` in the scenarios too.
+//! 4. Run `cargo build`, which takes about five CPU minutes, and `cargo dst sweep --seeds 1000` for so many seeds of
+//!    each scenario. `cargo dst list` shows the arguments of the workload. The sweep prints the command that replays a
+//!    failure; `--trace` there shows each disk operation, and `cargo dst shrink` makes the scenario small.
 //!
 //! ```no_run
 #![doc = include_str!("main.rs")]
@@ -45,8 +46,9 @@
 //!
 //! # The checks
 //!
-//! Each transaction changes some values, and adds a line that lists these changes under a key of its own. So the lines tell what all
-//! other values must be. The kit reads everything after each open, now and then between commits, and at the end.
+//! Each transaction changes some values, and adds a line that lists these changes under a key of its own. So the lines
+//! tell what all other values must be. The kit reads everything after each open, now and then between commits, and at
+//! the end.
 //!
 //! | signature | meaning |
 //! |---|---|
@@ -104,7 +106,8 @@ pub trait Engine: Serialize + DeserializeOwned + JsonSchema + Clone + Send + Syn
     /// Opens the database, or creates it. A new disk has only the directory `/`.
     fn open(&self) -> Result<Self::Database>;
 
-    /// Applies all changes of the batch or none. Success promises that they are durable, if [`Batch::sync`] asks for that.
+    /// Applies all changes of the batch or none. Success promises that they are durable, if [`Batch::sync`] asks for
+    /// that.
     fn commit(&self, database: &mut Self::Database, batch: &Batch) -> Result;
 
     /// Reads all keys with their values.
@@ -121,7 +124,8 @@ pub fn main<E: Engine>() -> ExitCode {
     tools::main(vec![Box::new(Store::<E>(PhantomData))])
 }
 
-/// Creates a file or a directory atomically and durably, unless it exists. `create` makes and syncs it under a temporary name.
+/// Creates a file or a directory atomically and durably, unless it exists. `create` makes and syncs it under a
+/// temporary name.
 pub fn create_once(path: &str, create: impl FnOnce(&str) -> Result) -> Result {
     if !fs::exists(path)? {
         let temporary = format!("{path}.new");

@@ -22,7 +22,8 @@ struct Sqlite {
     page: u32,
     /// Whether each commit gives free pages back to the file system.
     auto_vacuum: bool,
-    /// Whether SQLite locks its files. Each crash then leaves an entry in a static list, and long sweeps get slower and slower.
+    /// Whether SQLite locks its files. Each crash then leaves an entry in a static list, and long sweeps get slower and
+    /// slower.
     locks: bool,
 }
 
@@ -58,7 +59,8 @@ impl Default for Sqlite {
     }
 }
 
-/// SQLite keeps the state of its random numbers for the life of the process. Nothing of an earlier run may reach this one.
+/// SQLite keeps the state of its random numbers for the life of the process. Nothing of an earlier run may reach this
+/// one.
 #[allow(unsafe_code)]
 fn forget_random_numbers() {
     // SAFETY: a call without a buffer only resets the state, and SQLite takes its own lock for that.

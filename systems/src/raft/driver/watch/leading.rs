@@ -112,7 +112,8 @@ impl Leading {
         always!(now - self.untransferred_at <= election, "raft.transfer-ends");
     }
 
-    /// The leader has stepped down at a tick. With a quorum only a fault point does that: scenarios without fault points forbid it.
+    /// The leader has stepped down at a tick. With a quorum only a fault point does that: scenarios without fault
+    /// points forbid it.
     pub fn resigned(&self, core: &Core) {
         let has_contact = self.has_quorum(core, |peer| core.now() - peer.lease_from < core.election_ticks());
         sometimes!(has_contact, "raft: a leader with a quorum steps down");

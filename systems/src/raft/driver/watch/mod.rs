@@ -1,8 +1,8 @@
 //! An independent check of one server: the rules of the protocol, judged from the server's ticks, inputs and outputs.
 //!
-//! A broken rule seldom does harm at once. A lease that is too long needs a partition, a fast election and a write before a read is
-//! stale, and a broken rule of availability heals with the faults. The watch keeps its own records, and fails the run at the step that
-//! breaks the rule.
+//! A broken rule seldom does harm at once. A lease that is too long needs a partition, a fast election and a write
+//! before a read is stale, and a broken rule of availability heals with the faults. The watch keeps its own records,
+//! and fails the run at the step that breaks the rule.
 //!
 //! | file | rules |
 //! |---|---|
@@ -35,10 +35,11 @@ use voting::{Before, Voting};
 /// The state of the watch. Times are in ticks.
 pub(super) struct Watch {
     group: GroupId,
-    /// The last time at which the server heard from the leader of its term or granted its vote; 0 if it did neither, since a
-    /// starting server waits as well.
+    /// The last time at which the server heard from the leader of its term or granted its vote; 0 if it did neither,
+    /// since a starting server waits as well.
     timer_reset_at: u64,
-    /// The time since which the server may campaign, and has neither done so, nor led, heard from a leader or granted its vote.
+    /// The time since which the server may campaign, and has neither done so, nor led, heard from a leader or granted
+    /// its vote.
     idle_since: u64,
     voting: Voting,
     leading: Option<Leading>,
@@ -63,8 +64,8 @@ impl Watch {
 
     /// Gives the core a tick.
     ///
-    /// Figure 2, Followers: if election timeout elapses without receiving AppendEntries RPC from current leader or granting
-    /// vote to candidate, convert to candidate. The timeout is drawn between one election timeout and two.
+    /// Figure 2, Followers: if election timeout elapses without receiving AppendEntries RPC from current leader or
+    /// granting vote to candidate, convert to candidate. The timeout is drawn between one election timeout and two.
     pub fn tick(&mut self, core: &mut Core) {
         let before = (core.term(), discriminant(core.role()));
         let (sent, deadline) = (core.output.messages.len(), core.next_deadline());
@@ -136,7 +137,8 @@ impl Watch {
         if heard || has_vote && vote != (term, Some(from)) {
             self.timer_reset_at = now;
         }
-        // A candidate that repeats its request gets the same vote again, unless the server's log has grown in the meantime.
+        // A candidate that repeats its request gets the same vote again, unless the server's log has grown in the
+        // meantime.
         if heard || has_vote || core.term() > vote.0 && !matches!(core.role(), Role::Follower) {
             self.idle_since = now;
         }
@@ -201,7 +203,8 @@ fn may_campaign(core: &Core) -> bool {
     })
 }
 
-/// Whether `holds` is true of a majority of each set of voters, counting the server itself. The watch does not trust the quorums of the core.
+/// Whether `holds` is true of a majority of each set of voters, counting the server itself. The watch does not trust
+/// the quorums of the core.
 fn is_quorum(core: &Core, holds: impl Fn(Id) -> bool) -> bool {
     let voters = &core.membership().voters;
     [voters.incoming.voters(), voters.outgoing.voters()]
@@ -209,8 +212,8 @@ fn is_quorum(core: &Core, holds: impl Fn(Id) -> bool) -> bool {
         .all(|set| set.is_empty() || 2 * set.iter().filter(|&&id| id == core.id() || holds(id)).count() > set.len())
 }
 
-/// Reports that the leader tells a server to start an election at once. Entries that the leader appended after that decision are in
-/// the same output.
+/// Reports that the leader tells a server to start an election at once. Entries that the leader appended after that
+/// decision are in the same output.
 pub(super) fn timeout_now_sent(group: GroupId, core: &Core, output: &Output, to: Id) {
     let since = output.persist.as_ref().and_then(|persist| persist.entries.first());
     let last = since.map_or(core.log().last().index, |entry| entry.index - 1);

@@ -1,4 +1,5 @@
-//! The rules for terms and votes (Figure 2), pre-votes (thesis, section 9.6) and disruptive servers (thesis, section 4.2.3).
+//! The rules for terms and votes (Figure 2), pre-votes (thesis, section 9.6) and disruptive servers (thesis, section
+//! 4.2.3).
 
 use sim::{always, sometimes};
 

@@ -1,5 +1,5 @@
-//! The lab's generic test: three times five seconds in which clients write and read what they please while servers are cut off
-//! from each other, and all of them crash at the end.
+//! The lab's generic test: three times five seconds in which clients write and read what they please while servers are
+//! cut off from each other, and all of them crash at the end.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -45,8 +45,8 @@ pub struct Seen {
     pub kept: u64,
 }
 
-/// Until it is done, a client appends every other time and reads otherwise, and knows what it will read. With any key it puts
-/// now and then; what it reads then, the judge of the whole history knows. How often it wrote.
+/// Until it is done, a client appends every other time and reads otherwise, and knows what it will read. With any key
+/// it puts now and then; what it reads then, the judge of the whole history knows. How often it wrote.
 pub async fn client(handle: &mut ClientHandle, me: u64, generic: Generic, done: Rc<Cell<bool>>) -> Result<u64> {
     let key = |of: u64| format!("{of}");
     let (mut expected, mut writes) = (String::new(), 0);

@@ -38,7 +38,8 @@ pub struct LabConfig {
     pub network: LinkConfig,
 }
 
-/// So many servers on a good network, which make no snapshots. Heartbeats are ten a second, the most that the lab allows.
+/// So many servers on a good network, which make no snapshots. Heartbeats are ten a second, the most that the lab
+/// allows.
 pub fn servers(servers: usize) -> LabConfig {
     let raft = Config { heartbeat_ticks: 5, election_ticks: 15, ..Config::default() };
     let params = Params { servers, raft, snapshot_bytes: 0, ..Params::default() };
@@ -52,8 +53,8 @@ impl LabConfig {
         self
     }
 
-    /// One request in ten is lost, and one answer; messages are late by up to 27 ms, and so overtake each other. Some come
-    /// twice, as datagrams do. That goes for clients and servers alike.
+    /// One request in ten is lost, and one answer; messages are late by up to 27 ms, and so overtake each other. Some
+    /// come twice, as datagrams do. That goes for clients and servers alike.
     pub fn unreliable(mut self) -> LabConfig {
         let latency = Latency::Uniform(Time::new(ms(0)), Time::new(ms(27)));
         self.network = LinkConfig { latency, loss: 0.1, duplicate: 0.05, ..self.network };

@@ -1,9 +1,10 @@
-//! The behaviours of the classic key/value labs, each with its limits: how fast, how large, and what must never be seen.
+//! The behaviours of the classic key/value labs, each with its limits: how fast, how large, and what must never be
+//! seen.
 //!
-//! The programs here act from outside: they start servers and clients, crash and cut where they please. What they look at is
-//! what clients see. Whatever the experiment, all that clients did must have been done by one store ([`lab`]), and all servers
-//! must come through the same states. Each behaviour is shown with every way to read. Where a limit could be missed by a known
-//! bug, the same experiment detects it.
+//! The programs here act from outside: they start servers and clients, crash and cut where they please. What they look
+//! at is what clients see. Whatever the experiment, all that clients did must have been done by one store ([`lab`]),
+//! and all servers must come through the same states. Each behaviour is shown with every way to read. Where a limit
+//! could be missed by a known bug, the same experiment detects it.
 //!
 //! | file | what |
 //! |---|---|

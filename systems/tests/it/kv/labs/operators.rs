@@ -98,7 +98,8 @@ fn change(lab: &Lab, voters: &[u64], learners: &[u64]) -> Result {
     Err(format!("the members are not {voters:?} with {learners:?}"))
 }
 
-/// Two new servers take the places of two old ones, which then are no more. How often clients wrote, in all and afterwards.
+/// Two new servers take the places of two old ones, which then are no more. How often clients wrote, in all and
+/// afterwards.
 fn members_change(lab: &Lab) -> Result<(u64, u64)> {
     let leader = lab.leader()?;
     let load = Load::begin(lab);

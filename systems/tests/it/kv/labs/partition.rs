@@ -26,8 +26,8 @@ async fn wait_for(handle: &mut ClientHandle, begin: &Cell<bool>) -> Result {
 /// an answer so long before asking another server.
 fn one_partition(lab: &Lab, attempt_ms: u64) -> Result<[u128; 2]> {
     lab.run(async |handle| handle.put("1", "13").await)?;
-    // Clients who know who leads, and wait. Two of them put: the new leader's first entry comes to the place of the first one's,
-    // and another client's command to that of the second one's.
+    // Clients who know who leads, and wait. Two of them put: the new leader's first entry comes to the place of the
+    // first one's, and another client's command to that of the second one's.
     let begin = Rc::new(Cell::new(false));
     let puts = |key: &'static str, value: &'static str, later: Duration| {
         let (begin, with) = (begin.clone(), Params { attempt_ms, ..Params::clone(&lab.params) });
@@ -101,7 +101,8 @@ fn a_minority_completes_nothing_until_the_heal() {
     }
 }
 
-/// A client that does not go elsewhere hears from the deposed leader when another's entry has come to the place of its own.
+/// A client that does not go elsewhere hears from the deposed leader when another's entry has come to the place of its
+/// own.
 #[test]
 fn nor_for_a_client_that_waits_where_it_is() {
     let took = assert_holds(&servers(5), |lab| one_partition(lab, 60_000));

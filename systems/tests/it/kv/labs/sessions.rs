@@ -42,8 +42,8 @@ fn idle(idle_ms: u64) -> LabConfig {
     config
 }
 
-/// What is sent again is answered as the first time, while the session lasts; later it does nothing, and neither does what
-/// was never executed, and no new session takes its number.
+/// What is sent again is answered as the first time, while the session lasts; later it does nothing, and neither does
+/// what was never executed, and no new session takes its number.
 fn a_late_duplicate(lab: &Lab) -> Result {
     let leader = lab.servers[lab.leader()?].port(PORT);
     let seen = lab.run(async move |_| {
@@ -84,8 +84,8 @@ async fn try_append(handle: &mut ClientHandle, value: &str) -> Result<StoreRet, 
     handle.attempt(StoreOp::Append { key: "k".to_owned(), value: value.to_owned() }, ms(10_000)).await
 }
 
-/// A client that goes on uses one session for longer than sessions may idle, whoever leads; when it then does nothing while
-/// others go on, the session ends, whoever leads. Whoever starts anew agrees about that.
+/// A client that goes on uses one session for longer than sessions may idle, whoever leads; when it then does nothing
+/// while others go on, the session ends, whoever leads. Whoever starts anew agrees about that.
 fn leaders_come_and_go(lab: &Lab, idle: u64) -> Result<u64> {
     let busy = lab.client(async move |handle| {
         let until = time::now() + ms(3 * idle);

@@ -36,8 +36,8 @@ fn one_after_another(lab: &Lab) -> Result<(Duration, Duration)> {
 fn shows_speed(config: &LabConfig) {
     for (append, get) in assert_holds(config, one_after_another) {
         println!("an append takes {append:?}, a get {get:?}");
-        // A round trip of a client's and one of a server's, and a write to the disk: so far below the limit that none of the
-        // thousand can have waited for a heartbeat more often than now and then.
+        // A round trip of a client's and one of a server's, and a write to the disk: so far below the limit that none
+        // of the thousand can have waited for a heartbeat more often than now and then.
         assert!(append <= LIMIT / 10, "an append takes {append:?}");
         assert!(get <= LIMIT / 10, "a get takes {get:?}");
     }

@@ -1,6 +1,7 @@
 //! A run that is told line by line: an append is executed, its client does not hear of it, and sends it again.
 //!
-//! Messages take a millisecond, and so does a write. What a change of the protocol does to it shows in the snapshot's diff.
+//! Messages take a millisecond, and so does a write. What a change of the protocol does to it shows in the snapshot's
+//! diff.
 
 use sim::fault::{Fault, InFlight};
 use sim::time;

@@ -273,9 +273,9 @@ fn long_divergent_logs(lab: &Lab) -> Result<u64> {
 
 #[test]
 fn long_divergent_logs_are_repaired_fast() {
-    // The lab gives each agreement ten seconds, which is no limit where a round trip takes a millisecond. A leader that goes
-    // back one entry at a time sends fifty messages to each of two followers, and gets as many answers; elections are in the
-    // number, too.
+    // The lab gives each agreement ten seconds, which is no limit where a round trip takes a millisecond. A leader that
+    // goes back one entry at a time sends fifty messages to each of two followers, and gets as many answers; elections
+    // are in the number, too.
     let messages = assert_holds(&servers(5), long_divergent_logs);
     println!("{messages:?} messages until the first agreement, besides heartbeats");
     assert!(messages.iter().all(|&messages| messages <= 60), "{messages:?} messages");

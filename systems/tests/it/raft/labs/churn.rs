@@ -12,8 +12,8 @@ use super::tester::{ELECTION, Result, Servers, ensure, ms};
 
 const ROUNDS: u64 = 1_000;
 
-/// Replication takes about as long as a leader lives, so that most leaders crash in the middle of it. In the lab it takes
-/// no time, and crashes are as fast as they are here.
+/// Replication takes about as long as a leader lives, so that most leaders crash in the middle of it. In the lab it
+/// takes no time, and crashes are as fast as they are here.
 fn slow() -> LabConfig {
     let latency = Latency::Uniform(Time::new(ms(1)), Time::new(ms(10)));
     LabConfig { network: LinkConfig { latency, ..LinkConfig::default() }, ..servers(5) }
@@ -55,7 +55,8 @@ fn figure_8_leaders_that_crash() {
     assert_detects("raft.late-append-truncates", &slow(), leaders_crash);
 }
 
-/// The lab's Figure8Unreliable. Under such delays an election takes seconds, with pre-votes above all. How often a leader was cut off.
+/// The lab's Figure8Unreliable. Under such delays an election takes seconds, with pre-votes above all. How often a
+/// leader was cut off.
 fn leaders_are_cut_off(lab: &Lab) -> Result<u64> {
     lab.unreliable();
     lab.agree(1)?;

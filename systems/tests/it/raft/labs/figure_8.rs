@@ -1,7 +1,7 @@
 //! The paper's Figure 8, step by step: an entry of an earlier term is not committed by being on a majority.
 //!
-//! Only servers of the paper's kind can be there: an entry of the leader's own at the beginning of its term, which goes to the
-//! others with the old one, leaves no room for it.
+//! Only servers of the paper's kind can be there: an entry of the leader's own at the beginning of its term, which goes
+//! to the others with the old one, leaves no room for it.
 
 use super::lab::{Kind, Lab, run_kind, servers};
 use super::tester::{Result, ensure, ms};

@@ -32,8 +32,8 @@ const HEARTBEAT_TICKS: u64 = 5;
 pub enum Kind {
     /// What is in Figure 2: a new leader appends nothing of its own, so the first command is entry 1.
     Paper,
-    /// All that the thesis adds: pre-votes, leaders that step down without a quorum, servers that stick to their leader, and
-    /// an empty entry at the beginning of each term.
+    /// All that the thesis adds: pre-votes, leaders that step down without a quorum, servers that stick to their
+    /// leader, and an empty entry at the beginning of each term.
     Thesis,
 }
 
@@ -310,8 +310,8 @@ impl<'a> Lab<'a> {
         self.boot(server);
     }
 
-    /// Messages between servers are late by up to 26 ms and overtake each other, and one in ten is lost. (In the lab it is one
-    /// request and one answer in ten, and answers are not late.) Some come twice, as datagrams do.
+    /// Messages between servers are late by up to 26 ms and overtake each other, and one in ten is lost. (In the lab it
+    /// is one request and one answer in ten, and answers are not late.) Some come twice, as datagrams do.
     pub fn unreliable(&self) {
         let latency = Latency::Uniform(Time::new(ms(0)), Time::new(ms(26)));
         self.set_links(LinkPatch {
@@ -322,8 +322,8 @@ impl<'a> Lab<'a> {
         });
     }
 
-    /// Two round trips in three take up to 2.2 s longer. (In the lab it is two answers in three; here either way may be slow,
-    /// with a chance that makes two in three of both.)
+    /// Two round trips in three take up to 2.2 s longer. (In the lab it is two answers in three; here either way may be
+    /// slow, with a chance that makes two in three of both.)
     pub fn reorder_for_long(&self) {
         let reorder = Some(1.0 - (1.0_f64 / 3.0).sqrt());
         self.set_links(LinkPatch { reorder, reorder_by: Some(Time::new(ms(2_200))), ..LinkPatch::default() });
@@ -387,8 +387,8 @@ pub fn assert_holds<R: Send>(config: &LabConfig, experiment: impl Fn(&Lab) -> Re
     values
 }
 
-/// Asserts that an experiment detects a planted bug: with some kind of server and one of a few dozen seeds it does not end as it
-/// should.
+/// Asserts that an experiment detects a planted bug: with some kind of server and one of a few dozen seeds it does not
+/// end as it should.
 pub fn assert_detects<R: Send>(bug: &str, config: &LabConfig, experiment: impl Fn(&Lab) -> Result<R> + Sync) {
     for seed in SEEDS.start..SEEDS.start + SEARCHED {
         for kind in [Kind::Paper, Kind::Thesis] {

@@ -1,11 +1,12 @@
 //! The behaviours of the classic Raft lab, each with its limits: times, messages, bytes, sizes of logs.
 //!
-//! The programs here act from outside: they add servers, give them commands, crash and cut where they please, and judge by
-//! what the servers apply. A server applies at each index what every other does, in order and without a gap: that is checked
-//! in all of them, at each entry ([`record`]).
+//! The programs here act from outside: they add servers, give them commands, crash and cut where they please, and judge
+//! by what the servers apply. A server applies at each index what every other does, in order and without a gap: that is
+//! checked in all of them, at each entry ([`record`]).
 //!
 //! Every behaviour is shown by two kinds of servers ([`lab::Kind`]): those of Figure 2 and nothing else, and those with
-//! everything that the thesis adds to them. Where a limit could be missed by a known bug, the same experiment detects it.
+//! everything that the thesis adds to them. Where a limit could be missed by a known bug, the same experiment detects
+//! it.
 //!
 //! | file | what |
 //! |---|---|

@@ -1,5 +1,5 @@
-//! Power that is lost between a promise and the write that it needs. A sync takes so long here that a server which answers
-//! before it is caught.
+//! Power that is lost between a promise and the write that it needs. A sync takes so long here that a server which
+//! answers before it is caught.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,8 +16,8 @@ fn slow_disks() -> LabConfig {
     LabConfig { disks: DiskConfig { sync, ..DiskConfig::default() }, snapshots: true, ..servers(3) }
 }
 
-/// All servers lose power at once, thirty times, at any moment of what they do for some commands. How many commands were
-/// applied.
+/// All servers lose power at once, thirty times, at any moment of what they do for some commands. How many commands
+/// were applied.
 fn power_fails(lab: &Lab) -> Result<u64> {
     for _ in 0..30 {
         lab.agree(3)?;
@@ -73,8 +73,8 @@ impl Leaders {
     }
 }
 
-/// One server elects another, and dies at once. When it is back, a third one, which knows nothing of that election, asks it for
-/// its vote in the same term.
+/// One server elects another, and dies at once. When it is back, a third one, which knows nothing of that election,
+/// asks it for its vote in the same term.
 fn voters_die(lab: &Lab) -> Result<usize> {
     let mut leaders = Leaders::default();
     for _ in 0..8 {

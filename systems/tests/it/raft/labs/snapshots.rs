@@ -141,8 +141,8 @@ fn all_servers_restart_with_snapshots() {
     assert_detects("raft.snapshot-forgets-term", &three(), all_crash);
 }
 
-/// The lab's SnapshotInit: a restart with nothing behind the snapshot, one entry, and another restart; some times over, so that
-/// there are snapshots that end in different terms.
+/// The lab's SnapshotInit: a restart with nothing behind the snapshot, one entry, and another restart; some times over,
+/// so that there are snapshots that end in different terms.
 fn one_entry_between_restarts(lab: &Lab) -> Result {
     const TIMES: u64 = 4;
     lab.agree(3)?;

@@ -134,8 +134,8 @@ impl Servers {
         record.count(index) >= by && record.at(index).and_then(Option::as_deref) == Some(command)
     }
 
-    /// Has a command agreed on: within ten seconds at least `by` servers apply it. With `retry` it is given again to whoever
-    /// leads if the first did not make it.
+    /// Has a command agreed on: within ten seconds at least `by` servers apply it. With `retry` it is given again to
+    /// whoever leads if the first did not make it.
     pub async fn one(&self, command: &[u8], by: usize, retry: bool) -> Result<Index> {
         let began = time::now();
         while began.elapsed() < AGREEMENT {

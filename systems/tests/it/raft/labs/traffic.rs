@@ -1,7 +1,7 @@
 //! What agreement costs: messages and bytes.
 //!
-//! The lab counts requests. Here servers count what they send, requests and answers: on a good network each request has one
-//! answer, so two messages are one of the lab's RPCs.
+//! The lab counts requests. Here servers count what they send, requests and answers: on a good network each request has
+//! one answer, so two messages are one of the lab's RPCs.
 
 use super::lab::{Lab, LabConfig, assert_holds, servers};
 use super::tester::{ELECTION, Result, ensure, ms};

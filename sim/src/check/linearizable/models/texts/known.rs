@@ -161,8 +161,8 @@ impl<'a> KeyAnalysis<'a> {
         }
     }
 
-    /// Infers which operations wrote the observed values. `at` gives the completion time of an operation. `on_writer` is
-    /// called with each operation that is the only writer of its text, and with the resulting value.
+    /// Infers which operations wrote the observed values. `at` gives the completion time of an operation. `on_writer`
+    /// is called with each operation that is the only writer of its text, and with the resulting value.
     ///
     /// A value splits uniquely into written texts if those are prefix-free, as they usually are.
     pub fn infer_writers(&mut self, at: impl Fn(u32) -> u64, mut on_writer: impl FnMut(u32, Value)) {
