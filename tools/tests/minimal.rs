@@ -3,7 +3,7 @@
 //! The table over all bugs takes many minutes:
 //!
 //! ```text
-//! cargo test --release -p tools --test minimal -- --ignored --nocapture
+//! cargo test --release -p seedbed-tools --test minimal -- --ignored --nocapture
 //! ```
 //!
 //! The scenarios are left in `target/tmp/minimal`.

@@ -1,7 +1,7 @@
 //! The checker of linearizability beside the crate `porcupine-rs`, a port of Porcupine, on families of histories:
 //! clients of one true object, some of whose answers are lost. In every second history one answer is wrong.
 //!
-//! `cargo bench -p bench --bench families` prints for each family the share of histories that each side decides, and
+//! `cargo bench -p seedbed-bench --bench families` prints for each family the share of histories that each side decides, and
 //! the time of the median history. Both have about 0.2 s for a history. `-- 100` makes 100 histories a family,
 //! `-- 100 queue` those of queues only. Two verdicts that differ end the program.
 //!

@@ -1,7 +1,7 @@
 //! The checker on histories with scans, and on recorded ones against the times of the reference that stand in their
 //! table.
 //!
-//! `DST_HISTORIES=folder cargo bench -p bench --bench linearizable`. A time is the median of some checks, each from the
+//! `DST_HISTORIES=folder cargo bench -p seedbed-bench --bench linearizable`. A time is the median of some checks, each from the
 //! parsed history to the verdict and, where that is a violation, its explanation. The reference gives verdicts only.
 
 // Of the tests that check the same histories.

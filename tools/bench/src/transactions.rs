@@ -2,7 +2,7 @@
 //! histories.
 //!
 //! First both judge many small histories for each isolation level; a verdict that differs ends the program. Then come
-//! times, each the least of three, from the parsed history to the verdict. `cargo run --release -p bench` does both,
+//! times, each the least of three, from the parsed history to the verdict. `cargo run --release -p seedbed-bench` does both,
 //! with `-- --agree` only the first part; `-- --large` has a million transactions, which the other side is not asked
 //! for.
 

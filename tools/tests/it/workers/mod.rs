@@ -75,7 +75,7 @@ fn start(folder: &TempDir, line: &str, workers: &str) -> Sweep {
 fn program() -> PathBuf {
     let test = std::env::current_exe().unwrap();
     let program = test.ancestors().nth(2).unwrap().join("examples/misbehaving");
-    assert!(program.exists(), "first: cargo build --package tools --example misbehaving");
+    assert!(program.exists(), "first: cargo build --package seedbed-tools --example misbehaving");
     program
 }
 

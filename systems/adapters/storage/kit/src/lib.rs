@@ -19,7 +19,7 @@
 //!    debug = "line-tables-only"
 //!    lto = "off"
 //!
-//!    [profile.dev.package.tools]
+//!    [profile.dev.package.seedbed-tools]
 //!    opt-level = 0
 //!    ```
 //!
