@@ -3,19 +3,16 @@
 use std::ops::Range;
 use std::rc::Rc;
 
-use super::sector::SECTOR;
-
 const PAGE: usize = 4096;
 
-static HOLE: [u8; SECTOR] = [0; SECTOR];
+static HOLE: [u8; PAGE] = [0; PAGE];
 
 /// A sequence of bytes. All bytes beyond its length are zeros.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Pages {
     len: usize,
-    /// Holes at the end are left out. A page is only one sector long as long as no other sector was written: most files
-    /// are short.
-    pages: Vec<Option<Rc<[u8]>>>,
+    /// Holes at the end are left out.
+    pages: Vec<Option<Rc<[u8; PAGE]>>>,
 }
 
 /// Splits a range at the boundaries of pages.
@@ -24,42 +21,21 @@ fn split(range: Range<usize>) -> impl Iterator<Item = Range<usize>> {
     pages.map(move |page| range.start.max(page * PAGE)..range.end.min((page + 1) * PAGE))
 }
 
-/// The bytes of a page, to be changed: at least `len`.
-fn at_least(page: &mut Option<Rc<[u8]>>, len: usize) -> &mut [u8] {
-    let short = page.take_if(|page| page.len() < len);
-    let page = page.get_or_insert_with(|| if len <= SECTOR { Rc::new([0; SECTOR]) } else { Rc::new([0; PAGE]) });
-    let bytes = Rc::make_mut(page);
-    if let Some(short) = short {
-        bytes[..SECTOR].copy_from_slice(&short);
-    }
-    bytes
-}
-
 impl Pages {
     pub fn len(&self) -> usize {
         self.len
     }
 
-    /// A range within one sector.
+    /// A range within one page, such as a part of a sector.
     #[inline]
     pub fn get(&self, range: Range<usize>) -> &[u8] {
-        let held = self.held_from(range.start);
-        if held.is_empty() { &HOLE[..range.len()] } else { &held[..range.len()] }
-    }
-
-    /// The bytes in memory from `offset` on, within its page. The rest of the page is zeros.
-    #[inline]
-    fn held_from(&self, offset: usize) -> &[u8] {
-        let page = self.pages.get(offset / PAGE).and_then(Option::as_deref);
-        page.and_then(|page| page.get(offset % PAGE..)).unwrap_or_default()
+        let page = self.pages.get(range.start / PAGE).and_then(Option::as_deref).unwrap_or(&HOLE);
+        &page[range.start % PAGE..][..range.len()]
     }
 
     pub fn read(&self, offset: usize, buf: &mut [u8]) {
         for part in split(offset..offset + buf.len()) {
-            let held = self.held_from(part.start);
-            let (bytes, zeros) = buf[part.start - offset..part.end - offset].split_at_mut(held.len().min(part.len()));
-            bytes.copy_from_slice(&held[..bytes.len()]);
-            zeros.fill(0);
+            buf[part.start - offset..part.end - offset].copy_from_slice(self.get(part));
         }
     }
 
@@ -71,7 +47,7 @@ impl Pages {
             self.pages.resize(end.div_ceil(PAGE), None);
         }
         for part in split(offset..end) {
-            let page = at_least(&mut self.pages[part.start / PAGE], part.start % PAGE + part.len());
+            let page = Rc::make_mut(self.pages[part.start / PAGE].get_or_insert_with(|| Rc::new([0; PAGE])));
             page[part.start % PAGE..][..part.len()].copy_from_slice(&data[part.start - offset..part.end - offset]);
         }
     }
@@ -80,9 +56,7 @@ impl Pages {
     pub fn resize(&mut self, len: usize) {
         if len < self.len {
             self.pages.truncate(len.div_ceil(PAGE));
-            if let Some(Some(last)) = self.pages.get_mut(len / PAGE)
-                && len % PAGE < last.len()
-            {
+            if let Some(Some(last)) = self.pages.get_mut(len / PAGE) {
                 Rc::make_mut(last)[len % PAGE..].fill(0);
             }
         }
@@ -103,14 +77,9 @@ mod tests {
 
     use super::*;
 
-    /// Often in the first sector of a page.
-    fn offset() -> impl Strategy<Value = usize> {
-        (0..3usize, prop_oneof![0..SECTOR, 0..PAGE]).prop_map(|(page, within)| page * PAGE + within)
-    }
-
     proptest! {
         #[test]
-        fn pages_behave_as_a_vector_and_clones_stay_unchanged(steps in vec((offset(), prop_oneof![0..SECTOR, 0..2 * PAGE], 0..4u8), 0..12)) {
+        fn pages_behave_as_a_vector_and_clones_stay_unchanged(steps in vec((0..3 * PAGE, 0..2 * PAGE, 0..4u8), 0..12)) {
             let (mut pages, mut model, mut clones) = (Pages::default(), Vec::new(), Vec::new());
             for (at, len, byte) in steps {
                 if byte == 0 {
