@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 use super::description::{Description, EventInfo, Suggested};
 use super::images::{self, InstallImageCheck};
 use super::planted::{Planted, PlantedInfo};
-use super::read::{complete, deserialize, schema_of};
+use super::read::{complete, deserialize};
 use super::{Client, OPERATOR, Protect, Protected, ReadError, Selector, System};
 use crate::api::event::{EVENTS, Event, EventKind, Folds, On, Scope};
 use crate::api::history::Op;
@@ -133,7 +133,6 @@ impl<S: System> Manifest<S> {
             shares: Vec::new(),
         };
         manifest.event::<crate::api::event::Booted>().event::<crate::api::event::Crashed>();
-        schema_of::<S::Params>();
         S::describe(&mut manifest);
         let Description { suggested, workloads, .. } = &mut manifest.description;
         if suggested.iter().all(|suggested| suggested.phase != Phase::Main) {
@@ -423,7 +422,6 @@ where
     F: Fn(Client<P>, A) -> Fut + 'static,
     Fut: Future<Output = ()> + 'static,
 {
-    schema_of::<A>();
     Task {
         name: name.to_owned(),
         start: Rc::new(move |client, args| Ok(Box::pin(start(client, deserialize(args)?)))),

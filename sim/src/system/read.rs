@@ -1,9 +1,6 @@
 //! Reads the tables of a scenario that only the system knows: its parameters, and the arguments of its workloads and
 //! actions.
 
-use std::any::TypeId;
-use std::sync::OnceLock;
-
 use schemars::JsonSchema;
 use schemars::generate::SchemaSettings;
 use serde::Serialize;
@@ -18,40 +15,16 @@ use crate::base::document::{self, ReadError, Step, Value};
 /// # Errors
 ///
 /// If a value has the wrong type, or a number is out of bounds.
-pub(super) fn read<T: DeserializeOwned + JsonSchema + 'static>(table: toml::Table) -> Result<T, ReadError> {
+pub(super) fn read<T: DeserializeOwned + JsonSchema>(table: toml::Table) -> Result<T, ReadError> {
     let table = document::with_span(table.into(), &(0..0));
     let typed = document::from_value(&table)?;
-    check_bounds(table.get_ref(), schema_of::<T>())?;
-    Ok(typed)
-}
-
-/// A list of the schemas that the process has generated. Readers take no lock, since a run must not wait for another
-/// thread.
-struct Generated {
-    of: TypeId,
-    schema: Json,
-    next: OnceLock<Box<Generated>>,
-}
-
-/// The schema of a type, which is generated at the first call.
-///
-/// That call must come before any run: the generator may create hash maps, which would shift the hash keys of one run
-/// alone. A system's description makes the call for all its types, and each run asks for the description first.
-pub(super) fn schema_of<T: JsonSchema + 'static>() -> &'static Json {
-    static FIRST: OnceLock<Box<Generated>> = OnceLock::new();
-    let generate = || {
-        let mut generator = SchemaSettings::draft07().with(|it| it.inline_subschemas = true).into_generator();
-        Box::new(Generated {
-            of: TypeId::of::<T>(),
-            schema: generator.subschema_for::<T>().into(),
-            next: OnceLock::new(),
-        })
-    };
-    let mut generated = FIRST.get_or_init(generate);
-    while generated.of != TypeId::of::<T>() {
-        generated = generated.next.get_or_init(generate);
+    // Most actions have no arguments, and a schema is expensive.
+    if table.get_ref().as_table().is_some_and(|table| table.is_empty()) {
+        return Ok(typed);
     }
-    &generated.schema
+    let mut generator = SchemaSettings::draft07().with(|it| it.inline_subschemas = true).into_generator();
+    check_bounds(table.get_ref(), generator.subschema_for::<T>().as_value())?;
+    Ok(typed)
 }
 
 /// Reads a table whose bounds were checked before.
@@ -64,7 +37,7 @@ pub(super) fn deserialize<T: DeserializeOwned>(table: toml::Table) -> Result<T, 
 /// # Errors
 ///
 /// As [`read`].
-pub(super) fn complete<T: DeserializeOwned + Serialize + JsonSchema + 'static>(
+pub(super) fn complete<T: DeserializeOwned + Serialize + JsonSchema>(
     table: toml::Table,
 ) -> Result<toml::Table, ReadError> {
     let typed: T = read(table.clone())?;
