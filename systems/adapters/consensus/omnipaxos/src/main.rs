@@ -11,7 +11,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::process::ExitCode;
 use std::rc::Rc;
 
-use kit::{Command, Decided, Input, Order, Params, Replica, ServerId, State, Step};
+use consensus_kit::{Command, Decided, Input, Order, Params, Replica, ServerId, State, Step};
 use omnipaxos::ballot_leader_election::Ballot;
 use omnipaxos::util::{FlexibleQuorum, LogEntry};
 use omnipaxos::{ClusterConfig, OmniPaxos, ServerConfig};
@@ -271,5 +271,5 @@ impl Replica for Server {
 }
 
 fn main() -> ExitCode {
-    tools::main(vec![Box::new(kit::Log::<Server>::default())])
+    tools::main(vec![Box::new(consensus_kit::Log::<Server>::default())])
 }

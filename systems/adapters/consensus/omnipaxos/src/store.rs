@@ -4,7 +4,7 @@
 use std::cell::{Cell, Ref, RefCell};
 use std::rc::Rc;
 
-use kit::Command;
+use consensus_kit::Command;
 use omnipaxos::ballot_leader_election::Ballot;
 use omnipaxos::storage::{self, StopSign, Storage, StorageOp, StorageResult};
 use serde::{Deserialize, Serialize};

@@ -7,7 +7,7 @@ use std::mem::take;
 use std::process::ExitCode;
 use std::rc::Rc;
 
-use kit::{Command, Decided, Input, Order, Params, Replica, ServerId, State, Step};
+use consensus_kit::{Command, Decided, Input, Order, Params, Replica, ServerId, State, Step};
 use protobuf::Message as _;
 use raft::prelude::{ConfChangeSingle, ConfChangeType, ConfChangeV2, Entry, EntryType, Message, MessageType};
 use raft::{NO_LIMIT, RawNode, SnapshotStatus, StateRole};
@@ -225,5 +225,5 @@ fn decode(bytes: &[u8]) -> Command {
 }
 
 fn main() -> ExitCode {
-    tools::main(vec![Box::new(kit::Log::<Server>::default())])
+    tools::main(vec![Box::new(consensus_kit::Log::<Server>::default())])
 }

@@ -1,6 +1,6 @@
 //! The crate's `Storage`, in memory, and the records from which it is restored.
 
-use kit::Command;
+use consensus_kit::Command;
 use raft::prelude::{ConfState, Entry, HardState, Snapshot};
 use raft::{RaftState, Result, Storage, StorageError};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};

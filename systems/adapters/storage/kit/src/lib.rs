@@ -10,7 +10,7 @@
 //!
 //!    ```toml
 //!    [dependencies]
-//!    adapter-storage-kit = { path = "PATH/TO/systems/adapters/storage/kit" }
+//!    storage-kit = { package = "seedbed-adapter-storage-kit", path = "PATH/TO/systems/adapters/storage/kit" }
 //!    serde = { version = "1", features = ["derive"] }
 //!    schemars = "1"
 //!

@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 
-use adapter_storage_kit::{Batch, Contents, Engine, Result, sim::codec};
+use storage_kit::{Batch, Contents, Engine, Result, sim::codec};
 
 /// The settings that scenarios may set or draw.
 #[derive(Clone, Default, serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
@@ -42,5 +42,5 @@ impl Engine for Store {
 }
 
 fn main() -> std::process::ExitCode {
-    adapter_storage_kit::main::<Store>()
+    storage_kit::main::<Store>()
 }

@@ -3,12 +3,12 @@
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use adapter_storage_kit::sim::rand;
-use adapter_storage_kit::{Batch, Contents, Engine, Result, create_once};
 use lsm_tree::compaction::Leveled;
 use lsm_tree::{AbstractTree, AnyTree, Config, Guard, KvSeparationOptions, SeqNo, SequenceNumberCounter};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use storage_kit::sim::rand;
+use storage_kit::{Batch, Contents, Engine, Result, create_once};
 
 const FOLDER: &str = "/data";
 /// Small tables let a short run reach compactions of several tables.
@@ -88,5 +88,5 @@ impl Engine for LsmTree {
 }
 
 fn main() -> ExitCode {
-    adapter_storage_kit::main::<LsmTree>()
+    storage_kit::main::<LsmTree>()
 }

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 
-use adapter_storage_kit::{Batch, Contents, Engine, Result, create_once};
 use persy::{ByteVec, Config, Persy, PersyId, Transaction, ValueMode};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use storage_kit::{Batch, Contents, Engine, Result, create_once};
 
 const FILE: &str = "/data.persy";
 const VALUES: &str = "values";
@@ -97,5 +97,5 @@ impl Engine for Settings {
 }
 
 fn main() -> ExitCode {
-    adapter_storage_kit::main::<Settings>()
+    storage_kit::main::<Settings>()
 }

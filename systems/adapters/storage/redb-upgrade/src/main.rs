@@ -3,9 +3,9 @@
 
 use std::process::ExitCode;
 
-use adapter_storage_kit::{Batch, Contents, Engine, Result, create_once};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use storage_kit::{Batch, Contents, Engine, Result, create_once};
 
 const FILE: &str = "/data.redb";
 
@@ -111,5 +111,5 @@ impl Engine for Program {
 }
 
 fn main() -> ExitCode {
-    adapter_storage_kit::main::<Program>()
+    storage_kit::main::<Program>()
 }

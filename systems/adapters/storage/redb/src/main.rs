@@ -2,12 +2,12 @@
 
 use std::process::ExitCode;
 
-use adapter_storage_kit::sim::fs::{OpenOptions, blocking::File};
-use adapter_storage_kit::sim::rand;
-use adapter_storage_kit::{Batch, Contents, Engine, Result, create_once};
 use redb::{Builder, Database, Durability, ReadableDatabase, ReadableTable, TableDefinition, TableError};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use storage_kit::sim::fs::{OpenOptions, blocking::File};
+use storage_kit::sim::rand;
+use storage_kit::{Batch, Contents, Engine, Result, create_once};
 
 const FILE: &str = "data.redb";
 const TABLE: TableDefinition<u64, &[u8]> = TableDefinition::new("values");
@@ -130,5 +130,5 @@ impl redb::StorageBackend for Backend {
 }
 
 fn main() -> ExitCode {
-    adapter_storage_kit::main::<Redb>()
+    storage_kit::main::<Redb>()
 }

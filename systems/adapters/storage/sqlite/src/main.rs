@@ -2,11 +2,11 @@
 
 use std::process::ExitCode;
 
-use adapter_storage_kit::sim::rand;
-use adapter_storage_kit::{Batch, Contents, Engine, Result};
 use rusqlite::{Connection, ffi, params};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use storage_kit::sim::rand;
+use storage_kit::{Batch, Contents, Engine, Result};
 
 /// The settings of SQLite.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
@@ -138,5 +138,5 @@ impl Engine for Sqlite {
 }
 
 fn main() -> ExitCode {
-    adapter_storage_kit::main::<Sqlite>()
+    storage_kit::main::<Sqlite>()
 }
