@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::PathBuf;
-use std::sync::LazyLock;
+use std::sync::{LazyLock, OnceLock};
 
 use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_128;
@@ -14,10 +14,20 @@ const UNKNOWN: &str = "unknown";
 /// The executable is hashed in blocks of this many bytes.
 const BLOCK: usize = 1 << 16;
 
+static COMMIT: OnceLock<&str> = OnceLock::new();
+
+/// Names the git commit that the program was built from, with `-dirty` appended if there were uncommitted changes.
+///
+/// This is optional, and only the first call counts. Summaries show the commit, and `dst merge` accepts the shards of
+/// different executables if they were built from one clean commit. Otherwise all shards must come from one executable.
+pub fn set_commit(commit: &'static str) {
+    COMMIT.get_or_init(|| commit);
+}
+
 /// Two programs with the same one do the same with the same seed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Build {
-    /// The git commit of this crate: with `-dirty` if there were uncommitted changes, `unknown` without git.
+    /// The argument of [`set_commit`], or `unknown`.
     pub commit: String,
     /// A hash of the file that runs: 32 hexadecimal digits.
     pub executable: String,
@@ -27,7 +37,7 @@ impl Build {
     /// The program that is running.
     pub fn this() -> Build {
         static EXECUTABLE: LazyLock<String> = LazyLock::new(|| executable().unwrap_or_else(|_| UNKNOWN.to_owned()));
-        Build { commit: env!("DST_COMMIT").to_owned(), executable: EXECUTABLE.clone() }
+        Build { commit: COMMIT.get().copied().unwrap_or(UNKNOWN).to_owned(), executable: EXECUTABLE.clone() }
     }
 
     /// Whether the commit alone identifies the build.

@@ -62,8 +62,7 @@
 //! }
 //! ```
 //!
-//! The binary depends on this crate with `default-features = false`, which leaves the project's own systems out. Three
-//! more steps complete the setup:
+//! Three more steps complete the setup:
 //!
 //! 1. `.cargo/config.toml` sets the flag that `sim` needs, and the alias that the printed replay lines use:
 //!
@@ -133,6 +132,7 @@ use anyhow::{Result, anyhow};
 use clap::Parser;
 use sim::DynSystem;
 
+pub use build::set_commit;
 pub use console::Console;
 pub use exit::Exit;
 use worker::Workers;

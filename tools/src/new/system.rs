@@ -1,6 +1,6 @@
 //! The crate that `dst new system` writes: a small system, outside of this workspace, that builds and sweeps as it is.
 //!
-//! The template is the example `first_lock`, so the build of this crate checks it.
+//! The template is `tools/template`. The tests of `tools/dst` build and run it as the example `first_lock`.
 
 /// The name of the system in the example.
 const NAME: &str = "first_lock";
@@ -9,14 +9,14 @@ const SOURCE: &str = "SOURCE";
 
 /// The files, by their place in the new folder.
 const FILES: [(&str, &str); 8] = [
-    ("Cargo.toml", include_str!("../../examples/first_lock/Cargo.toml.in")),
-    (".cargo/config.toml", include_str!("../../examples/first_lock/config.toml.in")),
+    ("Cargo.toml", include_str!("../../template/Cargo.toml.in")),
+    (".cargo/config.toml", include_str!("../../template/config.toml.in")),
     ("clippy.toml", include_str!("../../../systems/clippy.toml")),
     (".gitignore", "target/\n"),
-    ("README.md", include_str!("../../examples/first_lock/README.md")),
-    ("src/main.rs", include_str!("../../examples/first_lock/main.rs")),
-    ("scenarios/first_lock/crashes.toml", include_str!("../../examples/first_lock/scenarios/first_lock/crashes.toml")),
-    ("scenarios/first_lock/swarm.toml", include_str!("../../examples/first_lock/scenarios/first_lock/swarm.toml")),
+    ("README.md", include_str!("../../template/README.md")),
+    ("src/main.rs", include_str!("../../template/main.rs")),
+    ("scenarios/first_lock/crashes.toml", include_str!("../../template/scenarios/first_lock/crashes.toml")),
+    ("scenarios/first_lock/swarm.toml", include_str!("../../template/scenarios/first_lock/swarm.toml")),
 ];
 
 /// Whether `name` is valid for both a crate and a system.

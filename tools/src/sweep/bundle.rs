@@ -325,14 +325,27 @@ mod tests {
         Failure { signature, seed, explanation, replay, at_ns: Some(0), ..Failure::default() }
     }
 
+    struct Idle;
+
+    impl sim::System for Idle {
+        type Params = sim::NoArgs;
+        fn describe(m: &mut sim::Manifest<Self>) {
+            m.name("idle", "A server that does nothing.").role("server", async |_| {});
+        }
+        fn build(&self, _: &sim::NoArgs, cluster: &mut sim::Cluster) {
+            cluster.nodes("server", 1);
+        }
+    }
+
     #[test]
     fn a_run_that_ends_its_process_is_not_made_again() {
-        let systems = systems::all();
+        let systems: [Box<dyn sim::DynSystem>; 1] = [Box::new(Idle)];
         let registry = crate::registry::Registry::new(&systems);
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scenarios/primary_backup/swarm.toml");
+        let out = tempfile::tempdir().unwrap();
+        let path = out.path().join("idle.toml");
+        fs::write(&path, "[system]\nname = \"idle\"\n[run]\nmain = \"1s\"\n").unwrap();
         let loaded = crate::scenarios::load_one(&path, &registry).unwrap();
         let target = Target { loaded, planted: Vec::new() };
-        let out = tempfile::tempdir().unwrap();
         let place = out.path().join("hang");
         let note = {
             let tasks = [target.task()];

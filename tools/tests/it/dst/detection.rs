@@ -1,21 +1,9 @@
 //! `dst bugs` and `dst mutate`.
 
-use std::process::Command;
-
 use serde_json::json;
 use tools::Exit;
 
-use super::{Ended, dst};
-
-/// Runs the program with the shipped systems. Linked into this test, their probes would show in the reports of other
-/// tests.
-fn shipped(line: &str) -> Ended {
-    let output =
-        Command::new(env!("CARGO_BIN_EXE_dst")).current_dir("..").args(line.split_whitespace()).output().unwrap();
-    let [out, err] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
-    assert!(matches!(output.status.code(), Some(0 | 1)), "{err}");
-    Ended { exit: if output.status.success() { Exit::Passed } else { Exit::BugFound }, out, err }
-}
+use super::dst;
 
 #[test]
 fn a_bug_counts_only_if_its_own_oracle_finds_it() {
@@ -34,23 +22,6 @@ fn a_bug_counts_only_if_its_own_oracle_finds_it() {
 }
 
 #[test]
-fn a_bug_of_a_library_is_searched_under_another_system() {
-    let row =
-        shipped("bugs wal.no-dir-sync --scenario scenarios/kv/power-loss.toml --starts 1 --seeds 30 --json").last();
-    assert_eq!(row["signature"], "committed-on-disks");
-}
-
-#[test]
-fn without_invariants_a_bug_shows_as_its_symptom() {
-    let found = |flags: &str| {
-        let row = shipped(&format!("bugs rsm.installed-state-ignored --starts 1 --seeds 50 --json {flags}")).last();
-        json!([row["signature"], row["names_cause"]])
-    };
-    assert_eq!(found(""), json!(["session-rules:snapshot", true]));
-    assert_eq!(found("--checks linearizable"), json!(["linearizable", false]));
-}
-
-#[test]
 fn bad_input_is_one_error() {
     for (line, says) in [
         ("bugs forgetful.stal", "did you mean `forgetful.stale`"),
@@ -65,7 +36,7 @@ fn bad_input_is_one_error() {
 }
 
 #[test]
-fn mutations_are_noticed_unnoticed_or_not_reached_and_replay() {
+fn mutations_are_unnoticed_or_not_reached() {
     let rows = |jobs| {
         dst(&format!("mutate tests/scenarios/plain.toml --seeds 20 --json --jobs {jobs}")).expect(Exit::Passed).json()
     };
@@ -74,11 +45,6 @@ fn mutations_are_noticed_unnoticed_or_not_reached_and_replay() {
     let row = |name: &str| rows.iter().find(|row| row["mutation"] == name).unwrap();
     assert_eq!(row("world.sync-does-nothing")["verdict"], "not-reached");
     assert_eq!(row("world.sleep-ends-early")["verdict"], "unnoticed");
-
-    let rows = shipped("mutate scenarios/journal/power-loss.toml --seeds 1 --json").json();
-    assert_eq!(json!([rows[0]["mutation"], rows[0]["verdict"]]), json!(["world.sync-does-nothing", "noticed"]));
-    let replay = rows[0]["replay"].as_str().unwrap().strip_prefix("cargo dst ").unwrap();
-    assert!(shipped(replay).expect(Exit::BugFound).out.contains(rows[0]["signature"].as_str().unwrap()));
 }
 
 #[test]

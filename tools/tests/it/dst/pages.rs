@@ -23,8 +23,7 @@ fn pages(flags: &str, exit: Exit) -> (String, String) {
         .map(|line| line.split(' ').map(|word| if is_time(word) { "time=[time]" } else { word }).collect::<Vec<_>>())
         .map(|words| words.join(" "))
         .collect();
-    let commit = format!("commit `{}`", tools::build::Build::this().commit);
-    (junit.join("\n"), text(&markdown).replace(&commit, "commit [commit]"))
+    (junit.join("\n"), text(&markdown).replace("commit `unknown`", "commit [commit]"))
 }
 
 #[test]

@@ -34,7 +34,7 @@ fn each_scenario(folder: &Path, visit: &mut impl FnMut(&Path, &str)) {
 #[test]
 fn every_shipped_scenario_is_as_it_says() {
     let mut seen = 0;
-    each_scenario(Path::new("../scenarios"), &mut |path, text| {
+    each_scenario(&crate::root().join("scenarios"), &mut |path, text| {
         assert_eq!(problem(text), None, "{}", path.display());
         seen += 1;
     });

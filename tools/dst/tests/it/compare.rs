@@ -4,11 +4,11 @@ use std::process::{Command, Output};
 
 use serde_json::Value;
 
-const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
+use crate::root;
 
 fn compare(line: &str) -> Output {
     let args = line.split_whitespace();
-    Command::new(env!("CARGO_BIN_EXE_dst")).current_dir(ROOT).arg("compare").args(args).output().unwrap()
+    Command::new(env!("CARGO_BIN_EXE_dst")).current_dir(root()).arg("compare").args(args).output().unwrap()
 }
 
 #[test]
@@ -37,7 +37,7 @@ fn one_store_stays_available_and_the_other_one_consistent() {
 
 #[test]
 fn the_readme_shows_what_it_prints() {
-    let readme = std::fs::read_to_string(format!("{ROOT}/README.md")).unwrap();
+    let readme = std::fs::read_to_string(root().join("README.md")).unwrap();
     let printed = String::from_utf8(compare("scenarios/ring/cap.toml --with kv").stdout).unwrap();
     assert!(readme.contains(printed.trim_end()), "the README does not show:\n{printed}");
 }

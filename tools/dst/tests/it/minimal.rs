@@ -3,15 +3,10 @@
 //! The table over all bugs takes many minutes:
 //!
 //! ```text
-//! cargo test --release -p seedbed-tools --test minimal -- --ignored --nocapture
+//! cargo test --release -p seedbed-dst minimal -- --ignored --nocapture
 //! ```
 //!
 //! The scenarios are left in `target/tmp/minimal`.
-//!
-//! These tests have their own program because they link `systems`, whose probes would appear in the reports of the
-//! other tests.
-
-#![allow(clippy::disallowed_methods, reason = "the tests start processes, and read and write the machine's own files")]
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -22,9 +17,7 @@ use serde_json::Value as Json;
 use sim::{DynSystem, RunOptions, Scenario};
 use toml::{Table, Value};
 
-fn root() -> &'static Path {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
-}
+use crate::root;
 
 /// A bug that its swarm does not find within this many seeds is shrunk from its own scenario.
 const SWARM_SEEDS: u64 = 3_000;

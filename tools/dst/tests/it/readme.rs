@@ -2,10 +2,10 @@
 //! stands for omitted lines.
 
 use std::fs;
+use std::io::{Write, stderr};
 use std::process::Command;
 
-use crate::browser::skipped;
-use crate::examples::root;
+use crate::root;
 
 /// Runs the console block that contains `marker`, and looks for the shown lines in the output, in order.
 fn assert_real(marker: &str, normalize: fn(&str) -> String) {
@@ -50,7 +50,8 @@ fn the_tables_of_mutations_and_bugs() {
 #[test]
 fn the_debugger_session() {
     if Command::new("gdb").arg("--version").output().is_err() {
-        return skipped("the_debugger_session", "gdb");
+        // The test harness would capture `eprintln`.
+        return stderr().write_all(b"the_debugger_session: skipped, because no gdb is installed\n").unwrap();
     }
     // Line numbers change with every edit of the system, and the alignment changes with them.
     assert_real("$ gdb", |line| line.replace(|c: char| c.is_ascii_digit() || c == ' ', ""));

@@ -2,12 +2,11 @@
 //! by the tests of its system.
 
 use std::fs;
-use std::path::Path;
 use std::process::Command;
 
 #[test]
 fn every_entry_of_the_repository_holds() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
+    let root = crate::root();
     let output = Command::new(env!("CARGO_BIN_EXE_dst"))
         .current_dir(root)
         .args(["corpus", "run", "seeds", "--json"])
@@ -27,7 +26,7 @@ fn every_entry_of_the_repository_holds() {
 /// The examples of the format are entries of this repository: they may have drifted, but they must hold.
 #[test]
 fn the_examples_of_the_format_hold() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
+    let root = crate::root();
     let reference = fs::read_to_string(root.join("seeds/README.md")).unwrap();
     let examples = reference.split("```toml\n").skip(1).map(|rest| rest.split("```").next().unwrap());
     let folder = tempfile::tempdir().unwrap();

@@ -20,7 +20,6 @@ fn ended(folder: &Path, line: &str, code: i32) -> String {
     out + &err
 }
 
-/// As the program says: what this one links would be in the catalogue of the system in [`super::dst`] too.
 fn systems() -> Vec<String> {
     let listing: Value = serde_json::from_str(&ended(Path::new("."), "list --json", 0)).unwrap();
     let systems = listing["systems"].as_array().unwrap();
@@ -71,8 +70,8 @@ fn the_ideas_in_its_comments_are_right_too() {
 
 #[test]
 fn the_shipped_scenarios_have_no_warnings() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
-    assert!(ended(&root, "check --deny-warnings", 0).ends_with("scenarios: all right\n"));
+    let root = crate::root();
+    assert!(ended(root, "check --deny-warnings", 0).ends_with("scenarios: all right\n"));
 }
 
 #[test]
@@ -101,7 +100,7 @@ fn it_replaces_nothing_and_writes_nowhere_else() {
 /// What it is made from is an example of this crate, which is built with the tests.
 fn first_lock(line: &str) -> (Option<i32>, String) {
     let program = Path::new(env!("CARGO_BIN_EXE_dst")).with_file_name("examples/first_lock");
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("examples/first_lock");
+    let folder = crate::root().join("tools/template");
     let output = Command::new(program).current_dir(folder).args(line.split(' ')).output().unwrap();
     (output.status.code(), String::from_utf8(output.stdout).unwrap())
 }
@@ -122,7 +121,7 @@ fn a_new_crate_compiles() {
     let said = ended(folder.path(), "new system my_lock", 0);
     let crate_folder = folder.path().join("my_lock");
     assert!(said.contains("wrote my_lock") && said.contains("--planted my_lock.token-in-memory"), "{said}");
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let root = crate::root();
     fs::copy(root.join("Cargo.lock"), crate_folder.join("Cargo.lock")).unwrap();
     let target = Path::new(env!("CARGO_BIN_EXE_dst")).ancestors().nth(2).unwrap();
     let checked = Command::new(env!("CARGO"))

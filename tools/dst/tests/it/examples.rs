@@ -9,6 +9,8 @@ use std::process::Command;
 use clap::{CommandFactory, Parser};
 use tools::cli::{self, Cli};
 
+use crate::root;
+
 /// What stands for something of the reader's, and an example of that.
 const PLACEHOLDERS: [(&str, &str); 8] = [
     ("seeds/NAME.toml", ENTRY),
@@ -28,10 +30,6 @@ const BUG: &str = "rsm.executes-again";
 
 /// The shortest sweep that is one.
 const SCENARIO: &str = "scenarios/kv/crash.toml";
-
-pub fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().to_owned()
-}
 
 #[test]
 fn of_help_texts() {
@@ -273,7 +271,7 @@ fn cheaper(mut args: Vec<String>) -> Vec<String> {
 fn run(folder: &Path, args: &[String], shown: &str) -> Vec<u8> {
     let dst = Path::new(env!("CARGO_BIN_EXE_dst"));
     let (program, folder) = match args.iter().any(|arg| arg == "scenarios/first_lock") {
-        true => (dst.with_file_name("examples/first_lock"), root().join("tools/examples/first_lock")),
+        true => (dst.with_file_name("examples/first_lock"), root().join("tools/template")),
         false => (dst.to_owned(), folder.to_owned()),
     };
     let output = Command::new(program).current_dir(folder).args(args).output().unwrap();

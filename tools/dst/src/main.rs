@@ -1,0 +1,8 @@
+//! The `dst` command, with the systems of this repository.
+
+use std::process::ExitCode;
+
+fn main() -> ExitCode {
+    tools::set_commit(env!("DST_COMMIT"));
+    tools::main(systems::all())
+}
