@@ -1,13 +1,11 @@
 //! Every command line that help texts, READMEs and docs show is one that works: it is run, over copies of this
 //! repository's scenarios and corpus, with a seed or a few in place of thousands.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-
-use clap::{CommandFactory, Parser};
-use tools::cli::{self, Cli};
+use std::sync::LazyLock;
 
 use crate::root;
 
@@ -31,18 +29,30 @@ const BUG: &str = "rsm.executes-again";
 /// The shortest sweep that is one.
 const SCENARIO: &str = "scenarios/kv/crash.toml";
 
+/// The commands that take no required argument.
+const WITHOUT_ARGUMENTS: [&str; 7] = ["bugs", "check", "corpus prune", "corpus run", "list", "schema", "sweep"];
+
+/// The help of the program and of each command, by the words that name the command.
+static HELP: LazyLock<BTreeMap<Vec<String>, String>> = LazyLock::new(|| {
+    let (mut all, mut open) = (BTreeMap::new(), vec![Vec::new()]);
+    while let Some(words) = open.pop() {
+        let output = Command::new(env!("CARGO_BIN_EXE_dst")).args(&words).arg("--help").output().unwrap();
+        assert!(output.status.success(), "{words:?}");
+        let help = String::from_utf8(output.stdout).unwrap();
+        let rows = help.lines().take_while(|line| *line != "Options:").filter_map(|line| line.strip_prefix("  "));
+        let names = rows.filter(|row| row.starts_with(char::is_lowercase)).filter_map(|row| row.split(' ').next());
+        open.extend(names.filter(|name| *name != "help").map(|name| [&words[..], &[name.to_owned()]].concat()));
+        all.insert(words, help);
+    }
+    all
+});
+
 #[test]
 fn of_help_texts() {
-    let mut texts = Vec::new();
-    help_texts(&Cli::command(), &mut texts);
-    assert!(texts.len() >= 10, "{}", texts.len());
+    let texts: Vec<&str> = HELP.values().filter_map(|help| Some(help.split_once("\nExamples:")?.1)).collect();
+    assert!(texts.len() >= 20, "{}", texts.len());
     let commands: usize = texts.iter().map(|text| run_all(text, text.lines().filter_map(command_line))).sum();
     assert!(commands > 40, "{commands}");
-}
-
-fn help_texts(command: &clap::Command, texts: &mut Vec<String>) {
-    texts.extend(command.get_after_help().map(|help| help.to_string()));
-    command.get_subcommands().for_each(|command| help_texts(command, texts));
 }
 
 #[test]
@@ -196,16 +206,8 @@ impl Example {
             args.push("scenarios/first_lock".to_owned());
             return Example { args, into };
         }
-        let mut names = Cli::command();
-        let is_name_alone = args.iter().all(|arg| match names.find_subcommand(arg).cloned() {
-            Some(found) => {
-                names = found;
-                true
-            }
-            None => false,
-        });
         // In prose a command is often named without what it takes.
-        if is_name_alone && Cli::try_parse_from(full(&args)).is_err() {
+        if HELP.contains_key(&args) && !WITHOUT_ARGUMENTS.contains(&args.join(" ").as_str()) {
             args.push("--help".to_owned());
         }
         Example { args: cheaper(args), into }
@@ -230,40 +232,41 @@ impl Example {
     }
 }
 
-fn full(args: &[String]) -> Vec<String> {
-    [&["dst".to_owned()], args].concat()
-}
-
 /// The same command about less: few seeds, one scenario or entry if none is named.
 fn cheaper(mut args: Vec<String>) -> Vec<String> {
-    // A mistake in it is shown when it is run.
-    let Ok(cli) = Cli::try_parse_from(full(&args)) else { return args };
-    match cli.command {
-        cli::Command::Sweep(sweep) => {
-            for flag in ["--seeds", "--for"] {
-                if let Some(at) = args.iter().position(|arg| arg == flag) {
-                    args.drain(at..at + 2);
-                }
+    let shown = args.clone();
+    let has = |flag: &str| shown.iter().any(|arg| arg == flag);
+    let words: Vec<&str> = shown.iter().map(String::as_str).collect();
+    let names_nothing = |rest: &[&str]| rest.first().is_none_or(|first| first.starts_with("--"));
+    let mut remove = |flag: &str| {
+        if let Some(at) = args.iter().position(|arg| arg == flag) {
+            args.drain(at..at + 2);
+        }
+    };
+    let more: &[&str] = match &words[..] {
+        _ if has("--help") => &[],
+        ["sweep", rest @ ..] => {
+            remove("--seeds");
+            remove("--for");
+            let paths: Vec<&str> = rest.iter().copied().take_while(|arg| !arg.starts_with("--")).collect();
+            if paths.is_empty() || paths.iter().any(|path| !path.ends_with(".toml")) {
+                args.splice(1..=paths.len(), [SCENARIO.to_owned()]);
             }
             // One for each shard.
-            args.extend(["--seeds", if sweep.shard.is_some() { "4" } else { "1" }].map(str::to_owned));
-            if sweep.scenarios.is_empty() || sweep.scenarios.iter().any(|path| path.extension().is_none()) {
-                args.retain(|arg| sweep.scenarios.iter().all(|path| path.as_os_str() != arg.as_str()));
-                args.push(SCENARIO.to_owned());
-            }
+            if has("--shard") { &["--seeds", "4"] } else { &["--seeds", "1"] }
         }
-        cli::Command::Mutate(mutate) if mutate.seeds > 2 => args.extend(["--seeds", "1"].map(str::to_owned)),
-        cli::Command::Bugs(bugs) => {
-            args.extend(["--seeds", "1"].map(str::to_owned));
-            args.extend(bugs.names.is_empty().then(|| BUG.to_owned()));
+        ["bugs", rest @ ..] if names_nothing(rest) => &["--seeds", "1", BUG],
+        ["mutate" | "bugs", ..] => {
+            remove("--seeds");
+            &["--seeds", "1"]
         }
-        cli::Command::Shrink(_) => args.extend(["--shrink-runs", "2"].map(str::to_owned)),
-        cli::Command::Likelihood(_) => args.extend(["--moments", "2", "--tries", "1"].map(str::to_owned)),
-        cli::Command::Corpus(cli::corpus::Command::Run(run)) if run.entries.is_empty() => {
-            args.push(if run.record { BUG } else { ENTRY }.to_owned());
-        }
-        _ => {}
-    }
+        ["shrink", ..] => &["--shrink-runs", "2"],
+        ["likelihood", ..] => &["--moments", "2", "--tries", "1"],
+        ["corpus", "run", rest @ ..] if names_nothing(rest) && has("--record") => &[BUG],
+        ["corpus", "run", rest @ ..] if names_nothing(rest) => &[ENTRY],
+        _ => &[],
+    };
+    args.extend(more.iter().map(|word| (*word).to_owned()));
     args
 }
 

@@ -1,0 +1,111 @@
+//! The identity of this build. Shards of a sweep can be merged only if they come from the same build.
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::PathBuf;
+use std::sync::{LazyLock, OnceLock};
+
+use serde::{Deserialize, Serialize};
+use twox_hash::XxHash3_128;
+
+/// The placeholder for an unknown commit or executable.
+const UNKNOWN: &str = "unknown";
+
+/// The executable is hashed in blocks of this many bytes.
+const BLOCK: usize = 1 << 16;
+
+static COMMIT: OnceLock<&str> = OnceLock::new();
+
+/// Names the git commit that the program was built from, with `-dirty` appended if there were uncommitted changes.
+///
+/// This is optional, and only the first call counts. Summaries show the commit, and `dst merge` accepts the shards of
+/// different executables if they were built from one clean commit. Otherwise all shards must come from one executable.
+pub fn set_commit(commit: &'static str) {
+    COMMIT.get_or_init(|| commit);
+}
+
+/// Two programs with the same one do the same with the same seed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Build {
+    /// The argument of [`set_commit`], or `unknown`.
+    pub commit: String,
+    /// A hash of the file that runs: 32 hexadecimal digits.
+    pub executable: String,
+}
+
+impl Build {
+    /// The program that is running.
+    pub(crate) fn this() -> Build {
+        static EXECUTABLE: LazyLock<String> = LazyLock::new(|| executable().unwrap_or_else(|_| UNKNOWN.to_owned()));
+        Build { commit: COMMIT.get().copied().unwrap_or(UNKNOWN).to_owned(), executable: EXECUTABLE.clone() }
+    }
+
+    /// Whether the commit alone identifies the build.
+    fn is_committed(&self) -> bool {
+        self.commit != UNKNOWN && !self.commit.ends_with("-dirty")
+    }
+
+    /// Why `other` is not known to be the same build.
+    pub(crate) fn difference(&self, other: &Build) -> Option<String> {
+        if self.commit != other.commit {
+            return Some(format!("expected commit {}, found {}", self.commit, other.commit));
+        }
+        if self.is_committed() {
+            return None;
+        }
+        if self.executable == UNKNOWN || other.executable == UNKNOWN {
+            return Some(format!("commit {} does not say what was built, and the executable is unknown", self.commit));
+        }
+        (self.executable != other.executable).then(|| {
+            let Build { commit, executable } = self;
+            format!("at commit {commit}, expected the executable {executable}, found {}", other.executable)
+        })
+    }
+}
+
+fn executable() -> io::Result<String> {
+    // A rebuild may have replaced the executable, but this link still leads to the running file.
+    let running = PathBuf::from("/proc/self/exe");
+    let mut file = File::open(if running.exists() { running } else { std::env::current_exe()? })?;
+    let mut hasher = XxHash3_128::new();
+    let mut block = Vec::with_capacity(BLOCK);
+    // A debug build optimises `oneshot`, but not the streaming hasher, which is compiled into this crate.
+    while file.by_ref().take(BLOCK as u64).read_to_end(&mut block)? > 0 {
+        hasher.write(&XxHash3_128::oneshot(&block).to_le_bytes());
+        block.clear();
+    }
+    Ok(format!("{:032x}", hasher.finish_128()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn build(commit: &str, executable: &str) -> Build {
+        Build { commit: commit.to_owned(), executable: executable.to_owned() }
+    }
+
+    #[test]
+    fn a_clean_commit_is_enough() {
+        assert_eq!(build("c1", "e1").difference(&build("c1", "e2")), None);
+        assert_eq!(build("c1", UNKNOWN).difference(&build("c1", "e2")), None);
+        assert!(build("c1", "e1").difference(&build("c2", "e1")).unwrap().contains("expected commit c1, found c2"));
+    }
+
+    #[test]
+    fn without_one_the_executables_must_be_the_same() {
+        for commit in ["c1-dirty", UNKNOWN] {
+            assert_eq!(build(commit, "e1").difference(&build(commit, "e1")), None);
+            assert!(build(commit, "e1").difference(&build(commit, "e2")).unwrap().contains("executable e1, found e2"));
+            assert!(build(commit, UNKNOWN).difference(&build(commit, UNKNOWN)).is_some());
+        }
+        assert!(build("c1", "e1").difference(&build("c1-dirty", "e1")).is_some());
+    }
+
+    #[test]
+    fn the_running_program_has_a_hash() {
+        let build = Build::this();
+        assert_eq!(build.executable.len(), 32, "{build:?}");
+        assert_eq!(build, Build::this());
+    }
+}

@@ -1,0 +1,8 @@
+//! What all layers share: exit codes and errors, files, signals, the identity of the build, and small pieces of text.
+
+pub(crate) mod build;
+pub(crate) mod cpu;
+pub(crate) mod exit;
+pub(crate) mod files;
+pub(crate) mod stop;
+pub(crate) mod text;

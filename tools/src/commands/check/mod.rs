@@ -1,0 +1,156 @@
+//! `dst check`: reports errors in scenarios, and warns of settings that can have no effect.
+//!
+//! The command runs nothing, but for the setup phase with `--plan`. `sweep` and `replay` reject the same errors; only
+//! `check` shows warnings, and errors in the declarations of planted bugs.
+
+mod declared;
+mod plan;
+
+use std::path::PathBuf;
+
+use anyhow::Result;
+use clap::Args;
+use serde_json::json;
+use sim::scenario::{Level, ScenarioError};
+
+use crate::base::exit::Exit;
+use crate::base::text;
+use crate::commands::console::Console;
+use crate::runner::registry::Registry;
+use crate::runner::scenarios::{self, Below};
+
+/// `dst check`
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct CheckArgs {
+    /// Scenario files, or folders to look for them in [default: scenarios]
+    #[arg(value_name = "SCENARIO|FOLDER")]
+    pub scenarios: Vec<PathBuf>,
+    /// Fail for warnings too
+    #[arg(long, conflicts_with = "plan")]
+    pub deny_warnings: bool,
+    /// Print the plan of a seed: its draws, and the faults whose times are known in advance
+    #[arg(long)]
+    pub plan: bool,
+    /// The seed for --plan [default: 0]
+    #[arg(long, value_name = "SEED", requires = "plan")]
+    pub seed: Option<u64>,
+    /// Print JSON, one object per error and warning, then the summary; with --plan one object
+    #[arg(long)]
+    pub json: bool,
+}
+
+const EXAMPLES: &str = "\
+Examples:
+  # all scenarios
+  cargo dst check
+  # one scenario
+  cargo dst check scenarios/kv/crash.toml
+  # the plan of seed 17, without running its faults
+  cargo dst check --plan scenarios/kv/crash.toml --seed 17
+  # for CI: warnings fail the command too
+  cargo dst check --deny-warnings
+  # for an editor: file:line:column: title
+  cargo dst check --json | jq -r 'select(.type == \"diagnostic\") | \"\\(.path):\\(.line):\\(.column): \\(.title)\"'
+
+A scenario with an error cannot run. A warning points out a setting that can have no effect, with any seed. \
+Warnings are reported only for files without errors. Without a name, the declarations of planted bugs are checked \
+too: the oracles and scenarios that they name must exist.";
+
+/// Checks scenarios.
+///
+/// # Errors
+///
+/// If a named scenario or folder does not exist, or the output cannot be written.
+pub(crate) fn run(args: &CheckArgs, registry: &Registry<'_>, console: &Console) -> Result<Exit> {
+    if args.plan {
+        return plan::run(&args.scenarios, args.seed.unwrap_or(0), args.json, registry, console);
+    }
+    let paths = scenarios::find(&args.scenarios, Below::All)?;
+    let mut totals = Totals { scenarios: paths.len(), ..Totals::default() };
+    // Declarations belong to no scenario, so only a check of all scenarios includes them.
+    let declared = if args.scenarios.is_empty() { declared::mistakes(registry) } else { Vec::new() };
+    for findings in paths.iter().map(|path| scenarios::examine(path, registry).findings).chain(declared) {
+        totals.add(&findings);
+        if args.json {
+            lines(&findings).iter().try_for_each(|line| console.json(line))?;
+        } else if !findings.diagnostics().is_empty() {
+            console.print(&format!("{}\n\n", findings.render_within(true, console.columns())))?;
+        }
+    }
+    let denied = args.deny_warnings && totals.warnings > 0;
+    let exit = if totals.errors > 0 || denied { Exit::BadInput } else { Exit::Passed };
+    if args.json {
+        console.json(&totals.line())?;
+    } else {
+        console.print(&format!("{}\n", totals.text()))?;
+        if denied && totals.errors == 0 {
+            console.say("warnings fail the command: --deny-warnings\n");
+        }
+    }
+    Ok(exit)
+}
+
+/// The counts over all files.
+#[derive(Default)]
+struct Totals {
+    scenarios: usize,
+    errors: usize,
+    with_errors: usize,
+    warnings: usize,
+    with_warnings: usize,
+}
+
+impl Totals {
+    fn add(&mut self, findings: &ScenarioError) {
+        let (errors, warnings) = (findings.count(Level::Error), findings.count(Level::Warning));
+        self.errors += errors;
+        self.warnings += warnings;
+        self.with_errors += usize::from(errors > 0);
+        self.with_warnings += usize::from(warnings > 0);
+    }
+
+    /// `11 scenarios: 2 errors in 1, 3 warnings in 2`
+    fn text(&self) -> String {
+        let part =
+            |n: usize, one: &str, files: usize| (n > 0).then(|| format!("{} in {files}", text::count(n as u64, one)));
+        let parts = [part(self.errors, "error", self.with_errors), part(self.warnings, "warning", self.with_warnings)];
+        let parts: Vec<String> = parts.into_iter().flatten().collect();
+        let said = if parts.is_empty() { "all right".to_owned() } else { parts.join(", ") };
+        format!("{}: {said}", text::count(self.scenarios as u64, "scenario"))
+    }
+
+    /// The machine contract: fields are added, never renamed.
+    fn line(&self) -> serde_json::Value {
+        json!({
+            "type": "check",
+            "scenarios": self.scenarios,
+            "errors": self.errors,
+            "with_errors": self.with_errors,
+            "warnings": self.warnings,
+            "with_warnings": self.with_warnings,
+        })
+    }
+}
+
+/// Each error and warning as a line of JSON. Fields are added, never renamed.
+fn lines(findings: &ScenarioError) -> Vec<serde_json::Value> {
+    let line = |diagnostic| {
+        let place = findings.place(diagnostic);
+        json!({
+            "type": "diagnostic",
+            "scenario": findings.path(),
+            "path": place.path,
+            "line": place.line,
+            "column": place.column,
+            "level": match diagnostic.level {
+                Level::Error => "error",
+                Level::Warning => "warning",
+            },
+            "title": diagnostic.title,
+            "label": diagnostic.label,
+            "help": diagnostic.help,
+        })
+    };
+    findings.diagnostics().iter().map(line).collect()
+}

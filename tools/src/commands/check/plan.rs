@@ -1,0 +1,141 @@
+//! `dst check --plan`: the draws and the scheduled faults of a seed.
+//!
+//! Times count from the start of the run, as in traces and reports. Only the run shows when its main phase begins, so
+//! the setup phase is run.
+
+use anyhow::Result;
+use owo_colors::OwoColorize;
+use serde_json::json;
+use sim::scenario::Plan;
+use sim::scenario::plan::WorkloadTable;
+use sim::{Phase, Planned, RunError, Stamp, Time, main_begins, timeline};
+
+use crate::base::exit::{BadInput, BadScenarios, Exit};
+use crate::commands::console::Console;
+use crate::report::run;
+use crate::runner::registry::Registry;
+use crate::runner::scenarios::{self, Below, Loaded};
+
+/// Prints the plan of a seed.
+///
+/// # Errors
+///
+/// If the arguments do not name exactly one valid scenario, or the output cannot be written.
+pub(crate) fn run(
+    paths: &[std::path::PathBuf],
+    seed: u64,
+    json: bool,
+    registry: &Registry<'_>,
+    console: &Console,
+) -> Result<Exit> {
+    let [path] = &scenarios::find(paths, Below::All)?[..] else {
+        let help = "name one scenario: cargo dst check --plan scenarios/kv/crash.toml --seed 17";
+        return Err(BadInput::error("--plan is about one scenario", help));
+    };
+    let loaded = scenarios::load_one(path, registry).map_err(BadScenarios::from)?;
+    let plan = loaded.scenario.plan(seed).map_err(BadScenarios::from)?.with_suggested(&loaded.entry.description);
+    let instance = loaded.entry.system.instantiate(plan.system_params());
+    let instance = instance.map_err(|error| BadScenarios::from(loaded.scenario.system_error(&plan, &error)))?;
+    let plan = plan.with_defaults(instance.as_ref());
+    let begins = main_begins(loaded.entry.system, &loaded.scenario, seed).map_err(|error| match error {
+        RunError::Scenario(error) => BadScenarios::from(*error).into(),
+        error => anyhow::Error::new(error),
+    })?;
+    let planned = timeline(&plan, seed, begins.unwrap_or(0));
+    if json {
+        console.json(&line(&loaded, &plan, (seed, begins), &planned))?;
+    } else {
+        console.print(&human(&loaded, &plan, (seed, begins), &planned))?;
+    }
+    if begins.is_none() {
+        console.say(
+            "the setup phase fails with this seed, so there is no main phase: its times are given from its beginning\n",
+        );
+    }
+    Ok(Exit::Passed)
+}
+
+/// The machine contract: fields are added, never renamed.
+fn line(
+    loaded: &Loaded<'_>,
+    plan: &Plan,
+    (seed, begins): (u64, Option<u64>),
+    planned: &[Planned],
+) -> serde_json::Value {
+    let each = |planned: &Planned| {
+        json!({
+            "rule": planned.rule,
+            "at_ns": planned.at_ns,
+            "for_ns": planned.lasts_ns,
+            "waits_for": planned.waits_for,
+            "what": planned.what,
+        })
+    };
+    let draws: serde_json::Map<String, serde_json::Value> =
+        plan.draws.iter().map(|(path, value)| (path.clone(), value.as_str().into())).collect();
+    json!({
+        "type": "plan",
+        "scenario": loaded.scenario.path(),
+        "seed": seed,
+        "setup_ns": plan.run.setup.nanos(),
+        "main_begins_ns": begins,
+        "main_ns": plan.run.main.nanos(),
+        "quiet_ns": plan.run.quiet.nanos(),
+        "system": plan.system.get_ref(),
+        "run": plan.run,
+        "network": plan.network.get_ref(),
+        "disk": plan.disk,
+        "images": plan.images,
+        "workloads": plan.workloads,
+        "draws": draws,
+        "timeline": planned.iter().map(each).collect::<Vec<_>>(),
+    })
+}
+
+fn human(loaded: &Loaded<'_>, plan: &Plan, (seed, begins): (u64, Option<u64>), planned: &[Planned]) -> String {
+    let mut text = run::header(loaded, seed, &[], &plan.draws);
+    let mut phase = |name: &str, lasts: Time, when: Option<Phase>| {
+        let names: Vec<String> = plan.workloads.iter().filter(|of| Some(of.phase) == when).map(workload).collect();
+        let how_long = match begins {
+            Some(begins) if name == "main" && begins > 0 => format!("from {} for {lasts}", Stamp(begins)),
+            _ if name == "main" => format!("for {lasts}"),
+            _ => format!("at most {lasts}"),
+        };
+        text += format!("{}  {how_long}  {}", format!("{name:<8}").bold(), names.join(", ")).trim_end();
+        text += "\n";
+        if name == "main" {
+            text += &rules(planned);
+        }
+    };
+    phase("setup", plan.run.setup, Some(Phase::Setup));
+    phase("main", plan.run.main, Some(Phase::Main));
+    phase("quiet", plan.run.quiet, Some(Phase::Final));
+    text
+}
+
+/// `mixed on client-0`
+fn workload(table: &WorkloadTable) -> String {
+    match &table.on {
+        Some(on) => format!("{} on {}", table.name.get_ref(), on.get_ref()),
+        None => table.name.get_ref().clone(),
+    }
+}
+
+/// Lists the timed rules, then the rules with other triggers.
+fn rules(planned: &[Planned]) -> String {
+    let width = planned.iter().map(|planned| planned.rule.chars().count()).max().unwrap_or(0);
+    let mut text = String::new();
+    for Planned { rule, at_ns, lasts_ns, waits_for, what } in planned {
+        let lasts = lasts_ns.as_ref().map_or(String::new(), |ns| format!(" for {:#}", Time::from_nanos(*ns)));
+        let did = format!("{rule:<width$}  {what}{lasts}");
+        text += &match (at_ns, waits_for) {
+            (Some(at), None) => format!("  {:>14}  {did}\n", Stamp(*at)),
+            (Some(at), Some(waits)) => format!("  {:>14}  {did}, {}\n", Stamp(*at), waits.dimmed()),
+            (None, waits) => {
+                let waits = waits.as_deref().unwrap_or("something else");
+                format!("  {:>14}  {did}, {}\n", "on event", format!("first at {waits}").dimmed())
+            }
+        };
+    }
+    if planned.is_empty() { "  no fault\n".to_owned() } else { text }
+}

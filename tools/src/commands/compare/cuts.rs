@@ -1,0 +1,111 @@
+//! When the network was partitioned, and how.
+
+use std::collections::BTreeSet;
+use std::mem;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use sim::history::Line;
+use sim::trace::record::{Kind, Record, Recorder};
+
+/// A place in a run, as a client sees the run.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Place {
+    /// Before the first partition.
+    Before,
+    /// In a partition, on the side of these clients.
+    During(Vec<String>),
+    /// After a partition.
+    After,
+}
+
+/// The partitions of a run.
+#[derive(Default)]
+pub(crate) struct Cuts(Vec<Cut>);
+
+struct Cut {
+    text: String,
+    from: u64,
+    to: u64,
+}
+
+/// Collects the partitions of a run.
+#[derive(Clone, Default)]
+pub(crate) struct CutRecorder(Arc<Mutex<Cuts>>);
+
+impl CutRecorder {
+    /// Takes the partitions after the run.
+    pub(crate) fn take(&self) -> Cuts {
+        mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+}
+
+impl Cuts {
+    /// A collector, and the recorder that feeds it.
+    pub(crate) fn recorder() -> (CutRecorder, Recorder) {
+        let heard = CutRecorder::default();
+        let cuts = heard.clone();
+        let sink = move |record: Record| {
+            if record.node.is_none() {
+                cuts.0.lock().unwrap_or_else(PoisonError::into_inner).note(record.at_ns, &record.text);
+            }
+        };
+        (heard, Recorder::new(Box::new(sink)).only([Kind::Fault]))
+    }
+
+    /// A fault begins, or is undone.
+    fn note(&mut self, now: u64, text: &str) {
+        match text.strip_prefix("undo ") {
+            Some(text) => {
+                let open = self.0.iter_mut().find(|cut| cut.text == text && cut.to == u64::MAX);
+                open.into_iter().for_each(|cut| cut.to = now);
+            }
+            None if text.starts_with("partition {") => {
+                self.0.push(Cut { text: text.to_owned(), from: now, to: u64::MAX })
+            }
+            None => {}
+        }
+    }
+
+    /// Where an operation was invoked.
+    pub(crate) fn place(&self, line: &Line, history: &[Line]) -> Place {
+        let now = line.invoked_ns;
+        match self.0.iter().find(|cut| cut.from <= now && now < cut.to) {
+            Some(cut) => Place::During(clients(&cut.text, &line.node, history)),
+            None if self.0.iter().any(|cut| cut.to <= now) => Place::After,
+            None => Place::Before,
+        }
+    }
+}
+
+/// The clients on the side of `client` in a partition such as `partition {node-0 client-0 | node-1 client-1 client-2}`.
+fn clients(cut: &str, client: &str, history: &[Line]) -> Vec<String> {
+    let sides = cut.trim_start_matches("partition {").split('}').next().unwrap_or_default().split(" | ");
+    let side = sides.map(|side| side.split(' ').collect::<BTreeSet<&str>>()).find(|side| side.contains(client));
+    let invoke = |node: &&str| history.iter().any(|line| line.node == **node);
+    side.map_or_else(Vec::new, |side| side.into_iter().filter(invoke).map(str::to_owned).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn operations_belong_to_the_side_of_their_client() {
+        let mut cuts = Cuts::default();
+        cuts.note(5, "crash node-0");
+        cuts.note(10, "partition {node-0 client-0 | node-1 client-1 client-2}");
+        cuts.note(20, "undo partition {node-0 client-0 | node-1 client-1 client-2}");
+        let line = |node: &str, invoked_ns| Line { node: node.to_owned(), invoked_ns, ..Line::default() };
+        let history = [
+            line("client-0", 9),
+            line("client-1", 10),
+            line("client-2", 19),
+            line("client-0", 19),
+            line("client-0", 20),
+        ];
+        let places: Vec<Place> = history.iter().map(|line| cuts.place(line, &history)).collect();
+        let side = |clients: &[&str]| Place::During(clients.iter().map(|client| (*client).to_owned()).collect());
+        let two = side(&["client-1", "client-2"]);
+        assert_eq!(places, [Place::Before, two.clone(), two, side(&["client-0"]), Place::After]);
+    }
+}

@@ -1,0 +1,141 @@
+//! `dst compare`: runs a scenario with two systems, and shows what clients of each saw before, during and after a
+//! partition.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `cuts` | when the network was partitioned, and which clients were on which side |
+//! | `reads` | which reads were stale, and which writes are lost |
+//! | `table` | the result, for a terminal |
+
+mod cuts;
+mod reads;
+mod table;
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use anyhow::Result;
+use clap::Args;
+use serde::Serialize;
+use sim::history::Ended;
+use sim::metric::Histogram;
+use sim::{Outcome, RunOptions};
+
+use crate::base::exit::{BadInput, BadScenarios, Exit};
+use crate::commands::console::Console;
+use crate::runner::registry::Registry;
+use crate::runner::scenarios::{self, Loaded};
+use crate::runner::worker::task::{self, Task};
+use cuts::{Cuts, Place};
+
+/// `dst compare`
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct CompareArgs {
+    /// The scenario file
+    #[arg(value_name = "SCENARIO")]
+    pub scenario: PathBuf,
+    /// The system that the scenario is also run with
+    #[arg(long, value_name = "SYSTEM")]
+    pub with: String,
+    /// The number of runs of each system, with the seeds from 0 on
+    #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=100_000))]
+    pub seeds: u64,
+    /// Print one JSON object
+    #[arg(long)]
+    pub json: bool,
+}
+
+const EXAMPLES: &str = "\
+Examples:
+  # does a store answer while a zone is cut off, and with what?
+  cargo dst compare scenarios/ring/cap.toml --with kv
+
+The scenario must only use workloads, parameters and nodes that both systems have. An operation with a key and a value counts as a write, \
+and one with a key alone as a read. A read is stale if the values that it returned were all replaced by an acknowledged write before the \
+read began; a write is lost if the last read of its key returned only older values. The exit code is 1 if a run fails.";
+
+/// The results of one system.
+pub(crate) struct Side {
+    /// The system.
+    pub system: String,
+    /// How many runs failed.
+    pub failed: u64,
+    /// By place in the run.
+    pub seen: BTreeMap<Place, Stats>,
+}
+
+/// The statistics of the operations in one phase and on one side of the partition.
+#[derive(Default, Serialize)]
+pub(crate) struct Stats {
+    /// Operations that were invoked.
+    pub ops: u64,
+    /// The number of successful operations.
+    pub ok: u64,
+    /// The latencies of successful operations, in virtual nanoseconds.
+    #[serde(skip)]
+    pub latency_ns: Histogram,
+    /// Reads that returned only values which had been replaced before.
+    pub stale: u64,
+    /// Acknowledged writes of which nothing is left.
+    pub lost: u64,
+}
+
+/// Compares.
+///
+/// # Errors
+///
+/// If the scenario does not fit both systems, or a run cannot be made.
+pub(crate) fn run(args: &CompareArgs, registry: &Registry<'_>, console: &Console) -> Result<Exit> {
+    let own = scenarios::load_one(&args.scenario, registry).map_err(BadScenarios::from)?;
+    if registry.get(&args.with).is_none() {
+        let known = sim::scenario::suggest(&args.with, "systems", registry.names());
+        return Err(BadInput::error(format!("unknown system `{}`", args.with), known));
+    }
+    if own.entry.description.name == args.with {
+        let title = format!("`{}` is a scenario of `{}` already", args.scenario.display(), args.with);
+        return Err(BadInput::error(title, "name another system"));
+    }
+    let other = scenarios::load_as(&args.scenario, &args.with, registry).map_err(BadScenarios::from)?;
+    let sides = [measure(&own, args.seeds)?, measure(&other, args.seeds)?];
+    if let Some(side) = sides.iter().find(|side| !side.seen.keys().any(|place| matches!(place, Place::During(_)))) {
+        let title =
+            format!("no client of `{}` read or wrote a key in a partition: there is nothing to compare", side.system);
+        return Err(BadInput::error(
+            title,
+            "name a scenario with a fault `partition`, such as scenarios/ring/cap.toml",
+        ));
+    }
+    if args.json {
+        console.json(&table::json(&sides, args))?;
+    } else {
+        console.print(&table::text(&sides, args.seeds, console.width()))?;
+    }
+    Ok(if sides.iter().any(|side| side.failed > 0) { Exit::BugFound } else { Exit::Passed })
+}
+
+/// Runs a system with all seeds.
+fn measure(loaded: &Loaded<'_>, seeds: u64) -> Result<Side> {
+    let task = Task::new(loaded.scenario.clone(), loaded.entry.system, Vec::new());
+    let mut side = Side { system: loaded.entry.description.name.clone(), failed: 0, seen: BTreeMap::new() };
+    for seed in 0..seeds {
+        let (cuts, recorder) = Cuts::recorder();
+        let options = RunOptions { recorder: Some(recorder), history: true, ..RunOptions::default() };
+        let report = task::run(&task, seed, options).into_report()?;
+        side.failed += u64::from(report.outcome != Outcome::Pass);
+        let history = report.history.unwrap_or_default();
+        let cuts = cuts.take();
+        let wrong = reads::wrong(&history);
+        for (at, line) in history.iter().enumerate().filter(|(_, line)| reads::key(line).is_some()) {
+            let seen = side.seen.entry(cuts.place(line, &history)).or_default();
+            seen.ops += 1;
+            if let (Some(Ended::Ok), Some(ended)) = (line.outcome, line.ended_ns) {
+                seen.ok += 1;
+                seen.latency_ns.record(ended - line.invoked_ns);
+            }
+            seen.stale += u64::from(wrong.stale.contains(&at));
+            seen.lost += u64::from(wrong.lost.contains(&at));
+        }
+    }
+    Ok(side)
+}

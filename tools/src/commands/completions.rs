@@ -1,0 +1,64 @@
+//! `dst completions`: a completion script that includes the names of systems and planted bugs.
+
+use anyhow::Result;
+use clap::builder::PossibleValuesParser;
+use clap::{Args, Command};
+
+use crate::base::exit::Exit;
+use crate::commands::console::Console;
+use crate::runner::registry::Registry;
+
+/// `dst completions`
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct CompletionsArgs {
+    /// The shell
+    #[arg(value_name = "SHELL")]
+    pub shell: clap_complete::Shell,
+}
+
+const EXAMPLES: &str = "\
+Examples:
+  # in ~/.bashrc: `dst` as a command, with its completions
+  dst() { cargo dst \"$@\"; }
+  source <(cargo dst completions bash)
+
+The script completes the command `dst`, not `cargo dst`.";
+
+/// Prints the completions of a shell.
+///
+/// # Errors
+///
+/// If the output cannot be written.
+pub(crate) fn run(args: &CompletionsArgs, cli: &Command, registry: &Registry<'_>, console: &Console) -> Result<Exit> {
+    let systems: Vec<String> = registry.names().map(str::to_owned).collect();
+    let planted = registry.entries().iter().flat_map(|entry| &entry.description.planted);
+    let mut planted: Vec<String> = planted.map(|bug| bug.name.clone()).collect();
+    planted.sort_unstable();
+    planted.dedup();
+    let mut command = with_values(visible(cli), &[("system", &systems), ("planted", &planted)]);
+    let mut script = Vec::new();
+    let name = command.get_name().to_owned();
+    clap_complete::generate(args.shell, &mut command, name, &mut script);
+    console.print_verbatim(&String::from_utf8_lossy(&script))?;
+    Ok(Exit::Passed)
+}
+
+/// The command without its hidden subcommands.
+fn visible(command: &Command) -> Command {
+    let shown = command.get_subcommands().filter(|command| !command.is_hide_set());
+    Command::new(command.get_name().to_owned())
+        .about(command.get_about().cloned().unwrap_or_default())
+        .version(env!("CARGO_PKG_VERSION"))
+        .args(command.get_arguments())
+        .subcommands(shown)
+}
+
+/// Sets the possible values of the named arguments, in the command and all subcommands.
+fn with_values(command: Command, known: &[(&str, &[String])]) -> Command {
+    let command = command.mut_args(|arg| match known.iter().find(|(name, _)| arg.get_id() == name) {
+        Some((_, values)) if !values.is_empty() => arg.value_parser(PossibleValuesParser::new(values.iter().cloned())),
+        _ => arg,
+    });
+    command.mut_subcommands(|command| with_values(command, known))
+}

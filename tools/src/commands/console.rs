@@ -1,0 +1,174 @@
+//! Terminal output. Results go to stdout, and everything else to stderr.
+//!
+//! Text is written with colours. The streams strip the colours if the output is not a terminal, or `NO_COLOR` is set. A
+//! closed pipe (`| head`) is not an error: the command continues without output, because its exit code still matters.
+
+use std::fs::File;
+use std::io::{self, ErrorKind, IsTerminal, Write};
+use std::os::fd::AsFd;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use anstream::{AutoStream, ColorChoice};
+use anyhow::{Context, Result};
+use indicatif::ProgressBar;
+use serde::Serialize;
+
+use crate::base::text::WIDTH;
+use crate::commands::wrap::wrap;
+
+type Stream = AutoStream<Box<dyn Write + Send>>;
+
+/// Stdout and stderr, or substitutes for them. Cheap to clone and to share among threads.
+#[derive(Clone)]
+pub struct Console {
+    out: Arc<Mutex<Stream>>,
+    err: Arc<Mutex<Stream>>,
+    /// On screen at present; it steps aside when something is written.
+    bar: Arc<Mutex<Option<ProgressBar>>>,
+    live: bool,
+    /// The widths of the streams that are terminals. Pipes and files get whole lines, for `grep`.
+    out_columns: Option<usize>,
+    err_columns: Option<usize>,
+}
+
+/// Text is never wrapped to fewer columns.
+const MIN_COLUMNS: usize = 40;
+
+fn columns_of(stream: impl AsFd) -> Option<usize> {
+    terminal_size::terminal_size_of(stream).map(|(columns, _)| usize::from(columns.0).max(MIN_COLUMNS))
+}
+
+impl Console {
+    /// The console of the process. It redirects all other writes to stdout, such as a system's `println!`, to stderr,
+    /// so that they cannot corrupt JSON output.
+    ///
+    /// # Errors
+    ///
+    /// If the process has no file descriptor left.
+    pub(crate) fn terminal() -> Result<Console> {
+        let (out, err) = (io::stdout(), io::stderr());
+        let (out_color, err_color) = (AutoStream::choice(&out), AutoStream::choice(&err));
+        let live = err.is_terminal();
+        let own = File::from(out.as_fd().try_clone_to_owned().context("cannot keep stdout apart")?);
+        nix::unistd::dup2_stdout(&err).context("cannot keep stdout apart")?;
+        let (out_columns, err_columns) = (columns_of(&own), columns_of(&err));
+        Ok(Console {
+            live,
+            out_columns,
+            err_columns,
+            ..Console::with(Box::new(own), out_color, Box::new(err), err_color)
+        })
+    }
+
+    /// The console of a worker process, whose only output comes from the system under test.
+    pub(crate) fn of_worker() -> Console {
+        Console::new(io::stdout(), io::stderr())
+    }
+
+    /// Two other writers, which get no colour and no progress bar.
+    pub fn new(out: impl Write + Send + 'static, err: impl Write + Send + 'static) -> Console {
+        Console::with(Box::new(out), ColorChoice::Never, Box::new(err), ColorChoice::Never)
+    }
+
+    fn with(
+        out: Box<dyn Write + Send>,
+        out_color: ColorChoice,
+        err: Box<dyn Write + Send>,
+        err_color: ColorChoice,
+    ) -> Console {
+        let shared = |stream, color| Arc::new(Mutex::new(AutoStream::new(stream, color)));
+        Console {
+            out: shared(out, out_color),
+            err: shared(err, err_color),
+            bar: Arc::default(),
+            live: false,
+            out_columns: None,
+            err_columns: None,
+        }
+    }
+
+    /// Whether stderr is a terminal that shows progress.
+    pub(crate) fn is_live(&self) -> bool {
+        self.live
+    }
+
+    /// Treats both streams as terminals of this width.
+    #[must_use]
+    pub fn with_columns(self, columns: usize) -> Console {
+        let columns = Some(columns.max(MIN_COLUMNS));
+        Console { out_columns: columns, err_columns: columns, ..self }
+    }
+
+    /// The width of stdout, if it is a terminal.
+    pub(crate) fn columns(&self) -> Option<usize> {
+        self.out_columns
+    }
+
+    /// The width of stderr, if it is a terminal.
+    pub(crate) fn error_columns(&self) -> Option<usize> {
+        self.err_columns
+    }
+
+    /// The width for paragraphs and lists on stdout.
+    pub(crate) fn width(&self) -> usize {
+        self.out_columns.map_or(WIDTH, |columns| columns.min(WIDTH))
+    }
+
+    /// Writes text for a reader to stdout, wrapped if stdout is a terminal.
+    ///
+    /// # Errors
+    ///
+    /// As [`Console::print_verbatim`].
+    pub(crate) fn print(&self, text: &str) -> Result<()> {
+        self.print_verbatim(&fit(text, self.out_columns))
+    }
+
+    /// Writes to stdout without wrapping: for JSON, scripts, scenarios and traces.
+    ///
+    /// # Errors
+    ///
+    /// If the text cannot be written, except to a closed pipe.
+    pub(crate) fn print_verbatim(&self, text: &str) -> Result<()> {
+        match self.beside_bar(|| write(&self.out, text)) {
+            Err(error) if error.kind() != ErrorKind::BrokenPipe => Err(error).context("cannot write to stdout"),
+            _ => Ok(()),
+        }
+    }
+
+    /// Writes a value to stdout as one line of JSON.
+    ///
+    /// # Errors
+    ///
+    /// As [`Console::print`].
+    pub(crate) fn json(&self, value: &impl Serialize) -> Result<()> {
+        let line = serde_json::to_string(value).context("cannot write this as JSON")?;
+        self.print_verbatim(&(line + "\n"))
+    }
+
+    /// Writes to stderr. There is nowhere to complain if that fails.
+    pub(crate) fn say(&self, text: &str) {
+        let _ = self.beside_bar(|| write(&self.err, &fit(text, self.err_columns)));
+    }
+
+    /// Shows a progress bar from now on, or none.
+    pub(crate) fn show(&self, bar: Option<ProgressBar>) {
+        *self.bar.lock().unwrap_or_else(PoisonError::into_inner) = bar;
+    }
+
+    fn beside_bar<R>(&self, write: impl FnOnce() -> R) -> R {
+        match &*self.bar.lock().unwrap_or_else(PoisonError::into_inner) {
+            Some(bar) => bar.suspend(write),
+            None => write(),
+        }
+    }
+}
+
+fn fit(text: &str, columns: Option<usize>) -> String {
+    columns.map_or_else(|| text.to_owned(), |columns| wrap(text, columns))
+}
+
+fn write(stream: &Mutex<Stream>, text: &str) -> io::Result<()> {
+    let mut stream = stream.lock().unwrap_or_else(PoisonError::into_inner);
+    stream.write_all(text.as_bytes())?;
+    stream.flush()
+}

@@ -1,0 +1,37 @@
+//! Prints the error that ended a command, and derives the exit code.
+
+use std::fmt;
+
+use owo_colors::OwoColorize;
+
+use crate::base::exit::{BadInput, BadScenarios, Exit};
+use crate::commands::console::Console;
+
+/// An invalid command line.
+#[derive(Debug)]
+pub(crate) struct Usage(pub clap::Error);
+
+impl fmt::Display for Usage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+impl std::error::Error for Usage {}
+
+/// Prints an error to stderr and returns its exit code.
+pub(crate) fn print(error: &anyhow::Error, console: &Console) -> Exit {
+    let (text, exit) = if let Some(Usage(usage)) = error.downcast_ref() {
+        (usage.render().ansi().to_string(), Exit::BadInput)
+    } else if let Some(BadScenarios(errors)) = error.downcast_ref() {
+        let each: Vec<String> =
+            errors.iter().map(|error| error.render_within(true, console.error_columns()) + "\n").collect();
+        (each.join("\n"), Exit::BadInput)
+    } else if let Some(BadInput { title, help }) = error.downcast_ref() {
+        (format!("{} {title}\n  {} {help}\n", "error:".red().bold(), "help:".cyan().bold()), Exit::BadInput)
+    } else {
+        (format!("{} {error:#}\n", "harness error:".red().bold()), Exit::HarnessFailed)
+    };
+    console.say(&text);
+    exit
+}

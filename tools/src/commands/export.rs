@@ -1,0 +1,103 @@
+//! `dst export`: a run in the formats of other tools.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result};
+use clap::{ArgGroup, Args};
+
+use crate::base::exit::{BadInput, Exit};
+use crate::base::{files, text};
+use crate::commands::console::Console;
+use crate::commands::flags::{LimitFlags, RunArgs};
+use crate::commands::origin;
+use crate::report::export::{events, history, pcap, perfetto};
+use crate::runner::recording::RecordOptions;
+use crate::runner::registry::Registry;
+use crate::runner::worker::Workers;
+
+/// `dst export`
+#[derive(Clone, Debug, Args)]
+#[command(after_help = EXAMPLES, group = ArgGroup::new("written").args(["pcap", "perfetto", "history", "events"])
+    .multiple(true).required(true))]
+pub(crate) struct ExportArgs {
+    /// The run; or a history, to write it in the other format.
+    #[command(flatten)]
+    pub run: RunArgs,
+    /// Write the messages as UDP packets, for Wireshark (pcapng)
+    #[arg(long, value_name = "FILE")]
+    pub pcap: Option<PathBuf>,
+    /// Write tasks, messages and faults on a timeline, for ui.perfetto.dev (trace-event JSON)
+    #[arg(long, value_name = "FILE")]
+    pub perfetto: Option<PathBuf>,
+    /// Write the operations of clients: as Jepsen's EDN if the name ends in `.edn`, otherwise as JSON lines
+    #[arg(long, value_name = "FILE")]
+    pub history: Option<PathBuf>,
+    /// Write the events that the system reported, as JSON lines
+    #[arg(long, value_name = "FILE")]
+    pub events: Option<PathBuf>,
+    /// Replace existing files
+    #[arg(long)]
+    pub force: bool,
+    #[command(flatten)]
+    pub limits: LimitFlags,
+}
+
+const EXAMPLES: &str = "\
+Examples:
+  # what Wireshark and tshark read: an interface for each node, and what messages say as comments
+  cargo dst export scenarios/kv/crash.toml 17 --pcap run.pcapng
+  # a timeline for ui.perfetto.dev
+  cargo dst export scenarios/kv/crash.toml 17 --perfetto run.json
+  # for checkers such as Knossos, Elle and Porcupine
+  cargo dst export scenarios/kv/crash.toml 17 --history history.edn
+  # the history of a bundle in the other format
+  cargo dst export history.edn --history history.jsonl
+
+A process whose operation ended with an unknown outcome goes on under a new number, as in Jepsen.";
+
+/// Runs the command.
+///
+/// # Errors
+///
+/// If the scenario or the history is wrong, the run cannot be made, or a file cannot be written.
+pub(crate) fn run(args: &ExportArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
+    let wanted = [&args.pcap, &args.perfetto, &args.history, &args.events];
+    for file in wanted.into_iter().flatten() {
+        files::check_free(file, args.force)?;
+    }
+    let write = |file: &Path, bytes: &[u8], what: &str| -> Result<()> {
+        files::create(file, bytes, args.force, what)?;
+        console.print(&format!("{what}: {}\n", text::quoted(&file.display().to_string())))
+    };
+    if history::is_history(&args.run.scenario) {
+        let lines = history::read(&args.run.scenario)?;
+        return match (&args.history, args.pcap.is_some() || args.perfetto.is_some() || args.events.is_some()) {
+            (Some(file), false) => {
+                write(file, history::serialize(&lines, file).as_bytes(), "history").map(|()| Exit::Passed)
+            }
+            _ => {
+                let title =
+                    format!("`{}` is a history: only --history can be made from it", args.run.scenario.display());
+                Err(BadInput::error(title, "name a scenario and a seed for the others"))
+            }
+        };
+    }
+    let (target, seed) = origin::of(&args.run, registry)?;
+    let payloads = args.pcap.is_some();
+    let options = RecordOptions { payloads, ..RecordOptions::default() };
+    let run = origin::record(&target, seed, &args.run, (workers, args.limits.get()), options)?;
+    if let Some(file) = &args.pcap {
+        write(file, &pcap::capture(&run), "packets")?;
+    }
+    if let Some(file) = &args.perfetto {
+        write(file, &perfetto::trace(&run).context("cannot write the trace")?, "trace")?;
+    }
+    if let Some(file) = &args.history {
+        let lines = history::renumbered(run.report.history.as_deref().unwrap_or_default());
+        write(file, history::serialize(&lines, file).as_bytes(), "history")?;
+    }
+    if let Some(file) = &args.events {
+        write(file, events::lines(&run).as_bytes(), "events")?;
+    }
+    Ok(Exit::Passed)
+}

@@ -1,0 +1,151 @@
+//! The flags that several commands have.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytesize::ByteSize;
+use clap::Args;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use sim::{Stream, Time};
+
+use crate::commands::console::Console;
+use crate::report::sweep::Files;
+use crate::runner::batch::Batch;
+use crate::runner::worker::Workers;
+use crate::runner::worker::limits::{Limits, Memory};
+
+/// The run that a command is about.
+#[derive(Clone, Debug, Args)]
+pub(crate) struct RunArgs {
+    /// A scenario file, a frozen run, an entry of the seed corpus, or a folder that `sweep --out` wrote
+    #[arg(value_name = "SCENARIO")]
+    pub scenario: PathBuf,
+    /// The seed; only an ordinary scenario takes one
+    #[arg(value_name = "SEED")]
+    pub seed: Option<u64>,
+    #[command(flatten)]
+    pub planted: Planted,
+    #[command(flatten)]
+    pub known: Known,
+}
+
+/// `--planted`
+#[derive(Clone, Debug, Args)]
+pub(crate) struct Planted {
+    /// Switch on a planted bug
+    #[arg(id = "planted", long = "planted", value_name = "NAME")]
+    pub names: Vec<String>,
+}
+
+/// `--known`
+#[derive(Clone, Debug, Default, Args)]
+pub(crate) struct Known {
+    /// Count failures with this signature, and go on: as `known` in `[expect]`
+    #[arg(id = "known", long = "known", value_name = "SIGNATURE")]
+    pub signatures: Vec<String>,
+}
+
+/// The flags of a command that makes many runs.
+#[derive(Debug, Args)]
+pub(crate) struct Parallel {
+    /// The number of parallel runs, which does not affect the result [default: one per core]
+    #[arg(long, value_name = "J", value_parser = clap::value_parser!(u16).range(1..=1024))]
+    jobs: Option<u16>,
+    #[command(flatten)]
+    limits: LimitFlags,
+}
+
+impl Parallel {
+    /// The batch that these flags ask for.
+    pub(crate) fn batch(&self, workers: Workers, console: &Console) -> Batch {
+        let batch = Batch::new(workers, self.limits.get(), Arc::new(console.clone()));
+        Batch { jobs: self.jobs.map_or(batch.jobs, usize::from), ..batch }
+    }
+}
+
+/// The reports of a sweep.
+#[derive(Debug, Args)]
+pub(crate) struct Reports {
+    /// Write a JUnit report, with a test suite per system and a test case per scenario
+    #[arg(long, value_name = "FILE")]
+    junit: Option<PathBuf>,
+    /// Write the summary as Markdown
+    #[arg(long, value_name = "FILE")]
+    markdown: Option<PathBuf>,
+}
+
+impl Reports {
+    /// The files that these flags ask for.
+    ///
+    /// # Errors
+    ///
+    /// If a file cannot be written.
+    pub(crate) fn files(&self) -> anyhow::Result<Files> {
+        Files::check(self.junit.as_deref(), self.markdown.as_deref())
+    }
+}
+
+/// The limits of a run.
+#[derive(Clone, Copy, Debug, Args)]
+pub(crate) struct LimitFlags {
+    /// Fail a run that takes longer than this in real time [default: 60s]
+    #[arg(long, value_name = "DURATION", value_parser = timeout)]
+    timeout: Option<Duration>,
+    /// Fail a run that takes more memory than this; `none` for no limit [default: 4GiB on Linux]
+    #[arg(long, value_name = "SIZE", value_parser = memory)]
+    memory: Option<Memory>,
+}
+
+impl LimitFlags {
+    /// The limits that these flags ask for.
+    pub(crate) fn get(self) -> Limits {
+        Limits { timeout: self.timeout, memory: self.memory }
+    }
+}
+
+/// A worker cannot start with less memory.
+const LEAST_MEMORY: u64 = 256 << 20;
+
+fn memory(text: &str) -> Result<Memory, String> {
+    let expected = "expected a size such as 512MiB or 16GiB, or `none`";
+    match text.trim() {
+        "none" | "0" => Ok(Memory(None)),
+        text => match text.parse::<ByteSize>().map_err(|error| format!("{expected}: {error}"))?.as_u64() {
+            bytes if bytes < LEAST_MEMORY => Err("must be at least 256MiB, which a worker needs for itself".to_owned()),
+            bytes => Ok(Memory(Some(bytes))),
+        },
+    }
+}
+
+fn timeout(text: &str) -> Result<Duration, String> {
+    match duration(text)? {
+        Duration::ZERO => Err("must be above zero".to_owned()),
+        timeout => Ok(timeout),
+    }
+}
+
+/// Parses a duration, such as `2s`.
+pub(crate) fn duration(text: &str) -> Result<Duration, String> {
+    text.parse::<Time>().map(Time::duration)
+}
+
+/// Parses the name of a random stream.
+pub(crate) fn stream() -> impl TypedValueParser<Value = Stream> {
+    let streams = PossibleValuesParser::new(Stream::ALL.map(Stream::name));
+    streams.map(|name| name.parse().expect("one of the possible values"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn memory_is_a_size_or_none() {
+        assert_eq!(memory("1GiB"), Ok(Memory(Some(1 << 30))));
+        assert_eq!(memory("2 GB"), Ok(Memory(Some(2_000_000_000))));
+        assert_eq!((memory("none"), memory("0")), (Ok(Memory(None)), Ok(Memory(None))));
+        assert!(memory("64KiB").unwrap_err().contains("at least"));
+        assert!(memory("much").unwrap_err().contains("expected a size"));
+    }
+}

@@ -1,0 +1,180 @@
+//! The command line. Each command is one module, with its flags and its help.
+//!
+//! The commands share `flags`; `origin` and `preflight`, which find and try the run that the arguments name; and the
+//! terminal: `console`, `wrap`, `progress`, `error`.
+
+mod bugs;
+mod check;
+mod check_history;
+mod compare;
+mod completions;
+pub(crate) mod console;
+mod corpus;
+mod diff;
+mod error;
+mod explain;
+mod export;
+mod flags;
+mod likelihood;
+mod list;
+mod merge;
+mod mutate;
+mod new;
+mod origin;
+mod preflight;
+mod progress;
+mod replay;
+mod schema;
+mod shrink;
+mod sweep;
+mod wrap;
+
+use std::ffi::OsString;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use anyhow::{Result, anyhow};
+use clap::{CommandFactory, Parser, Subcommand};
+use sim::DynSystem;
+
+use crate::base::exit::Exit;
+use crate::report::{bundle, partial};
+use crate::runner::registry::Registry;
+use crate::runner::worker::serve::{self, Writers};
+use crate::runner::worker::{Workers, process};
+use console::Console;
+
+/// Deterministic simulation testing: one seed is one execution.
+#[derive(Debug, Parser)]
+// clap's own wrapping is off, because it would break the example commands.
+#[command(name = "dst", bin_name = "cargo dst", version, term_width = 0, after_help = EXAMPLES)]
+struct Cli {
+    /// The command.
+    #[command(subcommand)]
+    command: Command,
+}
+
+/// The commands.
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// List systems, scenarios and faults
+    List(list::ListArgs),
+    /// Run scenarios with many seeds, and report the bugs found
+    Sweep(sweep::SweepArgs),
+    /// Repeat the run of one seed, and explain it
+    Replay(replay::ReplayArgs),
+    /// Find the smallest scenario that still fails as a seed does
+    Shrink(shrink::ShrinkArgs),
+    /// Show the first difference between two runs
+    Diff(diff::DiffArgs),
+    /// Show from which moment on a failure was inevitable
+    Likelihood(likelihood::LikelihoodArgs),
+    /// Show what happened in a run, as a page for a browser or as a story
+    Explain(explain::ExplainArgs),
+    /// Write a run in the formats of other tools: Wireshark, Perfetto, Jepsen
+    Export(export::ExportArgs),
+    /// Measure how soon the planted bugs are found
+    Bugs(bugs::BugsArgs),
+    /// Weaken the world, and see whether a scenario notices
+    Mutate(mutate::MutateArgs),
+    /// Run a scenario with two systems, and show what their clients saw
+    Compare(compare::CompareArgs),
+    /// Validate scenarios without running them
+    Check(check::CheckArgs),
+    /// Judge a history that another program has recorded
+    CheckHistory(check_history::CheckHistoryArgs),
+    /// Write a scenario or a system to start from
+    New(new::NewArgs),
+    /// Merge the shards of a sweep
+    Merge(merge::MergeArgs),
+    /// Keep runs for regression tests, and run them again
+    #[command(subcommand)]
+    Corpus(corpus::Command),
+    /// Print the scenario format as a JSON schema, for editors
+    #[command(after_help = schema::EXAMPLES)]
+    Schema,
+    /// Print a shell script that completes commands, flags and their values
+    Completions(completions::CompletionsArgs),
+    /// Make runs on behalf of a sweep (internal)
+    #[command(hide = true, name = process::COMMAND)]
+    Worker,
+}
+
+const EXAMPLES: &str = "\
+Examples:
+  cargo dst list                                 list systems, scenarios and faults
+  cargo dst sweep                                run all scenarios for a minute
+  cargo dst replay scenarios/kv/crash.toml 17    explain the run of seed 17
+  cargo dst new scenario kv slow-leader          write a scenario to start from
+  cargo dst check                                validate all scenarios
+  cargo dst corpus run                           repeat the kept runs, search for known bugs
+
+Exit codes:
+  0  no bug found
+  1  a bug was found
+  2  bad input or usage
+  3  the harness itself failed: nondeterminism, I/O
+
+In CI, every exit code but 0 fails the step. These two lines are enough:
+  cargo dst check --deny-warnings
+  cargo dst sweep --seeds 200 --verify --junit dst.xml
+A script can tell a bug from bad input by the exit code: `case $? in 1) ...`.";
+
+/// Runs the command of this process, on its terminal.
+pub(crate) fn main(systems: &[Box<dyn DynSystem>]) -> Exit {
+    let is_worker = std::env::args_os().nth(1).is_some_and(|command| command == process::COMMAND);
+    let console = if is_worker { Ok(Console::of_worker()) } else { Console::terminal() };
+    match &console {
+        Ok(console) => run(std::env::args_os().collect(), systems, console, Workers::Processes),
+        Err(error) => error::print(error, &Console::of_worker()),
+    }
+}
+
+/// Parses the arguments, runs the command, and prints its error.
+pub(crate) fn run(args: Vec<OsString>, systems: &[Box<dyn DynSystem>], console: &Console, workers: Workers) -> Exit {
+    let done = match Cli::try_parse_from(args) {
+        // clap reports help and version as errors and knows their output stream.
+        Err(error) if error.use_stderr() => Err(error::Usage(error).into()),
+        Err(help) => console
+            .print_verbatim(&wrap::wrap(&help.render().ansi().to_string(), console.width()))
+            .map(|()| Exit::Passed),
+        // `describe` or `build` of a system may panic. The panic's message is printed by then.
+        Ok(cli) => catch_unwind(AssertUnwindSafe(|| dispatch(cli.command, systems, console, workers)))
+            .unwrap_or_else(|_| Err(anyhow!("a panic outside of any run; its message is above"))),
+    };
+    done.unwrap_or_else(|error| error::print(&error, console))
+}
+
+fn dispatch(command: Command, systems: &[Box<dyn DynSystem>], console: &Console, workers: Workers) -> Result<Exit> {
+    let registry = Registry::new(systems);
+    match command {
+        Command::List(args) => list::run(&args, &registry, console),
+        Command::Sweep(args) => sweep::run(&args, &registry, console, workers),
+        Command::Replay(args) => replay::run(&args, &registry, console, workers),
+        Command::Explain(args) => explain::run(&args, &registry, console, workers),
+        Command::Export(args) => export::run(&args, &registry, console, workers),
+        Command::Shrink(args) => shrink::run(&args, &registry, console, workers),
+        Command::Diff(args) => diff::run(&args, &registry, console, workers),
+        Command::Likelihood(args) => likelihood::run(&args, &registry, console, workers),
+        Command::Bugs(args) => bugs::run(&args, &registry, console, workers),
+        Command::Mutate(args) => mutate::run(&args, &registry, console, workers),
+        Command::Compare(args) => compare::run(&args, &registry, console),
+        Command::Check(args) => check::run(&args, &registry, console),
+        Command::CheckHistory(args) => check_history::run(&args, console),
+        Command::New(args) => new::run(&args, &registry, console),
+        Command::Merge(args) => merge::run(&args, &registry, console),
+        Command::Corpus(command) => corpus::run(&command, &registry, console, workers),
+        Command::Schema => schema::run(&registry, console),
+        Command::Completions(args) => completions::run(&args, &Cli::command(), &registry, console),
+        Command::Worker => serve::run(&registry, &Writers { bundle: bundle::write, partial: partial::write }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_flags_go_together() {
+        Cli::command().debug_assert();
+    }
+}

@@ -1,0 +1,173 @@
+//! `dst mutate`: weakens the world, one [`Mutation`] at a time, and reports whether a scenario notices.
+
+use std::path::PathBuf;
+
+use anyhow::Result;
+use clap::Args;
+use serde::Serialize;
+use sim::{Failure, Mutation, Report};
+
+use crate::base::exit::{BadScenarios, Exit};
+use crate::base::text;
+use crate::commands::console::Console;
+use crate::commands::flags::Parallel;
+use crate::report::table;
+use crate::runner::batch::Batch;
+use crate::runner::detection::{MAX_SEEDS, reject_frozen, search, struck};
+use crate::runner::registry::Registry;
+use crate::runner::scenarios::{self, Loaded};
+use crate::runner::sweep::planted::shown_by;
+use crate::runner::worker::Workers;
+use crate::runner::worker::task::Task;
+
+/// `dst mutate`
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct MutateArgs {
+    /// A scenario file
+    #[arg(value_name = "SCENARIO")]
+    pub scenario: PathBuf,
+    /// The most seeds for each mutation
+    #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..=MAX_SEEDS))]
+    pub seeds: u64,
+    #[command(flatten)]
+    pub parallel: Parallel,
+    /// Print one JSON object for each row
+    #[arg(long)]
+    pub json: bool,
+}
+
+const EXAMPLES: &str = "\
+Examples:
+  cargo dst mutate scenarios/kv/power-loss.toml
+  # a mutation is switched on like a planted bug, in every command
+  cargo dst sweep scenarios/kv/power-loss.toml --seeds 20 --planted world.sync-does-nothing
+
+Each mutation breaks one assumption about disks, network or time, until the heal. If the system relies on an assumption and its \
+mutation goes unnoticed, the scenario lacks a fault or the system lacks a check. The exit code is 1 only if the scenario fails \
+without any mutation.";
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "kebab-case")]
+enum Verdict {
+    /// No run had an occasion for the mutation.
+    NotReached,
+    /// All runs passed.
+    Unnoticed,
+    /// Runs failed without a verdict: an unmet expectation, an undecided check, or an ended process.
+    Inconclusive,
+    /// Runs made too little progress, but no check objected.
+    LivenessOnly,
+    /// A check, an invariant or an assertion failed.
+    Noticed,
+}
+
+const LIVENESS: [&str; 5] = ["liveness", "deadlock", "livelock", "runaway", "vacuous"];
+
+/// The result of a mutation: one line of `--json`.
+#[derive(Serialize)]
+struct Row {
+    mutation: &'static str,
+    assumption: &'static str,
+    verdict: Verdict,
+    /// The first run with this verdict, if that run failed.
+    #[serde(flatten)]
+    first: Option<FailedRun>,
+}
+
+#[derive(Serialize)]
+struct FailedRun {
+    /// The number of seeds up to and including this run.
+    seeds: u64,
+    signature: String,
+    replay: String,
+}
+
+impl FailedRun {
+    fn new(task: &Task<'_>, report: &Report, failure: &Failure) -> FailedRun {
+        let replay = text::replay_line(&report.scenario, report.seed, &task.planted);
+        FailedRun { seeds: report.seed + 1, signature: failure.signature.clone(), replay }
+    }
+}
+
+/// Tries all mutations, and prints the table.
+pub(crate) fn run(args: &MutateArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
+    let loaded = scenarios::load_one(&args.scenario, registry).map_err(BadScenarios::from)?;
+    reject_frozen(&loaded)?;
+    let batch = args.parallel.batch(workers, console).interruptible()?;
+
+    // Every mutation would get the credit for a failure of the unchanged world.
+    let baseline = Task::new(loaded.scenario.clone(), loaded.entry.system, Vec::new());
+    let failed = |report: &Report| Some(FailedRun::new(&baseline, report, report.failure.as_ref()?));
+    if let Some(FailedRun { signature, replay, .. }) = search(&batch, &baseline, 0..args.seeds, failed)? {
+        console.say(&format!("the scenario fails without any mutation, with {signature}:\n  {replay}\n"));
+        return Ok(Exit::BugFound);
+    }
+
+    let rows = Mutation::ALL.iter().map(|&mutation| try_mutation(mutation, &loaded, args.seeds, &batch));
+    let rows: Vec<Row> = rows.collect::<Result<_>>()?;
+    if args.json {
+        rows.iter().try_for_each(|row| console.json(row))?;
+    } else {
+        console.print(&table::plain(
+            ["mutation", "result", "seeds", "signature"],
+            rows.iter().map(Row::cells),
+            console.columns().unwrap_or(usize::MAX),
+        ))?;
+        console.print(&conclusions(&rows, args.seeds))?;
+    }
+    Ok(Exit::Passed)
+}
+
+fn try_mutation(mutation: Mutation, loaded: &Loaded<'_>, seeds: u64, batch: &Batch) -> Result<Row> {
+    let task = Task::new(loaded.scenario.clone(), loaded.entry.system, vec![mutation.name().to_owned()]);
+    let bug = loaded.entry.planted_info(mutation.name()).expect("every system has all mutations");
+    let mut row =
+        Row { mutation: mutation.name(), assumption: mutation.assumption(), verdict: Verdict::NotReached, first: None };
+    search(batch, &task, 0..seeds, |report| {
+        let (verdict, failure) = match (&report.failure, shown_by(bug, report)) {
+            (Some(_), Some(failure)) => (Verdict::Noticed, Some(failure)),
+            (Some(failure), None) if LIVENESS.iter().any(|kind| failure.is_of(kind)) => {
+                (Verdict::LivenessOnly, Some(failure))
+            }
+            (Some(failure), None) => (Verdict::Inconclusive, Some(failure)),
+            (None, _) if struck(report) => (Verdict::Unnoticed, None),
+            (None, _) => (Verdict::NotReached, None),
+        };
+        if verdict > row.verdict {
+            row.verdict = verdict;
+            row.first = failure.map(|failure| FailedRun::new(&task, report, failure));
+        }
+        (verdict == Verdict::Noticed).then_some(())
+    })?;
+    Ok(row)
+}
+
+impl Row {
+    fn cells(&self) -> [String; 4] {
+        let verdict = match self.verdict {
+            Verdict::NotReached => "not reached",
+            Verdict::Unnoticed => "unnoticed",
+            Verdict::Inconclusive => "inconclusive",
+            Verdict::LivenessOnly => "liveness only",
+            Verdict::Noticed => "noticed",
+        };
+        let first = self.first.as_ref().map(|run| (run.seeds.to_string(), text::one_line(60, &run.signature)));
+        let (seeds, signature) = first.unwrap_or_default();
+        [self.mutation.to_owned(), verdict.to_owned(), seeds, signature]
+    }
+}
+
+fn conclusions(rows: &[Row], seeds: u64) -> String {
+    let section = |title: String, lines: Vec<&str>| match lines.is_empty() {
+        true => String::new(),
+        false => format!("\n{title}\n  {}\n", lines.join("\n  ")),
+    };
+    let unnoticed = rows.iter().filter(|row| row.verdict == Verdict::Unnoticed).map(|row| row.assumption);
+    let replays = rows.iter().filter_map(|row| Some(row.first.as_ref()?.replay.as_str()));
+    let title = format!(
+        "The system does not assume the following, or {} of this scenario cannot show it:",
+        text::count(seeds, "seed")
+    );
+    section(title, unnoticed.collect()) + &section("The failing runs:".to_owned(), replays.collect())
+}

@@ -1,0 +1,131 @@
+//! Resolves the run that a command names: a scenario and a seed, a frozen run, a corpus entry, or a bundle of `sweep
+//! --out`.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::Result;
+use sim::Report;
+
+use crate::base::exit::{BadInput, BadScenarios};
+use crate::base::text;
+use crate::commands::flags::RunArgs;
+use crate::commands::preflight;
+use crate::runner::batch::Batch;
+use crate::runner::corpus::entry::{self, Unready};
+use crate::runner::failing::{FailingRun, unfinished};
+use crate::runner::recording::{RecordOptions, Recording};
+use crate::runner::registry::Registry;
+use crate::runner::scenarios;
+use crate::runner::target::Target;
+use crate::runner::worker::Workers;
+use crate::runner::worker::limits::Limits;
+
+/// The run of a bundle.
+const FROZEN: &str = "frozen.toml";
+
+/// Returns the scenario and the seed that `args` name.
+///
+/// # Errors
+///
+/// If the input is missing, is invalid, or names no run.
+pub(crate) fn of<'a>(args: &RunArgs, registry: &'a Registry<'_>) -> Result<(Target<'a>, u64)> {
+    let (mut target, seed) = load(args, registry)?;
+    target.loaded.scenario.add_known(&args.known.signatures);
+    Ok((target, seed))
+}
+
+fn load<'a>(args: &RunArgs, registry: &'a Registry<'_>) -> Result<(Target<'a>, u64)> {
+    registry.check_planted(&args.planted.names)?;
+    let path = file(&args.scenario)?;
+    let shown = text::quoted(&path.display().to_string());
+    if entry::is_entry(&path) {
+        let entry = entry::Entry::load(&path).map_err(BadScenarios::from)?;
+        reject_seed_and_planted(args, &format!("`{shown}` is an entry of the corpus"))?;
+        let target = entry.ready(registry).map_err(Unready::into_error).map_err(BadScenarios::from)?;
+        return Ok((target, entry.seed));
+    }
+    let loaded = scenarios::load_one(&path, registry).map_err(BadScenarios::from)?;
+    if let Some(frozen) = &loaded.frozen {
+        reject_seed_and_planted(args, &format!("`{shown}` is one frozen run"))?;
+        let (seed, planted) = (frozen.seed, frozen.planted.clone());
+        return Ok((Target { loaded, planted }, seed));
+    }
+    loaded.entry.check_planted(&args.planted.names)?;
+    match args.seed {
+        Some(seed) => Ok((Target { loaded, planted: args.planted.names.clone() }, seed)),
+        None => Err(BadInput::error(
+            format!("which seed? `{shown}` is a scenario, and each seed of it is another run"),
+            format!("give one that fails; to look for one: cargo dst sweep {shown}"),
+        )),
+    }
+}
+
+/// The file to load. A folder stands for the frozen run of a bundle.
+fn file(path: &Path) -> Result<PathBuf> {
+    if !path.is_dir() {
+        return Ok(path.to_owned());
+    }
+    let frozen = path.join(FROZEN);
+    if frozen.is_file() {
+        return Ok(frozen);
+    }
+    let title = format!("the folder `{}` is not a bundle with a run: it has no `{FROZEN}`", path.display());
+    Err(BadInput::error(title, "name a folder that `cargo dst sweep --out` wrote, or a scenario and a seed"))
+}
+
+fn reject_seed_and_planted(args: &RunArgs, what: &str) -> Result<()> {
+    if args.seed.is_none() && args.planted.names.is_empty() {
+        return Ok(());
+    }
+    Err(BadInput::error(format!("{what}: it takes no seed and no --planted"), "leave them out"))
+}
+
+/// Makes the run that `args` name, which must fail.
+///
+/// # Errors
+///
+/// As [`FailingRun::of`] and [`check_bundle`].
+pub(crate) fn failing(target: &Target<'_>, seed: u64, args: &RunArgs, batch: &Batch) -> Result<FailingRun> {
+    let failing = FailingRun::of(target, seed, batch)?;
+    check_bundle(target, args, &failing.report)?;
+    Ok(failing)
+}
+
+/// Records the run in this process, after a trial in a worker.
+///
+/// # Errors
+///
+/// If the run ends its process, or belongs to an outdated bundle.
+pub(crate) fn record(
+    target: &Target<'_>,
+    seed: u64,
+    args: &RunArgs,
+    trial: (Workers, Limits),
+    options: RecordOptions,
+) -> Result<Recording> {
+    if let Some(report) = preflight::death(target.task(), seed, trial)? {
+        let why = report.violations().chain(&report.known).next().map_or("", |failure| &failure.signature);
+        return Err(unfinished(why, &target.replay_line(seed)));
+    }
+    let run = Recording::make(&target.task(), seed, options)?;
+    check_bundle(target, args, &run.report)?;
+    Ok(run)
+}
+
+/// Rejects an outdated bundle. A frozen file may be edited, but a bundle must reproduce its recorded run.
+///
+/// # Errors
+///
+/// If the world digest of `report` differs from the bundle's.
+pub(crate) fn check_bundle(target: &Target<'_>, args: &RunArgs, report: &Report) -> Result<()> {
+    let Some(frozen) = target.loaded.frozen.as_ref().filter(|_| args.scenario.is_dir()) else { return Ok(()) };
+    if frozen.world == report.world {
+        return Ok(());
+    }
+    let title = format!("the run of `{}` is not the run that was kept", args.scenario.display());
+    let again = text::replay_line(&frozen.scenario, frozen.seed, &frozen.planted);
+    Err(BadInput::error(
+        title,
+        format!("the bundle was made by another build; see whether the seed still fails: {again}"),
+    ))
+}

@@ -1,0 +1,85 @@
+//! A trial run in a worker process. A hang, an abort, a stack overflow or exhausted memory ends only the worker, and
+//! the command reports that as a sweep does.
+//!
+//! A run that finishes is repeated in this process, which streams its trace and output. For any other run, a second
+//! copy of this command prints the trace.
+
+use std::io::{BufRead, BufReader};
+use std::process::{Child, Command, Stdio};
+use std::sync::Arc;
+use std::sync::mpsc::{self, RecvTimeoutError, Sender};
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use sim::Report;
+
+use crate::base::stop::Stop;
+use crate::commands::console::Console;
+use crate::runner::observer::Silent;
+use crate::runner::worker::limits::Limits;
+use crate::runner::worker::runners::Runners;
+use crate::runner::worker::task::Task;
+use crate::runner::worker::{self, Run, Workers, death};
+
+/// Marks the second copy, which runs without a worker. The value is its memory limit in bytes, or 0 for none.
+const COPY: &str = "DST_REPLAY_IN_PROCESS";
+
+/// The report of a run that ends its process; none if it does not.
+///
+/// # Errors
+///
+/// If no worker can be started, or the harness fails.
+pub(crate) fn death(task: Task<'_>, seed: u64, (workers, limits): (Workers, Limits)) -> Result<Option<Report>> {
+    if let Some(memory) = std::env::var_os(COPY) {
+        let limit = memory.to_str().and_then(|bytes| bytes.parse().ok()).unwrap_or(0);
+        if limit > 0 {
+            let (_, hard) = getrlimit(Resource::RLIMIT_AS).context("cannot ask for the limit of memory")?;
+            setrlimit(Resource::RLIMIT_AS, limit.min(hard), hard).context("cannot limit the memory")?;
+        }
+        return Ok(None);
+    }
+    if workers == Workers::Threads {
+        return Ok(None);
+    }
+    let tasks = [task];
+    // The repetition in this process shows the run's output.
+    let runners = Runners::new(workers, &tasks, limits, Arc::new(Silent))?;
+    let stop = Stop::default();
+    let report = worker::report(&mut *runners.runner(&stop), Run { scenario: 0, seed })?;
+    Ok(death::is_death(&report).then_some(*report))
+}
+
+/// Prints the trace until the run ends its process or times out.
+///
+/// # Errors
+///
+/// If the copy cannot be started, or the output cannot be written.
+pub(crate) fn show_trace(limits: Limits, console: &Console) -> Result<()> {
+    let memory = limits.memory_bytes().unwrap_or(0);
+    let mut command = Command::new(std::env::current_exe().context("cannot find this program")?);
+    command.args(std::env::args_os().skip(1)).env(COPY, memory.to_string());
+    command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());
+    let mut child = command.spawn().context("cannot start a copy of this program")?;
+    let output = child.stdout.take().context("the copy has no output")?;
+    let (over, watch) = watch(child, limits.run_time());
+    let mut written = Ok(());
+    for line in BufReader::new(output).split(b'\n').map_while(Result::ok) {
+        written = written.and_then(|()| console.print_verbatim(&(String::from_utf8_lossy(&line).into_owned() + "\n")));
+    }
+    drop(over);
+    let _ = watch.join();
+    written
+}
+
+/// Kills the copy when its time is over, or when the sender is dropped.
+fn watch(mut child: Child, limit: Duration) -> (Sender<()>, JoinHandle<()>) {
+    let (over, ended) = mpsc::channel();
+    let watch = thread::spawn(move || {
+        let (Ok(()) | Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected)) = ended.recv_timeout(limit);
+        let _ = child.kill();
+        let _ = child.wait();
+    });
+    (over, watch)
+}

@@ -1,0 +1,160 @@
+//! `--break-at`: prints the async backtrace of an event, and stops there under a debugger.
+//!
+//! The recorder receives an event inside the poll that produces it. Each future polls the future that it awaits, so the
+//! stack at that moment is the task's chain of awaits.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::mpsc::{self, Receiver, Sender};
+use std::{env, fs, thread};
+
+use anyhow::{Context, Result};
+use backtrace::Backtrace;
+use owo_colors::OwoColorize;
+use signal_hook::consts::SIGTRAP;
+use sim::Stamp;
+use sim::scenario::suggest;
+use sim::trace::record::{Kind, Record};
+
+use crate::base::exit::BadInput;
+use crate::base::text::count;
+use crate::commands::console::Console;
+
+/// A backtrace omits files with these folders in their path: the standard library, dependencies and the harness.
+const HIDDEN: [&str; 6] = ["/rustc/", "/rustlib/", "/registry/src/", "/rust/deps/", "/sim/src/", "/tools/src/"];
+
+/// The place of a breakpoint.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum BreakAt {
+    /// The first event that a task produces at or after a time.
+    Time {
+        /// Virtual nanoseconds since the run began.
+        at_ns: u64,
+    },
+    /// A protocol event.
+    Event {
+        /// The event's name, such as `raft.became_leader`.
+        name: String,
+        /// The number of the occurrence, from 1.
+        nth: u64,
+    },
+}
+
+/// Watches the records of a run, and stops once.
+pub(crate) struct Breakpoint {
+    at: BreakAt,
+    is_hit: bool,
+    /// The record of the poll in progress.
+    poll: Option<Record>,
+    /// The number of events so far, by name.
+    seen: BTreeMap<String, u64>,
+    to_printer: Sender<(String, Backtrace)>,
+    printed: Receiver<()>,
+}
+
+impl Breakpoint {
+    /// Prepares the breakpoint. Call this before the run, which cannot start threads.
+    ///
+    /// # Errors
+    ///
+    /// If SIGTRAP cannot be caught.
+    pub(crate) fn new(at: BreakAt, console: Console) -> Result<Breakpoint> {
+        // A debugger intercepts the signal. Without a debugger, this handler lets the run continue.
+        signal_hook::flag::register(SIGTRAP, Arc::default()).context("cannot catch SIGTRAP")?;
+        let (to_printer, hit) = mpsc::channel::<(String, Backtrace)>();
+        let (done, printed) = mpsc::channel();
+        // Symbols and sources are files of the machine, which the thread of a run cannot read.
+        thread::spawn(move || {
+            for (title, stack) in hit {
+                console.say(&format!("{title}{}\n", frames(stack)));
+                let _ = done.send(());
+            }
+        });
+        Ok(Breakpoint { at, is_hit: false, poll: None, seen: BTreeMap::new(), to_printer, printed })
+    }
+
+    /// Takes the next record of the run. Records of all kinds are needed.
+    pub(crate) fn observe(&mut self, record: &Record) {
+        if self.is_hit || !self.matches(record) {
+            return;
+        }
+        self.is_hit = true;
+        if self.to_printer.send((self.title(record), Backtrace::new_unresolved())).is_ok() {
+            let _ = self.printed.recv();
+        }
+        let _ = signal_hook::low_level::raise(SIGTRAP);
+    }
+
+    fn matches(&mut self, record: &Record) -> bool {
+        match record.kind {
+            Kind::Poll => self.poll = Some(record.clone()),
+            Kind::Recv | Kind::Timer | Kind::Phase | Kind::Node => self.poll = None,
+            Kind::Event => {
+                let name = record.text.split(' ').next().unwrap_or_default();
+                *self.seen.entry(name.to_owned()).or_default() += 1;
+            }
+            _ => {}
+        }
+        self.poll.take_if(|poll| poll.at_ns != record.at_ns);
+        match &self.at {
+            BreakAt::Event { name, nth } => self.seen.get(name) == Some(nth),
+            BreakAt::Time { at_ns } => {
+                let is_action = matches!(record.kind, Kind::Send | Kind::Event | Kind::Op | Kind::Disk | Kind::Log);
+                record.at_ns >= *at_ns && is_action && self.poll.as_ref().is_some_and(|poll| poll.node == record.node)
+            }
+        }
+    }
+
+    fn title(&self, record: &Record) -> String {
+        let task = match self.poll.as_ref().and_then(|poll| poll.task.as_ref()) {
+            Some(task) => {
+                format!("task {} of incarnation {}, spawned at {}", task.number, task.incarnation, task.spawned_at)
+            }
+            None => "no task: the simulator reports this event".to_owned(),
+        };
+        let (at, node) = (Stamp(record.at_ns), record.node.as_deref().unwrap_or("-"));
+        format!("{} at {at} on {node}: {} {}\n{task}\n", "breakpoint".bold(), record.kind.name(), record.text)
+    }
+
+    /// Checks that the run has reached the breakpoint.
+    ///
+    /// # Errors
+    ///
+    /// If the run has not.
+    pub(crate) fn check_hit(&self) -> Result<()> {
+        if self.is_hit {
+            return Ok(());
+        }
+        let help = match &self.at {
+            BreakAt::Time { at_ns } => format!("no task acts at or after {}; choose an earlier time", Stamp(*at_ns)),
+            BreakAt::Event { name, .. } => match self.seen.get(name) {
+                Some(seen) => format!("the run reports `{name}` only {}", count(*seen, "time")),
+                None => suggest(name, "events of this run", self.seen.keys().map(String::as_str)),
+            },
+        };
+        Err(BadInput::error("the run ended without reaching --break-at", help))
+    }
+}
+
+/// The system's frames, innermost first, each with its source line if the file is readable.
+fn frames(mut stack: Backtrace) -> String {
+    stack.resolve();
+    let is_shown = |file: &Path| {
+        let path = file.to_string_lossy();
+        path.ends_with(".rs") && !HIDDEN.iter().any(|folder| path.contains(folder))
+    };
+    let symbols = stack.frames().iter().flat_map(|frame| frame.symbols());
+    let mut places: Vec<(&Path, u32)> = symbols.filter_map(|symbol| symbol.filename().zip(symbol.lineno())).collect();
+    places.retain(|(file, line)| *line > 0 && is_shown(file));
+    places.dedup();
+    let here = env::current_dir().unwrap_or_default();
+    let mut text = String::new();
+    for (file, line) in places {
+        let source = fs::read_to_string(file).unwrap_or_default();
+        let code = source.lines().nth(line as usize - 1).unwrap_or_default().trim();
+        let place = format!("{}:{line}", file.strip_prefix(&here).unwrap_or(file).display());
+        text += &format!("  {place:<40}  {}\n", code.dimmed());
+    }
+    text
+}

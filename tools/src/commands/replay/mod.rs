@@ -1,0 +1,297 @@
+//! `dst replay`: repeats and explains the run of one seed.
+//!
+//! The output has the plan, the trace (with `--trace`), the faults, the verdict and the digests. A note tells if a
+//! frozen run no longer has its world digest. For a corpus entry, the exit code tells whether the expectation holds.
+
+mod breakpoint;
+mod expectation;
+mod frozen;
+mod trace;
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::Result;
+use clap::Args;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use owo_colors::OwoColorize;
+use serde_json::json;
+use sim::scenario::suggest;
+use sim::trace::record::Kind;
+use sim::{Outcome, Report, Reseed, RunError, RunOptions, Stream, Time};
+
+use crate::base::exit::{BadInput, BadScenarios, Exit};
+use crate::base::{files, text};
+use crate::commands::console::Console;
+use crate::commands::flags::{Known, LimitFlags, Planted, duration, stream};
+use crate::commands::preflight;
+use crate::report::run;
+use crate::runner::corpus::entry;
+use crate::runner::recording;
+use crate::runner::registry::Registry;
+use crate::runner::scenarios::{self, Loaded};
+use crate::runner::worker::Workers;
+use crate::runner::worker::task::Task;
+use breakpoint::BreakAt;
+use expectation::Expectation;
+
+/// `dst replay`
+#[derive(Clone, Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct ReplayArgs {
+    /// A scenario file, a frozen run, or an entry of the seed corpus
+    #[arg(value_name = "SCENARIO")]
+    pub scenario: PathBuf,
+    /// The seed; frozen runs and corpus entries have their own
+    #[arg(value_name = "SEED")]
+    pub seed: Option<u64>,
+    #[command(flatten)]
+    pub planted: Planted,
+    #[command(flatten)]
+    pub known: Known,
+    /// Print all events
+    #[arg(long)]
+    pub trace: bool,
+    /// Print events up to this virtual time; the run itself continues to its end
+    #[arg(long, value_name = "TIME", value_parser = duration)]
+    pub until: Option<Duration>,
+    /// Print only events on this node
+    #[arg(long, value_name = "NAME")]
+    pub node: Vec<String>,
+    /// Print only events of this kind
+    #[arg(long, value_name = "KIND", value_parser = kind())]
+    pub kind: Vec<Kind>,
+    /// Print the async backtrace at a virtual time or at the N-th event of a name, and stop there under gdb or lldb
+    #[arg(long, value_name = "TIME|EVENT[:N]", value_parser = break_at)]
+    pub break_at: Option<BreakAt>,
+    /// From this virtual time on, use other draws, which N selects
+    #[arg(long, value_name = "TIME:N", value_parser = reseed, conflicts_with = "freeze")]
+    pub reseed_at: Option<Reseed>,
+    /// Let --reseed-at change only this kind of randomness
+    #[arg(long, value_name = "STREAM", value_parser = stream(), requires = "reseed_at")]
+    pub only: Option<Stream>,
+    /// Write the run as a frozen file, for `replay FILE`
+    #[arg(long, value_name = "FILE")]
+    pub freeze: Option<PathBuf>,
+    #[command(flatten)]
+    pub limits: LimitFlags,
+    /// Let --freeze replace an existing file
+    #[arg(long, requires = "freeze")]
+    pub force: bool,
+    /// Print JSON, one object per line; the last is the run
+    #[arg(long)]
+    pub json: bool,
+}
+
+impl ReplayArgs {
+    /// Whether any flag asks for a trace.
+    pub(crate) fn wants_trace(&self) -> bool {
+        self.trace || self.until.is_some() || !self.node.is_empty() || !self.kind.is_empty()
+    }
+}
+
+const EXAMPLES: &str = "\
+Examples:
+  # faults, verdict and explanation
+  cargo dst replay scenarios/kv/crash.toml 17
+  # every event
+  cargo dst replay scenarios/kv/crash.toml 17 --trace | less
+  # the events of one node in the first two seconds
+  cargo dst replay scenarios/kv/crash.toml 17 --node server-0 --until 2s
+  # faults and client operations
+  cargo dst replay scenarios/kv/crash.toml 17 --kind fault --kind op
+  # the task that wins the second election, and its awaits; a debugger stops there
+  cargo dst replay scenarios/kv/crash.toml 17 --break-at raft.became_leader:2
+  # freeze the run to a file, and replay the file
+  cargo dst replay scenarios/kv/crash.toml 17 --freeze bug.toml
+  cargo dst replay bug.toml
+  # an entry of the corpus: exit code 0 if its expectation holds, even an expected failure
+  cargo dst replay seeds/primary-backup-deposed-primary-11-pb-stale-read.toml";
+
+/// Parses `TIME`, `EVENT` or `EVENT:N`.
+fn break_at(text: &str) -> Result<BreakAt, String> {
+    if !text.starts_with(char::is_alphabetic) {
+        return Ok(BreakAt::Time { at_ns: text.parse::<Time>()?.nanos() });
+    }
+    let (name, nth) = text.split_once(':').unwrap_or((text, "1"));
+    let nth = nth.parse().ok().filter(|nth| *nth > 0).ok_or("expected a number from 1 after the colon")?;
+    Ok(BreakAt::Event { name: name.to_owned(), nth })
+}
+
+/// Parses `TIME:N`.
+fn reseed(text: &str) -> Result<Reseed, String> {
+    let parts = text.rsplit_once(':').and_then(|(at, number)| Some((at, number.trim().parse().ok()?)));
+    let (at, number) = parts.ok_or("expected a time and a number, such as 2500ms:3")?;
+    Ok(Reseed { at_ns: at.parse::<Time>()?.nanos(), number, only: None })
+}
+
+fn kind() -> impl TypedValueParser<Value = Kind> {
+    let kinds = PossibleValuesParser::new(Kind::ALL.map(Kind::name));
+    kinds.map(|name| Kind::ALL.into_iter().find(|kind| kind.name() == name).expect("one of the possible values"))
+}
+
+/// Runs the command.
+///
+/// # Errors
+///
+/// If the scenario is wrong, a flag does not fit it, the harness fails, or something cannot be written.
+pub(crate) fn run(args: &ReplayArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
+    if args.scenario.is_dir() {
+        let title = format!("`{}` is a folder", args.scenario.display());
+        return Err(BadInput::error(title, "name one scenario; `cargo dst list` shows all there are"));
+    }
+    if entry::is_entry(&args.scenario) {
+        expectation::run(args, registry, console, workers)
+    } else {
+        replay(args, None, registry, (console, workers))
+    }
+}
+
+/// Replays one run. For a corpus entry, `expectation` has the expectation.
+fn replay(
+    args: &ReplayArgs,
+    expectation: Option<&Expectation<'_>>,
+    registry: &Registry<'_>,
+    (console, workers): (&Console, Workers),
+) -> Result<Exit> {
+    registry.check_planted(&args.planted.names)?;
+    let mut loaded = scenarios::load_one(&args.scenario, registry).map_err(BadScenarios::from)?;
+    loaded.scenario.add_known(&args.known.signatures);
+    let seed = seed(args, &loaded)?;
+    check_planted(args, &loaded)?;
+    if let Some(file) = &args.freeze {
+        files::check_free(file, args.force)?;
+    }
+    let plan = loaded.scenario.plan(seed).map_err(BadScenarios::from)?;
+    let nodes = recording::nodes(loaded.entry.system, &plan)?;
+    if let Some(unknown) = args.node.iter().find(|node| !nodes.contains(node)) {
+        let help = suggest(unknown, "nodes", nodes.iter().map(String::as_str));
+        return Err(BadInput::error(format!("there is no node `{unknown}` with this seed"), help));
+    }
+
+    let planted = loaded.frozen.as_ref().map_or(&args.planted.names, |frozen| &frozen.planted);
+    let (scenario, system) = (loaded.scenario.clone(), loaded.entry.system);
+    let reseed = args.reseed_at.map(|reseed| Reseed { only: args.only, ..reseed });
+    let task = Task { reseed: reseed.map(|reseed| (seed, reseed)), ..Task::new(scenario, system, planted.clone()) };
+    let header = run::header(&loaded, seed, planted, &plan.draws);
+    // A debugger must see a hang or an abort in its own process.
+    if args.break_at.is_none()
+        && let Some(report) =
+            preflight::death(task, reseed.map_or(seed, |reseed| reseed.number), (workers, args.limits.get()))?
+    {
+        return report_death(args, &report, expectation, (&header, planted), console);
+    }
+    if !args.json {
+        console.print(&header)?;
+    }
+    let tracer = trace::Tracer::new(args, &nodes, console)?;
+    let recorder = tracer.recorder();
+    let freezes = args.freeze.is_some();
+    let planted_here = args.planted.names.clone();
+    let options = RunOptions { planted: planted_here, recorder, freeze: freezes, reseed, ..RunOptions::default() };
+    let report = sim::run(loaded.entry.system, &loaded.scenario, seed, options).map_err(|error| match error {
+        RunError::Scenario(error) => BadScenarios::from(*error).into(),
+        error => anyhow::Error::new(error),
+    })?;
+    tracer.finish()?;
+    report_end(args, &report, expectation, (&loaded, planted), console)
+}
+
+/// Reports a run that has finished, and writes the frozen file.
+fn report_end(
+    args: &ReplayArgs,
+    report: &Report,
+    expectation: Option<&Expectation<'_>>,
+    (loaded, planted): (&Loaded<'_>, &[String]),
+    console: &Console,
+) -> Result<Exit> {
+    if !args.json {
+        let after_trace = if args.wants_trace() { "\n" } else { "" };
+        console.print(&format!("{after_trace}{}", run::ending(report)))?;
+    }
+    let judgement = expectation.map(|expectation| expectation.judge(report));
+    if let (Some(file), Some(text)) = (&args.freeze, &report.frozen) {
+        files::create(file, text, args.force, "the frozen run")?;
+        if !args.json {
+            console.print(&format!("frozen: cargo dst replay {}\n", text::quoted(&file.display().to_string())))?;
+        }
+    }
+    let drift = loaded.frozen.as_ref().and_then(|frozen| frozen::drift(frozen, report));
+    if args.json {
+        let mut line = run::object(report, planted);
+        line["frozen"] = json!(args.freeze.as_ref().map(|file| file.display().to_string()));
+        line["drift"] = json!(drift);
+        if let Some(judgement) = &judgement {
+            judgement.add_to(&mut line);
+        }
+        console.json(&line)?;
+    } else if let Some(judgement) = &judgement {
+        console.print(&judgement.text())?;
+    }
+    if let Some(drift) = drift {
+        console.say(&format!("{} {drift}\n", "note:".bold()));
+    }
+    if let Some(judgement) = judgement {
+        return Ok(judgement.exit());
+    }
+    Ok(if report.outcome == Outcome::Pass { Exit::Passed } else { Exit::BugFound })
+}
+
+/// Reports a run that ends its process: the cause, and the trace up to that point.
+fn report_death(
+    args: &ReplayArgs,
+    report: &Report,
+    expectation: Option<&Expectation<'_>>,
+    (header, planted): (&str, &[String]),
+    console: &Console,
+) -> Result<Exit> {
+    if args.freeze.is_some() {
+        console.say("the run ends its process, so there is nothing to freeze\n");
+    }
+    if args.wants_trace() {
+        preflight::show_trace(args.limits.get(), console)?;
+    } else if !args.json {
+        console.print(header)?;
+    }
+    let judgement = expectation.map(|expectation| expectation.judge(report));
+    if args.json {
+        let mut line = run::object(report, planted);
+        if let Some(judgement) = &judgement {
+            judgement.add_to(&mut line);
+        }
+        console.json(&line)?;
+    } else {
+        console.print(&run::death(report))?;
+        judgement.as_ref().map_or(Ok(()), |judgement| console.print(&judgement.text()))?;
+    }
+    let by_verdict = if report.outcome == Outcome::Pass { Exit::Passed } else { Exit::BugFound };
+    Ok(judgement.map_or(by_verdict, |judgement| judgement.exit()))
+}
+
+/// An ordinary scenario needs a seed, a frozen run must have none.
+fn seed(args: &ReplayArgs, loaded: &Loaded<'_>) -> Result<u64> {
+    let path = text::quoted(loaded.scenario.path());
+    match (args.seed, &loaded.frozen) {
+        (Some(seed), None) => Ok(seed),
+        (None, Some(frozen)) => Ok(frozen.seed),
+        (Some(seed), Some(frozen)) => Err(BadInput::error(
+            format!("`{path}` is one frozen run of seed {}: it takes no seed", frozen.seed),
+            format!(
+                "leave the seed out: cargo dst replay {path}; or give it to the scenario: cargo dst replay {} {seed}",
+                text::quoted(&frozen.scenario)
+            ),
+        )),
+        (None, None) => Err(BadInput::error(
+            format!("which seed? `{path}` is a scenario, and each seed of it is another run"),
+            format!("cargo dst replay {path} 17; to look for seeds that fail: cargo dst sweep {path}"),
+        )),
+    }
+}
+
+fn check_planted(args: &ReplayArgs, loaded: &Loaded<'_>) -> Result<()> {
+    if loaded.frozen.is_some() && !args.planted.names.is_empty() {
+        let help = "its `planted` key says which known bugs are on; freeze another run for others";
+        return Err(BadInput::error("a frozen run takes no --planted", help));
+    }
+    loaded.entry.check_planted(&args.planted.names)
+}

@@ -1,0 +1,100 @@
+//! Events, one line each, while they happen.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use anyhow::Result;
+use serde_json::json;
+use sim::trace::record::{Kind, Record, Recorder};
+
+use super::ReplayArgs;
+use super::breakpoint::Breakpoint;
+use crate::commands::console::Console;
+use crate::report::run::trace_line;
+use crate::runner::recording::is_shown;
+
+/// Receives the records of a replay: prints the requested ones, and passes all to the breakpoint.
+pub(crate) struct Tracer {
+    args: ReplayArgs,
+    console: Console,
+    /// The width of the column of node names.
+    width: usize,
+    breakpoint: Option<Mutex<Breakpoint>>,
+    /// The first error in printing. The run continues, because its verdict does not depend on the output.
+    error: Mutex<Option<anyhow::Error>>,
+}
+
+impl Tracer {
+    /// Prepares the trace and the breakpoint that `args` ask for.
+    ///
+    /// # Errors
+    ///
+    /// If the breakpoint cannot be set.
+    pub(crate) fn new(args: &ReplayArgs, nodes: &[String], console: &Console) -> Result<Arc<Tracer>> {
+        let width = nodes.iter().map(|name| name.chars().count()).max().unwrap_or(0);
+        let breakpoint =
+            args.break_at.clone().map(|at| Breakpoint::new(at, console.clone())).transpose()?.map(Mutex::new);
+        Ok(Arc::new(Tracer {
+            args: args.clone(),
+            console: console.clone(),
+            width,
+            breakpoint,
+            error: Mutex::default(),
+        }))
+    }
+
+    /// The recorder for the run, unless no record is needed.
+    pub(crate) fn recorder(self: &Arc<Tracer>) -> Option<Recorder> {
+        let is_needed = |kind: &Kind| self.breakpoint.is_some() || self.prints(*kind);
+        let tracer = self.clone();
+        let recorder = Recorder::new(Box::new(move |record| tracer.receive(&record)));
+        Kind::ALL.iter().any(is_needed).then(|| recorder.only(Kind::ALL.into_iter().filter(is_needed)))
+    }
+
+    fn prints(&self, kind: Kind) -> bool {
+        if self.args.kind.is_empty() {
+            self.args.wants_trace() && is_shown(kind)
+        } else {
+            self.args.kind.contains(&kind)
+        }
+    }
+
+    /// Prints each line at once, so that an abort loses none.
+    fn receive(&self, record: &Record) {
+        let Tracer { args, console, .. } = self;
+        let is_wanted = self.prints(record.kind)
+            && args.until.is_none_or(|until| u128::from(record.at_ns) <= until.as_nanos())
+            && (args.node.is_empty() || record.node.as_ref().is_some_and(|node| args.node.contains(node)));
+        let print = || {
+            if args.json {
+                console.json(&object(record))
+            } else {
+                console.print_verbatim(&trace_line(record, self.width))
+            }
+        };
+        if is_wanted && let Err(error) = print() {
+            lock(&self.error).get_or_insert(error);
+        }
+        if let Some(breakpoint) = &self.breakpoint {
+            lock(breakpoint).observe(record);
+        }
+    }
+
+    /// Ends the trace.
+    ///
+    /// # Errors
+    ///
+    /// If a line could not be printed, or the run did not reach the breakpoint.
+    pub(crate) fn finish(&self) -> Result<()> {
+        lock(&self.error).take().map_or(Ok(()), Err)?;
+        self.breakpoint.as_ref().map_or(Ok(()), |breakpoint| lock(breakpoint).check_hit())
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn object(record: &Record) -> serde_json::Value {
+    let Record { at_ns, node, kind, text, .. } = record;
+    json!({ "type": "record", "at_ns": at_ns, "node": node, "kind": kind, "text": text })
+}

@@ -1,0 +1,29 @@
+//! `dst schema`: the scenario format as a JSON schema, for editors.
+
+use anyhow::{Context, Result};
+use sim::DynSystem;
+
+use crate::base::exit::Exit;
+use crate::commands::console::Console;
+use crate::runner::registry::Registry;
+
+/// The end of the help.
+pub(crate) const EXAMPLES: &str = "\
+Examples:
+  cargo dst schema > scenarios/schema.json
+
+An editor with the language server Taplo, such as VS Code with Even Better TOML, then completes and checks scenarios that \
+begin with `#:schema ../schema.json`. scenarios/README.md says how to have it for all files at once. The schema knows the \
+parameters of the systems, so make it again when they change.";
+
+/// Prints the schema.
+///
+/// # Errors
+///
+/// If the output cannot be written.
+pub(crate) fn run(registry: &Registry<'_>, console: &Console) -> Result<Exit> {
+    let systems: Vec<&dyn DynSystem> = registry.entries().iter().map(|entry| entry.system).collect();
+    let schema = sim::scenario::schema(&systems);
+    console.print_verbatim(&(serde_json::to_string_pretty(&schema).context("cannot write the schema")? + "\n"))?;
+    Ok(Exit::Passed)
+}

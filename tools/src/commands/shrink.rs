@@ -1,0 +1,89 @@
+//! `dst shrink`: finds the smallest scenario that fails as a run does.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::Result;
+use clap::Args;
+
+use crate::base::exit::Exit;
+use crate::base::{cpu, files};
+use crate::commands::console::Console;
+use crate::commands::flags::{Parallel, RunArgs, duration};
+use crate::commands::origin;
+use crate::report::shrink::Output;
+use crate::runner::registry::Registry;
+use crate::runner::shrink::{DEFAULT_RUNS, smallest};
+use crate::runner::worker::Workers;
+
+/// `dst shrink`
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct ShrinkArgs {
+    #[command(flatten)]
+    pub run: RunArgs,
+    /// Write the scenario to this file [default: stdout]
+    #[arg(short, long, value_name = "FILE")]
+    pub output: Option<PathBuf>,
+    /// Let --output replace an existing file
+    #[arg(long, requires = "output")]
+    pub force: bool,
+    /// The most candidates to run [default: 400]
+    #[arg(long = "shrink-runs", value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    pub runs: Option<u64>,
+    /// End the search after this much real time, and write the best scenario so far
+    #[arg(long = "for", value_name = "DURATION", value_parser = duration)]
+    pub time: Option<Duration>,
+    #[command(flatten)]
+    pub parallel: Parallel,
+    /// Print one JSON object, with the scenario in it
+    #[arg(long)]
+    pub json: bool,
+}
+
+const EXAMPLES: &str = "\
+Examples:
+  # the smallest scenario that fails as this seed does
+  cargo dst shrink scenarios/kv/crash.toml 28 --planted rsm.replies-anew
+  # write it to a file, and replay that with the seed that the command prints
+  cargo dst shrink scenarios/kv/crash.toml 28 --planted rsm.replies-anew -o small.toml
+  cargo dst replay small.toml 30 --planted rsm.replies-anew
+
+A candidate counts as failing only if its first violation has the same signature. Faults go first, then nodes, clients and \
+operations, then time, settings and digits. The same command gives the same file on every machine, unless --for or Ctrl-C \
+ends the search early. The file then has the smallest scenario so far, and says so.";
+
+/// Runs the command.
+///
+/// # Errors
+///
+/// If the input names no run that fails, or something cannot be run or written.
+pub(crate) fn run(args: &ShrinkArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
+    let (target, seed) = origin::of(&args.run, registry)?;
+    if let Some(file) = &args.output {
+        files::check_free(file, args.force)?;
+    }
+    let batch = args.parallel.batch(workers, console).interruptible()?;
+    let cpu_before = cpu::used();
+    let failing = origin::failing(&target, seed, &args.run, &batch)?;
+    let limit = args.runs.unwrap_or(DEFAULT_RUNS);
+    let (original, shrunk) = smallest(failing, &target, &batch, limit, args.time)?;
+    let cpu = cpu::used().saturating_sub(cpu_before);
+    let output = Output { target: &target, original: &original, shrunk: &shrunk, cpu };
+    match &args.output {
+        Some(file) => {
+            files::create(file, output.scenario(Some(file)), args.force, "the scenario")?;
+            if args.json {
+                console.json(&output.json(Some(file)))?
+            } else {
+                console.print(&output.summary(Some(file)))?
+            }
+        }
+        None if args.json => console.json(&output.json(None))?,
+        None => {
+            console.print_verbatim(&output.scenario(None))?;
+            console.say(&output.summary(None));
+        }
+    }
+    Ok(Exit::Passed)
+}

@@ -1,0 +1,434 @@
+//! `--out DIR`: a folder for each distinct failure, with everything about the run that shows it best.
+//!
+//! A worker repeats that run with a recorder. Each folder is written under a temporary name, and then replaces the
+//! older folder of the same failure. Its name depends only on the system and the signature, and for a failure of a
+//! whole sweep on the scenario. Folders of earlier sweeps have a marker file and are removed at the end; other files
+//! stay.
+
+use std::fs;
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use sim::Report;
+use tempfile::TempDir;
+use twox_hash::XxHash3_64;
+
+use crate::base::exit::BadInput;
+use crate::base::text;
+use crate::report::bundle::{self, DETAILS, FILES, MINIMAL, PAGE};
+use crate::report::partial;
+use crate::report::shrink::Output;
+use crate::runner::batch::Batch;
+use crate::runner::failing::FailingRun;
+use crate::runner::shrink;
+use crate::runner::sweep::failure::Failure;
+use crate::runner::sweep::summary::Summary;
+use crate::runner::target::Target;
+use crate::runner::worker::Run;
+use crate::runner::worker::remote::Remote;
+use crate::runner::worker::task::Task;
+
+/// The signature prefix of runs that end their process. Such runs must not be repeated in this process.
+const PROCESS: &str = "process:";
+
+/// The most letters of a signature that go into a folder's name.
+const LONGEST_SLUG: usize = 60;
+
+/// How often a folder is put in its place when other sweeps put theirs there.
+const ATTEMPTS: u32 = 100;
+
+/// The marker file that distinguishes a bundle from other folders.
+const MARK: &str = ".dst-bundle";
+
+/// The identity of a marker file: its inode number and its timestamp.
+type Mark = (u64, i64, i64);
+
+/// Where the bundles go.
+pub(crate) struct Out {
+    folder: PathBuf,
+    /// The bundles that were there before, and their marks.
+    earlier: Vec<(PathBuf, Mark)>,
+}
+
+impl Out {
+    /// Creates the folder if necessary, and checks before the sweep that it is writable.
+    ///
+    /// # Errors
+    ///
+    /// If the folder is not writable.
+    pub(crate) fn check(folder: &Path) -> Result<Out> {
+        let name = folder.display();
+        let made = fs::create_dir_all(folder).and_then(|()| beside(folder));
+        match made {
+            Ok(_) => Ok(Out { folder: folder.to_owned(), earlier: marked(folder) }),
+            Err(error) => {
+                let help = "name a folder, or a place where one can be made";
+                Err(BadInput::error(format!("cannot make folders in `{name}`: {error}"), help))
+            }
+        }
+    }
+
+    /// Writes a bundle for each failure from a run in a fresh process, and records its path in the summary. Removes the
+    /// bundles of earlier sweeps, unless this sweep is a shard or was interrupted. Returns a line for each run that did
+    /// not repeat.
+    ///
+    /// # Errors
+    ///
+    /// If a bundle cannot be written.
+    pub(crate) fn write(
+        &self,
+        summary: &mut Summary,
+        targets: &[Target<'_>],
+        batch: &Batch,
+        shrinks: bool,
+    ) -> Result<Vec<String>> {
+        let mut differing = Vec::new();
+        for failure in &mut summary.failures {
+            let is_its = |target: &&Target<'_>| target.loaded.scenario.path() == failure.scenario;
+            let Some(target) = targets.iter().find(is_its) else { continue };
+            let place = self.folder.join(name(failure));
+            let seed = failure.seed.filter(|_| shrinks && failure.shrink().is_some());
+            let minimal = seed.and_then(|seed| {
+                let shrunk = minimal(target, seed, batch, &place.join(MINIMAL));
+                shrunk.map_err(|why| batch.observer.say(&format!("not shrunk: {why:#}\n"))).ok()
+            });
+            let (minimal, replay) = minimal.unzip();
+            failure.minimal = replay;
+            let note = bundle(&self.folder, &place, failure, target, batch, minimal.as_deref())
+                .with_context(|| format!("cannot write the bundle `{}`", place.display()))?;
+            if let Some(note) = note {
+                differing.push(format!("{}: {note}", place.display()));
+            }
+            failure.bundle = Some(place.display().to_string());
+        }
+        // A partial sweep does not replace the results of a complete sweep.
+        if summary.shard.is_none() && !summary.interrupted {
+            self.remove_earlier()?;
+        }
+        Ok(differing)
+    }
+
+    /// Removes the bundles of earlier sweeps. A bundle that was replaced meanwhile has a new marker, and stays.
+    fn remove_earlier(&self) -> Result<()> {
+        for (place, _) in self.earlier.iter().filter(|(place, mark)| mark_of(place).as_ref() == Some(mark)) {
+            // The rename makes the removal atomic.
+            let aside = beside(&self.folder)?;
+            match fs::rename(place, aside.path().join("old")) {
+                Err(error) if error.kind() != ErrorKind::NotFound => {
+                    return Err(error).with_context(|| format!("cannot remove `{}`", place.display()));
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Shrinks the run of `seed`. Returns the text for `file`, and its replay line.
+fn minimal(target: &Target<'_>, seed: u64, batch: &Batch, file: &Path) -> Result<(String, String)> {
+    let failing = FailingRun::of(target, seed, batch)?;
+    let (original, shrunk) = shrink::smallest(failing, target, batch, shrink::DEFAULT_RUNS, None)?;
+    let output = Output { target, original: &original, shrunk: &shrunk, cpu: Duration::ZERO };
+    Ok((output.scenario(Some(file)), output.replay(Some(file))))
+}
+
+/// The bundles in a folder.
+fn marked(folder: &Path) -> Vec<(PathBuf, Mark)> {
+    let places = fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
+    places.filter_map(|place| mark_of(&place).map(|mark| (place, mark))).collect()
+}
+
+/// The mark of a bundle.
+fn mark_of(place: &Path) -> Option<Mark> {
+    let file = fs::metadata(place.join(MARK)).ok()?;
+    Some((file.ino(), file.mtime(), file.mtime_nsec()))
+}
+
+/// The name of a failure's folder: readable, and different for different failures.
+fn name(failure: &Failure) -> String {
+    let Failure { system, signature, scenario, seed, .. } = failure;
+    // Failures of a whole sweep are distinct for each scenario.
+    let whole = if seed.is_none() { format!("\0{scenario}") } else { String::new() };
+    let words = signature.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
+    let slug: String = words.collect::<Vec<_>>().join("-").to_lowercase().chars().take(LONGEST_SLUG).collect();
+    let hash = XxHash3_64::oneshot(format!("{system}\0{signature}{whole}").as_bytes()) >> 32;
+    let slug = if slug.is_empty() { "failure" } else { slug.trim_end_matches('-') };
+    format!("{slug}-{hash:08x}")
+}
+
+/// Writes one bundle. Returns the difference if the run did not repeat.
+fn bundle(
+    out: &Path,
+    place: &Path,
+    failure: &Failure,
+    target: &Target<'_>,
+    batch: &Batch,
+    minimal: Option<&str>,
+) -> Result<Option<String>> {
+    let new = beside(out)?;
+    let folder = new.path();
+    fs::write(folder.join(MARK), "`dst sweep --out` made this folder, and the next one removes it.\n")?;
+    fs::write(folder.join("scenario.toml"), target.loaded.scenario.source())?;
+    if let Some(minimal) = minimal {
+        fs::write(folder.join(MINIMAL), minimal)?;
+    }
+    // Half of a run's files would be none: they are put beside the others once all are there.
+    let run = beside(folder)?;
+    let tasks = [target.task()];
+    let runners = batch.runners(&tasks)?;
+    let worker = runners.remote(&batch.stop);
+    let (note, has_run) = match failure.seed {
+        None => (Some("Only the sweep as a whole shows it: there is no run to keep.".to_owned()), false),
+        Some(seed) if failure.signature.starts_with(PROCESS) => {
+            let note = match worker {
+                Some(mut worker) => {
+                    worker.write_partial(Run { scenario: 0, seed }, run.path());
+                    "The run ends or stops its process: its trace and its history are what was there by then."
+                }
+                None => {
+                    "The run ends or stops its process, so it was not made again here: there is no trace, no history \
+                          and no frozen run."
+                }
+            };
+            for file in partial::FILES.map(|file| (run.path().join(file), folder.join(file))) {
+                if file.0.exists() {
+                    fs::rename(file.0, file.1)?;
+                }
+            }
+            (Some(note.to_owned()), false)
+        }
+        Some(seed) => match write_run(worker, &tasks[0], seed, run.path()) {
+            Err(error) => (Some(format!("The run could not be made again: {error}")), false),
+            Ok(report) => {
+                for file in FILES {
+                    fs::rename(run.path().join(file), folder.join(file))?;
+                }
+                if run.path().join(DETAILS).exists() {
+                    fs::rename(run.path().join(DETAILS), folder.join(DETAILS))?;
+                }
+                (difference(failure, &report), true)
+            }
+        },
+    };
+    drop(run);
+    fs::write(folder.join("README.md"), readme(failure, place, folder, note.as_deref(), has_run))?;
+    replace(new, place, out)?;
+    let is_expected = failure.seed.is_none() || failure.signature.starts_with(PROCESS);
+    Ok(note.filter(|_| !is_expected))
+}
+
+/// Repeats a run and writes its files: in the worker, or without one in this process.
+fn write_run(worker: Option<Remote<'_>>, task: &Task<'_>, seed: u64, folder: &Path) -> Result<Box<Report>, String> {
+    match worker {
+        Some(mut worker) => worker.write_bundle(Run { scenario: 0, seed }, folder),
+        None => bundle::write(task, seed, folder).map(Box::new).map_err(|error| format!("{error:#}")),
+    }
+}
+
+fn difference(failure: &Failure, report: &Report) -> Option<String> {
+    let again = report.failure.as_ref();
+    let what = if again.map(|again| &again.signature) != Some(&failure.signature) {
+        match again {
+            None => "the run did not fail".to_owned(),
+            Some(again) => format!("the run failed with `{}`", again.signature),
+        }
+    } else if (again.map(|again| again.at_ns), Some(report.events)) != (failure.at_ns, failure.events) {
+        "the run failed in the same way, but not at the same time".to_owned()
+    } else {
+        return None;
+    };
+    Some(format!(
+        "In the sweep this was `{}`, but when it was made again {what}: it depends on more than its seed.",
+        failure.signature
+    ))
+}
+
+fn readme(failure: &Failure, place: &Path, folder: &Path, note: Option<&str>, has_run: bool) -> String {
+    let Failure { signature, system, scenario, explanation, replay, .. } = failure;
+    let seed = failure.seed.map_or(String::new(), |seed| format!(", seed {seed}"));
+    let mut text = format!("# {signature}\n\nSystem {system}, scenario `{scenario}`{seed}. To see it again:\n\n");
+    text += &format!("    {replay}\n\n");
+    if let Some(note) = note {
+        text += &format!("{note}\n\n");
+    }
+    text += "| file | what |\n|---|---|\n| `scenario.toml` | the scenario as it was run |\n";
+    if let Some(minimal) = &failure.minimal {
+        text += &format!("| `{MINIMAL}` | the smallest scenario that fails alike: `{minimal}` |\n");
+    }
+    let files = [
+        ("trace.txt", "every event, one line each: time, node, kind"),
+        ("history.jsonl", "what clients invoked and were answered, one operation a line"),
+    ];
+    for (file, what) in files.iter().filter(|(file, _)| folder.join(file).exists()) {
+        text += &format!("| `{file}` | {what} |\n");
+    }
+    if has_run {
+        text += &format!(
+            "| `{PAGE}` | the run for a browser: the story of the failure, and every event with its causes |\n"
+        );
+        let frozen = text::quoted(&place.join("frozen.toml").display().to_string());
+        text += &format!("| `frozen.toml` | the run alone, nothing random: `cargo dst replay {frozen}` |\n");
+        text += "| `report.json` | verdict, digests, faults and dose |\n";
+    }
+    if folder.join(DETAILS).exists() {
+        text += &format!("| `{DETAILS}` | what is not linearizable, as data |\n");
+    }
+    text += "\nWhat the check says:\n\n";
+    text + &explanation.lines().map(|line| format!("    {line}").trim_end().to_owned() + "\n").collect::<String>()
+}
+
+/// An empty folder in `out`, gone when dropped.
+fn beside(out: &Path) -> io::Result<TempDir> {
+    let mut builder = tempfile::Builder::new();
+    builder.prefix(".dst-").suffix(".tmp");
+    // A temporary folder is private by default, but the result needs ordinary permissions.
+    #[cfg(unix)]
+    builder.permissions(std::os::unix::fs::PermissionsExt::from_mode(0o777));
+    builder.tempdir_in(out)
+}
+
+/// Replaces a folder. A rename cannot overwrite a folder, so the old folder is moved aside first.
+fn replace(new: TempDir, place: &Path, out: &Path) -> io::Result<()> {
+    for attempt in 1.. {
+        let aside = beside(out)?;
+        let old = aside.path().join("old");
+        // Concurrent changes by another sweep are no error.
+        let had_old = match fs::rename(place, &old) {
+            Ok(()) if mark_of(&old).is_none() => {
+                fs::rename(&old, place)?;
+                let why = format!("`{}` is there already, and no sweep made it", place.display());
+                return Err(io::Error::new(ErrorKind::AlreadyExists, why));
+            }
+            Ok(()) => true,
+            Err(error) if error.kind() == ErrorKind::NotFound => false,
+            Err(error) => return Err(error),
+        };
+        match fs::rename(new.path(), place) {
+            Ok(()) => break,
+            Err(error) if is_taken(&error) && attempt < ATTEMPTS => {}
+            Err(error) => {
+                if had_old {
+                    fs::rename(&old, place)?;
+                }
+                return Err(error);
+            }
+        }
+    }
+    // The folder has moved, so nothing is left to clean up.
+    let _ = new.keep();
+    Ok(())
+}
+
+fn is_taken(error: &io::Error) -> bool {
+    matches!(error.kind(), ErrorKind::DirectoryNotEmpty | ErrorKind::AlreadyExists)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::runner::observer::Silent;
+    use crate::runner::registry::Registry;
+    use crate::runner::scenarios;
+    use crate::runner::worker::Workers;
+    use crate::runner::worker::limits::Limits;
+
+    #[test]
+    fn a_name_is_readable_and_its_own() {
+        let of = |system: &str, signature: &str, scenario: &str, seed| {
+            let failure = failure(signature, seed);
+            super::name(&Failure { system: system.to_owned(), scenario: scenario.to_owned(), ..failure })
+        };
+        let name = |system, signature| of(system, signature, "a.toml", Some(1));
+        let one =
+            name("kv", "panic:src/server.rs:index out of bounds: the len is # but the index is #, which is too much");
+        assert!(one.starts_with("panic-src-server-rs-index-out-of-bounds-"), "{one}");
+        assert!(one.len() <= LONGEST_SLUG + 9, "{one}");
+        assert_ne!(name("kv", "linearizable"), name("kw", "linearizable"));
+        assert_eq!(name("kv", "linearizable"), name("kv", "linearizable"));
+        assert!(name("kv", "../..").starts_with("failure-"));
+        assert_eq!(name("kv", "dose:crash"), of("kv", "dose:crash", "b.toml", Some(2)));
+        assert_ne!(of("kv", "dose:crash", "a.toml", None), of("kv", "dose:crash", "b.toml", None));
+    }
+
+    fn failure(signature: &str, seed: Option<u64>) -> Failure {
+        let replay = "cargo dst replay x.toml 3".to_owned();
+        let (signature, explanation) = (signature.to_owned(), "stderr:\nlast words".to_owned());
+        Failure { signature, seed, explanation, replay, at_ns: Some(0), ..Failure::default() }
+    }
+
+    struct Idle;
+
+    impl sim::System for Idle {
+        type Params = sim::NoArgs;
+        fn describe(m: &mut sim::Manifest<Self>) {
+            m.name("idle", "A server that does nothing.").role("server", async |_| {});
+        }
+        fn build(&self, _: &sim::NoArgs, cluster: &mut sim::Cluster) {
+            cluster.nodes("server", 1);
+        }
+    }
+
+    #[test]
+    fn a_run_that_ends_its_process_is_not_made_again() {
+        let systems: [Box<dyn sim::DynSystem>; 1] = [Box::new(Idle)];
+        let registry = Registry::new(&systems);
+        let out = tempfile::tempdir().unwrap();
+        let path = out.path().join("idle.toml");
+        fs::write(&path, "[system]\nname = \"idle\"\n[run]\nmain = \"1s\"\n").unwrap();
+        let loaded = scenarios::load_one(&path, &registry).unwrap();
+        let target = Target { loaded, planted: Vec::new() };
+        let place = out.path().join("hang");
+        let batch = Batch::new(Workers::Threads, Limits::default(), Arc::new(Silent));
+        let note = bundle(out.path(), &place, &failure("process:hang", Some(3)), &target, &batch, None).unwrap();
+        assert_eq!(note, None, "that it is not made again is as it should be");
+        let mut files: Vec<_> = fs::read_dir(&place).unwrap().map(|entry| entry.unwrap().file_name()).collect();
+        files.sort();
+        assert_eq!(files, [MARK, "README.md", "scenario.toml"]);
+        let readme = fs::read_to_string(place.join("README.md")).unwrap();
+        for text in ["cargo dst replay x.toml 3", "it was not made again here", "last words"] {
+            assert!(readme.contains(text), "{readme}");
+        }
+    }
+
+    #[test]
+    fn sweeps_that_write_the_same_bundle_do_not_disturb_each_other() {
+        let out = tempfile::tempdir().unwrap();
+        let place = out.path().join("bug");
+        std::thread::scope(|scope| {
+            for writer in 0..4 {
+                let (out, place) = (out.path(), &place);
+                scope.spawn(move || {
+                    for _ in 0..100 {
+                        let new = beside(out).unwrap();
+                        fs::write(new.path().join("file"), [writer]).unwrap();
+                        fs::write(new.path().join(MARK), "").unwrap();
+                        replace(new, place, out).unwrap();
+                    }
+                });
+            }
+        });
+        assert_eq!(fs::read(place.join("file")).unwrap().len(), 1);
+        assert_eq!(fs::read_dir(out.path()).unwrap().count(), 1, "nothing is left beside it");
+    }
+
+    #[test]
+    fn an_older_folder_is_replaced_as_a_whole() {
+        let out = tempfile::tempdir().unwrap();
+        let place = out.path().join("bug");
+        for file in ["first", "second"] {
+            let new = beside(out.path()).unwrap();
+            fs::write(new.path().join(file), file).unwrap();
+            fs::write(new.path().join(MARK), "").unwrap();
+            replace(new, &place, out.path()).unwrap();
+            let mut files: Vec<_> = fs::read_dir(&place).unwrap().map(|entry| entry.unwrap().file_name()).collect();
+            files.sort();
+            assert_eq!(files, [MARK, file]);
+        }
+        assert_eq!(fs::read_dir(out.path()).unwrap().count(), 1, "nothing is left beside it");
+    }
+}

@@ -1,0 +1,67 @@
+//! A run whose trace, history, report, page and frozen scenario are written to files.
+
+use std::fs::{self, File};
+use std::io::{BufWriter, Write};
+use std::path::Path;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use anstream::adapter::strip_str;
+use anyhow::Result;
+use sim::Report;
+use sim::trace::record::Record;
+
+use crate::report::{explain, run};
+use crate::runner::recording::{self, RecordOptions, Recording, is_shown};
+use crate::runner::worker::task::Task;
+
+/// The files that every run has.
+pub(crate) const FILES: [&str; 5] = ["trace.txt", "history.jsonl", "frozen.toml", "report.json", PAGE];
+
+/// The page that shows the run.
+pub(crate) const PAGE: &str = "run.html";
+
+/// The smallest scenario that fails alike.
+pub(crate) const MINIMAL: &str = "minimal.toml";
+
+/// A file that only runs have whose failure is known in detail.
+pub(crate) const DETAILS: &str = "linearization.json";
+
+/// Makes the run, and writes its files to a folder.
+///
+/// # Errors
+///
+/// If a file cannot be written, the scenario is wrong, or the harness fails.
+pub(crate) fn write(task: &Task<'_>, seed: u64, folder: &Path) -> Result<Report> {
+    let names = recording::nodes(task.system, &task.scenario.plan(seed)?)?;
+    let width = names.iter().map(|name| name.chars().count()).max().unwrap_or(0);
+    let trace = Arc::new(Mutex::new((BufWriter::new(File::create(folder.join("trace.txt"))?), Ok(()))));
+    let sink = trace.clone();
+    let listener = move |record: &Record| {
+        let (file, written) = &mut *sink.lock().unwrap_or_else(PoisonError::into_inner);
+        if written.is_ok() && is_shown(record.kind) {
+            *written = write!(file, "{}", strip_str(&run::trace_line(record, width)));
+        }
+    };
+    let last = Some(explain::page::MAX_EVENTS);
+    let wanted = RecordOptions { frozen: true, last, listener: Some(Box::new(listener)), ..RecordOptions::default() };
+    let run = Recording::make(task, seed, wanted)?;
+    let mut trace = trace.lock().unwrap_or_else(PoisonError::into_inner);
+    std::mem::replace(&mut trace.1, Ok(()))?;
+    trace.0.flush()?;
+    let mut history = BufWriter::new(File::create(folder.join("history.jsonl"))?);
+    for line in run.report.history.iter().flatten() {
+        serde_json::to_writer(&mut history, line)?;
+        writeln!(history)?;
+    }
+    history.flush()?;
+    fs::write(folder.join("frozen.toml"), run.report.frozen.as_deref().unwrap_or_default())?;
+    fs::write(folder.join(PAGE), explain::page::html(&run, None)?)?;
+    if let Some(details) = run::details(&run.report) {
+        fs::write(folder.join(DETAILS), serde_json::to_string_pretty(details)? + "\n")?;
+    }
+    let object = run::object(&run.report, &task.planted);
+    fs::write(folder.join("report.json"), serde_json::to_string_pretty(&object)? + "\n")?;
+    let mut report = run.report;
+    (report.history, report.frozen) = (None, None);
+    Ok(report)
+}

@@ -1,0 +1,124 @@
+//! The picture of transactions that no order explains, as a part of the page.
+//!
+//! A lane for each transaction, with a bar from its beginning to its commit, and an arrow to each one that must come
+//! after it. Time is not to scale. Below is the reason for each arrow.
+
+use std::fmt::Write as _;
+
+use sim::Stamp;
+use sim::check::transactions::{Cycle, Involved};
+
+use super::linearization::escaped;
+
+/// Width of a column, of the names to the left, and of the arrows to the right, in pixels.
+const COLUMN: usize = 90;
+const NAMES: usize = 130;
+const ARROWS: usize = 200;
+/// Height of a lane, of a bar, and of the times above.
+const LANE: usize = 46;
+const BAR: usize = 20;
+const TIMES: usize = 24;
+
+/// Renders the picture. The same transactions give the same bytes.
+pub(crate) fn html(cycle: &Cycle) -> String {
+    let mut html = format!("<p><b>{}.</b>", escaped(&cycle.title));
+    let is_cycle = cycle.transactions.iter().any(|one| one.why.is_some());
+    html += match is_cycle {
+        true => {
+            " Each transaction must come before the one that its arrow points to, so there is no order of them all.</p>\n"
+        }
+        false => "</p>\n",
+    };
+    html += &drawing(&cycle.transactions, is_cycle);
+    html += "<table>\n<tr><th></th><th>client</th><th>transaction</th><th>why it comes before the next</th></tr>\n";
+    for (n, Involved { client, accesses, why, .. }) in (1..).zip(&cycle.transactions) {
+        let why = escaped(why.as_deref().unwrap_or_default());
+        writeln!(
+            html,
+            "<tr><td>T{n}</td><td>{}</td><td>{}</td><td>{why}</td></tr>",
+            escaped(client),
+            escaped(accesses)
+        )
+        .ok();
+    }
+    html + "</table>\n"
+}
+
+fn drawing(transactions: &[Involved], is_cycle: bool) -> String {
+    let mut moments: Vec<u64> =
+        transactions.iter().flat_map(|one| [Some(one.invoked_ns), one.ended_ns]).flatten().collect();
+    moments.sort_unstable();
+    moments.dedup();
+    let x = |moment: u64| NAMES + moments.partition_point(|other| *other < moment) * COLUMN;
+    let end = NAMES + moments.len() * COLUMN;
+    let (width, height) = (end + ARROWS, TIMES + transactions.len() * LANE);
+    let mut svg = format!("<div class=\"scroll\">\n<svg width=\"{width}\" height=\"{height}\">\n");
+    for moment in &moments {
+        let x = x(*moment);
+        writeln!(svg, "<line class=\"grid\" x1=\"{x}\" y1=\"{TIMES}\" x2=\"{x}\" y2=\"{height}\"/>").ok();
+        writeln!(svg, "<text class=\"time\" x=\"{x}\" y=\"14\">{}</text>", Stamp(*moment)).ok();
+    }
+    let middle = |lane: usize| TIMES + lane * LANE + LANE / 2;
+    for (lane, one) in transactions.iter().enumerate() {
+        let (from, to, y) = (x(one.invoked_ns), one.ended_ns.map_or(end, x), middle(lane));
+        let class = if one.ended_ns.is_some() { "placed" } else { "open" };
+        let (client, accesses) = (escaped(&one.client), escaped(&one.accesses));
+        writeln!(
+            svg,
+            "<text class=\"lane\" x=\"4\" y=\"{}\">T{} {client}</text>\n<g><title>{accesses}</title><rect class=\"{class}\" \
+             x=\"{from}\" y=\"{}\" width=\"{}\" height=\"{BAR}\" rx=\"3\"/></g>",
+            y + 4,
+            lane + 1,
+            y - BAR / 2,
+            (to - from).max(6),
+        )
+        .ok();
+    }
+    for lane in 0..if is_cycle { transactions.len() } else { 0 } {
+        let next = (lane + 1) % transactions.len();
+        let (from, to) = (middle(lane), middle(next));
+        // The further apart the lanes, the wider the bend: no arrow hides another one.
+        let bend = end + 20 + ((ARROWS - 40) * lane.abs_diff(next) / transactions.len()).max(20);
+        // Incoming and outgoing arrows meet a bar at different heights.
+        let (from, to) = if next > lane { (from + 7, to - 2) } else { (from - 7, to + 2) };
+        writeln!(
+            svg,
+            "<path class=\"arrow\" d=\"M{end} {from} C{bend} {from} {bend} {to} {} {to}\"/>\
+             <path class=\"head\" d=\"M{end} {to} l10 -5 v10 z\"/>",
+            end + 10
+        )
+        .ok();
+    }
+    svg + "</svg>\n</div>\n"
+}
+
+#[cfg(test)]
+mod tests {
+    use sim::check::transactions::{Access, Status, Transaction, check};
+
+    use super::*;
+
+    #[test]
+    fn transactions_are_drawn_with_an_arrow_for_each_reason() {
+        let transaction = |process, invoked, key, other| Transaction {
+            process,
+            invoked,
+            accesses: vec![
+                Access::List { key, found: Some(Vec::new()) },
+                Access::Append { key: other, value: u64::from(process) },
+            ],
+            status: Status::Committed { at: invoked + 20 },
+        };
+        let last = Transaction {
+            process: 9,
+            invoked: 90,
+            accesses: vec![
+                Access::List { key: 1, found: Some(vec![2]) },
+                Access::List { key: 2, found: Some(vec![1]) },
+            ],
+            status: Status::Committed { at: 95 },
+        };
+        let report = check(&[transaction(1, 0, 1, 2), transaction(2, 10, 2, 1), last], 1_000);
+        insta::assert_snapshot!(html(&report.anomalies[0].cycle));
+    }
+}

@@ -1,0 +1,176 @@
+//! The run as the page's script reads it: columns in one JSON text, compressed. `page/run.js` unpacks them.
+
+use std::collections::BTreeMap;
+use std::io::Write;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use serde::Serialize;
+use sim::history::Ended;
+use sim::trace::record::Kind;
+
+use super::spans::{self, Span};
+use crate::runner::recording::Recording;
+
+/// The columns. The i-th element of each belongs to the i-th event.
+#[derive(Default, Serialize)]
+struct Packed<'a> {
+    nodes: &'a [String],
+    kinds: Vec<&'static str>,
+    /// When the run ended.
+    end: u64,
+    failure: Option<FailedAt>,
+    /// Nanoseconds since the event before.
+    at: Vec<u64>,
+    /// The place in `nodes`, or -1.
+    node: Vec<i32>,
+    kind: Vec<u8>,
+    /// The place in `strings`, or -1: messages have a content, and their losses have a reason here.
+    text: Vec<i64>,
+    /// The place in `messages`, from 1, or 0.
+    message: Vec<usize>,
+    /// For each event: the number of its causes, then the distance back to each cause.
+    causes: Vec<u64>,
+    messages: Messages,
+    ops: Vec<Op>,
+    spans: Vec<Span>,
+    strings: Vec<&'a str>,
+}
+
+#[derive(Serialize)]
+struct FailedAt {
+    event: usize,
+    at: u64,
+    /// How many events led to it.
+    causes: usize,
+}
+
+/// Columns of messages.
+#[derive(Default, Serialize)]
+struct Messages {
+    number: Vec<u64>,
+    from: Vec<usize>,
+    to: Vec<usize>,
+    port: Vec<u16>,
+    name: Vec<i64>,
+    content: Vec<i64>,
+}
+
+/// An operation of a client.
+#[derive(Serialize)]
+struct Op {
+    node: usize,
+    from: u64,
+    to: u64,
+    text: String,
+    outcome: Option<Ended>,
+    /// Whether the operation fits no legal order, or is part of an isolation anomaly.
+    blamed: bool,
+    /// Its place in the longest legal order, and a moment at which it may have taken effect.
+    place: Option<usize>,
+    point: u64,
+    /// Its invocation, or -1 if the page does not have it.
+    event: i64,
+}
+
+/// A table of interned strings.
+#[derive(Default)]
+struct Strings<'a> {
+    places: BTreeMap<&'a str, i64>,
+    all: Vec<&'a str>,
+}
+
+impl<'a> Strings<'a> {
+    fn place(&mut self, text: &'a str) -> i64 {
+        *self.places.entry(text).or_insert_with(|| {
+            self.all.push(text);
+            self.all.len() as i64 - 1
+        })
+    }
+}
+
+/// Packs a run, as base64.
+pub(crate) fn pack(run: &Recording) -> std::io::Result<String> {
+    let mut strings = Strings::default();
+    let mut packed = Packed {
+        nodes: &run.nodes,
+        kinds: Kind::ALL.map(Kind::name).to_vec(),
+        end: run.report.virtual_ns,
+        ops: operations(run),
+        spans: spans::of(run),
+        ..Packed::default()
+    };
+    if let (Some(event), Some(failure)) = (run.failed_at(), run.failure()) {
+        let causes = run.causes_of(event).into_iter().filter(|led| *led).count();
+        packed.failure = Some(FailedAt { event, at: failure.at_ns, causes });
+    }
+    let mut last = 0;
+    let mut known = BTreeMap::new();
+    for (event, record) in run.records.iter().enumerate() {
+        packed.at.push(record.at_ns - last);
+        last = record.at_ns;
+        packed.node.push(record.node.as_deref().and_then(|name| run.node(name)).map_or(-1, |node| node as i32));
+        packed.kind.push(Kind::ALL.iter().position(|kind| *kind == record.kind).unwrap_or(0) as u8);
+        packed.causes.push(record.causes.len() as u64);
+        packed.causes.extend(record.causes.iter().map(|cause| event as u64 - cause));
+        packed.text.push(match (&record.message, &record.task) {
+            (Some(message), _) => message.lost.as_deref().map_or(-1, |why| strings.place(why)),
+            (None, Some(task)) => strings.place(&task.spawned_at),
+            (None, None) => strings.place(&record.text),
+        });
+        packed.message.push(record.message.as_ref().map_or(0, |message| {
+            *known.entry(message.number).or_insert_with(|| {
+                let Messages { number, from, to, port, name, content } = &mut packed.messages;
+                number.push(message.number);
+                from.push(message.from.node.index());
+                to.push(message.to.node.index());
+                port.push(message.to.port);
+                name.push(strings.place(&message.name));
+                content.push(strings.place(&message.content));
+                number.len()
+            })
+        }));
+    }
+    packed.strings = strings.all;
+    let mut gzip = GzEncoder::new(Vec::new(), Compression::best());
+    serde_json::to_writer(&mut gzip, &packed)?;
+    gzip.flush()?;
+    Ok(STANDARD.encode(gzip.finish()?))
+}
+
+fn operations(run: &Recording) -> Vec<Op> {
+    let details = run.failure().and_then(|failure| failure.linearization());
+    let steps = details.map_or(&[][..], |details| &details.operations);
+    let mut invoked = BTreeMap::new();
+    for (event, record) in run.records.iter().enumerate().filter(|(_, record)| record.kind == Kind::Op) {
+        invoked.entry((record.at_ns, record.node.as_deref())).or_insert(event);
+    }
+    let mut points = BTreeMap::new();
+    let mut earliest = 0;
+    for step in steps {
+        // Each operation takes effect as early as possible: after its invocation and after its predecessor.
+        earliest = earliest.max(step.invoked_ns);
+        points.insert((step.process, step.invoked_ns), (step.place, earliest));
+    }
+    let cycle = run.failure().and_then(|failure| failure.cycle()).map_or(&[][..], |cycle| &cycle.transactions);
+    let op = |line: &sim::history::Line| {
+        let node = run.node(&line.node)?;
+        let step = points.get(&(line.process, line.invoked_ns));
+        let is_in_cycle = cycle.iter().any(|txn| (txn.process, txn.invoked_ns) == (line.process, line.invoked_ns));
+        let answer = line.output.as_ref().map_or(String::new(), |output| format!(" → {output}"));
+        Some(Op {
+            node,
+            from: line.invoked_ns,
+            to: line.ended_ns.unwrap_or(run.report.virtual_ns),
+            text: format!("{}{answer}", line.input),
+            outcome: line.outcome,
+            blamed: is_in_cycle || step.is_some_and(|(place, _)| place.is_none()),
+            place: step.and_then(|(place, _)| *place),
+            point: step.map_or(0, |(_, point)| *point),
+            event: invoked.get(&(line.invoked_ns, Some(&*line.node))).map_or(-1, |event| *event as i64),
+        })
+    };
+    run.report.history.iter().flatten().filter_map(op).collect()
+}

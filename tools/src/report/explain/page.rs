@@ -1,0 +1,156 @@
+//! The page: one HTML file that needs no other, and no network.
+
+use std::fmt::Write;
+use std::fs::File;
+use std::io::Read;
+use std::path::Path;
+
+use anyhow::Result;
+use sim::{Outcome, Stamp};
+
+use super::cycle;
+use super::linearization::{self, escaped};
+use super::pack::pack;
+use super::story::Story;
+use crate::base::text;
+use crate::runner::recording::Recording;
+
+const PAGE: &str = include_str!("page/page.html");
+const STYLE: &str = include_str!("page/style.css");
+const SCRIPTS: [&str; 3] =
+    [include_str!("page/run.js"), include_str!("page/timeline.js"), include_str!("page/page.js")];
+
+/// A page keeps at most this many events, the last ones, so that browsers stay responsive.
+pub(crate) const MAX_EVENTS: usize = 400_000;
+
+/// Renders the page, with the `likelihood` chart if given. The same run gives the same bytes.
+///
+/// # Errors
+///
+/// If the run cannot be packed, which only a lack of memory can cause.
+pub(crate) fn html(run: &Recording, likelihood: Option<String>) -> Result<String> {
+    let report = &run.report;
+    let verdict = match report.outcome {
+        Outcome::Pass => "pass",
+        Outcome::Fail => "fail",
+        Outcome::Unknown => "unknown",
+    };
+    let signature = match (run.failure(), &report.declared) {
+        (Some(failure), None) => format!("{} at {}", failure.signature, Stamp(failure.at_ns)),
+        (Some(failure), Some(_)) => format!("as declared, with {} at {}", failure.signature, Stamp(failure.at_ns)),
+        (None, _) => format!("{} of virtual time", Stamp(report.virtual_ns)),
+    };
+    let (tabs, panes) = panes(run, likelihood);
+    let replay = run.command("replay");
+    let title = format!("{verdict} {signature}: {} seed {}", report.scenario, report.seed);
+    let values = [
+        ("title", escaped(&title)),
+        ("verdict", verdict.to_owned()),
+        ("signature", escaped(&signature)),
+        ("replay", escaped(&replay)),
+        ("tabs", tabs),
+        ("panes", panes),
+        ("style", STYLE.to_owned()),
+        ("script", SCRIPTS.concat()),
+        ("run", pack(run)?),
+    ];
+    Ok(filled(PAGE, &values))
+}
+
+/// Whether a file is a page that this command wrote.
+pub(crate) fn is_page(file: &Path) -> bool {
+    let mark = PAGE.lines().take(2).collect::<Vec<_>>().join("\n");
+    let mut begin = vec![0; mark.len()];
+    File::open(file).and_then(|mut file| file.read_exact(&mut begin)).is_ok_and(|()| begin == mark.as_bytes())
+}
+
+/// A template with `{{name}}` replaced, once, by values that may contain braces themselves.
+fn filled(template: &str, values: &[(&str, String)]) -> String {
+    let mut page = String::with_capacity(template.len() + values.iter().map(|(_, value)| value.len()).sum::<usize>());
+    let mut rest = template;
+    while let Some((before, after)) = rest.split_once("{{") {
+        let (name, after) = after.split_once("}}").expect("a name ends");
+        page += before;
+        page += &values.iter().find(|(known, _)| *known == name).expect("every name has a value").1;
+        rest = after;
+    }
+    page + rest
+}
+
+/// The tab buttons and their panes.
+fn panes(run: &Recording, likelihood: Option<String>) -> (String, String) {
+    let report = &run.report;
+    let mut parts: Vec<(&str, String)> = Vec::new();
+    if run.failure().is_some() {
+        parts.push(("Story", Story::of(run).html()));
+    }
+    let mut said = String::new();
+    for failure in report.violations() {
+        let at = Stamp(failure.at_ns);
+        let (signature, explanation) = (escaped(&failure.signature), escaped(&failure.explanation));
+        write!(said, "<pre><b>{signature}</b> at {at}\n{explanation}</pre>").ok();
+        if !failure.heard.is_empty() {
+            let heard = failure.heard.join(",");
+            write!(
+                said,
+                "<p><button data-query=\"type:{heard}\">Show the events that this check listens to</button></p>"
+            )
+            .ok();
+        }
+    }
+    if !said.is_empty() {
+        parts.push(("Check", said));
+    }
+    if let Some(explanation) = report.violations().find_map(|failure| failure.linearization()) {
+        parts.push(("Linearization", format!("<div class=\"history\">{}</div>", linearization::html(explanation))));
+    }
+    if let Some(found) = report.violations().find_map(|failure| failure.cycle()) {
+        parts.push(("Transactions", format!("<div class=\"history\">{}</div>", cycle::html(found))));
+    }
+    if run.failure().is_some() {
+        let hint = || {
+            format!(
+                "<p>This command adds a chart of when the failure became inevitable:</p><pre>{} --likelihood</pre>",
+                escaped(&run.command("explain"))
+            )
+        };
+        parts.push(("Likelihood", likelihood.unwrap_or_else(hint)));
+    }
+    parts.push(("Faults and draws", about(run)));
+
+    let (mut tabs, mut panes) = (String::new(), String::new());
+    for (place, (title, content)) in parts.iter().enumerate() {
+        let (selected, hidden) = if place == 0 { ("true", "") } else { ("false", " hidden") };
+        write!(
+            tabs,
+            "<button role=\"tab\" aria-selected=\"{selected}\" aria-controls=\"pane{place}\">{title}</button>"
+        )
+        .ok();
+        writeln!(panes, "<div class=\"pane\" id=\"pane{place}\" role=\"tabpanel\"{hidden}>{content}</div>").ok();
+    }
+    (tabs, panes)
+}
+
+/// The pane with the draws, the faults and the digests.
+fn about(run: &Recording) -> String {
+    let report = &run.report;
+    let mut about = format!("<pre>scenario {}\nseed     {}\n", escaped(&report.scenario), report.seed);
+    for (path, value) in &report.draws {
+        writeln!(about, "drawn    {} = {}", escaped(path), escaped(value)).ok();
+    }
+    write!(about, "\n{}:\n", text::count(report.faults.len() as u64, "fault")).ok();
+    for line in report.faults.iter().chain(&report.skipped_faults) {
+        writeln!(about, "  {}", escaped(line)).ok();
+    }
+    if run.dropped > 0 {
+        let all = run.dropped + run.records.len();
+        write!(
+            about,
+            "\nThis page has the last {} of {all} events: `dst replay --trace` prints all.\n",
+            run.records.len()
+        )
+        .ok();
+    }
+    write!(about, "\ndigest {}\nworld  {}\n</pre>", report.digest, report.world).ok();
+    about
+}

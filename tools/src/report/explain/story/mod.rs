@@ -1,0 +1,208 @@
+//! The story of a failure: the few events that explain it, in order, in sentences.
+//!
+//! A failure has thousands of causes. The same rules select among them for every system. `operations` selects:
+//!
+//! - the blamed operations or the pending one, from the first request to the response, with their lost messages;
+//! - different requests of other clients with the same identifiers;
+//! - the forwarded copies of a command, which reveal a command in two log entries.
+//!
+//! `nodes` selects:
+//!
+//! - the events that the violated invariant saw, if its explanation names their numbers;
+//! - the failing node's last steps, its last message from each peer, and the messages lost since then;
+//! - role changes, crashes and faults, and whether the failing node could know of them.
+
+mod message;
+mod nodes;
+mod operations;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use sim::Stamp;
+use sim::history::Line;
+use sim::trace::record::Kind;
+
+use super::linearization::escaped;
+use crate::runner::recording::Recording;
+use message::{body, numbers, truncated};
+
+/// Leaves room for the title, the explanation and the footer within 60 lines.
+const MAX_SENTENCES: usize = 36;
+/// Lines of the check's explanation that are repeated.
+const MAX_EXPLANATION_LINES: usize = 9;
+/// The description of one event. The heaviest sentences make up the story.
+#[derive(Debug)]
+struct Sentence {
+    text: String,
+    lost: bool,
+    weight: u32,
+}
+
+/// The story of a run.
+pub(crate) struct Story {
+    title: String,
+    explanation: Vec<String>,
+    /// The sentences in order, each with the index and the time of its event.
+    sentences: Vec<(usize, u64, Sentence)>,
+    end: String,
+}
+
+impl Story {
+    /// Selects and describes the events.
+    pub(crate) fn of(run: &Recording) -> Story {
+        let report = &run.report;
+        let of = format!("{} seed {}", report.scenario, report.seed);
+        let (Some(failure), Some(at)) = (run.failure(), run.failed_at()) else {
+            let end = "Every check held, so there is no failure to explain. The page shows the run.".to_owned();
+            return Story { title: format!("PASS: {of}"), explanation: Vec::new(), sentences: Vec::new(), end };
+        };
+        let lines: Vec<String> = failure.explanation.lines().map(str::to_owned).collect();
+        let mut explanation: Vec<String> = lines.iter().take(MAX_EXPLANATION_LINES).cloned().collect();
+        if lines.len() > MAX_EXPLANATION_LINES {
+            explanation.push(format!("... {} more lines: see `dst replay`", lines.len() - MAX_EXPLANATION_LINES));
+        }
+        let mut narrator = Narrator::new(run, at);
+        narrator.tell();
+        let led = narrator.in_cone.iter().filter(|led| **led).count();
+        let sentences = narrator.chosen();
+        let line = run.command("explain");
+        let end =
+            format!("{led} of {} events led to the failure. All of them, as a page:\n  {line}", run.records.len());
+        Story {
+            title: format!("FAIL {} at {}: {of}", failure.signature, Stamp(failure.at_ns)),
+            explanation,
+            sentences,
+            end,
+        }
+    }
+
+    /// For a terminal: at most 60 lines.
+    pub(crate) fn text(&self) -> String {
+        let mut text = format!("{}\n", self.title);
+        for line in &self.explanation {
+            text += &format!("  {line}\n");
+        }
+        if !self.sentences.is_empty() {
+            text += "\nevents that led to the failure\n";
+        }
+        for (_, at_ns, sentence) in &self.sentences {
+            let mark = if sentence.lost { "x" } else { " " };
+            text += &format!("{mark} {:>13}  {}\n", Stamp(*at_ns).to_string(), sentence.text);
+        }
+        text + &format!("\n{}\n", self.end)
+    }
+
+    /// For the page: each line leads to its event.
+    pub(crate) fn html(&self) -> String {
+        let mut html = "<ol>".to_owned();
+        // The rest is in the explanation of the check.
+        for line in self.explanation.iter().take_while(|line| !line.starts_with([' ', '.'])) {
+            html += &format!("<li class=\"head\">{}</li>", escaped(line));
+        }
+        for (event, at_ns, sentence) in &self.sentences {
+            let class = if sentence.lost { " class=\"lost\"" } else { "" };
+            html += &format!(
+                "<li{class} data-event=\"{event}\"><time>{}</time><span>{}</span></li>",
+                Stamp(*at_ns),
+                escaped(&sentence.text)
+            );
+        }
+        html + "</ol>"
+    }
+}
+
+struct Narrator<'a> {
+    run: &'a Recording,
+    history: &'a [Line],
+    /// The index of the failure's event.
+    at: usize,
+    /// The node on which the failure showed.
+    node: Option<&'a str>,
+    /// For each event, whether it is in the failure's causal cone.
+    in_cone: Vec<bool>,
+    /// By number of message: its arrivals and losses.
+    fates: BTreeMap<u64, Vec<usize>>,
+    sentences: BTreeMap<usize, Sentence>,
+}
+
+impl<'a> Narrator<'a> {
+    fn new(run: &'a Recording, at: usize) -> Narrator<'a> {
+        let in_cone = run.causes_of(at);
+        let mut node = run.records[at].node.as_deref();
+        let mut event = at;
+        // A violation has no node, so the node comes from its cause.
+        while let (None, Some(cause)) = (node, run.records[event].causes.last()) {
+            event = *cause as usize;
+            node = run.records[event].node.as_deref();
+        }
+        let mut fates: BTreeMap<u64, Vec<usize>> = BTreeMap::new();
+        for (event, record) in
+            run.records.iter().enumerate().filter(|(_, of)| matches!(of.kind, Kind::Recv | Kind::Drop))
+        {
+            fates.entry(record.message.as_ref().map_or(0, |message| message.number)).or_default().push(event);
+        }
+        let history = run.report.history.as_deref().unwrap_or_default();
+        Narrator { run, history, at, node, in_cone, fates, sentences: BTreeMap::new() }
+    }
+
+    /// The heaviest sentences, in order of time.
+    fn chosen(self) -> Vec<(usize, u64, Sentence)> {
+        let Narrator { run, sentences, .. } = self;
+        let mut sentences: Vec<_> = sentences.into_iter().collect();
+        sentences.sort_by_key(|(event, sentence)| std::cmp::Reverse((sentence.weight, *event)));
+        sentences.truncate(MAX_SENTENCES);
+        sentences.sort_by_key(|(event, _)| *event);
+        sentences.into_iter().map(|(event, sentence)| (event, run.records[event].at_ns, sentence)).collect()
+    }
+
+    fn add(&mut self, event: usize, weight: u32, text: String) {
+        self.put(event, Sentence { text, lost: false, weight });
+    }
+
+    fn put(&mut self, event: usize, sentence: Sentence) {
+        if event <= self.at && self.sentences.get(&event).is_none_or(|known| known.weight < sentence.weight) {
+            self.sentences.insert(event, sentence);
+        }
+    }
+
+    fn tell(&mut self) {
+        let subjects = self.subjects();
+        let mut began = self.run.records[self.at].at_ns;
+        let mut told = BTreeSet::new();
+        for (&op, weight) in subjects.iter().zip((60..=100).rev().step_by(6)) {
+            began = began.min(self.history[op].invoked_ns);
+            self.tell_operation(op, weight);
+            told.insert(op);
+        }
+        for &op in subjects.iter().take(3) {
+            for (other, event, same) in self.collisions(op) {
+                if told.insert(other) {
+                    self.tell_operation(other, 78);
+                }
+                let (node, whose) = (&self.history[other].node, &self.history[op].node);
+                let what = self.summary(event);
+                let text = format!("{node} sends {what}: a different request with the same {same} as {whose}");
+                self.add(event, 99, text);
+            }
+        }
+        let told: Vec<usize> = told.into_iter().collect();
+        told.iter().for_each(|&op| self.tell_forwarding(op));
+        self.tell_invariant_events();
+        self.tell_last_step();
+        let clients: BTreeSet<&str> = told.iter().map(|&op| &*self.history[op].node).collect();
+        self.tell_roles(began, &clients);
+        let failure = self.run.failure().map_or(String::new(), |failure| failure.signature.clone());
+        self.add(self.at, 1000, format!("the check `{failure}` fails"));
+    }
+
+    /// A message without its envelope: `AppendEntries { .. } (term 3)`.
+    fn summary(&self, event: usize) -> String {
+        let Some(message) = &self.run.records[event].message else { return String::new() };
+        let body = body(&message.content, &message.name);
+        let envelope = &message.content[..message.content.find(body).unwrap_or(0)];
+        let numbers = numbers(envelope).into_iter().filter(|(name, _)| !matches!(*name, "from" | "to"));
+        let numbers: Vec<String> = numbers.map(|(name, value)| format!("{name} {value}")).collect();
+        let of = if numbers.is_empty() { String::new() } else { format!(" ({})", numbers.join(", ")) };
+        format!("{}{of}", truncated(body))
+    }
+}

@@ -1,0 +1,203 @@
+//! The clients' side of a story: the operations involved, and the path of their requests.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use sim::history::{Ended, Line};
+use sim::trace::record::{Kind, Record};
+
+use super::message::{body, envelope, numbers};
+use super::{Narrator, Sentence};
+use crate::base::text;
+
+/// A message that takes longer is late.
+const LATE_NS: u64 = 100_000_000;
+
+impl<'a> Narrator<'a> {
+    /// Whether an operation has no place in any order that explains the history.
+    fn is_blamed(&self, line: &Line) -> bool {
+        let details = self.run.failure().and_then(|failure| failure.linearization());
+        let mut steps = details.into_iter().flat_map(|details| &details.operations);
+        steps.any(|step| step.place.is_none() && (step.process, step.invoked_ns) == (line.process, line.invoked_ns))
+    }
+
+    /// The operations that the failure is about, the most important first.
+    pub(super) fn subjects(&self) -> Vec<usize> {
+        let find = |process: u32, invoked_ns: u64| {
+            self.history.iter().position(|line| (line.process, line.invoked_ns) == (process, invoked_ns))
+        };
+        if let Some(details) = self.run.failure().and_then(|failure| failure.linearization()) {
+            let stuck = details.operations.iter().filter(|step| step.place.is_none()).take(2);
+            // Before that, the operations that left the state as it was then.
+            let states =
+                std::iter::once(Some(&details.before)).chain(details.operations.iter().map(|of| of.state.as_ref()));
+            let changed = details.operations.iter().zip(states).filter(|(of, before)| of.state.as_ref() != *before);
+            let placed: Vec<_> = changed.map(|(of, _)| of).filter(|of| of.place.is_some()).collect();
+            let steps = stuck.chain(placed.into_iter().rev().take(3));
+            return steps.filter_map(|step| find(step.process, step.invoked_ns)).collect();
+        }
+        if let Some(cycle) = self.run.failure().and_then(|failure| failure.cycle()) {
+            return cycle.transactions.iter().filter_map(|one| find(one.process, one.invoked_ns)).take(4).collect();
+        }
+        let at_ns = self.run.records[self.at].at_ns;
+        let under_way = |node: &str, at_ns: u64| {
+            self.history.iter().rposition(|line| line.node == node && line.invoked_ns <= at_ns)
+        };
+        let Some(node) = self.node else { return Vec::new() };
+        if let Some(op) = under_way(node, at_ns) {
+            return vec![op];
+        }
+        // A server: the request that it was about to answer.
+        let request =
+            self.run.records[..self.at].iter().enumerate().rev().filter(|(event, _)| self.in_cone[*event]).find_map(
+                |(_, record)| {
+                    let message = record.message.as_ref().filter(|_| record.kind == Kind::Recv)?;
+                    let client = &self.run.nodes[message.from.node.index()];
+                    (record.node.as_deref() == Some(node)).then(|| under_way(client, record.at_ns)).flatten()
+                },
+            );
+        request.into_iter().collect()
+    }
+
+    /// The records of an operation: what its client did from its beginning to its end.
+    fn during(&self, op: usize) -> impl Iterator<Item = (usize, &'a Record)> + use<'a> {
+        let (run, line, end) = (self.run, &self.history[op], self.run.records[self.at].at_ns);
+        let ended = line.ended_ns.unwrap_or(end).min(end);
+        let first = run.records.partition_point(|record| record.at_ns < line.invoked_ns);
+        let of_client = run.records.iter().enumerate().skip(first).take_while(move |(_, record)| record.at_ns <= ended);
+        of_client.filter(|(_, record)| record.node.as_deref() == Some(&*line.node))
+    }
+
+    /// Describes an operation from its invocation to its response.
+    pub(super) fn tell_operation(&mut self, op: usize, weight: u32) {
+        let line = &self.history[op];
+        let (client, input) = (&line.node, &line.input);
+        for (event, record) in self.during(op).filter(|(_, record)| record.kind == Kind::Op) {
+            if record.at_ns == line.invoked_ns && record.text.starts_with("invoke") {
+                let note = if self.is_blamed(line) { ", which has no place in any legal order" } else { "" };
+                self.add(event, weight, format!("{client} begins {input}{note}"));
+            } else if Some(record.at_ns) == line.ended_ns {
+                let text = match (&line.output, line.outcome) {
+                    (Some(output), _) => format!("{client} has its answer: {input} returned {output}"),
+                    (None, Some(Ended::Failed)) => format!("{client} is told that {input} did not happen"),
+                    _ => format!("{client} gives up, and does not know whether {input} happened"),
+                };
+                self.add(event, weight - 1, text);
+            }
+        }
+        self.tell_messages(op, weight);
+    }
+
+    /// Describes the requests and replies of an operation. A repeated message appears once.
+    fn tell_messages(&mut self, op: usize, weight: u32) {
+        let (run, client) = (self.run, &self.history[op].node);
+        // A reply that causes nothing came too late, and may belong to an earlier operation.
+        let causes: BTreeSet<u64> = self.during(op).flat_map(|(_, record)| record.causes.iter().copied()).collect();
+        let mut distinct = BTreeMap::new();
+        for (event, record) in self.during(op) {
+            let is_used = record.kind == Kind::Send || record.kind == Kind::Recv && causes.contains(&(event as u64));
+            if let Some(message) = record.message.as_ref().filter(|_| is_used) {
+                distinct.entry((record.kind, &message.content)).or_insert((event, message, 0)).2 += 1;
+            }
+        }
+        for ((kind, _), (event, message, count)) in distinct {
+            let repeats = if count > 1 { format!(" ({count} times in all)") } else { String::new() };
+            let summary = self.summary(event);
+            if kind == Kind::Send {
+                let (to, (fate, lost)) = (&run.nodes[message.to.node.index()], self.fate(event));
+                let text = format!("{client} sends {summary} to {to}{fate}{repeats}");
+                self.put(event, Sentence { text, lost, weight: weight - 2 });
+            } else {
+                let from = &run.nodes[message.from.node.index()];
+                self.add(event, weight - 4, format!("{from} answers {client}: {summary}{repeats}"));
+            }
+        }
+    }
+
+    /// A remark on a late or lost message, and whether the message was lost.
+    fn fate(&self, sent: usize) -> (String, bool) {
+        let record = &self.run.records[sent];
+        let Some(message) = &record.message else { return (String::new(), false) };
+        let fates = self.fates.get(&message.number).map_or(&[][..], Vec::as_slice);
+        let arrival =
+            fates.iter().map(|&event| (event, &self.run.records[event])).find(|(_, of)| of.kind == Kind::Recv);
+        match (arrival, fates.first()) {
+            (Some((event, _)), _) if event > self.at => (", where it has not arrived yet".to_owned(), false),
+            (Some((_, of)), _) if of.at_ns - record.at_ns > LATE_NS => {
+                (format!(", where it arrives {} later", text::short(of.at_ns - record.at_ns)), false)
+            }
+            (Some(_), _) => (String::new(), false),
+            (None, Some(&event)) => {
+                let why = self.run.records[event].message.as_ref().and_then(|message| message.lost.clone());
+                (format!(", but it is lost: {}", why.unwrap_or_default()), true)
+            }
+            (None, None) => (", where it never arrives".to_owned(), true),
+        }
+    }
+
+    /// The last request of an operation that carries its command.
+    fn request(&self, op: usize) -> Option<(usize, &'a str)> {
+        let request = self.during(op).filter(|(_, record)| record.kind == Kind::Send).last()?;
+        let message = request.1.message.as_ref()?;
+        Some((request.0, body(&message.content, &message.name)))
+    }
+
+    /// Different requests of other clients with the same identifiers as the request of `op`: operation, event,
+    /// identifiers.
+    pub(super) fn collisions(&self, op: usize) -> Vec<(usize, usize, String)> {
+        let Some((_, request)) = self.request(op) else { return Vec::new() };
+        let ids = numbers(request);
+        let clients: BTreeSet<&str> = self.history.iter().map(|line| &*line.node).collect();
+        let name = |text: &'a str| text.split([' ', '(']).next().unwrap_or_default();
+        if ids.is_empty() {
+            return Vec::new();
+        }
+        let mut found: BTreeMap<&str, (usize, usize, String)> = BTreeMap::new();
+        for (event, record) in self.run.records[..self.at].iter().enumerate().rev() {
+            let (Some(message), Some(node)) = (&record.message, record.node.as_deref()) else { continue };
+            if record.kind != Kind::Send || node == self.history[op].node || !clients.contains(node) {
+                continue;
+            }
+            let other = body(&message.content, &message.name);
+            if other != request && name(other) == name(request) && numbers(other) == ids && self.in_cone[event] {
+                let line = self.history.iter().rposition(|line| line.node == node && line.invoked_ns <= record.at_ns);
+                let same: Vec<String> = ids.iter().map(|(name, value)| format!("{name} {value}")).collect();
+                if let Some(line) = line {
+                    found.entry(node).or_insert((line, event, same.join(" and ")));
+                }
+            }
+        }
+        let mut found: Vec<_> = found.into_values().collect();
+        found.sort_by_key(|(_, event, _)| std::cmp::Reverse(*event));
+        found.truncate(2);
+        found
+    }
+
+    /// Describes how servers forward the command of an operation. Envelopes with different numbers are different
+    /// copies.
+    pub(super) fn tell_forwarding(&mut self, op: usize) {
+        let Some((first, request)) = self.request(op).filter(|(_, request)| request.len() > 12) else { return };
+        let client = &self.history[op].node;
+        let from = self.during(op).next().map_or(first, |(event, _)| event);
+        let mut copies: BTreeMap<String, usize> = BTreeMap::new();
+        for (event, record) in self.run.records[..self.at].iter().enumerate().skip(from) {
+            let Some(message) = record.message.as_ref().filter(|_| record.kind == Kind::Send) else { continue };
+            if record.node.as_deref() == Some(client) {
+                continue;
+            }
+            if let Some(place) = message.content.find(request)
+                && let Some(envelope) = envelope(&message.content[..place])
+            {
+                copies.entry(envelope).or_insert(event);
+            }
+        }
+        let is_one = copies.len() == 1;
+        for (envelope, event) in copies.into_iter().take(4) {
+            let record = &self.run.records[event];
+            let node = record.node.as_deref().unwrap_or_default();
+            let to = record.message.as_ref().map_or("", |message| &self.run.nodes[message.to.node.index()]);
+            let name = request.split([' ', '(']).next().unwrap_or_default();
+            let text = format!("{node} passes {client}'s {name} on to {to}, as {envelope}");
+            self.add(event, if is_one { 58 } else { 97 }, text);
+        }
+    }
+}

@@ -1,0 +1,15 @@
+//! A run in the formats of other tools.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `pcap` | messages as UDP packets, for Wireshark |
+//! | `perfetto` | tasks, messages and faults on a timeline, for Perfetto |
+//! | `history` | the operations of clients, for other checkers: JSON lines and Jepsen's EDN |
+//! | `events` | what the system reported about itself, as JSON lines |
+//! | `value` | `Debug` text as data |
+
+pub(crate) mod events;
+pub(crate) mod history;
+pub(crate) mod pcap;
+pub(crate) mod perfetto;
+pub(crate) mod value;

@@ -1,0 +1,105 @@
+//! The run on a timeline: Chrome's trace-event format as JSON, which ui.perfetto.dev opens.
+//!
+//! A node is a process, and each of its tasks a thread; a poll is a slice. Messages are flows from the poll that sends
+//! them to the thread `network` of the receiver. Operations and faults are slices, events are instants.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+use sim::trace::record::{Kind, Record};
+
+use crate::report::explain::spans::{self, SpanKind};
+use crate::runner::recording::Recording;
+
+/// The process with the faults. Nodes are counted from 1.
+const FAULTS: usize = 0;
+/// Threads of a node that are no tasks.
+const NETWORK: u64 = 0;
+const OPERATIONS: u64 = 1;
+/// Slices that have no length of their own, in microseconds: the time that a poll takes by default.
+const SHORT: f64 = 0.5;
+
+/// The trace. Times are microseconds, as the format has them, with nanoseconds behind the point.
+pub(crate) fn trace(run: &Recording) -> serde_json::Result<Vec<u8>> {
+    let mut events = Vec::new();
+    name(&mut events, FAULTS, None, "faults");
+    for (node, title) in run.nodes.iter().enumerate() {
+        name(&mut events, node + 1, None, title);
+        name(&mut events, node + 1, Some(NETWORK), "network");
+    }
+    let mut threads: BTreeMap<(usize, u32, u32), u64> = BTreeMap::new();
+    // Events outside polls belong to the node's `network` thread.
+    let mut running: Option<(usize, u64)> = None;
+    for record in &run.records {
+        let ts = micros(record.at_ns);
+        let pid = record.node.as_deref().and_then(|node| run.node(node)).map_or(FAULTS, |node| node + 1);
+        if let Some(task) = &record.task {
+            let next = OPERATIONS + 1 + threads.len() as u64;
+            let tid = *threads.entry((pid, task.incarnation, task.number)).or_insert(next);
+            if tid == next {
+                let title = format!("task {} of incarnation {}, {}", task.number, task.incarnation, task.spawned_at);
+                name(&mut events, pid, Some(tid), &title);
+            }
+            running = Some((pid, tid));
+            events.push(json!({ "ph": "X", "name": "poll", "pid": pid, "tid": tid, "ts": ts, "dur": SHORT }));
+            continue;
+        }
+        let tid = running.filter(|(of, _)| *of == pid).map_or(NETWORK, |(_, tid)| tid);
+        match (record.kind, &record.message) {
+            (Kind::Timer, _) => {}
+            (Kind::Send, Some(message)) => {
+                let id = message.number;
+                events.push(json!({ "ph": "s", "name": "message", "cat": "message", "id": id, "pid": pid, "tid": tid, "ts": ts }));
+                events.push(instant(record, pid, tid, "send"));
+            }
+            (Kind::Recv, Some(message)) => {
+                running = None;
+                let id = message.number;
+                let title = if message.name.is_empty() { "message" } else { &message.name };
+                events.push(json!({
+                    "ph": "X", "name": title, "pid": pid, "tid": NETWORK, "ts": ts, "dur": 0.1, "args": { "text": record.text },
+                }));
+                events.push(json!({
+                    "ph": "f", "bp": "e", "name": "message", "cat": "message", "id": id, "pid": pid, "tid": NETWORK, "ts": ts,
+                }));
+            }
+            _ if record.kind == Kind::Fault && record.node.is_none() => {}
+            _ => events.push(instant(record, pid, tid, record.kind.name())),
+        }
+    }
+    let mut rows: Vec<u64> = Vec::new();
+    for span in spans::of(run).iter().filter(|span| span.kind == SpanKind::Fault) {
+        // Slices of one thread must not overlap.
+        let row = rows.iter().position(|end| *end <= span.from).unwrap_or(rows.len());
+        rows.resize(rows.len().max(row + 1), 0);
+        rows[row] = span.to.max(span.from + 1);
+        let lasts = micros(span.to - span.from).max(SHORT);
+        events.push(json!({ "ph": "X", "name": span.text, "pid": FAULTS, "tid": row + 1, "ts": micros(span.from), "dur": lasts }));
+    }
+    for line in run.report.history.iter().flatten() {
+        let pid = run.node(&line.node).map_or(FAULTS, |node| node + 1);
+        let lasts = micros(line.ended_ns.unwrap_or(run.report.virtual_ns) - line.invoked_ns);
+        let args = json!({ "outcome": line.outcome, "output": line.output });
+        events.push(json!({
+            "ph": "X", "name": line.input, "pid": pid, "tid": OPERATIONS, "ts": micros(line.invoked_ns), "dur": lasts, "args": args,
+        }));
+    }
+    serde_json::to_vec(&json!({ "displayTimeUnit": "ns", "traceEvents": events }))
+}
+
+fn micros(ns: u64) -> f64 {
+    ns as f64 / 1000.0
+}
+
+fn instant(record: &Record, pid: usize, tid: u64, category: &str) -> Value {
+    let title = record.text.split(' ').next().unwrap_or_default();
+    let title = if record.kind == Kind::Event { title } else { category };
+    let args = json!({ "text": record.text });
+    json!({ "ph": "i", "s": "t", "name": title, "cat": category, "pid": pid, "tid": tid, "ts": micros(record.at_ns), "args": args })
+}
+
+/// Names a process, or a thread of it.
+fn name(events: &mut Vec<Value>, pid: usize, tid: Option<u64>, title: &str) {
+    let what = if tid.is_some() { "thread_name" } else { "process_name" };
+    events.push(json!({ "ph": "M", "name": what, "pid": pid, "tid": tid.unwrap_or(0), "args": { "name": title } }));
+}

@@ -1,0 +1,21 @@
+//! Turns runs and results into text, JSON, JUnit, Markdown, pages and the formats of other tools. Nothing here prints or
+//! knows the command line.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `table`, `metrics` | tables, and the lines of metrics |
+//! | `run` | one run: header, trace, result |
+//! | `explain`, `export` | one run as a page or a story, and for Wireshark, Perfetto and Jepsen |
+//! | `bundle`, `partial` | the files of one run, and of a run that ends its process |
+//! | `sweep`, `shrink`, `likelihood` | the results of these commands |
+
+pub(crate) mod bundle;
+pub(crate) mod explain;
+pub(crate) mod export;
+pub(crate) mod likelihood;
+pub(crate) mod metrics;
+pub(crate) mod partial;
+pub(crate) mod run;
+pub(crate) mod shrink;
+pub(crate) mod sweep;
+pub(crate) mod table;

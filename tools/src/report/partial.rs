@@ -1,0 +1,49 @@
+//! The partial output of a run that ends or hangs its process: the trace, and the history if a check was the cause.
+
+use std::fs::File;
+use std::io::{self, BufWriter, LineWriter, Write};
+use std::path::Path;
+
+use anstream::adapter::strip_str;
+use anyhow::Result;
+use sim::RunOptions;
+use sim::history::Line;
+use sim::trace::record::{Record, Recorder};
+
+use crate::report::run;
+use crate::runner::recording::{self, is_shown};
+use crate::runner::worker::task::{self, Task};
+
+/// The files that may be left.
+pub(crate) const FILES: [&str; 2] = ["trace.txt", "history.jsonl"];
+
+/// Makes a run that is not expected to return, and streams its trace to a folder.
+///
+/// # Errors
+///
+/// If a file cannot be made, or the scenario is wrong.
+pub(crate) fn write(task: &Task<'_>, seed: u64, folder: &Path) -> Result<()> {
+    let names = recording::nodes(task.system, &task.scenario.plan(seed)?)?;
+    let width = names.iter().map(|name| name.chars().count()).max().unwrap_or(0);
+    // Each line is flushed at once. Write errors are ignored, because the process will not survive to report them.
+    let mut trace = LineWriter::new(File::create(folder.join(FILES[0]))?);
+    let recorder = Recorder::new(Box::new(move |record: Record| {
+        if is_shown(record.kind) {
+            let _ = write!(trace, "{}", strip_str(&run::trace_line(&record, width)));
+        }
+    }));
+    let path = folder.join(FILES[1]);
+    let sink = move |lines: Vec<Line>| drop(write_history(&path, &lines));
+    let options = RunOptions { recorder: Some(recorder), on_history: Some(Box::new(sink)), ..RunOptions::default() };
+    task::run(task, seed, options);
+    Ok(())
+}
+
+fn write_history(path: &Path, lines: &[Line]) -> io::Result<()> {
+    let mut file = BufWriter::new(File::create(path)?);
+    for line in lines {
+        serde_json::to_writer(&mut file, line)?;
+        writeln!(file)?;
+    }
+    file.flush()
+}

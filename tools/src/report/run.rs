@@ -1,0 +1,161 @@
+//! One run, as text and as JSON: its header, its trace and its result.
+
+use owo_colors::OwoColorize;
+use serde_json::json;
+use sim::check::linearizable::Explanation;
+use sim::trace::record::{Kind, Record};
+use sim::{Outcome, Report, Stamp};
+
+use crate::base::text::indented;
+use crate::report::metrics;
+use crate::runner::metrics::Figures;
+use crate::runner::scenarios::Loaded;
+
+/// The scenario, the seed and the draws.
+pub(crate) fn header(loaded: &Loaded<'_>, seed: u64, planted: &[String], draws: &[(String, String)]) -> String {
+    let mut text = String::new();
+    let mut row = |title: &str, value: &str| text += &format!("{}  {value}\n", format!("{title:<8}").bold());
+    row("scenario", loaded.scenario.path());
+    if !loaded.scenario.description().is_empty() {
+        row("", loaded.scenario.description());
+    }
+    row("system", loaded.scenario.system());
+    row("seed", &seed.to_string());
+    if let Some(frozen) = &loaded.frozen {
+        row("frozen", &format!("from {}", frozen.scenario));
+    }
+    if !planted.is_empty() {
+        row("planted", &planted.join(", "));
+    }
+    for (i, (path, value)) in draws.iter().enumerate() {
+        row(if i == 0 { "drawn" } else { "" }, &format!("{path} = {value}"));
+    }
+    text + "\n"
+}
+
+/// The faults, the metrics, the verdict and the digests.
+pub(crate) fn ending(report: &Report) -> String {
+    let mut text = String::new();
+    if report.faults.is_empty() {
+        text += &format!("{}\n", "no fault happened".bold());
+    } else {
+        text += &format!("{}\n", "faults".bold());
+    }
+    for fault in &report.faults {
+        text += &format!("  {fault}\n");
+    }
+    if !report.skipped_faults.is_empty() {
+        text += &format!("\n{}\n", "faults that did not happen".bold());
+    }
+    for skipped in &report.skipped_faults {
+        text += &format!("  {skipped}\n");
+    }
+    for warning in &report.warnings {
+        text += &format!("\n{} {warning}\n", "warning:".yellow().bold());
+    }
+    let measured = metrics::table([("", Figures::from(&report.metrics).lines())]);
+    if !measured.is_empty() {
+        text += &format!("\n{}\n{measured}", metrics::head("metrics").bold());
+    }
+    for known in &report.known {
+        text += &format!("\n{} {} at {}\n", "known".yellow().bold(), known.signature, Stamp(known.at_ns));
+        text += &indented(&known.explanation);
+    }
+    text += &format!("\n{}\n", verdict(report));
+    if let Some(failure) = report.failure.as_ref().or(report.declared.as_ref()) {
+        text += &indented(&failure.explanation);
+    }
+    for also in &report.later_failures {
+        text += &format!("\n{} {} at {}\n", "also".yellow().bold(), also.signature, Stamp(also.at_ns));
+        text += &indented(&also.explanation);
+    }
+    let Report { events, virtual_ns, digest, world, .. } = report;
+    text + &format!("\n{events} events in {} of virtual time\ndigest {digest}\nworld  {world}\n", Stamp(*virtual_ns))
+}
+
+/// The verdict of a run that ended its process.
+pub(crate) fn death(report: &Report) -> String {
+    let failure = report.violations().chain(&report.known).next();
+    let (signature, explanation) = failure.map_or(("", ""), |failure| (&failure.signature, &failure.explanation));
+    let verdict = match report.outcome {
+        Outcome::Pass => format!("PASS: as declared, it failed with {signature}").green().bold().to_string(),
+        _ => format!("FAIL {signature}").red().bold().to_string(),
+    };
+    format!("{verdict}\n{}", indented(explanation))
+}
+
+fn verdict(report: &Report) -> String {
+    let what = |word: &str| match (&report.failure, &report.declared) {
+        (Some(failure), _) => format!("{word} {} at {}", failure.signature, Stamp(failure.at_ns)),
+        (None, Some(declared)) => {
+            format!("{word}: as declared, it failed with {} at {}", declared.signature, Stamp(declared.at_ns))
+        }
+        (None, None) => word.to_owned(),
+    };
+    match report.outcome {
+        Outcome::Pass => what("PASS").green().bold().to_string(),
+        Outcome::Fail => what("FAIL").red().bold().to_string(),
+        Outcome::Unknown => what("UNKNOWN").yellow().bold().to_string(),
+    }
+}
+
+/// `   1.000000000s  server-0  send     -> ...`: time, node, kind, text.
+pub(crate) fn trace_line(record: &Record, width: usize) -> String {
+    let Record { at_ns, node, kind, text, .. } = record;
+    let time = format!("{:>15}", Stamp(*at_ns));
+    let node = format!("{:<width$}", node.as_deref().unwrap_or("-"));
+    let kind_text = format!("{:<7}", kind.name());
+    // One event is one line, whatever the system logs.
+    let text = text.replace('\n', "\\n");
+    let shown = format!("{kind_text}  {text}");
+    let shown = match kind {
+        Kind::Phase => shown.bold().to_string(),
+        Kind::Fault | Kind::Node => shown.yellow().to_string(),
+        Kind::Panic | Kind::Failure => shown.red().bold().to_string(),
+        Kind::Event => shown.cyan().to_string(),
+        Kind::Op => shown.green().to_string(),
+        _ => shown,
+    };
+    format!("{}  {node}  {shown}\n", time.dimmed())
+}
+
+/// A run as JSON. The machine contract: fields are added, never renamed.
+pub(crate) fn object(report: &Report, planted: &[String]) -> serde_json::Value {
+    let failure = report.failure.as_ref();
+    let mut object = json!({
+        "type": "run",
+        "scenario": report.scenario,
+        "system": report.system,
+        "seed": report.seed,
+        "planted": planted,
+        "digest": report.digest,
+        "world": report.world,
+        "verdict": report.outcome,
+        "signature": failure.map(|failure| &failure.signature),
+        "at_ns": failure.map(|failure| failure.at_ns),
+        "explanation": failure.map(|failure| &failure.explanation),
+        "also": report.later_failures,
+        "declared": report.declared,
+        "known": report.known,
+        "virtual_ns": report.virtual_ns,
+        "events": report.events,
+        "draws": report.draws.iter().cloned().collect::<std::collections::BTreeMap<_, _>>(),
+        "faults": report.faults,
+        "dose": report.dose,
+        "warnings": report.warnings,
+        "metrics": Figures::from(&report.metrics),
+        "sometimes": report.held_probes,
+    });
+    if let Some(details) = details(report) {
+        object["linearization"] = json!(details);
+    }
+    if let Some(cycle) = report.violations().find_map(|failure| failure.cycle()) {
+        object["cycle"] = json!(cycle);
+    }
+    object
+}
+
+/// Why the history is not linearizable, if that is a failure of the run.
+pub(crate) fn details(report: &Report) -> Option<&Explanation> {
+    report.violations().find_map(|failure| failure.linearization())
+}

@@ -1,0 +1,30 @@
+//! Makes runs, and searches among them. Nothing here knows the terminal or the command line.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `registry`, `scenarios`, `target` | what to run: systems, scenario files, planted bugs |
+//! | `observer` | the receiver of messages and progress |
+//! | `worker` | the processes that make the runs |
+//! | `pool`, `batch` | parallel runs, with results in a fixed order |
+//! | `recording`, `divergence`, `metrics` | the events of a run, the first difference of two runs, percentiles |
+//! | `sweep` | many seeds of many scenarios, and their summary |
+//! | `failing`, `shrink`, `nearest`, `likelihood` | a failing run, and the searches that start from it |
+//! | `corpus`, `detection` | regression runs, and searches for planted bugs |
+
+pub(crate) mod batch;
+pub(crate) mod corpus;
+pub(crate) mod detection;
+pub(crate) mod divergence;
+pub(crate) mod failing;
+pub(crate) mod likelihood;
+pub(crate) mod metrics;
+pub(crate) mod nearest;
+pub(crate) mod observer;
+pub(crate) mod pool;
+pub(crate) mod recording;
+pub(crate) mod registry;
+pub(crate) mod scenarios;
+pub(crate) mod shrink;
+pub(crate) mod sweep;
+pub(crate) mod target;
+pub(crate) mod worker;

@@ -1,0 +1,36 @@
+//! How runs and searches report to their caller while they are under way.
+
+/// Receives what is not a result: the output of runs, and the progress of searches.
+pub(crate) trait Observer: Send + Sync {
+    /// Takes whole lines of text.
+    fn say(&self, text: &str);
+
+    /// Begins a search of at most `limit` runs. The search ends when the value is dropped.
+    fn search(&self, limit: u64) -> Box<dyn Progress + '_>;
+}
+
+/// The progress of one search.
+pub(crate) trait Progress {
+    /// Counts finished runs.
+    fn made(&mut self, runs: u64);
+
+    /// Sets the status message.
+    fn now(&mut self, what: String);
+}
+
+/// An observer that discards everything.
+pub(crate) struct Silent;
+
+impl Observer for Silent {
+    fn say(&self, _: &str) {}
+
+    fn search(&self, _: u64) -> Box<dyn Progress + '_> {
+        Box::new(Silent)
+    }
+}
+
+impl Progress for Silent {
+    fn made(&mut self, _: u64) {}
+
+    fn now(&mut self, _: String) {}
+}

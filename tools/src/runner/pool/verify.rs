@@ -1,0 +1,152 @@
+//! `--verify`: makes each run twice, in two processes, and compares the reports. If the reports differ, both processes
+//! repeat the run with a recorder, to name the first event that differs.
+//!
+//! The second process makes the runs of a batch in reverse, with another environment, locale, time zone, working
+//! directory, thread count and address layout. The comparison thus exposes state that leaks between runs or from the
+//! machine.
+
+use std::collections::VecDeque;
+
+use sim::Report;
+
+use super::Done;
+use super::schedule::Job;
+use crate::runner::divergence::{Divergence, Trace};
+use crate::runner::worker::{Run, RunResult, Runner, death};
+
+/// The lines of context before the first difference of two traces.
+const CONTEXT_LINES: usize = 3;
+
+/// The number of runs in a batch, which the second process makes in reverse.
+const BATCH: usize = 8;
+
+/// Two runners that make the same runs in turn, so that a pair uses one core.
+pub(crate) struct Pair<'a> {
+    first: Box<dyn Runner + 'a>,
+    second: Box<dyn Runner + 'a>,
+    jobs: Vec<Job>,
+    done: VecDeque<Done<RunResult>>,
+    /// How many more runs the second has made than the first.
+    ahead: usize,
+}
+
+impl<'a> Pair<'a> {
+    /// Nothing is made yet.
+    pub(crate) fn new(first: Box<dyn Runner + 'a>, second: Box<dyn Runner + 'a>) -> Pair<'a> {
+        Pair { first, second, jobs: Vec::new(), done: VecDeque::new(), ahead: 0 }
+    }
+
+    /// Whether there is nothing to do and nothing to hand over.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.jobs.is_empty() && self.done.is_empty()
+    }
+
+    /// Whether the batch takes one more.
+    pub(crate) fn has_room(&self) -> bool {
+        self.done.is_empty() && self.jobs.len() < BATCH
+    }
+
+    /// Adds to the batch.
+    pub(crate) fn begin(&mut self, job: Job) {
+        self.jobs.push(job);
+    }
+
+    /// Runs the batch if necessary, and returns its next result. `None` if the sweep was stopped.
+    pub(crate) fn finish(&mut self) -> Option<Done<RunResult>> {
+        if self.done.is_empty() {
+            let jobs = std::mem::take(&mut self.jobs);
+            self.done = self.run_all(&jobs)?.into();
+        }
+        self.done.pop_front()
+    }
+
+    fn run_all(&mut self, jobs: &[Job]) -> Option<Vec<Done<RunResult>>> {
+        let mut ones = Vec::new();
+        for job in jobs {
+            ones.push(self.first.run(job.run)?);
+        }
+        // In no place may the second have made as many runs before as the first: the difference is always odd.
+        if jobs.len() % 2 == (self.ahead + 1) % 2 {
+            self.second.run(jobs.first()?.run)?;
+            self.ahead += 1;
+        }
+        let mut others = Vec::new();
+        for job in jobs.iter().rev() {
+            others.push(self.second.run(job.run)?);
+        }
+        let pairs = jobs.iter().zip(ones).zip(others.into_iter().rev());
+        let compared = pairs.map(|((job, (one, took_one)), (other, took_other))| Done {
+            job: *job,
+            result: compare(&mut *self.first, &mut *self.second, job.run, one, other),
+            took: took_one + took_other,
+        });
+        Some(compared.collect())
+    }
+}
+
+fn compare(first: &mut dyn Runner, second: &mut dyn Runner, run: Run, one: RunResult, other: RunResult) -> RunResult {
+    match (one, other) {
+        (RunResult::Ended(one), RunResult::Ended(other)) if is_same(&one, &other) => RunResult::Ended(one),
+        (RunResult::Ended(one), RunResult::Ended(other)) => {
+            RunResult::Differs { how: how(first, second, run, &one, &other), first: one }
+        }
+        (RunResult::Ended(_), ran) | (ran, _) => ran,
+    }
+}
+
+/// How two reports of the same run differ, with the first event that does.
+pub(crate) fn how(first: &mut dyn Runner, second: &mut dyn Runner, run: Run, one: &Report, other: &Report) -> String {
+    let how = difference(one, other);
+    match death::is_death(one) || death::is_death(other) {
+        true => how,
+        false => format!("{how}\n{}", first_event(first, second, run).unwrap_or_else(|why| why)),
+    }
+}
+
+/// The report of a crashed worker has no digest, so such reports are compared by signature.
+pub(crate) fn is_same(one: &Report, other: &Report) -> bool {
+    one == other || death::is_death(one) && death::is_death(other) && signature(one) == signature(other)
+}
+
+fn signature(report: &Report) -> &str {
+    report.violations().next().map_or("it passed", |failure| &failure.signature)
+}
+
+/// The differences between two reports of the same seed, the most informative first.
+fn difference(one: &Report, other: &Report) -> String {
+    if death::is_death(one) || death::is_death(other) {
+        return format!("it did not end in the same way: {}, then {}", signature(one), signature(other));
+    }
+    let what = if one.world != other.world {
+        ("what happened", &one.world, &other.world)
+    } else if one.digest != other.digest {
+        ("what was planned", &one.digest, &other.digest)
+    } else {
+        return "what happened is the same, but it was judged or counted differently".to_owned();
+    };
+    format!("{} is not the same: digest {}, then {}", what.0, what.1, what.2)
+}
+
+/// Makes the run once more on both sides and shows where they part.
+///
+/// # Errors
+///
+/// An explanation, if the first differing event cannot be found.
+pub(crate) fn first_event(first: &mut dyn Runner, second: &mut dyn Runner, run: Run) -> Result<String, String> {
+    let cannot = |why: String| format!("which event differs is not known: {why}");
+    let mut one = Trace::record(first, run).map_err(cannot)?;
+    let mut other = Trace::record(second, run).map_err(cannot)?;
+    if one.is_same(&other) {
+        // Both have made as many runs by now. After one more it may matter again.
+        drop(other);
+        second.run(run).ok_or("the sweep has ended")?;
+        other = Trace::record(second, run).map_err(cannot)?;
+    }
+    match Divergence::find(&mut one, &mut other, CONTEXT_LINES, 0).map_err(cannot)? {
+        Some(divergence) => Ok(divergence.text().trim_end().to_owned()),
+        None => {
+            let same = one.events();
+            Err(format!("with a recorder on, both had the same {same} events: it differs only sometimes"))
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! The systems, by name.
+
+use sim::scenario::suggest;
+use sim::system::{Description, PlantedInfo};
+use sim::{DynSystem, Mutation};
+
+use crate::base::exit::BadInput;
+
+/// All systems with their descriptions.
+pub(crate) struct Registry<'a> {
+    entries: Vec<Entry<'a>>,
+}
+
+/// One system.
+pub(crate) struct Entry<'a> {
+    /// The system.
+    pub system: &'a dyn DynSystem,
+    /// The system's roles, workloads, events and so on.
+    pub description: Description,
+    /// The mutations of the world, as planted bugs of this system.
+    mutations: Vec<PlantedInfo>,
+}
+
+impl<'a> Registry<'a> {
+    /// Asks each system for its description once.
+    pub(crate) fn new(systems: &'a [Box<dyn DynSystem>]) -> Registry<'a> {
+        let entries = systems.iter().map(|system| Entry::new(&**system));
+        Registry { entries: entries.collect() }
+    }
+
+    /// All, in the order in which they were given.
+    pub(crate) fn entries(&self) -> &[Entry<'a>] {
+        &self.entries
+    }
+
+    /// The system of that name.
+    pub(crate) fn get(&self, name: &str) -> Option<&Entry<'a>> {
+        self.entries.iter().find(|entry| entry.description.name == name)
+    }
+
+    /// The names of all systems.
+    pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
+        self.entries.iter().map(|entry| entry.description.name.as_str())
+    }
+
+    /// Refuses names of known bugs that no system has.
+    ///
+    /// # Errors
+    ///
+    /// The first unknown name, with a suggestion, or the first bug without a site or an oracle.
+    pub(crate) fn check_planted(&self, names: &[String]) -> anyhow::Result<()> {
+        let known = || self.entries.iter().flat_map(|entry| &entry.description.planted);
+        match names.iter().find(|name| Mutation::named(name).is_none() && known().all(|planted| planted.name != **name))
+        {
+            None => self.entries.iter().try_for_each(|entry| entry.check_declared(names)),
+            Some(name) if name.starts_with("world.") => Err(BadInput::error(
+                format!("unknown mutation `{name}`"),
+                suggest(name, "mutations", Mutation::ALL.iter().map(|mutation| mutation.name())),
+            )),
+            Some(name) => Err(BadInput::error(
+                format!("unknown planted bug `{name}`"),
+                suggest(name, "planted bugs", known().map(|planted| planted.name.as_str())),
+            )),
+        }
+    }
+}
+
+impl<'a> Entry<'a> {
+    fn new(system: &'a dyn DynSystem) -> Entry<'a> {
+        let description = system.description();
+        // A weaker world may stop any system, so liveness does not count.
+        let breaks = [&description.checks[..], &["always".to_owned(), "panic".to_owned()]].concat();
+        let as_bug = |mutation: &Mutation| PlantedInfo {
+            name: mutation.name().to_owned(),
+            breaks: breaks.clone(),
+            found_by: Vec::new(),
+        };
+        Entry { system, description, mutations: Mutation::ALL.iter().map(as_bug).collect() }
+    }
+
+    /// The subset of `names` that are planted bugs of this system.
+    pub(crate) fn planted(&self, names: &[String]) -> Vec<String> {
+        names.iter().filter(|name| self.planted_info(name).is_some()).cloned().collect()
+    }
+
+    /// Refuses names that are no known bugs of this system.
+    ///
+    /// # Errors
+    ///
+    /// The first unknown name, with a suggestion.
+    pub(crate) fn check_planted(&self, names: &[String]) -> anyhow::Result<()> {
+        let description = &self.description;
+        match names.iter().find(|name| self.planted_info(name).is_none()) {
+            None => Ok(()),
+            Some(name) => {
+                let own = description.planted.iter().map(|planted| planted.name.as_str());
+                let title = format!("`{}` has no planted bug `{name}`", description.name);
+                Err(BadInput::error(title, suggest(name, "its planted bugs", own)))
+            }
+        }
+    }
+
+    fn check_declared(&self, names: &[String]) -> anyhow::Result<()> {
+        let infos = self.description.planted.iter().filter(|bug| names.contains(&bug.name));
+        let mut mistakes = infos.flat_map(|info| info.mistakes(&self.description.checks));
+        mistakes.next().map_or(Ok(()), |mistake| {
+            Err(BadInput::error(mistake, format!("see how `{}` declares it", self.description.name)))
+        })
+    }
+
+    /// The known bug or the mutation of that name.
+    pub(crate) fn planted_info(&self, name: &str) -> Option<&PlantedInfo> {
+        self.description.planted.iter().chain(&self.mutations).find(|planted| planted.name == name)
+    }
+}

@@ -1,0 +1,110 @@
+//! A distinct bug as the summary reports it.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::bugs::Bug;
+use crate::runner::target::Target;
+use crate::runner::worker::death;
+
+/// A distinct bug.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Failure {
+    /// The signature, which is the same for the same bug with all seeds.
+    pub signature: String,
+    /// The system.
+    pub system: String,
+    /// The number of runs with the bug.
+    pub count: u64,
+    /// The scenario of the cheapest run with the bug: the run with the fewest events.
+    pub scenario: String,
+    /// The seed of that run; `None` for a failure of the whole sweep.
+    pub seed: Option<u64>,
+    /// The virtual time of the failure in that run; `None` for the death of a process.
+    pub at_ns: Option<u64>,
+    /// The number of events in that run.
+    pub events: Option<u64>,
+    /// The check's explanation.
+    pub explanation: String,
+    /// The command that replays that run.
+    pub replay: String,
+    /// Whether the run was the same when it was made again in a fresh process. If not, it depends on more than its
+    /// seed, and `harness` has the difference.
+    #[serde(default = "yes")]
+    pub repeats: bool,
+    /// In how many runs of each scenario.
+    pub scenarios: BTreeMap<String, u64>,
+    /// The first few runs that show the bug.
+    pub examples: Vec<Example>,
+    /// The folder with everything about that run, if bundles were asked for.
+    pub bundle: Option<String>,
+    /// The command that replays the smallest scenario that fails alike, if there is one in the bundle.
+    #[serde(default)]
+    pub minimal: Option<String>,
+}
+
+impl Failure {
+    /// The commands for debugging the failure: to replay or find the smallest scenario, and to explain the run.
+    pub(crate) fn next_steps(&self) -> Vec<String> {
+        let shrink = self.shrink();
+        let explain = shrink.as_ref().map(|shrink| shrink.replacen("cargo dst shrink ", "cargo dst explain ", 1));
+        self.minimal.clone().or(shrink).into_iter().chain(explain).collect()
+    }
+
+    /// The command that shrinks the run. `None` for a failure of a whole sweep, an ended process or an unmet
+    /// expectation.
+    pub(crate) fn shrink(&self) -> Option<String> {
+        let is_bug = !["process:", "vacuous:", "unknown:", "dose:"].iter().any(|kind| self.signature.starts_with(kind));
+        let is_run = self.seed.is_some() && self.repeats && is_bug;
+        is_run.then(|| self.replay.replacen("cargo dst replay ", "cargo dst shrink ", 1))
+    }
+
+    /// The command that replays the run, or that none does.
+    pub(crate) fn how_to_repeat(&self) -> &str {
+        if self.repeats {
+            &self.replay
+        } else {
+            "it does not repeat in a fresh process: the harness failures say how it differs"
+        }
+    }
+}
+
+fn yes() -> bool {
+    true
+}
+
+/// A run that shows a bug.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Example {
+    /// The scenario.
+    pub scenario: String,
+    /// The seed.
+    pub seed: u64,
+}
+
+pub(super) fn failure(system: String, signature: String, bug: Bug, targets: &[Target<'_>]) -> Failure {
+    let path = |scenario: usize| targets[scenario].loaded.scenario.path().to_owned();
+    let best = bug.best;
+    Failure {
+        // The virtual time of a process's death is unknown.
+        at_ns: (!signature.starts_with(death::PREFIX)).then_some(best.at_ns),
+        signature,
+        system,
+        count: bug.count,
+        replay: targets[best.scenario].replay_line(best.seed),
+        scenario: path(best.scenario),
+        seed: Some(best.seed),
+        events: Some(best.events),
+        explanation: best.explanation,
+        scenarios: bug.scenarios.into_iter().map(|(scenario, count)| (path(scenario), count)).collect(),
+        examples: bug
+            .examples
+            .iter()
+            .map(|(scenario, seed)| Example { scenario: path(*scenario), seed: *seed })
+            .collect(),
+        repeats: true,
+        bundle: None,
+        minimal: None,
+    }
+}

@@ -1,0 +1,73 @@
+//! Runs made in this process.
+
+use std::ops::Range;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use sim::trace::record::{Kind, Record, Recorder};
+use sim::{Report, RunOptions, Stamp};
+use twox_hash::XxHash3_64;
+
+use super::task::{self, Task};
+use super::{Run, RunResult, Runner};
+
+/// The limit on stored trace lines. A later difference cannot be located.
+const MAX_LINES: usize = 1_000_000;
+
+/// Makes runs of these tasks.
+pub(crate) struct InProcess<'a> {
+    tasks: &'a [Task<'a>],
+    kept: Vec<String>,
+}
+
+impl<'a> InProcess<'a> {
+    /// No trace is kept yet.
+    pub(crate) fn new(tasks: &'a [Task<'a>]) -> InProcess<'a> {
+        InProcess { tasks, kept: Vec::new() }
+    }
+}
+
+impl Runner for InProcess<'_> {
+    fn run(&mut self, run: Run) -> Option<(RunResult, Duration)> {
+        let began = Instant::now();
+        Some((
+            task::run(&self.tasks[run.scenario], run.seed, RunOptions { coverage: true, ..RunOptions::default() }),
+            began.elapsed(),
+        ))
+    }
+
+    fn record(&mut self, run: Run) -> Result<Vec<u64>, String> {
+        let lines = Arc::new(Mutex::new(Vec::new()));
+        let kept = lines.clone();
+        let sink = move |record: Record| {
+            let mut lines = kept.lock().unwrap_or_else(PoisonError::into_inner);
+            if lines.len() < MAX_LINES {
+                lines.push(line(&record));
+            }
+        };
+        let options =
+            RunOptions { recorder: Some(Recorder::new(Box::new(sink)).only(Kind::ALL)), ..RunOptions::default() };
+        let ran = task::run(&self.tasks[run.scenario], run.seed, options);
+        self.kept = std::mem::take(&mut lines.lock().unwrap_or_else(PoisonError::into_inner));
+        match ran {
+            RunResult::Broken(why) => Err(why),
+            _ => Ok(self.kept.iter().map(|line| XxHash3_64::oneshot(line.as_bytes())).collect()),
+        }
+    }
+
+    fn freeze(&mut self, run: Run) -> Result<Box<Report>, String> {
+        let options = RunOptions { freeze: true, ..RunOptions::default() };
+        task::run(&self.tasks[run.scenario], run.seed, options).into_report().map_err(|error| format!("{error:#}"))
+    }
+
+    fn lines(&mut self, range: Range<usize>) -> Result<Vec<String>, String> {
+        let end = range.end.min(self.kept.len());
+        Ok(self.kept[range.start.min(end)..end].to_vec())
+    }
+}
+
+fn line(record: &Record) -> String {
+    let Record { at_ns, node, kind, text, .. } = record;
+    let text = text.replace('\n', "\\n");
+    format!("{} {} {} {text}", Stamp(*at_ns), node.as_deref().unwrap_or("-"), kind.name())
+}

@@ -1,0 +1,129 @@
+//! Worker processes make the runs of a sweep and of the corpus, so that a run that hangs, aborts, overflows its stack
+//! or exhausts its memory costs one run instead of the command.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `task` | a scenario to run, and the entry point of every run |
+//! | `runners` | the runners of a command: in worker processes or in this process |
+//! | `in_process` | a runner in this process |
+//! | `remote` | a runner in a worker, which it replaces when the worker dies |
+//! | `limits` | the time and the memory that a run may take |
+//! | `serve` | the worker, `dst worker`: a runner `in_process` that sends its results |
+//! | `protocol` | the messages between a worker and its parent |
+//! | `process` | the parent's handle of a worker |
+//! | `death` | turns the death of a worker into the failure of its run |
+//! | `output` | the output of a worker |
+//!
+//! A worker is another process of the same program. The two exchange messages over a socket, which is the worker's
+//! stdin. The worker's stdout and stderr are a pipe, so output of the code under test is never mistaken for a message.
+
+pub(crate) mod death;
+pub(crate) mod in_process;
+pub(crate) mod limits;
+mod output;
+pub(crate) mod process;
+mod protocol;
+pub(crate) mod remote;
+pub(crate) mod runners;
+pub(crate) mod serve;
+pub(crate) mod task;
+
+use std::ops::Range;
+use std::time::Duration;
+
+use anyhow::{Result, anyhow};
+use sim::Report;
+use sim::scenario::ScenarioError;
+
+use crate::base::exit::BadScenarios;
+
+/// The place where a command makes its runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Workers {
+    /// Processes that run this program's `worker` command.
+    Processes,
+    /// Threads of this process, for callers of [`crate::run_from`], whose program is not `dst`.
+    Threads,
+}
+
+/// A run: a scenario and a seed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Run {
+    /// The index of the scenario.
+    pub scenario: usize,
+    /// The seed.
+    pub seed: u64,
+}
+
+/// The result of a run.
+#[derive(Debug)]
+pub(crate) enum RunResult {
+    /// The run ended with a report, passed or failed.
+    Ended(Box<Report>),
+    /// The second execution of the run differed from the first.
+    Differs {
+        /// The report of the first execution.
+        first: Box<Report>,
+        /// The difference.
+        how: String,
+    },
+    /// The scenario is invalid with this seed.
+    BadScenario(Box<ScenarioError>),
+    /// The harness failed.
+    Broken(String),
+    /// No worker can be started, so no run can be made.
+    NoWorker(String),
+}
+
+impl RunResult {
+    /// The report, for callers that need nothing else.
+    ///
+    /// # Errors
+    ///
+    /// If the scenario is invalid with this seed, or the harness failed.
+    pub(crate) fn into_report(self) -> Result<Box<Report>> {
+        match self {
+            RunResult::Ended(report) => Ok(report),
+            RunResult::BadScenario(error) => Err(BadScenarios::from(*error).into()),
+            RunResult::Broken(why) | RunResult::NoWorker(why) | RunResult::Differs { how: why, .. } => {
+                Err(anyhow!(why))
+            }
+        }
+    }
+}
+
+/// Makes runs, one after the other.
+pub(crate) trait Runner {
+    /// Makes a run and returns its result and its real time. `None` if the sweep was stopped during the run.
+    fn run(&mut self, run: Run) -> Option<(RunResult, Duration)>;
+
+    /// Repeats a run and keeps its trace. Returns a hash of each line.
+    ///
+    /// # Errors
+    ///
+    /// If the run cannot be made.
+    fn record(&mut self, run: Run) -> Result<Vec<u64>, String>;
+
+    /// Repeats a run. The report has the run as a frozen scenario.
+    ///
+    /// # Errors
+    ///
+    /// If the run cannot be made.
+    fn freeze(&mut self, run: Run) -> Result<Box<Report>, String>;
+
+    /// Returns lines of the last trace that [`Runner::record`] kept.
+    ///
+    /// # Errors
+    ///
+    /// If the trace is lost, because its worker died.
+    fn lines(&mut self, range: Range<usize>) -> Result<Vec<String>, String>;
+}
+
+/// Makes a run and returns its report, for callers that need only the report.
+///
+/// # Errors
+///
+/// If the scenario is invalid with this seed, or the harness fails.
+pub(crate) fn report(runner: &mut dyn Runner, run: Run) -> Result<Box<Report>> {
+    runner.run(run).ok_or_else(|| anyhow!("interrupted"))?.0.into_report()
+}

@@ -1,0 +1,274 @@
+//! The parent's handle of a worker process: start, requests, timeouts and cleanup.
+
+use std::io::{self, ErrorKind};
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, ExitStatus};
+use std::sync::Arc;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result};
+use nix::sys::signal::Signal;
+
+use super::output::{Output, Shown};
+use super::protocol::{Inbox, Reply, Request, Setup, TaskText, frame, send};
+use super::task::Task;
+use crate::base::stop::Stop;
+use crate::runner::observer::Observer;
+
+/// The hidden command by which this program starts its workers.
+pub(crate) const COMMAND: &str = "worker";
+
+/// How long a worker may take until it is ready.
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+/// The interval at which a waiting parent checks for a stop.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The minimum read timeout, because a timeout of zero is an error.
+const MIN_READ_TIMEOUT: Duration = Duration::from_millis(1);
+
+/// The time that a worker gets to locate a hang. It reads its debug information, which takes seconds on a busy machine.
+const HANG_REPORT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The signal that asks a worker where its run hangs.
+pub(crate) const NAME_HANG: Signal = Signal::SIGUSR2;
+
+/// The environment of a worker, which must not affect its runs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Side {
+    /// The parent's environment, with settings for the allocator.
+    #[default]
+    First,
+    /// Other variables, locale, time zone, working directory, thread count and addresses than the parent's.
+    Second,
+}
+
+/// The variables of the second side, besides those of the dynamic linker. The last variable changes the order in which
+/// the allocator reuses memory.
+const SECOND_ENVIRONMENT: [(&str, &str); 7] = [
+    ("TZ", "Pacific/Chatham"),
+    ("LANG", "tr_TR.UTF-8"),
+    ("LC_ALL", "tr_TR.UTF-8"),
+    ("HOME", "/nonexistent"),
+    ("USER", "second"),
+    ("TMPDIR", "/"),
+    ("GLIBC_TUNABLES", "glibc.malloc.tcache_count=0"),
+];
+
+/// The allocator's settings on the first side, unless the parent has its own. Each run frees its whole heap: glibc then
+/// keeps up to 32 MiB for the next run, and has no fast bins to merge.
+const TUNABLES: &str = "glibc.malloc.trim_threshold=33554432:glibc.malloc.mmap_threshold=4194304:glibc.malloc.mxfast=0";
+
+/// How to start a worker.
+pub(crate) struct Launch {
+    program: PathBuf,
+    /// The encoded setup request of each side.
+    setups: [Vec<u8>; 2],
+    shown: Arc<Shown>,
+    /// How long a run may take.
+    pub timeout: Duration,
+    /// How much memory a run may take.
+    pub memory: Option<u64>,
+}
+
+impl Launch {
+    /// Prepares to start this program as a worker for `tasks`, with a memory limit.
+    ///
+    /// # Errors
+    ///
+    /// If the executable cannot be found, or the tasks are too large to encode.
+    pub(crate) fn new(
+        tasks: &[Task<'_>],
+        memory: Option<u64>,
+        timeout: Duration,
+        observer: Arc<dyn Observer>,
+    ) -> Result<Launch> {
+        // The link still leads to this program when its file has been replaced, as by a build during the sweep.
+        let link = Path::new("/proc/self/exe");
+        let program = if link.exists() { link.to_owned() } else { std::env::current_exe()? };
+        let text = |task: &Task<'_>| TaskText {
+            path: task.scenario.path().to_owned(),
+            scenario: task.scenario.source().to_owned(),
+            planted: task.planted.clone(),
+            reseed: task.reseed,
+            checks: task.checks.clone(),
+            known: task.scenario.added_known().to_vec(),
+        };
+        let setup = |is_second| {
+            let setup = Setup { memory, is_second, tasks: tasks.iter().map(text).collect() };
+            frame(&Request::Setup(setup)).context("too many scenarios for one sweep")
+        };
+        let setups = [setup(false)?, setup(true)?];
+        Ok(Launch { program, setups, shown: Shown::new(observer), timeout, memory })
+    }
+}
+
+/// A running worker, which is killed on drop.
+pub(crate) struct Process {
+    child: Child,
+    stream: UnixStream,
+    inbox: Inbox,
+    output: Output,
+    /// How long a read waits at most.
+    slice: Duration,
+}
+
+/// The result of waiting for a reply.
+pub(crate) enum Received {
+    /// An answer.
+    Reply(Reply),
+    /// The worker is gone.
+    Closed,
+    /// Nothing in time.
+    TimedOut,
+    /// The sweep ended.
+    Stopped,
+    /// No answer that makes sense.
+    Nonsense(String),
+}
+
+/// The memory of a process, in bytes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Memory {
+    /// The size of the address space, to which the limit applies.
+    pub address_space: u64,
+    /// The resident set size.
+    pub resident: u64,
+}
+
+impl Process {
+    /// Starts a worker and waits until it is ready. `None` if the sweep ended meanwhile.
+    ///
+    /// # Errors
+    ///
+    /// If the worker does not start, exits, or sends an unexpected reply.
+    pub(crate) fn start(launch: &Launch, side: Side, stop: &Stop) -> Result<Option<Process>, String> {
+        let failed = |error: io::Error| format!("cannot start a worker process: {error}");
+        let mut process = spawn(launch, side).map_err(failed)?;
+        // The write can block: the setup may exceed the socket's buffer, and the worker may never read.
+        let (setup, mut stream) = (launch.setups[side as usize].clone(), process.stream.try_clone().map_err(failed)?);
+        thread::spawn(move || io::Write::write_all(&mut stream, &setup));
+        let why = match process.receive(Instant::now() + START_TIMEOUT, stop) {
+            Received::Reply(Reply::Ready) => return Ok(Some(process)),
+            Received::Stopped => return Ok(None),
+            Received::Reply(Reply::Cannot(why)) => why,
+            Received::Reply(_) => "it answers what nobody asked".to_owned(),
+            Received::Nonsense(why) => why,
+            Received::TimedOut => format!("it was not ready within {}", humantime::format_duration(START_TIMEOUT)),
+            Received::Closed => {
+                let (status, lines) = process.end().map_err(failed)?;
+                let lines: String = lines.iter().map(|line| format!("\n  {line}")).collect();
+                format!("it ended with {status}{lines}")
+            }
+        };
+        Err(format!("a worker process did not begin to work: {why}"))
+    }
+
+    /// Sends a request. If the worker is gone, [`Process::receive`] reports that.
+    pub(crate) fn send(&mut self, request: &Request) {
+        let _ = send(&self.stream, request);
+    }
+
+    /// Waits for the next reply. A reply that arrived by `deadline` counts, even if it is read later.
+    pub(crate) fn receive(&mut self, deadline: Instant, stop: &Stop) -> Received {
+        loop {
+            match self.inbox.next() {
+                Ok(Some(reply)) => return Received::Reply(reply),
+                Ok(None) => {}
+                Err(why) => return Received::Nonsense(why),
+            }
+            if stop.drops_runs() {
+                return Received::Stopped;
+            }
+            let left = deadline.saturating_duration_since(Instant::now()).clamp(MIN_READ_TIMEOUT, POLL_INTERVAL);
+            if left != self.slice && self.stream.set_read_timeout(Some(left)).is_ok() {
+                self.slice = left;
+            }
+            match self.inbox.fill(&self.stream) {
+                Ok(0) => return Received::Closed,
+                Ok(_) => continue,
+                Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {}
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                Err(_) => return Received::Closed,
+            }
+            if Instant::now() >= deadline {
+                return Received::TimedOut;
+            }
+        }
+    }
+
+    /// Whether the worker has exited.
+    pub(crate) fn has_exited(&mut self) -> bool {
+        !matches!(self.child.try_wait(), Ok(None))
+    }
+
+    /// The worker's memory use, if the operating system reports it.
+    pub(crate) fn memory(&self) -> Option<Memory> {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.child.id())).ok()?;
+        let bytes = |key: &str| {
+            let kib = status.lines().find_map(|line| line.strip_prefix(key))?.trim().strip_suffix(" kB")?;
+            Some(kib.parse::<u64>().ok()? << 10)
+        };
+        Some(Memory { address_space: bytes("VmSize:")?, resident: bytes("VmRSS:")? })
+    }
+
+    /// Waits for the worker to exit, and kills it after a timeout. Returns its exit status and its last output.
+    ///
+    /// # Errors
+    ///
+    /// If waiting for the process fails.
+    pub(crate) fn end(mut self) -> io::Result<(ExitStatus, Vec<String>)> {
+        // The socket closes shortly before the process exits, and an early kill would hide the real exit status.
+        let deadline = Instant::now() + Duration::from_secs(10);
+        while self.child.try_wait()?.is_none() && Instant::now() < deadline {
+            thread::sleep(Duration::from_millis(1));
+        }
+        self.child.kill()?;
+        Ok((self.child.wait()?, self.output.last_lines()))
+    }
+
+    /// Asks a hanging worker for the location of the hang, then kills it. Returns its last output.
+    pub(crate) fn kill(mut self) -> Vec<String> {
+        let deadline = Instant::now() + HANG_REPORT_TIMEOUT;
+        while !self.has_exited() && Instant::now() < deadline {
+            // Now and then the run is where it cannot answer.
+            let _ = nix::sys::signal::kill(nix::unistd::Pid::from_raw(self.child.id() as i32), NAME_HANG);
+            thread::sleep(Duration::from_millis(10));
+        }
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+        self.output.last_lines()
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        // Reaping the worker adds its CPU time to this process, and completes its output.
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+        self.output.wait();
+    }
+}
+
+fn spawn(launch: &Launch, side: Side) -> io::Result<Process> {
+    let (stream, theirs) = UnixStream::pair()?;
+    stream.set_read_timeout(Some(POLL_INTERVAL))?;
+    let (pipe, writer) = io::pipe()?;
+    let mut command = Command::new(&launch.program);
+    command.arg(COMMAND).stdin(OwnedFd::from(theirs)).stdout(writer.try_clone()?).stderr(writer);
+    if side == Side::Second {
+        let linked = std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"LD_"));
+        command.env_clear().envs(linked).envs(SECOND_ENVIRONMENT).current_dir("/");
+    } else if std::env::var_os("GLIBC_TUNABLES").is_none() {
+        command.env("GLIBC_TUNABLES", TUNABLES);
+    }
+    // Ctrl-C must reach only the sweep, which then ends its workers.
+    command.process_group(0);
+    let child = command.spawn()?;
+    // The command holds the worker's ends of the socket and the pipe, which would prevent EOF.
+    drop(command);
+    let output = Output::read(pipe, launch.shown.clone());
+    Ok(Process { child, stream, inbox: Inbox::default(), output, slice: POLL_INTERVAL })
+}

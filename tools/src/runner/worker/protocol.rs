@@ -1,0 +1,209 @@
+//! The protocol between a worker and its parent: length-prefixed frames in the simulator's encoding.
+//!
+//! The parent sends the texts of the scenarios once, so editing a file during a sweep has no effect. The worker then
+//! answers requests in order. Both are the same executable, so the protocol has no versions.
+
+use std::io::{self, Read, Write};
+use std::ops::Range;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use sim::scenario::Diagnostic;
+use sim::{Report, Reseed};
+
+/// The configuration of a worker.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Setup {
+    /// The limit on the address space, in bytes.
+    pub memory: Option<u64>,
+    /// Whether the worker is the second side of a comparison, with more threads and other addresses.
+    pub is_second: bool,
+    /// The scenarios to run.
+    pub tasks: Vec<TaskText>,
+}
+
+/// A task, as text.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct TaskText {
+    /// The path of the file, as shown in errors.
+    pub path: String,
+    /// The text of the scenario.
+    pub scenario: String,
+    /// The known bugs that are on.
+    pub planted: Vec<String>,
+    /// As in the task.
+    pub reseed: Option<(u64, Reseed)>,
+    /// As in the task.
+    pub checks: Vec<String>,
+    /// The signatures of `--known`.
+    pub known: Vec<String>,
+}
+
+/// A request of the parent.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum Request {
+    /// The first request; the reply is `Ready`.
+    Setup(Setup),
+    /// Make a run; the answer is `RunResult`.
+    Run {
+        /// The task, by its index.
+        task: usize,
+        /// The seed.
+        seed: u64,
+    },
+    /// Make a run and keep its trace; the answer is `Hashes`.
+    Record {
+        /// The task, by its index.
+        task: usize,
+        /// The seed.
+        seed: u64,
+    },
+    /// Make a run and freeze it; the answer is `Report`.
+    Freeze {
+        /// The task, by its index.
+        task: usize,
+        /// The seed.
+        seed: u64,
+    },
+    /// Make a run and write its bundle to a folder; the answer is `Report`.
+    WriteBundle {
+        /// The task, by its index.
+        task: usize,
+        /// The seed.
+        seed: u64,
+        /// The bytes of the folder's path.
+        folder: Vec<u8>,
+    },
+    /// Make a run that ends or hangs the worker, and write its partial trace to a folder. No reply is expected.
+    WritePartial {
+        /// The task, by its index.
+        task: usize,
+        /// The seed.
+        seed: u64,
+        /// The bytes of the folder's path.
+        folder: Vec<u8>,
+    },
+    /// Show lines of the trace that was kept last; the answer is `Lines`.
+    Lines(Range<usize>),
+}
+
+/// A reply of the worker.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum Reply {
+    /// The setup is complete.
+    Ready,
+    /// A run has ended.
+    Ran {
+        /// The run's seed, to be sure.
+        seed: u64,
+        /// The duration of the run, in nanoseconds of real time.
+        took_ns: u64,
+        /// The outcome of the run.
+        end: End,
+    },
+    /// A hash for each line of a trace.
+    Hashes(Vec<u64>),
+    /// The report of a run that was frozen, or written to a bundle.
+    Report(Box<Report>),
+    /// Lines of a trace.
+    Lines(Vec<String>),
+    /// The request failed, for this reason.
+    Cannot(String),
+}
+
+/// The outcome of a run that the worker survived.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum End {
+    /// With a report.
+    Report(Box<Report>),
+    /// The scenario is wrong.
+    BadScenario(Vec<Diagnostic>),
+    /// The harness failed.
+    Broken(String),
+}
+
+/// A value as a frame: four bytes of length, little endian, and the encoding.
+///
+/// # Errors
+///
+/// If the value exceeds the codec's limit.
+pub(crate) fn frame(value: &impl Serialize) -> io::Result<Vec<u8>> {
+    let mut bytes = vec![0; 4];
+    sim::codec::encode_into(&mut bytes, value).map_err(io::Error::other)?;
+    let length = u32::try_from(bytes.len() - 4).map_err(io::Error::other)?;
+    bytes[..4].copy_from_slice(&length.to_le_bytes());
+    Ok(bytes)
+}
+
+/// Bytes that have arrived, as far as they are not read.
+#[derive(Default)]
+pub(crate) struct Inbox {
+    bytes: Vec<u8>,
+}
+
+impl Inbox {
+    /// Reads once. Returns how much there was; nothing at the end of the stream.
+    ///
+    /// # Errors
+    ///
+    /// The stream's.
+    pub(crate) fn fill(&mut self, mut stream: impl Read) -> io::Result<usize> {
+        let mut chunk = [0; 16 * 1024];
+        let read = stream.read(&mut chunk)?;
+        self.bytes.extend_from_slice(&chunk[..read]);
+        Ok(read)
+    }
+
+    /// The next value, if its frame is complete.
+    ///
+    /// # Errors
+    ///
+    /// If the frame cannot be decoded.
+    pub(crate) fn next<T: DeserializeOwned>(&mut self) -> Result<Option<T>, String> {
+        let Some((length, rest)) = self.bytes.split_first_chunk::<4>() else { return Ok(None) };
+        let length = u32::from_le_bytes(*length) as usize;
+        if length as u64 > sim::codec::LIMIT {
+            return Err(format!("an answer of {length} bytes"));
+        }
+        let Some(value) = rest.get(..length) else { return Ok(None) };
+        let value = sim::codec::decode(value).map_err(|error| error.to_string())?;
+        self.bytes.drain(..4 + length);
+        Ok(Some(value))
+    }
+}
+
+/// Writes a frame at once.
+///
+/// # Errors
+///
+/// The stream's, and [`frame`]'s.
+pub(crate) fn send(mut stream: impl Write, value: &impl Serialize) -> io::Result<()> {
+    stream.write_all(&frame(value)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn frames_arrive_in_any_pieces() {
+        let mut bytes = frame(&Reply::Cannot("a".to_owned())).unwrap();
+        bytes.extend(frame(&Reply::Lines(vec!["b".to_owned()])).unwrap());
+        let mut inbox = Inbox::default();
+        let mut all = Vec::new();
+        for byte in bytes.chunks(1) {
+            assert_eq!(inbox.fill(byte).unwrap(), 1);
+            all.extend(inbox.next::<Reply>().unwrap());
+        }
+        assert!(matches!(&all[..], [Reply::Cannot(a), Reply::Lines(b)] if a == "a" && b == &["b"]), "{all:?}");
+    }
+
+    #[test]
+    fn nonsense_is_an_error() {
+        for nonsense in [&b"not a frame at all"[..], &[1, 0, 0, 0, 9], &[4, 0, 0, 0, 99, 0, 0, 0]] {
+            let mut inbox = Inbox::default();
+            inbox.fill(nonsense).unwrap();
+            assert!(inbox.next::<Reply>().is_err());
+        }
+    }
+}

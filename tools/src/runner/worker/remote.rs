@@ -1,0 +1,274 @@
+//! Runs made by a worker process, and by another one when that dies.
+
+use std::collections::VecDeque;
+use std::ops::Range;
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use sim::scenario::ScenarioError;
+use sim::{Failure, Report};
+
+use super::death::{self, Death};
+use super::process::{Launch, Process, Received, Side};
+use super::protocol::{End, Reply, Request};
+use super::task::Task;
+use super::{Run, RunResult, Runner};
+use crate::base::stop::Stop;
+
+/// A worker is replaced after this many runs, which bounds the memory leaks of a system. The simulator does not leak: a
+/// worker has 6 MB after ten runs and after ten thousand.
+const MAX_RUNS: u64 = 10_000;
+/// A worker is also replaced when it reaches this share of the memory limit, or a fixed size without a limit. Otherwise
+/// the next run could be blamed for earlier leaks.
+const MAX_MEMORY_SHARE: f64 = 0.5;
+const MAX_MEMORY_BYTES: u64 = 1 << 30;
+/// The number of runs between two measurements of a worker's memory.
+const MEASURE_EVERY: u64 = 16;
+/// Longer runs are not pipelined, because the round trip is negligible beside them.
+const SHORT_RUN: Duration = Duration::from_millis(100);
+/// With a recorder a run may take this many times longer.
+const RECORDED: u32 = 4;
+/// The sweep ends after this many protocol errors in a row.
+const MAX_PROTOCOL_ERRORS: u32 = 3;
+
+/// A runner that uses one worker process at a time.
+pub(crate) struct Remote<'a> {
+    launch: &'a Launch,
+    side: Side,
+    tasks: &'a [Task<'a>],
+    stop: &'a Stop,
+    process: Option<Process>,
+    /// Asked for and not yet answered, the oldest first.
+    asked: VecDeque<Run>,
+    /// When the worker began with the oldest.
+    since: Instant,
+    /// The duration of the last run.
+    last: Duration,
+    made: u64,
+    /// Whether the worker is to be replaced before the next run.
+    needs_replacement: bool,
+    /// Whether the oldest is made a second time.
+    is_again: bool,
+    nonsense: u32,
+}
+
+impl<'a> Remote<'a> {
+    /// A runner that starts its worker on first use.
+    pub(crate) fn new(launch: &'a Launch, side: Side, tasks: &'a [Task<'a>], stop: &'a Stop) -> Remote<'a> {
+        Remote {
+            launch,
+            side,
+            tasks,
+            stop,
+            process: None,
+            asked: VecDeque::new(),
+            since: Instant::now(),
+            last: Duration::ZERO,
+            made: 0,
+            needs_replacement: false,
+            is_again: false,
+            nonsense: 0,
+        }
+    }
+
+    /// Whether to ask for one more run: two are on their way, so that the worker need not wait for the next.
+    pub(crate) fn has_room(&self) -> bool {
+        match self.asked.len() {
+            0 => true,
+            1 => self.last < SHORT_RUN && !self.needs_replacement,
+            _ => false,
+        }
+    }
+
+    /// Asks for a run.
+    pub(crate) fn begin(&mut self, run: Run) {
+        if self.asked.is_empty() {
+            // A worker that exited while idle is replaced silently.
+            if self.needs_replacement || self.process.as_mut().is_some_and(Process::has_exited) {
+                self.process = None;
+            }
+            self.since = Instant::now();
+        }
+        if let Some(process) = &mut self.process {
+            process.send(&Request::Run { task: run.scenario, seed: run.seed });
+        }
+        self.asked.push_back(run);
+    }
+
+    /// Waits for the run that was asked for first. None if the sweep ended meanwhile.
+    pub(crate) fn finish(&mut self) -> Option<(RunResult, Duration)> {
+        let run = *self.asked.front()?;
+        let (ran, took) = self.wait(run)?;
+        self.asked.pop_front();
+        self.since = Instant::now();
+        self.last = took;
+        self.is_again = false;
+        self.needs_replacement = self.made + 1 >= MAX_RUNS
+            || self.needs_replacement
+            || self.made.is_multiple_of(MEASURE_EVERY) && self.has_grown();
+        Some((ran, took))
+    }
+
+    /// Whether the worker has grown over its runs.
+    fn has_grown(&self) -> bool {
+        let Some(memory) = self.process.as_ref().and_then(Process::memory) else { return false };
+        match self.launch.memory {
+            Some(limit) => memory.address_space as f64 > limit as f64 * MAX_MEMORY_SHARE,
+            None => memory.resident > MAX_MEMORY_BYTES,
+        }
+    }
+
+    /// Whether the failure may have a cause outside the run: an external kill, such as by the OOM killer, or memory
+    /// that earlier runs leaked.
+    fn may_have_external_cause(&self, failure: &Failure) -> bool {
+        match failure.signature.as_str() {
+            // SIGHUP, SIGKILL, SIGTERM: nothing in a run sends them.
+            "process:signal-1" | "process:signal-9" | "process:signal-15" => true,
+            "process:out-of-memory" => self.made > 0,
+            _ => false,
+        }
+    }
+
+    fn wait(&mut self, run: Run) -> Option<(RunResult, Duration)> {
+        if let Err(why) = self.start() {
+            return Some((RunResult::NoWorker(why), Duration::ZERO));
+        }
+        let (since, limit) = (self.since, self.launch.timeout);
+        let received = self.process.as_mut()?.receive(since + limit, self.stop);
+        let died = |failure| RunResult::Ended(Box::new(death::report(&self.tasks[run.scenario], run.seed, failure)));
+        let ran = match received {
+            Received::Reply(Reply::Ran { seed, took_ns, end }) if seed == run.seed => {
+                self.made += 1;
+                self.nonsense = 0;
+                return Some((self.ran(run, end), Duration::from_nanos(took_ns)));
+            }
+            Received::Stopped => return None,
+            Received::Closed => match self.process.take()?.end() {
+                Ok((status, output)) => {
+                    let failure = death::failure(Death::Ended(status), &output);
+                    if !self.is_again && self.may_have_external_cause(&failure) {
+                        self.is_again = true;
+                        return self.wait(run);
+                    }
+                    died(failure)
+                }
+                Err(error) => RunResult::Broken(format!("cannot wait for a worker process: {error}")),
+            },
+            Received::TimedOut => died(death::failure(Death::Hung(limit), &self.process.take()?.kill())),
+            Received::Reply(Reply::Cannot(why)) => self.protocol_error(&why),
+            Received::Reply(_) => self.protocol_error("an answer to another question"),
+            Received::Nonsense(why) => self.protocol_error(&why),
+        };
+        Some((ran, since.elapsed()))
+    }
+
+    /// Starts a worker if none is running, and sends it the pending requests. Starts none if the sweep has ended.
+    fn start(&mut self) -> Result<(), String> {
+        if self.process.is_none() {
+            self.process = Process::start(self.launch, self.side, self.stop)?;
+            for run in &self.asked {
+                let Some(process) = &mut self.process else { break };
+                process.send(&Request::Run { task: run.scenario, seed: run.seed });
+            }
+            self.made = 0;
+            self.needs_replacement = false;
+            self.since = Instant::now();
+        }
+        Ok(())
+    }
+
+    fn ran(&self, run: Run, end: End) -> RunResult {
+        match end {
+            End::Report(report) => RunResult::Ended(report),
+            End::Broken(why) => RunResult::Broken(why),
+            End::BadScenario(diagnostics) => {
+                let scenario = &self.tasks[run.scenario].scenario;
+                let error = ScenarioError::new(scenario.draft().source().clone(), diagnostics);
+                RunResult::BadScenario(Box::new(error))
+            }
+        }
+    }
+
+    /// Discards a worker after a protocol error. Repeated errors end the sweep.
+    fn protocol_error(&mut self, what: &str) -> RunResult {
+        self.process = None;
+        self.nonsense += 1;
+        let why = format!("the answer of a worker process makes no sense: {what}");
+        if self.nonsense < MAX_PROTOCOL_ERRORS { RunResult::Broken(why) } else { RunResult::NoWorker(why) }
+    }
+
+    /// Repeats a run, and writes its files to a folder.
+    ///
+    /// # Errors
+    ///
+    /// If the run cannot be made, or a file cannot be written.
+    pub(crate) fn write_bundle(&mut self, run: Run, folder: &Path) -> Result<Box<Report>, String> {
+        let folder = folder.as_os_str().as_bytes().to_vec();
+        self.ask_for_report(&Request::WriteBundle { task: run.scenario, seed: run.seed, folder })
+    }
+
+    /// Repeats a run that ends or hangs its process, and writes its partial trace to a folder.
+    pub(crate) fn write_partial(&mut self, run: Run, folder: &Path) {
+        let folder = folder.as_os_str().as_bytes().to_vec();
+        let request = Request::WritePartial { task: run.scenario, seed: run.seed, folder };
+        // The partial files are useful with any outcome.
+        let _ = self.ask_within(self.launch.timeout, &request);
+        self.process = None;
+    }
+
+    fn ask_for_report(&mut self, request: &Request) -> Result<Box<Report>, String> {
+        match self.ask(request)? {
+            Reply::Report(report) => Ok(report),
+            Reply::Cannot(why) => Err(why),
+            _ => Err("an answer to another question".to_owned()),
+        }
+    }
+
+    /// Asks for something else than a run, while none is asked for.
+    fn ask(&mut self, request: &Request) -> Result<Reply, String> {
+        self.ask_within(self.launch.timeout * RECORDED, request)
+    }
+
+    fn ask_within(&mut self, limit: Duration, request: &Request) -> Result<Reply, String> {
+        self.start()?;
+        let process = self.process.as_mut().ok_or("the sweep has ended")?;
+        process.send(request);
+        let why = match process.receive(Instant::now() + limit, self.stop) {
+            Received::Reply(reply) => return Ok(reply),
+            Received::Closed => "the worker died".to_owned(),
+            Received::TimedOut => format!("it took longer than {}", humantime::format_duration(limit)),
+            Received::Stopped => "the sweep has ended".to_owned(),
+            Received::Nonsense(why) => why,
+        };
+        self.process = None;
+        Err(why)
+    }
+}
+
+impl Runner for Remote<'_> {
+    fn run(&mut self, run: Run) -> Option<(RunResult, Duration)> {
+        self.begin(run);
+        self.finish()
+    }
+
+    fn record(&mut self, run: Run) -> Result<Vec<u64>, String> {
+        match self.ask(&Request::Record { task: run.scenario, seed: run.seed })? {
+            Reply::Hashes(hashes) => Ok(hashes),
+            Reply::Cannot(why) => Err(why),
+            _ => Err("an answer to another question".to_owned()),
+        }
+    }
+
+    fn freeze(&mut self, run: Run) -> Result<Box<Report>, String> {
+        self.ask_for_report(&Request::Freeze { task: run.scenario, seed: run.seed })
+    }
+
+    fn lines(&mut self, range: Range<usize>) -> Result<Vec<String>, String> {
+        match self.ask(&Request::Lines(range))? {
+            Reply::Lines(lines) => Ok(lines),
+            Reply::Cannot(why) => Err(why),
+            _ => Err("an answer to another question".to_owned()),
+        }
+    }
+}

@@ -1,0 +1,50 @@
+//! One run.
+
+use std::any::Any;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use sim::{DynSystem, Reseed, RunError, RunOptions, Scenario};
+
+use super::RunResult;
+
+/// A scenario to run, with any seed.
+pub(crate) struct Task<'a> {
+    /// The scenario.
+    pub scenario: Scenario,
+    /// The system under test.
+    pub system: &'a dyn DynSystem,
+    /// The known bugs that are on.
+    pub planted: Vec<String>,
+    /// Branches the runs from this base seed: the draws differ from a given moment on, and the seed of a run selects
+    /// the branch.
+    pub reseed: Option<(u64, Reseed)>,
+    /// The only oracles that are on; all of them if the list is empty.
+    pub checks: Vec<String>,
+}
+
+impl<'a> Task<'a> {
+    /// A task with all oracles and without reseeding.
+    pub(crate) fn new(scenario: Scenario, system: &'a dyn DynSystem, planted: Vec<String>) -> Task<'a> {
+        Task { scenario, system, planted, reseed: None, checks: Vec::new() }
+    }
+}
+
+/// Runs a seed, with the known bugs of the task on.
+pub(crate) fn run(task: &Task<'_>, seed: u64, options: RunOptions) -> RunResult {
+    let (seed, reseed) = match task.reseed {
+        Some((original, reseed)) => (original, Some(Reseed { number: seed, ..reseed })),
+        None => (seed, options.reseed),
+    };
+    let options = RunOptions { planted: task.planted.clone(), checks: task.checks.clone(), reseed, ..options };
+    match catch_unwind(AssertUnwindSafe(|| sim::run(task.system, &task.scenario, seed, options))) {
+        Ok(Ok(report)) => RunResult::Ended(Box::new(report)),
+        Ok(Err(RunError::Scenario(error))) => RunResult::BadScenario(error),
+        Ok(Err(error)) => RunResult::Broken(error.to_string()),
+        Err(payload) => RunResult::Broken(format!("the harness panicked: {}", message(payload.as_ref()))),
+    }
+}
+
+fn message(payload: &(dyn Any + Send)) -> &str {
+    let text = payload.downcast_ref::<String>().map(String::as_str);
+    text.or_else(|| payload.downcast_ref::<&str>().copied()).unwrap_or("its message is above")
+}
