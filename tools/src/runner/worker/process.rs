@@ -38,7 +38,7 @@ pub(crate) const NAME_HANG: Signal = Signal::SIGUSR2;
 /// The environment of a worker, which must not affect its runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Side {
-    /// The parent's environment, with settings for the allocator.
+    /// The parent's environment.
     #[default]
     First,
     /// Other variables, locale, time zone, working directory, thread count and addresses than the parent's.
@@ -56,10 +56,6 @@ const SECOND_ENVIRONMENT: [(&str, &str); 7] = [
     ("TMPDIR", "/"),
     ("GLIBC_TUNABLES", "glibc.malloc.tcache_count=0"),
 ];
-
-/// The allocator's settings on the first side, unless the parent has its own. Each run frees its whole heap: glibc then
-/// keeps up to 32 MiB for the next run, and has no fast bins to merge.
-const TUNABLES: &str = "glibc.malloc.trim_threshold=33554432:glibc.malloc.mmap_threshold=4194304:glibc.malloc.mxfast=0";
 
 /// How to start a worker.
 pub(crate) struct Launch {
@@ -261,8 +257,6 @@ fn spawn(launch: &Launch, side: Side) -> io::Result<Process> {
     if side == Side::Second {
         let linked = std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"LD_"));
         command.env_clear().envs(linked).envs(SECOND_ENVIRONMENT).current_dir("/");
-    } else if std::env::var_os("GLIBC_TUNABLES").is_none() {
-        command.env("GLIBC_TUNABLES", TUNABLES);
     }
     // Ctrl-C must reach only the sweep, which then ends its workers.
     command.process_group(0);
