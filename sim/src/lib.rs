@@ -100,7 +100,7 @@ pub mod boundary;
 pub mod check;
 mod devices;
 pub mod fault;
-pub mod host;
+mod host;
 mod kernel;
 pub mod metric;
 mod observation;
@@ -112,21 +112,20 @@ mod world;
 
 pub use api::{event, fs, group, history, local, net, node, probe, rand, rpc, sync, task, time};
 pub use base::{
-    Addr, Capacity, Dose, Failure, GroupId, Iops, Latency, NodeId, Offset, Phase, Rate, Size, Stamp, Time, codec, seed,
+    Addr, Capacity, Counters, Failure, GroupId, Iops, Latency, NodeId, Offset, Phase, Rate, Size, Stamp, Time, codec,
+    seed,
 };
-pub use boundary::HarnessError;
 pub use check::linearizable::models;
 pub use history::OpError;
-pub use host::{Injected, Sim, lab, simulation};
+pub use host::lab::{Job, WaitError};
+pub use host::simulation::{ConfigError, Simulated, Simulation, SimulationBuilder, simulate};
+pub use host::{Injected, Sim};
 pub use kernel::{CpuModel, LIVELOCK_POLLS, Policy};
-pub use lab::{Job, WaitError};
-pub use metric::Metrics;
 pub use run::report::{Outcome, Report};
 pub use run::reseed::{Reseed, Stream};
 pub use run::timeline::{Planned, main_begins, timeline};
 pub use run::{HistorySink, RunError, RunOptions, run, validate};
-pub use scenario::Scenario;
-pub use simulation::{Simulated, Simulation, simulate};
+pub use scenario::parse::Scenario;
 pub use system::{Client, Cluster, DynSystem, Manifest, NoArgs, System};
 pub use world::Mutation;
 

@@ -187,7 +187,7 @@ impl System for FirstLock {
 
     fn describe(m: &mut Manifest<Self>) {
         m.name("first_lock", "A lock service: leases and fencing tokens").role("server", server).client_role("client");
-        m.ops::<Request>().events_beside::<Acquired>().workload("mixed", client).invariant::<TokensAscend>();
+        m.ops::<Request>().events_in_module_of::<Acquired>().workload("mixed", client).invariant::<TokensAscend>();
         m.planted("first_lock.token-in-memory").breaks(["tokens-ascend"]).found_by("crashes", 5).found_by("swarm", 10);
     }
 

@@ -187,7 +187,7 @@ pub(crate) fn nanos(duration: Duration) -> u64 {
 }
 
 /// The reading of the monotonic clock of `node`, for oracles. The code on a node sees only its own clock.
-pub fn shown_by(node: NodeId) -> Instant {
+pub fn now_on(node: NodeId) -> Instant {
     Instant(world::with(|world| world.kernel.clock(node).monotonic(world.kernel.now)))
 }
 

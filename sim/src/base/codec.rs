@@ -1,10 +1,10 @@
-//! The one place where values become bytes and back: serde with bincode 1.3, fixed-size integers, little endian.
+//! The one position where values become bytes and back: serde with bincode 1.3, fixed-size integers, little endian.
 //!
 //! Everything that crosses the simulated network or reaches a simulated disk goes through here, so the wire format can
 //! be changed in one file. Decoding is bounded: a length prefix that claims more than [`LIMIT`] bytes is an error and
 //! never an allocation, and bytes left over are an error and never ignored.
 
-mod pieces;
+mod chunks;
 
 use std::cell::Cell;
 
@@ -14,10 +14,10 @@ use serde::de::DeserializeOwned;
 
 use super::content;
 
-pub use pieces::{Pieces, decode_pieces};
+pub use chunks::{Chunks, decode_chunks};
 
 /// The largest value that is encoded as a whole, in bytes: 16 MiB, far above any message of a healthy system. Larger
-/// values are encoded in [`Pieces`].
+/// values are encoded in [`Chunks`].
 pub const LIMIT: u64 = 16 * 1024 * 1024;
 
 /// A value could not be encoded or decoded. The message says why, in bincode's words.

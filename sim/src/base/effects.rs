@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 /// The counters of a run by name: faults applied, effects, events and operations. `[expect]` is compared with them.
-pub type Dose = BTreeMap<String, u64>;
+pub type Counters = BTreeMap<String, u64>;
 
 macro_rules! effects {
     ($($(#[$doc:meta])* $field:ident => $name:literal,)+) => {
@@ -17,8 +17,8 @@ macro_rules! effects {
             pub const NAMES: &[&str] = &[$($name),+];
 
             /// Adds all counts above zero.
-            pub fn add_to(&self, dose: &mut Dose) {
-                $(if self.$field > 0 { dose.insert($name.to_owned(), self.$field); })+
+            pub fn add_to(&self, counters: &mut Counters) {
+                $(if self.$field > 0 { counters.insert($name.to_owned(), self.$field); })+
             }
         }
     };

@@ -20,7 +20,7 @@ pub struct Failure {
     /// The events that the violated invariant subscribes to. Like `details`, they stay in the process that made the
     /// run.
     #[serde(skip)]
-    pub heard: Vec<&'static str>,
+    pub subscriptions: Vec<&'static str>,
 }
 
 impl Failure {
@@ -31,7 +31,7 @@ impl Failure {
             at_ns,
             explanation: explanation.into(),
             details: None,
-            heard: Vec::new(),
+            subscriptions: Vec::new(),
         }
     }
 
@@ -53,13 +53,13 @@ impl Failure {
 
     /// Whether the signature is `name`, or begins with `name` and a colon. A `name` with `*` is a pattern for the whole
     /// signature.
-    pub fn is_of(&self, name: &str) -> bool {
+    pub fn matches(&self, name: &str) -> bool {
         is_of(&self.signature, name) || glob_matches(name, &self.signature)
     }
 
-    /// Whether the failure [is of](Failure::is_of) any of these names.
-    pub fn is_among(&self, names: &[String]) -> bool {
-        names.iter().any(|name| self.is_of(name))
+    /// Whether the failure [matches](Failure::matches) any of these names.
+    pub fn matches_any(&self, names: &[String]) -> bool {
+        names.iter().any(|name| self.matches(name))
     }
 }
 

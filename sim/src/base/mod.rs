@@ -37,7 +37,7 @@ pub mod seed;
 pub(crate) mod slab;
 mod units;
 
-pub use effects::Dose;
+pub use effects::Counters;
 pub(crate) use effects::Effects;
 pub use explanation::{Cycle, Details, Explanation, Involved, Step};
 pub use failure::{Failure, Violation};

@@ -25,7 +25,7 @@ static SKIPPED: AtomicU32 = AtomicU32::new(0);
 /// # Errors
 ///
 /// If there is no such signal.
-pub fn name_hangs_on(signal: i32) -> std::io::Result<()> {
+pub fn report_hangs_on(signal: i32) -> std::io::Result<()> {
     // SAFETY: all fields of the struct may be zero.
     let mut action: libc::sigaction = unsafe { std::mem::zeroed() };
     action.sa_sigaction = on_signal as *const () as usize;

@@ -28,7 +28,7 @@
 //!
 //! A refused call fails with "permission denied" and is a failure of the run, with the signature `boundary:CALL:FILE`.
 //! The failure names the node, the task, the call, its caller, and the replacement. A call that ends the process prints
-//! the same in a line that begins with [`LAST_WORDS`]. The host program of a test, outside of any node, may use files
+//! the same in a line that begins with [`FATAL_PREFIX`]. The host program of a test, outside of any node, may use files
 //! and the like, but no threads. Interception needs glibc on Linux; other platforms have only madsim's part.
 //!
 //! The rest follows from how madsim does it:
@@ -54,9 +54,9 @@ mod refuse;
 use std::hash::{BuildHasher, Hasher};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-pub use crate::world::fatal::LAST_WORDS;
+pub use crate::world::fatal::FATAL_PREFIX;
 use crate::world::{self, Config, panics};
-pub use hang::name_hangs_on;
+pub use hang::report_hangs_on;
 
 /// The harness itself failed: nothing is known about the system.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

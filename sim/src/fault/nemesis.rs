@@ -83,7 +83,7 @@ impl<N> Nemesis<N> {
     }
 
     /// The kind of fault that the nemesis produces.
-    pub fn deals(&self) -> &'static str {
+    pub fn fault_name(&self) -> &'static str {
         match self {
             Nemesis::Halves(_) | Nemesis::Bridge(_) => "partition",
             Nemesis::CrashLoop { .. } | Nemesis::RollingRestart { .. } => "crash",

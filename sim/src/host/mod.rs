@@ -160,9 +160,9 @@ impl Sim {
 
     /// A count of the dose, by the name that scenario files use: `net.partitioned`.
     pub fn effect(&self, name: &str) -> u64 {
-        let mut dose = crate::base::Dose::new();
-        world::with(|world| world.effects.add_to(&mut dose));
-        dose.get(name).copied().unwrap_or(0)
+        let mut counters = crate::base::Counters::new();
+        world::with(|world| world.effects.add_to(&mut counters));
+        counters.get(name).copied().unwrap_or(0)
     }
 }
 

@@ -78,8 +78,8 @@ pub struct Simulation(Config);
 impl Simulation {
     /// A world with the defaults: seed 0, [`Policy::Random`], a local network, disks that fail only where a fault is
     /// injected.
-    pub fn builder() -> Builder {
-        Builder::default()
+    pub fn builder() -> SimulationBuilder {
+        SimulationBuilder::default()
     }
 
     /// Runs `program` in the world, on a fresh thread. Everything in the world is dropped when the program returns.
@@ -105,54 +105,54 @@ impl Simulation {
 /// Configures a [`Simulation`].
 #[derive(Debug, Default)]
 #[must_use = "nothing runs before `build` and `run`"]
-pub struct Builder(Config);
+pub struct SimulationBuilder(Config);
 
-impl Builder {
+impl SimulationBuilder {
     /// The seed of all that is drawn.
-    pub fn seed(mut self, seed: u64) -> Builder {
+    pub fn seed(mut self, seed: u64) -> SimulationBuilder {
         self.0.seed = Seed(seed);
         self
     }
 
     /// How ready tasks are ordered.
-    pub fn policy(mut self, policy: Policy) -> Builder {
+    pub fn policy(mut self, policy: Policy) -> SimulationBuilder {
         self.0.policy = policy;
         self
     }
 
     /// How much virtual time a node's CPU takes, where the policy counts it.
-    pub fn cpu(mut self, cpu: CpuModel) -> Builder {
+    pub fn cpu(mut self, cpu: CpuModel) -> SimulationBuilder {
         self.0.cpu = cpu;
         self
     }
 
     /// The settings of every link while no fault is active.
-    pub fn network(mut self, network: LinkConfig) -> Builder {
+    pub fn network(mut self, network: LinkConfig) -> SimulationBuilder {
         self.0.network = network;
         self
     }
 
     /// The settings of every disk while no fault is active.
-    pub fn disks(mut self, disks: DiskConfig) -> Builder {
+    pub fn disks(mut self, disks: DiskConfig) -> SimulationBuilder {
         self.0.disks = disks;
         self
     }
 
     /// Switches known bugs on, by their names in [`planted!`](crate::planted!) or those of [`Mutation`]s.
-    pub fn plant<B: Into<String>>(mut self, bugs: impl IntoIterator<Item = B>) -> Builder {
+    pub fn plant<B: Into<String>>(mut self, bugs: impl IntoIterator<Item = B>) -> SimulationBuilder {
         self.0.planted.extend(bugs.into_iter().map(B::into));
         self
     }
 
     /// How many polls of a node without an idle moment make a livelock: [`LIVELOCK_POLLS`](crate::LIVELOCK_POLLS) by
     /// default.
-    pub fn livelock_after(mut self, polls: u32) -> Builder {
+    pub fn livelock_after(mut self, polls: u32) -> SimulationBuilder {
         self.0.livelock_polls = polls;
         self
     }
 
     /// Sends the trace to `recorder`. The digest is the same with and without a recorder.
-    pub fn recorder(mut self, recorder: Recorder) -> Builder {
+    pub fn recorder(mut self, recorder: Recorder) -> SimulationBuilder {
         self.0.recorder = Some(recorder);
         self
     }

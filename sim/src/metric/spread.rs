@@ -20,14 +20,14 @@ pub trait Keyed: Event {
 /// must catch up; a node that later loses the operation still counts.
 pub struct OnEach<B, S> {
     /// The required nodes.
-    must: Vec<NodeId>,
+    required: Vec<NodeId>,
     has: BTreeMap<u64, BTreeSet<NodeId>>,
     events: PhantomData<fn(B, S)>,
 }
 
 impl<B, S> Default for OnEach<B, S> {
     fn default() -> Self {
-        OnEach { must: Vec::new(), has: BTreeMap::new(), events: PhantomData }
+        OnEach { required: Vec::new(), has: BTreeMap::new(), events: PhantomData }
     }
 }
 
@@ -39,12 +39,12 @@ impl<B: Keyed, S: Keyed> Consistency for OnEach<B, S> {
             if !spans.is_open(key) {
                 return;
             }
-            if this.must.is_empty() {
-                this.must = node::peers_of(moment.node);
+            if this.required.is_empty() {
+                this.required = node::peers_of(moment.node);
             }
             let has = this.has.entry(key).or_default();
             has.insert(moment.node);
-            if this.must.iter().all(|node| has.contains(node)) {
+            if this.required.iter().all(|node| has.contains(node)) {
                 this.has.remove(&key);
                 spans.end(moment, key);
             }
@@ -56,7 +56,7 @@ impl<B: Keyed, S: Keyed> Consistency for OnEach<B, S> {
 /// operation has a position, and is visible when each node that must have it has come that far, in whichever way.
 #[derive(Default)]
 pub struct InOrder {
-    must: Vec<NodeId>,
+    required: Vec<NodeId>,
     /// How far each node has come, by node index.
     reached: Vec<u64>,
     /// The position of each operation that is not visible yet.
@@ -66,8 +66,8 @@ pub struct InOrder {
 
 impl InOrder {
     /// Replaces the set of required nodes.
-    pub fn must(&mut self, spans: &mut Spans, moment: &Moment, nodes: impl IntoIterator<Item = NodeId>) {
-        self.must = nodes.into_iter().collect();
+    pub fn require(&mut self, spans: &mut Spans, moment: &Moment, nodes: impl IntoIterator<Item = NodeId>) {
+        self.required = nodes.into_iter().collect();
         self.settle(spans, moment);
     }
 
@@ -100,7 +100,7 @@ impl InOrder {
 
     fn settle(&mut self, spans: &mut Spans, moment: &Moment) {
         let reached = |node: &NodeId| self.reached.get(node.index()).copied().unwrap_or(0);
-        let Some(all) = self.must.iter().map(reached).min() else { return };
+        let Some(all) = self.required.iter().map(reached).min() else { return };
         while let Some(&(position, key)) = self.waiting.first()
             && position <= all
         {
@@ -132,7 +132,7 @@ mod tests {
         for key in [7, 8, 9] {
             spans.begin(&moment(3, 100), key);
         }
-        log.must(&mut spans, &moment(0, 100), [NodeId(0), NodeId(1)]);
+        log.require(&mut spans, &moment(0, 100), [NodeId(0), NodeId(1)]);
         log.placed(&spans, 7, 1);
         log.placed(&spans, 8, 2);
         log.reached(&mut spans, &moment(0, 110), 2);
@@ -154,10 +154,10 @@ mod tests {
         log.placed(&spans, 7, 1);
         log.reached(&mut spans, &moment(0, 10), 1);
         assert!(spans.is_open(7), "the nodes that must have it are not known yet");
-        log.must(&mut spans, &moment(0, 20), [NodeId(0), NodeId(1), NodeId(2)]);
+        log.require(&mut spans, &moment(0, 20), [NodeId(0), NodeId(1), NodeId(2)]);
         log.reached(&mut spans, &moment(1, 30), 1);
         assert!(spans.is_open(7));
-        log.must(&mut spans, &moment(0, 40), [NodeId(0), NodeId(1)]);
+        log.require(&mut spans, &moment(0, 40), [NodeId(0), NodeId(1)]);
         assert_eq!(spans.outcome(&History::default()).latency_ns.max(), Some(40));
     }
 
@@ -165,7 +165,7 @@ mod tests {
     fn who_has_lost_it_does_not_have_it() {
         let (mut log, mut spans) = (InOrder::default(), Spans::default());
         spans.begin(&moment(3, 0), 7);
-        log.must(&mut spans, &moment(0, 0), [NodeId(0), NodeId(1)]);
+        log.require(&mut spans, &moment(0, 0), [NodeId(0), NodeId(1)]);
         log.placed(&spans, 7, 1);
         log.reached(&mut spans, &moment(0, 10), 1);
         log.lost(NodeId(0));
@@ -179,7 +179,7 @@ mod tests {
     fn what_is_sent_again_has_its_first_position() {
         let (mut log, mut spans) = (InOrder::default(), Spans::default());
         spans.begin(&moment(3, 0), 7);
-        log.must(&mut spans, &moment(0, 0), [NodeId(0)]);
+        log.require(&mut spans, &moment(0, 0), [NodeId(0)]);
         log.placed(&spans, 7, 1);
         log.placed(&spans, 7, 5);
         log.reached(&mut spans, &moment(0, 10), 1);

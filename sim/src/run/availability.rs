@@ -4,12 +4,12 @@ use std::ops::Range;
 
 use super::prepare::Prepared;
 use crate::api::history::{Ended, History};
-use crate::base::{Dose, OPERATOR, glob_matches};
+use crate::base::{Counters, OPERATOR, glob_matches};
 use crate::scenario::counters::Availability;
 
 impl Prepared<'_> {
     /// Adds the counters that the scenario expects. `main` is the main phase in virtual nanoseconds.
-    pub(super) fn count_availability(&self, history: &History, main: &Range<u64>, dose: &mut Dose) {
+    pub(super) fn count_availability(&self, history: &History, main: &Range<u64>, counters: &mut Counters) {
         let expect = &self.run.plan.expect;
         for name in expect.run.keys().chain(expect.sweep.keys()) {
             let count = match Availability::parse(name) {
@@ -22,7 +22,7 @@ impl Prepared<'_> {
                     self.successes(history, clients).iter().filter(is_during).count() as u64
                 }
             };
-            dose.insert(name.clone(), count);
+            counters.insert(name.clone(), count);
         }
     }
 

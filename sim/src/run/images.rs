@@ -100,7 +100,7 @@ impl Ended<'_> {
     /// Boots the node from an image, with the check for its code.
     fn open(&mut self, check: &str, origin: &Origin, disk: Disk) {
         let counter = if origin.in_recovery.is_some() { RECOVERY_IMAGES } else { IMAGES };
-        *self.dose.entry(counter.to_owned()).or_default() += 1;
+        *self.counters.entry(counter.to_owned()).or_default() += 1;
         let (node, quiet) = (origin.node, self.prepared.run.plan.run.quiet);
         world::with(|world| {
             world.record(node, Kind::Disk, |_| format!("becomes {}", origin.describe()));

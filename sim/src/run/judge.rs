@@ -33,8 +33,8 @@ impl<'a> Ended<'a> {
         let (prepared, finished) = (&self.prepared, &self.finished);
         let mut failures = take_failures();
         let expect = &prepared.run.plan.expect;
-        let is_known = |failure: &Failure| failure.is_among(&expect.known);
-        let is_declared = |failure: &Failure| failure.is_among(&expect.fails);
+        let is_known = |failure: &Failure| failure.matches_any(&expect.known);
+        let is_declared = |failure: &Failure| failure.matches_any(&expect.fails);
         let ended_as_expected = failures.first().is_some_and(|first| is_known(first) || is_declared(first));
         let metrics =
             prepared.measures.of(finished, &prepared.director.strikes(), prepared.instance.client_role().as_deref());
@@ -56,10 +56,10 @@ impl<'a> Ended<'a> {
         }
         let mut known = world::with(|world| std::mem::take(&mut world.tolerated));
         known.extend(failures.extract_if(.., |failure| is_known(failure)));
-        self.dose.extend(known.iter().map(|failure| (format!("{KNOWN}{}", failure.signature), 1)));
+        self.counters.extend(known.iter().map(|failure| (format!("{KNOWN}{}", failure.signature), 1)));
         let declared = if failures.iter().all(is_declared) { failures.drain(..).next() } else { None };
         if declared.is_some() {
-            self.dose.insert(DECLARED.to_owned(), 1);
+            self.counters.insert(DECLARED.to_owned(), 1);
         }
         Judged { ended: self, failures, declared, known, metrics }
     }
@@ -87,7 +87,7 @@ impl<'a> Ended<'a> {
     fn unmet_expectations(&self) -> Vec<Failure> {
         let mut failures = Vec::new();
         for (name, bounds) in &self.prepared.run.plan.expect.run {
-            let found = self.dose.get(name).copied().unwrap_or(0);
+            let found = self.counters.get(name).copied().unwrap_or(0);
             if !bounds.hold(found) {
                 // Skipped faults explain only a count that is too low.
                 let why = if bounds.is_exceeded(found) { String::new() } else { self.prepared.director.explain() };

@@ -14,7 +14,7 @@ use super::prepare::Prepared;
 use super::warnings;
 use crate::api::history::{self, History};
 use crate::api::probe::ProbeKind;
-use crate::base::{Dose, Failure, NodeId, Phase};
+use crate::base::{Counters, Failure, NodeId, Phase};
 use crate::check::Finished;
 use crate::scenario::ScenarioError;
 use crate::system;
@@ -28,7 +28,7 @@ pub(super) struct Ended<'a> {
     /// The digest of the world before its teardown, and the number of events in the digest.
     pub world: u128,
     pub events: u64,
-    pub dose: Dose,
+    pub counters: Counters,
     pub held_probes: Vec<&'static str>,
     pub coverage: Option<Vec<u16>>,
     pub warnings: Vec<String>,
@@ -131,28 +131,29 @@ impl<'a> Prepared<'a> {
         world::bury();
         let ended = world::with(|world| {
             let history = std::mem::take(&mut world.history);
-            let mut dose: Dose = world.probes.event_counts().map(|(name, count)| (name.to_owned(), count)).collect();
-            let warnings = warnings::all(&self.run.description, &returned, &dose, &history);
-            world.effects.add_to(&mut dose);
+            let mut counters: Counters =
+                world.probes.event_counts().map(|(name, count)| (name.to_owned(), count)).collect();
+            let warnings = warnings::all(&self.run.description, &returned, &counters, &history);
+            world.effects.add_to(&mut counters);
             if let fired @ 1.. = world.probes.fired(ProbeKind::Planted) + world.mutations.struck {
-                dose.insert("planted".to_owned(), fired);
+                counters.insert("planted".to_owned(), fired);
             }
-            self.director.add_to(&mut dose);
-            count_operations(&history, &mut dose);
+            self.director.add_to(&mut counters);
+            count_operations(&history, &mut counters);
             if let Some(healed) = healed_ns {
-                self.count_availability(&history, &(healed - self.run.plan.run.main.nanos()..healed), &mut dose);
+                self.count_availability(&history, &(healed - self.run.plan.run.main.nanos()..healed), &mut counters);
             }
             let (nodes, budget) = (self.nodes.clone(), self.run.plan.run.check_budget);
             let held_probes = world.probes.held();
             let expect = &self.run.plan.expect;
             let is_expected = |probe: &&&str| expect.run.contains_key(**probe) || expect.sweep.contains_key(**probe);
-            dose.extend(held_probes.iter().filter(is_expected).map(|&probe| (probe.to_owned(), 1)));
+            counters.extend(held_probes.iter().filter(is_expected).map(|&probe| (probe.to_owned(), 1)));
             Ended {
                 prepared: self,
                 finished: Finished { history, end_ns: world.kernel.now, healed_ns, nodes, budget },
                 world: world.kernel.digest.value(),
                 events: world.kernel.digest.events(),
-                dose,
+                counters,
                 coverage: world.coverage.take().map(|coverage| coverage.finish(&held_probes)),
                 held_probes,
                 warnings,
@@ -168,16 +169,16 @@ fn record_phase(name: &'static str) {
 }
 
 /// Counts operations: `ops_ok`, `ops_failed`, `ops_unknown`, and `op.KIND.ok`.
-fn count_operations(history: &History, dose: &mut Dose) {
+fn count_operations(history: &History, counters: &mut Counters) {
     let mut counts = std::collections::BTreeMap::<_, u64>::new();
     for entry in history.entries() {
         let how = entry.ended.map_or(history::Ended::Unknown, |(_, how)| how);
         *counts.entry((entry.kind, how.name())).or_default() += 1;
     }
     for ((kind, how), count) in counts {
-        *dose.entry(format!("ops_{how}")).or_default() += count;
+        *counters.entry(format!("ops_{how}")).or_default() += count;
         if how == "ok" {
-            *dose.entry(format!("op.{kind}.ok")).or_default() += count;
+            *counters.entry(format!("op.{kind}.ok")).or_default() += count;
         }
     }
 }

@@ -9,7 +9,7 @@ use super::judge::{Judged, is_unknown};
 use super::phases::Ended;
 use super::prepare::{Prepared, Run};
 use crate::api::history;
-use crate::base::{Dose, Failure};
+use crate::base::{Counters, Failure};
 use crate::metric::Metrics;
 use crate::scenario::plan::Frozen;
 use crate::scenario::{self, Bounds};
@@ -55,7 +55,8 @@ pub struct Report {
     /// How many events the digest stands for.
     pub events: u64,
     /// Counts of the faults that happened, of their effects, of events and of operations.
-    pub dose: Dose,
+    #[serde(rename = "dose")]
+    pub counters: Counters,
     /// How well the system did.
     pub metrics: Metrics,
     /// The names of the `sometimes!` and `reachable!` probes that held.
@@ -95,7 +96,7 @@ impl Report {
             world: String::new(),
             virtual_ns: 0,
             events: 0,
-            dose: Dose::new(),
+            counters: Counters::new(),
             metrics: Metrics::default(),
             held_probes: Vec::new(),
             coverage: None,
@@ -123,7 +124,7 @@ impl Judged<'_> {
             finished,
             world,
             events,
-            dose,
+            counters,
             held_probes,
             coverage,
             warnings,
@@ -148,7 +149,7 @@ impl Judged<'_> {
             world: format!("{world:032x}"),
             virtual_ns: finished.end_ns,
             events,
-            dose,
+            counters,
             metrics: self.metrics,
             held_probes: held_probes.into_iter().map(str::to_owned).collect(),
             coverage,
@@ -164,7 +165,7 @@ impl Judged<'_> {
 
     /// The run as a scenario without randomness.
     pub(super) fn freeze(&self) -> String {
-        let Ended { prepared: Prepared { run, instance, director, buggify, .. }, world, dose, .. } = &self.ended;
+        let Ended { prepared: Prepared { run, instance, director, buggify, .. }, world, counters, .. } = &self.ended;
         let frozen = Frozen {
             seed: run.seed,
             scenario: run.scenario.path().to_owned(),
@@ -178,7 +179,7 @@ impl Judged<'_> {
         plan.expect.run.retain(|name, bounds| {
             let is_unmet =
                 self.failures.iter().chain(&self.declared).any(|failure| failure.signature == format!("dose:{name}"));
-            if !is_unmet || dose.get(name).is_some_and(|count| *count >= bounds.least) {
+            if !is_unmet || counters.get(name).is_some_and(|count| *count >= bounds.least) {
                 bounds.least = 0;
             }
             *bounds != Bounds::default()

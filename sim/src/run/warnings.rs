@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::api::history::History;
-use crate::base::Dose;
+use crate::base::Counters;
 use crate::system::{Description, OPERATOR};
 use crate::world;
 
@@ -17,7 +17,12 @@ pub(super) fn returned(client: Option<&str>) -> BTreeSet<String> {
 }
 
 /// All warnings, as sentences without a full stop.
-pub(super) fn all(system: &Description, returned: &BTreeSet<String>, events: &Dose, history: &History) -> Vec<String> {
+pub(super) fn all(
+    system: &Description,
+    returned: &BTreeSet<String>,
+    events: &Counters,
+    history: &History,
+) -> Vec<String> {
     let mut warnings: Vec<String> = Vec::new();
     for role in returned {
         warnings.push(format!(
@@ -26,7 +31,7 @@ pub(super) fn all(system: &Description, returned: &BTreeSet<String>, events: &Do
     }
     for name in events.keys().filter(|name| system.events.iter().all(|known| known.name != **name)) {
         warnings.push(format!(
-            "the event `{name}` is observed but not declared, so no scenario can wait for it: add `event` or `events_beside` to `describe`"
+            "the event `{name}` is observed but not declared, so no scenario can wait for it: add `event` or `events_in_module_of` to `describe`"
         ));
     }
     let kinds: BTreeSet<&str> = history.entries().iter().map(|entry| entry.kind).collect();

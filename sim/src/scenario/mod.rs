@@ -14,31 +14,36 @@ mod error;
 mod examine;
 pub(crate) mod freeze;
 mod locate;
-pub mod max_down;
-mod parse;
+pub(crate) mod max_down;
+pub(crate) mod parse;
 mod paths;
-pub mod plan;
+pub(crate) mod plan;
 mod read;
 mod recovery;
 pub(crate) mod roster;
 mod rules;
 mod schema;
 mod source;
-pub mod target;
+pub(crate) mod target;
 mod translate;
 mod warnings;
 
 pub use bounds::Bounds;
-pub use check::check;
+pub(crate) use check::check;
 pub use error::{Diagnostic, Level, Place, ScenarioError, suggest};
 pub use examine::{Examined, examine};
-pub use freeze::freeze;
-pub use parse::{Draft, Scenario};
-pub use plan::Plan;
+pub(crate) use freeze::freeze;
+pub use max_down::{Limit, MaxDown};
+pub use parse::Draft;
+pub(crate) use parse::Scenario;
+pub use plan::{
+    Action, DECLARED, Every, Exact, Expect, FaultRule, Frozen, ImagesTable, KNOWN, Panics, Plan, RunTable, Weighted,
+    What, When, WorkloadTable,
+};
 pub use read::read;
 pub use schema::schema;
 pub use source::Source;
-pub use target::Targets;
+pub use target::{Count, Target, Targets};
 
 #[cfg(test)]
 mod tests;

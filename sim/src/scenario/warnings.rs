@@ -448,7 +448,7 @@ impl Linter<'_, '_> {
 fn injects(what: &What, name: &str) -> bool {
     match what {
         What::Fault(fault) => fault.name() == name,
-        What::Nemesis(nemesis) => nemesis.deals() == name,
+        What::Nemesis(nemesis) => nemesis.fault_name() == name,
     }
 }
 

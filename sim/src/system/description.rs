@@ -87,13 +87,13 @@ impl Description {
     }
 
     /// The errors in the declarations, as sentences without a full stop. `dst check` reports them.
-    pub fn mistakes(&self) -> Vec<String> {
-        let mut mistakes: Vec<String> = self.planted.iter().flat_map(|bug| bug.mistakes(&self.checks)).collect();
+    pub fn errors(&self) -> Vec<String> {
+        let mut errors: Vec<String> = self.planted.iter().flat_map(|bug| bug.errors(&self.checks)).collect();
         for (i, bug) in self.planted.iter().enumerate() {
             if self.planted[..i].iter().any(|earlier| earlier.name == bug.name) {
-                mistakes.push(format!("the planted bug `{}` is declared twice", bug.name));
+                errors.push(format!("the planted bug `{}` is declared twice", bug.name));
             }
         }
-        mistakes
+        errors
     }
 }

@@ -177,7 +177,7 @@ impl<S: System> Manifest<S> {
     /// That event and all others that are declared in the same module, by name: a module's events are one vocabulary,
     /// which a system speaks as a whole. An event that only some of the systems report that share a vocabulary is
     /// declared in a module of its own, so that no system has an event which none of its lines reports.
-    pub fn events_beside<E: Event>(&mut self) -> &mut Self {
+    pub fn events_in_module_of<E: Event>(&mut self) -> &mut Self {
         let module = E::kind().module;
         // The order must not depend on the linker.
         let mut beside: Vec<&EventKind> = EVENTS.iter().filter(|kind| kind.module == module).collect();

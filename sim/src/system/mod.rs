@@ -4,7 +4,7 @@
 //! so it suffices for listing, validation and completion. [`System::build`] creates the nodes for given parameters. The
 //! system's code runs on those nodes and uses `sim::{time, task, net, rpc, fs, rand}`.
 //!
-//! A system has the events that its own lines report, or those of a library that it uses. [`Manifest::events_beside`]
+//! A system has the events that its own lines report, or those of a library that it uses. [`Manifest::events_in_module_of`]
 //! adds all events of a module at once, since a module's events are one vocabulary. A known bug is declared in one
 //! place, with everything that tests and tools need to search for it: see [`Planted`].
 
@@ -63,9 +63,9 @@ pub struct NoArgs {}
 
 /// The maximum size of a cluster. Each ordered pair of nodes has a link of about 300 bytes, so more nodes would exceed
 /// a run's memory.
-pub const MOST_NODES: usize = 2_000;
+pub const MAX_NODES: usize = 2_000;
 
-/// The nodes of a cluster, in order: at most [`MOST_NODES`].
+/// The nodes of a cluster, in order: at most [`MAX_NODES`].
 ///
 /// ```
 /// use sim::Cluster;
@@ -98,7 +98,7 @@ impl Cluster {
         let first = self.nodes.iter().filter(|node| node.group == group).count();
         self.asked = self.asked.saturating_add(count);
         // A cluster that is too large is an error of the scenario; there is no need to make it.
-        let count = count.min((MOST_NODES + 1).saturating_sub(self.nodes.len()));
+        let count = count.min((MAX_NODES + 1).saturating_sub(self.nodes.len()));
         self.nodes.extend((first..first + count).map(|i| NodeSpec {
             name: format!("{group}-{i}"),
             role: role.to_owned(),

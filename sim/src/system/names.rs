@@ -1,6 +1,6 @@
 //! Names: each of the system's nodes, groups, roles, selectors and zones has its own.
 
-use super::{Cluster, Description, MOST_NODES};
+use super::{Cluster, Description, MAX_NODES};
 use crate::base::ZONES;
 
 /// Words that scenario files have for nodes.
@@ -8,8 +8,8 @@ const RESERVED: [&str; 7] = ["all", "rest", "self", "random", "minority", "major
 
 /// The first error in the size or the names of a cluster. A wrong name is a bug of the system.
 pub(super) fn problem(cluster: &Cluster, description: &Description) -> Option<String> {
-    if cluster.asked > MOST_NODES {
-        return Some(format!("this makes a cluster of {} nodes, and the most are {MOST_NODES}", cluster.asked));
+    if cluster.asked > MAX_NODES {
+        return Some(format!("this makes a cluster of {} nodes, and the most are {MAX_NODES}", cluster.asked));
     }
     let nodes = cluster.list();
     if let Some(node) = nodes.iter().find(|node| !description.roles.contains(&node.role)) {

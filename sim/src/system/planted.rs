@@ -75,14 +75,14 @@ impl PlantedInfo {
 
     /// The errors in the declaration, as sentences without a full stop: the bug has no oracle or no site. `checks` are
     /// the system's oracles.
-    pub fn mistakes(&self, checks: &[String]) -> Vec<String> {
-        let mut mistakes = Vec::new();
+    pub fn errors(&self, checks: &[String]) -> Vec<String> {
+        let mut errors = Vec::new();
         let has_site = |kind, name: &str| PROBES.iter().any(|probe| probe.kind == kind && probe.name == name);
         if !has_site(ProbeKind::Planted, &self.name) {
-            mistakes.push(format!("the planted bug `{0}` is declared, but no line has planted!(\"{0}\")", self.name));
+            errors.push(format!("the planted bug `{0}` is declared, but no line has planted!(\"{0}\")", self.name));
         }
         if self.breaks.is_empty() {
-            mistakes.push(format!("the planted bug `{}` breaks nothing: no oracle may report it", self.name));
+            errors.push(format!("the planted bug `{}` breaks nothing: no oracle may report it", self.name));
         }
         for oracle in &self.breaks {
             let (kind, about) = oracle.split_once(':').unwrap_or((oracle, ""));
@@ -95,18 +95,18 @@ impl PlantedInfo {
                     "always" => format!("no line has always!(.., \"{about}\")"),
                     kind => format!("the system has no check `{kind}`"),
                 };
-                mistakes.push(format!("the planted bug `{}` breaks `{oracle}`, but {what}", self.name));
+                errors.push(format!("the planted bug `{}` breaks `{oracle}`, but {what}", self.name));
             }
         }
         for (i, Search { scenario, within }) in self.found_by.iter().enumerate() {
             if *within == 0 {
-                mistakes.push(format!("the planted bug `{}` is to be found within 0 seeds by `{scenario}`", self.name));
+                errors.push(format!("the planted bug `{}` is to be found within 0 seeds by `{scenario}`", self.name));
             }
             if self.found_by[..i].iter().any(|earlier| earlier.scenario == *scenario) {
-                mistakes.push(format!("the planted bug `{}` is found by `{scenario}` twice", self.name));
+                errors.push(format!("the planted bug `{}` is found by `{scenario}` twice", self.name));
             }
         }
-        mistakes
+        errors
     }
 }
 
@@ -117,7 +117,7 @@ mod tests {
     fn declared(name: &str, declare: impl for<'a> FnOnce(Planted<'a>) -> Planted<'a>) -> Vec<String> {
         let mut info = PlantedInfo { name: name.to_owned(), ..PlantedInfo::default() };
         declare(Planted::new(&mut info));
-        info.mistakes(&["linearizable".to_owned()])
+        info.errors(&["linearizable".to_owned()])
     }
 
     /// The sites that the declarations below are about.
@@ -130,13 +130,13 @@ mod tests {
     fn a_declaration_without_mistakes() {
         assert!(!sites());
         let all = ["linearizable", "linearizable:x", "always:planted-tests.holds", "always", "panic", "liveness:final"];
-        let mistakes = declared("planted-tests.bug", |bug| bug.breaks(all).found_by("one", 1).found_by("two", 2));
-        assert_eq!(mistakes, [""; 0]);
+        let errors = declared("planted-tests.bug", |bug| bug.breaks(all).found_by("one", 1).found_by("two", 2));
+        assert_eq!(errors, [""; 0]);
     }
 
     #[test]
     fn what_cannot_be_found_is_a_mistake() {
-        for (says, mistakes) in [
+        for (says, errors) in [
             ("no line has planted!(\"planted-tests.bog\")", declared("planted-tests.bog", |bug| bug.breaks(["panic"]))),
             ("breaks nothing", declared("planted-tests.bug", |bug| bug)),
             ("the system has no check `linear`", declared("planted-tests.bug", |bug| bug.breaks(["linear"]))),
@@ -150,8 +150,8 @@ mod tests {
                 declared("planted-tests.bug", |bug| bug.breaks(["panic"]).found_by("x", 1).found_by("x", 2)),
             ),
         ] {
-            assert_eq!(mistakes.len(), 1, "{mistakes:?}");
-            assert!(mistakes[0].contains(says), "{mistakes:?}");
+            assert_eq!(errors.len(), 1, "{errors:?}");
+            assert!(errors[0].contains(says), "{errors:?}");
         }
     }
 }

@@ -2,4 +2,6 @@
 
 mod causes;
 pub(crate) mod digest;
-pub mod record;
+pub(crate) mod record;
+
+pub use record::{Kind, Message, Record, Recorder, Sink, Task};

@@ -202,6 +202,6 @@ fn fail(owner: &'static str, scope: Scope, moment: &Moment, violation: &Violatio
         let of = if is_default { String::new() } else { format!(", of {group}") };
         let text = format!("{node}{of}: {}", violation.explanation);
         let failure = Failure::new(violation.signature(owner), moment.at_ns, text);
-        world.object(Failure { heard: world.listeners.heard_by(owner), ..failure });
+        world.object(Failure { subscriptions: world.listeners.heard_by(owner), ..failure });
     });
 }

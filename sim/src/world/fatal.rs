@@ -10,7 +10,7 @@ use crate::base::NodeId;
 
 /// The start of the line with which a run says on stderr why its process ends. The line goes on with the rest of the
 /// signature, `]` and an explanation.
-pub const LAST_WORDS: &str = "fatal[process:";
+pub const FATAL_PREFIX: &str = "fatal[process:";
 
 /// The remedy for reading a clock of the machine.
 pub(crate) const CLOCK_HELP: &str =
@@ -39,7 +39,7 @@ pub(crate) fn running() -> String {
 /// Writes the reason for the end of the process to stderr, past all locks and buffers.
 pub(crate) fn report(signature: &str, text: &str) {
     // Earlier output may have stopped in the middle of a line.
-    let line = format!(" \n{LAST_WORDS}{signature}] {}\n", text.replace('\n', " "));
+    let line = format!(" \n{FATAL_PREFIX}{signature}] {}\n", text.replace('\n', " "));
     let mut rest = line.as_bytes();
     while !rest.is_empty() {
         // SAFETY: pointer and length are those of a slice.

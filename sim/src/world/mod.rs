@@ -205,7 +205,7 @@ impl World {
 
     /// Records the objection of an oracle. The run goes on if the signature is known.
     pub fn object(&mut self, failure: Failure) {
-        if !failure.is_among(&self.known) {
+        if !failure.matches_any(&self.known) {
             self.fail(failure);
         } else if self.tolerated.iter().all(|earlier| earlier.signature != failure.signature) {
             self.record(NodeId::HOST, Kind::Log, |_| format!("known {}: {}", failure.signature, failure.explanation));

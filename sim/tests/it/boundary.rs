@@ -6,7 +6,7 @@ use std::process::{Command, Output};
 use std::sync::mpsc;
 use std::time::{Duration, Instant, SystemTime};
 
-use sim::simulation::Simulated;
+use sim::Simulated;
 use sim::{simulate, time};
 
 /// Lets a node do this once.
@@ -386,7 +386,7 @@ fn a_hang_names_its_place() {
 
 /// Asks the hanging run where it is, some time later, until it answers.
 fn ask_later() {
-    sim::boundary::name_hangs_on(libc::SIGUSR2).unwrap();
+    sim::boundary::report_hangs_on(libc::SIGUSR2).unwrap();
     std::thread::spawn(|| {
         loop {
             std::thread::sleep(Duration::from_millis(50));

@@ -157,7 +157,7 @@ fn an_events_debug_may_call_the_simulator() {
     let run = |record: bool| {
         let mut simulation = Simulation::builder().seed(1);
         if record {
-            simulation = simulation.recorder(sim::trace::record::Recorder::new(Box::new(|_| {})));
+            simulation = simulation.recorder(sim::trace::Recorder::new(Box::new(|_| {})));
         }
         let run = simulation.build().unwrap().run(|sim| {
             sim.node("a", || async { sim::observe!(Named { who: Who(sim::node::this()) }) });

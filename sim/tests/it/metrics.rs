@@ -8,10 +8,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use sim::history::Op;
-use sim::metric::{Histogram, Keyed, OnEach};
+use sim::metric::{Histogram, Keyed, Metrics, OnEach};
 use sim::{
-    Client, Cluster, DynSystem, Manifest, Metrics, Outcome, Report, RunOptions, Scenario, System, node, observe, rpc,
-    time,
+    Client, Cluster, DynSystem, Manifest, Outcome, Report, RunOptions, Scenario, System, node, observe, rpc, time,
 };
 
 /// It declares when writes are visible, and what work is.

@@ -86,7 +86,7 @@ fn instants_are_as_stds() {
     let std = std::time::Instant::now();
     let at = |n: u64| std + Duration::from_nanos(n);
     // The run begins at zero.
-    let origin = simulate(1, |sim| time::shown_by(sim.node("a", || async {}))).unwrap().value;
+    let origin = simulate(1, |sim| time::now_on(sim.node("a", || async {}))).unwrap().value;
     let ours = |n: u64| origin + Duration::from_nanos(n);
     for (a, b) in [(0, 0), (5, 3), (3, 5), (1_000_000_007, 1)] {
         let (one, other) = (ours(a), ours(b));

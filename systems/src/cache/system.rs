@@ -34,10 +34,10 @@ impl System for Caches {
             .client_role("client")
             .ops::<CacheOp>()
             .ops::<StoreOp>()
-            .events_beside::<Granted>()
-            .events_beside::<Changed>()
-            .events_beside::<Hit>()
-            .events_beside::<Holds>();
+            .events_in_module_of::<Granted>()
+            .events_in_module_of::<Changed>()
+            .events_in_module_of::<Hit>()
+            .events_in_module_of::<Holds>();
         m.workload("mixed", workload::mixed)
             .workload("each", workload::each)
             .suggest(Phase::Main, "mixed")

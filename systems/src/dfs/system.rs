@@ -30,7 +30,7 @@ impl System for Dfs {
             .client_role("client")
             .ops::<FileOp>()
             .ops::<NameOp>()
-            .events_beside::<Leased>();
+            .events_in_module_of::<Leased>();
         m.workload("mixed", workload::mixed)
             .workload("names", workload::names)
             .workload("restored", workload::restored)

@@ -44,7 +44,7 @@ impl Answers {
             Some(Answer::Appended(_)) => copy.len <= self.max_record,
             Some(Answer::TooLarge) => copy.len > self.max_record,
             // A copy that has waited for the disk may have had an effect.
-            Some(Answer::Refused) => !self.is_open && copy.at == time::shown_by(node),
+            Some(Answer::Refused) => !self.is_open && copy.at == time::now_on(node),
             Some(Answer::Uncertain) => !self.is_open,
             Some(Answer::Contents(..)) => false,
         };
@@ -54,7 +54,7 @@ impl Answers {
 
     fn rests(&mut self, node: NodeId, rest: Duration) -> Result<(), Violation> {
         ensure!(!self.is_open, about = "rest", "gives up a log that has not failed");
-        if self.recovered.take().is_some_and(|since| time::shown_by(node) - since > REST.1) {
+        if self.recovered.take().is_some_and(|since| time::now_on(node) - since > REST.1) {
             self.rest = Duration::ZERO;
         }
         (self.rest, self.has_rested) = ((self.rest * 2).clamp(REST.0, REST.1), true);
@@ -77,7 +77,7 @@ impl Invariant for Answers {
             Ok(())
         });
         on.event::<Recovered>(|this, moment, _| {
-            (this.is_open, this.recovered) = (true, Some(time::shown_by(moment.node)));
+            (this.is_open, this.recovered) = (true, Some(time::now_on(moment.node)));
             ensure!(this.waiting.is_empty(), about = "silent", "{:?} still wait for the log that failed", this.waiting);
             Ok(())
         });

@@ -32,7 +32,7 @@ impl System for Journal {
             .workload("read-all", workload::read_all)
             .suggest(Phase::Main, "append")
             .suggest(Phase::Final, "read-all");
-        m.events_beside::<Asked>();
+        m.events_in_module_of::<Asked>();
         m.protected::<TheOnlyDisk>();
         m.check::<Ordered>().invariant::<Durable>().invariant::<ReadBack>().invariant::<Redundant>();
         m.invariant::<Model>().invariant::<Findings>().invariant::<Marked>().invariant::<Tidy>().invariant::<Answers>();

@@ -18,7 +18,7 @@ impl System for Lock {
     fn describe(m: &mut Manifest<Self>) {
         m.name("lock", "A lock service on Raft: leases and fencing tokens")
             .ops::<Acquire>()
-            .events_beside::<Acquired>();
+            .events_in_module_of::<Acquired>();
         m.workload("mixed", workload::mixed).suggest(Phase::Main, "mixed");
         m.workload("each", workload::each).suggest(Phase::Final, "each");
         operator::declare(m, "lock", &[rsm::SERVER]);

@@ -28,7 +28,7 @@ impl System for MapReduce {
             .role(MACHINE, server::boot_machine)
             .client_role("client")
             .ops::<Run>()
-            .events_beside::<Started>()
+            .events_in_module_of::<Started>()
             .event::<Leased>()
             .event::<Members>()
             .event::<Replicas>()

@@ -208,7 +208,7 @@ impl Protect for Holders {
         let margin = (FAILURE_TIMEOUT - ALIVE_WINDOW).as_nanos() as u64;
         // The view service judges by its own clock, which may be wrong.
         let Some(service) = self.service else { return Vec::new() };
-        let now = time::shown_by(service).as_nanos();
+        let now = time::now_on(service).as_nanos();
         let sure_of = |node: NodeId| now - self.alive_ns.get(&node).copied().unwrap_or(0) <= margin;
         match (primary, backup) {
             (Some(primary), Some(backup)) => {

@@ -34,7 +34,7 @@ pub struct Failover {
 }
 
 fn clock(node: NodeId) -> Duration {
-    Duration::from_nanos(time::shown_by(node).as_nanos())
+    Duration::from_nanos(time::now_on(node).as_nanos())
 }
 
 impl Failover {

@@ -29,7 +29,7 @@ impl System for PrimaryBackup {
             .suggest_on(Phase::Setup, "settle", "client-0")
             .suggest(Phase::Main, "mixed")
             .suggest(Phase::Final, "read-all");
-        m.events_beside::<Applied>();
+        m.events_in_module_of::<Applied>();
         m.selector::<Primary>().selector::<Backup>().protected::<Holders>();
         m.check::<Linearizable<Kv>>()
             .invariant::<OneServerPerView>()

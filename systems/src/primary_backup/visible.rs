@@ -59,7 +59,7 @@ impl Consistency for OnBoth {
             this.0.reached(spans, moment, note.index);
         });
         on.event::<ViewDecided>(|this, spans, moment, view| {
-            this.0.must(spans, moment, [Some(view.primary), view.backup].into_iter().flatten());
+            this.0.require(spans, moment, [Some(view.primary), view.backup].into_iter().flatten());
         });
         on.event::<Crashed>(|this, _, moment, _| this.0.lost(moment.node));
     }

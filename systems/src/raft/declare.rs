@@ -13,7 +13,7 @@ use super::events::BecameLeader;
 /// Declares the events, selectors, protections and invariants, for each group of nodes that runs Raft: see
 /// [`sim::group`].
 pub fn declare<S: System>(m: &mut Manifest<S>) {
-    m.events_beside::<BecameLeader>();
+    m.events_in_module_of::<BecameLeader>();
     m.per_group()
         .selector::<Leader>()
         .protected::<MajorityOfDisks>()

@@ -70,7 +70,7 @@ impl ByMembers {
         }
         self.membership = Some(index);
         let members: BTreeSet<u64> = all.into_iter().flatten().copied().collect();
-        self.log.must(spans, moment, members.into_iter().map(|id| node_of(Id(id))));
+        self.log.require(spans, moment, members.into_iter().map(|id| node_of(Id(id))));
     }
 }
 

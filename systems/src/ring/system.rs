@@ -23,7 +23,7 @@ impl System for RingStore {
         .role(NODE, server::boot)
         .client_role("client")
         .ops::<RingOp>()
-        .events_beside::<Stored>();
+        .events_in_module_of::<Stored>();
         m.workload("registers", workload::registers)
             .workload("mixed", workload::mixed)
             .workload("settle", workload::settle)

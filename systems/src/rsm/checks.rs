@@ -228,7 +228,7 @@ impl Invariant for LogTime {
             Ok(())
         });
         on.note::<Proposed>(|this, moment, &Proposed { term, stamp, applied }| {
-            let clock = time::shown_by(moment.node);
+            let clock = time::now_on(moment.node);
             let counted =
                 this.last.insert(term, (stamp, clock)).map_or(Duration::ZERO, |(last, then)| last + (clock - then));
             ensure!(

@@ -123,7 +123,7 @@ pub struct At {
 
 /// A replicated state.
 ///
-/// The state may be of any size: snapshots divide it into [`Pieces`](sim::codec::Pieces). No command is applied while a
+/// The state may be of any size: snapshots divide it into [`Chunks`](sim::codec::Chunks). No command is applied while a
 /// snapshot is written; queries are answered.
 pub trait StateMachine: Data {
     /// A command changes the state.

@@ -26,7 +26,7 @@ impl System for ShardKv {
             .role(groups::SHARD, server::boot_shard)
             .client_role("client")
             .ops::<StoreOp>()
-            .events_beside::<Served>();
+            .events_in_module_of::<Served>();
         m.workload("mixed", workload::mixed)
             .workload("steady", workload::steady)
             .workload("skewed", skewed::skewed)

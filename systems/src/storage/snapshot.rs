@@ -29,7 +29,7 @@ use std::rc::Rc;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use sim::codec::{self, Pieces};
+use sim::codec::{self, Chunks};
 use sim::fs::{self, File, OpenOptions};
 use sim::planted;
 
@@ -240,7 +240,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Appends a value of any length: the length and the bytes of each of its [`Pieces`], and most values are one.
+    /// Appends a value of any length: the length and the bytes of each of its [`Chunks`], and most values are one.
     /// [`Snapshot::get`] reads it.
     ///
     /// # Errors
@@ -248,8 +248,8 @@ impl Writer {
     /// `TooLarge` if a single string in the value exceeds the limit of the codec; errors of the file system.
     pub async fn put<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), StorageError> {
         let max = codec::LIMIT as usize;
-        let mut pieces = Pieces::of(value);
-        while let Some(piece) = pieces.next_piece().map_err(|_| StorageError::TooLarge { len: max + 1, max })? {
+        let mut pieces = Chunks::of(value);
+        while let Some(piece) = pieces.next_chunk().map_err(|_| StorageError::TooLarge { len: max + 1, max })? {
             let mark = if pieces.is_complete() { 0 } else { MORE };
             self.write(&(piece.len() as u32 | mark).to_le_bytes()).await?;
             self.write(&piece).await?;
@@ -406,7 +406,7 @@ impl Snapshot {
                 break;
             }
         }
-        codec::decode_pieces(pieces).map_err(|_| self.corrupt("a value is of another type"))
+        codec::decode_chunks(pieces).map_err(|_| self.corrupt("a value is of another type"))
     }
 
     /// Returns the next `len` bytes.

@@ -24,7 +24,7 @@ impl System for Txns {
             .client_role("client")
             .ops::<Txn>()
             .ops::<Bank>()
-            .events_beside::<Committed>();
+            .events_in_module_of::<Committed>();
         m.workload("lists", workload::lists)
             .workload("registers", workload::registers)
             .workload("bank", workload::bank)

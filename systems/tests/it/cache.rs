@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
-use sim::trace::record::{Kind, Record, Recorder};
+use sim::trace::{Kind, Record, Recorder};
 use sim::{Outcome, RunOptions, run};
 use systems::cache::Caches;
 use systems::cache::directory::table::{INPUTS, STATES, step};

@@ -151,14 +151,14 @@ fn two_groups_that_share_a_node_keep_every_invariant_of_raft() {
     for report in &reports {
         assert_eq!(report.outcome, Outcome::Pass, "seed {}: {:?}", report.seed, report.failure);
         // Both groups elect leaders, in terms of their own.
-        assert!(report.dose["raft.became_leader"] >= 2, "{:?}", report.dose);
+        assert!(report.counters["raft.became_leader"] >= 2, "{:?}", report.counters);
         assert!(
             report.metrics.consistency.as_ref().is_some_and(|of| of.latency_ns.count() > 50),
             "{:?}",
             report.metrics
         );
     }
-    let crashes: u64 = reports.iter().filter_map(|report| report.dose.get("crash")).sum();
+    let crashes: u64 = reports.iter().filter_map(|report| report.counters.get("crash")).sum();
     assert!(crashes > 40, "{crashes} crashes");
 }
 

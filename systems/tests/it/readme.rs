@@ -3,7 +3,7 @@
 
 use std::sync::{Arc, Mutex};
 
-use sim::trace::record::{Kind, Record, Recorder};
+use sim::trace::{Kind, Record, Recorder};
 use sim::{Outcome, RunOptions, Scenario, run};
 use systems::kv::Kv;
 use systems::primary_backup::PrimaryBackup;
@@ -21,7 +21,7 @@ fn the_sentence_takes_fewer_than_15_lines_and_happens() {
     for seed in 0..30 {
         let report = run(&PrimaryBackup, &scenario, seed, RunOptions::default()).expect("it runs");
         assert_eq!(report.outcome, Outcome::Pass, "seed {seed}: {:?}", report.failure);
-        crashes += report.dose.get("crash").copied().unwrap_or(0);
+        crashes += report.counters.get("crash").copied().unwrap_or(0);
     }
     // Not in every run: the last copy is spared.
     assert!(crashes > 10, "{crashes}");

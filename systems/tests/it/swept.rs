@@ -116,7 +116,7 @@ fn every_scenario_holds() {
             let report = swept.report(scenario, seed);
             let system = swept.system.description().name;
             assert_eq!(report.outcome, Outcome::Pass, "{system}/{name} seed {seed}: {:?}", report.failure);
-            unseen.lock().unwrap().retain(|event| !report.dose.contains_key(event.as_str()));
+            unseen.lock().unwrap().retain(|event| !report.counters.contains_key(event.as_str()));
         });
     }
     assert_eq!(unseen.into_inner().unwrap(), rare, "events that never happened");
@@ -132,7 +132,7 @@ fn every_known_bug_is_found() {
     let mut searches = Vec::new();
     for system in &systems {
         let (swept, description) = (Swept { system: &**system }, system.description());
-        assert_eq!(description.mistakes(), [""; 0]);
+        assert_eq!(description.errors(), [""; 0]);
         assert!(!description.planted.is_empty(), "{} has no known bugs", description.name);
         for bug in description.planted {
             let by_swarm = bug.found_by.iter().any(|search| search.scenario.ends_with("swarm"));

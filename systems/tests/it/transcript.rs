@@ -7,14 +7,14 @@ use std::fmt::Write;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use sim::SimulationBuilder;
 use sim::fs::DiskConfig;
 use sim::net::LinkConfig;
-use sim::simulation::Builder;
-use sim::trace::record::{Kind as Of, Record, Recorder};
+use sim::trace::{Kind as Of, Record, Recorder};
 use sim::{Latency, Policy, Simulation, Time};
 
 /// A network and disks of which nothing is drawn: a message takes a millisecond, and so does a write.
-pub fn fixed_1ms() -> Builder {
+pub fn fixed_1ms() -> SimulationBuilder {
     let a_ms = Latency::Constant(Time::new(Duration::from_millis(1)));
     Simulation::builder()
         .seed(1)

@@ -67,7 +67,8 @@ fn simulate(scenario: &Scenario, seed: u64) -> Report {
 fn end_to_end(c: &mut Criterion) {
     let scenario = Scenario::parse("kv.toml", SCENARIO).unwrap_or_else(|error| panic!("{error}"));
     let report = simulate(&scenario, 1);
-    let operations: u64 = ["ops_ok", "ops_failed", "ops_unknown"].iter().filter_map(|how| report.dose.get(*how)).sum();
+    let operations: u64 =
+        ["ops_ok", "ops_failed", "ops_unknown"].iter().filter_map(|how| report.counters.get(*how)).sum();
     println!(
         "{operations} operations in {:.1} virtual seconds, {} events",
         report.virtual_ns as f64 / 1e9,

@@ -127,7 +127,7 @@ fn try_mutation(mutation: Mutation, loaded: &Loaded<'_>, seeds: u64, batch: &Bat
     search(batch, &task, 0..seeds, |report| {
         let (verdict, failure) = match (&report.failure, shown_by(bug, report)) {
             (Some(_), Some(failure)) => (Verdict::Noticed, Some(failure)),
-            (Some(failure), None) if LIVENESS.iter().any(|kind| failure.is_of(kind)) => {
+            (Some(failure), None) if LIVENESS.iter().any(|kind| failure.matches(kind)) => {
                 (Verdict::LivenessOnly, Some(failure))
             }
             (Some(failure), None) => (Verdict::Inconclusive, Some(failure)),

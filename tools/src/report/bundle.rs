@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use anstream::adapter::strip_str;
 use anyhow::Result;
 use sim::Report;
-use sim::trace::record::Record;
+use sim::trace::Record;
 
 use crate::report::{explain, run};
 use crate::runner::recording::{self, RecordOptions, Recording, is_shown};

@@ -8,7 +8,7 @@ use anstream::adapter::strip_str;
 use anyhow::Result;
 use sim::RunOptions;
 use sim::history::Line;
-use sim::trace::record::{Record, Recorder};
+use sim::trace::{Record, Recorder};
 
 use crate::report::run;
 use crate::runner::recording::{self, is_shown};

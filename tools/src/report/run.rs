@@ -3,7 +3,7 @@
 use owo_colors::OwoColorize;
 use serde_json::json;
 use sim::check::linearizable::Explanation;
-use sim::trace::record::{Kind, Record};
+use sim::trace::{Kind, Record};
 use sim::{Outcome, Report, Stamp};
 
 use crate::base::text::indented;
@@ -141,7 +141,7 @@ pub(crate) fn object(report: &Report, planted: &[String]) -> serde_json::Value {
         "events": report.events,
         "draws": report.draws.iter().cloned().collect::<std::collections::BTreeMap<_, _>>(),
         "faults": report.faults,
-        "dose": report.dose,
+        "dose": report.counters,
         "warnings": report.warnings,
         "metrics": Figures::from(&report.metrics),
         "sometimes": report.held_probes,

@@ -114,7 +114,7 @@ impl Output<'_> {
     fn sizes(&self) -> (Size, Size) {
         let size = |case: &Case, report: &Report| {
             let entry = self.target.loaded.entry;
-            let of_ops = |name: &str| report.dose.get(name).copied().unwrap_or(0);
+            let of_ops = |name: &str| report.counters.get(name).copied().unwrap_or(0);
             Size {
                 faults: case.faults.len(),
                 nodes: nodes::of(case, entry).map_or(0, |nodes| nodes.len()),

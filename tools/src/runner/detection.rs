@@ -55,5 +55,5 @@ pub(crate) fn reject_frozen(loaded: &Loaded<'_>) -> Result<()> {
 
 /// Whether a planted bug or a mutation struck in a run.
 pub(crate) fn struck(report: &Report) -> bool {
-    report.dose.contains_key("planted")
+    report.counters.contains_key("planted")
 }

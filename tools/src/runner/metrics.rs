@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use sim::Metrics;
+use sim::metric::Metrics;
 use sim::metric::{Histogram, Recovery, SCALE};
 
 /// Percentiles within one percent, and the exact maximum. All are zero without samples.

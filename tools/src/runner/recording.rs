@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use anyhow::{Result, anyhow};
 use sim::scenario::Plan;
-use sim::trace::record::{Kind, Record, Recorder};
+use sim::trace::{Kind, Record, Recorder};
 use sim::{DynSystem, Failure, Report, RunOptions};
 
 use crate::base::exit::BadScenarios;

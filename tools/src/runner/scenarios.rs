@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 use sim::Scenario;
-use sim::scenario::plan::Frozen;
+use sim::scenario::Frozen;
 use sim::scenario::{Diagnostic, Draft, ScenarioError, Source, suggest};
 use twox_hash::XxHash3_128;
 
@@ -48,7 +48,7 @@ pub(crate) struct Loaded<'a> {
     /// The `[frozen]` table; `None` for an ordinary scenario.
     pub frozen: Option<Frozen>,
     /// The `[expect]` table, with its implied bounds.
-    pub expect: sim::scenario::plan::Expect,
+    pub expect: sim::scenario::Expect,
 }
 
 impl Loaded<'_> {
@@ -171,7 +171,7 @@ fn load_draft<'a>(draft: &Draft, registry: &'a Registry<'_>) -> Result<Loaded<'a
     match (entry, scenario) {
         (Some(entry), Some(scenario)) if !findings.has_errors() => {
             let plan = scenario.plan(0)?;
-            let expect = sim::scenario::plan::Expect { sweep: plan.expect_sweep(), ..plan.expect };
+            let expect = sim::scenario::Expect { sweep: plan.expect_sweep(), ..plan.expect };
             Ok(Loaded { scenario, entry, frozen: plan.frozen, expect })
         }
         _ => Err(findings),

@@ -4,20 +4,20 @@ use std::ops::Range;
 
 use super::agenda::Happened;
 use super::{Director, Rule};
-use crate::base::{Dose, NodeId, Stamp, Time};
+use crate::base::{Counters, NodeId, Stamp, Time};
 use crate::fault::Fault;
 use crate::scenario::counters::counted_as;
 use crate::scenario::freeze::FrozenFault;
 
 impl Director {
-    pub fn add_to(&self, dose: &mut Dose) {
+    pub fn add_to(&self, counters: &mut Counters) {
         let state = self.state.borrow();
         for happened in &state.happened {
-            *dose.entry(happened.fault.name().to_owned()).or_default() += 1;
+            *counters.entry(happened.fault.name().to_owned()).or_default() += 1;
         }
         for rule in state.rules.iter().filter(|rule| rule.happened > 0) {
             if let Some(name) = counted_as(self.original(&rule.name)) {
-                *dose.entry(name).or_default() += rule.happened;
+                *counters.entry(name).or_default() += rule.happened;
             }
         }
     }

@@ -146,7 +146,7 @@ fn run(system: &str, lines: &str, rules: &[(u64, &str)]) -> Report {
 /// Which of the rules happened, in order: `1 2`.
 fn happened(system: &str, lines: &str, rules: &[(u64, &str)]) -> String {
     let report = run(system, lines, rules);
-    let refused = report.dose.get("fault.refused").copied().unwrap_or(0) as usize;
+    let refused = report.counters.get("fault.refused").copied().unwrap_or(0) as usize;
     assert_eq!(report.faults.len() + refused, rules.len(), "{:?} {:?}", report.faults, report.skipped_faults);
     assert_eq!(
         refused > 0,
@@ -195,7 +195,7 @@ fn a_disk_that_has_lied_is_never_whole_again() {
     let (a, b) = (lies(0), lies(1));
     assert_eq!(happened("", "", &[(500, a.as_str()), (520, b.as_str()), (540, ROT[2])]), "1 2", "while it lasts");
     let after = [(500, a.as_str()), (1_000, ROT[1]), (1_500, ROT[2])];
-    assert!(run("", "", &after).dose["disk.lies"] > 0);
+    assert!(run("", "", &after).counters["disk.lies"] > 0);
     assert_eq!(happened("", "", &after), "1 2", "honest syncs since make no difference");
     // The first node is asleep meanwhile: it was told no lie.
     assert_eq!(happened("rewrites = 2900", "", &after), "1 2 3");
@@ -226,5 +226,5 @@ fn a_quorum_is_a_group_of_each_two() {
 #[test]
 fn a_scenario_may_do_without_protection() {
     let report = run("", "protect = false", &[(500, ROT[0]), (600, ROT[1]), (700, ROT[2])]);
-    assert_eq!((report.dose["bit_rot"], report.dose["disk.rotten"], report.skipped_faults.len()), (3, 3, 0));
+    assert_eq!((report.counters["bit_rot"], report.counters["disk.rotten"], report.skipped_faults.len()), (3, 3, 0));
 }

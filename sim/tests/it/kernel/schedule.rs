@@ -110,7 +110,7 @@ fn the_digest_is_the_same_with_and_without_a_recorder_and_in_any_company() {
     let world = |seed: u64, record: bool| {
         let mut simulation = Simulation::builder().seed(seed);
         if record {
-            simulation = simulation.recorder(sim::trace::record::Recorder::new(Box::new(|_| {})).with_causes());
+            simulation = simulation.recorder(sim::trace::Recorder::new(Box::new(|_| {})).with_causes());
         }
         let run = simulation.build().unwrap().run(|sim| {
             for me in 0..3u16 {

@@ -24,7 +24,7 @@ fn unavailability_has_a_bound() {
     assert_eq!(signature(&isolating("client-0", bound)), None);
     let report = isolating("server", bound);
     assert_eq!(signature(&report), Some("dose:unavailable_ms"));
-    assert!((500..700).contains(&report.dose["unavailable_ms"]), "{:?}", report.dose);
+    assert!((500..700).contains(&report.counters["unavailable_ms"]), "{:?}", report.counters);
 }
 
 #[test]
@@ -44,7 +44,7 @@ fn links_have_their_quiet_properties_after_the_heal() {
     assert!(under("[network]\nloss = 1.0").failure.is_some());
     let healed = under("[network]\nloss = 1.0\n[network.quiet]\nloss = 0.0");
     assert_eq!(signature(&healed), None);
-    assert!(healed.dose["net.lost"] > 100);
+    assert!(healed.counters["net.lost"] > 100);
 }
 
 #[test]

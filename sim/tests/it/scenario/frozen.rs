@@ -153,7 +153,7 @@ fn a_frozen_run_has_the_same_world_and_verdict() {
     let reports = replay_all("", &[], 0..200);
     let kinds: BTreeSet<&str> = Fault::<()>::NAMES
         .into_iter()
-        .filter(|name| reports.iter().any(|report| report.dose.contains_key(*name)))
+        .filter(|name| reports.iter().any(|report| report.counters.contains_key(*name)))
         .collect();
     assert_eq!(kinds, BTreeSet::from(Fault::<()>::NAMES), "every kind of fault happens");
     let named = |name: &str| reports.iter().any(|report| report.faults.iter().any(|line| line.contains(name)));
@@ -174,7 +174,7 @@ fn a_frozen_run_has_the_same_world_and_verdict() {
     ] {
         assert!(named(&format!("s {rule}: ")), "{rule} happens");
     }
-    assert!(reports.iter().any(|report| report.dose.contains_key("fault.refused")), "the budget refuses something");
+    assert!(reports.iter().any(|report| report.counters.contains_key("fault.refused")), "the budget refuses something");
     for effect in [
         "read_errors",
         "write_errors",
@@ -189,7 +189,10 @@ fn a_frozen_run_has_the_same_world_and_verdict() {
         "bad_sectors",
         "bad_reads",
     ] {
-        assert!(reports.iter().any(|report| report.dose.contains_key(&format!("disk.{effect}"))), "{effect} happens");
+        assert!(
+            reports.iter().any(|report| report.counters.contains_key(&format!("disk.{effect}"))),
+            "{effect} happens"
+        );
     }
     let failures: Vec<_> = reports.iter().filter_map(|report| Some((report.seed, report.failure.as_ref()?))).collect();
     assert!(failures.is_empty(), "{failures:?}");
@@ -198,8 +201,8 @@ fn a_frozen_run_has_the_same_world_and_verdict() {
 #[test]
 fn so_has_one_with_planted_bugs_and_buggify() {
     let reports = replay_all("buggify = true\nmax_down = \"all\"", &["toy.wrong-echo"], 1_000..1_060);
-    assert!(reports.iter().any(|report| report.dose.contains_key("buggify.fired")));
-    assert!(reports.iter().all(|report| report.dose.contains_key("planted")));
+    assert!(reports.iter().any(|report| report.counters.contains_key("buggify.fired")));
+    assert!(reports.iter().all(|report| report.counters.contains_key("planted")));
     let broken = |report: &&Report| report.failure.as_ref().is_some_and(|failure| failure.signature == "echo");
     assert!(reports.iter().filter(broken).count() > 50);
 }
@@ -376,7 +379,7 @@ fn so_has_one_whose_expectations_are_about_rules() {
         let replay = frozen_again(&report);
         let signature = |report: &Report| report.failure.as_ref().map(|failure| failure.signature.clone());
         assert_eq!(signature(&report), signature(&replay), "{expected}");
-        assert_eq!(report.dose["rule.down-2"], replay.dose["rule.down-2"]);
+        assert_eq!(report.counters["rule.down-2"], replay.counters["rule.down-2"]);
     }
 }
 

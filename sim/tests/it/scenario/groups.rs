@@ -176,11 +176,11 @@ fn an_action_runs_on_the_operator_that_it_names_or_on_any_that_is_up() {
         |node: &str| format!("[[fault]]\nname = \"c\"\nat = \"500ms\"\nfor = \"1s\"\ndo = {{ crash = \"{node}\" }}\n");
     let poke =
         |on: &str| format!("[[fault]]\nname = \"p\"\nat = \"1s\"\ndo = {{ action = {{ name = \"cells.poke\"{on} }} }}");
-    assert_eq!(cells("", &(crash("operator-0") + &poke(""))).dose["action"], 1);
+    assert_eq!(cells("", &(crash("operator-0") + &poke(""))).counters["action"], 1);
     let named = cells("", &(crash("operator-0") + &poke(", on = \"operator-0\"")));
-    assert!(!named.dose.contains_key("action"), "{:?}", named.dose);
+    assert!(!named.counters.contains_key("action"), "{:?}", named.counters);
     assert!(named.skipped_faults[0].contains("no operator that may do it was up"), "{:?}", named.skipped_faults);
-    assert!(!cells("", &(crash("operator") + &poke(""))).dose.contains_key("action"));
+    assert!(!cells("", &(crash("operator") + &poke(""))).counters.contains_key("action"));
 }
 
 #[test]

@@ -16,8 +16,8 @@ fn the_history_is_all_operations_as_text() {
     assert_eq!(with, without, "nothing else is different");
 
     let count = |how: Option<Ended>| lines.iter().filter(|line| line.outcome == how).count() as u64;
-    assert_eq!(count(Some(Ended::Ok)), with.dose["ops_ok"]);
-    assert_eq!(count(Some(Ended::Unknown)) + count(None), with.dose.get("ops_unknown").copied().unwrap_or(0));
+    assert_eq!(count(Some(Ended::Ok)), with.counters["ops_ok"]);
+    assert_eq!(count(Some(Ended::Unknown)) + count(None), with.counters.get("ops_unknown").copied().unwrap_or(0));
     assert!(count(Some(Ended::Ok)) > 0 && count(Some(Ended::Unknown)) > 0, "{lines:?}");
     assert!(lines.is_sorted_by_key(|line| line.invoked_ns));
     for line in &lines {

@@ -90,9 +90,9 @@ fn run(tables: &str, bugs: &[&str]) -> Report {
 fn images_of_a_correct_system_pass_and_leave_the_run_unchanged() {
     let (without, all) = (run("", &[]), run(IMAGES, &[]));
     assert_eq!((&all.failure, all.virtual_ns, &all.metrics), (&None, without.virtual_ns, &without.metrics));
-    let changes = without.dose["disk.ops"];
-    assert_eq!((all.dose["images.opened"], all.dose["images.of_recovery"]), (changes, changes));
-    let opened = |keys: &str| run(&format!("{IMAGES}{keys}"), &[]).dose["images.opened"];
+    let changes = without.counters["disk.ops"];
+    assert_eq!((all.counters["images.opened"], all.counters["images.of_recovery"]), (changes, changes));
+    let opened = |keys: &str| run(&format!("{IMAGES}{keys}"), &[]).counters["images.opened"];
     assert!(opened("every = 5").abs_diff(changes / 5) <= 1);
     // Every other change is a sync, which leaves one outcome.
     assert!(opened("count = 3").abs_diff(changes * 2) <= 1);
@@ -109,7 +109,7 @@ fn images_find_bugs_without_a_fault_also_in_a_frozen_run() {
         assert_eq!(run("", &[bug]).failure, None);
         let report = run(IMAGES, &[bug]);
         let failure = report.failure.expect(bug);
-        assert!(failure.is_of(signature) && failure.at_ns < 40_000_000, "{failure:?}");
+        assert!(failure.matches(signature) && failure.at_ns < 40_000_000, "{failure:?}");
         assert_eq!(failure.explanation.contains("and again after change"), needs_two_crashes, "{failure:?}");
         let frozen = Scenario::parse("frozen.toml", &report.frozen.unwrap()).unwrap();
         assert_eq!(sim::run(&Log, &frozen, 0, RunOptions::default()).unwrap().world, report.world);
@@ -124,7 +124,7 @@ fn a_known_failure_is_counted_and_hides_no_other() {
     let stopped = knowing("['always']\nstop_at_known = true");
     assert_eq!((stopped.failure, stopped.known.len()), (None, 1));
     let both = knowing("['always:log.*', 'kept']");
-    assert_eq!((both.failure, both.known.len(), both.dose["known:kept"]), (None, 2, 1));
+    assert_eq!((both.failure, both.known.len(), both.counters["known:kept"]), (None, 2, 1));
 }
 
 #[test]

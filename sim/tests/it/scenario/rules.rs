@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
 use super::toy::{Toy, notes_of, passed, run, scenario};
-use sim::trace::record::{Kind, Record, Recorder};
+use sim::trace::{Kind, Record, Recorder};
 use sim::{Report, RunOptions, Scenario};
 
 /// What a run did, line by line, and its report.
@@ -44,7 +44,7 @@ fn events(records: &[Record], text: &str) -> Vec<f64> {
 fn at_strikes_once_at_its_nanosecond() {
     let report = passed("[[fault]]\nat = \"1s\"\ndelay = \"250ms\"\nfor = \"1s\"\ndo = { pause = \"server-1\" }", 1);
     assert_eq!(report.faults, ["1.250000000s fault-1: pause server-1 for 1s"]);
-    assert_eq!(report.dose["pause"], 1);
+    assert_eq!(report.counters["pause"], 1);
 }
 
 #[test]
@@ -84,7 +84,7 @@ fn a_client_that_went_down_works_again_where_the_workload_says_so() {
         assert_eq!(report.failure, None);
         let frozen = Scenario::parse("frozen.toml", report.frozen.as_deref().unwrap()).unwrap();
         assert_eq!(run(&frozen, 7, RunOptions::default()).world, report.world, "frozen");
-        (report.dose["client.lost"], report.dose.get("client.restarted").copied(), report.dose["ops_ok"])
+        (report.counters["client.lost"], report.counters.get("client.restarted").copied(), report.counters["ops_ok"])
     };
     let ((lost, _, few), (all_lost, restarted, many)) = (ops(false), ops(true));
     assert_eq!((lost, all_lost, restarted), (1, 2, Some(2)));
@@ -185,9 +185,9 @@ fn one_of_is_drawn_each_time_by_weight() {
     let rule = "[[fault]]\nevery = \"10ms\"\nfor = \"1ms\"\ndo = { one_of = [\n{ weight = 3, pause = \"client-1\" },\n\
                 { clog = { from = \"client-1\", to = \"server-0\" } },\n{ weight = 0, isolate = \"server-0\" },\n] }";
     let report = passed(rule, 1);
-    let (pauses, clogs) = (report.dose["pause"], report.dose["clog"]);
+    let (pauses, clogs) = (report.counters["pause"], report.counters["clog"]);
     assert!(pauses + clogs >= 299 && (200..=250).contains(&pauses), "{pauses} and {clogs}");
-    assert_eq!(report.dose.get("isolate"), None);
+    assert_eq!(report.counters.get("isolate"), None);
 }
 
 #[test]
@@ -250,7 +250,7 @@ fn the_budget_refuses_what_takes_too_many_down() {
     ] {
         let report = run(&scenario("", &format!("max_down = {max_down}"), rules), 1, RunOptions::default());
         assert_eq!(report.failure, None);
-        let found = report.dose.get("fault.refused").copied().unwrap_or(0);
+        let found = report.counters.get("fault.refused").copied().unwrap_or(0);
         assert_eq!((report.faults.len(), found), (happened, refused), "{max_down} {rules}");
     }
 }
@@ -265,7 +265,7 @@ fn what_is_refused_is_tried_again_and_said() {
     let seconds: Vec<f64> =
         faults(&report).into_iter().filter(|(_, what)| what.contains("second")).map(|(at, _)| at).collect();
     assert!(seconds.len() == 2 && seconds.iter().all(|at| (1_000.0..1_400.0).contains(at)), "{seconds:?}");
-    assert!(report.dose["fault.refused"] >= 8, "{:?}", report.dose);
+    assert!(report.counters["fault.refused"] >= 8, "{:?}", report.counters);
     let [line] = &report.skipped_faults[..] else { panic!("{:?}", report.skipped_faults) };
     assert!(line.starts_with("second happened twice, "), "{line}");
     assert!(line.ends_with("times: 1 of 3 server nodes are down and max_down allows 1"), "{line}");
@@ -289,7 +289,7 @@ fn what_would_destroy_the_last_copy_is_refused() {
         let report = run(&scenario, 1, RunOptions::default());
         assert_eq!(report.failure, None);
         assert_eq!(report.faults.len(), happened, "{holders} {fault}");
-        assert_eq!(report.dose.get("fault.refused").copied().unwrap_or(0), 1 - happened as u64);
+        assert_eq!(report.counters.get("fault.refused").copied().unwrap_or(0), 1 - happened as u64);
     }
 }
 
@@ -364,7 +364,7 @@ fn a_fault_that_finds_nobody_does_not_happen() {
         "[[fault]]\nat = \"1s\"\ndo = { crash = \"server-0\" }\n[[fault]]\nat = \"2s\"\ndo = { crash = \"server-0\" }",
         1,
     );
-    assert_eq!((report.dose["crash"], report.dose["fault.missed"]), (1, 1));
+    assert_eq!((report.counters["crash"], report.counters["fault.missed"]), (1, 1));
 }
 
 #[test]
@@ -372,9 +372,10 @@ fn buggify_needs_leave_and_planted_bugs_need_to_be_asked_for() {
     let counts = |run_table: &str, planted: &[&str]| -> BTreeMap<&str, Vec<u64>> {
         let scenario = scenario("", run_table, "");
         let planted: Vec<String> = planted.iter().map(|&name| name.to_owned()).collect();
-        let dose = |seed| run(&scenario, seed, RunOptions { planted: planted.clone(), ..RunOptions::default() }).dose;
-        let doses: Vec<_> = (0..40).map(dose).collect();
-        let of = |name: &str| doses.iter().map(|dose| dose.get(name).copied().unwrap_or(0)).collect();
+        let counters =
+            |seed| run(&scenario, seed, RunOptions { planted: planted.clone(), ..RunOptions::default() }).counters;
+        let all_counters: Vec<_> = (0..40).map(counters).collect();
+        let of = |name: &str| all_counters.iter().map(|counters| counters.get(name).copied().unwrap_or(0)).collect();
         BTreeMap::from([("buggify", of("buggify.fired")), ("planted", of("planted"))])
     };
     let plain = counts("", &["toy.other"]);
@@ -485,15 +486,20 @@ fn while_another_fault_is_in_force_may_be_one_that_only_sometimes_is() {
                  do = { one_of = [{ restart = \"server-0\" }, { isolate = \"server-0\" }] }\n\
                  [[fault]]\nevery = \"50ms\"\nwhile = \"either\"\nfor = \"1ms\"\ndo = { pause = \"client-1\" }";
     let report = passed(rules, 1);
-    assert!(report.dose["isolate"] > 0 && report.dose["restart"] > 0 && report.dose["pause"] > 0, "{:?}", report.dose);
+    assert!(
+        report.counters["isolate"] > 0 && report.counters["restart"] > 0 && report.counters["pause"] > 0,
+        "{:?}",
+        report.counters
+    );
 }
 
 #[test]
 fn the_faults_of_a_rule_are_counted_if_it_has_a_name() {
     let rule =
         |name: &str| format!("[[fault]]\n{name}every = \"500ms\"\nfor = \"1ms\"\ndo = {{ pause = \"client-1\" }}\n");
-    let dose = passed(&[rule(""), rule("name = \"fault-tolerance\"\n"), rule("name = \"x\"\n")].concat(), 1).dose;
-    let of_rules: Vec<(&str, u64)> = dose
+    let counters =
+        passed(&[rule(""), rule("name = \"fault-tolerance\"\n"), rule("name = \"x\"\n")].concat(), 1).counters;
+    let of_rules: Vec<(&str, u64)> = counters
         .iter()
         .filter(|(name, _)| name.starts_with("rule."))
         .map(|(name, count)| (name.as_str(), *count))

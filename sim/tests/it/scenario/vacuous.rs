@@ -304,10 +304,10 @@ fn a_supervisor_starts_what_panics_again_if_the_scenario_says_so() {
     let restarts = ", panics = \"restart\"";
     let (fails, goes_on) = (run("server panics once", MAIN), run_with("server panics once", restarts, MAIN));
     assert!(fails.failure.unwrap().signature.ends_with(":in its first incarnation"));
-    assert_eq!((goes_on.failure, goes_on.dose["panic.restarted"]), (None, 1));
+    assert_eq!((goes_on.failure, goes_on.counters["panic.restarted"]), (None, 1));
     // What follows is seen: an invariant objects to the third incarnation.
     let often = run_with("server panics", restarts, MAIN);
-    assert_eq!((often.failure.unwrap().signature.as_str(), often.dose["panic.restarted"]), ("boot-watch", 2));
+    assert_eq!((often.failure.unwrap().signature.as_str(), often.counters["panic.restarted"]), ("boot-watch", 2));
     // One that panics just before the heal is up after it.
     let late = "[[fault]]\nat = \"990ms\"\ndo = { pause = \"server-2\" }\n";
     assert_eq!(run_with("server panics once", restarts, &format!("{MAIN}{late}{FINAL}")).failure, None);

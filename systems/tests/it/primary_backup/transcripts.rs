@@ -3,7 +3,7 @@
 use std::fmt::Write;
 use std::sync::{Arc, Mutex};
 
-use sim::trace::record::{Kind, Record, Recorder};
+use sim::trace::{Kind, Record, Recorder};
 use sim::{Outcome, Report, RunOptions, Scenario, run};
 use systems::primary_backup::PrimaryBackup;
 

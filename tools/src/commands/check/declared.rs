@@ -40,7 +40,7 @@ fn undeclared(probes: &[Probe], declared: &[&str]) -> Vec<Diagnostic> {
 
 fn of_system(entry: &Entry<'_>) -> Option<ScenarioError> {
     let description = &entry.description;
-    let mut problems: Vec<Diagnostic> = description.mistakes().into_iter().map(Diagnostic::error).collect();
+    let mut problems: Vec<Diagnostic> = description.errors().into_iter().map(Diagnostic::error).collect();
     // A system whose scenarios are all elsewhere is not tested here.
     if scenarios::has(&description.name) {
         problems.extend(description.planted.iter().flat_map(|bug| scenarios_of(bug, &description.name)));

@@ -7,7 +7,7 @@ use anyhow::Result;
 use owo_colors::OwoColorize;
 use serde_json::json;
 use sim::scenario::Plan;
-use sim::scenario::plan::WorkloadTable;
+use sim::scenario::WorkloadTable;
 use sim::{Phase, Planned, RunError, Stamp, Time, main_begins, timeline};
 
 use crate::base::exit::{BadInput, BadScenarios, Exit};

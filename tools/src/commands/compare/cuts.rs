@@ -5,7 +5,7 @@ use std::mem;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use sim::history::Line;
-use sim::trace::record::{Kind, Record, Recorder};
+use sim::trace::{Kind, Record, Recorder};
 
 /// A place in a run, as a client sees the run.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

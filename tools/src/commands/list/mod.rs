@@ -10,7 +10,7 @@ use owo_colors::OwoColorize;
 use serde::Serialize;
 use serde_json::Value;
 use sim::Scenario;
-use sim::scenario::plan::What;
+use sim::scenario::What;
 use sim::system::{Description, EventInfo, PlantedInfo};
 
 use crate::base::exit::{BadScenarios, Exit};

@@ -6,7 +6,7 @@ use std::fmt::Write;
 
 use anyhow::Result;
 use sim::Phase;
-use sim::scenario::plan::RunTable;
+use sim::scenario::RunTable;
 use sim::system::{Description, EventInfo, Instance, Suggested};
 use toml::{Table, Value};
 

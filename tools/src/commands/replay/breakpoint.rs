@@ -15,7 +15,7 @@ use owo_colors::OwoColorize;
 use signal_hook::consts::SIGTRAP;
 use sim::Stamp;
 use sim::scenario::suggest;
-use sim::trace::record::{Kind, Record};
+use sim::trace::{Kind, Record};
 
 use crate::base::exit::BadInput;
 use crate::base::text::count;

@@ -1,7 +1,7 @@
 //! Compares the replay of a frozen run with the original.
 
 use sim::Report;
-use sim::scenario::plan::Frozen;
+use sim::scenario::Frozen;
 
 /// A note if the replay differs from the frozen run. The replay's verdict counts all the same.
 pub(crate) fn drift(frozen: &Frozen, report: &Report) -> Option<String> {

@@ -17,7 +17,7 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use owo_colors::OwoColorize;
 use serde_json::json;
 use sim::scenario::suggest;
-use sim::trace::record::Kind;
+use sim::trace::Kind;
 use sim::{Outcome, Report, Reseed, RunError, RunOptions, Stream, Time};
 
 use crate::base::exit::{BadInput, BadScenarios, Exit};

@@ -9,7 +9,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use serde::Serialize;
 use sim::history::Ended;
-use sim::trace::record::Kind;
+use sim::trace::Kind;
 
 use super::spans::{self, Span};
 use crate::runner::recording::Recording;

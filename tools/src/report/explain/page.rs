@@ -89,8 +89,8 @@ fn panes(run: &Recording, likelihood: Option<String>) -> (String, String) {
         let at = Stamp(failure.at_ns);
         let (signature, explanation) = (escaped(&failure.signature), escaped(&failure.explanation));
         write!(said, "<pre><b>{signature}</b> at {at}\n{explanation}</pre>").ok();
-        if !failure.heard.is_empty() {
-            let heard = failure.heard.join(",");
+        if !failure.subscriptions.is_empty() {
+            let heard = failure.subscriptions.join(",");
             write!(
                 said,
                 "<p><button data-query=\"type:{heard}\">Show the events that this check listens to</button></p>"

@@ -1,7 +1,7 @@
 //! The intervals of a run: faults, crashes, pauses and roles.
 
 use serde::Serialize;
-use sim::trace::record::{Kind, Record};
+use sim::trace::{Kind, Record};
 
 use crate::runner::recording::Recording;
 

@@ -1,7 +1,7 @@
 //! The system's protocol events, one JSON object per line.
 
 use serde_json::json;
-use sim::trace::record::Kind;
+use sim::trace::Kind;
 
 use super::value;
 use crate::runner::recording::Recording;
@@ -9,7 +9,7 @@ use crate::runner::recording::Recording;
 /// `{"at_ns":1000,"event":"raft.became_leader","fields":{"term":1},"node":"server-0"}`
 pub(crate) fn lines(run: &Recording) -> String {
     let events = run.records.iter().filter(|record| record.kind == Kind::Event);
-    let line = |record: &sim::trace::record::Record| {
+    let line = |record: &sim::trace::Record| {
         let (name, fields) = record.text.split_once(' ').unwrap_or((&record.text, ""));
         // An event about another group than the node's own names it before its fields.
         let (group, fields) = match fields.strip_prefix("of ").and_then(|rest| rest.split_once(' ')) {

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use sim::trace::record::{Kind, Message};
+use sim::trace::{Kind, Message};
 
 use crate::runner::recording::Recording;
 

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
-use sim::trace::record::{Kind, Record};
+use sim::trace::{Kind, Record};
 
 use crate::report::explain::spans::{self, SpanKind};
 use crate::runner::recording::Recording;

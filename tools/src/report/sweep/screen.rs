@@ -6,7 +6,7 @@ use comfy_table::{Attribute, Cell, CellAlignment, Color, Row, Table, presets};
 use owo_colors::OwoColorize;
 use sim::Stamp;
 use sim::fault::Fault as Kind;
-use sim::scenario::plan::{DECLARED, KNOWN};
+use sim::scenario::{DECLARED, KNOWN};
 
 use crate::base::exit::Exit;
 use crate::base::text::{self, count};

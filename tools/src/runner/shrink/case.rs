@@ -4,7 +4,7 @@ use anyhow::{Context, Result};
 use serde::Serialize;
 use sim::fs::DiskConfig;
 use sim::net::LinkConfig;
-use sim::scenario::plan::RunTable;
+use sim::scenario::RunTable;
 use sim::system::Suggested;
 use sim::{Phase, Time};
 use toml::ser::ValueSerializer;

@@ -65,7 +65,7 @@ impl Search {
 /// The failure by which a run exposes an enabled bug. A failure counts only if the run reached a planted site, or ended
 /// its process and so left no counters.
 pub(crate) fn shown_by<'r>(bug: &PlantedInfo, report: &'r Report) -> Option<&'r Failure> {
-    let is_reached = report.dose.get("planted").is_some_and(|&count| count > 0) || death::is_death(report);
+    let is_reached = report.counters.get("planted").is_some_and(|&count| count > 0) || death::is_death(report);
     report.violations().find(|failure| is_reached && bug.is_broken_by(&failure.signature))
 }
 
@@ -76,7 +76,7 @@ mod tests {
     fn report(signature: &str, planted: u64) -> Report {
         let mut report = Report::new("a.toml", "kv", 1);
         report.failure = Some(Failure::new(signature.to_owned(), 0, String::new()));
-        report.dose.insert("planted".to_owned(), planted);
+        report.counters.insert("planted".to_owned(), planted);
         report
     }
 

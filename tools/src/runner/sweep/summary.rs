@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use sim::Counters;
+use sim::metric::Metrics;
 use sim::scenario::Bounds;
-use sim::scenario::plan::{DECLARED, KNOWN};
-use sim::{Dose, Metrics};
+use sim::scenario::{DECLARED, KNOWN};
 
 use super::failure::{Failure, failure};
 use super::planted::Search;
@@ -64,7 +65,7 @@ pub(crate) struct Summary {
     /// Violations that came only after another one of the same run.
     pub only_later: Vec<Later>,
     /// The counters, summed over the runs.
-    pub dose: Dose,
+    pub dose: Counters,
     /// In how many runs each `sometimes!` and `reachable!` held.
     pub sometimes: BTreeMap<String, u64>,
     /// The probes that never held.
@@ -168,7 +169,7 @@ pub(crate) struct ScenarioRow {
     /// The total real time of the runs.
     pub run_seconds: f64,
     /// The counters, summed over the runs.
-    pub dose: Dose,
+    pub dose: Counters,
     /// The metrics of the system.
     pub metrics: Figures,
     /// The metrics in mergeable form. A finished summary has them only if it is a shard.
@@ -217,7 +218,7 @@ impl Summary {
             Failure { repeats, ..failure(system, signature, bug, targets) }
         });
         let failures = failures.collect();
-        let mut dose = Dose::new();
+        let mut dose = Counters::new();
         for (name, count) in tally.rows.iter().flat_map(|row| &row.dose) {
             *dose.entry(name.clone()).or_default() += count;
         }

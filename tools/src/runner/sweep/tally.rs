@@ -5,8 +5,9 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use sim::metric::Metrics;
 use sim::scenario::ScenarioError;
-use sim::{Dose, Metrics, Outcome, Report};
+use sim::{Counters, Outcome, Report};
 
 use super::bugs::Bugs;
 use super::planted::Search;
@@ -56,7 +57,7 @@ pub(crate) struct Row {
     /// The total real time of the runs.
     pub took: Duration,
     /// The counters, summed over the runs.
-    pub dose: Dose,
+    pub dose: Counters,
     /// The metrics of the system.
     pub metrics: Metrics,
     /// The situations that the runs reached.
@@ -76,13 +77,13 @@ impl Row {
         self.virtual_ns += u128::from(report.virtual_ns);
         self.metrics.add(&report.metrics);
         self.coverage.add_run(seed, report.coverage.as_deref().unwrap_or_default());
-        for (name, count) in &report.dose {
+        for (name, count) in &report.counters {
             match self.dose.get_mut(name) {
                 Some(sum) => *sum += count,
                 None => drop(self.dose.insert(name.clone(), *count)),
             }
         }
-        self.hangs += u64::from(report.failure.as_ref().is_some_and(|failure| failure.is_of("process:hang")));
+        self.hangs += u64::from(report.failure.as_ref().is_some_and(|failure| failure.matches("process:hang")));
     }
 
     /// Whether the scenario gets no further run.

@@ -5,8 +5,8 @@ use std::process::ExitStatus;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
-use sim::boundary::LAST_WORDS;
-use sim::scenario::plan::{DECLARED, KNOWN};
+use sim::boundary::FATAL_PREFIX;
+use sim::scenario::{DECLARED, KNOWN};
 use sim::{Failure, Outcome, Report};
 
 use super::task::Task;
@@ -20,7 +20,7 @@ const NO_MEMORY: &str = "memory allocation of";
 
 /// Whether a line of output explains the death of its process.
 pub(crate) fn explains_exit(line: &str) -> bool {
-    line.contains(OVERFLOW) || line.contains(NO_MEMORY) || line.starts_with(LAST_WORDS)
+    line.contains(OVERFLOW) || line.contains(NO_MEMORY) || line.starts_with(FATAL_PREFIX)
 }
 
 /// The end of a worker process.
@@ -78,7 +78,7 @@ pub(crate) fn failure(death: Death, output: &[String]) -> Failure {
 
 /// Parses the signature and the explanation that a run prints before it ends its process.
 fn parse_exit_message(line: &str) -> Option<(&str, &str)> {
-    line.strip_prefix(LAST_WORDS)?.split_once("] ")
+    line.strip_prefix(FATAL_PREFIX)?.split_once("] ")
 }
 
 /// Rust's messages name a thread as `thread 'seed 3' (4711)`: the number is another one each time.
@@ -97,12 +97,12 @@ fn without_thread_id(line: &str) -> String {
 pub(crate) fn report(task: &Task<'_>, seed: u64, failure: Failure) -> Report {
     let expect = task.scenario.plan(seed).map(|plan| plan.expect).unwrap_or_default();
     let mut report = Report::new(task.scenario.path(), task.scenario.system(), seed);
-    if failure.is_among(&expect.known) {
-        report.dose.insert(format!("{KNOWN}{}", failure.signature), 1);
+    if failure.matches_any(&expect.known) {
+        report.counters.insert(format!("{KNOWN}{}", failure.signature), 1);
         report.known.push(failure);
-    } else if failure.is_among(&expect.fails) {
+    } else if failure.matches_any(&expect.fails) {
         report.declared = Some(failure);
-        report.dose.insert(DECLARED.to_owned(), 1);
+        report.counters.insert(DECLARED.to_owned(), 1);
     } else {
         report.outcome = Outcome::Fail;
         report.failure = Some(failure);

@@ -43,7 +43,7 @@ pub(crate) fn run(registry: &Registry<'_>, writers: &Writers) -> Result<Exit> {
     let stream = connection()?;
     #[cfg(target_os = "linux")]
     nix::sys::prctl::set_pdeathsig(nix::sys::signal::Signal::SIGKILL).context("cannot tie the worker to its parent")?;
-    sim::boundary::name_hangs_on(NAME_HANG as i32).context("cannot catch the signal that asks for a hang")?;
+    sim::boundary::report_hangs_on(NAME_HANG as i32).context("cannot catch the signal that asks for a hang")?;
     let requests = read_requests(stream.try_clone()?);
     let Ok(Request::Setup(setup)) = requests.recv() else {
         return Err(anyhow!("the worker was asked to run before it knew what"));

@@ -159,7 +159,8 @@ fn a_frame_draws_what_fits_the_window_however_long_the_run_is() {
 /// page.
 #[test]
 fn the_logic_of_the_page_holds_without_a_browser() {
-    let script = ["run.js", "timeline.js"].map(|file| fs::read_to_string(format!("src/report/explain/page/{file}")).unwrap());
+    let script =
+        ["run.js", "timeline.js"].map(|file| fs::read_to_string(format!("src/report/explain/page/{file}")).unwrap());
     let test = r##"
         const kinds = ["send", "recv", "event", "drop"];
         // a sends to b, which reports what it got; then a sends to b in vain, 1 ms later.

@@ -217,7 +217,7 @@ impl System for Swim {
         m.action("publish", |_, args| order(args, Request::Publish));
         m.action("rename", |_, args| order(args, Request::Rename));
         m.action("leave", |_, args| order(args, Request::Leave));
-        m.events_beside::<Changed>().invariant::<Membership>();
+        m.events_in_module_of::<Changed>().invariant::<Membership>();
     }
 
     fn build(&self, params: &Params, cluster: &mut Cluster) {

@@ -181,7 +181,7 @@ impl<R: Replica> System for Log<R> {
         m.action("lead", |_, at| clients::order(at, Order::Lead));
         m.action("resync", |_, at| clients::order(at, Order::Resync));
         m.action("members", clients::members);
-        m.events_beside::<State>().selector::<checks::Leaders>().check::<Linearizable<Register>>();
+        m.events_in_module_of::<State>().selector::<checks::Leaders>().check::<Linearizable<Register>>();
         m.invariant::<checks::Agreement>().invariant::<checks::Leaders>().invariant::<checks::Monotonic>();
         m.planted("log.no-sync").breaks(["monotonic", "panic"]).found_by("careful", 20);
         m.planted("log.sends-before-sync")

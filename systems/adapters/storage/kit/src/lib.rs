@@ -148,7 +148,7 @@ impl<E: Engine> System for Store<E> {
 
     fn describe(m: &mut Manifest<Self>) {
         m.name(E::NAME, "A storage engine on one node").role("database", server::serve::<E>).client_role("client");
-        m.ops::<client::Request>().events_beside::<checks::Opening>();
+        m.ops::<client::Request>().events_in_module_of::<checks::Opening>();
         m.invariant::<checks::Kept>().image_check::<checks::Kept>("database");
         m.workload("create", client::create).workload("mixed", client::mixed).workload("finish", client::finish);
         m.suggest(Phase::Setup, "create").suggest(Phase::Main, "mixed").suggest(Phase::Final, "finish");

@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sim::Stamp;
 use sim::history::Line;
-use sim::trace::record::Kind;
+use sim::trace::Kind;
 
 use super::linearization::escaped;
 use crate::runner::recording::Recording;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use sim::trace::record::Kind;
+use sim::trace::Kind;
 
 use super::message::{body, numbers, truncated};
 use super::{Narrator, Sentence};
@@ -19,7 +19,7 @@ impl Narrator<'_> {
         let mut last: BTreeMap<&str, usize> = BTreeMap::new();
         for (event, record) in self.run.records[..self.at].iter().enumerate().filter(|(_, of)| of.kind == Kind::Event) {
             let name = record.text.split(' ').next().unwrap_or_default();
-            if !failure.heard.contains(&name) {
+            if !failure.subscriptions.contains(&name) {
                 continue;
             }
             for (_, number) in numbers(&record.text) {

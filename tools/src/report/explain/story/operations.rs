@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use sim::history::{Ended, Line};
-use sim::trace::record::{Kind, Record};
+use sim::trace::{Kind, Record};
 
 use super::message::{body, envelope, numbers};
 use super::{Narrator, Sentence};

@@ -33,7 +33,7 @@ impl Pass for Operations {
     fn propose(&self, case: &Case, context: &Context<'_>) -> Vec<Case> {
         let Ok(instance) = context.entry.system.instantiate(case.params()) else { return Vec::new() };
         let is_op = |name: &str| ["ops_ok", "ops_failed", "ops_unknown"].contains(&name);
-        let made: u64 = context.report.dose.iter().filter(|(name, _)| is_op(name)).map(|(_, count)| count).sum();
+        let made: u64 = context.report.counters.iter().filter(|(name, _)| is_op(name)).map(|(_, count)| count).sum();
         let mut all = Vec::new();
         for (index, workload) in case.workloads.iter().enumerate() {
             let args = workload.get("args").and_then(Value::as_table).cloned().unwrap_or_default();
@@ -65,7 +65,7 @@ const LENGTHS: [u64; 9] = [100, 500, 1_000, 2_000, 3_000, 5_000, 8_000, 12_000, 
 
 impl Pass for Time {
     fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
-        let default = sim::scenario::plan::RunTable::default().main.nanos();
+        let default = sim::scenario::RunTable::default().main.nanos();
         let now = case.section("run").get("main").and_then(nanos).unwrap_or(default);
         let shorter = LENGTHS.into_iter().map(|ms| ms * 1_000_000).filter(|ns| *ns < now);
         let with = |ns: u64| {

@@ -1,7 +1,7 @@
-//! Values of any length, encoded piece by piece.
+//! Values of any length, encoded chunk by chunk.
 //!
-//! Serde encodes a value in one go, and cannot wait in the middle until a piece is written. So each piece is a pass of
-//! its own: it ends between two elements, remembers the place, and the next pass skips the elements before that place
+//! Serde encodes a value in one go, and cannot wait in the middle until a chunk is written. So each chunk is a pass of
+//! its own: it ends between two elements, remembers the position, and the next pass skips the elements before that position
 //! without a look at them.
 
 use std::collections::VecDeque;
@@ -13,65 +13,65 @@ use serde::{Serialize, Serializer, ser};
 
 use super::{CodecError, LIMIT, gathered, options};
 
-/// The least length of a piece that is not the last, in bytes.
-const MIN_PIECE: usize = 256 * 1024;
+/// The least length of a chunk that is not the last, in bytes.
+const MIN_CHUNK: usize = 256 * 1024;
 
-/// A piece has this fraction of the bytes before it, which keeps the number of passes over a long value small.
+/// A chunk has this fraction of the bytes before it, which keeps the number of passes over a long value small.
 const SHARE: usize = 16;
 
-/// The encoding of a value in pieces. Their concatenation equals the result of [`encode`](super::encode), without its
+/// The encoding of a value in chunks. Their concatenation equals the result of [`encode`](super::encode), without its
 /// size limit.
 ///
-/// A value below 256 KiB is one piece. Pieces of longer values have 256 KiB, or a 16th of what precedes them, and at
+/// A value below 256 KiB is one chunk. Chunks of longer values have 256 KiB, or a 16th of what precedes them, and at
 /// most 8 MiB. Only a single string or byte string is never divided.
 ///
 /// ```
-/// use sim::codec::{self, Pieces};
+/// use sim::codec::{self, Chunks};
 ///
 /// let value: Vec<u64> = (0..1_000_000).collect();
-/// let (mut pieces, mut all) = (Pieces::of(&value), Vec::new());
-/// while let Some(piece) = pieces.next_piece()? {
-///     all.push(piece);
+/// let (mut chunks, mut all) = (Chunks::of(&value), Vec::new());
+/// while let Some(chunk) = chunks.next_chunk()? {
+///     all.push(chunk);
 /// }
 /// assert!(all.len() > 9 && all[0].len() == 256 * 1024);
-/// assert_eq!(codec::decode_pieces::<Vec<u64>>(all)?, value);
+/// assert_eq!(codec::decode_chunks::<Vec<u64>>(all)?, value);
 /// # Ok::<(), codec::CodecError>(())
 /// ```
 #[derive(Debug)]
-pub struct Pieces<'a, T: ?Sized> {
+pub struct Chunks<'a, T: ?Sized> {
     value: &'a T,
-    /// For each container that is open at the end of the last piece, from the innermost: the number of elements before
-    /// that place.
-    place: Vec<usize>,
+    /// For each container that is open at the end of the last chunk, from the innermost: the number of elements before
+    /// that position.
+    position: Vec<usize>,
     /// The number of bytes so far.
     encoded: usize,
     is_complete: bool,
-    least: usize,
+    min_len: usize,
 }
 
-impl<'a, T: Serialize + ?Sized> Pieces<'a, T> {
+impl<'a, T: Serialize + ?Sized> Chunks<'a, T> {
     /// Begins to encode a value.
     pub fn of(value: &'a T) -> Self {
-        Pieces { value, place: Vec::new(), encoded: 0, is_complete: false, least: MIN_PIECE }
+        Chunks { value, position: Vec::new(), encoded: 0, is_complete: false, min_len: MIN_CHUNK }
     }
 
-    /// Whether there is no further piece.
+    /// Whether there is no further chunk.
     pub fn is_complete(&self) -> bool {
         self.is_complete
     }
 
-    /// Returns the next piece; `None` at the end. The last piece may be empty.
+    /// Returns the next chunk; `None` at the end. The last chunk may be empty.
     ///
     /// # Errors
     ///
-    /// If the value cannot be encoded, or a single string in it makes a piece longer than [`LIMIT`].
-    pub fn next_piece(&mut self) -> Result<Option<Vec<u8>>, CodecError> {
+    /// If the value cannot be encoded, or a single string in it makes a chunk longer than [`LIMIT`].
+    pub fn next_chunk(&mut self) -> Result<Option<Vec<u8>>, CodecError> {
         if self.is_complete {
             return Ok(None);
         }
-        let most = (self.encoded / SHARE).clamp(self.least, LIMIT as usize / 2);
+        let max_len = (self.encoded / SHARE).clamp(self.min_len, LIMIT as usize / 2);
         let mut encode = |out: &mut Vec<u8>| {
-            match self.value.serialize(&mut Pass { out, most, place: &mut self.place }) {
+            match self.value.serialize(&mut Pass { out, max_len, position: &mut self.position }) {
                 Ok(()) => self.is_complete = true,
                 Err(error) if matches!(*error, ErrorKind::SizeLimit) => {}
                 Err(error) => return Err(CodecError(error.to_string())),
@@ -81,30 +81,30 @@ impl<'a, T: Serialize + ?Sized> Pieces<'a, T> {
                 _ => Ok(()),
             }
         };
-        let piece = if self.encoded == 0 {
+        let chunk = if self.encoded == 0 {
             gathered(encode)?
         } else {
             // With room for the last element, which goes beyond the length: otherwise the buffer would double.
-            let mut piece = Vec::with_capacity(most + most / 8);
-            encode(&mut piece)?;
-            piece
+            let mut chunk = Vec::with_capacity(max_len + max_len / 8);
+            encode(&mut chunk)?;
+            chunk
         };
-        self.encoded += piece.len();
-        Ok(Some(piece))
+        self.encoded += chunk.len();
+        Ok(Some(chunk))
     }
 }
 
-/// Decodes a value that must use up all of its [`Pieces`]. Each piece is dropped as soon as it is decoded.
+/// Decodes a value that must use up all of its [`Chunks`]. Each chunk is dropped as soon as it is decoded.
 ///
 /// # Errors
 ///
-/// If the pieces are not the encoding of a `T`.
-pub fn decode_pieces<T: DeserializeOwned>(pieces: Vec<Vec<u8>>) -> Result<T, CodecError> {
-    if let [whole] = &*pieces {
+/// If the chunks are not the encoding of a `T`.
+pub fn decode_chunks<T: DeserializeOwned>(chunks: Vec<Vec<u8>>) -> Result<T, CodecError> {
+    if let [whole] = &*chunks {
         return super::decode(whole);
     }
-    let len = pieces.iter().map(Vec::len).sum::<usize>() as u64;
-    let mut unread = PieceReader { pieces: pieces.into(), used: 0 };
+    let len = chunks.iter().map(Vec::len).sum::<usize>() as u64;
+    let mut unread = ChunkReader { chunks: chunks.into(), used: 0 };
     let value = options().with_limit(len).deserialize_from(&mut unread);
     let value = value.map_err(|error| CodecError(error.to_string()))?;
     match unread.read(&mut [0]) {
@@ -113,33 +113,33 @@ pub fn decode_pieces<T: DeserializeOwned>(pieces: Vec<Vec<u8>>) -> Result<T, Cod
     }
 }
 
-struct PieceReader {
-    pieces: VecDeque<Vec<u8>>,
-    /// The number of bytes that were read of the first piece.
+struct ChunkReader {
+    chunks: VecDeque<Vec<u8>>,
+    /// The number of bytes that were read of the first chunk.
     used: usize,
 }
 
-impl Read for PieceReader {
+impl Read for ChunkReader {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        while let Some(piece) = self.pieces.front() {
-            let n = (&piece[self.used..]).read(into)?;
+        while let Some(chunk) = self.chunks.front() {
+            let n = (&chunk[self.used..]).read(into)?;
             if n > 0 || into.is_empty() {
                 self.used += n;
                 return Ok(n);
             }
-            self.pieces.pop_front();
+            self.chunks.pop_front();
             self.used = 0;
         }
         Ok(0)
     }
 }
 
-/// Encodes one piece, in the format of `bincode`, and then fails with `SizeLimit`.
+/// Encodes one chunk, in the format of `bincode`, and then fails with `SizeLimit`.
 struct Pass<'a> {
     out: &'a mut Vec<u8>,
-    most: usize,
-    /// As in [`Pieces`], without the containers that the pass has entered again.
-    place: &'a mut Vec<usize>,
+    max_len: usize,
+    /// As in [`Chunks`], without the containers that the pass has entered again.
+    position: &'a mut Vec<usize>,
 }
 
 impl Pass<'_> {
@@ -160,9 +160,9 @@ struct Elements<'a, 'b> {
 impl<'a, 'b> Elements<'a, 'b> {
     /// Enters a container, whose variant or length is encoded.
     fn of(pass: &'a mut Pass<'b>) -> Self {
-        let encoded = pass.place.pop();
-        if encoded.is_some() && pass.place.is_empty() {
-            // The pass resumes here. Its output so far belongs to an earlier piece.
+        let encoded = pass.position.pop();
+        if encoded.is_some() && pass.position.is_empty() {
+            // The pass resumes here. Its output so far belongs to an earlier chunk.
             pass.out.clear();
         }
         Elements { pass, encoded: encoded.unwrap_or(0), count: 0 }
@@ -176,12 +176,12 @@ impl<'a, 'b> Elements<'a, 'b> {
         let mut result = element.serialize(&mut *self.pass);
         if result.is_ok() {
             self.count += 1;
-            if self.pass.out.len() >= self.pass.most {
+            if self.pass.out.len() >= self.pass.max_len {
                 result = Err(ErrorKind::SizeLimit.into());
             }
         }
         if result.is_err() {
-            self.pass.place.push(self.count);
+            self.pass.position.push(self.count);
         }
         result
     }
@@ -339,49 +339,49 @@ mod tests {
         })
     }
 
-    /// The pieces of a value, each of at least `least` bytes.
-    fn pieces<T: Serialize>(value: &T, least: usize) -> Vec<Vec<u8>> {
-        let (mut pieces, mut all) = (Pieces { least, ..Pieces::of(value) }, Vec::new());
-        while let Some(piece) = pieces.next_piece().unwrap() {
-            all.push(piece);
+    /// The chunks of a value, each of at least `least` bytes.
+    fn chunks<T: Serialize>(value: &T, min_len: usize) -> Vec<Vec<u8>> {
+        let (mut chunks, mut all) = (Chunks { min_len, ..Chunks::of(value) }, Vec::new());
+        while let Some(chunk) = chunks.next_chunk().unwrap() {
+            all.push(chunk);
         }
-        assert!(pieces.is_complete());
+        assert!(chunks.is_complete());
         all
     }
 
     proptest! {
         #[test]
-        fn pieces_of_any_length_are_the_encoding(value in tree(), least in 1usize..50) {
-            let (whole, pieces) = (encode(&value).unwrap(), pieces(&value, least));
-            prop_assert!(pieces.iter().rev().skip(1).all(|piece| piece.len() >= least));
-            prop_assert_eq!(pieces.concat(), whole);
-            prop_assert_eq!(decode_pieces::<Tree>(pieces).unwrap(), value);
+        fn chunks_of_any_length_are_the_encoding(value in tree(), min_len in 1usize..50) {
+            let (whole, chunks) = (encode(&value).unwrap(), chunks(&value, min_len));
+            prop_assert!(chunks.iter().rev().skip(1).all(|chunk| chunk.len() >= min_len));
+            prop_assert_eq!(chunks.concat(), whole);
+            prop_assert_eq!(decode_chunks::<Tree>(chunks).unwrap(), value);
         }
     }
 
     #[test]
-    fn a_value_above_the_limit_is_encoded_in_short_pieces() {
+    fn a_value_above_the_limit_is_encoded_in_short_chunks() {
         let value: Vec<(u64, String)> = (0..700_000).map(|n| (n, "some text".to_owned())).collect();
-        let all = pieces(&value, MIN_PIECE);
+        let all = chunks(&value, MIN_CHUNK);
         let len = all.iter().map(Vec::len).sum::<usize>();
         assert!(len as u64 > LIMIT && encode(&value).is_err(), "{len} bytes");
-        assert!(all.iter().all(|piece| piece.len() <= len / SHARE), "{:?}", all.iter().map(Vec::len).max());
-        assert!(decode_pieces::<Vec<(u64, String)>>(all).unwrap() == value);
+        assert!(all.iter().all(|chunk| chunk.len() <= len / SHARE), "{:?}", all.iter().map(Vec::len).max());
+        assert!(decode_chunks::<Vec<(u64, String)>>(all).unwrap() == value);
     }
 
     #[test]
-    fn pieces_that_are_missing_or_left_over_are_an_error() {
-        let all = pieces(&vec![7u64; 9], 10);
+    fn chunks_that_are_missing_or_left_over_are_an_error() {
+        let all = chunks(&vec![7u64; 9], 10);
         assert_eq!(all.iter().map(Vec::len).collect::<Vec<_>>(), [16, 16, 16, 16, 16, 0]);
-        assert!(decode_pieces::<Vec<u64>>(all[..4].to_vec()).is_err());
-        assert!(decode_pieces::<Vec<u64>>(Vec::new()).is_err());
+        assert!(decode_chunks::<Vec<u64>>(all[..4].to_vec()).is_err());
+        assert!(decode_chunks::<Vec<u64>>(Vec::new()).is_err());
         let more = [all, vec![vec![1]]].concat();
-        assert!(decode_pieces::<Vec<u64>>(more).is_err());
+        assert!(decode_chunks::<Vec<u64>>(more).is_err());
     }
 
     #[test]
     fn a_string_that_cannot_be_divided_has_a_limit() {
         let value = ("x".repeat(LIMIT as usize), 7);
-        assert!(Pieces::of(&value).next_piece().unwrap_err().to_string().contains("cannot be divided"));
+        assert!(Chunks::of(&value).next_chunk().unwrap_err().to_string().contains("cannot be divided"));
     }
 }
