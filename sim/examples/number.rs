@@ -1,17 +1,17 @@
-//! Code that knows nothing of the simulator keeps a number in a file, and loses it with the power.
+//! Unmodified code keeps a number in a file without fsync, and loses it in a power failure.
 use std::{rc::Rc, time::Duration};
 
 use sim::check::Linearizable;
 use sim::models::{Register, RegisterOp as Op, RegisterRet as Ret};
 use sim::{Client, Cluster, Manifest, NoArgs, RunOptions, Scenario, System, node, rand, rpc, task, time};
 
-/// The code under test, as it is.
+/// The code under test, unmodified.
 mod under_test {
     use std::{fs, io};
 
     pub fn keep(number: i64) -> io::Result<()> {
         fs::write("/number.new", number.to_string())?;
-        // Neither the bytes nor the name are synced.
+        // Neither the file nor its directory is synced.
         fs::rename("/number.new", "/number")
     }
 

@@ -1,4 +1,4 @@
-//! A register that a server keeps in memory, and loses.
+//! A register that a server keeps in memory, and loses in a crash.
 use std::{cell::Cell, rc::Rc, time::Duration};
 
 use serde::{Deserialize, Serialize};

@@ -3,43 +3,41 @@
 //! The simulator controls time, scheduling, network, disk and randomness. Scenario files inject crashes, partitions and
 //! other faults. Any failure can be replayed exactly from its seed.
 //!
-//! # The map
+//! # The interface
 //!
-//! | module | contents |
+//! **Code on a node** uses these modules in place of tokio and std:
+//!
+//! | items | purpose |
 //! |---|---|
-//! | [`Simulation`], [`simulate`], [`host`] | a world that a test drives from outside |
-//! | [`lab`] | experiments in such a world: run test code on nodes, wait for its value, cut nodes off |
-//! | [`run()`], [`timeline`] | run a scenario with a seed, which gives a [`Report`]; print the plan of a seed |
-//! | [`system`] | the interface of a system under test |
-//! | [`time`], [`task`], [`net`], [`rpc`], [`fs`], [`rand`], [`sync`], [`node`], [`group`] | the world, for the code on a node |
-//! | [`mod@event`], [`probe`] | events and assertions, reported by the code on a node |
-//! | [`history`], [`check`], [`models`] | the history of client operations, and the checks of history and events |
+//! | [`time`], [`task`], [`sync`], [`select!`], [`rand`] | clocks and timers, tasks, channels and locks, randomness |
+//! | [`net`], [`rpc`], [`fs`], [`codec`] | datagrams, RPC, files, serialization |
+//! | [`node`], [`group`], [`node_local!`], [`NodeId`], [`Addr`] | the cluster, and per-node state |
+//! | [`mod@event`], [`probe`] | events, assertions, failpoints and planted bugs |
+//! | [`boundary`] | which calls of the C library are simulated, and which are refused |
+//!
+//! **Authors of systems** declare a system, its workloads and its checks, and write tests:
+//!
+//! | items | purpose |
+//! |---|---|
+//! | [`System`], [`Manifest`], [`Cluster`], [`system`] | roles, nodes, selectors and planted bugs |
+//! | [`Client`], [`history`], [`OpError`], [`Phase`] | workloads, and the history of their operations |
+//! | [`check`], [`models`], [`ensure!`] | invariants, checks of histories and of crash images |
 //! | [`metric`] | consistency latency, recovery time, load balance |
-//! | [`scenario`], [`fault`] | scenario files, and faults as data |
-//! | [`Mutation`] | ways to weaken the world, which test the checks |
-//! | [`trace`] | the digest, and the recorder of a run |
-//! | [`Time`], [`Rate`], [`NodeId`], [`Phase`] .. | the vocabulary shared by all modules |
-//! | [`seed`] | independent random streams from one seed |
-//! | [`codec`] | encodes values as bytes and decodes them |
-//! | [`boundary`] | what code under test can reach of the machine |
+//! | [`simulate`], [`Simulation`], [`Sim`], [`fault`] | tests that drive a world by hand, without a scenario |
+//! | [`Time`], [`Size`], [`Rate`], [`Latency`] | values with units, for settings |
+//!
+//! **Authors of tools** run scenarios and read the results:
+//!
+//! | items | purpose |
+//! |---|---|
+//! | [`Scenario`], [`scenario`], [`validate`], [`timeline()`] | parse, validate and plan scenario files |
+//! | [`DynSystem`] | a type-erased system and its description |
+//! | [`run()`], [`RunOptions`], [`Report`], [`Failure`], [`Counters`] | run a scenario with a seed |
+//! | [`trace`] | record the events of a run |
+//! | [`Reseed`], [`Mutation`], [`seed`] | vary a run, mutate its environment, derive random streams |
 //!
 //! Data flows one way: file → [`Scenario`] → [`scenario::Plan`] (with a seed) → world → trace and history → checks →
 //! [`Report`].
-//!
-//! The folders of `sim/src` are floors. A folder imports only from the floors below it, and a test holds that.
-//!
-//! | floor | folders | contents |
-//! |---|---|---|
-//! | 9 | `run`, `host` | the programs that drive a world: a scenario's run, or a test |
-//! | 8 | `scenario` | scenario files |
-//! | 7 | `system` | the interface of a system under test |
-//! | 6 | `metric` | the metrics of a run |
-//! | 5 | `check`, `fault`, `boundary` | oracles; faults; the thread of a run and its C library |
-//! | 4 | `api` | the modules that code on a node calls |
-//! | 3 | `world` | joins the floor below into the state of one run |
-//! | 2 | `kernel`, `devices`, `observation` | plain values: executor; network and disks; events, probes and history |
-//! | 1 | `trace` | digest and recorder |
-//! | 0 | `base` | vocabulary |
 //!
 //! # A first system
 //!
@@ -50,22 +48,22 @@
 #![doc = include_str!("../examples/register.rs")]
 //! ```
 //!
-//! `cargo dst new system NAME` writes a crate of such a system, which builds and sweeps as it is. Pass a system to
+//! `cargo dst new system NAME` generates a crate with such a system, ready to build and sweep. Pass a system to
 //! `tools::main` to get a `dst` command with sweep, replay and the rest. One more line in `describe` measures the
 //! consistency latency: see [`metric`].
 //!
 //! # Put your crate under test
 //!
 //! A crate that reads and writes files need not be changed: a storage engine, a log, a cache on disk, in Rust or in C.
-//! Call it in [`task::blocking`]. There `std::fs` and the C library's file calls are answered by the disk of the node,
-//! which loses power, is slow, runs full and fails as scenarios say, also in the middle of a call. [`task::block_on`]
-//! waits there for the rest of the simulator. The table in [`boundary`] says which calls are answered, and which fail
-//! the run by their names.
+//! Call it in [`task::blocking`]. There `std::fs` and the C library's file calls go to the node's simulated disk, which
+//! loses power, slows down, fills up and returns errors as the scenario says, also in the middle of a call.
+//! [`task::block_on`] waits there for any future. The table in [`boundary`] lists the simulated calls, and those that
+//! fail the run.
 //!
 //! 1. Write a system around the crate: a role that opens it in [`task::blocking`] and serves requests, and clients that
 //!    send them.
-//! 2. Say what must hold: that it opens after every crash, that nothing is lost that was acknowledged. Here a check of
-//!    linearizability says so.
+//! 2. Check that it recovers after every crash, and loses no acknowledged write. Here a linearizability check does
+//!    that.
 //! 3. Write a scenario that crashes the node (`sim/examples/number.toml`), and run it with many seeds.
 //!
 //! ```
@@ -73,17 +71,34 @@
 //! ```
 //!
 //! `systems/adapters` does the same for SQLite, redb and others, with a kit that has the node, the workload and the
-//! checks for any storage crate. What does not fit: threads, and memory that is mapped from files.
+//! checks for any storage crate. Threads and memory-mapped files are not supported.
 //!
 //! # Rules for code under test
 //!
 //! Other code under test is ordinary async Rust. It uses `sim::time`, `sim::task`, `sim::net`, `sim::rpc`, `sim::fs`,
 //! `sim::rand`, `sim::sync`, [`select!`] and [`node_local!`] in place of tokio and std. std's `Instant::now`,
 //! `SystemTime::now` and `HashMap` order are deterministic inside a run, but show the simulator's clock instead of the
-//! node's. What would reach the machine itself (files, sockets, threads, child processes, a sleep in real time) fails
-//! the run, and the failure names the call, its caller and what to use instead: the table in [`boundary`] says what is
-//! virtual, what is refused, and what only a sweep with `--verify` finds. `tokio::time`, `tokio::spawn` and mutable
-//! statics are not supported; the `clippy.toml` of the crate `systems` finds them before a run does.
+//! node's. A call that would reach the real machine (files, sockets, threads, child processes, a sleep in real time)
+//! fails the run, and the failure names the call, its caller and what to use instead: the table in [`boundary`] says
+//! what is virtual, what is refused, and what only a sweep with `--verify` finds. `tokio::time`, `tokio::spawn` and
+//! mutable statics are not supported; the `clippy.toml` of the crate `systems` finds them before a run does.
+//!
+//! # Layers
+//!
+//! The folders of `sim/src` are layers. A folder imports only from lower layers, and a test enforces that.
+//!
+//! | layer | folders | contents |
+//! |---|---|---|
+//! | 9 | `run`, `host` | the programs that drive a world: a scenario's run, or a test |
+//! | 8 | `scenario` | scenario files |
+//! | 7 | `system` | the interface of a system under test |
+//! | 6 | `metric` | the metrics of a run |
+//! | 5 | `check`, `fault`, `boundary` | oracles; faults; the thread of a run and its C library |
+//! | 4 | `api` | the modules that code on a node calls |
+//! | 3 | `world` | combines the layer below into the state of one run |
+//! | 2 | `kernel`, `devices`, `observation` | plain values: executor; network and disks; events, probes and history |
+//! | 1 | `trace` | digest and recorder |
+//! | 0 | `base` | basic types |
 
 #[cfg(not(madsim))]
 compile_error!(
@@ -91,7 +106,7 @@ compile_error!(
      that: unset RUSTFLAGS, or add `--cfg madsim` to it."
 );
 
-// `event!` names the crate in an attribute, where `$crate` cannot stand.
+// `event!` names the crate in an attribute, where `$crate` is not allowed.
 extern crate self as sim;
 
 mod api;
@@ -110,23 +125,28 @@ pub mod system;
 pub mod trace;
 mod world;
 
-pub use api::{event, fs, group, history, local, net, node, probe, rand, rpc, sync, task, time};
+pub use api::local::NodeLocal;
+pub use api::{event, fs, group, history, net, node, probe, rand, rpc, sync, task, time};
 pub use base::{
     Addr, Capacity, Counters, Failure, GroupId, Iops, Latency, NodeId, Offset, Phase, Rate, Size, Stamp, Time, codec,
     seed,
 };
 pub use check::linearizable::models;
 pub use history::OpError;
-pub use host::lab::{Job, WaitError};
+pub use host::job::{Job, WaitError};
 pub use host::simulation::{ConfigError, Simulated, Simulation, SimulationBuilder, simulate};
 pub use host::{Injected, Sim};
-pub use kernel::{CpuModel, LIVELOCK_POLLS, Policy};
+pub use kernel::{CpuModel, Policy};
 pub use run::report::{Outcome, Report};
 pub use run::reseed::{Reseed, Stream};
 pub use run::timeline::{Planned, main_begins, timeline};
 pub use run::{HistorySink, RunError, RunOptions, run, validate};
 pub use scenario::parse::Scenario;
-pub use system::{Client, Cluster, DynSystem, Manifest, NoArgs, System};
+pub use system::client::Client;
+pub use system::cluster::Cluster;
+pub use system::instance::DynSystem;
+pub use system::manifest::Manifest;
+pub use system::traits::{NoArgs, System};
 pub use world::Mutation;
 
 /// For the macros of this crate; not part of its interface.

@@ -1,4 +1,4 @@
-//! What is not synced takes memory once, however often it is written. Alone in its process, whose memory is measured.
+//! Unsynced data takes memory once, however often it is overwritten. Alone in its process, whose memory is measured.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -31,7 +31,7 @@ fn overwriting_and_renaming_without_a_sync_needs_no_more_memory() {
                     if i % 10 == 0 {
                         fs::write("new", &[2; 100]).await.unwrap();
                         fs::rename("new", "name").await.unwrap();
-                        // Names that come and go.
+                        // Short-lived files.
                         let other = format!("other-{i}");
                         fs::write(&other, &[3; 100]).await.unwrap();
                         fs::remove_file(&other).await.unwrap();

@@ -1,11 +1,11 @@
 //! Groups: named lists of nodes that belong together, such as the members of one Raft cluster.
 //!
 //! A *role* is the code of a node; a *group* is a set of peers. Ten replica groups of a sharded store are ten groups of
-//! one role. [`Cluster::group`](crate::Cluster::group) makes them; a node that was added without a group is in the
+//! one role. [`Cluster::group`](crate::Cluster::group) creates them; a node that was added without a group is in the
 //! group of its role's name. This is the node's *home group*, and it does not change.
 //!
-//! A node may take part in other groups too: a library that runs a member of a group says so with each event, as in
-//! `observe!(group: self.group, BecameLeader { term })`. Without it, an event belongs to the home group of the node
+//! A node may take part in other groups too: a library that runs a member of a group names the group in each event, as
+//! in `observe!(group: self.group, BecameLeader { term })`. Without it, an event belongs to the home group of the node
 //! that observes it.
 //!
 //! Invariants, selectors, protections and consistency metrics that are declared
@@ -16,12 +16,12 @@ use crate::base::{Addr, GroupId, NodeId};
 use crate::world;
 
 impl GroupId {
-    /// Its name, as in `shard-1`. Only inside a simulation.
+    /// The group's name, as in `shard-1`. Only inside a simulation.
     pub fn name(self) -> String {
         world::with(|world| world.group_name(self).to_owned())
     }
 
-    /// The nodes whose home group it is, in order. Only inside a simulation.
+    /// The nodes with this home group, in order. Only inside a simulation.
     pub fn nodes(self) -> Vec<NodeId> {
         world::with(|world| world.groups.get(self.index()).map(|group| group.nodes.clone()).unwrap_or_default())
     }

@@ -42,7 +42,7 @@ impl<O: Op> Call<O> {
         drop(self);
     }
 
-    /// Ends the operation with this outcome.
+    /// Completes the operation with this outcome.
     pub fn end_with(self, outcome: Result<O::Ret, OpError>) {
         match outcome {
             Ok(ret) => self.ok(ret),
@@ -69,7 +69,7 @@ fn begin(kind: &'static str, hash: u64, op: Rc<dyn Value>) -> Option<usize> {
         Some((world.history.begin(node, kind, world.kernel.now, op.clone()), observation, world.listeners.ops.clone()))
     })?;
     listeners.iter().for_each(|listener| listener(&observation.moment, kind));
-    observation.strike_if_due();
+    observation.fire_if_due();
     Some(index)
 }
 

@@ -4,8 +4,8 @@ use std::rc::Rc;
 
 use crate::world;
 
-/// A variable with one value per incarnation of each node, made by [`crate::node_local!`]. The value is created when it
-/// is first used and dropped when the incarnation ends, as memory of a process is.
+/// A variable with one value per incarnation of each node, declared with [`crate::node_local!`]. The value is created
+/// when it is first used and dropped when the incarnation ends, like the memory of a process.
 pub struct NodeLocal<T: 'static> {
     #[doc(hidden)]
     pub init: fn() -> T,
@@ -15,7 +15,7 @@ impl<T: 'static> NodeLocal<T> {
     /// Runs `f` on the value of the calling node. On a crashed node, for example in a destructor, `f` gets a fresh
     /// value that is dropped afterwards.
     pub fn with<R>(&'static self, f: impl FnOnce(&T) -> R) -> R {
-        // The address only finds the variable; order never depends on it.
+        // The address is only a key; no order depends on it.
         let key = std::ptr::from_ref(self).addr();
         let found = world::with(|world| {
             let here = world.kernel.here();
@@ -51,7 +51,7 @@ impl<T: 'static> NodeLocal<T> {
 #[macro_export]
 macro_rules! node_local {
     ($($(#[$meta:meta])* $vis:vis static $name:ident: $type:ty = $init:expr;)+) => {
-        $($(#[$meta])* $vis static $name: $crate::local::NodeLocal<$type> =
-            $crate::local::NodeLocal { init: || $init };)+
+        $($(#[$meta])* $vis static $name: $crate::NodeLocal<$type> =
+            $crate::NodeLocal { init: || $init };)+
     };
 }

@@ -1,10 +1,10 @@
-//! The simulator as the code on a node sees it. The crate's root exports each of these modules.
+//! The simulator as the code on a node sees it. The crate's root exports these modules.
 
 pub mod event;
 pub mod fs;
 pub mod group;
 pub mod history;
-pub mod local;
+pub(crate) mod local;
 pub mod net;
 pub mod node;
 pub mod probe;

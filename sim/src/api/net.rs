@@ -8,7 +8,7 @@
 //! to other nodes still arrive. Datagrams in flight *to* the node reach the port of a later incarnation if it is bound
 //! by then, as with UDP.
 //!
-//! With [`Order::Fifo`] each link keeps the order of sending. [`Connections`] also tell both ends of every loss.
+//! With [`Order::Fifo`] each link keeps the order of sending. [`Connections`] also report every loss to both ends.
 //!
 //! Loopback does not use a link, so no network fault affects it.
 
@@ -25,7 +25,7 @@ use crate::devices::net::{Arrived, REPLY_PORT};
 pub use crate::devices::net::{BindError, LinkConfig, LinkPatch, Order};
 use crate::world::{self, World};
 
-/// A datagram as it was received.
+/// A received datagram.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Datagram {
     /// The sender's address.
@@ -34,8 +34,8 @@ pub struct Datagram {
     pub payload: Vec<u8>,
 }
 
-/// A bound port that sends and receives datagrams. It belongs to the incarnation that bound it: code that keeps it over
-/// a crash, or hands it to another node, panics when it uses it.
+/// A bound port that sends and receives datagrams. It belongs to the incarnation that bound it: any use after a crash,
+/// or on another node, panics.
 #[derive(Debug)]
 pub struct UdpSocket {
     local: Addr,
@@ -58,12 +58,12 @@ impl UdpSocket {
         })
     }
 
-    /// The address that it receives at.
+    /// The bound address.
     pub fn local_addr(&self) -> Addr {
         self.local
     }
 
-    /// Sends a datagram. Nothing says whether it will arrive.
+    /// Sends a datagram. Delivery is not guaranteed.
     ///
     /// # Panics
     /// If it is larger than [`codec::LIMIT`] or `to` is not a node of the cluster.
@@ -76,8 +76,8 @@ impl UdpSocket {
         });
     }
 
-    /// The next datagram, in order of arrival. For one task at a time: of several that wait, only the last to ask is
-    /// woken. Cancel-safe: a datagram is taken only when it is returned.
+    /// Receives the next datagram, in order of arrival. For one task at a time: of several waiting tasks, only the last
+    /// is woken. Cancel-safe.
     pub fn recv_from(&self) -> impl Future<Output = Datagram> + '_ {
         Receive { socket: self }
     }
@@ -87,7 +87,7 @@ impl UdpSocket {
     /// ```
     /// use sim::net::{Datagram, UdpSocket};
     ///
-    /// /// All that has arrived, to answer it with one sync of the disk.
+    /// /// Drains the socket, so that one disk sync serves the whole batch.
     /// async fn batch(socket: &UdpSocket) -> Vec<Datagram> {
     ///     let first = socket.recv_from().await;
     ///     std::iter::once(first).chain(std::iter::from_fn(|| socket.try_recv_from())).collect()
@@ -101,7 +101,7 @@ impl UdpSocket {
         })
     }
 
-    /// Panics if the running code is not of the incarnation that has the port.
+    /// Panics if the running code does not belong to the incarnation that bound the port.
     #[track_caller]
     #[inline]
     fn check(&self, world: &World) {
@@ -118,8 +118,8 @@ fn foreign(world: &World, socket: &UdpSocket) -> ! {
     let name = &world.nodes[socket.local.node.index()].name;
     let UdpSocket { local, incarnation } = socket;
     panic!(
-        "sim: the socket of port {} belongs to incarnation {incarnation} of {name}, and is used by another: what a process \
-         had is gone when it crashes, and no other node has it; bind the port again",
+        "sim: the socket of port {} belongs to incarnation {incarnation} of {name}, and is used by another: a socket \
+         is closed by a crash, and cannot move to another node; bind the port again",
         local.port
     );
 }

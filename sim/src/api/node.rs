@@ -1,10 +1,11 @@
-//! Nodes: machines with a name, a role, an address, a disk, a clock, and one incarnation after another.
+//! Nodes: simulated machines, each with a name, a role, an address, a disk and a clock. Each boot starts a new
+//! *incarnation*.
 
 use crate::base::NodeId;
 use crate::world;
 
 impl NodeId {
-    /// Its name, as in `server-0`. Only inside a simulation.
+    /// The node's name, as in `server-0`. Only inside a simulation.
     pub fn name(self) -> String {
         world::with(|world| world.name_of(self))
     }
@@ -33,7 +34,7 @@ pub fn of_role(role: &str) -> Vec<NodeId> {
     world::with(|world| world.nodes.iter().filter(|node| node.role == role).map(|node| node.id).collect())
 }
 
-/// All nodes of the home group of that one, in order.
+/// All nodes in the home group of this node, in order.
 pub(crate) fn peers_of(id: NodeId) -> Vec<NodeId> {
     let home = world::with(|world| world.node(id).home());
     home.nodes()

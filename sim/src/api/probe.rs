@@ -1,18 +1,18 @@
-//! Probes: the places in a system's code that report to the harness or are steered by it.
+//! Probes: events, assertions, failpoints and planted bugs in the code of a system.
 //!
-//! | probe | says |
+//! | macro | meaning |
 //! |---|---|
-//! | [`crate::observe!`] | this happened |
-//! | [`crate::always!`] | this must hold whenever the line is reached |
-//! | [`crate::sometimes!`] | this must have held at least once in a sweep |
-//! | [`crate::reachable!`] | this line must be reached at least once in a sweep |
-//! | [`crate::buggify!`] | misbehave here, legally, in some runs |
-//! | [`crate::planted!`] | a known bug, off unless asked for by name |
+//! | [`crate::observe!`] | reports an event |
+//! | [`crate::always!`] | an assertion that must hold whenever it is reached |
+//! | [`crate::sometimes!`] | an assertion that must hold at least once in a sweep |
+//! | [`crate::reachable!`] | a line that must be reached at least once in a sweep |
+//! | [`crate::buggify!`] | a failpoint: legal but unusual behaviour, in some runs |
+//! | [`crate::planted!`] | a planted bug, off unless it is enabled by name |
 //!
-//! Outside of a simulation, in a unit test of a pure core say, they are inert, but for `always!`, which panics.
+//! Outside of a simulation, as in a unit test, they do nothing, except that a failed `always!` panics.
 //!
-//! Each site is registered in a static catalogue when the program is linked, so that a `sometimes!` on a line that was
-//! never even reached is reported too.
+//! Each site is registered in a static catalogue at link time, so that a `sometimes!` that was never reached is
+//! reported too.
 
 use crate::base::{Failure, NodeId};
 pub use crate::observation::probe::{PROBES, Probe, ProbeKind};
@@ -38,7 +38,8 @@ macro_rules! probe {
     }};
 }
 
-/// `always!(cond, "name")` or `always!(cond, "name", "details {}", x)`: a failure of the run whenever `cond` is false.
+/// `always!(cond, "name")` or `always!(cond, "name", "details {}", x)`: an assertion that fails the run whenever `cond`
+/// is false.
 #[macro_export]
 macro_rules! always {
     ($cond:expr, $name:literal $(,)?) => {
@@ -49,7 +50,7 @@ macro_rules! always {
     };
 }
 
-/// `sometimes!(cond, "name")`: a sweep in which `cond` was never true here reports it. Evaluates to nothing.
+/// `sometimes!(cond, "name")`: a coverage assertion. A sweep reports it if `cond` was never true.
 #[macro_export]
 macro_rules! sometimes {
     ($cond:expr, $name:literal) => {
@@ -57,7 +58,7 @@ macro_rules! sometimes {
     };
 }
 
-/// `reachable!("name")`: a sweep that never got here reports it.
+/// `reachable!("name")`: a coverage assertion. A sweep reports it if it was never reached.
 #[macro_export]
 macro_rules! reachable {
     ($name:literal) => {
@@ -65,13 +66,13 @@ macro_rules! reachable {
     };
 }
 
-/// `buggify!("name")`: true now and then, in the runs in which the point is enabled: a quarter of them, if the scenario
-/// allows buggify at all. For faults that code may commit without being wrong: a short batch, a needless delay. Like
-/// all faults it ends with the heal, so that it may cost progress but never safety.
+/// `buggify!("name")`: a failpoint. If the scenario sets `buggify`, it is enabled in a quarter of the runs, and then
+/// true a quarter of the time. Use it for legal but unusual behaviour: a short batch, a needless delay. Like all faults
+/// it ends at the heal, so it may suspend liveness, but must never violate safety.
 ///
-/// A point keeps every promise of its module however often it fires. It leaves replicated state alone, because replicas
-/// do not draw alike. (FoundationDB's `BUGGIFY`; Zhou et al., "FoundationDB: A Distributed Unbundled Transactional Key
-/// Value Store", SIGMOD 2021, section 4.)
+/// A failpoint must keep all guarantees of its module however often it fires. It must not change replicated state,
+/// because it fires independently on each replica. (FoundationDB's `BUGGIFY`; Zhou et al., "FoundationDB: A Distributed
+/// Unbundled Transactional Key Value Store", SIGMOD 2021, section 4.)
 #[macro_export]
 macro_rules! buggify {
     ($name:literal) => {
@@ -79,10 +80,11 @@ macro_rules! buggify {
     };
 }
 
-/// `planted!("raft.forget-vote")`: true if the run asked for this known bug. They prove that the harness finds bugs.
+/// `planted!("raft.forget-vote")`: true if this planted bug is enabled in the run. Planted bugs show that the harness
+/// finds bugs.
 ///
-/// The site is half of a known bug; the other half is its declaration, [`Manifest::planted`](crate::Manifest::planted),
-/// which names the oracles that it breaks and the scenarios that find it.
+/// Each planted bug also needs a declaration, [`Manifest::planted`](crate::Manifest::planted), which names the oracles
+/// that it breaks and the scenarios that find it.
 #[macro_export]
 macro_rules! planted {
     ($name:literal) => {
@@ -113,7 +115,7 @@ fn violated(site: &'static Probe, details: Box<dyn FnOnce() -> String + '_>) {
             let node = world.name_of(world.kernel.current.node);
             let text = format!("{node}: `{}` does not hold at {}:{} {details}", site.name, site.file, site.line);
             let failure = Failure::new(format!("always:{}", site.name), world.kernel.now, text.trim_end().to_owned());
-            world.object(failure);
+            world.report_violation(failure);
         });
     }
 }

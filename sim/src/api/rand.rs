@@ -1,8 +1,7 @@
 //! Randomness for the code on a node. Each node has a stream of its own, independent of all other nodes.
 //!
-//! Crates that draw random numbers themselves, such as `rand`, need nothing of this: they seed their generators from
-//! the operating system's random bytes, and inside a run these come from the seed, as [`boundary`](crate::boundary)
-//! says.
+//! Crates that draw random numbers themselves, such as `rand`, do not need this module: they seed their generators from
+//! the operating system's random bytes, and inside a run these come from the seed: see [`boundary`](crate::boundary).
 
 use crate::base::seed::Draw;
 use crate::world;

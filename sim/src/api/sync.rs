@@ -1,8 +1,8 @@
 //! Channels and locks between the tasks of a node.
 //!
-//! These are tokio's, which need no runtime and are deterministic on one thread: all queues in them are first come,
-//! first served. The exception is `tokio::sync::watch`, which picks a waiter list by a random or a process-global
-//! number; [`watch`] here is ours. `tokio::select!` starts at a random branch; use [`crate::select!`].
+//! These are tokio's, which need no runtime and are deterministic on one thread: all queues in them are FIFO. The
+//! exception is `tokio::sync::watch`, which picks a waiter list by a random or a process-global number; [`watch`] here
+//! is ours. `tokio::select!` starts at a random branch; use [`crate::select!`].
 //!
 //! ```
 //! use std::rc::Rc;
@@ -46,9 +46,9 @@ pub use tokio::sync::{Mutex, MutexGuard, Notify, RwLock, Semaphore, mpsc, onesho
 /// | `changed` and `wait_for` complete at once if the latest value was not seen, also when the sender is gone; then they fail | the same |
 /// | `changed` and `wait_for` lose no value if they are cancelled | the same |
 /// | `borrow` leaves the value unseen, `borrow_and_update` marks it as seen | the same |
-/// | `send` fails without receivers, and the value stays as it was | it sets the value always |
+/// | `send` fails without receivers, and the value is unchanged | it always sets the value |
 /// | `send` blocks while a value is borrowed | it panics: keep no borrow over an `await` |
-/// | `wait_for` gives the value | it gives nothing: `borrow` the value |
+/// | `wait_for` returns the value | it returns nothing: `borrow` the value |
 /// | `Sender` is `Clone` | there is one sender: share it in an `Rc` |
 /// | `send_replace`, `send_modify`, `send_if_modified`, `has_changed`, `mark_changed`, `closed`, `receiver_count`, `same_channel` | none |
 pub mod watch {
@@ -64,21 +64,21 @@ pub mod watch {
         changed: Notify,
     }
 
-    /// Sets the value.
+    /// The sending half.
     pub struct Sender<T>(Rc<Shared<T>>);
 
-    /// Sees the value, and waits for the next.
+    /// The receiving half.
     pub struct Receiver<T> {
         shared: Rc<Shared<T>>,
         seen: u64,
     }
 
-    /// The sender is gone: there will be no other value.
+    /// The sender was dropped, so the value will not change again.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
     #[error("the watched value will not change any more")]
     pub struct Closed;
 
-    /// A watched value and its two ends.
+    /// Creates a watch channel with an initial value.
     pub fn channel<T>(value: T) -> (Sender<T>, Receiver<T>) {
         let shared = Rc::new(Shared {
             value: RefCell::new(value),
@@ -137,7 +137,7 @@ pub mod watch {
         /// Waits for a value that was not seen yet, and marks it as seen.
         pub async fn changed(&mut self) -> Result<(), Closed> {
             loop {
-                // Registered before looking: no change can slip in between.
+                // Register before the check, so that no wakeup is lost.
                 let notified = self.shared.changed.notified();
                 if self.shared.version.get() != self.seen {
                     self.seen = self.shared.version.get();
@@ -160,8 +160,8 @@ pub mod watch {
     }
 }
 
-/// Awaits several branches and goes on with the first that is ready, looking at them in the order in which they are
-/// written. Syntax and cancellation are those of `tokio::select!` with `biased;`.
+/// Awaits several branches, and continues with the first that is ready, in the order in which they are written. Syntax
+/// and cancellation are those of `tokio::select!` with `biased;`.
 #[macro_export]
 macro_rules! select {
     ($($branches:tt)*) => { $crate::private::tokio::select! { biased; $($branches)* } };

@@ -1,4 +1,4 @@
-//! Virtual time, shaped like `tokio::time`, with nanosecond resolution and no floor.
+//! Virtual time, shaped like `tokio::time`, with nanosecond resolution and no minimum sleep.
 //!
 //! [`Instant`] reads the node's monotonic clock, which never goes back, not even in a restart. [`SystemTime`] reads the
 //! node's wall clock, which may be stepped in either direction and must not be used to measure durations. Both clocks
@@ -7,10 +7,10 @@
 //!
 //! | std and tokio 1.54 | here |
 //! |---|---|
-//! | `Instant - Instant`, `duration_since`, `elapsed` saturate at zero; `checked_duration_since` says so | the same |
+//! | `Instant - Instant`, `duration_since`, `elapsed` saturate at zero; `checked_duration_since` returns `None` | the same |
 //! | `Instant + Duration`, `Instant - Duration` panic where `checked_add` and `checked_sub` give `None` | they saturate: at the end of time, and at the beginning of the run |
 //! | `SystemTime::duration_since` is an error if time went back | the same |
-//! | `sleep` of zero, and `sleep_until` of the past: complete at once, but a budget makes a task that goes on so yield | yield once each |
+//! | `sleep` of zero, and `sleep_until` of the past: complete at once, but the cooperative budget eventually makes the task yield | yield once each |
 //! | `timeout` polls the future before the deadline, also if that is past | the same |
 //! | `Interval` ticks at once, and returns when the tick was due; `MissedTickBehavior`, `reset` | the same |
 //! | `Interval` counts a tick up to 5 ms late as on time | the same |
@@ -33,12 +33,12 @@ use crate::world::{self, Mutation, World};
 pub struct Instant(u64);
 
 impl Instant {
-    /// Now.
+    /// The current reading of the running node's clock.
     pub fn now() -> Instant {
         now()
     }
 
-    /// How long ago it was; zero if it lies ahead.
+    /// The time since this instant; zero if it is in the future.
     pub fn elapsed(self) -> Duration {
         now().duration_since(self)
     }
@@ -68,7 +68,7 @@ impl Instant {
         self.0.checked_sub(u64::try_from(by.as_nanos()).ok()?).map(Instant)
     }
 
-    /// Nanoseconds since the run began, as far as the clock knows.
+    /// Nanoseconds since the run began, by the node's clock.
     pub fn as_nanos(self) -> u64 {
         self.0
     }
@@ -114,7 +114,7 @@ impl Sub for Instant {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct SystemTime(i64);
 
-/// Where true wall-clock time begins: 2026-01-01T00:00:00Z.
+/// The true wall-clock time at the start of a run: 2026-01-01T00:00:00Z.
 const EPOCH_NS: i64 = 1_767_225_600_000_000_000;
 
 impl SystemTime {
@@ -144,11 +144,11 @@ impl SystemTime {
         if self >= earlier { Ok(difference) } else { Err(SystemTimeError(difference)) }
     }
 
-    /// How long ago it was, by the running node's clock.
+    /// The time since this reading, by the running node's clock.
     ///
     /// # Errors
     ///
-    /// If it lies ahead.
+    /// If it is in the future.
     pub fn elapsed(self) -> Result<Duration, SystemTimeError> {
         SystemTime::now().duration_since(self)
     }
@@ -169,13 +169,13 @@ impl SystemTime {
     }
 }
 
-/// The second time is not after the first.
+/// The error of [`SystemTime::duration_since`]: the argument is later than `self`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the second time is {0:?} later than the first")]
 pub struct SystemTimeError(Duration);
 
 impl SystemTimeError {
-    /// By how much it is earlier.
+    /// The difference between the two times.
     pub fn duration(&self) -> Duration {
         self.0
     }
@@ -389,7 +389,7 @@ impl Interval {
         due
     }
 
-    /// Lets the next tick come a period from now.
+    /// Schedules the next tick one period from now.
     pub fn reset(&mut self) {
         self.sleep.reset(now() + self.period);
     }

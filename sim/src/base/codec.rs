@@ -1,4 +1,4 @@
-//! The one position where values become bytes and back: serde with bincode 1.3, fixed-size integers, little endian.
+//! Serialization: serde with bincode 1.3, fixed-size integers, little endian.
 //!
 //! Everything that crosses the simulated network or reaches a simulated disk goes through here, so the wire format can
 //! be changed in one file. Decoding is bounded: a length prefix that claims more than [`LIMIT`] bytes is an error and
@@ -20,7 +20,7 @@ pub use chunks::{Chunks, decode_chunks};
 /// values are encoded in [`Chunks`].
 pub const LIMIT: u64 = 16 * 1024 * 1024;
 
-/// A value could not be encoded or decoded. The message says why, in bincode's words.
+/// A value could not be encoded or decoded. The message is bincode's.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("codec: {0}")]
 pub struct CodecError(String);
@@ -29,10 +29,10 @@ fn options() -> impl Options {
     bincode::DefaultOptions::new().with_fixint_encoding()
 }
 
-/// Appends the encoding of `value` to `out`. On error `out` is as it was.
+/// Appends the encoding of `value` to `out`. On error `out` is unchanged.
 pub fn encode_into<T: Serialize + ?Sized>(out: &mut Vec<u8>, value: &T) -> Result<(), CodecError> {
     let start = out.len();
-    // With a limit, bincode would go through the value twice.
+    // With a limit, bincode would traverse the value twice.
     let result = options().serialize_into(&mut *out, value).map_err(|error| CodecError(error.to_string()));
     let result = result.and_then(|()| match out.len() - start {
         len if len as u64 > LIMIT => Err(CodecError(format!("{len} bytes are more than the limit of {LIMIT}"))),
@@ -48,7 +48,7 @@ pub fn encode_into<T: Serialize + ?Sized>(out: &mut Vec<u8>, value: &T) -> Resul
 
 /// The encoding of `value`.
 pub fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, CodecError> {
-    gathered(|out| encode_into(out, value))
+    with_scratch(|out| encode_into(out, value))
 }
 
 thread_local! {
@@ -59,7 +59,7 @@ thread_local! {
 const MAX_RETAINED: usize = 64 * 1024;
 
 /// The bytes that `fill` appends. A reused buffer collects them, so the result is allocated once, in its final size.
-pub(crate) fn gathered(fill: impl FnOnce(&mut Vec<u8>) -> Result<(), CodecError>) -> Result<Vec<u8>, CodecError> {
+pub(crate) fn with_scratch(fill: impl FnOnce(&mut Vec<u8>) -> Result<(), CodecError>) -> Result<Vec<u8>, CodecError> {
     // A nested encoding finds an empty buffer, and so do destructors of thread-locals.
     let mut scratch = SCRATCH.try_with(Cell::take).unwrap_or_default();
     scratch.clear();
@@ -72,7 +72,7 @@ pub(crate) fn gathered(fill: impl FnOnce(&mut Vec<u8>) -> Result<(), CodecError>
     Ok(bytes)
 }
 
-/// Decodes a value that must use up all of `bytes`.
+/// Decodes a value. Trailing bytes are an error.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
     options().with_limit(LIMIT).deserialize(bytes).map_err(|error| CodecError(error.to_string()))
 }

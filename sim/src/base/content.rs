@@ -12,7 +12,7 @@ use std::rc::Rc;
 use serde::{Serialize, ser};
 use twox_hash::XxHash3_64;
 
-/// A longer text is cut. It bounds the time for a snapshot, too.
+/// Longer text is truncated, which also bounds the time to describe a snapshot.
 const LIMIT: usize = 600;
 
 /// The description of an encoded value.
@@ -24,21 +24,21 @@ pub(crate) struct Content {
     pub text: String,
 }
 
-// These belong to one run, and are not in its `World`, because that knows the kernel, and the codec knows neither:
-// imports point downwards. The `World` calls `end` when it is emptied.
+// This state belongs to one run, but cannot be in its `World`, which is a higher layer than the codec. The `World`
+// calls `end` when it is dropped.
 thread_local! {
     /// Whether a recorder is on. A separate cell makes the test one instruction.
     static ON: Cell<bool> = const { Cell::new(false) };
-    /// By hash, and ordered: a `HashMap` would take keys that the code under test gets otherwise.
+    /// By hash. A `HashMap` would change the hash keys that the code under test gets.
     static KNOWN: RefCell<BTreeMap<u64, Rc<Content>>> = const { RefCell::new(BTreeMap::new()) };
 }
 
-/// Begins to take notes on this thread.
+/// Starts to collect descriptions on this thread.
 pub(crate) fn begin() {
     ON.set(true);
 }
 
-/// Forgets all, and takes no more notes.
+/// Drops all descriptions, and stops collecting.
 pub(crate) fn end() {
     if ON.replace(false) {
         drop(KNOWN.take());
@@ -51,7 +51,7 @@ pub(crate) fn is_wanted() -> bool {
     ON.get()
 }
 
-/// Notes that `bytes` are the encoding of `value`.
+/// Stores the description of `value` under its encoding `bytes`.
 #[cold]
 pub(crate) fn note<T: Serialize + ?Sized>(bytes: &[u8], value: &T) {
     remember(bytes, of_value(value));
@@ -81,7 +81,7 @@ struct Text {
     out: String,
     /// The first enum variant, or the variant inside it: `Execute` of `Client(Execute { .. })`.
     variant: Option<&'static str>,
-    /// Whether nothing but that was written since.
+    /// Whether nothing was written since that variant.
     wraps: bool,
     /// The first struct.
     kind: Option<&'static str>,
@@ -89,7 +89,7 @@ struct Text {
     byte: Option<u8>,
 }
 
-/// The text is long enough.
+/// The text has reached its limit.
 #[derive(Debug, thiserror::Error)]
 #[error("cut")]
 struct Truncated;

@@ -14,17 +14,16 @@ pub struct Failure {
     pub at_ns: u64,
     /// The explanation.
     pub explanation: String,
-    /// The explanation as data, if the check provides it. It is available only in the process that made the run.
+    /// The explanation as data, if the check provides it. It is available only in the process that executed the run.
     #[serde(skip)]
     pub details: Option<Box<Details>>,
-    /// The events that the violated invariant subscribes to. Like `details`, they stay in the process that made the
-    /// run.
+    /// The events that the violated invariant subscribes to. Like `details`, they are not serialized.
     #[serde(skip)]
     pub subscriptions: Vec<&'static str>,
 }
 
 impl Failure {
-    /// A failure.
+    /// A failure without details.
     pub fn new(signature: impl Into<String>, at_ns: u64, explanation: impl Into<String>) -> Failure {
         Failure {
             signature: signature.into(),
@@ -43,7 +42,7 @@ impl Failure {
         }
     }
 
-    /// Which transactions are not isolated, if that is the failure.
+    /// The dependency cycle, if the failure is an isolation anomaly.
     pub fn cycle(&self) -> Option<&Cycle> {
         match self.details.as_deref() {
             Some(Details::Cycle(cycle)) => Some(cycle),
@@ -83,7 +82,7 @@ pub struct Violation {
 }
 
 impl Violation {
-    /// A violation that needs no telling apart.
+    /// A violation without a subject: its signature is the oracle's name.
     pub fn new(explanation: impl Into<String>) -> Violation {
         Violation { about: String::new(), at_ns: None, explanation: explanation.into(), details: None }
     }
@@ -93,7 +92,7 @@ impl Violation {
         Violation { about: about.into(), ..Violation::new(explanation) }
     }
 
-    /// The same, true since that virtual nanosecond and not only now.
+    /// Sets the time of the violation, in virtual nanoseconds, if it is earlier than now.
     #[must_use]
     pub fn at(self, at_ns: u64) -> Violation {
         Violation { at_ns: Some(at_ns), ..self }
@@ -114,7 +113,7 @@ impl Violation {
 ///
 /// fn ascends(before: u64, now: u64) -> Result<(), Violation> {
 ///     ensure!(now >= before, "{now} follows {before}");
-///     // The part of the signature that tells the oracle's violations apart.
+///     // `about` becomes part of the signature, and distinguishes the oracle's violations.
 ///     ensure!(now != before, about = "twice", "{now} comes twice");
 ///     Ok(())
 /// }

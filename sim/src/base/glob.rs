@@ -1,12 +1,12 @@
-//! Names with wildcards.
+//! Glob patterns.
 
-/// Whether `name` is `pattern`, in which each `*` stands for any characters, or none.
+/// Whether `name` matches `pattern`, in which `*` matches any sequence of characters.
 pub fn glob_matches(pattern: &str, name: &str) -> bool {
     let mut parts = pattern.split('*');
     let first = parts.next().unwrap_or_default();
     let Some(mut rest) = name.strip_prefix(first) else { return false };
     let Some(last) = parts.next_back() else { return rest.is_empty() };
-    // Taking each middle part where it first occurs leaves the most for the parts that follow.
+    // Greedy: the first occurrence of each middle part leaves the longest remainder.
     for part in parts {
         match rest.find(part) {
             Some(at) => rest = &rest[at + part.len()..],

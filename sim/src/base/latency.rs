@@ -1,4 +1,4 @@
-//! How long a device takes: a link for a datagram, a disk for an operation.
+//! Latency distributions of links and disks.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -7,24 +7,24 @@ use super::Time;
 use super::problem::Problem;
 use super::seed::{Draw, Probability};
 
-/// How long something takes: a datagram on a link, an operation on a disk.
+/// A latency distribution: of a datagram on a link, or of an operation on a disk.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Latency {
-    /// Always the same: datagrams keep their order.
+    /// Constant: datagrams keep their order.
     Constant(Time),
     /// Uniform between two bounds.
     Uniform(Time, Time),
     /// `min` plus an exponential of the given mean.
     Exponential {
-        /// The least.
+        /// The minimum.
         min: Time,
         /// The mean of the random part above the minimum.
         mean: Time,
     },
     /// Log-normal: the shape of a real network's latency, with a long tail.
     LogNormal {
-        /// Half of all draws are below.
+        /// The median.
         median: Time,
         /// The 99th percentile.
         p99: Time,
@@ -41,7 +41,7 @@ pub enum Latency {
 }
 
 impl Latency {
-    /// The latency that `draw` stands for, in nanoseconds.
+    /// Samples the distribution, in nanoseconds.
     #[inline]
     pub(crate) fn sample(&self, draw: Draw) -> u64 {
         self.sample_with(self.sigma(), draw)
@@ -55,7 +55,7 @@ impl Latency {
         libm::log((p99.nanos().max(1) as f64) / (median.nanos().max(1) as f64)) / 2.326
     }
 
-    /// As [`Latency::sample`], for a caller that samples often and keeps [`Latency::sigma`].
+    /// As [`Latency::sample`], for a caller that samples often and caches [`Latency::sigma`].
     #[inline]
     pub(crate) fn sample_with(&self, sigma: f64, draw: Draw) -> u64 {
         match *self {

@@ -1,4 +1,4 @@
-//! The names of a node, and the names that the simulator reserves.
+//! The name, role and group of a node, and the names that the simulator reserves.
 
 use super::NodeId;
 

@@ -1,4 +1,4 @@
-//! The parts of a run.
+//! The phases of a run.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 pub enum Phase {
     /// Before any fault.
     Setup,
-    /// While faults happen, and on into the quiet phase until there is progress.
+    /// During fault injection, and in the quiet phase until there is progress.
     #[default]
     Main,
     /// After everything is healed.

@@ -48,6 +48,6 @@ schemas! {
         json_schema!({ "type": "string", "pattern": format!("^({}|unlimited)$", amount()) });
     Rate, "A bandwidth, such as \"10Mbit/s\" or \"100MB/s\", or \"unlimited\"",
         json_schema!({ "type": "string", "pattern": format!(r"^(\s*\d+\s*({}|({})/s)\s*|unlimited)$", units(&BITS), units(&SIZES)) });
-    Iops, "Operations in a second, such as 200, or \"unlimited\"",
+    Iops, "Operations per second, such as 200, or \"unlimited\"",
         json_schema!({ "anyOf": [{ "type": "integer", "minimum": 1 }, { "enum": ["unlimited"] }] });
 }

@@ -3,8 +3,8 @@
 //! Draws are *keyed*, not sequential. ChaCha8 derives one [`Key`] per (seed, purpose, stable name): the scheduler, each
 //! directed link, each disk, each nemesis, each scenario parameter. The i-th draw about an entity (a message, a wake, a
 //! sector) is a cheap mix of (key, entity, i). So a draw never depends on how many draws were made before it elsewhere:
-//! removing one fault, or adding one message on one link, leaves every other latency and decision as it was. That is
-//! what lets a failing run be shrunk, and one kind of randomness be varied alone.
+//! removing one fault, or adding one message on one link, leaves every other latency and decision as it was. Shrinking
+//! and reseeding depend on this.
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
@@ -27,13 +27,13 @@ pub enum Purpose {
     Nemesis,
     /// A drawn value in a scenario file, named by its key path.
     Scenario,
-    /// Which buggify points are enabled, and when they fire.
+    /// Which failpoints are enabled, and when they fire.
     Buggify,
     /// Choices of a program outside the simulation.
     Host,
-    /// The seeds of draws that replace others from a moment on.
+    /// The seeds for reseeding.
     Reseed,
-    /// The moments and outcomes of crash images.
+    /// The times and outcomes of crash images.
     Images,
 }
 
@@ -55,7 +55,7 @@ impl Purpose {
     }
 }
 
-/// The root of one run's randomness.
+/// The seed of a run: the root of all its randomness.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Seed(pub u64);
 
@@ -72,15 +72,15 @@ impl Seed {
     }
 }
 
-/// The golden ratio in 64 bits: odd, so that multiplying by it is a permutation, and with no pattern of its own. It
+/// The golden ratio in 64 bits, as in Fibonacci hashing. It is odd, so multiplication by it is a permutation, and it
 /// keeps small inputs of [`fold`] far apart.
-pub(crate) const SPREAD: u64 = 0x9E37_79B9_7F4A_7C15;
+pub(crate) const GOLDEN_RATIO: u64 = 0x9E37_79B9_7F4A_7C15;
 
 /// The key of one stream of draws.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Key(u64, u64);
 
-/// Both halves of a 64×64→128-bit product, folded: every input bit reaches every output bit.
+/// Folded multiplication: the XOR of both halves of a 128-bit product. Every input bit affects every output bit.
 #[inline]
 pub(crate) fn fold(a: u64, b: u64) -> u64 {
     let product = u128::from(a) * u128::from(b);
@@ -91,8 +91,8 @@ impl Key {
     /// The `i`-th draw about `entity`: 64 uniform bits.
     #[inline]
     pub fn draw(self, entity: u64, i: u64) -> Draw {
-        // Another odd constant of the same use, so that (entity, i) and (i, entity) differ.
-        let x = fold(self.0 ^ entity.wrapping_mul(SPREAD), self.1 ^ i.wrapping_mul(0xD6E8_FEB8_6659_FD93));
+        // A second odd constant, so that (entity, i) and (i, entity) differ.
+        let x = fold(self.0 ^ entity.wrapping_mul(GOLDEN_RATIO), self.1 ^ i.wrapping_mul(0xD6E8_FEB8_6659_FD93));
         Draw(fold(x ^ self.1, self.0 ^ 0xA076_1D64_78BD_642F))
     }
 }
@@ -125,7 +125,7 @@ impl Sequence {
     }
 }
 
-/// 64 uniform bits, and the few shapes that the simulator needs them in.
+/// A random number of 64 uniform bits, with conversions to the usual distributions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Draw(pub u64);
 
@@ -158,7 +158,7 @@ impl Draw {
         self.0 < p.0 || p.0 == u64::MAX
     }
 
-    /// An independent draw from the same bits, for a second decision about the same thing.
+    /// Derives an independent draw, for a second decision about the same thing.
     #[inline]
     pub fn again(self) -> Draw {
         Draw(fold(self.0 ^ 0xE703_7ED1_A0B4_28DB, 0x8EBC_6AF0_9C88_C6E3))

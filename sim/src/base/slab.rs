@@ -1,4 +1,4 @@
-//! A slab: values in slots that are reused, under names that are not.
+//! A generational slab: slots are reused, ids are not.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -15,14 +15,14 @@ pub(crate) struct Id<T> {
 }
 
 impl<T> Id<T> {
-    /// The name of nothing, ever.
+    /// An id that never refers to a value.
     pub const NONE: Id<T> = Id::new(u32::MAX, u32::MAX);
 
     pub const fn new(slot: u32, generation: u32) -> Id<T> {
         Id { bits: (generation as u64) << 32 | slot as u64, of: PhantomData }
     }
 
-    /// The same id for a lower floor, which does not know the type of the value, or back from there.
+    /// Converts to or from an untyped id, for a lower layer that does not know the type of the value.
     #[inline]
     pub const fn cast<U>(self) -> Id<U> {
         Id { bits: self.bits, of: PhantomData }
@@ -33,7 +33,7 @@ impl<T> Id<T> {
         self.bits as u32
     }
 
-    /// Below 2²⁴, but for [`Id::NONE`].
+    /// Below 2²⁴, except for [`Id::NONE`].
     #[inline]
     pub const fn generation(self) -> u32 {
         (self.bits >> 32) as u32
@@ -124,7 +124,7 @@ impl<T> Slab<T> {
         Some(value)
     }
 
-    /// How many values there are.
+    /// The number of values.
     pub fn len(&self) -> usize {
         self.slots.len() - self.free.len()
     }
@@ -197,7 +197,7 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
-        /// Every fourth operation removes; names of removed values stay in the pool and must find nothing.
+        /// Every fourth operation removes; the ids of removed values stay in the pool and must find nothing.
         #[test]
         fn it_is_a_map_whose_keys_are_never_given_twice(operations in proptest::collection::vec((0u8..4, any::<usize>()), 0..200)) {
             let mut slab = Slab::default();

@@ -1,4 +1,4 @@
-//! The C library's view of simulated files: descriptors, positions, directories and locks on top of [`crate::fs`].
+//! The POSIX view of simulated files: descriptors, offsets, directory streams and locks on top of [`crate::fs`].
 //!
 //! A node is one process with one disk, whose root `/` is the working directory. A descriptor table ends with its
 //! node's incarnation.
@@ -18,7 +18,7 @@ use crate::api::task::block_on;
 pub(super) const FIRST: c_int = 1 << 20;
 
 /// An open file description, which `dup` shares.
-pub(super) struct Open {
+pub(super) struct OpenFile {
     /// None for a directory.
     file: Option<File>,
     path: String,
@@ -39,12 +39,12 @@ pub(super) struct Entry {
 /// The metadata of a file.
 pub(super) struct Status {
     pub metadata: Metadata,
-    /// The number of the disk.
+    /// The device number.
     pub device: u32,
 }
 
 struct Table {
-    open: BTreeMap<c_int, Rc<Open>>,
+    open: BTreeMap<c_int, Rc<OpenFile>>,
     next: c_int,
     locks: Rc<Locks>,
     device: u32,
@@ -78,8 +78,9 @@ fn status(metadata: Metadata) -> Status {
 
 // ---- by path ------------------------------------------------------------------------------------------------------
 
-/// A path from the root of the disk, without `.` and `..`; it ends with `/` if only a directory can be meant.
-pub(super) fn normal(above: &str, path: &str) -> String {
+/// Normalizes a path: relative to the root of the disk, without `.` and `..`. It ends with `/` if it can only name a
+/// directory.
+pub(super) fn normalize(above: &str, path: &str) -> String {
     let mut parts: Vec<&str> = if path.starts_with('/') { Vec::new() } else { above.split('/').collect() };
     for part in path.split('/') {
         match part {
@@ -89,11 +90,11 @@ pub(super) fn normal(above: &str, path: &str) -> String {
     }
     let is_dir = matches!(path.rsplit('/').next(), Some("" | "." | ".."));
     parts.retain(|part| !part.is_empty() && *part != ".");
-    let mut normal = parts.join("/");
-    if is_dir && !normal.is_empty() {
-        normal.push('/');
+    let mut normalize = parts.join("/");
+    if is_dir && !normalize.is_empty() {
+        normalize.push('/');
     }
-    normal
+    normalize
 }
 
 /// Opens a file or a directory.
@@ -113,7 +114,8 @@ pub(super) fn open(path: &str, flags: c_int) -> io::Result<c_int> {
         }
         Ok(found) if has(libc::O_DIRECTORY) && found.is_file() => return Err(error(libc::ENOTDIR)),
         _ => {
-            // The simulated disk needs write access to create or truncate. `Open` enforces the caller's access mode.
+            // The simulated disk needs write access to create or truncate. `OpenFile` enforces the caller's access
+            // mode.
             let (creates, is_new) = (has(libc::O_CREAT), has(libc::O_CREAT | libc::O_EXCL));
             let options = OpenOptions::new()
                 .read(flags & libc::O_ACCMODE != libc::O_WRONLY)
@@ -124,7 +126,7 @@ pub(super) fn open(path: &str, flags: c_int) -> io::Result<c_int> {
     };
     TABLE.with(|table| {
         let mut table = table.borrow_mut();
-        let open = Open {
+        let open = OpenFile {
             file,
             path: path.to_owned(),
             flags: Cell::new(flags),
@@ -136,11 +138,11 @@ pub(super) fn open(path: &str, flags: c_int) -> io::Result<c_int> {
     })
 }
 
-pub(super) fn look(path: &str) -> io::Result<Status> {
+pub(super) fn stat(path: &str) -> io::Result<Status> {
     block_on(fs::metadata(path)).map(status)
 }
 
-/// Cuts or extends a file that is not open.
+/// truncate(2).
 pub(super) fn truncate(path: &str, len: u64) -> io::Result<()> {
     block_on(async { OpenOptions::new().write(true).open(path).await?.set_len(len).await })
 }
@@ -158,10 +160,10 @@ pub(super) fn rename(from: &str, to: &str) -> io::Result<()> {
     block_on(fs::rename(from, to))
 }
 
-// ---- by number ----------------------------------------------------------------------------------------------------
+// ---- by descriptor ------------------------------------------------------------------------------------------------
 
 impl Table {
-    fn add(&mut self, open: Rc<Open>) -> c_int {
+    fn add(&mut self, open: Rc<OpenFile>) -> c_int {
         let number = self.next;
         self.next += 1;
         self.open.insert(number, open);
@@ -169,13 +171,13 @@ impl Table {
     }
 }
 
-/// The open file of a number.
-pub(super) fn find(number: c_int) -> io::Result<Rc<Open>> {
+/// The open file description of a descriptor.
+pub(super) fn find(number: c_int) -> io::Result<Rc<OpenFile>> {
     TABLE.with(|table| table.borrow().open.get(&number).cloned()).ok_or_else(|| error(libc::EBADF))
 }
 
-/// Another number for the same open file.
-pub(super) fn duplicate(open: &Rc<Open>) -> c_int {
+/// dup(2).
+pub(super) fn duplicate(open: &Rc<OpenFile>) -> c_int {
     TABLE.with(|table| table.borrow_mut().add(open.clone()))
 }
 
@@ -185,7 +187,7 @@ pub(super) fn close(number: c_int) -> io::Result<()> {
     closed.map(drop).ok_or_else(|| error(libc::EBADF))
 }
 
-impl Open {
+impl OpenFile {
     pub fn path(&self) -> &str {
         &self.path
     }
@@ -211,7 +213,7 @@ impl Open {
         self.file()?.wait(async |file| file.read_at(into, at).await)
     }
 
-    /// Reads from where the last one ended.
+    /// read(2): reads at the file offset, and advances it.
     pub fn read(&self, into: &mut [u8]) -> io::Result<usize> {
         let at = self.position.get();
         let read = self.file()?.wait(async |file| file.read_at(into, at).await)?;
@@ -219,13 +221,13 @@ impl Open {
         Ok(read)
     }
 
-    /// Writes at the end if the file was opened so, as Linux does.
+    /// pwrite(2). With `O_APPEND` it appends, as on Linux.
     pub fn write_at(&self, data: &[u8], at: i64) -> io::Result<usize> {
         let at = u64::try_from(at).map_err(|_| error(libc::EINVAL))?;
         self.put(data, at).map(|(_, written)| written)
     }
 
-    /// Writes where the last one ended.
+    /// write(2): writes at the file offset, and advances it.
     pub fn write(&self, data: &[u8]) -> io::Result<usize> {
         let (at, written) = self.put(data, self.position.get())?;
         if written > 0 {
@@ -267,7 +269,7 @@ impl Open {
         self.writable(libc::EINVAL)?.set_len(len)
     }
 
-    /// Makes room up to an offset.
+    /// fallocate(2): extends the file to `end`.
     pub fn allocate(&self, end: i64) -> io::Result<()> {
         let file = self.writable(libc::EBADF)?;
         let end = u64::try_from(end).map_err(|_| error(libc::EINVAL))?;
@@ -284,7 +286,7 @@ impl Open {
     pub fn status(&self) -> io::Result<Status> {
         match &self.file {
             Some(file) => file.metadata().map(status),
-            None => look(&self.path),
+            None => stat(&self.path),
         }
     }
 
@@ -292,7 +294,7 @@ impl Open {
     pub fn list(&self) -> io::Result<()> {
         let mut entries = Vec::new();
         for name in block_on(fs::read_dir(&self.path))? {
-            let found = block_on(fs::metadata(normal(&self.path, &name)))?;
+            let found = block_on(fs::metadata(normalize(&self.path, &name)))?;
             entries.push(Entry { name, is_dir: found.is_dir(), inode: found.inode() });
         }
         entries.reverse();
@@ -307,14 +309,14 @@ impl Open {
 
 // ---- locks --------------------------------------------------------------------------------------------------------
 
-/// A lock of a part of a file, held by an open file: flock(2) and the `F_OFD_` kind of fcntl(2).
+/// A lock that belongs to an open file description: flock(2), or an `F_OFD_` lock of fcntl(2).
 struct Lock {
     inode: u64,
     /// Whether the lock is flock's. Locks of flock and of fcntl do not conflict.
-    is_whole: bool,
+    is_flock: bool,
     range: Range<u64>,
     is_exclusive: bool,
-    owner: *const Open,
+    owner: *const OpenFile,
 }
 
 #[derive(Default)]
@@ -325,47 +327,48 @@ pub(super) struct Locks {
 
 /// The requested mode of a lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Hold {
-    Nothing,
+pub(super) enum LockMode {
+    Unlocked,
     Shared,
     Exclusive,
 }
 
-impl Open {
+impl OpenFile {
     /// Whether a lock of another owner conflicts.
-    pub fn is_locked(&self, range: Option<&Range<u64>>, hold: Hold) -> io::Result<bool> {
+    pub fn is_locked(&self, range: Option<&Range<u64>>, mode: LockMode) -> io::Result<bool> {
         let inode = self.status()?.metadata.inode();
         let wanted = range.cloned().unwrap_or(0..u64::MAX);
         let held = self.locks.held.borrow();
         Ok(held.iter().any(|lock| {
             lock.inode == inode
-                && lock.is_whole == range.is_none()
+                && lock.is_flock == range.is_none()
                 && !std::ptr::eq(lock.owner, self)
                 && lock.range.start < wanted.end
                 && wanted.start < lock.range.end
-                && (lock.is_exclusive || hold == Hold::Exclusive)
+                && (lock.is_exclusive || mode == LockMode::Exclusive)
         }))
     }
 
-    /// Changes this file's lock on a range, or on the whole file in the manner of flock. Waits for others if it may.
-    pub fn lock(&self, range: Option<Range<u64>>, hold: Hold, waits: bool) -> io::Result<()> {
+    /// Changes this description's lock on a range, or its flock if there is no range. With `waits`, blocks on
+    /// conflicting locks.
+    pub fn lock(&self, range: Option<Range<u64>>, mode: LockMode, waits: bool) -> io::Result<()> {
         let inode = self.status()?.metadata.inode();
-        let (is_whole, wanted) = (range.is_none(), range.clone().unwrap_or(0..u64::MAX));
-        let give_up = || self.release(|lock| lock.inode == inode && lock.is_whole == is_whole, &wanted);
-        // flock loses the lock that it has if it cannot change it.
-        if is_whole {
-            give_up();
+        let (is_flock, wanted) = (range.is_none(), range.clone().unwrap_or(0..u64::MAX));
+        let unlock = || self.release(|lock| lock.inode == inode && lock.is_flock == is_flock, &wanted);
+        // As on Linux, converting a flock releases the old lock first.
+        if is_flock {
+            unlock();
         }
-        while hold != Hold::Nothing && self.is_locked(range.as_ref(), hold)? {
+        while mode != LockMode::Unlocked && self.is_locked(range.as_ref(), mode)? {
             if !waits {
                 return Err(error(libc::EWOULDBLOCK));
             }
             block_on(self.locks.released.notified());
         }
-        give_up();
-        if hold != Hold::Nothing {
-            let is_exclusive = hold == Hold::Exclusive;
-            self.locks.held.borrow_mut().push(Lock { inode, is_whole, range: wanted, is_exclusive, owner: self });
+        unlock();
+        if mode != LockMode::Unlocked {
+            let is_exclusive = mode == LockMode::Exclusive;
+            self.locks.held.borrow_mut().push(Lock { inode, is_flock, range: wanted, is_exclusive, owner: self });
         }
         Ok(())
     }
@@ -389,7 +392,7 @@ impl Open {
     }
 }
 
-impl Drop for Open {
+impl Drop for OpenFile {
     fn drop(&mut self) {
         self.release(|_| true, &(0..u64::MAX));
     }

@@ -1,4 +1,4 @@
-//! Names the code of a run that does not return to the simulator, when a signal asks for it.
+//! Hang reports: on a signal, reports the code of a run that does not return to the simulator.
 
 #![allow(unsafe_code)]
 
@@ -18,9 +18,9 @@ const MAX_SKIPPED: u32 = 20;
 /// The number of skipped signals.
 static SKIPPED: AtomicU32 = AtomicU32::new(0);
 
-/// From now on this signal ends the process if a run is under way, and names the node, the task and the source line
-/// that runs. The text goes to stderr, in one line. The signal must be sent again and again until the process has
-/// ended: code that allocates memory at that moment cannot answer.
+/// Installs a handler for this signal. If a run is in progress, the handler writes the node, the task and the running
+/// source line to stderr, in one line, and ends the process. Send the signal repeatedly until the process has ended: it
+/// is ignored while the code is in the allocator.
 ///
 /// # Errors
 ///
@@ -30,7 +30,7 @@ pub fn report_hangs_on(signal: i32) -> std::io::Result<()> {
     let mut action: libc::sigaction = unsafe { std::mem::zeroed() };
     action.sa_sigaction = on_signal as *const () as usize;
     action.sa_flags = libc::SA_RESTART | libc::SA_SIGINFO;
-    // SAFETY: the action is whole, and its handler touches nothing but this module's static and the thread's own world.
+    // SAFETY: the action is initialized, and its handler touches only this module's statics and the thread's own world.
     match unsafe { libc::sigaction(signal, &raw const action, std::ptr::null_mut()) } {
         0 => Ok(()),
         _ => Err(std::io::Error::last_os_error()),
@@ -50,8 +50,7 @@ extern "C" fn on_signal(signal: c_int, _: *mut libc::siginfo_t, context: *mut c_
     }
     let run = RUN.load(Ordering::Relaxed);
     if run != 0 {
-        // SAFETY: the thread of a run lives until this is zero again. A thread that has ended since is no longer looked
-        // for.
+        // SAFETY: the thread of a run lives until `RUN` is zero again, and only then ends.
         unsafe { libc::pthread_kill(run as libc::pthread_t, signal) };
     }
 }
@@ -59,7 +58,7 @@ extern "C" fn on_signal(signal: c_int, _: *mut libc::siginfo_t, context: *mut c_
 /// The instruction pointer of the interrupted code; 0 on other platforms.
 #[cfg_attr(not(target_os = "linux"), allow(unused_variables))]
 fn interrupted(context: *mut c_void) -> usize {
-    // SAFETY: the handler was given a whole context.
+    // SAFETY: the kernel passes a valid `ucontext_t`.
     #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
     return unsafe { (*context.cast::<libc::ucontext_t>()).uc_mcontext.gregs[libc::REG_RIP as usize] as usize };
     // SAFETY: as above.
@@ -69,21 +68,21 @@ fn interrupted(context: *mut c_void) -> usize {
     0
 }
 
-/// The library or program that has this code, by its first address; 0 if none has.
+/// The base address of the shared object or executable that contains this code; 0 if there is none.
 fn object_of(code: usize) -> usize {
     // SAFETY: all fields of the struct may be zero.
     let mut info: libc::Dl_info = unsafe { std::mem::zeroed() };
-    // SAFETY: it looks the address up, whatever is there.
+    // SAFETY: `dladdr` accepts any address.
     unsafe { libc::dladdr(code as *const c_void, &raw mut info) };
     info.dli_fbase as usize
 }
 
-/// Says that this thread's run is under way, until it is dropped.
+/// Marks this thread's run as in progress, until it is dropped.
 pub(super) struct Running;
 
 impl Running {
     pub fn begin() -> Running {
-        // SAFETY: it only asks for a number.
+        // SAFETY: `pthread_self` has no preconditions.
         RUN.store(unsafe { libc::pthread_self() } as usize, Ordering::Relaxed);
         Running
     }

@@ -1,41 +1,41 @@
 //! The process boundary: entered once per run, on a thread of its own.
 //!
-//! Code under test is meant to reach the world through `sim` alone. Any other call would make a run depend on the
-//! machine. Most such calls go through the C library, so the program defines its own versions of these functions:
+//! Code under test is meant to reach the world through `sim` alone. Any other call would make a run depend on the real
+//! machine. Most such calls go through the C library, so the program interposes its own versions of these functions:
 //! madsim defines some, `intercept` the others. They act on the threads of runs only.
 //!
-//! | what code asks the machine for | answer in a run |
+//! | call | behaviour in a run |
 //! |---|---|
 //! | std's `Instant::now` and `SystemTime::now`; `time`, `gettimeofday`, `clock_gettime`, `timespec_get` | virtual: the simulator's own time, which only goes forward. A node's skewed clock is visible only through [`crate::time`] |
-//! | CPU time: `clock_gettime` with another clock, `clock`, `times`, `getrusage`; signals after some time; setting a clock | refused |
+//! | CPU time: `clock_gettime` with another clock, `clock`, `times`, `getrusage`; timer signals; setting a clock | refused |
 //! | random bytes: `getrandom`, `getentropy`, `arc4random`, `syscall(SYS_getrandom)`, `/dev/urandom`, `/dev/random` | virtual: from the seed |
 //! | the keys of std's `HashMap` | virtual: from the seed |
-//! | `std::process::id`, the thread's id in the system, the host's name, `uname`, the number of processors and their limits, the processor in use, user and group, `getrlimit` | virtual |
+//! | `std::process::id`, `gettid`, the host name, `uname`, the number of processors and their limits, the processor in use, user and group, `getrlimit` | virtual |
 //! | the machine's memory, load, users, groups and settings: `sysinfo`, `getloadavg`, `getpwnam`, `setrlimit` | refused |
-//! | files, in [`crate::task::blocking`]: those of `std::fs` and the C library's calls on paths and open files, locks, directories, `fopen`, `mkstemp`; the working directory, which is `/` | virtual: the node's disk. There are no links, owners, rights and times |
+//! | files, in [`crate::task::blocking`]: those of `std::fs` and the C library's calls on paths and open files, locks, directories, `fopen`, `mkstemp`; the working directory, which is `/` | virtual: the node's disk. There are no links, owners, permissions or timestamps |
 //! | `mmap` of such a file, io_uring, `fflush(NULL)`, `statvfs`, `shm_open`, times and attributes of files; stdin | refused |
 //! | files, in other code | refused |
-//! | system calls by number: through `syscall`, and without the C library (`rustix`) on x86-64 with Linux 5.11 or later | calls on files, random bytes and clocks as above; sockets, processes, sleeps and unknown calls on a file of the node are refused; the rest is passed |
-//! | sockets, pipes, `poll`, `select`, host names, network cards | refused |
+//! | system calls by number: through `syscall`, and raw ones (`rustix`) on x86-64 with Linux 5.11 or later | calls on files, random bytes and clocks as above; sockets, processes, sleeps and unknown calls on a file of the node are refused; the rest passes through |
+//! | sockets, pipes, `poll`, `select`, name resolution, network interfaces | refused |
 //! | threads | refused |
 //! | child processes, `exec`, `syslog`, signals to processes, and inter-process communication | refused |
 //! | `std::thread::sleep` in [`crate::task::blocking`] | virtual |
-//! | blocking in real time: `std::thread::sleep` elsewhere, `park_timeout`, `recv_timeout`, `Condvar::wait_timeout`, the waits of pthreads and semaphores with an end | refused |
+//! | blocking in real time: `std::thread::sleep` elsewhere, `park_timeout`, `recv_timeout`, `Condvar::wait_timeout`, the timed waits of pthreads and semaphores | refused |
 //! | `std::process::exit` and `abort` | the end of the run, as a failure that names the caller |
-//! | stdout and stderr, `/dev/null`, and the files that a backtrace reads | passed |
-//! | environment variables, the time zone, `Thread::id`, addresses of memory, `static` variables that outlive a run (also those of `ahash`, `foldhash`, `fastrand` and the C library's `rand`), the processor's own counters and random numbers, system calls without the C library on other machines; `vfork`, `execl` and `syslog` on other processors than x86-64 | passed; only `--verify` finds them |
-//! | a lock that another task holds | passed: the run hangs, and the end of it names the place |
+//! | stdout and stderr, `/dev/null`, and the files that a backtrace reads | passed through |
+//! | environment variables, the time zone, `Thread::id`, addresses of memory, `static` variables that outlive a run (also those of `ahash`, `foldhash`, `fastrand` and the C library's `rand`), `rdtsc` and `rdrand`, raw system calls on other platforms; `vfork`, `execl` and `syslog` on other architectures than x86-64 | passed through; only `--verify` finds them |
+//! | a lock that another task holds | passed through: the run hangs, and the hang report names the source line |
 //!
 //! A refused call fails with "permission denied" and is a failure of the run, with the signature `boundary:CALL:FILE`.
 //! The failure names the node, the task, the call, its caller, and the replacement. A call that ends the process prints
 //! the same in a line that begins with [`FATAL_PREFIX`]. The host program of a test, outside of any node, may use files
 //! and the like, but no threads. Interception needs glibc on Linux; other platforms have only madsim's part.
 //!
-//! The rest follows from how madsim does it:
+//! Further limits follow from madsim's design:
 //!
 //! - std's `HashMap` keys are initialised once per thread, so the runtime must be the first thing on its thread. A late
 //!   initialisation would make `HashMap` order random: it is checked here, and is a harness failure.
-//! - A clock that is refused ends the process of the run.
+//! - Reading a refused clock ends the process of the run.
 //! - Crates that call `tokio::time` or `tokio::spawn` find no runtime and are not supported. Per-node state that would
 //!   be a `static` is a [`crate::node_local!`].
 
@@ -62,7 +62,7 @@ pub use hang::report_hangs_on;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum HarnessError {
-    /// No thread for the run.
+    /// The thread for the run could not be started.
     #[error("cannot start a thread for the run: {0}")]
     Thread(String),
     /// std's `HashMap` keys did not come from the seed.
@@ -76,7 +76,7 @@ pub enum HarnessError {
     Panic(String),
 }
 
-/// Stack of a run's thread. Futures are polled on it, so it bounds how deep a system's own recursion may go.
+/// The stack size of a run's thread. Futures are polled on it, so it bounds the recursion depth of a system.
 const STACK: usize = 8 << 20;
 
 /// Runs `program` in a fresh world on a fresh thread. However the program ends, all destructors run while the world
@@ -115,8 +115,8 @@ fn in_new_world(config: Config, program: &mut dyn FnMut()) -> Result<(), Harness
     })
 }
 
-/// std hands out keys (k0 + n, k1) to the n-th `RandomState` of a thread; madsim sets both to the seed. A few have been
-/// handed out by the time we look.
+/// std hands out keys (k0 + n, k1) to the n-th `RandomState` of a thread; madsim sets both to the seed. A few are taken
+/// before this check.
 fn hash_keys_come_from(seed: u64) -> bool {
     let mut ours = std::hash::RandomState::new().build_hasher();
     ours.write_u64(0);

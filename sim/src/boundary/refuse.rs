@@ -4,7 +4,7 @@ use crate::api::task;
 use crate::base::{Failure, NodeId};
 use crate::trace::record::Kind as Line;
 use crate::world::caller::caller;
-use crate::world::{Passing, World, context, fatal, with_if_released};
+use crate::world::{Passthrough, World, context, fatal, with_if_released};
 
 /// The category of a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,10 +26,10 @@ impl Kind {
                 "the simulated disk does not have this call: look for a setting of the crate that uses plain reads and writes"
             }
             Kind::Files => {
-                "the machine's own files are no part of a run: use `sim::fs`, or call the code that blocks in \
+                "real files are not part of a run: use `sim::fs`, or call the blocking code in \
                  `sim::task::blocking`, where files are on the node's disk"
             }
-            Kind::Sockets => "the machine's own sockets and pipes are no part of a run: use `sim::net` or `sim::rpc`",
+            Kind::Sockets => "real sockets and pipes are not part of a run: use `sim::net` or `sim::rpc`",
             Kind::Threads => "a run is one thread: use `sim::task::spawn`",
             Kind::Processes => "a run has no other processes: add a node, whose code is a role of the system",
             Kind::Sleeps => "it blocks the simulator in real time, and no virtual time passes: use `sim::time::sleep`",
@@ -41,21 +41,21 @@ impl Kind {
     }
 }
 
-/// Whether this thread is in a run, and its calls are the run's own.
+/// Whether this thread is in a run, and its calls are intercepted.
 pub(super) fn is_inside() -> bool {
-    context(|context| context.entered.get() && !context.passing.get())
+    context(|context| context.entered.get() && !context.passthrough.get())
 }
 
 /// Whether a call is refused, which fails the run. Calls that print a backtrace pass. So do calls of the host program,
 /// except for threads.
 #[cold]
 pub(super) fn is_refused(kind: Kind, call: &str, about: Option<&str>) -> bool {
-    let _passing = Passing::begin();
+    let _passthrough = Passthrough::begin();
     let ask = |world: &mut World| {
         if world.kernel.current.node == NodeId::HOST && kind != Kind::Threads {
             return false;
         }
-        // The first says it all.
+        // Only the first refusal is reported.
         if world.kernel.halted {
             world.refused += 1;
             return true;
@@ -76,7 +76,7 @@ pub(super) fn is_refused(kind: Kind, call: &str, about: Option<&str>) -> bool {
     if let Some(failure) =
         with_if_released(|world| (world.refused > MAX_REFUSALS).then(|| world.failures[0].clone())).flatten()
     {
-        fatal::exit(&failure.signature, &format!("{}; it was tried again and again", failure.explanation));
+        fatal::exit(&failure.signature, &format!("{}; the call was retried endlessly", failure.explanation));
     }
     is_refused
 }
@@ -91,13 +91,12 @@ pub(super) enum End {
     Abort,
 }
 
-/// The run ends its process, by a call that does not return. An exit ends it with code 1, whatever was asked for: no
-/// run that ended so has passed.
+/// Reports a call that ends the process. An exit always has code 1, since such a run has not passed.
 #[cold]
-pub(super) fn ends(how: End) {
-    context(|context| context.passing.set(true));
+pub(super) fn report_end(how: End) {
+    context(|context| context.passthrough.set(true));
     let caller = caller();
-    // Two panics at once and exhausted memory end the process, too, and say so themselves.
+    // A double panic and a failed allocation abort the process too, and report themselves.
     if caller.reports || caller.is_unknown() && matches!(how, End::Abort) {
         return;
     }

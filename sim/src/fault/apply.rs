@@ -14,21 +14,21 @@ type Resolved = Fault<Vec<NodeId>>;
 
 /// The parts of the system under test that faults act on.
 pub(crate) trait SystemHooks {
-    /// The code of a node with the parameters that it has by now.
+    /// The code of a node with its current parameters.
     fn main_of(&self, node: NodeId) -> Option<RoleMain>;
 
-    /// Whether a fault that is still in force holds the node down.
+    /// Whether an active fault holds the node down.
     fn is_held_down(&self, node: NodeId) -> bool;
 
-    /// Puts other parameters on top of a node's, under the number of the fault, or takes them off again.
+    /// Overrides parameters of a node for a fault, or removes the override with `None`.
     fn reconfigure(&self, node: NodeId, fault: u32, with: Option<&toml::Table>);
 
-    /// An action that the system offers, and the node that it runs on: the first of these that is up, or else of all
-    /// operators. `None` if there is none.
+    /// An action of the system, and the node to run it on: the first of `on`, or else of all operators, that is up.
+    /// `None` if there is none.
     fn action(&self, name: &str, args: &toml::Table, on: Option<&[NodeId]>) -> Option<(NodeId, BoxFuture)>;
 }
 
-/// Applies a fault under a number that its undo will be known by. `text` describes the fault.
+/// Applies a fault. `id` identifies it for [`undo`], and `text` describes it.
 pub(crate) fn apply(id: u32, fault: &Resolved, text: &str, hooks: &dyn SystemHooks) {
     world::with(|world| {
         world.kernel.hash(Tag::Fault, u64::from(id), hash_bytes(text.as_bytes()));
@@ -124,10 +124,10 @@ fn cuts(fault: &Resolved, all: usize) -> Vec<(NodeId, NodeId)> {
             }
         }
         Fault::Ring(nodes) => {
-            for (i, &hears) in nodes.iter().enumerate() {
-                let neighbours = heard_in_ring(i, nodes.len());
+            for (i, &receiver) in nodes.iter().enumerate() {
+                let neighbours = ring_neighbours(i, nodes.len());
                 let cut = (0..nodes.len()).filter(|other| *other != i && !neighbours.contains(other));
-                links.extend(cut.map(|other| (nodes[other], hears)));
+                links.extend(cut.map(|other| (nodes[other], receiver)));
             }
         }
         Fault::OneWay { from, to, .. } => links.extend(pairs(from, to)),
@@ -136,17 +136,17 @@ fn cuts(fault: &Resolved, all: usize) -> Vec<(NodeId, NodeId)> {
     links
 }
 
-/// The peers that a node in a ring of `n` hears: its nearest neighbours, alternating, up to a majority with itself.
-/// Each node gets a different majority.
-fn heard_in_ring(place: usize, n: usize) -> Vec<usize> {
+/// The peers that a node in a ring of `n` receives from: its nearest neighbours, alternating, up to a majority with
+/// itself. Each node gets a different majority.
+fn ring_neighbours(place: usize, n: usize) -> Vec<usize> {
     let by_distance = (1..n).flat_map(|distance| [(place + distance) % n, (place + n - distance) % n]);
-    let mut heard: Vec<usize> = Vec::new();
+    let mut neighbours: Vec<usize> = Vec::new();
     for other in by_distance {
-        if heard.len() < n / 2 && !heard.contains(&other) {
-            heard.push(other);
+        if neighbours.len() < n / 2 && !neighbours.contains(&other) {
+            neighbours.push(other);
         }
     }
-    heard
+    neighbours
 }
 
 fn pairs(from: &[NodeId], to: &[NodeId]) -> impl Iterator<Item = (NodeId, NodeId)> {

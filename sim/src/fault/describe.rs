@@ -1,10 +1,10 @@
-//! Faults in words, as traces and reports have them.
+//! Faults as text, for traces and reports.
 
 use super::{Fault, InFlight, Nemesis};
 use crate::base::NodeId;
 use crate::world::World;
 
-/// A fault that is resolved: `crash server-0`, `partition {server-0 | server-1 server-2}`.
+/// Describes a resolved fault: `crash server-0`, `partition {server-0 | server-1 server-2}`.
 pub(crate) fn describe(world: &World, fault: &Fault<Vec<NodeId>>) -> String {
     fault.describe(|nodes| {
         nodes
@@ -16,7 +16,7 @@ pub(crate) fn describe(world: &World, fault: &Fault<Vec<NodeId>>) -> String {
 }
 
 impl<N> Fault<N> {
-    /// In words; `list` prints some nodes.
+    /// Describes the fault; `list` formats its targets.
     pub fn describe(&self, list: impl Fn(&N) -> String) -> String {
         let name = self.name();
         match self {
@@ -71,7 +71,7 @@ impl<N> Fault<N> {
 }
 
 impl<N> Nemesis<N> {
-    /// In words; `list` prints some nodes.
+    /// Describes the nemesis; `list` formats its targets.
     pub fn describe(&self, list: impl Fn(&N) -> String) -> String {
         let (name, nodes) = (self.name(), list(self.nodes()));
         match self {

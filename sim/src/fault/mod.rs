@@ -30,43 +30,44 @@ pub enum Fault<N> {
     Crash(N),
     /// The processes are killed; the machines keep their unsynced data. Undone: the processes start again.
     Kill(N),
-    /// The nodes crash and start again at once, a new incarnation each.
+    /// The nodes crash and restart at once.
     Restart(N),
     /// The nodes crash and lose their disks too. Undone: they restart, empty.
     Wipe(N),
-    /// The nodes' tasks stop running, as in a long garbage collection; clocks and network go on. Undone: they resume.
+    /// The nodes' tasks stop running, as in a long garbage collection pause; clocks and network continue. Undone: they
+    /// resume.
     Pause(N),
-    /// Only nodes of the same group reach each other; nodes in no group reach everybody.
+    /// A network partition: only nodes of the same group reach each other; nodes in no group reach all nodes.
     Partition {
         /// The sides.
         groups: Vec<N>,
-        /// The fate of messages in flight.
+        /// What happens to messages in flight.
         #[serde(default)]
         in_flight: InFlight,
     },
-    /// The nodes stand in a ring, in this order. Each node hears only its nearest neighbours, up to a majority with
-    /// itself (Jepsen's majorities-ring). Of three nodes each hears only the next node.
+    /// The nodes form a ring, in this order. Each node receives only from its nearest neighbours, up to a majority with
+    /// itself (Jepsen's majorities-ring). Of three nodes, each receives only from the next.
     Ring(N),
-    /// Nothing gets from `from` to `to`; the other direction works.
+    /// An asymmetric partition: messages from `from` to `to` are lost; the other direction works.
     OneWay {
-        /// The senders that are not heard.
+        /// The senders.
         from: N,
-        /// The receivers that do not hear them.
+        /// The receivers.
         to: N,
-        /// The fate of messages in flight.
+        /// What happens to messages in flight.
         #[serde(default)]
         in_flight: InFlight,
     },
     /// Each of the nodes is cut off from every other node.
     Isolate(N),
-    /// Messages from `from` to `to` wait, and arrive in one burst when it is undone.
+    /// Messages from `from` to `to` are held, and arrive in one burst when the fault is undone.
     Clog {
         /// The senders.
         from: N,
         /// The receivers.
         to: N,
     },
-    /// The links from `from` to `to` get other properties.
+    /// Overrides settings of the links from `from` to `to`.
     Link {
         /// The senders.
         from: N,
@@ -83,7 +84,7 @@ pub enum Fault<N> {
         /// The step of the wall clock, forward or backward.
         #[serde(default, skip_serializing_if = "Offset::is_zero")]
         offset: Offset,
-        /// By how much they run fast (or slow, if negative), in millionths.
+        /// The drift in parts per million: positive is fast, negative is slow.
         #[serde(default, skip_serializing_if = "is_zero")]
         drift_ppm: i64,
     },
@@ -94,7 +95,7 @@ pub enum Fault<N> {
         /// The virtual time of one poll.
         poll: Time,
     },
-    /// The nodes' disks get other properties.
+    /// Overrides settings of the nodes' disks.
     Disk {
         /// The affected nodes.
         nodes: N,
@@ -103,19 +104,19 @@ pub enum Fault<N> {
     },
     /// No read, write or sync on the nodes' disks completes. Undone: the waiting operations complete.
     DiskStall(N),
-    /// From now on only so much more fits on the nodes' disks.
+    /// Limits the free space on the nodes' disks; writes beyond it fail with ENOSPC.
     DiskFull {
         /// The affected nodes.
         nodes: N,
-        /// How much more fits.
+        /// The free space that is left.
         #[serde(default)]
         free: Size,
     },
-    /// One bit flips in each of some durable sectors. The damage stays until the sector is written again.
+    /// Bit rot: one bit flips in each of some durable sectors. The damage stays until the sector is written again.
     BitRot {
         /// The affected nodes.
         nodes: N,
-        /// How many sectors on each.
+        /// The number of sectors on each node.
         #[serde(default = "one_sector")]
         sectors: u64,
         /// The affected files; `*` matches any characters.
@@ -126,7 +127,7 @@ pub enum Fault<N> {
     BadSectors {
         /// The affected nodes.
         nodes: N,
-        /// How many sectors on each.
+        /// The number of sectors on each node.
         #[serde(default = "one_sector")]
         sectors: u64,
         /// The affected files; `*` matches any characters.
@@ -149,7 +150,7 @@ pub enum Fault<N> {
         /// The version of their code.
         version: String,
     },
-    /// The operator does something that the system offers: adds a server, moves a shard.
+    /// An operator runs an action of the system, such as adding a server or moving a shard.
     Action {
         /// The name of the system's action.
         name: String,
@@ -161,14 +162,14 @@ pub enum Fault<N> {
         #[serde(default = "none::<N>", skip_serializing_if = "Option::is_none")]
         on: Option<N>,
     },
-    /// The code-level fault points whose names match (`*` is any characters) are on.
+    /// Enables the failpoints whose names match; `*` matches any characters.
     Buggify(String),
 }
 
 /// Clocks run between half and twice as fast as true time.
-pub(crate) const MOST_DRIFT_PPM: i64 = 1_000_000;
-/// See [`MOST_DRIFT_PPM`].
-pub(crate) const LEAST_DRIFT_PPM: i64 = -500_000;
+pub(crate) const MAX_DRIFT_PPM: i64 = 1_000_000;
+/// See [`MAX_DRIFT_PPM`].
+pub(crate) const MIN_DRIFT_PPM: i64 = -500_000;
 
 fn none<N>() -> Option<N> {
     None
@@ -201,7 +202,7 @@ pub enum InFlight {
 pub(crate) type Evidence = (fn(&Effects) -> u64, &'static str);
 
 impl<N> Fault<N> {
-    /// The fault's key under `do`, and its name in the dose.
+    /// The fault's key under `do`, which is also the name of its counter.
     pub fn name(&self) -> &'static str {
         match self {
             Fault::Crash(_) => "crash",
@@ -281,7 +282,7 @@ impl<N> Fault<N> {
         }
     }
 
-    /// The same fault with its nodes named otherwise. `rename` is called in the order of [`Fault::targets`].
+    /// Maps the targets of the fault. `rename` is called in the order of [`Fault::targets`].
     pub fn map<M>(self, mut rename: impl FnMut(N) -> M) -> Fault<M> {
         match self {
             Fault::Crash(nodes) => Fault::Crash(rename(nodes)),
@@ -341,7 +342,7 @@ impl<N> Fault<N> {
                 Some((|effects| effects.partitioned, "no message was stopped"))
             }
             Fault::Clog { .. } => Some((|effects| effects.held, "no message was held")),
-            Fault::Pause(_) => Some((|effects| effects.stalled, "nothing was due on the nodes")),
+            Fault::Pause(_) => Some((|effects| effects.stalled, "no task was ready on the nodes")),
             // No counter shows a change of latency or bandwidth.
             Fault::Link { set, .. } if set.latency.is_none() && set.bandwidth.is_none() => Some((
                 |effects| {
@@ -352,9 +353,9 @@ impl<N> Fault<N> {
                         + effects.queued
                         + effects.overflowed
                 },
-                "it happened to no message",
+                "no message was affected",
             )),
-            // Nor does another latency or bandwidth of a disk.
+            // Nor a change of a disk's latency or bandwidth.
             Fault::Disk { set, .. }
                 if set.read.is_none() && set.write.is_none() && set.sync.is_none() && set.bandwidth.is_none() =>
             {
@@ -370,14 +371,14 @@ impl<N> Fault<N> {
                             + effects.disk_full
                             + effects.short_writes
                     },
-                    "it happened to no operation",
+                    "no operation was affected",
                 ))
             }
             Fault::DiskStall(_) => Some((|effects| effects.disk_stalled, "no operation waited")),
             Fault::DiskFull { .. } => {
-                Some((|effects| effects.disk_full + effects.short_writes, "nothing more was written than fits"))
+                Some((|effects| effects.disk_full + effects.short_writes, "no write ran out of space"))
             }
-            Fault::Buggify(_) => Some((|effects| effects.buggified, "no such point fired")),
+            Fault::Buggify(_) => Some((|effects| effects.buggified, "no such failpoint fired")),
             _ => None,
         }
     }
@@ -401,7 +402,7 @@ impl Fault<Vec<NodeId>> {
         }
     }
 
-    /// The nodes whose memory it destroys: a protected node is not among them.
+    /// The nodes that lose their memory, which protected nodes must not.
     pub fn destroys(&self) -> &[NodeId] {
         match self {
             Fault::Crash(nodes)

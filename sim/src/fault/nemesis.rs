@@ -18,7 +18,7 @@ pub enum Nemesis<N> {
     Halves(N),
     /// Two random halves of the nodes that do not reach each other, and one node that reaches both.
     Bridge(N),
-    /// The nodes crash, come up, and crash again, for as long as it lasts.
+    /// The nodes crash and restart repeatedly, until the nemesis ends.
     CrashLoop {
         /// The affected nodes.
         nodes: N,
@@ -27,13 +27,13 @@ pub enum Nemesis<N> {
         /// How long they are down each time.
         down: Time,
     },
-    /// The nodes crash and come back one after another, as in an upgrade of the cluster.
+    /// The nodes crash and restart one after another, as in a rolling upgrade.
     RollingRestart {
         /// The affected nodes, in this order.
         nodes: N,
         /// How long each is down.
         down: Time,
-        /// From the moment that one is up again to the crash of the next.
+        /// The time from the restart of one node to the crash of the next.
         pause: Time,
     },
     /// The nodes' links clog one after another in a random order, and are released one after another in another
@@ -64,7 +64,7 @@ impl<N> Nemesis<N> {
         }
     }
 
-    /// The same nemesis with its nodes named otherwise.
+    /// Maps the targets of the nemesis.
     pub fn map<M>(self, rename: impl FnOnce(N) -> M) -> Nemesis<M> {
         match self {
             Nemesis::Halves(nodes) => Nemesis::Halves(rename(nodes)),
@@ -98,23 +98,28 @@ pub(crate) struct Step {
     pub fault: Fault<Vec<NodeId>>,
     /// The longest duration. No fault outlasts its nemesis.
     pub lasts: u64,
-    /// How much later the next step follows; `None` after the last.
+    /// The delay until the next step; `None` after the last.
     pub then: Option<u64>,
 }
 
-/// A nemesis on its way: its nodes are known, and so is how far it is.
+/// A running nemesis: its resolved nodes and its progress.
 #[derive(Clone, Debug)]
-pub(crate) struct Course {
+pub(crate) struct NemesisRun {
     nemesis: Nemesis<Vec<NodeId>>,
     /// The remaining steps of a swizzle, last first: time, fault and duration.
     clogs: Vec<(u64, Fault<Vec<NodeId>>, u64)>,
     step: usize,
 }
 
-impl Course {
-    /// The course of a nemesis that lasts `span` nanoseconds. `all` is how many nodes there are; `draw` gives a new
-    /// draw at each call. `None` if there are too few nodes for it.
-    pub fn new(nemesis: Nemesis<Vec<NodeId>>, span: u64, all: usize, draw: &mut dyn FnMut() -> Draw) -> Option<Course> {
+impl NemesisRun {
+    /// Starts a nemesis that lasts `span` nanoseconds. `all` is the number of nodes in the cluster; `draw` gives a new
+    /// draw at each call. `None` if the nemesis has too few nodes.
+    pub fn new(
+        nemesis: Nemesis<Vec<NodeId>>,
+        span: u64,
+        all: usize,
+        draw: &mut dyn FnMut() -> Draw,
+    ) -> Option<NemesisRun> {
         let enough = match &nemesis {
             Nemesis::Halves(nodes) => nodes.len() >= 2,
             Nemesis::Bridge(nodes) => nodes.len() >= 3,
@@ -143,7 +148,7 @@ impl Course {
             }
             other => other,
         };
-        Some(Course { nemesis, clogs, step: 0 })
+        Some(NemesisRun { nemesis, clogs, step: 0 })
     }
 
     /// Whether the nemesis is one fault for its whole duration.
@@ -151,7 +156,7 @@ impl Course {
         matches!(self.nemesis, Nemesis::Halves(_) | Nemesis::Bridge(_))
     }
 
-    /// How long after the nemesis itself its first step follows.
+    /// The delay until the first step.
     pub fn first(&self) -> u64 {
         self.clogs.last().map_or(0, |(from, ..)| *from)
     }
@@ -166,7 +171,7 @@ impl Course {
                 Step { fault: partition(a, b, in_flight), lasts: u64::MAX, then: None }
             }
             Nemesis::Bridge(nodes) => {
-                // The last of the shuffled ones is in neither half.
+                // The last of the shuffled nodes is the bridge.
                 let (a, b) = nodes[..nodes.len() - 1].split_at(nodes.len() / 2);
                 Step { fault: partition(a, b, in_flight), lasts: u64::MAX, then: None }
             }
@@ -197,7 +202,7 @@ fn partition(a: &[NodeId], b: &[NodeId], in_flight: InFlight) -> Fault<Vec<NodeI
     Fault::Partition { groups: vec![sorted(a), sorted(b)], in_flight }
 }
 
-/// Fisher and Yates.
+/// The Fisher–Yates shuffle.
 pub(crate) fn shuffled(mut nodes: Vec<NodeId>, draw: &mut dyn FnMut() -> Draw) -> Vec<NodeId> {
     for i in (1..nodes.len()).rev() {
         nodes.swap(i, draw().below(i as u64 + 1) as usize);
@@ -214,17 +219,17 @@ mod tests {
         (0..n).map(NodeId::new).collect()
     }
 
-    fn course(nemesis: Nemesis<Vec<NodeId>>, seed: u64) -> Option<Course> {
+    fn course(nemesis: Nemesis<Vec<NodeId>>, seed: u64) -> Option<NemesisRun> {
         let key = Seed(seed).key(Purpose::Nemesis, "test");
         let mut i = 0;
-        Course::new(nemesis, 1_000, 9, &mut || {
+        NemesisRun::new(nemesis, 1_000, 9, &mut || {
             i += 1;
             key.draw(0, i)
         })
     }
 
     /// At most `most` steps: time, fault and duration.
-    fn steps(mut course: Course, most: usize) -> Vec<(u64, Fault<Vec<NodeId>>, u64)> {
+    fn steps(mut course: NemesisRun, most: usize) -> Vec<(u64, Fault<Vec<NodeId>>, u64)> {
         let (mut at, mut all) = (course.first(), Vec::new());
         while all.len() < most {
             let step = course.next();

@@ -1,39 +1,7 @@
 //! The host: the program that owns a simulation and acts on it from outside, between polls.
-//!
-//! A [`Simulation`](crate::Simulation) enters a world and hands out a [`Sim`] to add nodes, let time pass, and inject
-//! faults. Scenario runs are built on it, and so are small simulations of your own:
-//!
-//! ```
-//! use std::time::Duration;
-//! use sim::{net::UdpSocket, simulate, time};
-//!
-//! let run = simulate(42, |sim| {
-//!     let server = sim.node("server", || async {
-//!         let socket = UdpSocket::bind(80).unwrap();
-//!         loop {
-//!             let ping = socket.recv_from().await;
-//!             socket.send_to(b"pong".as_slice(), ping.from);
-//!         }
-//!     });
-//!     sim.node("client", move || async move {
-//!         let socket = UdpSocket::bind(80).unwrap();
-//!         loop {
-//!             socket.send_to(b"ping".as_slice(), server.port(80));
-//!             let _ = time::timeout(Duration::from_millis(10), socket.recv_from()).await;
-//!         }
-//!     });
-//!     sim.run_for(Duration::from_secs(1));
-//!     sim.crash(server);
-//!     sim.run_for(Duration::from_secs(1));
-//!     sim.received(server)
-//! })
-//! .unwrap();
-//! assert!(run.value > 1_000);
-//! assert!(run.failures.is_empty());
-//! ```
 
-pub mod lab;
-pub mod simulation;
+pub(crate) mod job;
+pub(crate) mod simulation;
 
 use std::future::Future;
 use std::rc::Rc;
@@ -47,7 +15,39 @@ use crate::fault::{self, Fault, SystemHooks};
 use crate::kernel::{BoxFuture, Stop};
 use crate::world::{self, Crash, RoleMain, boot, crash, set_main};
 
-/// A handle on the running world, for the program outside of it.
+/// A handle on the running world, for the host: the program that drives it from outside, between polls.
+///
+/// A [`Simulation`](crate::Simulation) enters a world and hands out a [`Sim`] to add nodes, let time pass, and inject
+/// faults. For example:
+///
+/// ```
+/// use std::time::Duration;
+/// use sim::{net::UdpSocket, simulate, time};
+///
+/// let run = simulate(42, |sim| {
+///     let server = sim.node("server", || async {
+///         let socket = UdpSocket::bind(80).unwrap();
+///         loop {
+///             let ping = socket.recv_from().await;
+///             socket.send_to(b"pong".as_slice(), ping.from);
+///         }
+///     });
+///     sim.node("client", move || async move {
+///         let socket = UdpSocket::bind(80).unwrap();
+///         loop {
+///             socket.send_to(b"ping".as_slice(), server.port(80));
+///             let _ = time::timeout(Duration::from_millis(10), socket.recv_from()).await;
+///         }
+///     });
+///     sim.run_for(Duration::from_secs(1));
+///     sim.crash(server);
+///     sim.run_for(Duration::from_secs(1));
+///     sim.received(server)
+/// })
+/// .unwrap();
+/// assert!(run.value > 1_000);
+/// assert!(run.failures.is_empty());
+/// ```
 #[derive(Debug)]
 pub struct Sim {
     _private: (),
@@ -110,17 +110,17 @@ impl Sim {
         world::now()
     }
 
-    /// Crashes a node. Nothing if it is down.
+    /// Crashes a node, as in a power loss. Does nothing if it is down.
     pub fn crash(&self, node: NodeId) {
         crash(&[node], Crash::Power);
     }
 
-    /// Crashes a node that loses its disk, too.
+    /// Crashes a node and wipes its disk.
     pub fn wipe(&self, node: NodeId) {
         crash(&[node], Crash::Disk);
     }
 
-    /// Boots a node that is down. Nothing if it is up.
+    /// Boots a node. Does nothing if it is up.
     pub fn boot(&self, node: NodeId) {
         boot(node);
     }
@@ -134,7 +134,7 @@ impl Sim {
         });
         let text = world::with(|world| fault::describe(world, &fault));
         fault::apply(id, &fault, &text, &NoSystem);
-        world::bury();
+        world::drop_deferred();
         Injected { id, fault }
     }
 
@@ -158,7 +158,7 @@ impl Sim {
         world::with(|world| world.kernel.live_tasks())
     }
 
-    /// A count of the dose, by the name that scenario files use: `net.partitioned`.
+    /// A counter of the effects of faults, by its name in scenario files: `net.partitioned`.
     pub fn effect(&self, name: &str) -> u64 {
         let mut counters = crate::base::Counters::new();
         world::with(|world| world.effects.add_to(&mut counters));
@@ -166,7 +166,7 @@ impl Sim {
     }
 }
 
-/// A fault in force.
+/// An active fault, which is undone on drop.
 #[derive(Debug)]
 pub struct Injected {
     id: u32,
@@ -176,7 +176,7 @@ pub struct Injected {
 impl Drop for Injected {
     fn drop(&mut self) {
         fault::undo(self.id, &self.fault, &NoSystem);
-        world::bury();
+        world::drop_deferred();
     }
 }
 

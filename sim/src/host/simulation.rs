@@ -1,40 +1,4 @@
-//! A simulation of your own: the settings of its world, and the program that drives it.
-//!
-//! [`Simulation::builder`] configures a world, and [`Simulation::run`] runs a program in it that adds nodes, lets time
-//! pass and injects faults through a [`Sim`]. [`simulate`] is the short form for a world with the defaults.
-//!
-//! ```
-//! use std::time::Duration;
-//! use sim::net::{LinkConfig, UdpSocket};
-//! use sim::{Latency, Policy, Simulation, Time, time};
-//!
-//! let a_ms = Latency::Constant(Time::new(Duration::from_millis(1)));
-//! let simulation = Simulation::builder()
-//!     .seed(42)
-//!     .policy(Policy::Fifo)
-//!     .network(LinkConfig { latency: a_ms, ..LinkConfig::default() })
-//!     .build()?;
-//! let run = simulation.run(|sim| {
-//!     let server = sim.node("server", || async {
-//!         let socket = UdpSocket::bind(80).unwrap();
-//!         loop {
-//!             let ping = socket.recv_from().await;
-//!             socket.send_to(ping.payload, ping.from);
-//!         }
-//!     });
-//!     let round_trip = sim.client("client", async move {
-//!         let socket = UdpSocket::bind(80).unwrap();
-//!         let began = time::now();
-//!         socket.send_to(b"ping".as_slice(), server.port(80));
-//!         socket.recv_from().await;
-//!         began.elapsed()
-//!     });
-//!     sim.wait(round_trip, Duration::from_secs(1))
-//! })?;
-//! assert!(run.failures.is_empty());
-//! assert_eq!(run.value, Ok(Duration::from_millis(2)));
-//! # Ok::<(), Box<dyn std::error::Error>>(())
-//! ```
+//! Simulations without a scenario: the settings of a world, and the program that drives it.
 
 use super::Sim;
 use crate::api::fs::DiskConfig;
@@ -55,7 +19,7 @@ pub struct Simulated<R> {
     pub value: R,
     /// The digest of everything that happened.
     pub digest: u128,
-    /// How many events the digest stands for.
+    /// The number of events in the digest.
     pub events: u64,
     /// The duration in virtual nanoseconds.
     pub virtual_ns: u64,
@@ -72,6 +36,42 @@ pub fn simulate<R: Send>(seed: u64, program: impl FnOnce(&Sim) -> R + Send) -> R
 }
 
 /// A world that is configured and not yet entered.
+///
+/// [`Simulation::builder`] configures a world, and [`Simulation::run`] runs a program in it that adds nodes, lets time
+/// pass and injects faults through a [`Sim`]. [`simulate`] is the short form for a world with the defaults.
+///
+/// ```
+/// use std::time::Duration;
+/// use sim::net::{LinkConfig, UdpSocket};
+/// use sim::{Latency, Policy, Simulation, Time, time};
+///
+/// let a_ms = Latency::Constant(Time::new(Duration::from_millis(1)));
+/// let simulation = Simulation::builder()
+///     .seed(42)
+///     .policy(Policy::Fifo)
+///     .network(LinkConfig { latency: a_ms, ..LinkConfig::default() })
+///     .build()?;
+/// let run = simulation.run(|sim| {
+///     let server = sim.node("server", || async {
+///         let socket = UdpSocket::bind(80).unwrap();
+///         loop {
+///             let ping = socket.recv_from().await;
+///             socket.send_to(ping.payload, ping.from);
+///         }
+///     });
+///     let round_trip = sim.client("client", async move {
+///         let socket = UdpSocket::bind(80).unwrap();
+///         let began = time::now();
+///         socket.send_to(b"ping".as_slice(), server.port(80));
+///         socket.recv_from().await;
+///         began.elapsed()
+///     });
+///     sim.wait(round_trip, Duration::from_secs(1))
+/// })?;
+/// assert!(run.failures.is_empty());
+/// assert_eq!(run.value, Ok(Duration::from_millis(2)));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Debug)]
 pub struct Simulation(Config);
 
@@ -108,7 +108,7 @@ impl Simulation {
 pub struct SimulationBuilder(Config);
 
 impl SimulationBuilder {
-    /// The seed of all that is drawn.
+    /// The seed of the run.
     pub fn seed(mut self, seed: u64) -> SimulationBuilder {
         self.0.seed = Seed(seed);
         self
@@ -138,14 +138,13 @@ impl SimulationBuilder {
         self
     }
 
-    /// Switches known bugs on, by their names in [`planted!`](crate::planted!) or those of [`Mutation`]s.
+    /// Switches planted bugs on, by their names in [`planted!`](crate::planted!) or those of [`Mutation`]s.
     pub fn plant<B: Into<String>>(mut self, bugs: impl IntoIterator<Item = B>) -> SimulationBuilder {
         self.0.planted.extend(bugs.into_iter().map(B::into));
         self
     }
 
-    /// How many polls of a node without an idle moment make a livelock: [`LIVELOCK_POLLS`](crate::LIVELOCK_POLLS) by
-    /// default.
+    /// How many polls of a node without an idle moment make a livelock: a million by default.
     pub fn livelock_after(mut self, polls: u32) -> SimulationBuilder {
         self.0.livelock_polls = polls;
         self
@@ -160,7 +159,7 @@ impl SimulationBuilder {
     /// Checks the configuration.
     ///
     /// # Errors
-    /// The first part of the configuration that is not possible.
+    /// The first invalid setting.
     pub fn build(self) -> Result<Simulation, ConfigError> {
         if let Some(problem) = self.0.network.problem() {
             return Err(ConfigError::Network(problem.to_string()));
@@ -177,18 +176,18 @@ impl SimulationBuilder {
     }
 }
 
-/// Why there can be no such simulation.
+/// An invalid configuration of a [`Simulation`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConfigError {
-    /// The links are not possible.
+    /// A setting of the links is invalid.
     #[error("network: {0}")]
     Network(String),
-    /// The disks are not possible.
+    /// A setting of the disks is invalid.
     #[error("disks: {0}")]
     Disks(String),
-    /// No code in this program has a known bug of that name.
-    #[error("there is no known bug `{0}` in this program; `planted!` declares one")]
+    /// No code in this program has a planted bug of that name.
+    #[error("there is no planted bug `{0}` in this program; `planted!` declares one")]
     UnknownBug(String),
 }
 

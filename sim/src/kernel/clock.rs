@@ -1,20 +1,20 @@
-//! A node's two clocks, and how wrong they are.
+//! A node's two clocks, with their skew and drift.
 //!
 //! The monotonic clock counts nanoseconds since the run began, at a rate that may drift. It never goes back, and keeps
-//! its gain or loss. The wall clock has the same rate and may be stepped. It is corrected when the drift ends, as by a
-//! time server.
+//! its gain or loss. The wall clock has the same rate and may be stepped. It is corrected when the drift ends, as NTP
+//! would do.
 
-/// A deadline as far away as this, 146 years, never comes.
+/// A deadline this far away, 146 years, never expires.
 pub const NEVER: u64 = u64::MAX / 4;
 
-/// A clock runs at least at a tenth of its rate, whatever adds up.
-const LEAST_PPM: i64 = -900_000;
+/// The lower bound of the summed drift: a clock runs at a tenth of its rate at least.
+const MIN_PPM: i64 = -900_000;
 
 const MILLION: i128 = 1_000_000;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Clock {
-    /// By how much it runs fast, in millionths.
+    /// The drift, in parts per million.
     drift_ppm: i64,
     /// The true time of the last change of drift, and the monotonic reading then.
     since: u64,
@@ -40,8 +40,8 @@ impl Clock {
         self.shown.saturating_add(passed.unwrap_or(u64::MAX))
     }
 
-    /// The first true time at which the monotonic clock will show `deadline`, if nothing changes; the end of time if it
-    /// is too far away to come.
+    /// The first true time at which the monotonic clock will show `deadline`, at its current rate; `u64::MAX` from
+    /// [`NEVER`] on.
     #[inline]
     pub fn true_time_of(&self, deadline: u64) -> u64 {
         if deadline >= NEVER {
@@ -76,7 +76,7 @@ impl Clock {
     }
 
     fn rate(&self) -> i64 {
-        self.drift_ppm.max(LEAST_PPM)
+        self.drift_ppm.max(MIN_PPM)
     }
 }
 

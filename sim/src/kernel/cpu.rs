@@ -4,7 +4,7 @@ use super::Kernel;
 use super::clock::Clock;
 use super::queue::{Event, Queue};
 use super::schedule::{Ready, RunQueue};
-use super::tasks::{Current, Remains, TaskId};
+use super::tasks::{Current, DeferredDrop, TaskId};
 use crate::base::NodeId;
 use crate::base::slab::Id;
 
@@ -77,8 +77,8 @@ impl Kernel {
         cpu.incarnation
     }
 
-    /// Ends the incarnation, and moves its futures to the graveyard in spawn order. A future in the middle of its poll
-    /// follows when the poll returns. Returns the owner for other remains of the incarnation.
+    /// Ends the incarnation, and defers the drops of its futures, in spawn order. A future in the middle of its poll
+    /// follows when the poll returns. Returns the owner for the other deferred drops of the incarnation.
     pub fn stop_cpu(&mut self, node: NodeId) -> Current {
         let cpu = &mut self.cpus[node.index()];
         cpu.up = false;
@@ -87,22 +87,22 @@ impl Kernel {
         cpu.is_awaited = false;
         let crashed = Current { node, incarnation: cpu.incarnation, task: TaskId::NONE, alive: false };
         self.current.alive &= self.current.node != node;
-        // Earlier remains of the node are dropped after the crash, too.
-        for remains in &mut self.graveyard {
-            if let Remains::Future(owner, _) | Remains::Local(owner, _) = remains {
+        // Drops of the node that are already deferred happen after the crash, too.
+        for deferred in &mut self.deferred_drops {
+            if let DeferredDrop::Future(owner, _) | DeferredDrop::Local(owner, _) = deferred {
                 owner.alive &= owner.node != node;
             }
         }
         for task in self.tasks_of(node) {
             if let Some(future) = self.tasks.get_mut(task).and_then(|task| task.future.take()) {
                 self.tasks.remove(task);
-                self.graveyard.push(Remains::Future(Current { task, ..crashed }, future));
+                self.deferred_drops.push(DeferredDrop::Future(Current { task, ..crashed }, future));
             }
         }
         crashed
     }
 
-    /// Pauses the node's tasks. Its clocks and the network go on. Pauses nest.
+    /// Pauses the node's tasks. Its clocks and the network continue. Pauses nest.
     pub fn pause(&mut self, node: NodeId) {
         self.cpus[node.index()].paused += 1;
     }

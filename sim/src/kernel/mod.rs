@@ -3,12 +3,12 @@
 //! A [`Kernel`] is a plain value. It knows no network, no disk and no thread-local, and it never runs code under test.
 //! [`Kernel::next`] returns the next [`Step`] as data, and the caller performs the step.
 //!
-//! # Why we own an executor
+//! # Why not madsim's executor
 //!
 //! madsim provides the process boundary: virtual std clocks, deterministic `HashMap` keys, no threads. This kernel runs
 //! inside that boundary, because a simulator needs an executor that drops all futures of a crashed node at once and in
 //! order, cancels timers on drop, keeps nanosecond time, delays a drawn fraction of wakes, and stops in the middle of a
-//! poll when a fault strikes there. The kernel is also several times faster (see `tools/bench`).
+//! poll when a fault fires there. The kernel is also several times faster (see `tools/bench`).
 //!
 //! # Order
 //!
@@ -28,9 +28,10 @@ mod timers;
 mod waker;
 
 pub(crate) use queue::TimerId;
-pub use schedule::{CpuModel, LIVELOCK_POLLS, Policy};
+pub(crate) use schedule::LIVELOCK_POLLS;
+pub use schedule::{CpuModel, Policy};
 pub(crate) use step::{Step, Stop};
-pub(crate) use tasks::{BoxFuture, Current, Remains, TaskId};
+pub(crate) use tasks::{BoxFuture, Current, DeferredDrop, TaskId};
 pub(crate) use waker::Wakers;
 
 use crate::base::NodeId;
@@ -57,8 +58,8 @@ pub(crate) struct Kernel {
     pub polls: u64,
     pub digest: Digest,
     pub recorder: Option<Box<Recorder>>,
-    /// Values with destructors of the code under test. [`Step::Bury`] asks the caller to drop them.
-    pub graveyard: Vec<Remains>,
+    /// Values whose destructors are code under test. [`Step::DropDeferred`] asks the caller to drop them.
+    pub deferred_drops: Vec<DeferredDrop>,
     pub wakers: Wakers,
     /// The number of polls without an idle moment that make a livelock.
     pub livelock_polls: u32,
@@ -89,7 +90,7 @@ impl Kernel {
             polls: 0,
             digest: Digest::default(),
             recorder: None,
-            graveyard: Vec::new(),
+            deferred_drops: Vec::new(),
             wakers,
             livelock_polls: LIVELOCK_POLLS,
             policy: Policy::default(),
@@ -108,7 +109,7 @@ impl Kernel {
         kernel
     }
 
-    /// Adds an event of this moment to the digest.
+    /// Adds an event at the current time to the digest.
     #[inline]
     pub fn hash(&mut self, tag: Tag, subject: u64, value: u64) {
         self.digest.event(tag, subject, value, self.now);

@@ -77,7 +77,7 @@ const REACH: usize = 24;
 const SLOTS: usize = 256;
 
 /// Fewer cancelled timers than these are not worth a sweep.
-const SWEEP_FLOOR: usize = 32;
+const MIN_SWEEP: usize = 32;
 
 /// Fills the free slots, and sorts after all entries.
 const VACANT: Entry = Entry { key: u128::MAX, event: Event::Wake(TaskId::NONE) };
@@ -91,7 +91,7 @@ struct List {
 
 impl Default for List {
     fn default() -> List {
-        // The array never touches the stack: a fresh thread pays a page fault for each page of its stack.
+        // The array is never on the stack: a fresh thread pays a page fault for each page of its stack.
         let slots = vec![VACANT; SLOTS].try_into().unwrap_or_else(|_| unreachable!("the lengths are equal"));
         List { slots, head: 0, len: 0 }
     }
@@ -109,14 +109,14 @@ impl List {
         self.slots[usize::from(self.head.wrapping_add(n as u8))].key
     }
 
-    /// Makes room for a key near one of the ends, and returns its slot.
+    /// Opens a slot for a key near one of the ends, and returns it.
     #[inline(always)]
-    fn make_room(&mut self, key: u128) -> Option<&mut Entry> {
+    fn open_slot(&mut self, key: u128) -> Option<&mut Entry> {
         let len = usize::from(self.len);
         if len == SLOTS - 1 {
             return None;
         }
-        // The entry that decides for an end also stops the loop from that end.
+        // The entry that selects an end is also the sentinel of the loop from that end.
         let reach = REACH.min(len / 2);
         let mut hole;
         if key < self.key(reach) {
@@ -174,7 +174,7 @@ impl Queue {
         self.sequence = self.sequence.wrapping_add(1);
         let tie = u64::from(priority) << 32 | u64::from(self.sequence);
         let key = u128::from(at) << 64 | u128::from(tie);
-        match self.list.make_room(key) {
+        match self.list.open_slot(key) {
             Some(slot) => *slot = Entry { key, event },
             None => self.push_to_heap(Entry { key, event }),
         }
@@ -192,7 +192,7 @@ impl Queue {
         self.heap.peek().map_or(listed, |top| top.at().min(listed))
     }
 
-    /// Whether the time of an entry has come.
+    /// Whether an entry is due.
     #[inline]
     pub fn is_due(&self, now: u64) -> bool {
         self.next_at() <= now && self.len() > 0
@@ -216,7 +216,7 @@ impl Queue {
     /// Notes that a timer in the queue was cancelled.
     pub fn cancelled(&mut self, is_pending: impl Fn(TimerId) -> bool) {
         self.cancelled += 1;
-        if self.cancelled > SWEEP_FLOOR && self.cancelled * 2 > self.len() {
+        if self.cancelled > MIN_SWEEP && self.cancelled * 2 > self.len() {
             let is_live = |entry: &Entry| !matches!(entry.event, Event::Timer(timer) if !is_pending(timer));
             self.list.retain(is_live);
             self.heap.retain(is_live);

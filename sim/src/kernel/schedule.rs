@@ -12,18 +12,18 @@ use super::tasks::TaskId;
 use crate::base::seed::{Draw, Purpose, Seed};
 use crate::base::slab::Id;
 
-/// A node that was polled this often without once being idle is livelocked. At the default CPU model that is half a
-/// virtual second of doing nothing but spinning; a legitimate backlog drains long before.
-pub const LIVELOCK_POLLS: u32 = 1_000_000;
+/// A node that was polled this often without once being idle is livelocked. With the default CPU model that is half a
+/// virtual second of spinning; a legitimate backlog drains long before.
+pub(crate) const LIVELOCK_POLLS: u32 = 1_000_000;
 
 /// How ready tasks are ordered.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Policy {
-    /// Keyed priorities, and one wake in eight delayed: the default, for finding bugs.
+    /// Random priorities, and one wake in eight is delayed: the default, for finding bugs.
     #[default]
     Random,
-    /// First come, first served, and CPU time is free: for transcripts that read like a story.
+    /// First in, first out, and CPU time is free: for readable transcripts.
     Fifo,
 }
 
@@ -32,7 +32,7 @@ pub enum Policy {
 pub struct CpuModel {
     /// The cost of one poll of one task.
     pub poll: Duration,
-    /// The most by which a delayed wake is late.
+    /// The maximum delay of a jittered wake.
     pub wake_jitter: Duration,
 }
 
@@ -123,7 +123,7 @@ impl Kernel {
         self.wake_jitter = cpu.wake_jitter.as_nanos() as u64;
     }
 
-    /// Gives the schedule the draws of another seed.
+    /// Reseeds the scheduler.
     pub fn reseed(&mut self, seed: Seed) {
         self.schedule = seed.key(Purpose::Schedule, "");
     }

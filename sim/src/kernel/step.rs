@@ -5,21 +5,21 @@ use std::task::Waker;
 use super::Kernel;
 use super::queue::Event;
 use super::schedule::Ready;
-use super::tasks::{BoxFuture, Current, Remains, TaskId};
+use super::tasks::{BoxFuture, Current, DeferredDrop, TaskId};
 use super::waker::Waiter;
 use crate::base::NodeId;
 use crate::base::slab::Id;
 use crate::trace::digest::Tag;
 use crate::trace::record::{self, Kind};
 
-/// Why the loop gave control back to the host.
+/// Why the loop returned control to the host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stop {
-    /// The clock stands at the horizon, before anything else that happens at that nanosecond.
+    /// The clock has reached the horizon, before any event of that nanosecond.
     Horizon,
     /// Nothing is runnable and nothing is scheduled.
     Idle,
-    /// A failure, or a request of the host's.
+    /// A failure, or a request of the host.
     Halted,
 }
 
@@ -30,10 +30,10 @@ pub(crate) enum Step {
     Poll { future: BoxFuture, spins: bool },
     /// Wake this foreign waker.
     Wake(Waker),
-    /// The time of a [`Kernel::deliver_at`] has come.
+    /// A delivery of [`Kernel::deliver_at`] is due.
     Deliver(Id<()>),
-    /// Drop the values in the graveyard.
-    Bury,
+    /// Perform the deferred drops.
+    DropDeferred,
     /// A pause holds a ready task back.
     Stalled,
     /// The node never idles. The task would have run next.
@@ -43,11 +43,11 @@ pub(crate) enum Step {
 }
 
 impl Kernel {
-    /// Works until the owner has something to do.
+    /// Runs until the owner has something to do.
     #[inline(always)]
     pub fn next(&mut self) -> Step {
-        if !self.graveyard.is_empty() {
-            return Step::Bury;
+        if !self.deferred_drops.is_empty() {
+            return Step::DropDeferred;
         }
         if self.halted {
             return Step::Stop(Stop::Halted);
@@ -138,7 +138,7 @@ impl Kernel {
             cpu.await_free(task.node, &mut self.queue);
             return None;
         }
-        // A CPU is idle only while no task waits: the jitter of a wake is no rest.
+        // A CPU is idle only while no task waits: wake jitter does not count as idle time.
         let was_busy = ((self.now == cpu.busy_until) | task.held_back) & cpu.has_polled;
         cpu.streak = if was_busy { cpu.streak.saturating_add(1) } else { 0 };
         if cpu.streak > self.livelock_polls {
@@ -167,7 +167,7 @@ impl Kernel {
             Some(task) if !done && alive && !task.aborted => task.future = Some(future),
             _ => {
                 self.tasks.remove(id);
-                self.graveyard.push(Remains::Future(self.current, future));
+                self.deferred_drops.push(DeferredDrop::Future(self.current, future));
             }
         }
         self.current = Current::HOST;

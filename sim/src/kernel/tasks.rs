@@ -31,8 +31,8 @@ impl Current {
     pub const HOST: Current = Current { node: NodeId::HOST, incarnation: 0, task: TaskId::NONE, alive: false };
 }
 
-/// A value whose destructor may be code under test. The value waits in the graveyard until the kernel is released.
-pub(crate) enum Remains {
+/// A value whose destructor may be code under test. Its drop is deferred until the kernel is no longer borrowed.
+pub(crate) enum DeferredDrop {
     Future(Current, BoxFuture),
     Waker(Waker),
     Local(Current, Rc<dyn Any>),
@@ -48,7 +48,7 @@ pub(crate) struct Task {
     pub spawned_at: &'static Location<'static>,
     /// Absent while the task is being polled.
     pub future: Option<BoxFuture>,
-    /// Whether the task is in a run queue or on its way there. Further wakes change nothing.
+    /// Whether the task is in a run queue, or its wake is scheduled. Further wakes have no effect.
     pub scheduled: bool,
     /// Whether the task was woken while its CPU was busy, and only jitter delays it.
     pub held_back: bool,
@@ -68,11 +68,11 @@ impl Kernel {
         self.current.node
     }
 
-    /// Starts a task on the running node. On a crashed node the future goes straight to the graveyard.
+    /// Starts a task on the running node. On a crashed node the future is only dropped.
     pub fn spawn(&mut self, future: BoxFuture, spawned_at: &'static Location<'static>) -> Option<TaskId> {
         let node = self.here();
         if !self.current.alive {
-            self.graveyard.push(Remains::Future(self.current, future));
+            self.deferred_drops.push(DeferredDrop::Future(self.current, future));
             return None;
         }
         Some(self.spawn_on(node, future, spawned_at))
@@ -99,14 +99,14 @@ impl Kernel {
         id
     }
 
-    /// Ends a task before its time: its future is dropped as soon as it is not being polled.
+    /// Aborts a task: its future is dropped as soon as it is not being polled.
     pub fn abort(&mut self, id: TaskId) {
         let Some(task) = self.tasks.get_mut(id) else { return };
         task.aborted = true;
         if let Some(future) = task.future.take() {
             let owner = Current { node: task.node, incarnation: task.incarnation, task: id, alive: true };
             self.tasks.remove(id);
-            self.graveyard.push(Remains::Future(owner, future));
+            self.deferred_drops.push(DeferredDrop::Future(owner, future));
         }
     }
 

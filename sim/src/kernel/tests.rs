@@ -43,8 +43,8 @@ fn a_cancelled_timer_does_not_move_time() {
     let mut kernel = kernel();
     let timer = kernel.add_timer(50, Waker::noop());
     kernel.cancel_timer(timer, 50);
-    assert!(matches!(kernel.next(), Step::Bury));
-    kernel.graveyard.clear();
+    assert!(matches!(kernel.next(), Step::DropDeferred));
+    kernel.deferred_drops.clear();
     assert!(matches!((kernel.next(), kernel.now), (Step::Stop(Stop::Idle), 0)));
 }
 
@@ -56,8 +56,8 @@ fn a_stopped_cpu_leaves_its_futures_in_spawn_order_whatever_their_slots() {
     let third = spawn(&mut kernel);
     assert!(third.slot() < second.slot());
     kernel.stop_cpu(NODE);
-    let owners = kernel.graveyard.iter().map(|remains| match remains {
-        Remains::Future(owner, _) => (owner.task, owner.alive),
+    let owners = kernel.deferred_drops.iter().map(|deferred| match deferred {
+        DeferredDrop::Future(owner, _) => (owner.task, owner.alive),
         _ => panic!("only futures were left"),
     });
     assert_eq!(owners.collect::<Vec<_>>(), [(first, false), (second, false), (third, false)]);

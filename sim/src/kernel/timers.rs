@@ -1,4 +1,4 @@
-//! Timers, and the clocks that they are set by.
+//! Timers, and the clocks that they follow.
 
 use std::task::Waker;
 
@@ -50,7 +50,7 @@ impl Kernel {
         self.arm((deadline < NEVER).then_some(at), waker)
     }
 
-    /// Sets a timer for a true time: hardware does not go by a node's clock.
+    /// Sets a timer for a true time: devices do not follow a node's clock.
     pub fn add_true_timer(&mut self, at: u64, waker: &Waker) -> TimerId {
         self.arm((at < NEVER).then_some(at), waker)
     }

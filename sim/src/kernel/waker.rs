@@ -7,7 +7,7 @@
 use std::task::{RawWakerVTable, Waker};
 
 use super::Kernel;
-use super::tasks::{Remains, TaskId};
+use super::tasks::{DeferredDrop, TaskId};
 
 /// The width of the slot, and of the generation.
 const BITS: u32 = 24;
@@ -18,7 +18,7 @@ const MASK: u64 = (1 << BITS) - 1;
 pub(crate) struct Wakers {
     /// Comes from the owner of the kernel, since a wake must find the kernel.
     pub vtable: &'static RawWakerVTable,
-    /// Tells this run's wakers from those of other runs.
+    /// Distinguishes this run's wakers from those of other runs.
     pub run: u16,
 }
 
@@ -84,7 +84,7 @@ impl Kernel {
         None
     }
 
-    /// Drops a waker. A foreign waker goes to the graveyard.
+    /// Drops a waker. The drop of a foreign waker is deferred.
     #[inline]
     pub fn discard(&mut self, waker: Option<Waker>) {
         if let Some(waker) = waker {
@@ -95,7 +95,7 @@ impl Kernel {
     #[inline]
     pub(super) fn discard_waiter(&mut self, waiter: Waiter) {
         if let Waiter::Foreign(waker) = waiter {
-            self.graveyard.push(Remains::Waker(*waker));
+            self.deferred_drops.push(DeferredDrop::Waker(*waker));
         }
     }
 }

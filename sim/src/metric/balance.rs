@@ -1,4 +1,4 @@
-//! Load balance: how the work of one run was parted among the nodes that serve.
+//! Load balance: how the work of one run was distributed over the servers.
 //!
 //! Work is the number of datagrams that reach a node, or of the events that the system declares as work. Clients and
 //! operators do not count. If work is events, only roles that observed such an event count. A run without work has no

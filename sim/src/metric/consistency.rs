@@ -14,7 +14,7 @@ use crate::api::event::{Event, Folds, Moment, Scope};
 use crate::api::history::{self, Ended, History};
 use crate::world;
 
-/// Knows when an operation is visible everywhere it must be. A fold over events and notes.
+/// A fold over events and notes that decides when an operation is visible on all required nodes.
 ///
 /// The fold must not affect the run: no `sim::rand`, and no `HashMap` (each new map changes the keys of later maps on
 /// the thread).
@@ -72,7 +72,7 @@ pub(crate) fn install<C: Consistency>(scope: Scope) -> Outcomes {
     Rc::new(move |history| folds.each(|of| of.spans.outcome(history)))
 }
 
-/// The operations under way, by a key that the system chooses, and how long the others took.
+/// The open spans, by a key that the system chooses, and the latencies of the closed ones.
 #[derive(Default)]
 pub struct Spans {
     open: BTreeMap<u64, Span>,
@@ -81,7 +81,7 @@ pub struct Spans {
 
 struct Span {
     began_ns: u64,
-    /// The operation's place in the history.
+    /// The operation's index in the history.
     operation: Option<usize>,
 }
 
@@ -94,7 +94,7 @@ impl Spans {
         self.open.entry(key).or_insert(Span { began_ns, operation: under_way.map(|(at, _)| at) });
     }
 
-    /// The operation is visible everywhere. Does nothing if it has not begun, or was before.
+    /// Ends the span `key`: the operation is visible everywhere. Does nothing if the span is not open.
     pub fn end(&mut self, moment: &Moment, key: u64) {
         if let Some(span) = self.open.remove(&key) {
             self.latency_ns.record(moment.at_ns.saturating_sub(span.began_ns));

@@ -1,20 +1,19 @@
-//! How often which value came: percentiles within one percent, in little memory, and two are added up exactly.
+//! A sparse, mergeable histogram, with percentiles accurate to one percent.
 //!
-//! Values below 128 have a bucket each; above, each power of two is parted into 64 buckets of the same width. A
-//! percentile is given as the middle of its bucket, so it is off by 1/128 at most. This is the layout of HdrHistogram,
-//! but only buckets that are not empty are kept: each run has several histograms of few values, and all of them go from
-//! process to process and into files. (The crate `hdrhistogram` has dense arrays and a format of its own,
-//! `sketches-ddsketch` counts in floats.)
+//! Values below 128 have a bucket each; above, each power of two is split into 64 buckets of equal width. A percentile
+//! is the middle of its bucket, so its relative error is at most 1/128. This is the layout of HdrHistogram, but only
+//! nonempty buckets are stored: each run has several histograms of few values, and all are serialized. (The crate
+//! `hdrhistogram` has dense arrays and a format of its own, `sketches-ddsketch` counts in floats.)
 
 use serde::{Deserialize, Serialize};
 
-/// Buckets of a power of two, as a power of two.
+/// The base-2 logarithm of the number of buckets per power of two.
 const BITS: u32 = 6;
 
 /// A distribution of values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Histogram {
-    /// The least and the greatest value, exactly.
+    /// The exact minimum and maximum.
     bounds: Option<(u64, u64)>,
     /// Bucket and count, ascending, none of them empty.
     buckets: Vec<(u16, u64)>,
@@ -35,18 +34,17 @@ impl Histogram {
         other.buckets.iter().for_each(|&(bucket, count)| self.put(bucket, count));
     }
 
-    /// How many values there are.
+    /// The number of values.
     pub fn count(&self) -> u64 {
         self.buckets.iter().map(|(_, count)| count).sum()
     }
 
-    /// The greatest value, exactly.
+    /// The exact maximum.
     pub fn max(&self) -> Option<u64> {
         self.bounds.map(|(_, max)| max)
     }
 
-    /// The least value that is not exceeded by `percent` of a hundred, within one percent of itself. `None` if there
-    /// are no values.
+    /// The percentile by nearest rank, accurate to one percent. `None` if there are no values.
     pub fn percentile(&self, percent: u32) -> Option<u64> {
         let (min, max) = self.bounds?;
         let rank = (u128::from(self.count()) * u128::from(percent)).div_ceil(100).max(1);

@@ -17,7 +17,7 @@ pub struct Measures {
     /// By kind.
     recovery: Vec<(&'static str, Outcomes)>,
     work: Option<Work>,
-    /// By name: the events of the first type, and those of the other.
+    /// By name: the counts of the two event types.
     shares: Vec<(&'static str, [Work; 2])>,
 }
 
@@ -55,8 +55,8 @@ impl Work {
 }
 
 impl Measures {
-    /// `consistency` and `recovery` are the folds that the system declares, `work` are the events that it declares to
-    /// be work, and `shares` the pairs of events that it declares.
+    /// The arguments are the system's declarations: folds for `consistency` and `recovery`, events for `work`, and
+    /// pairs of events for `shares`.
     pub(crate) fn new(
         consistency: Vec<Outcomes>,
         recovery: Vec<(&'static str, Outcomes)>,
@@ -68,7 +68,7 @@ impl Measures {
         Measures { consistency, recovery, work, shares }
     }
 
-    /// The metrics of the run that is over. `faults` are kinds and when they struck.
+    /// The metrics of the finished run. `faults` are the kinds and times of the injected faults.
     pub(crate) fn of(&self, run: &Finished, faults: &[(&'static str, u64)], client_role: Option<&str>) -> Metrics {
         let mut metrics = Metrics::default();
         for outcomes in &self.consistency {

@@ -5,7 +5,7 @@
 //! | *consistency latency* | the time from the invocation of an operation until its effect is durable and visible on all required nodes | virtual ns, one value per operation | the system's declaration with [`Manifest::consistency`](crate::Manifest::consistency) |
 //! | *fault recovery time* | the time from a fault to the completion of the first operation that was invoked after the fault and completed | virtual ns, one value per fault, by kind of fault | history and faults, for every system; times of other kinds, such as that of a moving shard, by the system's declaration with [`Manifest::recovery`](crate::Manifest::recovery) |
 //! | *load balance* | the work of the busiest node divided by the mean over nodes, and the coefficient of variation (standard deviation divided by mean) | ratios, one value per run | datagrams that reached each node, or events: [`Manifest::work`](crate::Manifest::work) |
-//! | *share* | how many of the events of two types are of the first one, such as the input that was read from a node's own disk | ratio, one value per run | the system's declaration with [`Manifest::share`](crate::Manifest::share) |
+//! | *share* | the fraction of the first type among the events of two types, such as the input that was read from a node's own disk | ratio, one value per run | the system's declaration with [`Manifest::share`](crate::Manifest::share) |
 //!
 //! A run has [`Metrics`], and a sweep has the sum over its runs. They are [`Histogram`]s, whose percentiles are
 //! accurate to one percent and do not depend on the order of addition. A span that did not end within its run is
@@ -35,7 +35,7 @@
 //! # impl System for Store {
 //! #     type Params = NoArgs;
 //! fn describe(m: &mut Manifest<Self>) {
-//!     // A write is visible when each server has stored it, and storing is what servers do all day.
+//!     // A write is visible when each server has stored it, and storing is the unit of work.
 //!     m.consistency::<OnEach<Asked, Stored>>().work::<Stored>();
 //! }
 //! #     fn build(&self, _: &NoArgs, _: &mut Cluster) {}
@@ -46,9 +46,9 @@
 //! | module | contents |
 //! |---|---|
 //! | `consistency` | spans, and the folds that begin and end them |
-//! | `spread` | the usual definitions of "visible everywhere" |
-//! | `recovery`, `balance` | the other two |
-//! | `histogram` | how values are added up |
+//! | `visibility` | the usual definitions of "visible everywhere" |
+//! | `recovery`, `balance` | fault recovery time and load balance |
+//! | `histogram` | mergeable distributions |
 //! | `measures` | the collectors of a run |
 
 mod balance;
@@ -56,7 +56,7 @@ mod consistency;
 mod histogram;
 mod measures;
 mod recovery;
-mod spread;
+mod visibility;
 
 use std::collections::BTreeMap;
 
@@ -67,7 +67,7 @@ pub(crate) use consistency::{Outcomes, install};
 pub use histogram::Histogram;
 #[doc(hidden)]
 pub use measures::Measures;
-pub use spread::{InOrder, Keyed, OnEach};
+pub use visibility::{InOrder, Keyed, OnEach};
 
 /// Ratios are recorded as integers, in units of `1 / SCALE`.
 pub const SCALE: f64 = 1e6;
@@ -75,31 +75,31 @@ pub const SCALE: f64 = 1e6;
 /// The metrics of one run, or of several.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Metrics {
-    /// Consistency latency; none if the system declares nothing.
+    /// Consistency latency; `None` if the system does not declare it.
     pub consistency: Option<Visibility>,
     /// Fault recovery time, by kind of fault.
     pub recovery: BTreeMap<String, Recovery>,
     /// Load balance; none if there was no work.
     pub balance: Option<Balance>,
-    /// Shares by name, times [`SCALE`], one value a run; none of a run without such events.
+    /// Shares by name, times [`SCALE`]: one value for each run that has such events.
     pub shares: BTreeMap<String, Histogram>,
 }
 
-/// When operations became visible.
+/// The consistency latency of operations.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Visibility {
     /// The consistency latencies, in virtual nanoseconds.
     pub latency_ns: Histogram,
-    /// Operations that were begun and did not become visible until the end of the run.
+    /// Operations that had not become visible at the end of the run.
     pub never: u64,
 }
 
-/// When operations completed again after faults of a kind.
+/// The recovery times after faults of one kind.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recovery {
     /// The recovery times, in virtual nanoseconds.
     pub time_ns: Histogram,
-    /// Faults after which none did until the end of the run.
+    /// Faults after which no operation completed.
     pub unrecovered: u64,
 }
 
@@ -108,9 +108,9 @@ pub struct Recovery {
 pub struct Balance {
     /// The unit of work: `messages`, or the names of events.
     pub work: String,
-    /// Work of the busiest node by the mean, times [`SCALE`], one value a run.
+    /// The work of the busiest node divided by the mean, times [`SCALE`], one value per run.
     pub max_over_mean: Histogram,
-    /// Coefficient of variation, times [`SCALE`], one value a run.
+    /// The coefficient of variation, times [`SCALE`], one value per run.
     pub variation: Histogram,
 }
 
@@ -145,7 +145,7 @@ impl Visibility {
 }
 
 impl From<&Visibility> for Recovery {
-    /// Spans of a system, as times of recovery.
+    /// Interprets the spans that a system declares as recovery times.
     fn from(spans: &Visibility) -> Recovery {
         Recovery { time_ns: spans.latency_ns.clone(), unrecovered: spans.never }
     }

@@ -1,5 +1,5 @@
-//! Fault recovery time: from the moment at which a fault strikes to the end of the first operation that was invoked
-//! after it and completed with a result.
+//! Fault recovery time: from the injection of a fault to the first successful completion of an operation that was
+//! invoked after it.
 //!
 //! The metric needs no declaration: it uses the history and the list of faults. A fault without effect has a short
 //! recovery time: the time until the next operation is invoked and completed. Operators' operations do not count.
@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use super::Recovery;
 use crate::api::history::{Ended, Entry};
 
-/// By kind of fault. `faults` are kinds and when they struck, `operations` in the order of their invocation.
+/// By kind of fault. `faults` are kinds and injection times; `operations` are in order of invocation.
 pub(super) fn of<'a>(
     faults: &[(&'static str, u64)],
     operations: impl DoubleEndedIterator<Item = &'a Entry>,
@@ -24,11 +24,11 @@ pub(super) fn of<'a>(
         }
     }
     let mut recovery: BTreeMap<String, Recovery> = BTreeMap::new();
-    for &(kind, struck) in faults {
-        let after = ends.partition_point(|(invoked, _)| *invoked > struck);
+    for &(kind, injected) in faults {
+        let after = ends.partition_point(|(invoked, _)| *invoked > injected);
         let of_kind = recovery.entry(kind.to_owned()).or_default();
         match after.checked_sub(1) {
-            Some(first) => of_kind.time_ns.record(ends[first].1 - struck),
+            Some(first) => of_kind.time_ns.record(ends[first].1 - injected),
             None => of_kind.unrecovered += 1,
         }
     }

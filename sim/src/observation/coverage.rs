@@ -1,16 +1,16 @@
-//! The coverage of a run: the situations that it reached, as a set of hashes.
+//! The coverage of a run, as a set of hashed features.
 //!
-//! A situation is a pair of names. The pairs are hashed into 2¹⁶ buckets, as a fuzzer does with edges (AFL's bitmap). A
-//! scenario reaches a few thousand situations, so a collision hides a few in a hundred.
+//! A feature is a pair of names. The pairs are hashed into 2¹⁶ buckets, as a fuzzer does with edges (AFL's bitmap). A
+//! scenario reaches a few thousand features, so collisions hide a few percent.
 
 use crate::base::NodeId;
-use crate::base::seed::{SPREAD, fold};
+use crate::base::seed::{GOLDEN_RATIO, fold};
 use crate::trace::digest::hash_bytes;
 
 const WORDS: usize = (1 << u16::BITS) / 64;
 
 #[derive(Clone, Copy)]
-enum Situation {
+enum Feature {
     /// Two consecutive events of one node.
     Sequence,
     /// Two neighbouring events of different nodes, in their order.
@@ -38,19 +38,19 @@ impl Coverage {
     #[inline]
     pub fn event(&mut self, node: NodeId, name: u64) {
         if self.last != node {
-            self.add(Situation::Interleaving, self.last_of[self.last.index()], name);
+            self.add(Feature::Interleaving, self.last_of[self.last.index()], name);
         }
-        self.add(Situation::Sequence, self.last_of[node.index()], name);
+        self.add(Feature::Sequence, self.last_of[node.index()], name);
         (self.last, self.last_of[node.index()]) = (node, name);
     }
 
     pub fn fault(&mut self, node: NodeId, kind: &str) {
-        self.add(Situation::Fault, self.last_of[node.index()], hash_bytes(kind.as_bytes()));
+        self.add(Feature::Fault, self.last_of[node.index()], hash_bytes(kind.as_bytes()));
     }
 
     /// Adds the probes that held, and returns all buckets in order.
     pub fn finish(mut self, probes: &[&str]) -> Vec<u16> {
-        probes.iter().for_each(|name| self.add(Situation::Probe, 0, hash_bytes(name.as_bytes())));
+        probes.iter().for_each(|name| self.add(Feature::Probe, 0, hash_bytes(name.as_bytes())));
         let mut buckets = Vec::new();
         for (index, mut word) in (0u16..).zip(self.buckets) {
             while word != 0 {
@@ -62,8 +62,8 @@ impl Coverage {
     }
 
     #[inline]
-    fn add(&mut self, situation: Situation, first: u64, second: u64) {
-        let bucket = usize::from(fold(first ^ SPREAD, second ^ situation as u64) as u16);
+    fn add(&mut self, feature: Feature, first: u64, second: u64) {
+        let bucket = usize::from(fold(first ^ GOLDEN_RATIO, second ^ feature as u64) as u16);
         self.buckets[bucket / 64] |= 1 << (bucket % 64);
     }
 }

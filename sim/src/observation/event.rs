@@ -1,4 +1,4 @@
-//! Event types, their catalogue, and the moment of an event.
+//! Event types, their catalogue, and the time and place of an event.
 
 use std::any::Any;
 use std::fmt::Debug;
@@ -18,7 +18,7 @@ pub struct EventKind {
     pub fields: &'static [&'static str],
     /// Their types, as they are written in Rust.
     pub types: &'static [&'static str],
-    /// Where it is declared.
+    /// The module that declares it.
     pub module: &'static str,
 }
 
@@ -41,14 +41,14 @@ impl EventKind {
 #[linkme::distributed_slice]
 pub static EVENTS: [EventKind];
 
-/// Something that happened in a system. Implemented by [`crate::event!`].
+/// An event type of a system. Implemented by [`crate::event!`].
 pub trait Event: Any + Debug + Hash + Serialize {
     /// The catalogue entry of the type.
     fn kind() -> &'static EventKind;
 }
 
-/// The position in the catalogue: dense, so that a subscription is found by indexing. It depends on the order in which
-/// the linker laid out the entries, so it is used to find things and never reaches a digest or an order.
+/// The index in the catalogue. It depends on the linker, so it serves only for lookups, and must never affect a digest
+/// or an order.
 #[inline]
 pub(crate) fn dense_id(kind: &'static EventKind) -> usize {
     (std::ptr::from_ref(kind).addr() - EVENTS.as_ptr().addr()) / size_of::<EventKind>()
@@ -109,7 +109,7 @@ pub struct Moment {
     pub(crate) observation: u32,
 }
 
-/// An event whose type is not known.
+/// A type-erased event.
 pub(crate) trait AnyEvent: Any + Debug {
     fn hashed(&self) -> u64;
     fn fields(&self) -> toml::Table;
@@ -131,28 +131,28 @@ impl<E: Event> AnyEvent for E {
     }
 }
 
-/// The fields that TOML can express. A hash above `i64::MAX` is left out, and must not take the other fields with it.
+/// The fields that TOML can express. A field above `i64::MAX` is left out, and the others stay.
 fn to_table(event: serde_json::Value) -> toml::Table {
     let serde_json::Value::Object(fields) = event else { return toml::Table::new() };
     fields.into_iter().filter_map(|(name, value)| Some((name, toml::Value::try_from(value).ok()?))).collect()
 }
 
 crate::event! {
-    /// A node began a new incarnation.
+    /// A node booted: a new incarnation begins.
     "sim.booted" => pub struct Booted {
         /// The new incarnation: 1 at first.
         pub incarnation: u32,
     }
 
-    /// A node lost its memory, and its unsynced data unless it was killed. Or the node was down already, and lost its
-    /// disk.
+    /// A node crashed: it lost its memory, and its unsynced data unless it was only killed. Also reported when a node
+    /// that is down loses its disk.
     "sim.crashed" => pub struct Crashed {
         /// The incarnation that ended, now or before.
         pub incarnation: u32,
         /// Whether only the process died. The page cache is kept: a check may demand all that was written, synced or
         /// not.
         pub killed: bool,
-        /// Whether its disk is gone too.
+        /// Whether its disk was wiped too.
         pub wiped: bool,
     }
 }

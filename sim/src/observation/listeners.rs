@@ -19,7 +19,7 @@ pub(crate) enum Scope {
 type EventListener = Rc<dyn Fn(&Moment, &dyn AnyEvent)>;
 type NoteListener = Rc<dyn Fn(&Moment, &dyn Any)>;
 type OpListener = Rc<dyn Fn(&Moment, &'static str)>;
-type StrikeListener = Rc<dyn Fn(&Moment)>;
+type ExactFaultListener = Rc<dyn Fn(&Moment)>;
 
 /// A listener, and the invariant or selector that it belongs to.
 #[derive(Clone)]
@@ -33,12 +33,12 @@ pub(crate) struct Subscription {
 pub(crate) struct Listeners {
     /// By the event's position in the catalogue.
     events: Vec<Option<Rc<Vec<Subscription>>>>,
-    /// The listeners to the notes, by type of note.
+    /// The listeners for notes, by type of note.
     pub notes: Rc<Vec<(TypeId, NoteListener)>>,
     /// Called with the kind of each invoked operation.
     pub ops: Rc<Vec<OpListener>>,
-    /// Called at the coordinates of a frozen fault that strikes in the middle of a poll.
-    pub strike: Option<StrikeListener>,
+    /// Called at the coordinates of a frozen fault that fires in the middle of a poll.
+    pub exact_fault: Option<ExactFaultListener>,
     /// Called after each operation that changes a disk.
     pub disk: Option<Rc<dyn Fn(NodeId)>>,
 }
@@ -56,11 +56,11 @@ impl Listeners {
 
     /// The names of the events that `owner` listens to. They are sorted, since the linker decides the order of the
     /// catalogue.
-    pub fn heard_by(&self, owner: &str) -> Vec<&'static str> {
-        let hears =
+    pub fn subscriptions_of(&self, owner: &str) -> Vec<&'static str> {
+        let is_subscribed =
             |kind: &&'static EventKind| self.of(kind).is_some_and(|all| all.iter().any(|one| one.owner == owner));
-        let mut heard: Vec<_> = EVENTS.iter().filter(hears).map(|kind| kind.name).collect();
-        heard.sort_unstable();
-        heard
+        let mut names: Vec<_> = EVENTS.iter().filter(is_subscribed).map(|kind| kind.name).collect();
+        names.sort_unstable();
+        names
     }
 }

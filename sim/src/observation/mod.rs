@@ -1,4 +1,4 @@
-//! The reports of a system about itself, as plain values: events and their listeners, probes, and the history of client
+//! What a system reports about itself, as plain values: events and their listeners, probes, and the history of client
 //! operations.
 
 pub(crate) mod coverage;

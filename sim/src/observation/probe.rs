@@ -30,11 +30,11 @@ pub struct Probe {
     pub kind: ProbeKind,
     /// The name, which several sites may share.
     pub name: &'static str,
-    /// The module that it is in.
+    /// The module of the site.
     pub module: &'static str,
-    /// The file that it is in.
+    /// The source file of the site.
     pub file: &'static str,
-    /// The line that it is on.
+    /// The line of the site.
     pub line: u32,
 }
 
@@ -42,14 +42,14 @@ pub struct Probe {
 #[linkme::distributed_slice]
 pub static PROBES: [Probe];
 
-/// How likely an enabled buggify point fires each time it is reached.
+/// The probability that an enabled failpoint fires when it is reached.
 const BUGGIFY_FIRES: f64 = 0.25;
-/// How likely a point is enabled in a run.
+/// The probability that a failpoint is enabled in a run.
 const BUGGIFY_ENABLED: f64 = 0.25;
 
 /// The state of all probes in one run.
 pub(crate) struct Probes {
-    /// [`PROBES`], which is slow to reach.
+    /// [`PROBES`], cached because access to it is slow.
     catalogue: &'static [Probe],
     /// How often each event happened.
     events: Vec<u64>,
@@ -67,7 +67,7 @@ static EVENT_NAMES: LazyLock<Vec<u64>> =
 #[derive(Clone, Copy)]
 struct Buggify {
     enabled: bool,
-    /// How many faults have switched it on.
+    /// The number of active faults that enable it.
     forced: u32,
     key: Option<Key>,
     reached: u64,
@@ -85,7 +85,7 @@ impl Probes {
         }
     }
 
-    /// The position of a site in the catalogue; like an event's, only ever used to find things.
+    /// The index of a site in the catalogue. As for events, it serves only for lookups.
     #[inline]
     fn id(&self, site: &'static Probe) -> usize {
         (std::ptr::from_ref(site).addr() - self.catalogue.as_ptr().addr()) / size_of::<Probe>()
@@ -106,21 +106,21 @@ impl Probes {
         self.hits[id] += 1;
     }
 
-    /// Whether a known bug is on, which counts as a hit.
+    /// Whether a planted bug is on, which counts as a hit.
     pub fn is_planted(&mut self, site: &'static Probe) -> bool {
         let id = self.id(site);
         self.hits[id] += u64::from(self.planted[id]);
         self.planted[id]
     }
 
-    /// Whether a buggify point is on, for the run or by a fault.
+    /// Whether a failpoint is enabled, for the run or by a fault.
     #[inline]
     pub fn is_on(&self, site: &'static Probe) -> bool {
         let point = &self.buggify[self.id(site)];
         point.enabled || point.forced > 0
     }
 
-    /// Whether a buggify point that is on fires this time.
+    /// Whether an enabled failpoint fires this time.
     pub fn draw_buggify(&mut self, site: &'static Probe, node: NodeId) -> bool {
         let id = self.id(site);
         let point = &mut self.buggify[id];
@@ -129,14 +129,14 @@ impl Probes {
         key.draw(u64::from(node.0), point.reached).chance(self.fires)
     }
 
-    /// Switches known bugs on.
+    /// Switches planted bugs on.
     pub fn plant(&mut self, names: &[String]) {
         for (probe, on) in PROBES.iter().zip(&mut self.planted) {
             *on |= probe.kind == ProbeKind::Planted && names.iter().any(|name| name == probe.name);
         }
     }
 
-    /// Enables the named buggify points, or a drawn quarter. Returns the enabled names, sorted.
+    /// Enables the named failpoints, or a random quarter. Returns the enabled names, sorted.
     pub fn enable_buggify(&mut self, seed: Seed, named: Option<&[String]>) -> Vec<String> {
         let mut enabled = std::collections::BTreeSet::new();
         for (probe, state) in PROBES.iter().zip(&mut self.buggify) {
@@ -161,7 +161,7 @@ impl Probes {
         self.buggify.iter_mut().for_each(|point| point.enabled = false);
     }
 
-    /// Switches points on for a fault, or off again: `by` is 1 or -1.
+    /// Enables failpoints for a fault, or disables them again: `by` is 1 or -1.
     pub fn force_buggify(&mut self, seed: Seed, by: i32, wanted: impl Fn(&str) -> bool) {
         for (probe, state) in PROBES.iter().zip(&mut self.buggify) {
             if probe.kind == ProbeKind::Buggify && wanted(probe.name) {
@@ -171,7 +171,7 @@ impl Probes {
         }
     }
 
-    /// Gives every buggify point the draws of another seed. Enabled points stay enabled.
+    /// Reseeds every failpoint. Enabled failpoints stay enabled.
     pub fn reseed(&mut self, seed: Seed) {
         for (probe, state) in PROBES.iter().zip(&mut self.buggify) {
             if let Some(key) = &mut state.key {
@@ -198,7 +198,7 @@ impl Probes {
         held
     }
 
-    /// How often buggify points and known bugs fired.
+    /// How often failpoints and planted bugs fired.
     pub fn fired(&self, kind: ProbeKind) -> u64 {
         PROBES.iter().zip(&self.hits).filter(|(probe, _)| probe.kind == kind).map(|(_, hits)| hits).sum()
     }

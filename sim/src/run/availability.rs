@@ -16,7 +16,7 @@ impl Prepared<'_> {
                 None => continue,
                 Some(Availability::Unavailable) => longest_gap(&self.successes(history, "*"), main).div_ceil(1_000_000),
                 Some(Availability::During { rule, clients }) => {
-                    let faults = self.director.spans_of(rule);
+                    let faults = self.injector.spans_of(rule);
                     let is_during =
                         |op: &&Range<u64>| faults.iter().any(|fault| fault.start <= op.start && op.end < fault.end);
                     self.successes(history, clients).iter().filter(is_during).count() as u64

@@ -10,7 +10,7 @@ use crate::scenario::plan::WorkloadTable;
 use crate::system::{ClientSlot, Instance, RoleMain};
 use crate::world;
 
-/// Workloads of one phase: how many are not done, and how to stop them.
+/// The workloads of one phase: how many still run, and their stop flag.
 #[derive(Clone, Default)]
 pub(super) struct Running {
     pub left: Rc<Cell<usize>>,
@@ -19,7 +19,7 @@ pub(super) struct Running {
     pub clients: Rc<RefCell<Vec<NodeId>>>,
 }
 
-/// Counts a workload as done when it ends in whichever way.
+/// Counts a workload as done, however it ends.
 struct Done {
     running: Running,
     node: NodeId,
@@ -36,7 +36,7 @@ impl Drop for Done {
         }
         world::try_with(|world| {
             world.kernel.halted = true;
-            // Where the world ends with the run, all clients are up.
+            // At the teardown of the run, all clients are up.
             world.effects.clients_lost += u64::from(!self.is_over && !world.kernel.is_up(self.node));
         });
     }
@@ -51,12 +51,12 @@ struct Work {
     index: usize,
     count: usize,
     running: Running,
-    /// In which incarnation of the client it was started last.
+    /// The client's incarnation at the last start.
     incarnation: Cell<u32>,
 }
 
 impl Work {
-    /// Starts it. A client that is down runs nothing.
+    /// Starts the workload, unless its client is down.
     fn start(&self) -> Result<(), crate::system::ReadError> {
         let Work { table, node, index, count, running, .. } = self;
         let args = table.args.as_ref().map(|args| args.get_ref().clone()).unwrap_or_default();

@@ -3,7 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
-use super::director::Director;
+use super::injector::Injector;
 use super::phases::Ended;
 use super::prepare::Run;
 use crate::base::seed::{Key, Purpose, Seed};
@@ -18,7 +18,7 @@ use crate::world::{self, Crash};
 /// The images of a run so far.
 pub(super) type Images = Rc<RefCell<Vec<(Origin, Disk)>>>;
 
-/// The moment of an image.
+/// The node and the time of an image.
 #[derive(Clone)]
 pub(super) struct Origin {
     node: NodeId,
@@ -41,7 +41,7 @@ impl Run<'_> {
     }
 
     /// Takes the images that the plan asks for, from now on.
-    pub(super) fn take_images(&self, instance: Rc<dyn Instance>, director: Rc<Director>) -> Images {
+    pub(super) fn take_images(&self, instance: Rc<dyn Instance>, injector: Rc<Injector>) -> Images {
         let Some(&ImagesTable { ref of, every, count }) = self.images() else { return Images::default() };
         let snapshot = instance.install_image_check(of).expect("the name is validated");
         let role = self.description.image_checks[of].clone();
@@ -56,7 +56,7 @@ impl Run<'_> {
             }
             changes.update(|changes| changes + 1);
             if changes.get().is_multiple_of(every) {
-                let opener = snapshot(director.parameters_of(node));
+                let opener = snapshot(injector.parameters_of(node));
                 let origin = Origin { node, at_ns: world::now(), opener, in_recovery: None };
                 let count = if world::with(|world| world.disk_of(node).is_clean()) { 1 } else { count };
                 taken
@@ -74,7 +74,7 @@ fn fork(node: NodeId, seed: u64) -> Disk {
 }
 
 impl Ended<'_> {
-    /// Opens the images in order, up to the first failure. A run that has failed may still have faults in force, and
+    /// Opens the images in order, up to the first failure. A run that has failed may still have faults active, and
     /// opens none.
     pub fn open_images(mut self) -> Self {
         let (run, images) = (self.prepared.run, self.prepared.images.take());
@@ -97,7 +97,7 @@ impl Ended<'_> {
         self
     }
 
-    /// Boots the node from an image, with the check for its code.
+    /// Boots the node from an image, with the check as its code.
     fn open(&mut self, check: &str, origin: &Origin, disk: Disk) {
         let counter = if origin.in_recovery.is_some() { RECOVERY_IMAGES } else { IMAGES };
         *self.counters.entry(counter.to_owned()).or_default() += 1;
@@ -120,7 +120,7 @@ impl Ended<'_> {
             }
             for failure in failures {
                 let explanation = format!("in {}: {}", origin.describe(), failure.explanation);
-                world.object(Failure { at_ns: origin.at_ns, explanation, ..failure });
+                world.report_violation(Failure { at_ns: origin.at_ns, explanation, ..failure });
             }
         });
     }

@@ -1,4 +1,4 @@
-//! The third stage of a run: checks, expectations and metrics. A run in which nothing happened is a failure.
+//! The third stage of a run: checks, expectations and metrics. A run in which nothing happened is vacuous, and fails.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -13,7 +13,7 @@ use crate::world::{self, panics};
 /// A run with its verdict.
 pub(super) struct Judged<'a> {
     pub ended: Ended<'a>,
-    /// The first failure names the run.
+    /// The first failure gives the run its signature.
     pub failures: Vec<Failure>,
     /// The first failure, if the scenario declares all failures of the run. `failures` is empty then.
     pub declared: Option<Failure>,
@@ -37,7 +37,7 @@ impl<'a> Ended<'a> {
         let is_declared = |failure: &Failure| failure.matches_any(&expect.fails);
         let ended_as_expected = failures.first().is_some_and(|first| is_known(first) || is_declared(first));
         let metrics =
-            prepared.measures.of(finished, &prepared.director.strikes(), prepared.instance.client_role().as_deref());
+            prepared.measures.of(finished, &prepared.injector.injections(), prepared.instance.client_role().as_deref());
         failures.extend(prepared.instance.checks().into_iter().filter_map(|check| self.check(&check)));
         // A check may use `always!`.
         failures.extend(take_failures());
@@ -45,11 +45,11 @@ impl<'a> Ended<'a> {
             let text = "no client operation completed: nothing was tested";
             failures.push(Failure::new("vacuous:no-operation-completed", finished.end_ns, text));
         }
-        // A failure may have ended the run before its dose was complete.
+        // A failure may have ended the run before its counters were complete.
         if failures.is_empty() {
             failures = self.unmet_expectations();
         }
-        // The earliest violation names the run; `unknown` is no violation, so it comes last.
+        // The earliest violation gives the run its signature; `unknown` is no violation, so it comes last.
         failures.sort_by_key(|failure| (is_unknown(failure), failure.at_ns));
         if expect.stop_at_known && failures.first().is_some_and(is_known) {
             failures.truncate(1);
@@ -90,7 +90,7 @@ impl<'a> Ended<'a> {
             let found = self.counters.get(name).copied().unwrap_or(0);
             if !bounds.hold(found) {
                 // Skipped faults explain only a count that is too low.
-                let why = if bounds.is_exceeded(found) { String::new() } else { self.prepared.director.explain() };
+                let why = if bounds.is_exceeded(found) { String::new() } else { self.prepared.injector.explain() };
                 let text = format!("expected `{name}` {bounds}, found {found}; {why}");
                 failures.push(Failure::new(format!("dose:{name}"), self.finished.end_ns, text.trim_end_matches("; ")));
             }

@@ -3,16 +3,16 @@
 use std::collections::BTreeMap;
 
 use super::clients::Running;
-use super::director::{Director, deadlock};
+use super::injector::{Injector, deadlock};
 use crate::api::history::{self, Ended};
 use crate::base::{Failure, NodeId, Stamp, Time};
 use crate::world;
 
-/// Waits until all of `running` are done; if they are not in time, the system is not live.
-pub(super) fn await_workloads(director: &Director, deadline: u64, running: &Running, phase: &str) {
+/// Waits until all of `running` are done; a timeout is a liveness failure.
+pub(super) fn await_workloads(injector: &Injector, deadline: u64, running: &Running, phase: &str) {
     let watch = Watch::begin();
     let bound = deadline.saturating_sub(world::now());
-    let live = director.run_until(deadline, &|| running.left.get() == 0);
+    let live = injector.run_until(deadline, &|| running.left.get() == 0);
     let failed = world::has_failed();
     if running.left.get() == 0 || failed {
         return;
@@ -31,7 +31,7 @@ pub(super) fn await_workloads(director: &Director, deadline: u64, running: &Runn
 }
 
 /// After the heal each client that is still running must complete an operation.
-pub(super) fn await_progress(director: &Director, quiet: Time, main: &Running) {
+pub(super) fn await_progress(injector: &Injector, quiet: Time, main: &Running) {
     let healed = world::now();
     let waiting = || -> Vec<NodeId> {
         let clients = main.clients.borrow();
@@ -39,7 +39,7 @@ pub(super) fn await_progress(director: &Director, quiet: Time, main: &Running) {
     };
     let watch = Watch::begin();
     world::with(|world| world.halts_at_progress = true);
-    let live = director.run_until(healed + quiet.nanos(), &|| waiting().is_empty());
+    let live = injector.run_until(healed + quiet.nanos(), &|| waiting().is_empty());
     world::with(|world| world.halts_at_progress = false);
     let without = waiting();
     if without.is_empty() || world::has_failed() {
@@ -57,13 +57,13 @@ pub(super) fn await_progress(director: &Director, quiet: Time, main: &Running) {
     });
 }
 
-/// More clients than these are only counted.
-const MOST_CLIENTS: usize = 8;
+/// Further clients are only counted.
+const MAX_CLIENTS: usize = 8;
 
-/// Looks at clients from a moment on.
+/// Observes clients from a point in time on.
 struct Watch {
     since: u64,
-    /// How many datagrams each node had sent to each other one by then.
+    /// The number of datagrams on each link at that time.
     sent: Vec<Vec<u64>>,
 }
 
@@ -78,7 +78,7 @@ struct Tried {
 }
 
 impl Watch {
-    /// From now on.
+    /// Starts now.
     fn begin() -> Watch {
         world::with(|world| Watch { since: world.kernel.now, sent: world.net.sent() })
     }
@@ -86,8 +86,8 @@ impl Watch {
     /// One line for each client: its operations since the watch began.
     fn describe(&self, clients: &[NodeId]) -> String {
         let now = world::with(|world| world.net.sent());
-        let mut lines: Vec<String> = clients.iter().take(MOST_CLIENTS).map(|&client| self.line(client, &now)).collect();
-        if let Some(more) = clients.len().checked_sub(MOST_CLIENTS).filter(|more| *more > 0) {
+        let mut lines: Vec<String> = clients.iter().take(MAX_CLIENTS).map(|&client| self.line(client, &now)).collect();
+        if let Some(more) = clients.len().checked_sub(MAX_CLIENTS).filter(|more| *more > 0) {
             lines.push(format!("  and {more} more"));
         }
         lines.join("\n")
@@ -126,7 +126,7 @@ impl Watch {
         });
         let words = kinds.into_iter().map(|(kind, Tried { count, outcomes, open })| {
             let outcomes = outcomes.into_iter().map(|(how, count)| format!("{count} {how}"));
-            let open = open.map(|since| format!("under way since {}", Stamp(since)));
+            let open = open.map(|since| format!("in progress since {}", Stamp(since)));
             format!("{count} {kind} ({})", outcomes.chain(open).collect::<Vec<_>>().join(", "))
         });
         let words: Vec<String> = words.collect();

@@ -1,18 +1,18 @@
-//! A scenario and a seed in, a report out.
+//! Runs a scenario with a seed, and produces a report.
 //!
 //! A run has four stages, with a value between each two:
 //!
 //! | stage | result | |
 //! |---|---|---|
-//! | `prepare` | `Prepared` | checks the plan against the system; adds nodes, oracles and the `director` to the world |
+//! | `prepare` | `Prepared` | checks the plan against the system; adds nodes, oracles and the `injector` to the world |
 //! | `phases` | `Ended` | runs workloads and faults, drops all code under test, and opens the crash `images` |
 //! | `judge` | `Judged` | applies the checks and the scenario's expectations |
 //! | `report` | [`Report`] | adds digest and frozen scenario |
 
 mod availability;
 mod clients;
-pub(crate) mod director;
 mod images;
+pub(crate) mod injector;
 mod judge;
 mod liveness;
 mod phases;
@@ -33,26 +33,26 @@ use prepare::Run;
 use report::Report;
 use reseed::Reseed;
 
-/// How to run, besides scenario and seed. To be written with `..RunOptions::default()`, since options will be added.
+/// The options of a run besides scenario and seed. Construct it with `..RunOptions::default()`, since options will be
+/// added.
 #[derive(Default)]
 pub struct RunOptions {
-    /// Known bugs to switch on.
+    /// Planted bugs to switch on.
     pub planted: Vec<String>,
     /// The only checks and invariants that are on; all of them if the list is empty. `always` stands for all
     /// assertions.
     pub checks: Vec<String>,
     /// Gets the trace. The digest is the same with and without a recorder.
     pub recorder: Option<Recorder>,
-    /// Whether to write the run down as a frozen scenario.
+    /// Whether to fill in [`Report::frozen`].
     pub freeze: bool,
-    /// Whether to give the client operations out.
+    /// Whether to fill in [`Report::history`].
     pub history: bool,
-    /// Gets the client operations once the clients are done, before any check looks at them: a check may take the
-    /// process with it.
+    /// Gets the history once the clients are done, before any check runs, since a check may crash the process.
     pub on_history: Option<HistorySink>,
     /// Whether to measure [`Report::coverage`].
     pub coverage: bool,
-    /// Other draws from a moment on.
+    /// Reseeds the run from a point in time on.
     pub reseed: Option<Reseed>,
     #[doc(hidden)]
     pub non_exhaustive: (),
@@ -65,7 +65,7 @@ pub type HistorySink = Box<dyn FnOnce(Vec<history::Line>) + Send>;
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum RunError {
-    /// The scenario is wrong.
+    /// The scenario is invalid.
     #[error(transparent)]
     Scenario(#[from] Box<ScenarioError>),
     /// The harness itself failed.
@@ -79,7 +79,7 @@ impl From<ScenarioError> for RunError {
     }
 }
 
-/// Runs a scenario with a seed. A frozen scenario brings its own seed and known bugs, which take precedence.
+/// Runs a scenario with a seed. A frozen scenario brings its own seed and planted bugs, which take precedence.
 pub fn run(system: &dyn DynSystem, scenario: &Scenario, seed: u64, options: RunOptions) -> Result<Report, RunError> {
     run_until(None, (system, scenario, seed), options)
 }

@@ -1,8 +1,8 @@
 //! The second stage of a run: its phases, in order.
 //!
 //! 1. *set-up*: all nodes boot; `setup` workloads run until they are done.
-//! 2. *main*: faults strike, `main` workloads run.
-//! 3. *heal*: every fault is undone, every code-level fault point is off, every node is up.
+//! 2. *main*: faults are injected, `main` workloads run.
+//! 3. *heal*: every fault is undone, every failpoint is off, every node is up.
 //! 4. *quiet*: the system must make progress. `main` workloads end and `final` ones follow; without `final` ones, each
 //!    client must complete an operation that it invoked after the heal.
 //!
@@ -50,12 +50,12 @@ impl<'a> Prepared<'a> {
 
     /// Returns the time of the heal, if the run gets there.
     fn phases(&self, end: Option<Phase>) -> Result<Option<u64>, ScenarioError> {
-        let (table, director) = (&self.run.plan.run, &self.director);
+        let (table, injector) = (&self.run.plan.run, &self.injector);
         let clients = self.boot()?;
         let setup = clients.start(Phase::Setup, self)?;
         if setup.left.get() > 0 {
             record_phase("setup");
-            await_workloads(director, world::now() + table.setup.nanos(), &setup, "setup");
+            await_workloads(injector, world::now() + table.setup.nanos(), &setup, "setup");
         }
         if world::has_failed() {
             return Ok(None);
@@ -65,18 +65,18 @@ impl<'a> Prepared<'a> {
         if end == Some(Phase::Main) {
             return Ok(None);
         }
-        director.begin_main(table.main.nanos());
+        injector.begin_main(table.main.nanos());
         let main = clients.start(Phase::Main, self)?;
         let main_ends = world::now() + table.main.nanos();
-        // An idle world is no deadlock yet: paused and crashed nodes go on after the heal.
-        director.run_until(main_ends, &|| false);
+        // An idle world is no deadlock yet: paused and crashed nodes continue after the heal.
+        injector.run_until(main_ends, &|| false);
         if world::has_failed() {
             return Ok(None);
         }
         world::with(|world| world.kernel.advance_to(main_ends));
 
         record_phase("heal");
-        director.heal();
+        injector.heal();
         world::with(|world| {
             world.probes.disable_buggify();
             world.mutations.heal();
@@ -100,19 +100,19 @@ impl<'a> Prepared<'a> {
     }
 
     fn quiet(&self, clients: &Clients, main: &Running, healed: u64) -> Result<(), ScenarioError> {
-        let (plan, director) = (&self.run.plan, &self.director);
+        let (plan, injector) = (&self.run.plan, &self.injector);
         let deadline = healed + plan.run.quiet.nanos();
         let has_final = plan.workloads.iter().any(|workload| workload.phase == Phase::Final);
         if !has_final {
-            await_progress(director, plan.run.quiet, main);
+            await_progress(injector, plan.run.quiet, main);
         }
         main.stop.set(true);
         if !world::has_failed() {
-            await_workloads(director, deadline, main, "main");
+            await_workloads(injector, deadline, main, "main");
         }
         if has_final && !world::has_failed() {
             record_phase("final");
-            await_workloads(director, deadline, &clients.start(Phase::Final, self)?, "final");
+            await_workloads(injector, deadline, &clients.start(Phase::Final, self)?, "final");
         }
         world::with(|world| {
             if world.failures.is_empty() && !clients.nodes.iter().any(|&node| world.history.has_ok_since(node, healed))
@@ -125,20 +125,20 @@ impl<'a> Prepared<'a> {
         Ok(())
     }
 
-    /// Collects the results, then tears the world down: the teardown is no part of digest, dose or history.
+    /// Collects the results, then tears the world down: the teardown is not part of digest, counters or history.
     fn end(self, healed_ns: Option<u64>) -> Ended<'a> {
         let returned = warnings::returned(self.instance.client_role().as_deref());
-        world::bury();
+        world::drop_deferred();
         let ended = world::with(|world| {
             let history = std::mem::take(&mut world.history);
             let mut counters: Counters =
                 world.probes.event_counts().map(|(name, count)| (name.to_owned(), count)).collect();
             let warnings = warnings::all(&self.run.description, &returned, &counters, &history);
             world.effects.add_to(&mut counters);
-            if let fired @ 1.. = world.probes.fired(ProbeKind::Planted) + world.mutations.struck {
+            if let fired @ 1.. = world.probes.fired(ProbeKind::Planted) + world.mutations.fired {
                 counters.insert("planted".to_owned(), fired);
             }
-            self.director.add_to(&mut counters);
+            self.injector.add_to(&mut counters);
             count_operations(&history, &mut counters);
             if let Some(healed) = healed_ns {
                 self.count_availability(&history, &(healed - self.run.plan.run.main.nanos()..healed), &mut counters);

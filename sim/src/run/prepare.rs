@@ -2,8 +2,8 @@
 
 use std::rc::Rc;
 
-use super::director::Director;
 use super::images::Images;
+use super::injector::Injector;
 use super::reseed::Reseed;
 use crate::base::seed::Seed;
 use crate::fault::Fault;
@@ -23,7 +23,7 @@ pub(super) struct Run<'a> {
     pub scenario: &'a Scenario,
     pub plan: Plan,
     pub seed: u64,
-    /// The known bugs that are on, sorted.
+    /// The planted bugs that are on, sorted.
     pub planted: Vec<String>,
 }
 
@@ -33,9 +33,9 @@ pub(super) struct Prepared<'a> {
     pub instance: Rc<dyn Instance>,
     pub nodes: Vec<NodeSpec>,
     pub measures: Measures,
-    pub director: Rc<Director>,
+    pub injector: Rc<Injector>,
     pub images: Images,
-    /// The enabled buggify points, sorted.
+    /// The enabled failpoints, sorted.
     pub buggify: Vec<String>,
 }
 
@@ -73,7 +73,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Fills the world that this thread has entered.
+    /// Populates the world that this thread has entered.
     pub fn prepare(&self, reseed: Option<Reseed>, coverage: bool) -> Result<Prepared<'_>, ScenarioError> {
         let Run { system, scenario, plan, .. } = self;
         let instance = system.instantiate(plan.system_params()).map_err(|error| scenario.system_error(plan, &error))?;
@@ -92,9 +92,9 @@ impl<'a> Run<'a> {
         // Listeners are called in this order: an invariant sees an event before a fault is triggered by it.
         instance.install_invariants();
         let measures = instance.install_measures();
-        let director = Director::new(instance.clone(), nodes.clone(), plan, Seed(self.seed), reseed);
-        let images = self.take_images(instance.clone(), director.clone());
-        Ok(Prepared { run: self, instance, nodes, measures, director, images, buggify })
+        let injector = Injector::new(instance.clone(), nodes.clone(), plan, Seed(self.seed), reseed);
+        let images = self.take_images(instance.clone(), injector.clone());
+        Ok(Prepared { run: self, instance, nodes, measures, injector, images, buggify })
     }
 
     fn enable_buggify(&self, world: &mut World) -> Vec<String> {

@@ -1,4 +1,4 @@
-//! The report of a run: outcome, digests, dose.
+//! The report of a run: outcome, digests and counters.
 
 use std::collections::BTreeMap;
 
@@ -18,9 +18,9 @@ use crate::scenario::{self, Bounds};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Outcome {
-    /// All held, and something happened.
+    /// All checks passed, and the run was not vacuous.
     Pass,
-    /// Something did not hold, or the run meant nothing.
+    /// A check failed, or the run was vacuous.
     Fail,
     /// A check gave up.
     Unknown,
@@ -42,39 +42,39 @@ pub struct Report {
     pub failure: Option<Failure>,
     /// All later violations.
     pub later_failures: Vec<Failure>,
-    /// The earliest violation of a run that passed because its scenario declares that it fails so.
+    /// The earliest violation, if the run passed because its scenario expects this failure.
     pub declared: Option<Failure>,
     /// The failures that the scenario lists as known. They do not affect the outcome.
     pub known: Vec<Failure>,
-    /// Digest of the run and of its planning.
+    /// The digest of the whole run: of `world`, the seed, the draws and the faults.
     pub digest: String,
-    /// Digest of everything that the system could notice.
+    /// The digest of everything that the system could observe.
     pub world: String,
     /// How long the run lasted, in virtual nanoseconds.
     pub virtual_ns: u64,
-    /// How many events the digest stands for.
+    /// The number of events in the digest.
     pub events: u64,
-    /// Counts of the faults that happened, of their effects, of events and of operations.
+    /// The counters of injected faults, their effects, events and operations. In JSON the key is `dose`.
     #[serde(rename = "dose")]
     pub counters: Counters,
-    /// How well the system did.
+    /// Consistency latency, recovery time and load balance.
     pub metrics: Metrics,
     /// The names of the `sometimes!` and `reachable!` probes that held.
     pub held_probes: Vec<String>,
-    /// The situations that the run reached, as sorted hashes, if they were requested: probes that held, consecutive
-    /// events of a node, neighbouring events of two nodes, and each fault with the last event of its node.
+    /// The coverage as sorted hashes, if it was requested. Its features are probes that held, consecutive events of a
+    /// node, neighbouring events of two nodes, and each fault with the last event of its node.
     pub coverage: Option<Vec<u16>>,
     /// Probable mistakes of the system that fail no run. The texts are the same for all seeds.
     pub warnings: Vec<String>,
     /// Values that the scenario drew, by key path.
     pub draws: Vec<(String, String)>,
-    /// Faults that happened, one line each.
+    /// The injected faults, one line each.
     pub faults: Vec<String>,
     /// Why faults were skipped or never fired: one line for each `[[fault]]` with such faults.
     pub skipped_faults: Vec<String>,
     /// Sweep-level expectations of the scenario.
     pub expect_sweep: BTreeMap<String, Bounds>,
-    /// The run as a frozen scenario file, if it was asked for.
+    /// The run as a frozen scenario file, if it was requested.
     pub frozen: Option<String>,
     /// The client operations, if they were requested.
     pub history: Option<Vec<history::Line>>,
@@ -120,7 +120,7 @@ impl Judged<'_> {
     /// The report, without frozen scenario and history.
     pub(super) fn report(self) -> Report {
         let Ended {
-            prepared: Prepared { run, director, .. },
+            prepared: Prepared { run, injector, .. },
             finished,
             world,
             events,
@@ -129,7 +129,7 @@ impl Judged<'_> {
             coverage,
             warnings,
         } = self.ended;
-        let faults = director.lines();
+        let faults = injector.lines();
         let mut failures = self.failures.into_iter();
         let failure = failures.next();
         Report {
@@ -156,7 +156,7 @@ impl Judged<'_> {
             warnings,
             draws: run.plan.draws.clone(),
             faults,
-            skipped_faults: director.skipped(),
+            skipped_faults: injector.skipped(),
             expect_sweep: run.plan.expect_sweep(),
             frozen: None,
             history: None,
@@ -165,7 +165,7 @@ impl Judged<'_> {
 
     /// The run as a scenario without randomness.
     pub(super) fn freeze(&self) -> String {
-        let Ended { prepared: Prepared { run, instance, director, buggify, .. }, world, counters, .. } = &self.ended;
+        let Ended { prepared: Prepared { run, instance, injector, buggify, .. }, world, counters, .. } = &self.ended;
         let frozen = Frozen {
             seed: run.seed,
             scenario: run.scenario.path().to_owned(),
@@ -175,7 +175,7 @@ impl Judged<'_> {
         };
         let mut plan = run.plan.clone().with_defaults(instance.as_ref());
         // A minimum stays only if this run failed by it: otherwise it would fail the file once a fault is removed or
-        // the bug is fixed. A maximum is a promise of the system, and always stays.
+        // the bug is fixed. A maximum is a guarantee of the system, and always stays.
         plan.expect.run.retain(|name, bounds| {
             let is_unmet =
                 self.failures.iter().chain(&self.declared).any(|failure| failure.signature == format!("dose:{name}"));
@@ -184,7 +184,7 @@ impl Judged<'_> {
             }
             *bounds != Bounds::default()
         });
-        scenario::freeze(run.scenario, &plan, &frozen, &director.frozen_faults())
+        scenario::freeze(run.scenario, &plan, &frozen, &injector.frozen_faults())
     }
 }
 

@@ -29,11 +29,11 @@ pub enum Stream {
     Disk,
     /// The order and the delays of task wakes.
     Schedule,
-    /// The targets and durations of faults, and the firing of buggify points.
+    /// The targets and durations of faults, and the firing of failpoints.
     Faults,
     /// `sim::rand` on clients and operators: which operations there are, and when.
     Clients,
-    /// `sim::rand` on all other nodes: election timeouts, say.
+    /// `sim::rand` on all other nodes, such as election timeouts.
     Servers,
 }
 
@@ -81,7 +81,7 @@ impl Reseed {
         self.only.is_none_or(|only| only == stream)
     }
 
-    /// Reseeds the world. The director reseeds its rules by itself. `clients` is the role of the clients.
+    /// Reseeds the world. The injector reseeds its rules by itself. `clients` is the role of the clients.
     pub(super) fn apply(self, world: &mut World, original: Seed, clients: Option<&str>) {
         let seed = self.seed(original);
         if self.changes(Stream::Network) {

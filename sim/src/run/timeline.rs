@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::mpsc;
 
-use super::director::Rule;
+use super::injector::Rule;
 use super::{RunError, RunOptions, run_until};
 use crate::base::seed::Seed;
 use crate::base::{Phase, Time};
@@ -30,11 +30,11 @@ pub struct Planned {
     pub what: String,
 }
 
-/// More of one rule than this are of no use to a reader.
-const MOST: usize = 1_000;
+/// The maximum number of listed occurrences of one rule.
+const MAX_OCCURRENCES: usize = 1_000;
 
-/// When the main phase of a run begins, in virtual nanoseconds; none if the setup fails. How long the setup phase takes
-/// is known only in the run, so that phase is run, if it has a workload.
+/// When the main phase of a run begins, in virtual nanoseconds; `None` if the setup fails. This runs the setup phase,
+/// if it has a workload.
 ///
 /// # Errors
 ///
@@ -84,7 +84,7 @@ pub fn timeline(plan: &Plan, seed: u64, begins: u64) -> Vec<Planned> {
 fn known_times(rule: &Rule, main: u64, rules: &[Rule], times: &BTreeMap<&str, Vec<u64>>) -> Vec<u64> {
     // A skipped occurrence does not count, so the rule may fire at any of its times.
     let may_fire = if rule.rule.during.is_some() { u64::MAX } else { rule.times() };
-    let most = usize::try_from(may_fire).unwrap_or(MOST).min(MOST);
+    let most = usize::try_from(may_fire).unwrap_or(MAX_OCCURRENCES).min(MAX_OCCURRENCES);
     let mut known = Vec::new();
     if let Some(first) = rule.first() {
         let mut at = first;
@@ -114,7 +114,7 @@ fn length(rule: &Rule, i: u64) -> Option<u64> {
         What::Fault(fault) if fault.is_momentary() => Some(0),
         What::Fault(_) => Some(rule.lasts(i).unwrap_or(0)),
         What::Nemesis(nemesis) if nemesis.takes_time() => rule.lasts(i),
-        // How many nodes it goes through depends on the cluster.
+        // The number of its steps depends on the cluster.
         What::Nemesis(_) => None,
     }
 }
@@ -133,12 +133,12 @@ fn one(rule: &Rule, i: u64, at_ns: Option<u64>) -> Planned {
     if at_ns.is_none() && rule.rule.delay > Time::default() {
         waits.push(format!("and {} more", rule.rule.delay));
     }
-    waits.extend(rule.rule.during.as_ref().map(|during| format!("while `{}` is in force", during.get_ref())));
+    waits.extend(rule.rule.during.as_ref().map(|during| format!("while `{}` is active", during.get_ref())));
     let waits_for = (!waits.is_empty()).then(|| waits.join(", "));
     Planned { rule: rule.name.clone(), at_ns, lasts_ns: rule.lasts(i), waits_for, what }
 }
 
-/// A trigger in words: `pb.applied number 20 on backup`.
+/// Describes a trigger: `pb.applied number 20 on backup`.
 fn trigger(when: &When) -> String {
     let mut text =
         when.event.clone().or_else(|| when.op.as_ref().map(|op| format!("the operation {op}"))).unwrap_or_default();

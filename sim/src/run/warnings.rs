@@ -7,7 +7,7 @@ use crate::base::Counters;
 use crate::system::{Description, OPERATOR};
 use crate::world;
 
-/// Roles whose code returned on a node that is up and runs nothing else. To be asked while the world still stands.
+/// Roles whose code returned on a node that is up and has no other task. Call it before the teardown.
 pub(super) fn returned(client: Option<&str>) -> BTreeSet<String> {
     world::with(|world| {
         let own = world.nodes.iter().filter(|node| Some(&*node.role) != client && node.role != OPERATOR);

@@ -1,7 +1,7 @@
 //! `do = ..`: one fault or nemesis, or `one_of` several with weights.
 //!
-//! Either is a table with its name as the only key. It is read straight from the map that the TOML parser offers, with
-//! no buffer in between (as serde's own untagged and flattened forms have), so that every error keeps its exact span.
+//! Either is a table with its name as the only key. It is deserialized straight from the map, without the buffering of
+//! serde's untagged and flattened forms, so that every error keeps its exact span.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! How often something must happen: the values of `[expect.run]` and `[expect.sweep]`.
+//! Bounds on counters: the values of `[expect.run]` and `[expect.sweep]`.
 
 use std::fmt;
 

@@ -1,6 +1,6 @@
 //! Static analysis of targets: the nodes that they can match, and the faults that the budget can never allow.
 //!
-//! A selector is resolved when the fault strikes, so its nodes are unknown here.
+//! A selector is resolved when the fault fires, so its nodes are unknown here.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -62,7 +62,7 @@ impl Cluster {
         }
     }
 
-    /// How many clients a target means at most.
+    /// The maximum number of clients that a target matches.
     fn max_clients(&self, target: &Target) -> usize {
         let clients = |nodes: &mut dyn Iterator<Item = usize>| nodes.filter(|&node| self.is_client(node)).count();
         let all = self.pool(target).map_or(0, |pool| clients(&mut pool.into_iter()));
@@ -97,7 +97,7 @@ impl Cluster {
         Some(&self.node(node).role) == self.client_role.as_ref()
     }
 
-    /// The nodes that a target always means; none if that depends on the moment.
+    /// The nodes that a target always matches; `None` if that depends on the state of the run.
     pub fn nodes_of(&self, target: &Target) -> Option<BTreeSet<usize>> {
         match target {
             Target::All => Some((0..self.len()).collect()),
@@ -116,7 +116,7 @@ impl Cluster {
         }
     }
 
-    /// The nodes that several targets always mean together.
+    /// The nodes that several targets always match together.
     pub fn fixed(&self, targets: &Targets) -> Option<BTreeSet<usize>> {
         targets.0.iter().try_fold(BTreeSet::new(), |mut all, target| {
             all.extend(self.nodes_of(target)?);
@@ -124,7 +124,7 @@ impl Cluster {
         })
     }
 
-    /// The most nodes that several targets mean together; none if that depends on the moment.
+    /// The maximum number of nodes that several targets match; `None` if that depends on the state of the run.
     pub fn most(&self, targets: &Targets) -> Option<usize> {
         if let Some(nodes) = self.fixed(targets) {
             return Some(nodes.len());
@@ -183,7 +183,7 @@ impl Cluster {
         })
     }
 
-    /// How many nodes of a group there are, and how many may be down; none without limit.
+    /// The size of a group, and how many of its nodes may be down; `None` without a limit.
     fn allowed(&self, group: &str) -> Option<(usize, usize)> {
         let mut nodes = self.roster.nodes.iter().filter(|node| node.group == group);
         let first = nodes.next()?;
@@ -191,7 +191,7 @@ impl Cluster {
         Some((all, self.max_down.of(first).allows(all)?))
     }
 
-    /// How many nodes of each group a target means at least.
+    /// The minimum number of nodes of each group that a target matches.
     fn least(&self, target: &Target) -> BTreeMap<&str, usize> {
         let mut by_group: BTreeMap<&str, usize> = BTreeMap::new();
         for node in self.nodes_of(target.base()).unwrap_or_default() {

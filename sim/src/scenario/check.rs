@@ -33,8 +33,8 @@ pub fn check(
     if problems.is_empty() { Ok(()) } else { Err(scenario.error(problems)) }
 }
 
-/// All unknown names. Without nodes, because the parameters that they follow from are wrong, any number of a role
-/// counts as a node.
+/// Reports all unknown names. If the nodes are unknown because the parameters are invalid, any `ROLE-NUMBER` counts as
+/// a node.
 pub(super) fn unknown_names(
     places: &Places<'_>,
     plan: &Plan,
@@ -89,7 +89,7 @@ impl Names<'_> {
         is_known
     }
 
-    /// The same name may be drawn or written twice; one place is shown once.
+    /// The same name may be drawn or written twice; each span is reported once.
     fn report(&mut self, problem: Diagnostic) {
         if !self.problems.contains(&problem) {
             self.problems.push(problem);
@@ -180,7 +180,7 @@ impl Names<'_> {
         }
     }
 
-    /// Actions of the system, and fault points of the code.
+    /// Checks the names of actions and failpoints.
     fn what(&mut self, what: &What, within: &Range<usize>) {
         match what {
             What::Fault(Fault::Action { name, args, on }) => {
@@ -193,8 +193,8 @@ impl Names<'_> {
                 let sites = PROBES.iter().filter(|probe| probe.kind == ProbeKind::Buggify);
                 let known: Vec<&str> = sites.map(|probe| probe.name).collect();
                 if !known.iter().any(|name| glob_matches(points, name)) {
-                    let help = suggest(points, "fault points", known);
-                    let problem = Diagnostic::error(format!("no fault point is named `{points}`"));
+                    let help = suggest(points, "failpoints", known);
+                    let problem = Diagnostic::error(format!("no failpoint is named `{points}`"));
                     let span = self.find(within, Item::Text(points));
                     self.report(problem.at(span).label("no `buggify!` in the code has this name").help(help));
                 }
@@ -216,7 +216,7 @@ impl Names<'_> {
         self.places.find(&(0..usize::MAX), |item| item == Item::Text(text)).unwrap_or(0..0)
     }
 
-    /// Actions run on operators.
+    /// Checks that the target of an action names operators.
     fn operators(&mut self, target: &Target, within: &Range<usize>) {
         let named: Vec<&str> = target.names().into_iter().map(|(name, _)| name).collect();
         let is_operator = |node: &&NodeSpec| node.role == OPERATOR;
@@ -231,7 +231,7 @@ impl Names<'_> {
         }
     }
 
-    /// Groups or roles with a limit of their own.
+    /// Checks the groups and roles that `max_down` names.
     fn max_down(&mut self, max_down: &MaxDown) {
         let Some(nodes) = self.nodes else { return };
         for pattern in max_down.patterns() {

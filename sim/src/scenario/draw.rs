@@ -23,21 +23,21 @@ pub(super) enum Choices {
     Seed(u64),
     /// The n-th validation pass: every `one_of` gives its n-th alternative, every range one of its ends, and every
     /// entry with a `chance` is enabled.
-    Probe(usize),
+    Pass(usize),
 }
 
 impl Choices {
     fn draw(self, path: &str) -> Draw {
         match self {
             Choices::Seed(seed) => Seed(seed).key(Purpose::Scenario, path).draw(0, 0),
-            Choices::Probe(n) => Draw(if n % 2 == 0 { 0 } else { u64::MAX }),
+            Choices::Pass(n) => Draw(if n % 2 == 0 { 0 } else { u64::MAX }),
         }
     }
 
     fn index(self, path: &str, len: usize) -> usize {
         match self {
             Choices::Seed(_) => self.draw(path).below(len as u64) as usize,
-            Choices::Probe(n) => n % len,
+            Choices::Pass(n) => n % len,
         }
     }
 }
@@ -55,13 +55,13 @@ pub(super) struct Draws {
     choices: Choices,
     /// The key path of each draw with its result as TOML, inner draws first.
     pub made: Vec<(String, String)>,
-    /// The largest number of alternatives of a draw. That many probes cover all alternatives.
+    /// The largest number of alternatives of a draw. That many validation passes cover all alternatives.
     pub widest: usize,
     /// The errors of malformed draws, which stay in the tree.
     pub problems: Vec<Diagnostic>,
 }
 
-/// The three spellings.
+/// The three kinds of draw.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
     Draw,
@@ -202,7 +202,7 @@ fn draw(
             })?;
             let entry = path.ends_with("].enabled");
             let yes =
-                (entry && matches!(choices, Choices::Probe(_))) || choices.draw(path).chance(Probability::new(chance));
+                (entry && matches!(choices, Choices::Pass(_))) || choices.draw(path).chance(Probability::new(chance));
             Ok((Drawn::Value(Value::Boolean(yes), yes.to_string()), 2))
         }
         Kind::Draw => {

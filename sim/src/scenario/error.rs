@@ -1,7 +1,7 @@
-//! Errors in scenario files: what is wrong, where, and what to do next.
+//! Diagnostics of scenario files.
 //!
-//! A [`ScenarioError`] holds every problem that was found and the files they were found in, and prints them as rustc
-//! does: title, `path:line:column`, the excerpt with a caret, and help.
+//! A [`ScenarioError`] holds every problem that was found and the file that has them, and prints them as rustc does:
+//! title, `path:line:column`, the excerpt with a caret, and help.
 
 use std::fmt;
 use std::ops::Range;
@@ -24,7 +24,7 @@ pub enum Level {
 /// One problem.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Diagnostic {
-    /// The severity of a diagnostic.
+    /// The severity.
     pub level: Level,
     /// The problem, in one line.
     pub title: String,
@@ -80,7 +80,7 @@ pub struct Place<'a> {
     pub column: Option<usize>,
 }
 
-/// Everything that is wrong with a scenario.
+/// All errors and warnings of a scenario.
 #[derive(Clone, Debug)]
 pub struct ScenarioError {
     diagnostics: Vec<Diagnostic>,
@@ -115,7 +115,7 @@ impl ScenarioError {
         self.source.path()
     }
 
-    /// Where a problem is.
+    /// The position of a problem.
     pub fn place(&self, diagnostic: &Diagnostic) -> Place<'_> {
         let Some(span) = &diagnostic.span else { return Place { path: self.path(), line: None, column: None } };
         let text = self.source.text();

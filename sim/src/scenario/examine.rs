@@ -10,7 +10,7 @@ use super::check::unknown_names;
 use super::draw::Choices;
 use super::error::{Diagnostic, ScenarioError};
 use super::locate::{Places, alternative};
-use super::parse::{Draft, Findings, MAX_PROBES, Sample, Scenario, args_span};
+use super::parse::{Draft, Findings, MAX_PASSES, Sample, Scenario, args_span};
 use super::plan::{Plan, What};
 use super::recovery::Suppressed;
 use super::warnings::Warnings;
@@ -27,13 +27,13 @@ pub struct Examined {
     pub findings: ScenarioError,
 }
 
-/// The number of seeds that are sampled besides the probes, to find invalid combinations of draws.
+/// The number of seeds that are sampled besides the validation passes, to find invalid combinations of draws.
 const SEEDS: u64 = 16;
 
 /// The limit on errors in one table.
 const MAX_ERRORS: usize = 50;
 
-/// Examines a draft. Without a system, only its form is looked at.
+/// Validates a draft. Without a system, only its form is checked.
 pub fn examine(draft: &Draft, system: Option<&dyn DynSystem>) -> Examined {
     let description = system.map(DynSystem::description);
     let mut findings = Findings::default();
@@ -63,9 +63,9 @@ pub fn examine(draft: &Draft, system: Option<&dyn DynSystem>) -> Examined {
         }
         widest
     };
-    let widest = lint(Choices::Probe(0)).min(MAX_PROBES);
-    (1..widest).for_each(|probe| {
-        lint(Choices::Probe(probe));
+    let widest = lint(Choices::Pass(0)).min(MAX_PASSES);
+    (1..widest).for_each(|pass| {
+        lint(Choices::Pass(pass));
     });
     (0..SEEDS).for_each(|seed| {
         lint(Choices::Seed(seed));
@@ -122,8 +122,8 @@ impl SystemCheck<'_> {
         }
     }
 
-    /// Tables of faults that only the system can read. A `reconfigure` with others would restart nodes and change
-    /// nothing, and an action would do nothing at all.
+    /// Checks the tables of faults that only the system can read. With invalid ones, a `reconfigure` would restart
+    /// nodes and change nothing, and an action would do nothing.
     fn faults(&self, instance: &dyn Instance, problems: &mut Vec<Diagnostic>) {
         let mut roles: Vec<String> = instance.nodes().into_iter().map(|node| node.role).collect();
         roles.sort_unstable();
@@ -181,7 +181,7 @@ impl SystemCheck<'_> {
     }
 }
 
-/// Takes the value at a path of keys out. False if there is none.
+/// Removes the value at a path of keys. False if there is none.
 fn remove(table: &mut toml::Table, path: &[Step]) -> bool {
     match path {
         [] | [Step::Index(_), ..] => false,

@@ -1,4 +1,4 @@
-//! A run as a scenario file of its own: every draw pinned, and in place of the rules the faults that happened.
+//! Freezing: a run as a scenario file, with every draw pinned, and with the injected faults in place of the rules.
 //!
 //! The file is written from the typed plan and includes all defaults, so a later change of a default does not change
 //! the replay.
@@ -15,14 +15,14 @@ use crate::api::net::LinkConfig;
 use crate::base::Time;
 use crate::fault::Fault;
 
-/// A fault that happened, on the nodes that it hit. Each has a name of its own.
+/// An injected fault, with the nodes that it hit and a unique name.
 #[derive(Clone, Debug)]
 pub struct FrozenFault {
     /// The name of its rule, made unique.
     pub name: String,
     /// The fault, with its resolved targets.
     pub fault: Fault<Vec<String>>,
-    /// The moment at which the fault struck.
+    /// The time at which the fault fired.
     pub exact: Exact,
     /// The duration, if the fault had one.
     pub lasts: Option<Time>,
@@ -42,7 +42,7 @@ struct Tables<'a> {
     workload: &'a [WorkloadTable],
 }
 
-/// Writes a scenario that is this one run. Planned with any seed it gives `plan` with `faults` for its rules.
+/// Writes a scenario that replays this run: with any seed it gives `plan`, with `faults` as its rules.
 pub fn freeze(scenario: &Scenario, plan: &Plan, frozen: &Frozen, faults: &[FrozenFault]) -> String {
     let tables = Tables {
         description: &plan.description,

@@ -29,13 +29,13 @@ impl<'t> Places<'t> {
         Places(items)
     }
 
-    /// The errors that `check` finds. Each run validates its plan and only an error needs a place, so the first pass
-    /// has no places.
+    /// The errors that `check` finds. Each run validates its plan and only an error needs a span, so the first pass has
+    /// no spans.
     pub fn errors(root: &'t Table, check: impl Fn(&Places<'t>) -> Vec<Diagnostic>) -> Vec<Diagnostic> {
         if check(&Places(Vec::new())).is_empty() { Vec::new() } else { check(&Places::of(root)) }
     }
 
-    /// The first bytes that satisfy `wanted` inside of `within`.
+    /// The span of the first item inside `within` that satisfies `wanted`.
     pub fn find(&self, within: &Range<usize>, wanted: impl Fn(Item<'t>) -> bool) -> Option<Range<usize>> {
         let first = self.0.partition_point(|(span, _)| span.start < within.start);
         let mut inside = self.0[first..].iter().take_while(|(span, _)| span.start <= within.end);

@@ -13,7 +13,7 @@ use crate::system::{NodeSpec, OPERATOR};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Limit {
-    /// Fewer than half of its nodes: none of one or two.
+    /// Fewer than half of its nodes: none in a group of one or two.
     #[default]
     Minority,
     /// Any number of nodes.
@@ -24,7 +24,7 @@ pub enum Limit {
 }
 
 impl Limit {
-    /// How many of `all` nodes it allows to be down; none without limit.
+    /// How many of `all` nodes may be down; `None` without a limit.
     pub(crate) fn allows(self, all: usize) -> Option<usize> {
         match self {
             Limit::All => None,
@@ -34,9 +34,8 @@ impl Limit {
     }
 }
 
-/// The fault budget: a fault that would exceed it does not happen. One limit for every group, or a table of limits by
-/// the name of groups or roles, in which `*` stands for any characters; a minority where the table says nothing.
-/// Operators have no limit.
+/// The fault budget: a fault that would exceed it is skipped. It is one limit for all groups, or a table of limits by
+/// group or role, in which `*` matches any characters. The default is a minority. Operators have no limit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MaxDown {
     /// By pattern, the longest first.
@@ -54,7 +53,7 @@ impl MaxDown {
         self.limits.iter().map(|(pattern, _)| pattern.as_str()).filter(|pattern| *pattern != "*")
     }
 
-    /// Whether the limit under that pattern is of the node's group.
+    /// Whether the pattern matches the node's group or role.
     pub(crate) fn is_of(pattern: &str, node: &NodeSpec) -> bool {
         glob_matches(pattern, &node.group) || node.role == pattern
     }

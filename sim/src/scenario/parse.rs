@@ -17,7 +17,7 @@ use super::source::Source;
 use super::{entries, locate, paths, rules, translate};
 use crate::base::document::{self, ErrorKind, ReadError, Table};
 
-/// The text of a scenario, right or not.
+/// The parsed text of a scenario, valid or not.
 #[derive(Clone, Debug)]
 pub struct Draft {
     source: Source,
@@ -34,12 +34,12 @@ pub(super) struct Sample {
     pub problems: Vec<Diagnostic>,
     /// The parts that the errors made unreadable.
     pub suppressed: Suppressed,
-    /// How many alternatives there are to probe.
+    /// The largest number of alternatives of a draw.
     pub widest: usize,
 }
 
 /// The limit on validation passes. Later alternatives of a longer `one_of` are validated only when a seed draws them.
-pub(super) const MAX_PROBES: usize = 64;
+pub(super) const MAX_PASSES: usize = 64;
 
 impl Draft {
     /// Parses a text. [`super::examine()`] reports syntax errors.
@@ -73,7 +73,7 @@ impl Draft {
         ScenarioError::new(self.source.clone(), problems)
     }
 
-    /// Makes the choices, and reads on after each mistake.
+    /// Resolves the draws and reads the plan, recovering from each error.
     pub(super) fn read(&self, choices: Choices) -> Sample {
         if !self.problems.is_empty() {
             return Sample {
@@ -117,7 +117,7 @@ impl Draft {
     }
 }
 
-/// The tree of a text, and why the text is no TOML.
+/// The tree of a text, and its syntax errors.
 fn parse(text: &str) -> (Table, Vec<Diagnostic>) {
     let (tree, errors) = document::parse(text);
     let mut lines = BTreeSet::new();
@@ -130,7 +130,7 @@ fn parse(text: &str) -> (Table, Vec<Diagnostic>) {
     (tree, problems)
 }
 
-/// A scenario whose form is right. Cheap to clone and to share among threads.
+/// A well-formed scenario. Cheap to clone and to share among threads.
 #[derive(Clone, Debug)]
 pub struct Scenario {
     draft: Draft,
@@ -147,7 +147,7 @@ impl Scenario {
     /// # Errors
     ///
     /// All errors that do not depend on the seed: invalid TOML, unknown keys, wrong types in any alternative of a draw,
-    /// and contradictory rules. [`super::check()`] validates the names that only the system knows.
+    /// and contradictory rules. [`validate`](crate::validate) validates the names that only the system knows.
     pub fn parse(path: &str, source: &str) -> Result<Scenario, ScenarioError> {
         Scenario::of(&Draft::new(Source::new(path, source)))
     }
@@ -163,11 +163,11 @@ impl Scenario {
 
     /// Validates a draft with every alternative of its draws.
     pub(super) fn of(draft: &Draft) -> Result<Scenario, ScenarioError> {
-        let first = draft.read(Choices::Probe(0));
+        let first = draft.read(Choices::Pass(0));
         let mut findings = Findings::default();
         findings.add(first.problems);
-        for probe in 1..first.widest.min(MAX_PROBES) {
-            findings.add(draft.read(Choices::Probe(probe)).problems);
+        for pass in 1..first.widest.min(MAX_PASSES) {
+            findings.add(draft.read(Choices::Pass(pass)).problems);
         }
         match first.plan {
             Some(plan) if findings.all.is_empty() => Ok(Scenario::validated(draft, plan)),
@@ -175,7 +175,7 @@ impl Scenario {
         }
     }
 
-    /// The scenario of a draft that has nothing wrong.
+    /// The scenario of a valid draft.
     pub(super) fn validated(draft: &Draft, plan: Plan) -> Scenario {
         Scenario {
             system: plan.system_name().into(),

@@ -29,7 +29,7 @@ fn find_under(step: Step, value: &Spanned<Value>, span: &Range<usize>) -> Option
     Some(path)
 }
 
-/// Every place in a value.
+/// Collects all spans in a value.
 pub(super) fn spans(value: &Spanned<Value>, all: &mut Vec<Range<usize>>) {
     all.push(value.span());
     match value.get_ref() {

@@ -116,8 +116,8 @@ impl Plan {
         self
     }
 
-    /// With all parameters of the system and all arguments of the workloads, so that a later change of a default
-    /// changes nothing. `instance` is the system with this plan's parameters.
+    /// Fills in the defaults of all parameters and workload arguments, so that a later change of a default has no
+    /// effect. `instance` is the system with this plan's parameters.
     #[must_use]
     pub fn with_defaults(mut self, instance: &dyn Instance) -> Plan {
         self.system.get_mut().extend(instance.params());
@@ -133,7 +133,7 @@ impl Plan {
     }
 }
 
-/// The target that a text in a scenario would be.
+/// Parses a target.
 fn target(text: &str) -> Targets {
     Targets::deserialize(StrDeserializer::<ValueError>::new(text)).unwrap_or_else(|error| panic!("`{text}`: {error}"))
 }
@@ -142,17 +142,18 @@ fn target(text: &str) -> Targets {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct RunTable {
-    /// The most that set-up workloads may take before the main phase begins.
+    /// The time limit of the setup workloads.
     pub setup: Time,
-    /// How long faults and main workloads go on.
+    /// The duration of the main phase, in which faults are injected.
     pub main: Time,
-    /// After everything is healed: the time within which the system must make progress and the final workloads end.
+    /// The liveness bound: the time after the heal within which the system must make progress and the final workloads
+    /// must end.
     pub quiet: Time,
     /// How ready tasks are ordered.
     pub schedule: Policy,
     /// The virtual time of one poll. Always zero under `fifo`.
     pub cpu_poll: Time,
-    /// The most by which a delayed wake is late.
+    /// The maximum delay of a jittered wake.
     pub wake_jitter: Time,
     /// How many nodes of one group may be down at once.
     pub max_down: MaxDown,
@@ -162,11 +163,11 @@ pub struct RunTable {
     pub panics: Panics,
     /// How many zones the nodes are spread over: the n-th node of each group is in zone n modulo this.
     pub zones: u16,
-    /// Whether code-level fault points (`buggify!`) may be on.
+    /// Whether failpoints (`buggify!`) may be enabled.
     pub buggify: bool,
     /// Steps that a check may take before it gives up with `unknown`.
     pub check_budget: u64,
-    /// The most events in one virtual second. A run with more fails as `runaway`.
+    /// The maximum number of events in one virtual second. A run with more fails as `runaway`.
     pub event_budget: u64,
 }
 
@@ -202,7 +203,7 @@ pub enum Panics {
     Restart,
 }
 
-/// `[images]`: the disks that power losses would leave, opened by a check of the system.
+/// `[images]`: crash images, the disks that power losses would leave, which a check of the system opens.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ImagesTable {
@@ -256,7 +257,7 @@ pub struct FaultRule {
     #[serde(default)]
     #[schemars(with = "Option<Time>")]
     pub at: Option<Spanned<Time>>,
-    /// Again and again, a fixed or drawn time apart, as long as the main phase lasts.
+    /// Periodically, at a fixed or drawn interval, until the end of the main phase.
     #[serde(default)]
     #[schemars(with = "Option<Every>")]
     pub every: Option<Spanned<Every>>,
@@ -264,11 +265,11 @@ pub struct FaultRule {
     #[serde(default)]
     #[schemars(with = "Option<When>")]
     pub when: Option<Spanned<When>>,
-    /// When the fault of that name is over (undone), or has happened if it has no `for`.
+    /// When the fault of that name is undone, or has fired if it has no `for`.
     #[serde(default)]
     #[schemars(with = "Option<String>")]
     pub after: Option<Spanned<String>>,
-    /// Only while the fault of that name is in force.
+    /// Only while the fault of that name is active.
     #[serde(default, rename = "while")]
     #[schemars(with = "Option<String>")]
     pub during: Option<Spanned<String>>,
@@ -278,7 +279,7 @@ pub struct FaultRule {
     /// The duration of the fault; by default until the end of the main phase.
     #[serde(default, rename = "for")]
     pub lasts: Option<Every>,
-    /// At most this often; `when` and `after` fire once by default, `every` without limit.
+    /// The maximum number of firings: 1 by default, unlimited for `every`.
     #[serde(default)]
     pub times: Option<u64>,
     /// One fault or nemesis, or `one_of` several, drawn each time the rule fires.
@@ -293,7 +294,7 @@ pub struct FaultRule {
 /// A time that is fixed or drawn at each use: `"2s"` or `{ draw = ["1s", "4s"] }`.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Every {
-    /// Always the same.
+    /// A fixed time.
     Fixed(Time),
     /// Uniform between two bounds.
     Drawn {
@@ -346,7 +347,7 @@ pub struct When {
     pub event: Option<String>,
     /// The kind of a client operation, when it is invoked.
     pub op: Option<String>,
-    /// Only from this occurrence on (of those that match), 1 by default.
+    /// Fires from the n-th match on; 1 by default.
     pub nth: Option<u64>,
     /// Only on these nodes.
     pub node: Option<Targets>,
@@ -379,19 +380,19 @@ pub enum What {
 /// A choice among faults.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Weighted {
-    /// How likely, relative to the others; 1 by default.
+    /// The relative probability; 1 by default.
     pub weight: u64,
     /// The fault or nemesis.
     pub what: What,
 }
 
-/// The coordinates of a fault that has happened.
+/// The coordinates of an injected fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Exact {
     /// Virtual nanoseconds since the run began.
     pub ns: u64,
-    /// The poll that was under way, or the number of polls before if none was.
+    /// The poll in progress, or else the number of earlier polls.
     pub poll: u64,
     /// The index of the observation within that poll, from 1; 0 between polls.
     pub observation: u32,
@@ -405,17 +406,17 @@ pub struct Frozen {
     pub seed: u64,
     /// The path of the original scenario.
     pub scenario: String,
-    /// The known bugs that were on.
+    /// The planted bugs that were on.
     #[serde(default)]
     pub planted: Vec<String>,
-    /// The buggify points that were on.
+    /// The failpoints that were on.
     #[serde(default)]
     pub buggify: Vec<String>,
     /// The world digest of the original run, in hexadecimal. A replay must match it.
     pub world: String,
 }
 
-/// `[expect]`: how often things must have happened, by the names that the dose reports.
+/// `[expect]`: bounds on the counters of runs, and expected failures.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct Expect {
@@ -423,8 +424,7 @@ pub struct Expect {
     pub run: BTreeMap<String, Bounds>,
     /// Over a whole sweep.
     pub sweep: BTreeMap<String, Bounds>,
-    /// Failures that the scenario is there to show: a run that fails so has passed, and a sweep in which none does
-    /// fails.
+    /// Signatures of expected failures: a run with such a failure passes, and a sweep without any fails.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub fails: Vec<String>,
     /// Signatures of failures that are counted and fail no run. The run goes on after a known violation of an invariant

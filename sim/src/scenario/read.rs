@@ -1,4 +1,4 @@
-//! Other TOML files than scenarios, with the errors of scenarios: place, caret and remedy.
+//! Reads other TOML files with the diagnostics of scenarios: position, caret and help.
 
 use serde::de::DeserializeOwned;
 

@@ -1,4 +1,4 @@
-//! The nodes of a cluster by the names that scenarios have for them: node, group, role, zone, glob.
+//! Resolves the names of nodes in scenarios: node, group, role, zone, glob.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ use crate::system::{NodeSpec, OPERATOR};
 #[derive(Clone, Debug)]
 pub(crate) struct Roster {
     pub nodes: Vec<NodeSpec>,
-    /// The zone of each node. Operators stand for people, and are in no zone.
+    /// The zone of each node. Operators are in no zone.
     zones: Vec<Option<u16>>,
 }
 

@@ -167,7 +167,7 @@ schemas! {
     Targets, "Targets", "A node, a group, a role, a selector, a glob, `all`, `random(..)`, `minority(..)`, or a list of them", |_generator| {
         json_schema!({ "type": ["string", "array"], "items": { "type": "string" } })
     };
-    Bounds, "Bounds", "At least so often, or a table with `least`, `most` or both", |_generator| {
+    Bounds, "Bounds", "A minimum, or a table with `least`, `most` or both", |_generator| {
         let number = json!({ "type": "integer", "minimum": 0 });
         let table = json!({ "type": "object", "properties": { "least": number, "most": number }, "additionalProperties": false });
         json_schema!({ "anyOf": [number, table] })

@@ -14,7 +14,7 @@ pub struct Source {
 }
 
 impl Source {
-    /// A file of that path and text; neither is looked for on disk.
+    /// A source with this path and text; nothing is read from disk.
     pub fn new(path: &str, text: &str) -> Source {
         Source { path: path.into(), text: text.into() }
     }

@@ -15,7 +15,7 @@ use crate::base::glob_matches;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Targets(pub Vec<Target>);
 
-/// A description of nodes.
+/// An expression that selects nodes.
 ///
 /// ```text
 /// target = term { "&" term }                  the nodes that all terms stand for
@@ -32,7 +32,7 @@ pub enum Target {
     /// The node that observed the event, or invoked the operation, that triggered the fault.
     This,
     /// A node (`server-0`), a group (`shard-1`), a role (`server`), a zone (`zone-1`), a selector (`primary`) or a glob
-    /// (`server-*`): told apart when resolved.
+    /// (`server-*`): distinguished when resolved.
     Name(String),
     /// Every node that is not among these.
     Not(Box<Target>),
@@ -42,7 +42,7 @@ pub enum Target {
     Random {
         /// The number of nodes to draw.
         count: Count,
-        /// Of which. Of [`ZONES`], all nodes of that many zones.
+        /// The pool to draw from. For `zone`, all nodes of `count` zones are selected.
         of: Box<Target>,
     },
 }

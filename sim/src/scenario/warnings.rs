@@ -111,14 +111,14 @@ impl<'a> Warnings<'a> {
 }
 
 impl Linter<'_, '_> {
-    /// Fault points in the code, of which there may be none.
+    /// Warns if `buggify` is set and the code has no failpoints.
     fn buggify(&mut self) {
         let Some(place) = key_at(self.warnings.tree, &["run", "buggify"]).filter(|_| self.plan.run.buggify) else {
             return;
         };
-        let warning = Diagnostic::warning("there are no fault points to enable")
+        let warning = Diagnostic::warning("there are no failpoints to enable")
             .label(format!("`{}` and the libraries that it uses have no `buggify!`", self.description.name))
-            .help("remove the key, or add fault points to the code, as in: if buggify!(\"NAME.late-reply\") { .. }");
+            .help("remove the key, or add failpoints to the code, as in: if buggify!(\"NAME.late-reply\") { .. }");
         self.warnings.note(place, "buggify", self.description.buggify.is_empty().then_some(warning));
     }
 
@@ -133,7 +133,7 @@ impl Linter<'_, '_> {
         let known = &self.description.workloads;
         self.note(place, "main", !busy, || {
             Diagnostic::warning("no workload runs in the main phase")
-                .label("the system has no load while faults strike")
+                .label("the system has no load while faults are injected")
                 .help(suggest("", "add a [[workload]]; the system's are", known.iter().map(String::as_str)))
         });
         for workload in &plan.workloads {
@@ -270,14 +270,14 @@ impl Linter<'_, '_> {
         let bad = hit > 0 && ends.next().is_some();
         self.note(within.clone(), "clients", bad, || {
             Diagnostic::warning(format!(
-                "a `{name}` takes up to {hit} of {all} clients down, and their workloads do not begin again"
+                "a `{name}` takes up to {hit} of {all} clients down, and their workloads do not restart"
             ))
-            .label("the load gets less with each of them")
+            .label("each lost client reduces the load")
             .help("leave the clients out, as in \"random(zone) & server\" or \"*-1 & !client\", or give the [[workload]] `restart = true`")
         });
     }
 
-    /// A rolling restart of nodes none of which may be down even alone.
+    /// Warns of a rolling restart if the budget allows none of its nodes to be down.
     fn rolling_restart(&mut self, targets: &Targets, within: &Range<usize>) {
         let why = self.cluster.refusal_of_each(targets);
         self.note(within.clone(), "budget", why.is_some(), || {
@@ -287,7 +287,7 @@ impl Linter<'_, '_> {
         });
     }
 
-    /// A shape that takes more nodes than it is given.
+    /// Warns of a partition that needs more nodes than it is given.
     fn min_nodes(&mut self, name: &str, targets: &Targets, least: usize, within: &Range<usize>) {
         let Some(have) = self.cluster.most(targets) else { return };
         self.note(within.clone(), "enough", have < least, || {
@@ -323,7 +323,7 @@ impl Linter<'_, '_> {
         });
     }
 
-    /// A crash that the fault budget never allows.
+    /// Warns of a crash that the fault budget never allows.
     fn budget(&mut self, name: &str, targets: &Targets, within: &Range<usize>) {
         let Some(target) = targets.0.first() else { return };
         let place = self.warnings.places.of_target(target, within);
@@ -430,21 +430,21 @@ impl Linter<'_, '_> {
             };
             self.note(place.clone(), "counted", !is_known, || {
                 Diagnostic::warning(format!("nothing counts `{name}`"))
-                    .label("the count is always 0, so the expectation says nothing, or is never met")
+                    .label("the count is always 0, so the expectation is trivial or never met")
                     .help(suggest(name, "counts", known.iter().map(String::as_str)))
             });
             let is_fault = Fault::<Targets>::NAMES.contains(&name.as_str());
             let bad = is_fault && actions().all(|what| !injects(what, name));
             self.note(place, "absent", bad, || {
                 Diagnostic::warning(format!("no fault of this scenario is a `{name}`"))
-                    .label("the count is always 0, so the expectation says nothing, or is never met")
+                    .label("the count is always 0, so the expectation is trivial or never met")
                     .help(format!("add a [[fault]] with do = {{ {name} = .. }}, or expect another"))
             });
         }
     }
 }
 
-/// Whether that is a fault of that name, or a nemesis that deals out such faults.
+/// Whether this is a fault of that name, or a nemesis that injects such faults.
 fn injects(what: &What, name: &str) -> bool {
     match what {
         What::Fault(fault) => fault.name() == name,

@@ -43,11 +43,11 @@ pub struct Description {
     pub image_checks: BTreeMap<String, String>,
     /// The planted bugs.
     pub planted: Vec<PlantedInfo>,
-    /// The fault points ([`buggify!`](crate::buggify!)) of its code and of the libraries that it uses.
+    /// The failpoints ([`buggify!`](crate::buggify!)) of its code and of the libraries that it uses.
     pub buggify: Vec<&'static str>,
 }
 
-/// A workload that suits a phase.
+/// The default workload of a phase.
 #[derive(Clone, Debug, Serialize)]
 pub struct Suggested {
     /// The phase.
@@ -71,9 +71,9 @@ pub struct EventInfo {
 }
 
 impl Description {
-    /// The fault points that belong to the system. The prefix of their names, as in `raft.late-write`, matches the
-    /// system, one of its events or one of its planted bugs. Points without a prefix belong to every system.
-    pub(super) fn fault_points(&self) -> Vec<&'static str> {
+    /// The failpoints that belong to the system. The prefix of their names, as in `raft.late-write`, matches the
+    /// system, one of its events or one of its planted bugs. Failpoints without a prefix belong to every system.
+    pub(super) fn failpoints(&self) -> Vec<&'static str> {
         fn prefix(name: &str) -> Option<&str> {
             name.split_once('.').map(|(prefix, _)| prefix)
         }
@@ -81,7 +81,7 @@ impl Description {
         let mut prefixes = BTreeSet::from([None, Some(self.name.as_str())]);
         prefixes.extend(names.map(|name| prefix(name)));
         let points = PROBES.iter().filter(|probe| probe.kind == ProbeKind::Buggify).map(|probe| probe.name);
-        // Sorted, since the linker decides about the order of the catalogue.
+        // Sorted, since the order of the catalogue depends on the linker.
         let points: BTreeSet<&str> = points.filter(|name| prefixes.contains(&prefix(name))).collect();
         points.into_iter().collect()
     }

@@ -7,10 +7,10 @@ use crate::api::event::{Folds, On, Scope};
 use crate::base::Violation;
 use crate::check::ImageCheck;
 
-/// Opens an image, with the fold and the parameters of its moment.
+/// Opens a crash image, with the state of the fold and the parameters at the time of the image.
 pub(crate) type Opener = Rc<dyn Fn() -> Pin<Box<dyn Future<Output = Result<(), Violation>>>>>;
 
-/// Makes the [`Opener`] of the present moment, for a node with these parameters.
+/// Captures the current state as an [`Opener`], for a node with these parameters.
 pub(crate) type Snapshot<P> = Box<dyn Fn(P) -> Opener>;
 
 /// Subscribes a check to the events of the run.

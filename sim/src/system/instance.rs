@@ -11,7 +11,7 @@ use super::read::read;
 use super::{Client, Cluster, Description, NodeSpec, OPERATOR, ReadError, System, names};
 use crate::kernel::BoxFuture;
 use crate::metric::Measures;
-pub use crate::world::RoleMain;
+use crate::world::RoleMain;
 
 /// A type-erased [`System`], as the tools use it. The trait is sealed.
 pub trait DynSystem: sealed::Sealed + Send + Sync {
@@ -44,7 +44,7 @@ pub struct Schemas {
     pub actions: Vec<(String, Schema)>,
 }
 
-/// A system with its parameters, in one run: for the tools.
+/// A system with the parameters of one run, for tools.
 #[doc(hidden)]
 pub trait Instance: sealed::SealedInstance {
     /// The nodes, in order.
@@ -84,7 +84,7 @@ pub trait Instance: sealed::SealedInstance {
     fn checks(&self) -> Vec<NamedCheck>;
 }
 
-/// Which client a workload runs on.
+/// The client that a workload runs on.
 #[doc(hidden)]
 pub struct ClientSlot {
     pub(crate) index: usize,
@@ -95,7 +95,7 @@ pub struct ClientSlot {
 impl<S: System> DynSystem for S {
     fn description(&self) -> Description {
         let description = Manifest::<S>::of().description;
-        Description { buggify: description.fault_points(), ..description }
+        Description { buggify: description.failpoints(), ..description }
     }
 
     fn schemas(&self, generator: &mut SchemaGenerator) -> Schemas {

@@ -45,7 +45,7 @@ pub struct NamedCheck {
     pub(crate) check: fn(&Finished) -> Result<Verdict, String>,
 }
 
-/// A [`Selector`] that folds over the events of a run.
+/// A [`Selector`] that is subscribed to the events of a run.
 pub struct NamedSelector {
     pub(crate) name: &'static str,
     pub(crate) nodes: Rc<dyn Fn() -> Vec<NodeId>>,
@@ -56,7 +56,7 @@ pub(super) type Protections = Rc<dyn Fn() -> Protected>;
 /// Subscribes a fold to the events of the run that is about to begin.
 pub(super) type Install<T> = Rc<dyn Fn() -> T>;
 
-/// Collects the roles, workloads, events, selectors, oracles and known bugs of a system.
+/// Collects the roles, workloads, events, selectors, oracles and planted bugs of a system.
 ///
 /// ```
 /// use std::time::Duration;
@@ -65,7 +65,7 @@ pub(super) type Install<T> = Rc<dyn Fn() -> T>;
 /// use sim::models::{Kv, KvOp};
 /// use sim::{Client, Cluster, Manifest, NoArgs, Phase, System, time};
 ///
-/// /// A service of servers that do nothing, whose clients are no better.
+/// /// A service whose servers and clients do nothing.
 /// struct Idle;
 ///
 /// async fn server(_: std::rc::Rc<NoArgs>) {
@@ -150,7 +150,7 @@ impl<S: System> Manifest<S> {
         self
     }
 
-    /// A role, and the code that its nodes run from each boot on.
+    /// Declares a role, and the code that its nodes run at each boot.
     pub fn role<F, Fut>(&mut self, name: &str, boot: F) -> &mut Self
     where
         F: Fn(Rc<S::Params>) -> Fut + 'static,
@@ -162,21 +162,20 @@ impl<S: System> Manifest<S> {
         self
     }
 
-    /// The role of the nodes on which workloads run.
+    /// Declares the role of the nodes on which workloads run.
     pub fn client_role(&mut self, name: &str) -> &mut Self {
         self.description.roles.push(name.to_owned());
         self.client_role = Some(name.to_owned());
         self
     }
 
-    /// An event that scenarios may be triggered by.
+    /// Declares an event, so that it can trigger faults.
     pub fn event<E: Event>(&mut self) -> &mut Self {
         self.event_kind(E::kind())
     }
 
-    /// That event and all others that are declared in the same module, by name: a module's events are one vocabulary,
-    /// which a system speaks as a whole. An event that only some of the systems report that share a vocabulary is
-    /// declared in a module of its own, so that no system has an event which none of its lines reports.
+    /// Declares `E` and all other events of its module. If only some of the systems that share a module report an
+    /// event, give that event a module of its own, so that no system declares an event that it never reports.
     pub fn events_in_module_of<E: Event>(&mut self) -> &mut Self {
         let module = E::kind().module;
         // The order must not depend on the linker.
@@ -190,13 +189,13 @@ impl<S: System> Manifest<S> {
         self
     }
 
-    /// The client operations, by kind.
+    /// Declares the kinds of client operations.
     pub fn ops<O: Op>(&mut self) -> &mut Self {
         self.description.ops.extend(O::KINDS.iter().map(|&kind| kind.to_owned()));
         self
     }
 
-    /// A way to name nodes in scenarios.
+    /// Declares a selector, such as `leader`, which scenarios can use as a target.
     pub fn selector<T: Selector>(&mut self) -> &mut Self {
         self.add_selector::<T>(Scope::System);
         self
@@ -277,14 +276,14 @@ impl<S: System> Manifest<S> {
         self
     }
 
-    /// An oracle on finished runs.
+    /// Declares a check, which runs after the run.
     pub fn check<C: Check>(&mut self) -> &mut Self {
         self.description.checks.push(C::NAME.to_owned());
         self.checks.push(NamedCheck { name: C::NAME, check: C::check });
         self
     }
 
-    /// An oracle on the crash images of the nodes of a role.
+    /// Declares a check of the crash images of the nodes of a role.
     pub fn image_check<C: ImageCheck<S::Params>>(&mut self, role: &str) -> &mut Self {
         self.description.checks.push(C::NAME.to_owned());
         self.description.image_checks.insert(C::NAME.to_owned(), role.to_owned());
@@ -292,7 +291,7 @@ impl<S: System> Manifest<S> {
         self
     }
 
-    /// An oracle on events.
+    /// Declares an invariant, which is checked at each event that it subscribes to.
     pub fn invariant<I: Invariant>(&mut self) -> &mut Self {
         self.add_invariant::<I>(Scope::System);
         self
@@ -304,8 +303,8 @@ impl<S: System> Manifest<S> {
         self
     }
 
-    /// Spans in which something is out of service, of a kind that the system knows: how long a shard that moves is not
-    /// served. They count as fault recovery times of that kind. See [`metric`].
+    /// Declares spans of unavailability that only the system can see, such as that of a shard while it moves. They
+    /// count as fault recovery times of the kind `kind`. See [`metric`].
     pub fn recovery<C: Consistency>(&mut self, kind: &'static str) -> &mut Self {
         self.recoveries.push((kind, Rc::new(|| metric::install::<C>(Scope::System))));
         self
@@ -318,14 +317,13 @@ impl<S: System> Manifest<S> {
         self
     }
 
-    /// A metric of that name: how many of the events of both types are a `Part`, from 0 to 1. See [`metric`].
+    /// Declares a metric: the fraction of `Part` among the events of both types, from 0 to 1. See [`metric`].
     pub fn share<Part: Event, Rest: Event>(&mut self, name: &'static str) -> &mut Self {
         self.shares.push((name, [Part::kind(), Rest::kind()]));
         self
     }
 
-    /// A known bug: everything about it but its site, which is [`planted!`](crate::planted!) of the same name. See
-    /// [`Planted`].
+    /// Declares a planted bug, whose site is the [`planted!`](crate::planted!) of the same name. See [`Planted`].
     ///
     /// Each system that exposes a bug of a library may declare that bug, with its own scenarios.
     pub fn planted(&mut self, name: &str) -> Planted<'_> {
@@ -380,8 +378,8 @@ impl<S: System> Manifest<S> {
     }
 }
 
-/// Declares folds of which each [group](mod@crate::group) of nodes has its own, made at the first event of the group:
-/// an invariant that knows one Raft cluster is so right for many.
+/// Declares folds with one instance for each [group](mod@crate::group) of nodes, created at the first event of the
+/// group. An invariant of one Raft cluster thus works for many.
 ///
 /// A fold sees the events of its group. An event belongs to the observing node's group, unless the node names another
 /// group. The simulator's events ([`Booted`](crate::event::Booted), [`Crashed`](crate::event::Crashed)) reach the

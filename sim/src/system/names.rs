@@ -1,15 +1,15 @@
-//! Names: each of the system's nodes, groups, roles, selectors and zones has its own.
+//! Checks that the names of nodes, groups, roles, selectors and zones are unique.
 
 use super::{Cluster, Description, MAX_NODES};
 use crate::base::ZONES;
 
-/// Words that scenario files have for nodes.
+/// The keywords of targets in scenario files.
 const RESERVED: [&str; 7] = ["all", "rest", "self", "random", "minority", "majority", ZONES];
 
 /// The first error in the size or the names of a cluster. A wrong name is a bug of the system.
 pub(super) fn problem(cluster: &Cluster, description: &Description) -> Option<String> {
     if cluster.asked > MAX_NODES {
-        return Some(format!("this makes a cluster of {} nodes, and the most are {MAX_NODES}", cluster.asked));
+        return Some(format!("this makes a cluster of {} nodes, and the maximum is {MAX_NODES}", cluster.asked));
     }
     let nodes = cluster.list();
     if let Some(node) = nodes.iter().find(|node| !description.roles.contains(&node.role)) {
@@ -19,7 +19,7 @@ pub(super) fn problem(cluster: &Cluster, description: &Description) -> Option<St
             node.name, node.role
         ));
     }
-    // A role and the group of its name are one thing, if the group is the role's.
+    // A group may have the name of a role only if its nodes have that role.
     let mixed = nodes.iter().find(|node| node.group != node.role && description.roles.contains(&node.group));
     if let Some(node) = mixed {
         return Some(format!("`{}` is the name of a role, and of a group of the role `{}`", node.group, node.role));
@@ -37,7 +37,7 @@ pub(super) fn problem(cluster: &Cluster, description: &Description) -> Option<St
     let mut all: Vec<(&str, &str)> =
         kinds.iter().flat_map(|(kind, names)| names.iter().map(|name| (*name, *kind))).collect();
     if let Some((name, kind)) = all.iter().find(|(name, _)| RESERVED.contains(name) || is_zone(name)) {
-        return Some(format!("`{name}` is the name of {kind}, and has a meaning of its own in scenarios"));
+        return Some(format!("`{name}` is the name of {kind}, and is a keyword of scenarios"));
     }
     all.sort_by_key(|(name, _)| *name);
     let twice = all.windows(2).find(|two| two[0].0 == two[1].0)?;
@@ -89,11 +89,8 @@ mod tests {
                 |cluster| cluster.group("client", "shard", 2),
                 "`client` is the name of a role, and of a group of the role `shard`",
             ),
-            (
-                |cluster| cluster.group("zone-1", "shard", 2),
-                "`zone-1` is the name of a group, and has a meaning of its own",
-            ),
-            (|cluster| cluster.group("all", "shard", 2), "`all` is the name of a group, and has a meaning of its own"),
+            (|cluster| cluster.group("zone-1", "shard", 2), "`zone-1` is the name of a group, and is a keyword"),
+            (|cluster| cluster.group("all", "shard", 2), "`all` is the name of a group, and is a keyword"),
         ];
         for (build, expected) in clashes {
             let problem = problem_of(build).expect(expected);
@@ -109,7 +106,7 @@ mod tests {
     #[test]
     fn a_cluster_that_is_too_large_is_not_made() {
         let problem = problem_of(|cluster| cluster.nodes("shard", 3).nodes("client", 100_000_000_000));
-        assert_eq!(problem.unwrap(), "this makes a cluster of 100000000003 nodes, and the most are 2000");
+        assert_eq!(problem.unwrap(), "this makes a cluster of 100000000003 nodes, and the maximum is 2000");
         assert_eq!(problem_of(|cluster| cluster.nodes("shard", 34).nodes("client", 1_900)), None);
     }
 }

@@ -5,7 +5,7 @@ use serde::Serialize;
 use crate::api::probe::{PROBES, ProbeKind};
 use crate::base::failure::is_of;
 
-/// A known bug that is being declared: which oracles it breaks, and which scenarios find it.
+/// The declaration of a planted bug: which oracles it breaks, and which scenarios find it.
 ///
 /// ```
 /// # fn describe<S: sim::System>(m: &mut sim::Manifest<S>) {
@@ -24,15 +24,15 @@ impl<'a> Planted<'a> {
     }
 
     /// The oracles that may report the bug: a run that fails in another way has not found it. Each is the name of a
-    /// check or an invariant, or the beginning of a signature that the simulator itself gives, up to a colon:
+    /// check or an invariant, or a prefix of one of the simulator's own signatures, up to a colon:
     /// `always:raft.election-in-time`, `panic`, `liveness`.
     pub fn breaks<const N: usize>(self, oracles: [&str; N]) -> Planted<'a> {
         self.0.breaks.extend(oracles.map(str::to_owned));
         self
     }
 
-    /// A scenario that finds the bug, and within how many seeds, from seed 0 on. The scenario is named as its file in
-    /// the system's own folder is: `reads` of the system `kv` is `scenarios/kv/reads.toml`.
+    /// A scenario that finds the bug within the seeds `0..within`. It is named by its file in the system's folder:
+    /// `reads` of the system `kv` is `scenarios/kv/reads.toml`.
     ///
     /// The seed that finds the bug may change with the code, but one of the first `within` seeds must find it. To
     /// choose `within`, measure the share of seeds that find the bug, and divide five by that share. The search then
@@ -43,7 +43,7 @@ impl<'a> Planted<'a> {
     }
 }
 
-/// A known bug.
+/// A planted bug.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct PlantedInfo {
     /// As in `raft.forget-vote`.
@@ -54,7 +54,7 @@ pub struct PlantedInfo {
     pub found_by: Vec<Search>,
 }
 
-/// A scenario that finds a known bug.
+/// A scenario that finds a planted bug.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Search {
     /// The scenario's name in the folder of its system, without `.toml`.
@@ -68,7 +68,7 @@ const OWN_SIGNATURES: [&str; 10] =
     ["always", "check-error", "deadlock", "dose", "liveness", "livelock", "panic", "process", "unknown", "vacuous"];
 
 impl PlantedInfo {
-    /// Whether a failure of that signature is this bug's doing.
+    /// Whether a failure with this signature counts as finding the bug.
     pub fn is_broken_by(&self, signature: &str) -> bool {
         self.breaks.iter().any(|oracle| is_of(signature, oracle))
     }

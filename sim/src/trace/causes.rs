@@ -1,7 +1,7 @@
 //! Causality: the edges between the records of a run.
 //!
-//! A record is named by its position in the recording. The records of a task form one chain, over all its polls. Chains
-//! meet where one task spawns or wakes another, and where a message arrives.
+//! A record is identified by its index in the recording. The records of a task form one chain, over all its polls.
+//! Chains meet where one task spawns or wakes another, and where a message arrives.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ pub(super) type TaskId = Id<()>;
 /// A task as a key: slot and generation.
 type Key = (u32, u32);
 
-/// The open ends of the causal graph.
+/// The frontier of the causal graph.
 #[derive(Default)]
 pub(crate) struct Causes {
     written: u64,
@@ -24,7 +24,7 @@ pub(crate) struct Causes {
     pending: BTreeMap<Key, Vec<u64>>,
     /// The last record outside of any task, and when that was: a message that arrives, a timer, a fault.
     outside: Option<(u64, u64)>,
-    /// Where messages were sent, by their numbers from 1.
+    /// The record of each message's send, by message number from 1.
     sent: Vec<u64>,
 }
 
@@ -42,7 +42,7 @@ impl Causes {
             causes.extend(self.last.insert(task, number));
             causes.extend(self.pending.remove(&task).into_iter().flatten());
         } else {
-            // A node boots or crashes by a fault of the same moment.
+            // A boot or a crash is caused by a fault at the same time.
             if matches!(record.kind, Kind::Node | Kind::Event) {
                 causes.extend(self.now(record.at_ns));
             }
@@ -61,12 +61,12 @@ impl Causes {
         causes
     }
 
-    /// The last record outside of any task, if it is of this moment.
+    /// The last record outside of any task, if it has this time.
     fn now(&self, at_ns: u64) -> Option<u64> {
         self.outside.filter(|(at, _)| *at == at_ns).map(|(_, number)| number)
     }
 
-    /// `task` was spawned or woken, by `by` or from outside.
+    /// `task` was spawned or woken, by the task `by` or from outside of any task.
     pub fn woke(&mut self, task: TaskId, by: TaskId, at_ns: u64) {
         let cause = match key(by) {
             Some(by) => self.last.get(&by).copied(),
@@ -77,12 +77,12 @@ impl Causes {
         }
     }
 
-    /// The record that is written last, as a datagram in a mailbox remembers its arrival.
+    /// The number of the last record, from 1. A datagram in a mailbox keeps it as its arrival.
     pub fn arrival(&self) -> u32 {
         self.written as u32
     }
 
-    /// `task` took what had arrived by a record.
+    /// `task` has received the datagram that arrived with this record.
     pub fn took(&mut self, task: TaskId, arrival: u32) {
         if let (Some(task), Some(arrival)) = (key(task), arrival.checked_sub(1)) {
             self.pending.entry(task).or_default().push(u64::from(arrival));

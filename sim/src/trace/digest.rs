@@ -1,4 +1,4 @@
-//! The rolling digest: 128 bits that stand for everything that happened in a run.
+//! The rolling digest: a 128-bit hash of everything that happened in a run.
 
 use std::hash::Hasher;
 
@@ -64,7 +64,7 @@ impl Digest {
         self.hasher.finish_128()
     }
 
-    /// How many events it stands for.
+    /// The number of hashed events.
     pub fn events(&self) -> u64 {
         self.flushed + self.buffer.len() as u64
     }
@@ -85,7 +85,7 @@ pub(crate) struct ValueHasher {
     long: Option<Box<XxHash3_64>>,
 }
 
-/// Most events and operations have less.
+/// Most events and operations have fewer bytes.
 const SHORT: usize = 128;
 
 impl ValueHasher {
@@ -110,8 +110,8 @@ impl Hasher for ValueHasher {
     #[inline]
     fn write(&mut self, bytes: &[u8]) {
         match self.short[self.used..].get_mut(..bytes.len()) {
-            Some(room) if self.long.is_none() => {
-                room.copy_from_slice(bytes);
+            Some(free) if self.long.is_none() => {
+                free.copy_from_slice(bytes);
                 self.used += bytes.len();
             }
             _ => self.write_long(bytes),

@@ -10,7 +10,7 @@ use crate::base::{Addr, NodeId};
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
 pub enum Kind {
-    /// The run's own milestones: phases.
+    /// A phase of the run began.
     Phase,
     /// A node booted, crashed or exited.
     Node,
@@ -24,19 +24,19 @@ pub enum Kind {
     Drop,
     /// A disk operation.
     Disk,
-    /// A protocol event that the system observed about itself.
+    /// A protocol event that the system reported.
     Event,
     /// A client operation was invoked or completed.
     Op,
-    /// A log line of the system's.
+    /// A log line of the system.
     Log,
     /// A panic.
     Panic,
     /// A check found a violation.
     Failure,
-    /// A task was polled. Recorded only if it is asked for.
+    /// A task was polled. Recorded only on request.
     Poll,
-    /// A timer fired. Recorded only if it is asked for.
+    /// A timer fired. Recorded only on request.
     Timer,
 }
 
@@ -85,7 +85,7 @@ impl Kind {
 pub struct Record {
     /// Virtual nanoseconds since the run began.
     pub at_ns: u64,
-    /// The node that it happened on, if on one.
+    /// The node that it happened on, if any.
     pub node: Option<String>,
     /// The kind of a record.
     pub kind: Kind,
@@ -95,11 +95,12 @@ pub struct Record {
     pub message: Option<Message>,
     /// The task that was polled. Only with [`Recorder::with_causes`].
     pub task: Option<Task>,
-    /// The records that led to this one, by their places in the recording, from 0. Only with [`Recorder::with_causes`].
+    /// The records that led to this one, by their indexes in the recording, from 0. Only with
+    /// [`Recorder::with_causes`].
     pub causes: Vec<u64>,
 }
 
-/// A message, as the three records of its life have it.
+/// A message, in the records of its send, arrival and loss.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Message {
     /// The message's number in the run, from 1. Duplicates have the same number.
@@ -118,7 +119,7 @@ pub struct Message {
     pub payload: Vec<u8>,
 }
 
-/// A task, as the record of a poll names it.
+/// The task in the record of a poll.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Task {
     /// The incarnation of its node.
@@ -174,9 +175,9 @@ impl Recorder {
 
     /// Records everything, polls and timers too, with the causes of each record:
     ///
-    /// - what its task did before, and who spawned or woke the task;
+    /// - the previous record of its task, and the task that spawned or woke it;
     /// - the message that woke the task, or that it took from its socket;
-    /// - for a message that arrives or is lost, its sending;
+    /// - for a message that arrives or is lost, its send;
     /// - for a node that boots or crashes, the fault.
     pub fn with_causes(self) -> Recorder {
         Recorder { causes: Some(Causes::default()), ..self.only(Kind::ALL) }

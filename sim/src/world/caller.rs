@@ -1,10 +1,10 @@
 //! The caller of a function: the innermost code outside of the simulator and the standard library.
 //!
-//! Code is known by its file. With the debug information that release builds have, many functions have no full name.
+//! Code is identified by its source file: in the debug information of release builds, many functions have no full name.
 
 use std::fmt::{self, Display, Formatter};
 
-/// A place in the code.
+/// A source location.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Site {
     file: String,
@@ -25,7 +25,7 @@ pub(crate) struct Caller {
 /// The files that report a call. They are never its caller.
 const REPORTERS: [&str; 3] = ["sim/src/boundary/", "sim/src/world/fatal.rs", "sim/src/api/task/overflow.rs"];
 
-/// The file that polls and drops the code under test. No frame outside of it belongs to a task.
+/// The file that polls and drops the code under test. No frame above it belongs to a task.
 const DRIVER: &str = "sim/src/world/drive.rs";
 
 /// Finds the caller of an intercepted function, or the code that a signal has interrupted.
@@ -59,7 +59,7 @@ pub(super) fn awaiting() -> Option<String> {
         backtrace::resolve_frame(frame, |symbol| {
             let file = symbol.filename().map(|file| file.display().to_string()).unwrap_or_default();
             is_polled |= file.contains(DRIVER);
-            if site.is_none() && !is_between(&file) && !is_library(&file) && !file.contains("sim/src/") {
+            if site.is_none() && !is_skipped(&file) && !is_library(&file) && !file.contains("sim/src/") {
                 site = symbol.lineno().map(|line| Site { file, line }.to_string());
             }
         });
@@ -85,7 +85,7 @@ impl Backtrace {
             backtrace::resolve_frame(frame, |symbol| {
                 let file = symbol.filename().map(|file| file.display().to_string()).unwrap_or_default();
                 is_done |= file.contains(DRIVER);
-                if !is_done && !is_between(&file) && !PLUMBING.iter().any(|part| file.contains(part)) {
+                if !is_done && !is_skipped(&file) && !PLUMBING.iter().any(|part| file.contains(part)) {
                     let function = symbol.name().map(|name| format!("{name:#}")).unwrap_or_default();
                     frames.push((function, Site { file, line: symbol.lineno().unwrap_or(0) }));
                 }
@@ -102,7 +102,7 @@ impl Backtrace {
         let crate_of = |file: &'a str| short(file).split('/').next();
         let found = match files.clone().rfind(|file| is_library(file)) {
             Some(library) => files.find(|file| crate_of(file) == crate_of(library)),
-            None => files.find(|file| !is_between(file)),
+            None => files.find(|file| !is_skipped(file)),
         };
         found.filter(|_| !self.0.is_empty()).unwrap_or(file)
     }
@@ -125,13 +125,13 @@ fn is_library(file: &str) -> bool {
 }
 
 impl Caller {
-    /// Looks at the next function outwards. Returns whether the caller is known.
+    /// Visits the next outer frame. Returns whether the caller is found.
     fn add(&mut self, name: &str, file: String, line: Option<u32>) -> bool {
         if file.contains(DRIVER) {
             return true;
         }
         self.reports |= is_report(name, &file);
-        let Some(line) = line.filter(|_| !is_between(&file)) else { return false };
+        let Some(line) = line.filter(|_| !is_skipped(&file)) else { return false };
         let is_library = is_library(&file);
         let site = Site { file, line };
         if self.call.is_none() {
@@ -142,7 +142,7 @@ impl Caller {
         !is_library
     }
 
-    /// Whether the program has no debug information of it.
+    /// Whether there is no debug information for the caller.
     pub fn is_unknown(&self) -> bool {
         self.call.is_none()
     }
@@ -154,8 +154,8 @@ impl Caller {
     }
 }
 
-/// Whether a function prints a backtrace or a panic, or says that memory is exhausted. It reads the program's own files
-/// for that.
+/// Whether a function prints a backtrace, a panic or an allocation failure. Such a function reads the program's own
+/// files.
 fn is_report(name: &str, file: &str) -> bool {
     let catches = ["catch_unwind", "do_call", "try"].iter().any(|end| name.contains(end));
     let is_of = |part: &str| file.contains(part);
@@ -167,9 +167,8 @@ fn is_report(name: &str, file: &str) -> bool {
         || is_of("/backtrace-0.")
 }
 
-/// Whether a file is of the way from the project's code to the call: the standard library's, the C library's, or the
-/// cell of a run's world.
-fn is_between(file: &str) -> bool {
+/// Whether a frame in this file is skipped: it belongs to the standard library, the C library, or the simulator's core.
+fn is_skipped(file: &str) -> bool {
     let is_std = file.starts_with("/rustc/") || file.starts_with("library/") || file.contains("/rustlib/src/");
     is_std || !file.ends_with(".rs") || file.contains("sim/src/world/") || file.contains("sim/src/kernel/")
 }

@@ -1,8 +1,8 @@
 //! The one thread-local of a run.
 //!
-//! Beside the world it has the cells that are read while the world is borrowed: by the panic hook, by intercepted
-//! calls, and by wakers. A [`Context`] has no destructor, so that reaching it costs only an address; [`Entered`]
-//! empties it.
+//! Besides the world it holds the cells that are read while the world is borrowed: by the panic hook, by intercepted
+//! calls, and by wakers. A [`Context`] has no destructor, so that reaching it costs only an address; [`Entered`] clears
+//! it.
 
 use std::cell::{Cell, RefCell};
 use std::mem::ManuallyDrop;
@@ -15,9 +15,9 @@ pub(crate) struct Context {
     world: RefCell<Option<Box<World>>>,
     /// Whether this thread is in a run.
     pub entered: Cell<bool>,
-    /// Whether calls reach the machine although the thread is in a run.
-    pub passing: Cell<bool>,
-    /// Whether any known bug is on. Every `planted!` asks, and most runs have none.
+    /// Whether calls pass through to the operating system although the thread is in a run.
+    pub passthrough: Cell<bool>,
+    /// Whether any planted bug is on. Every `planted!` asks, and most runs have none.
     pub any_planted: Cell<bool>,
     /// The last panic, until it is reported.
     pub(super) last_panic: Cell<Option<Panic>>,
@@ -30,7 +30,7 @@ thread_local! {
         ManuallyDrop::new(Context {
             world: RefCell::new(None),
             entered: Cell::new(false),
-            passing: Cell::new(false),
+            passthrough: Cell::new(false),
             any_planted: Cell::new(false),
             last_panic: Cell::new(None),
             awaiting: Cell::new(None),
@@ -70,18 +70,18 @@ fn outside() -> ! {
     panic!("sim: called outside of a simulation; enter one with `sim::simulate` or `sim::run`")
 }
 
-/// Lets all calls of this thread reach the machine until it is dropped.
-pub(crate) struct Passing(bool);
+/// Disables interception on this thread until it is dropped.
+pub(crate) struct Passthrough(bool);
 
-impl Passing {
-    pub fn begin() -> Passing {
-        Passing(context(|context| context.passing.replace(true)))
+impl Passthrough {
+    pub fn begin() -> Passthrough {
+        Passthrough(context(|context| context.passthrough.replace(true)))
     }
 }
 
-impl Drop for Passing {
+impl Drop for Passthrough {
     fn drop(&mut self) {
-        context(|context| context.passing.set(self.0));
+        context(|context| context.passthrough.set(self.0));
     }
 }
 
@@ -102,14 +102,14 @@ pub(crate) fn enter(config: Config) -> Entered {
 impl Drop for Entered {
     fn drop(&mut self) {
         // The pattern names all fields, so that none is forgotten.
-        context(|Context { world, entered, passing, any_planted, last_panic, awaiting }| {
+        context(|Context { world, entered, passthrough, any_planted, last_panic, awaiting }| {
             drop(world.take());
             content::end();
             any_planted.set(false);
             last_panic.set(None);
             awaiting.set(None);
             entered.set(false);
-            passing.set(false);
+            passthrough.set(false);
         });
     }
 }
@@ -128,11 +128,11 @@ mod tests {
         fn is_set<T>(cell: &Cell<Option<T>>) -> bool {
             cell.take().map(|value| cell.set(Some(value))).is_some()
         }
-        context(|Context { world, entered, passing, any_planted, last_panic, awaiting }| {
+        context(|Context { world, entered, passthrough, any_planted, last_panic, awaiting }| {
             [
                 world.borrow().is_some(),
                 entered.get(),
-                passing.get(),
+                passthrough.get(),
                 any_planted.get(),
                 is_set(last_panic),
                 is_set(awaiting),
@@ -161,7 +161,7 @@ mod tests {
                 let _owned = &listener;
                 Ok(())
             });
-            context(|context| context.passing.set(true));
+            context(|context| context.passthrough.set(true));
             context(|context| context.awaiting.set(Some("x.rs:1".to_owned())));
             assert!(std::panic::catch_unwind(|| panic!("captured, and never reported")).is_err());
             end();

@@ -1,8 +1,8 @@
-//! The disks in the world: their operations, crashes and damage enter dose, digest and trace.
+//! The disks in the world: their operations, crashes and damage go into counters, digest and trace.
 
 use super::{World, with};
 use crate::base::NodeId;
-use crate::base::seed::{SPREAD, fold};
+use crate::base::seed::{GOLDEN_RATIO, fold};
 use crate::devices::disk::{Counts, Disk};
 use crate::trace::digest::{Tag, hash_bytes};
 use crate::trace::record::Kind;
@@ -13,29 +13,29 @@ impl World {
         &mut self.disks[node.index()]
     }
 
-    /// The node lost power.
+    /// Applies a power loss to the node's disk.
     pub fn crash_disk(&mut self, node: NodeId) {
         let (counts, hash) = self.disk_of(node).crash();
         self.effects.unsynced_bytes += counts.bytes;
-        self.effects.unsynced_names += counts.lost_names;
+        self.effects.unsynced_dir_ops += counts.lost_dir_ops;
         self.effects.kept_sectors += counts.kept;
         self.effects.lost_sectors += counts.lost;
         self.effects.torn += counts.torn;
         self.effects.garbage += counts.garbage;
-        self.effects.kept_names += counts.kept_names;
+        self.effects.kept_dir_ops += counts.kept_dir_ops;
         self.kernel.hash(Tag::Disk, u64::from(node.0), hash);
-        let Counts { bytes, kept, lost, kept_names, lost_names, .. } = counts;
-        if kept + lost + kept_names + lost_names + bytes > 0 {
+        let Counts { bytes, kept, lost, kept_dir_ops, lost_dir_ops, .. } = counts;
+        if kept + lost + kept_dir_ops + lost_dir_ops + bytes > 0 {
             self.record(node, Kind::Disk, |_| {
-                let kept = format!("kept {kept} sectors and {kept_names} changes of names");
+                let kept = format!("kept {kept} sectors and {kept_dir_ops} directory operations");
                 format!(
-                    "crash lost {bytes} unsynced bytes in {lost} sectors, and {lost_names} changes of names; {kept}"
+                    "crash lost {bytes} unsynced bytes in {lost} sectors, and {lost_dir_ops} directory operations; {kept}"
                 )
             });
         }
     }
 
-    /// The node's disk is replaced by an empty one.
+    /// Replaces the node's disk by an empty one.
     pub fn wipe_disk(&mut self, node: NodeId) {
         self.disk_of(node).wipe();
         self.kernel.hash(Tag::Disk, u64::from(node.0), u64::MAX);
@@ -54,7 +54,7 @@ impl World {
         let here = self.kernel.here();
         self.effects.disk_ops += 1;
         self.disk_changed = op != "read";
-        let hash = fold(which ^ hash_bytes(op.as_bytes()), what ^ SPREAD);
+        let hash = fold(which ^ hash_bytes(op.as_bytes()), what ^ GOLDEN_RATIO);
         self.kernel.hash(Tag::Disk, u64::from(here.0), hash);
         self.record(here, Kind::Disk, |_| format!("{op} {}", text()).trim_end().to_owned());
     }
@@ -92,7 +92,7 @@ impl World {
     }
 }
 
-/// Calls the listener to disks if the running node has changed its disk.
+/// Calls the disk listener if the running node has changed its disk.
 #[inline]
 pub(crate) fn announce_disk_change() {
     let due = with(|world| {

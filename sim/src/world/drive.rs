@@ -7,19 +7,19 @@ use std::time::Duration;
 
 use super::{World, context, panics, waker, with};
 use crate::base::{Failure, NodeId};
-use crate::kernel::{BoxFuture, Current, Remains, Step, Stop, TaskId};
+use crate::kernel::{BoxFuture, Current, DeferredDrop, Step, Stop, TaskId};
 use crate::trace::record::Kind;
 
 /// The steps that need the world released.
 enum Next {
     Poll(BoxFuture, ManuallyDrop<Waker>),
     Wake(Waker),
-    Bury,
+    DropDeferred,
     Stop(Stop),
 }
 
-/// Runs the world until the clock would reach `horizon` nanoseconds. Each event is before it; a fault scheduled at the
-/// horizon therefore wins the tie against whatever else happens at that nanosecond.
+/// Runs the world until the clock would reach `horizon` nanoseconds. Only earlier events happen, so a fault scheduled
+/// at the horizon precedes everything else at that nanosecond.
 pub(crate) fn run_to(horizon: u64) -> Stop {
     with(|world| world.kernel.horizon = horizon);
     loop {
@@ -34,7 +34,7 @@ pub(crate) fn run_to(horizon: u64) -> Stop {
             }
             Err(payload) => {
                 panics::in_task(payload);
-                bury();
+                drop_deferred();
             }
         }
     }
@@ -49,31 +49,31 @@ fn drive() -> Stop {
                 polled = Some((future, done));
             }
             Next::Wake(waker) => waker.wake(),
-            Next::Bury => bury(),
+            Next::DropDeferred => drop_deferred(),
             Next::Stop(stop) => return stop,
         }
     }
 }
 
-/// Drops everything in the graveyard, each value as its owner. Destructors may add more.
-pub(crate) fn bury() {
+/// Performs all deferred drops, each in the context of its owner. Destructors may add more.
+pub(crate) fn drop_deferred() {
     let before = with(|world| world.kernel.current);
     let mut batch = Vec::new();
     loop {
-        with(|world| std::mem::swap(&mut batch, &mut world.kernel.graveyard));
+        with(|world| std::mem::swap(&mut batch, &mut world.kernel.deferred_drops));
         if batch.is_empty() {
             break;
         }
-        for remains in batch.drain(..) {
-            let owner = match remains {
-                Remains::Future(owner, _) | Remains::Local(owner, _) => owner,
-                Remains::Waker(_) => before,
+        for deferred in batch.drain(..) {
+            let owner = match deferred {
+                DeferredDrop::Future(owner, _) | DeferredDrop::Local(owner, _) => owner,
+                DeferredDrop::Waker(_) => before,
             };
             with(|world| world.kernel.current = owner);
-            let dropped = catch_unwind(AssertUnwindSafe(|| match remains {
-                Remains::Future(_, future) => drop(future),
-                Remains::Local(_, value) => drop(value),
-                Remains::Waker(waker) => drop(waker),
+            let dropped = catch_unwind(AssertUnwindSafe(|| match deferred {
+                DeferredDrop::Future(_, future) => drop(future),
+                DeferredDrop::Local(_, value) => drop(value),
+                DeferredDrop::Waker(waker) => drop(waker),
             }));
             if let Err(payload) = dropped {
                 panics::in_destructor(owner, payload);
@@ -112,7 +112,7 @@ impl World {
                 Step::Stalled => self.effects.stalled += 1,
                 Step::Livelock(node, task) => self.livelock(node, task),
                 Step::Wake(waker) => return Next::Wake(waker),
-                Step::Bury => return Next::Bury,
+                Step::DropDeferred => return Next::DropDeferred,
                 Step::Stop(stop) => return Next::Stop(stop),
             }
         }

@@ -11,19 +11,19 @@ use crate::observation::listeners::{Scope, Subscription};
 use crate::trace::digest::Tag;
 use crate::trace::record::Kind;
 
-/// A point inside a poll at which a fault can strike: an event, or the invocation of an operation.
+/// A point inside a poll at which a fault can fire: an event, or the invocation of an operation.
 pub(crate) struct Observation {
     pub moment: Moment,
-    is_struck: bool,
+    has_fault: bool,
 }
 
 impl Observation {
     /// Applies the frozen fault with these coordinates, if there is one. The world must be released.
-    pub fn strike_if_due(self) {
-        if self.is_struck
-            && let Some(strike) = with(|world| world.listeners.strike.clone())
+    pub fn fire_if_due(self) {
+        if self.has_fault
+            && let Some(exact_fault) = with(|world| world.listeners.exact_fault.clone())
         {
-            strike(&self.moment);
+            exact_fault(&self.moment);
         }
     }
 }
@@ -41,11 +41,11 @@ impl World {
             self.node(node).join(group);
         }
         let moment = self.moment(node, group);
-        Some(Observation { moment, is_struck: self.strike == Some((moment.poll, moment.observation)) })
+        Some(Observation { moment, has_fault: self.exact_fault == Some((moment.poll, moment.observation)) })
     }
 
-    /// The present moment on a node. Its coordinates (poll, observation) let a frozen fault strike at the same place
-    /// again.
+    /// The current time and place on a node. Its coordinates (poll, observation) let a frozen fault fire at the same
+    /// point again.
     #[inline]
     pub fn moment(&self, node: NodeId, group: Option<GroupId>) -> Moment {
         Moment {
@@ -115,7 +115,7 @@ pub(crate) fn subscribe(
     listener: impl Fn(&Moment, &dyn AnyEvent) -> Result<(), Violation> + 'static,
 ) {
     let listener = move |moment: &Moment, event: &dyn AnyEvent| {
-        tell(owner, "events", scope, moment, || listener(moment, event));
+        call_listener(owner, "events", scope, moment, || listener(moment, event));
     };
     with(|world| world.listeners.subscribe(kind, Subscription { owner, scope, listener: Rc::new(listener) }));
 }
@@ -128,14 +128,14 @@ pub(crate) fn subscribe_to_notes<N: 'static>(
 ) {
     let listener = move |moment: &Moment, note: &dyn Any| {
         let note = note.downcast_ref().expect("listeners are kept by type");
-        tell(owner, "notes", scope, moment, || listener(moment, note));
+        call_listener(owner, "notes", scope, moment, || listener(moment, note));
     };
     with(|world| Rc::make_mut(&mut world.listeners.notes).push((TypeId::of::<N>(), Rc::new(listener))));
 }
 
-/// Calls a listener to `kind`, which is events or notes. A violation or a panic fails the run.
+/// Calls a listener for `kind`, which is "events" or "notes". A violation or a panic fails the run.
 #[inline(always)]
-fn tell(
+fn call_listener(
     owner: &'static str,
     kind: &str,
     scope: Scope,
@@ -150,12 +150,12 @@ fn tell(
 /// Passes a note of the running node to its listeners. Does nothing outside of a simulation.
 pub(crate) fn note(group: Option<GroupId>, note: &dyn Any) {
     let kind = note.type_id();
-    let heard = try_with(|world| {
+    let found = try_with(|world| {
         let (current, listeners) = (world.kernel.current, &world.listeners.notes);
         let first = listeners.iter().position(|(of, _)| *of == kind).filter(|_| current.alive)?;
         Some((world.moment(current.node, group), listeners.clone(), first))
     });
-    let Some((moment, listeners, first)) = heard.flatten() else { return };
+    let Some((moment, listeners, first)) = found.flatten() else { return };
     listeners[first..].iter().filter(|(of, _)| *of == kind).for_each(|(_, listener)| listener(&moment, note));
 }
 
@@ -172,18 +172,18 @@ pub(crate) fn observe(kind: &'static EventKind, group: Option<GroupId>, event: &
         // The world is released, since listeners may resolve selectors and apply faults.
         subscriptions.iter().for_each(|subscription| (subscription.listener)(&observation.moment, event));
     }
-    observation.strike_if_due();
+    observation.fire_if_due();
 }
 
 /// Reports an event of the simulator about `node`: a boot or a crash.
 pub(super) fn announce<E: Event>(node: NodeId, event: &E) {
     let (hash, text) = (event.hashed(), format_if_shown(Kind::Event, event));
-    let heard = with(|world| {
+    let found = with(|world| {
         let moment = world.moment(node, None);
         world.record_event(E::kind(), &moment, hash, text);
         Some((world.listeners.of(E::kind())?, moment, world.node(node).groups.clone()))
     });
-    let Some((subscriptions, moment, groups)) = heard else { return };
+    let Some((subscriptions, moment, groups)) = found else { return };
     for Subscription { scope, listener, .. } in subscriptions.iter() {
         match scope {
             Scope::System => listener(&moment, event),
@@ -196,12 +196,12 @@ pub(super) fn announce<E: Event>(node: NodeId, event: &E) {
 fn fail(owner: &'static str, scope: Scope, moment: &Moment, violation: &Violation) {
     with(|world| {
         let (node, group) = (world.name_of(moment.node), world.group_name(moment.group));
-        // The group of a role's name says nothing that the node's name does not.
+        // A group that is named after the node's role adds no information.
         let is_default =
             scope == Scope::System || world.nodes.get(moment.node.index()).is_some_and(|node| node.role == group);
         let of = if is_default { String::new() } else { format!(", of {group}") };
         let text = format!("{node}{of}: {}", violation.explanation);
         let failure = Failure::new(violation.signature(owner), moment.at_ns, text);
-        world.object(Failure { subscriptions: world.listeners.heard_by(owner), ..failure });
+        world.report_violation(Failure { subscriptions: world.listeners.subscriptions_of(owner), ..failure });
     });
 }

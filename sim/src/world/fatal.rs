@@ -5,16 +5,16 @@
 use std::fmt::Display;
 
 use super::caller::{caller, caller_of};
-use super::{Passing, World, with_if_released};
+use super::{Passthrough, World, with_if_released};
 use crate::base::NodeId;
 
-/// The start of the line with which a run says on stderr why its process ends. The line goes on with the rest of the
-/// signature, `]` and an explanation.
+/// The prefix of the line on stderr that says why the process of a run ends. The rest of the signature, `]` and an
+/// explanation follow.
 pub const FATAL_PREFIX: &str = "fatal[process:";
 
-/// The remedy for reading a clock of the machine.
+/// The help text for a read of a real clock.
 pub(crate) const CLOCK_HELP: &str =
-    "this clock shows the machine's time: use `sim::time::Instant::now` or `sim::time::SystemTime::now`";
+    "this clock shows real time: use `sim::time::Instant::now` or `sim::time::SystemTime::now`";
 
 impl World {
     /// The running node and task, as the subject of a sentence.
@@ -31,12 +31,12 @@ impl World {
     }
 }
 
-/// As [`World::describe_running`], at any moment.
+/// As [`World::describe_running`], but safe to call while the world is borrowed.
 pub(crate) fn running() -> String {
     with_if_released(|world| world.describe_running()).unwrap_or_else(|| "the run".to_owned())
 }
 
-/// Writes the reason for the end of the process to stderr, past all locks and buffers.
+/// Writes the reason for the end of the process to stderr, bypassing all locks and buffers.
 pub(crate) fn report(signature: &str, text: &str) {
     // Earlier output may have stopped in the middle of a line.
     let line = format!(" \n{FATAL_PREFIX}{signature}] {}\n", text.replace('\n', " "));
@@ -52,7 +52,7 @@ pub(crate) fn report(signature: &str, text: &str) {
 
 /// Reports, and ends the process with code 1 without running any handler.
 pub(crate) fn exit(signature: &str, text: &str) -> ! {
-    let _passing = Passing::begin();
+    let _passthrough = Passthrough::begin();
     report(signature, text);
     // SAFETY: the function has no preconditions.
     unsafe { libc::_exit(1) }
@@ -60,23 +60,23 @@ pub(crate) fn exit(signature: &str, text: &str) -> ! {
 
 /// Ends the process from a signal handler. The line is the running task, `predicate`, and the interrupted source line.
 pub(crate) fn exit_interrupted(signature: &str, predicate: &str) -> ! {
-    let _passing = Passing::begin();
+    let _passthrough = Passthrough::begin();
     exit(signature, &format!("{} {predicate} {}", running(), caller()))
 }
 
-/// The run has read a clock that madsim answers with an abort.
+/// Reports a read of a clock for which madsim aborts the process.
 #[cold]
-pub(super) fn aborts_for_a_clock(text: &str) {
-    let _passing = Passing::begin();
+pub(super) fn report_clock_abort(text: &str) {
+    let _passthrough = Passthrough::begin();
     let caller = caller_of(&["/time/system_time.rs"]);
     let text = format!("{} called clock_gettime {caller}: {text}: {CLOCK_HELP}", running());
     report(&caller.signature("clock_gettime"), &text);
 }
 
-/// A destructor panicked while another panic was unwinding: the process aborts after this.
+/// Reports a double panic: a destructor panicked during unwinding, and the process aborts.
 #[cold]
-pub(super) fn aborts_for_panics(first: &dyn Display, second: &dyn Display) {
-    let _passing = Passing::begin();
+pub(super) fn report_double_panic(first: &dyn Display, second: &dyn Display) {
+    let _passthrough = Passthrough::begin();
     let text = format!("{} panicked at {first}; then a destructor panicked while that was unwinding", running());
     report("abort", &format!("{text}, at {second}"));
 }

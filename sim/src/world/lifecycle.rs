@@ -3,9 +3,9 @@
 use std::panic::Location;
 
 use super::events::announce;
-use super::{RoleMain, World, bury, with};
+use super::{RoleMain, World, drop_deferred, with};
 use crate::base::NodeId;
-use crate::kernel::{BoxFuture, Remains};
+use crate::kernel::{BoxFuture, DeferredDrop};
 use crate::observation::event::{Booted, Crashed};
 use crate::trace::digest::Tag;
 use crate::trace::record::Kind;
@@ -29,7 +29,7 @@ impl World {
         let node = &mut self.nodes[id.index()];
         self.kernel.hash(Tag::Kill, u64::from(id.0), u64::from(incarnation));
         let owner = self.kernel.stop_cpu(id);
-        self.kernel.graveyard.extend(node.locals.drain(..).map(|(_, value)| Remains::Local(owner, value)));
+        self.kernel.deferred_drops.extend(node.locals.drain(..).map(|(_, value)| DeferredDrop::Local(owner, value)));
         node.sockets.close().into_iter().for_each(|waker| self.kernel.discard(Some(waker)));
     }
 
@@ -73,7 +73,7 @@ pub(crate) fn crash(nodes: &[NodeId], crash: Crash) {
         (is_polled, nodes.iter().filter_map(|&node| Some((node, world.crash(node, crash)?))).collect())
     });
     if !is_polled {
-        bury();
+        drop_deferred();
     }
     events.iter().for_each(|(node, event)| announce(*node, event));
 }
@@ -108,7 +108,7 @@ pub(crate) fn spawn_on(node: NodeId, future: BoxFuture) {
 /// effect.
 pub(crate) fn end() {
     with(|world| (0..world.nodes.len() as u16).for_each(|node| world.kill(NodeId(node))));
-    bury();
+    drop_deferred();
     drop(with(|world| std::mem::take(&mut world.listeners)));
     drop(with(|world| std::mem::take(&mut world.history)));
     drop(with(|world| world.nodes.iter_mut().filter_map(|node| node.main.take()).collect::<Vec<_>>()));

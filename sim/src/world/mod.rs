@@ -1,4 +1,4 @@
-//! The world of one run: the kernel, the devices and the observations, and all that couples them.
+//! The world of one run: the kernel, the devices and the observations, and the glue between them.
 //!
 //! Code on a node reaches the [`World`] through [`with`], which borrows it from the one thread-local of a run. Methods
 //! of `World` never run code under test. The free functions of this module do, and release the world first.
@@ -8,9 +8,9 @@
 //! | `context` | the thread-local |
 //! | `drive`, `waker`, `runaway` | the loop that performs the kernel's steps, and its budget |
 //! | `nodes`, `lifecycle` | nodes and groups; boots and crashes |
-//! | `network`, `disks` | the devices, joined to schedule, dose, digest and trace |
-//! | `events`, `log` | events on their way to listeners; log lines on their way to the trace |
-//! | `mutation` | planted bugs of the world itself |
+//! | `network`, `disks` | the devices, connected to schedule, counters, digest and trace |
+//! | `events`, `log` | dispatch of events to listeners, and of log lines to the trace |
+//! | `mutation` | mutations: planted bugs in the simulated environment |
 //! | `panics`, `fatal`, `caller` | failures of the code under test, with node, task and source line |
 //!
 //! # Contracts
@@ -18,13 +18,13 @@
 //! Each contract has a test with its name in `sim/tests/it/kernel`.
 //!
 //! - *No user code runs while a kernel structure is borrowed.* Polls, drops, foreign wakers, invariants and selectors
-//!   are all called with the world released; values to drop wait in the graveyard until then.
+//!   are all called with the world released; drops are deferred until then.
 //! - *A crash drops all futures of the node at once*, in spawn order. Their destructors run on a crashed node, where
 //!   sends, spawns, sleeps and panics have no effect.
 //! - *A crash at an `observe!` takes effect there*: the rest of that poll has no effect.
 //! - *Nothing of an old incarnation reaches the new one*: no task, timer, socket, mailbox, reply or disk completion.
-//!   (Datagrams that peers sent are the network's, not the incarnation's: they may arrive after a restart.)
-//! - *Timers cancel on drop*, and have nanosecond resolution without a floor.
+//!   (Datagrams that peers sent belong to the network, so they may arrive after a restart.)
+//! - *Timers cancel on drop*, and have nanosecond resolution without a minimum.
 //! - *A panic in a task is never lost*: it becomes a failure with node, virtual time and source location, also when the
 //!   task's handle was dropped, also in a destructor on a live node.
 //! - *A livelock ends*: a node that never idles for [`LIVELOCK_POLLS`] polls is a failure.
@@ -46,9 +46,9 @@ pub(crate) mod panics;
 mod runaway;
 mod waker;
 
-pub(crate) use context::{Passing, context, enter, try_with, with, with_if_released};
+pub(crate) use context::{Passthrough, context, enter, try_with, with, with_if_released};
 pub(crate) use disks::announce_disk_change;
-pub(crate) use drive::{bury, run_to};
+pub(crate) use drive::{drop_deferred, run_to};
 pub(crate) use events::{format_if_shown, note, observe, subscribe, subscribe_to_notes};
 pub(crate) use lifecycle::{Crash, boot, crash, end, set_main, spawn_on};
 pub use mutation::Mutation;
@@ -77,11 +77,11 @@ pub(crate) struct Config {
     pub policy: Policy,
     pub cpu: CpuModel,
     pub livelock_polls: u32,
-    /// The most events in one virtual second.
+    /// The maximum number of events in one virtual second.
     pub event_budget: u64,
     pub network: LinkConfig,
     pub disks: DiskConfig,
-    /// The known bugs that are on.
+    /// The planted bugs that are on.
     pub planted: Vec<String>,
     /// The only oracles that may fail the run; all of them if the list is empty.
     pub checks: Vec<String>,
@@ -127,17 +127,17 @@ pub(crate) struct World {
     pub failures: Vec<Failure>,
     /// The first violation of each known signature.
     pub tolerated: Vec<Failure>,
-    /// Supervised nodes that have panicked and are not killed yet.
+    /// Supervised nodes that have panicked and have not been killed yet.
     pub panicked: Vec<NodeId>,
     /// Whether each successful operation halts the kernel, because the host waits for progress.
     pub halts_at_progress: bool,
-    /// The coordinates (poll, observation) of the next frozen fault that strikes in the middle of a poll.
-    pub strike: Option<(u64, u32)>,
+    /// The coordinates (poll, observation) of the next frozen fault that fires in the middle of a poll.
+    pub exact_fault: Option<(u64, u32)>,
     /// The number of faults applied so far, which is the id of the latest fault.
     pub injected: u32,
-    /// The number of calls to the machine that were refused after the run had failed.
+    /// The number of calls that the boundary refused after the run had failed.
     pub refused: u32,
-    /// Whether the last disk operation was no read. The listener to disks has not been called for it yet.
+    /// Whether the last disk operation changed the disk, and the disk listener has not been called for it yet.
     pub disk_changed: bool,
     /// The number of observations in the current poll.
     observations: u32,
@@ -167,7 +167,7 @@ impl World {
             failures: Vec::new(),
             panicked: Vec::new(),
             halts_at_progress: false,
-            strike: None,
+            exact_fault: None,
             injected: 0,
             refused: 0,
             disk_changed: false,
@@ -203,8 +203,8 @@ impl World {
         self.checks.is_empty() || self.checks.iter().any(|check| check == oracle)
     }
 
-    /// Records the objection of an oracle. The run goes on if the signature is known.
-    pub fn object(&mut self, failure: Failure) {
+    /// Reports a violation that an oracle found. The run continues if the signature is listed as known.
+    pub fn report_violation(&mut self, failure: Failure) {
         if !failure.matches_any(&self.known) {
             self.fail(failure);
         } else if self.tolerated.iter().all(|earlier| earlier.signature != failure.signature) {

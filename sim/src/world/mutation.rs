@@ -1,4 +1,4 @@
-//! Mutations: planted bugs of the world.
+//! Mutations: planted bugs in the simulated environment.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -8,8 +8,8 @@ use crate::base::seed::{Draw, Key, Purpose, Seed};
 use crate::devices::net::Message;
 use crate::trace::record::Kind;
 
-/// A way to weaken the world. It breaks one assumption of the code under test, to show whether a scenario's checks
-/// notice (mutation testing: DeMillo, Lipton and Sayward, "Hints on Test Data Selection", 1978).
+/// A mutation of the simulated environment. It breaks one assumption of the code under test, to show whether a
+/// scenario's checks notice (mutation testing: DeMillo, Lipton and Sayward, "Hints on Test Data Selection", 1978).
 ///
 /// A mutation is switched on like a planted bug, by its [`name`](Mutation::name). In a scenario it lasts until the
 /// heal.
@@ -90,11 +90,11 @@ impl Mutation {
         match self {
             Mutation::SyncDoesNothing => "a sync of a file makes its data durable",
             Mutation::SyncWritesAPart => "a sync writes all earlier sectors",
-            Mutation::DirSyncDoesNothing => "a sync of a directory makes its names durable",
+            Mutation::DirSyncDoesNothing => "a sync of a directory makes its entries durable",
             Mutation::RenameInTwoSteps => "a rename replaces a file atomically",
             Mutation::StaleReads => "a read sees unsynced writes",
             Mutation::Duplicates => "a message arrives at most once",
-            Mutation::OldMessages => "a restarted node gets no message of its earlier life",
+            Mutation::OldMessages => "a restarted node gets no message of an earlier incarnation",
             Mutation::RepliesLost => "an executed call is answered",
             Mutation::CallsRetried => "an answered call is not sent again",
             Mutation::SleepEndsEarly => "a sleep lasts until its deadline",
@@ -107,7 +107,7 @@ impl Mutation {
         Mutation::ALL.iter().copied().find(|mutation| mutation.name() == name)
     }
 
-    /// The mutation strikes at one in this many occasions. Some would stop all progress if they always struck.
+    /// The mutation fires at one in this many opportunities. Some would stop all progress if they always fired.
     fn rarity(self) -> u64 {
         match self {
             Mutation::SyncWritesAPart | Mutation::Duplicates | Mutation::RepliesLost | Mutation::CallsRetried => 8,
@@ -128,9 +128,9 @@ pub(crate) struct Mutations {
     /// One bit for each mutation that is on.
     on: u16,
     key: Option<Key>,
-    occasions: u64,
-    /// The number of times that a mutation struck.
-    pub struck: u64,
+    opportunities: u64,
+    /// The number of times that a mutation fired.
+    pub fired: u64,
     /// The last messages that each node received.
     received: BTreeMap<NodeId, VecDeque<Message>>,
 }
@@ -160,7 +160,7 @@ impl Mutations {
 }
 
 impl World {
-    /// Whether a mutation strikes at this occasion.
+    /// Whether a mutation fires at this opportunity.
     #[inline]
     pub fn mutates(&mut self, mutation: Mutation) -> bool {
         self.mutations.is_on(mutation) && self.draw_mutation(mutation).is_some()
@@ -170,10 +170,10 @@ impl World {
     #[cold]
     pub fn draw_mutation(&mut self, mutation: Mutation) -> Option<Draw> {
         let key = self.mutations.key.filter(|_| self.mutations.is_on(mutation))?;
-        self.mutations.occasions += 1;
-        let draw = key.draw(0, self.mutations.occasions);
+        self.mutations.opportunities += 1;
+        let draw = key.draw(0, self.mutations.opportunities);
         (draw.below(mutation.rarity()) == 0).then(|| {
-            self.mutations.struck += 1;
+            self.mutations.fired += 1;
             self.record(self.kernel.current.node, Kind::Fault, |_| mutation.name().to_owned());
             draw.again()
         })

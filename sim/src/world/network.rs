@@ -1,4 +1,4 @@
-//! The network in the world: the kernel schedules its messages, and they enter dose, digest and trace.
+//! The network in the world: the kernel schedules its messages, and they go into counters, digest and trace.
 
 use std::task::Waker;
 
@@ -43,7 +43,7 @@ impl World {
         }
     }
 
-    /// Ends the flight of a message. Returns the receiver's waker if it is foreign.
+    /// Delivers a message. Returns the receiver's waker if it is foreign.
     #[inline(never)]
     pub(super) fn deliver(&mut self, id: MessageId) -> Option<Waker> {
         match self.net.arrive(id, |node| self.kernel.live_incarnation(node)) {
@@ -104,9 +104,9 @@ impl World {
         }
         let Message { from, to, number, ref payload, .. } = *message;
         let (arrow, peer) = if kind == Kind::Recv { ("<-", from) } else { ("->", to) };
-        let said = content::of(payload).filter(|said| !said.text.is_empty());
-        let (name, content) = match said {
-            Some(said) => (said.name.clone(), said.text.clone()),
+        let decoded = content::of(payload).filter(|decoded| !decoded.text.is_empty());
+        let (name, content) = match decoded {
+            Some(decoded) => (decoded.name.clone(), decoded.text.clone()),
             None => (String::new(), format!("{} bytes", payload.len())),
         };
         let lost = loss.map(|loss| loss.why().to_owned());

@@ -10,7 +10,7 @@ use crate::devices::disk::Disk;
 use crate::devices::net::Sockets;
 use crate::kernel::BoxFuture;
 
-/// The code of a node: makes the main task of each incarnation.
+/// The code of a node: creates the main task of each incarnation.
 pub type RoleMain = Rc<dyn Fn() -> BoxFuture>;
 
 /// A node, apart from its CPU and its disk.
@@ -107,7 +107,7 @@ impl World {
         self.groups.iter().position(|group| group.name == name).map(|index| GroupId::new(index as u16))
     }
 
-    /// The group of that name, made if there is none.
+    /// The group of that name, created if there is none.
     fn group(&mut self, name: &str) -> GroupId {
         self.find_group(name).unwrap_or_else(|| {
             let id = GroupId::new(u16::try_from(self.groups.len()).expect("at most 65535 groups"));

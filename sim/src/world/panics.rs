@@ -6,12 +6,12 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Once;
 
 use super::caller::{Backtrace, short};
-use super::{Passing, World, context, fatal, with};
+use super::{Passthrough, World, context, fatal, with};
 use crate::base::{Failure, NodeId};
 use crate::kernel::Current;
 use crate::trace::record::Kind;
 
-/// Where a panic was.
+/// A panic, with its location.
 pub(crate) struct Panic {
     file: String,
     line: u32,
@@ -32,7 +32,7 @@ impl Display for Panic {
 /// The standard library's last message when a destructor panics during unwinding. The process aborts after it.
 const IN_CLEANUP: &str = "panic in a destructor during cleanup";
 
-/// From now on panics inside of runs are captured with their location instead of printed.
+/// Installs a hook that captures panics inside runs, with their location, instead of printing them.
 pub(crate) fn capture() {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
@@ -42,14 +42,14 @@ pub(crate) fn capture() {
                 return previous(info);
             }
             if info.location().is_some_and(|at| at.file().contains("madsim") && at.file().ends_with("system_time.rs")) {
-                fatal::aborts_for_a_clock(info.payload_as_str().unwrap_or_default());
+                fatal::report_clock_abort(info.payload_as_str().unwrap_or_default());
             }
             let mut before = context(|context| context.last_panic.take());
             let text = info.payload_as_str().unwrap_or("a panic with a payload that is not text");
             if text == IN_CLEANUP
                 && let Some(Panic { before: Some(first), .. }) = &before
             {
-                return fatal::aborts_for_panics(first, before.as_ref().expect("it was looked at"));
+                return fatal::report_double_panic(first, before.as_ref().expect("it was looked at"));
             }
             // Two panics explain an abort. A program that catches its panics may have any number.
             if let Some(before) = &mut before {
@@ -68,10 +68,10 @@ pub(crate) fn capture() {
     });
 }
 
-/// Only dependencies and std have absolute paths. A location in the project's own code says enough, and costs no debug
+/// Only dependencies and std have absolute paths. A location in the project's own code is enough, and needs no debug
 /// information.
 fn backtrace_from(file: &str) -> Backtrace {
-    let _reads_the_program = Passing::begin();
+    let _reads_the_program = Passthrough::begin();
     let is_foreign = file.starts_with('/') || file.starts_with("library/");
     if is_foreign && !file.contains("sim/src/") { Backtrace::capture() } else { Backtrace::default() }
 }
@@ -94,7 +94,7 @@ pub(crate) fn located(payload: &(dyn Any + Send)) -> String {
     }
 }
 
-/// The failure that a panic is: its signature holds file and normalised message, never a line, a key or a value, so
+/// Converts a panic to a failure. Its signature has the file and the normalised message, but no line, key or value, so
 /// that one bug has one signature over all seeds.
 pub(crate) fn failure(prefix: &str, now: u64, whose: &str, payload: &(dyn Any + Send)) -> Failure {
     let text = message(payload);
@@ -113,8 +113,8 @@ pub(crate) fn failure(prefix: &str, now: u64, whose: &str, payload: &(dyn Any + 
     )
 }
 
-/// Calls the code of an invariant or a selector, which runs inside polls and outside of any. If it panics, that is a
-/// failure of the run, and there is no answer.
+/// Calls an invariant or a selector, inside or outside of a poll. If it panics, the run fails, and the result is
+/// `None`.
 #[inline(always)]
 pub(crate) fn guarded<R>(whose: impl FnOnce() -> String, code: impl FnOnce() -> R) -> Option<R> {
     catch_unwind(AssertUnwindSafe(code)).map_err(|payload| in_guarded(&whose(), payload)).ok()
@@ -193,11 +193,10 @@ pub(crate) fn interrupted() {
 fn after_crash(world: &mut World, current: Current, payload: &(dyn Any + Send)) {
     context(|context| context.last_panic.take());
     world.effects.panics_on_dead_nodes += 1;
-    world.record(current.node, Kind::Panic, |_| format!("after its death: {}", message(payload)));
+    world.record(current.node, Kind::Panic, |_| format!("after its crash: {}", message(payload)));
 }
 
-/// Replaces quoted text and numbers, keeps the words, and cuts the rest: the part of a message that is the same for
-/// the same bug.
+/// Replaces quoted text and numbers, and truncates the rest. The result is the same for the same bug.
 fn normalise(text: &str) -> String {
     let mut out = String::new();
     let mut chars = text.lines().next().unwrap_or("").chars().peekable();

@@ -1,5 +1,5 @@
-//! The budget of events. A message storm lets time creep on, so it is no livelock, and would otherwise take minutes of
-//! real time.
+//! The event budget. In a message storm time still advances, so it is not a livelock, but it would take minutes of real
+//! time.
 
 use std::cmp::Reverse;
 
@@ -11,7 +11,7 @@ const SECOND_NS: u64 = 1_000_000_000;
 /// The number of links that a failure names.
 const BUSIEST: usize = 4;
 
-/// A stretch of the run with as many events as the budget allows in one virtual second.
+/// A part of the run with as many events as the budget allows in one virtual second.
 pub(super) struct Window {
     budget: u64,
     began_ns: u64,
@@ -68,7 +68,7 @@ impl World {
         };
         let links: Vec<String> = links.iter().take(BUSIEST).map(describe).collect();
         let links = if links.is_empty() { "none".to_owned() } else { links.join(", ") };
-        // A storm of timers has no link, but most polls are its own.
+        // A timer storm uses no link, but the running task is probably its cause.
         format!("busiest links: {links}; running: {}", self.describe_running().trim_end_matches(','))
     }
 }

@@ -1,18 +1,17 @@
-//! The functions behind the wakers of tasks. They act on the world of the calling thread, and do nothing without a
-//! world.
+//! The vtable of task wakers. Its functions act on the world of the calling thread, and do nothing without a world.
 
 use std::mem::ManuallyDrop;
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::task::{RawWaker, RawWakerVTable, Waker};
 
-use super::{Passing, caller, context, try_with};
+use super::{Passthrough, caller, context, try_with};
 use crate::kernel::{Kernel, Wakers};
 
 static VTABLE: RawWakerVTable = RawWakerVTable::new(clone, wake, wake, |_| {});
 /// As [`VTABLE`], and notes the source line that clones or wakes the waker.
 static LOCATING: RawWakerVTable = RawWakerVTable::new(clone_locating, wake_locating, wake_locating, |_| {});
 
-/// Tells one run's wakers from another's. Its value reaches nothing else.
+/// Distinguishes the wakers of different runs. Its value affects nothing else.
 static RUNS: AtomicU16 = AtomicU16::new(0);
 
 pub(super) fn of_new_run() -> Wakers {
@@ -42,7 +41,7 @@ fn wake(data: *const ()) {
 }
 
 fn locate() {
-    let _passing = Passing::begin();
+    let _passthrough = Passthrough::begin();
     let place = caller::awaiting();
     context(|context| context.awaiting.set(place));
 }

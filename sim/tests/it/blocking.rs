@@ -1,4 +1,4 @@
-//! Code that blocks: on a stack of its own it waits, crashes, panics and overflows like other code of a node.
+//! Blocking code: on a stack of its own it waits, crashes, panics and overflows like other code of a node.
 
 use std::cell::Cell;
 use std::fs::{self, File};
@@ -14,7 +14,7 @@ use crate::boundary::alone;
 
 const MS: Duration = Duration::from_millis(1);
 
-/// Lets a node do this in code that blocks, at each boot.
+/// Lets a node do this in blocking code, at each boot.
 fn on_a_node(code: fn()) -> Simulated<()> {
     simulate(1, |sim| {
         sim.node("a", move || blocking(code));
@@ -43,7 +43,7 @@ fn other_tasks_run_while_code_blocks() {
                     block_on(time::sleep(10 * MS));
                     std::thread::sleep(10 * MS);
                     assert!(began.elapsed() >= 20 * MS && began.elapsed() < 21 * MS);
-                    // One in the other.
+                    // Nested.
                     block_on(blocking(|| block_on(async { 7 })))
                 });
                 assert_eq!(value.await, 7);
@@ -77,8 +77,8 @@ fn a_crash_ends_code_in_the_middle_of_a_sync_and_runs_none_of_its_destructors() 
                 let _tells = Tells(drops);
                 let mut file = File::options().append(true).create(true).open("/log").unwrap();
                 file.write_all(b"x").unwrap();
-                // The first one of all incarnations but the last is cut short. It must not stay under way for the next
-                // incarnation.
+                // The first one of all incarnations but the last is cut short. It must not stay in progress for the
+                // next incarnation.
                 file.sync_all().unwrap();
                 syncs.set(syncs.get() + 1);
             })
@@ -180,7 +180,7 @@ fn to_wait_elsewhere_is_an_error_that_says_so() {
     let failures = run.unwrap().failures;
     assert!(failures[0].explanation.contains("in `sim::task::blocking`"), "{failures:?}");
     assert!(failures[0].signature.starts_with("panic:sim/tests/it/blocking.rs:"), "{failures:?}");
-    // And what blocks elsewhere is refused, with a word about where it is not.
+    // Outside of `task::blocking` the call is refused, with a hint.
     let run = simulate(1, |sim| {
         sim.node("a", || async { drop(fs::read("/data")) });
         sim.run_for(MS);

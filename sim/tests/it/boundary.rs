@@ -1,4 +1,4 @@
-//! What code under test asks the machine for instead of the simulator.
+//! The boundary: calls of the code under test that bypass the simulator.
 
 use std::fs::{self, File};
 use std::io::Read;
@@ -154,7 +154,7 @@ fn what_is_refused_in_a_run_works_outside() {
     assert_eq!(unsafe { libc::poll(&raw mut wait, 1, 0) }, 1);
     // SAFETY: all fields may be zero.
     let mut found: libc::statvfs = unsafe { std::mem::zeroed() };
-    // SAFETY: there is room for the answer.
+    // SAFETY: the result pointer is valid.
     assert_eq!(unsafe { libc::statvfs(c"/".as_ptr(), &raw mut found) }, 0);
     assert!(found.f_blocks > 0);
     // SAFETY: the result is a stream or null.
@@ -211,7 +211,7 @@ fn randomness_comes_from_the_seed() {
 #[allow(unsafe_code)]
 fn by_number(length: usize) -> Vec<u8> {
     let mut bytes = vec![0_u8; length];
-    // SAFETY: there is room for so many bytes.
+    // SAFETY: the buffer has this length.
     let found = unsafe { libc::syscall(libc::SYS_getrandom, bytes.as_mut_ptr(), bytes.len(), 0) };
     assert_eq!(found, length as i64);
     bytes
@@ -251,7 +251,7 @@ fn threads_and_users_have_virtual_numbers() {
 #[allow(unsafe_code)]
 fn the_system_has_a_virtual_name() {
     let name = || {
-        // SAFETY: all fields are text, which may be empty, and there is room for the answer.
+        // SAFETY: all fields are text, which may be empty, and the result pointer is valid.
         let system = unsafe {
             let mut system: libc::utsname = std::mem::zeroed();
             assert_eq!(libc::uname(&raw mut system), 0);
@@ -296,7 +296,7 @@ fn c11_time() -> i64 {
         fn timespec_get(into: *mut libc::timespec, base: std::ffi::c_int) -> std::ffi::c_int;
     }
     let mut now = libc::timespec { tv_sec: 0, tv_nsec: 0 };
-    // SAFETY: there is room for the answer.
+    // SAFETY: the result pointer is valid.
     assert_eq!(unsafe { timespec_get(&raw mut now, 1) }, 1);
     now.tv_sec
 }
@@ -366,7 +366,7 @@ fn a_clock_of_cpu_time_names_its_caller() {
 fn reads_cpu_time() {
     on_a_node(1, || {
         let mut into = libc::timespec { tv_sec: 0, tv_nsec: 0 };
-        // SAFETY: there is room for the answer.
+        // SAFETY: the result pointer is valid.
         unsafe { libc::clock_gettime(libc::CLOCK_PROCESS_CPUTIME_ID, &raw mut into) };
     });
 }

@@ -1,4 +1,4 @@
-//! What a recorder is told: messages by content, and what led to what.
+//! The recorder: messages by content, and causal edges.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Connections: order without gaps, and breaks that both ends hear of.
+//! Connections: order without gaps, and breaks that both ends see.
 
 use std::cell::RefCell;
 use std::rc::Rc;

@@ -8,8 +8,8 @@
 //! | [`scenario`] | rules, faults and plans; and that no run passes for the wrong reason |
 //! | [`histories`], [`recorded`] | the checker on recorded histories |
 //! | [`metrics`] | what a run measures |
-//! | [`mutations`] | the planted bugs of the world |
-//! | [`floors`] | the imports between the folders of the crate |
+//! | [`mutations`] | mutations of the simulated environment |
+//! | [`layers`] | the imports between the folders of the crate |
 
 #![allow(clippy::disallowed_methods, reason = "std's clocks, threads and files are what some of the tests are about")]
 
@@ -18,10 +18,10 @@ mod boundary;
 mod causes;
 mod connections;
 mod edges;
-mod floors;
 mod fs;
 mod histories;
 mod kernel;
+mod layers;
 mod metrics;
 mod mutations;
 mod net;

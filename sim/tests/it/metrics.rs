@@ -205,7 +205,7 @@ fn recovery_is_from_the_crash_to_the_first_write_that_is_done_again() {
         (recovery["crash"].time_ns.clone(), recovery["crash"].unrecovered)
     };
     // The server is back at 310ms. A write is given up after 20ms, so they begin at 210, 240, 270, 300 (a millisecond
-    // under way, too early), 330, which is done at 332.
+    // in progress, too early), 330, which is done at 332.
     let (times, unrecovered) = crash("105ms");
     assert_eq!((times.count(), times.max(), unrecovered), (1, Some(127_000_000), 0));
     let (longer, _) = crash("405ms");

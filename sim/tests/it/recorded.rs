@@ -56,7 +56,7 @@ fn read(path: &Path) -> String {
     std::fs::read_to_string(path).unwrap_or_else(|error| panic!("DST_HISTORIES: {}: {error}", path.display()))
 }
 
-/// A line of a log: what happened to the operation which this process has under way.
+/// A line of a log: what happened to the operation which this process has in progress.
 struct Event<O, R> {
     process: u32,
     what: What<O, R>,

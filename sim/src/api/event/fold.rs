@@ -11,7 +11,7 @@ use crate::world::{subscribe, subscribe_to_notes};
 /// The states of a fold: one, or one for each group.
 pub(crate) struct Folds<T> {
     pub scope: Scope,
-    /// By the group's number; of the whole system the only one.
+    /// By group index; a single state for [`Scope::System`].
     states: Rc<RefCell<Vec<Option<T>>>>,
 }
 
@@ -27,7 +27,7 @@ impl<T: Default> Folds<T> {
         Folds { scope, states: Rc::new(RefCell::new(first.into_iter().map(Some).collect())) }
     }
 
-    /// Lets the fold that the moment belongs to do something.
+    /// Calls `step` on the state that the event belongs to.
     #[inline]
     pub fn at<R>(&self, moment: &Moment, step: impl FnOnce(&mut T) -> R) -> R {
         let index = match self.scope {
@@ -48,8 +48,8 @@ impl<T: Default> Folds<T> {
     }
 
     /// Maps each state, in the order of the groups.
-    pub fn each<R>(&self, say: impl FnMut(&T) -> R) -> Vec<R> {
-        self.states.borrow().iter().flatten().map(say).collect()
+    pub fn each<R>(&self, map: impl FnMut(&T) -> R) -> Vec<R> {
+        self.states.borrow().iter().flatten().map(map).collect()
     }
 }
 
@@ -89,7 +89,7 @@ impl<T: Default + 'static> On<T> {
         self
     }
 
-    /// As [`On::event`], where `step` only takes note and has nothing to object to.
+    /// As [`On::event`], for a `step` that only updates the state and reports no violation.
     pub fn fold<E: Event>(&mut self, step: impl Fn(&mut T, &Moment, &E) + 'static) -> &mut Self {
         let folds = self.folds.clone();
         subscribe(E::kind(), self.owner, folds.scope, move |moment, event| {

@@ -1,8 +1,8 @@
 //! Protocol events: the reports of a system about itself, and their listeners.
 //!
 //! An event is a small struct declared with [`crate::event!`] and reported with [`crate::observe!`]. Invariants,
-//! selectors, metrics and scenario triggers subscribe to events by type; nobody looks into a system's private state. An
-//! event is hashed into the digest; it is serialised only where a recorder or a trigger's `where` asks for its fields.
+//! selectors, metrics and scenario triggers subscribe to events by type; none reads a system's private state. An event
+//! is hashed into the digest; it is serialised only where a recorder or a trigger's `where` asks for its fields.
 
 mod fold;
 
@@ -24,9 +24,9 @@ pub fn observe_of<E: Event>(group: GroupId, event: E) {
     world::observe(E::kind(), Some(group), &event);
 }
 
-/// Passes a value to the invariants and metrics that listen to its type, about the home group of the node. A note is
-/// for details that would crowd a trace: it enters neither trace nor digest, and triggers no fault. A note from a
-/// crashed node has no effect.
+/// Passes a note, a value of any type, to the invariants and metrics that listen to its type, about the home group of
+/// the node. A note is for details that would clutter a trace: it enters neither trace nor digest, and triggers no
+/// fault. A note from a crashed node has no effect.
 pub fn note<N: 'static>(note: N) {
     world::note(None, &note);
 }

@@ -36,7 +36,7 @@ use crate::world::{self, context};
 static KEYS: AtomicU64 = AtomicU64::new(0);
 
 crate::node_local! {
-    /// The node owns the open files, because a crash runs no destructors of the code that blocks.
+    /// The node owns the open files, because a crash runs no destructors of the blocking code.
     static FILES: RefCell<BTreeMap<u64, super::File>> = RefCell::default();
 }
 
@@ -84,7 +84,7 @@ impl File {
         self.wait(async |file| file.write_all_at(data, offset).await)
     }
 
-    /// Cuts the file, or extends it with zeros.
+    /// Truncates the file, or extends it with zeros.
     pub fn set_len(&self, len: u64) -> io::Result<()> {
         self.wait(async |file| file.set_len(len).await)
     }

@@ -1,8 +1,8 @@
-//! Counts of failed disk operations. A check needs them to tell a disk's error from an error that the system made up.
+//! Counts of failed disk operations. Checks use them to distinguish injected errors from errors of the system itself.
 
 use crate::world;
 
-/// The operations that faults or a lack of space have failed so far, on all disks of the run.
+/// The number of operations that have failed so far, by faults or for lack of space, on all disks of the run.
 pub fn failed_operations() -> u64 {
     world::with(|world| {
         let effects = &world.effects;

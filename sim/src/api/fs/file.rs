@@ -5,9 +5,9 @@ use std::path::Path;
 use std::rc::Rc;
 
 use super::open::{Access, OpenOptions};
-use super::{on_disk, serving};
+use super::{on_disk, request};
 use crate::base::NodeId;
-use crate::base::seed::{SPREAD, fold};
+use crate::base::seed::{GOLDEN_RATIO, fold};
 use crate::devices::disk::{FailedSync, Inode, Metadata, Synced, error};
 use crate::trace::digest::hash_bytes;
 use crate::world::{Mutation, World};
@@ -18,7 +18,7 @@ use crate::world::{Mutation, World};
 pub struct File {
     inode: Rc<Inode>,
     access: Access,
-    /// The name by which it was opened, for the trace.
+    /// The path by which it was opened, for the trace.
     path: Rc<str>,
     owner: (NodeId, u32),
 }
@@ -36,7 +36,7 @@ impl File {
         OpenOptions::new().read(true).open(path).await
     }
 
-    /// Creates an empty file, or empties an existing one, for writing.
+    /// Creates a file, or truncates an existing one, for writing.
     pub async fn create(path: impl AsRef<Path>) -> io::Result<File> {
         OpenOptions::new().write(true).create(true).truncate(true).open(path).await
     }
@@ -45,7 +45,7 @@ impl File {
         File { inode, access, path: path.into(), owner }
     }
 
-    /// Runs `op` where the disk is.
+    /// Runs `op` on the inode, if the handle belongs to the running incarnation.
     async fn with<R>(&self, op: impl FnOnce(&mut World, &Inode) -> io::Result<R>) -> io::Result<R> {
         on_disk(|world| {
             if self.owner != (world.kernel.current.node, world.kernel.current.incarnation) {
@@ -60,7 +60,7 @@ impl File {
     ///
     /// # Errors
     ///
-    /// EIO if the device fails, or if a sector of that part cannot be read.
+    /// EIO if the device fails, or if the range has an unreadable sector.
     pub async fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
         self.read(buf.len(), offset, |n| &mut buf[..n]).await
     }
@@ -70,7 +70,7 @@ impl File {
     ///
     /// # Errors
     ///
-    /// Those of [`File::read_at`]. `buf` then stays as it was.
+    /// Those of [`File::read_at`]. `buf` is then unchanged.
     pub async fn read_into(&self, buf: &mut Vec<u8>, limit: usize, offset: u64) -> io::Result<usize> {
         let before = buf.len();
         let read = self.read(limit, offset, |n| {
@@ -81,28 +81,33 @@ impl File {
         read.await.inspect_err(|_| buf.truncate(before))
     }
 
-    /// Reads up to `limit` bytes. `room` provides the memory when their number is known.
-    async fn read<'b>(&self, limit: usize, offset: u64, room: impl FnOnce(usize) -> &'b mut [u8]) -> io::Result<usize> {
+    /// Reads up to `limit` bytes. `buffer` provides the memory once their number is known.
+    async fn read<'b>(
+        &self,
+        limit: usize,
+        offset: u64,
+        buffer: impl FnOnce(usize) -> &'b mut [u8],
+    ) -> io::Result<usize> {
         self.access.may_read()?;
-        // At the end of the file there is less to read.
+        // A read at the end of the file is short.
         let passes = self.inode.content.borrow().readable(limit, offset);
-        let wrong_bit = serving::read(passes).await?;
+        let wrong_bit = request::read(passes).await?;
         let read = self.with(|world, inode| {
-            let buf = room(inode.content.borrow().readable(limit, offset));
+            let buf = buffer(inode.content.borrow().readable(limit, offset));
             let read = inode.content.borrow().read(buf, offset);
             if read.is_ok() && world.mutations.is_on(Mutation::StaleReads) {
                 read_stale(world, inode, buf, offset);
             }
             world.effects.bad_reads += u64::from(read.is_err());
             let n = read.as_ref().map_or(u64::MAX, |&n| n as u64);
-            world.record_disk_op("read", inode.number, fold(offset ^ SPREAD, n ^ SPREAD), || {
+            world.record_disk_op("read", inode.number, fold(offset ^ GOLDEN_RATIO, n ^ GOLDEN_RATIO), || {
                 format!("{}: {limit} bytes at {offset}", self.path)
             });
             read.map(|_| buf)
         });
         let buf = read.await?;
         if let Some(bit) = wrong_bit {
-            serving::flip(buf, bit);
+            request::flip(buf, bit);
         }
         Ok(buf.len())
     }
@@ -123,9 +128,8 @@ impl File {
         Ok(())
     }
 
-    /// Writes `data` at `offset`, in the page cache, and returns how many bytes that were: fewer only if the disk is
-    /// full in the middle, or if a sector cannot be read of which it covers only a part. A gap before it reads as
-    /// zeros.
+    /// Writes `data` at `offset` to the page cache, and returns the number of bytes written. The write is short only if
+    /// the disk fills up, or if it partly covers an unreadable sector. A hole before `offset` reads as zeros.
     ///
     /// # Errors
     ///
@@ -134,7 +138,7 @@ impl File {
         self.write_to(data, At::Offset(offset)).await.map(|(_, n)| n)
     }
 
-    /// Writes all of `data` at `offset`. After an error, part of it may be there.
+    /// Writes all of `data` at `offset`. After an error, a part of it may have been written.
     pub async fn write_all_at(&self, data: &[u8], offset: u64) -> io::Result<()> {
         let mut done = 0;
         while done < data.len() {
@@ -143,7 +147,7 @@ impl File {
         Ok(())
     }
 
-    /// Writes all of `data` at the end and returns where that was. After an error, part of it may be there.
+    /// Appends all of `data`, and returns its offset. After an error, a part of it may have been written.
     pub async fn append(&self, data: &[u8]) -> io::Result<u64> {
         let (at, n) = self.write_to(data, At::End).await?;
         self.write_all_at(&data[n..], at + n as u64).await?;
@@ -158,7 +162,7 @@ impl File {
     /// Writes as many bytes as fit. Returns their offset and their number.
     async fn write_to(&self, data: &[u8], at: At) -> io::Result<(u64, usize)> {
         self.access.may_write()?;
-        let failed = serving::write().await.err();
+        let failed = request::write().await.err();
         let data = match failed {
             Some(part) => &data[..part.below(data.len() as u64 + 1) as usize],
             None => data,
@@ -184,7 +188,7 @@ impl File {
                     u64::MAX
                 }
             };
-            let what = fold(hash_bytes(data) ^ n, offset ^ SPREAD);
+            let what = fold(hash_bytes(data) ^ n, offset ^ GOLDEN_RATIO);
             world.record_disk_op("write", inode.number, what, || {
                 format!("{}: {} bytes at {offset}", self.path, data.len())
             });
@@ -196,14 +200,14 @@ impl File {
         .await
     }
 
-    /// Cuts the file, or extends it with zeros.
+    /// Truncates the file, or extends it with zeros, as ftruncate(2) does.
     ///
     /// # Errors
     ///
-    /// EINVAL if it was not opened for writing, ENOSPC if there is no space for all of it, EFBIG beyond 1 GiB, EIO if
-    /// the sector cannot be read that the new end is in.
+    /// EINVAL if it was not opened for writing, ENOSPC if the new length does not fit, EFBIG beyond 1 GiB, EIO if the
+    /// new end is in an unreadable sector.
     pub async fn set_len(&self, len: u64) -> io::Result<()> {
-        self.access.may_cut()?;
+        self.access.may_truncate()?;
         self.with(|world, inode| {
             let stamp = world.disk().stamp();
             let done = inode.content.borrow_mut().set_len(len, stamp);
@@ -227,8 +231,8 @@ impl File {
         self.sync_all().await
     }
 
-    /// Makes bytes and length durable. When the call returns, everything written before the call is durable. A crash
-    /// may lose bytes written during the call.
+    /// Makes bytes and length durable, as fsync(2) does. When the call returns, everything written before the call is
+    /// durable. A crash may lose bytes written during the call.
     ///
     /// # Errors
     ///
@@ -242,7 +246,7 @@ impl File {
         });
         let bytes = bytes.await?;
         let _running = RunningSync(&self.inode);
-        let synced = serving::sync(bytes).await;
+        let synced = request::sync(bytes).await;
         self.with(|world, inode| {
             if matches!(synced, Synced::Done(_))
                 && let Some(draw) = world.draw_mutation(Mutation::SyncWritesAPart)

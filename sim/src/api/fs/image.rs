@@ -29,7 +29,7 @@ impl ImageFile {
 }
 
 impl CrashImage {
-    /// The bytes of a file, if it is there. A sector that cannot be read any more has zeros here: see [`damaged`].
+    /// The bytes of a file, if it exists. Unreadable sectors are zeros here: see [`damaged`].
     pub fn read(&self, path: &str) -> Option<&[u8]> {
         self.files.binary_search_by_key(&path, |file| &file.path).ok().map(|at| self.files[at].bytes())
     }
@@ -74,18 +74,18 @@ pub fn durable_bytes(node: NodeId, path: &str, from: u64, to: u64) -> Option<Vec
 /// Whether every power failure now leaves the bytes `from..to` of a file unchanged and under this path. For checks of
 /// promised durability: the call copies nothing. See [`damaged`] for bytes that an earlier fault has destroyed.
 pub fn survives(node: NodeId, path: &str, from: u64, to: u64) -> bool {
-    world::with(|world| world.disk_of(node).is_certain(path, from, to))
+    world::with(|world| world.disk_of(node).survives(path, from, to))
 }
 
 /// Whether a fault destroyed any of the bytes `from..to` of a file, and no durable write has replaced them: bit rot, an
-/// unreadable sector, a misdirected write. Also true if a wipe took these bytes and the file has not regrown to that
-/// length. For checks: any other loss is a bug of the system.
+/// unreadable sector, a misdirected write. Also true if a wipe destroyed these bytes and the file has not regrown to
+/// that length. For checks: any other loss is a bug of the system.
 pub fn damaged(node: NodeId, path: &str, from: u64, to: u64) -> bool {
     world::with(|world| world.disk_of(node).is_damaged_at(path, from, to))
 }
 
-/// Whether a fault destroyed any byte of a file, as [`damaged`] says it of some. Also true if the disk was wiped and
-/// the file is shorter now than it was then, or gone.
+/// As [`damaged`], for any byte of a file. Also true if the disk was wiped, and the file is now missing or shorter than
+/// before.
 pub fn damaged_file(node: NodeId, path: &str) -> bool {
     world::with(|world| world.disk_of(node).is_file_damaged(path))
 }

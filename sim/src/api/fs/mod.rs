@@ -1,13 +1,13 @@
 //! Files on a simulated disk, shaped like `tokio::fs` plus positioned I/O.
 //!
 //! Writes go to the page cache, and later reads see them. Only synced data is sure to survive a crash.
-//! [`File::sync_all`] makes a file's bytes and length durable. Names are data of their directory: [`sync_dir`] makes
-//! created, renamed and removed names durable.
+//! [`File::sync_all`] (fsync) makes a file's bytes and length durable, but not its directory entry: creations, renames
+//! and removals are durable after [`sync_dir`], an fsync of the directory.
 //!
-//! Any part of the unsynced data may survive a crash too: single sectors of 512 bytes, each as it was at any moment
-//! since the last sync, a length without its bytes, a rename without the bytes of the file. The crash draws the
-//! surviving parts. File systems differ; [`DiskConfig`] says what this one does with a `set_len`, with the pages of a
-//! failed sync, and in which unit it tears.
+//! Any part of the unsynced data may survive a crash too, so writes are torn and reordered: each sector of 512 bytes
+//! may have any version since the last sync, a length may survive without its data, and so may a rename. The outcome is
+//! drawn from the seed. File systems differ; [`DiskConfig`] sets the atomicity of `set_len`, the state of the page
+//! cache after a failed sync, and the atomic write unit.
 //!
 //! ```
 //! use std::time::Duration;
@@ -33,30 +33,29 @@
 //! assert_eq!(run.unwrap().failures, []);
 //! ```
 //!
-//! Errors are those of a real file system: [`io::Error`]s with the operating system's numbers.
+//! Errors are those of a real file system: [`io::Error`]s with `errno` values.
 //!
 //! | tokio 1.54 | here |
 //! |---|---|
 //! | `read`, `write`, `metadata`, `try_exists`, `rename`, `remove_file`, `create_dir`, `create_dir_all`, `remove_dir` | the same |
 //! | `File::open`, `create`, `set_len`, `metadata`; `OpenOptions`, also with options that contradict each other | the same |
-//! | a `File` has a position, for `AsyncRead`, `AsyncWrite` and `AsyncSeek` | each call says where: [`File::read_at`], [`File::write_at`], [`File::append`] |
+//! | a `File` has a position, for `AsyncRead`, `AsyncWrite` and `AsyncSeek` | each call takes an offset: [`File::read_at`], [`File::write_at`], [`File::append`] |
 //! | a write is buffered: its error comes with the next call or with `flush` | a write returns its own error, and there is no `flush` |
-//! | a write that is cancelled may happen all the same | it does not happen |
+//! | a write that is cancelled may still happen | it does not happen |
 //! | `sync_all`, `sync_data` of a directory that was opened | [`sync_dir`]: directories cannot be opened |
-//! | `read_dir` gives entries in any order | it gives all names, sorted |
+//! | `read_dir` returns entries in any order | it returns all names, sorted |
 //! | `try_clone` | `clone` |
 //! | `read_to_string`, `copy`, `remove_dir_all`, `canonicalize`; links, permissions, times | none |
 //!
-//! Paths are whatever [`Path`] takes, `/`-separated and relative to the node's own disk. The directory `""` is the
-//! disk's root and always exists. Links, permissions, `..` and paths that are not UTF-8 are not supported
-//! (`InvalidInput`).
+//! Paths are `/`-separated and relative to the node's own disk. The injectory `""` is the disk's root and always
+//! exists. Links, permissions, `..` and paths that are not UTF-8 are not supported (`InvalidInput`).
 
 pub mod blocking;
 mod failed;
 mod file;
 mod image;
 mod open;
-mod serving;
+mod request;
 
 pub use failed::{failed_operations, failed_syncs};
 pub use file::File;
@@ -89,7 +88,7 @@ async fn on_disk<R>(op: impl FnOnce(&mut World) -> R) -> R {
     result
 }
 
-/// All bytes of a file.
+/// Reads a whole file.
 pub async fn read(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
     let file = File::open(path).await?;
     let mut bytes = vec![0; file.metadata().await?.len() as usize];
@@ -98,8 +97,8 @@ pub async fn read(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Creates a file, or empties an existing one, and writes these bytes. Nothing of this is durable, and a crash may
-/// leave any part of it: to replace a file, write another one, sync it, and [`rename`] it.
+/// Creates or truncates a file, and writes these bytes. Nothing is synced, and a crash may leave any part: to replace a
+/// file atomically, write another one, sync it, and [`rename`] it.
 pub async fn write(path: impl AsRef<Path>, contents: impl AsRef<[u8]>) -> io::Result<()> {
     File::create(path).await?.write_all_at(contents.as_ref(), 0).await
 }
@@ -110,7 +109,7 @@ pub async fn metadata(path: impl AsRef<Path>) -> io::Result<Metadata> {
     on_disk(|world| world.disk().metadata(path)).await
 }
 
-/// Whether there is a file or a directory of that name.
+/// Whether a file or a directory exists at that path.
 ///
 /// # Errors
 ///
@@ -123,8 +122,8 @@ pub async fn try_exists(path: impl AsRef<Path>) -> io::Result<bool> {
     }
 }
 
-/// Gives a file or a directory another name, replacing the file or the empty directory that had it. After a crash it
-/// was done whole, or not at all; for sure it was after a [`sync_dir`] of either directory.
+/// Renames a file or a directory, replacing an existing file or empty directory. The rename is atomic in a crash, and
+/// durable after a [`sync_dir`] of either directory.
 pub async fn rename(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<()> {
     let (from, to) = (path::text(&from)?, path::text(&to)?);
     on_disk(
@@ -137,29 +136,29 @@ pub async fn rename(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<
 /// The first step of [`Mutation::RenameInTwoSteps`].
 #[cold]
 fn remove_target(world: &mut World, from: &str, to: &str) -> io::Result<()> {
-    let names = world.disk().names();
+    let names = world.disk().namespace();
     let replaces = matches!((names.file(from), names.file(to)), (Ok(new), Ok(old)) if new.number != old.number);
     if replaces && world.mutates(Mutation::RenameInTwoSteps) {
         let disk = world.disk();
         disk.remove_file(to)?;
-        disk.sync_names(disk.names().directory(path::parent(to).unwrap_or_default())?, disk.written());
+        disk.sync_dir(disk.namespace().directory(path::parent(to).unwrap_or_default())?, disk.written());
     }
     Ok(())
 }
 
-/// Removes a file's name. Durable after a [`sync_dir`] of its directory. Open handles go on working.
+/// Unlinks a file. Durable after a [`sync_dir`] of its directory. Open handles stay valid.
 pub async fn remove_file(path: impl AsRef<Path>) -> io::Result<()> {
     let path = path::text(&path)?;
     change("remove", path, "", |disk| disk.remove_file(path)).await
 }
 
-/// Creates a directory. Its name is durable after a [`sync_dir`] of its parent.
+/// Creates a directory. Its entry is durable after a [`sync_dir`] of its parent.
 pub async fn create_dir(path: impl AsRef<Path>) -> io::Result<()> {
     let path = path::text(&path)?;
     change("create_dir", path, "", |disk| disk.create_dir(path)).await
 }
 
-/// Creates a directory and its missing ancestors. Each name is durable after a [`sync_dir`] of its parent.
+/// Creates a directory and its missing ancestors. Each entry is durable after a [`sync_dir`] of its parent.
 pub async fn create_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
     let path = path::text(&path)?;
     change("create_dir_all", path, "", |disk| disk.create_dir_all(path)).await
@@ -174,28 +173,28 @@ pub async fn remove_dir(path: impl AsRef<Path>) -> io::Result<()> {
 /// The names in a directory, sorted.
 pub async fn read_dir(path: impl AsRef<Path>) -> io::Result<Vec<String>> {
     let path = path::text(&path)?;
-    on_disk(|world| world.disk().names().list(path)).await
+    on_disk(|world| world.disk().namespace().list(path)).await
 }
 
-/// Makes the directory's names durable: creations, renames and removals in it that came before the call. A rename
-/// becomes durable whole, also in the other directory. The directory's own name is data of the directory above.
+/// An fsync of a directory: makes all earlier creations, renames and removals in it durable. A rename becomes durable
+/// as a whole, also in the other directory. The injectory's own entry belongs to its parent.
 ///
 /// # Errors
 ///
-/// EIO if the device fails: nothing is sure then, and the next one may succeed.
+/// EIO if the device fails. Nothing is guaranteed to be durable then, and a retry may succeed.
 pub async fn sync_dir(path: impl AsRef<Path>) -> io::Result<()> {
     let path = path::text(&path)?;
     let begun = on_disk(|world| {
         let disk = world.disk();
-        disk.names().directory(path).map(|dir| (dir, disk.written()))
+        disk.namespace().directory(path).map(|dir| (dir, disk.written()))
     });
     let (dir, since) = begun.await?;
-    let synced = serving::sync(0).await;
+    let synced = request::sync(0).await;
     on_disk(|world| {
         let (what, result) = match synced {
             Synced::Done(_) if world.mutates(Mutation::DirSyncDoesNothing) => (0, Ok(())),
-            // Names have no sectors that could be misdirected.
-            Synced::Done(_) => (1 + world.disk().sync_names(dir, since), Ok(())),
+            // Directories have no sectors that could be misdirected.
+            Synced::Done(_) => (1 + world.disk().sync_dir(dir, since), Ok(())),
             Synced::Failed(..) => (0, Err(error::io())),
             Synced::Lied => (0, Ok(())),
         };
@@ -205,7 +204,7 @@ pub async fn sync_dir(path: impl AsRef<Path>) -> io::Result<()> {
     .await
 }
 
-/// Changes names.
+/// Performs a directory operation, and records it.
 async fn change(
     op: &'static str,
     path: &str,

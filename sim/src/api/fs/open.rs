@@ -1,4 +1,4 @@
-//! How a file is opened.
+//! Options for opening a file.
 
 use std::io;
 use std::path::Path;
@@ -23,13 +23,13 @@ impl Access {
         if self.write { Ok(()) } else { Err(error::bad_handle()) }
     }
 
-    /// ftruncate(2) has another error for it.
-    pub fn may_cut(self) -> io::Result<()> {
+    /// ftruncate(2) fails with EINVAL instead of EBADF.
+    pub fn may_truncate(self) -> io::Result<()> {
         if self.write { Ok(()) } else { Err(error::invalid()) }
     }
 }
 
-/// How to open a file, as std's.
+/// Options for opening a file, as [`std::fs::OpenOptions`].
 #[derive(Clone, Copy, Debug, Default)]
 pub struct OpenOptions {
     read: bool,
@@ -40,36 +40,36 @@ pub struct OpenOptions {
 }
 
 impl OpenOptions {
-    /// Nothing allowed yet.
+    /// All options are off.
     pub fn new() -> OpenOptions {
         OpenOptions::default()
     }
 
-    /// For reading.
+    /// Opens for reading.
     pub fn read(mut self, read: bool) -> Self {
         self.read = read;
         self
     }
 
-    /// For writing.
+    /// Opens for writing.
     pub fn write(mut self, write: bool) -> Self {
         self.write = write;
         self
     }
 
-    /// Empties it.
+    /// Truncates the file (`O_TRUNC`).
     pub fn truncate(mut self, truncate: bool) -> Self {
         self.truncate = truncate;
         self
     }
 
-    /// Creates it if it is not there.
+    /// Creates the file if it does not exist (`O_CREAT`).
     pub fn create(mut self, create: bool) -> Self {
         self.create = create;
         self
     }
 
-    /// Creates it, and it must not be there.
+    /// Creates the file, and fails if it exists (`O_CREAT | O_EXCL`).
     pub fn create_new(mut self, create_new: bool) -> Self {
         self.create_new = create_new;
         self
@@ -90,10 +90,10 @@ impl OpenOptions {
         on_disk(|world| {
             let disk = world.disk();
             if creates && path::names_dir(path) {
-                disk.names().resolve_parent(path)?;
+                disk.namespace().resolve_parent(path)?;
                 return Err(error::is_a_directory());
             }
-            let (inode, is_new) = match disk.names().find(path) {
+            let (inode, is_new) = match disk.namespace().find(path) {
                 Ok(_) if self.create_new => return Err(error::already_exists()),
                 Ok(Entry::Dir(_)) => return Err(error::is_a_directory()),
                 Ok(Entry::File(inode)) => (inode, false),

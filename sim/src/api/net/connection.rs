@@ -1,9 +1,8 @@
 //! Connections: messages in order and without gaps, over datagrams.
 //!
-//! Each end of a connection has a number that its node never uses again, and each frame names both ends. So a frame of
-//! an earlier connection is never taken for a frame of this connection. One rule detects loss, partition and crash: an
-//! end gives up when the next frame in order does not come in time. It then greets the peer under a higher number,
-//! which tells the peer.
+//! Each end of a connection has an id that its node never reuses, and each frame names both ends, so frames of earlier
+//! connections are ignored. One timeout detects loss, partition and crash: an end resets the connection when the next
+//! frame in order is late. It then starts a new handshake with a higher id, which resets the peer too.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -22,10 +21,10 @@ use crate::base::{Addr, codec};
 ///
 /// - Between [`Opened`](ConnectionEvent::Opened) and [`Broken`](ConnectionEvent::Broken), messages arrive in order,
 ///   once and without gaps, whatever the links do.
-/// - A lost message breaks the connection: unlike TCP, nothing is sent again. A crash breaks it too, and so does a
+/// - A lost message breaks the connection: unlike TCP, nothing is retransmitted. A crash breaks it too, and so does a
 ///   partition or a pause that outlasts the timeout.
-/// - Both ends are told of a break, before any later message. An end that hears nothing is told after the timeout, and
-///   at most a quarter of it later.
+/// - Both ends get `Broken` before any later message. An end that receives nothing gets it after 1 to 1.25 times the
+///   timeout.
 /// - The first message to a peer opens the connection. A broken connection opens again as soon as the links allow.
 ///
 /// ```
@@ -60,10 +59,10 @@ pub struct Connections {
     driver: task::JoinHandle<()>,
 }
 
-/// What happens on the [`Connections`] of a port.
+/// An event of the [`Connections`] of a port.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ConnectionEvent {
-    /// A connection to this peer begins.
+    /// A connection to this peer was established.
     Opened(Addr),
     /// The next message of a peer.
     Message(Datagram),
@@ -80,12 +79,12 @@ impl Connections {
     /// If the timeout is zero.
     pub fn bind(port: u16, timeout: Duration) -> Result<Connections, BindError> {
         assert!(!timeout.is_zero(), "connections need a timeout above zero");
-        let (tell, events) = mpsc::unbounded_channel();
-        let port = Rc::new(Port { socket: UdpSocket::bind(port)?, timeout, ends: RefCell::default(), tell });
+        let (sender, events) = mpsc::unbounded_channel();
+        let port = Rc::new(Port { socket: UdpSocket::bind(port)?, timeout, ends: RefCell::default(), sender });
         Ok(Connections { driver: task::spawn(port.clone().drive()), port, events })
     }
 
-    /// Sends a message, or keeps it until the connection is open. Never blocks.
+    /// Sends a message, or buffers it until the connection is open. Never blocks.
     ///
     /// # Panics
     /// As [`UdpSocket::send_to`].
@@ -119,11 +118,11 @@ type EndId = (u32, u64);
 #[derive(Serialize, Deserialize)]
 struct Frame {
     from: EndId,
-    /// Absent in a greeting: the sender does not know the other end yet.
+    /// Absent in a handshake: the sender does not know the other end yet.
     to: Option<EndId>,
     /// The number of messages before this frame.
     sequence: u64,
-    /// Absent in a greeting and in a keepalive.
+    /// Absent in a handshake and in a keepalive.
     message: Option<Vec<u8>>,
 }
 
@@ -136,10 +135,10 @@ struct End {
     unsent: Vec<Vec<u8>>,
     sent: u64,
     received: u64,
-    /// Messages that have overtaken others.
-    early: BTreeMap<u64, Vec<u8>>,
+    /// Messages that arrived out of order.
+    out_of_order: BTreeMap<u64, Vec<u8>>,
     /// When the last frame came in order.
-    heard: Instant,
+    last_received: Instant,
     /// Whether nothing was sent since the last round of keepalives.
     idle: bool,
 }
@@ -156,8 +155,8 @@ impl End {
             unsent: Vec::new(),
             sent: 0,
             received: 0,
-            early: BTreeMap::new(),
-            heard: time::now(),
+            out_of_order: BTreeMap::new(),
+            last_received: time::now(),
             idle: true,
         }
     }
@@ -167,7 +166,7 @@ struct Port {
     socket: UdpSocket,
     timeout: Duration,
     ends: RefCell<BTreeMap<Addr, End>>,
-    tell: mpsc::UnboundedSender<ConnectionEvent>,
+    sender: mpsc::UnboundedSender<ConnectionEvent>,
 }
 
 impl Port {
@@ -188,8 +187,8 @@ impl Port {
 
     fn keep_alive(&self) {
         for end in self.ends.borrow_mut().values_mut() {
-            if end.heard.elapsed() >= self.timeout {
-                self.give_up(end);
+            if end.last_received.elapsed() >= self.timeout {
+                self.reset(end);
             }
             if end.idle {
                 self.transmit(end, None);
@@ -203,7 +202,7 @@ impl Port {
         let end = ends.entry(peer).or_insert_with(|| End::new(peer));
         match end.remote {
             Some(remote) if frame.from < remote => return,
-            Some(remote) if frame.from > remote => self.give_up(end),
+            Some(remote) if frame.from > remote => self.reset(end),
             _ => {}
         }
         if frame.to.is_some_and(|to| to != end.id) {
@@ -217,18 +216,18 @@ impl Port {
             }
         }
         if frame.sequence == end.received {
-            end.heard = time::now();
+            end.last_received = time::now();
         }
         if let Some(message) = frame.message.filter(|_| frame.sequence >= end.received) {
-            end.early.insert(frame.sequence, message);
+            end.out_of_order.insert(frame.sequence, message);
         }
-        while let Some(payload) = end.early.remove(&end.received) {
+        while let Some(payload) = end.out_of_order.remove(&end.received) {
             end.received += 1;
             self.report(ConnectionEvent::Message(Datagram { from: peer, payload }));
         }
     }
 
-    fn give_up(&self, end: &mut End) {
+    fn reset(&self, end: &mut End) {
         if end.remote.is_some() || !end.unsent.is_empty() {
             self.report(ConnectionEvent::Broken(end.peer));
         }
@@ -243,7 +242,7 @@ impl Port {
     }
 
     fn report(&self, event: ConnectionEvent) {
-        // The receiver goes only together with the driver.
-        let _ = self.tell.send(event);
+        // The receiver is dropped only together with the driver.
+        let _ = self.sender.send(event);
     }
 }

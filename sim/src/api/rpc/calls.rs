@@ -1,4 +1,4 @@
-//! The call table of a node: where replies find their callers.
+//! The table of a node's pending calls, which matches replies to callers.
 
 use std::task::Waker;
 
@@ -50,7 +50,7 @@ impl CallId {
 }
 
 impl Port for Calls {
-    /// A reply has arrived. Only the first for a call counts.
+    /// Delivers a reply. Only the first reply to a call counts.
     fn receive(&mut self, payload: Vec<u8>) -> Option<Waker> {
         let (frame, _) = wire::split(&payload)?;
         let (Frame::Reply(id) | Frame::Malformed(id)) = frame else { return None };

@@ -1,4 +1,4 @@
-//! The calling side.
+//! The client side of RPC.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use crate::base::codec::{self, CodecError};
 use crate::devices::net::REPLY_PORT;
 use crate::world::{self, Mutation};
 
-/// Why a call has no reply.
+/// Why a call failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RpcError {
@@ -22,12 +22,12 @@ pub enum RpcError {
     /// The server could not decode the request: the two sides disagree about the types. It was not executed.
     #[error("the server could not decode the request")]
     Malformed,
-    /// The request could not be encoded, or the reply decoded.
+    /// The request could not be encoded, or the reply could not be decoded.
     #[error(transparent)]
     Codec(#[from] CodecError),
 }
 
-/// How a call is made.
+/// The timeout and the retry policy of a call.
 #[derive(Clone, Copy, Debug)]
 pub struct CallOptions {
     timeout: Duration,
@@ -40,12 +40,12 @@ impl CallOptions {
         CallOptions { timeout, retry: None }
     }
 
-    /// Sends again every `period` until answered or timed out.
+    /// Retransmits the request every `period` until it is answered or times out.
     ///
     /// # Panics
     /// If `period` is zero.
     pub fn retry(mut self, period: Duration) -> CallOptions {
-        assert!(!period.is_zero(), "a call is retried after some time, not at once");
+        assert!(!period.is_zero(), "the retry period must be above zero");
         self.retry = Some(period);
         self
     }
@@ -74,7 +74,7 @@ pub async fn call<S: Service>(
     }
 }
 
-/// Sends a request for which there is no reply.
+/// Sends a one-way request, which gets no reply.
 pub fn send<S: Service>(to: Addr, request: &S::Request) -> Result<(), RpcError> {
     let bytes = wire::encode(Frame::OneWay, request)?;
     send_from(REPLY_PORT, to, bytes);

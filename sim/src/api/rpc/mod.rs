@@ -1,4 +1,4 @@
-//! Requests and replies over datagrams.
+//! RPC: requests and replies over datagrams.
 //!
 //! A service is a pair of types. [`call`] sends a request and awaits the reply; [`Server`] receives requests and sends
 //! replies. [`CallOptions`] chooses the semantics of a call:
@@ -9,11 +9,11 @@
 //! | plain (the default) | once | the same; after a timeout the outcome is unknown |
 //! | at-least-once ([`CallOptions::retry`]) | until answered | once or more |
 //!
-//! A request that must not take effect twice needs a name by which the service knows it again, and the table of known
-//! names belongs to the state that the service replicates or keeps on disk: a table in memory is lost in a crash.
+//! Exactly-once semantics are up to the service: it needs request ids and a deduplication table. The table must be part
+//! of the replicated or durable state, because a crash loses memory.
 //!
-//! Replies go straight into the caller's slot of a call table that belongs to the incarnation: a reply to a call that
-//! has timed out, or to an earlier incarnation, finds no slot and is dropped. A lost call leaves nothing behind.
+//! Each incarnation has a table of pending calls. A reply to a call that has timed out, or to an earlier incarnation,
+//! matches no entry and is dropped. A cancelled call leaks nothing.
 
 mod calls;
 mod client;

@@ -1,4 +1,4 @@
-//! The answering side.
+//! The server side of RPC.
 
 use std::marker::PhantomData;
 
@@ -16,17 +16,17 @@ pub struct Server<S: Service> {
     service: PhantomData<S>,
 }
 
-/// A request to answer.
+/// A received request.
 pub struct Incoming<S: Service> {
-    /// The caller. Replies go through the responder; this is for the protocol.
+    /// The caller's address. Replies go through the responder.
     pub from: Addr,
     /// The decoded request.
     pub request: S::Request,
-    /// How to answer it.
+    /// Sends the reply.
     pub responder: Responder<S>,
 }
 
-/// Answers one request. Dropping it answers nothing: the caller times out, or tries again.
+/// Answers one request. If it is dropped, no reply is sent, and the caller times out or retries.
 pub struct Responder<S: Service> {
     from: Addr,
     port: u16,

@@ -1,4 +1,4 @@
-//! Frames: a header of fixed size, then the body through the codec.
+//! The wire format: a header of fixed size, then the encoded body.
 
 use serde::Serialize;
 
@@ -18,7 +18,7 @@ pub(super) enum Frame {
     Malformed(CallId),
 }
 
-/// A slot of a call table: its incarnation, its number, and how often it was used before.
+/// An entry of a call table: incarnation, slot and generation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct CallId {
     pub incarnation: u32,
@@ -49,7 +49,7 @@ impl Frame {
 
 /// Encodes a frame with a body.
 pub(super) fn encode<T: Serialize>(frame: Frame, body: &T) -> Result<Vec<u8>, CodecError> {
-    let bytes = codec::gathered(|out| {
+    let bytes = codec::with_scratch(|out| {
         frame.write(out);
         codec::encode_into(out, body)
     })?;
@@ -59,7 +59,7 @@ pub(super) fn encode<T: Serialize>(frame: Frame, body: &T) -> Result<Vec<u8>, Co
     Ok(bytes)
 }
 
-/// Notes the content of a message for the trace: `request Put { key: "k" }`.
+/// Stores the description of a message for the trace: `request Put { key: "k" }`.
 #[cold]
 fn note(bytes: &[u8]) {
     let Some((frame, body)) = split(bytes) else { return };

@@ -1,4 +1,4 @@
-//! Code that blocks: it runs on a stack of its own, which the task leaves wherever the code waits.
+//! Blocking code: it runs in a stackful coroutine, which is suspended wherever the code waits.
 
 #![allow(unsafe_code)]
 
@@ -21,28 +21,28 @@ const STACK: usize = 2 << 20;
 /// The awaited future, and its destructor.
 type Awaited = (*mut (), unsafe fn(*mut ()));
 
-/// The state that a stack shares with its task.
+/// The state that a coroutine shares with its task.
 struct Fiber {
-    /// How the code leaves the stack: set for as long as the code runs.
+    /// Suspends the coroutine. Set while the code runs.
     yielder: Cell<*const Yielder<(), ()>>,
     /// The waker of the current poll.
     waker: RefCell<Waker>,
     /// Set while the code is suspended.
     awaited: Cell<Option<Awaited>>,
-    /// The lowest address, from which on no byte may be used.
+    /// The lowest address of the stack, where its guard page begins.
     limit: usize,
 }
 
 thread_local! {
-    /// The stack that this thread is on; null on its own.
-    static HERE: Cell<*const Fiber> = const { Cell::new(std::ptr::null()) };
+    /// The coroutine that this thread runs; null on the thread's own stack.
+    static CURRENT: Cell<*const Fiber> = const { Cell::new(std::ptr::null()) };
 }
 
-/// Runs code that blocks: a crate that knows nothing of the simulator and reads and writes files, in C or in Rust.
+/// Runs blocking code, such as an unmodified crate that reads and writes files, in Rust or in C.
 ///
-/// The code runs in the calling task, on a stack of its own (2 MiB). Where it blocks, the task waits and other tasks
-/// run. Its file calls, those of `std::fs` and of the C library, are answered by the node's disk, and its sleeps take
-/// virtual time: see [`boundary`](crate::boundary). With [`block_on`] it waits for anything else of the simulator's.
+/// The code runs in the calling task, on a stack of its own (2 MiB). While it blocks, other tasks run. Its file calls,
+/// those of `std::fs` and of the C library, go to the node's simulated disk, and its sleeps take virtual time: see
+/// [`boundary`](crate::boundary). It can wait for any future with [`block_on`].
 ///
 /// ```
 /// use std::time::Duration;
@@ -69,17 +69,17 @@ thread_local! {
 ///
 /// # Panics
 ///
-/// With the panic of the code. A destructor may block while the panic unwinds; `std::thread::panicking` is true for
-/// other tasks then. A crash at that moment does not hide the panic.
+/// If the code panics. A destructor may block during unwinding; `std::thread::panicking` is true for other tasks then.
+/// A crash at that moment does not hide the panic.
 ///
-/// An overflow of the stack ends the process, and the run fails with `process:stack-overflow`.
+/// A stack overflow ends the process, and the run fails with `process:stack-overflow`.
 #[must_use = "the code runs when the future is awaited"]
 pub fn blocking<T: 'static>(code: impl FnOnce() -> T + 'static) -> impl Future<Output = T> {
     let stack = DefaultStack::new(STACK).unwrap_or_else(|_| {
-        // The process has no memory left: the same words as for any other memory.
+        // Out of memory: report it like any other failed allocation.
         std::alloc::handle_alloc_error(Layout::new::<[u8; STACK]>())
     });
-    overflow::name_overflows();
+    overflow::report_overflows();
     let fiber = Rc::new(Fiber {
         yielder: Cell::new(std::ptr::null()),
         waker: RefCell::new(Waker::noop().clone()),
@@ -96,16 +96,16 @@ pub fn blocking<T: 'static>(code: impl FnOnce() -> T + 'static) -> impl Future<O
     Blocking { stack, fiber, unwinds: false }
 }
 
-/// Waits for a future in code that blocks, as `await` does in other code.
+/// Waits for a future in blocking code, as `await` does in async code.
 ///
 /// # Panics
 ///
 /// If the caller is not in [`blocking`] code.
 #[track_caller]
 pub fn block_on<F: Future>(future: F) -> F::Output {
-    let here = HERE.get();
+    let here = CURRENT.get();
     assert!(!here.is_null(), "sim: `block_on` waits in code that runs in `sim::task::blocking`; elsewhere use `await`");
-    // SAFETY: `HERE` is set while the task is on this stack, and the task owns the fiber.
+    // SAFETY: `CURRENT` is set while the task is on this stack, and the task owns the fiber.
     let fiber = unsafe { &*here };
     let mut future = pin!(future);
     loop {
@@ -113,11 +113,11 @@ pub fn block_on<F: Future>(future: F) -> F::Output {
         if let Poll::Ready(output) = future.as_mut().poll(&mut Context::from_waker(&waker)) {
             return output;
         }
-        // SAFETY: the future stays where it is. It is reached through this pointer only to be dropped, and then the
-        // code never goes on.
+        // SAFETY: the future is not moved. The pointer is used only to drop it, and the coroutine is never resumed
+        // after that.
         let awaited = unsafe { std::ptr::from_mut(future.as_mut().get_unchecked_mut()) };
         fiber.awaited.set(Some((awaited.cast(), drop_awaited::<F>)));
-        // SAFETY: the yielder is there as long as the code runs, which this is a part of.
+        // SAFETY: the yielder is valid while the coroutine runs, and this call is in the coroutine.
         unsafe { (*fiber.yielder.get()).suspend(()) };
         fiber.awaited.set(None);
     }
@@ -127,24 +127,24 @@ pub fn block_on<F: Future>(future: F) -> F::Output {
 ///
 /// The pointer is to a future of this type that is never used again.
 unsafe fn drop_awaited<F>(future: *mut ()) {
-    // SAFETY: as the caller says.
+    // SAFETY: guaranteed by the caller.
     unsafe { std::ptr::drop_in_place(future.cast::<F>()) };
 }
 
-/// Whether the caller is code that blocks.
+/// Whether the caller is blocking code.
 pub(crate) fn is_blocking() -> bool {
-    !HERE.get().is_null()
+    !CURRENT.get().is_null()
 }
 
-/// Whether an address is behind the end of the stack that this thread is on.
+/// Whether an address is in the guard page of the running coroutine.
 pub(crate) fn overflowed(address: usize) -> bool {
-    let here = HERE.get();
+    let here = CURRENT.get();
     // SAFETY: as in `block_on`.
     let limit = || unsafe { (*here).limit };
     !here.is_null() && (limit()..limit() + GUARD).contains(&address)
 }
 
-/// Less than the page that the stack has at its end.
+/// The size of the guard: at most one page.
 const GUARD: usize = 4096;
 
 struct Blocking<T> {
@@ -154,21 +154,21 @@ struct Blocking<T> {
     unwinds: bool,
 }
 
-// Nothing of it is pinned: the code is on its stack.
+// Nothing here is pinned: the state of the code is on its own stack.
 impl<T> Unpin for Blocking<T> {}
 
-/// Says which stack this thread is on, until it is dropped.
-struct On(*const Fiber);
+/// Marks the running coroutine, until it is dropped.
+struct Entered(*const Fiber);
 
-impl On {
-    fn enter(fiber: &Rc<Fiber>) -> On {
-        On(HERE.replace(Rc::as_ptr(fiber)))
+impl Entered {
+    fn enter(fiber: &Rc<Fiber>) -> Entered {
+        Entered(CURRENT.replace(Rc::as_ptr(fiber)))
     }
 }
 
-impl Drop for On {
+impl Drop for Entered {
     fn drop(&mut self) {
-        HERE.set(self.0);
+        CURRENT.set(self.0);
     }
 }
 
@@ -177,7 +177,7 @@ impl<T> Future for Blocking<T> {
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<T> {
         self.fiber.waker.borrow_mut().clone_from(cx.waker());
-        let _on = On::enter(&self.fiber);
+        let _entered = Entered::enter(&self.fiber);
         let before = std::thread::panicking();
         let resumed = self.stack.resume(());
         if std::thread::panicking() != before {
@@ -197,23 +197,22 @@ impl<T> Drop for Blocking<T> {
             world::panics::interrupted();
         }
         // Also if the destructor below panics.
-        let _abandons = Abandons(&mut self.stack);
+        let _reset = ResetOnDrop(&mut self.stack);
         if let Some((future, drop)) = awaited {
-            // SAFETY: the code waits for this future, and never goes on.
+            // SAFETY: the coroutine is suspended on this future, and is never resumed.
             unsafe { drop(future) };
         }
     }
 }
 
-/// Gives up the code on a stack when it is dropped.
-struct Abandons<'a, T>(&'a mut Coroutine<(), (), T, DefaultStack>);
+/// On drop, resets a coroutine without unwinding its stack.
+struct ResetOnDrop<'a, T>(&'a mut Coroutine<(), (), T, DefaultStack>);
 
-impl<T> Drop for Abandons<'_, T> {
+impl<T> Drop for ResetOnDrop<'_, T> {
     fn drop(&mut self) {
         if self.0.started() && !self.0.done() {
-            // SAFETY: nothing refers to the stack: the future that was on it, and that the simulator knew of, is gone.
-            // What else the code lent to others is as far away from them as the memory of a machine that lost its
-            // power.
+            // SAFETY: nothing refers to the stack. The awaited future, which the simulator knew, is dropped. Anything
+            // else that the code has lent out belongs to the crashed incarnation, and is not used again.
             unsafe { self.0.force_reset() };
         }
     }

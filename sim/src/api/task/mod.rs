@@ -38,7 +38,7 @@ pub enum JoinError {
 }
 
 impl JoinError {
-    /// Whether the task was aborted. A panic takes the node with it, and so all that could ask.
+    /// Whether the task was aborted: always, because a panic crashes the node, with all tasks that could ask.
     pub fn is_cancelled(&self) -> bool {
         true
     }
@@ -69,7 +69,7 @@ impl<T> std::fmt::Debug for Shared<T> {
     }
 }
 
-/// Sets the result when the task ends in whichever way.
+/// Sets the result when the task ends, however it ends.
 struct Completion<T>(Rc<RefCell<Shared<T>>>);
 
 impl<T> Completion<T> {
@@ -133,12 +133,12 @@ where
 }
 
 impl<T> JoinHandle<T> {
-    /// Ends the task: its future is dropped before the calling task continues after its next `await`.
+    /// Aborts the task: its future is dropped before the calling task continues after its next `await`.
     pub fn abort(&self) {
         abort(self.task);
     }
 
-    /// A handle that can end the task, but not await it.
+    /// A handle that can abort the task, but not await it.
     pub fn abort_handle(&self) -> AbortHandle {
         AbortHandle { task: self.task }
     }
@@ -193,7 +193,7 @@ impl<T> Future for JoinHandle<T> {
     }
 }
 
-/// Lets other tasks of the node run before the caller goes on.
+/// Lets other tasks of the node run before the caller continues.
 ///
 /// ```
 /// /// A long computation that does not keep the node from answering others.

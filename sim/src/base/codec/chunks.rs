@@ -1,8 +1,7 @@
-//! Values of any length, encoded chunk by chunk.
+//! Chunked encoding, for values of any size.
 //!
-//! Serde encodes a value in one go, and cannot wait in the middle until a chunk is written. So each chunk is a pass of
-//! its own: it ends between two elements, remembers the position, and the next pass skips the elements before that position
-//! without a look at them.
+//! Serde cannot suspend an encoding while a chunk is written. So each chunk is a pass of its own: it ends between two
+//! elements and saves the position, and the next pass skips the elements before that position without visiting them.
 
 use std::collections::VecDeque;
 use std::io::{self, Read};
@@ -11,9 +10,9 @@ use bincode::{ErrorKind, Options};
 use serde::de::DeserializeOwned;
 use serde::{Serialize, Serializer, ser};
 
-use super::{CodecError, LIMIT, gathered, options};
+use super::{CodecError, LIMIT, options, with_scratch};
 
-/// The least length of a chunk that is not the last, in bytes.
+/// The minimum length of a chunk other than the last, in bytes.
 const MIN_CHUNK: usize = 256 * 1024;
 
 /// A chunk has this fraction of the bytes before it, which keeps the number of passes over a long value small.
@@ -23,7 +22,7 @@ const SHARE: usize = 16;
 /// size limit.
 ///
 /// A value below 256 KiB is one chunk. Chunks of longer values have 256 KiB, or a 16th of what precedes them, and at
-/// most 8 MiB. Only a single string or byte string is never divided.
+/// most 8 MiB. Only a single string or byte string is never split.
 ///
 /// ```
 /// use sim::codec::{self, Chunks};
@@ -50,7 +49,7 @@ pub struct Chunks<'a, T: ?Sized> {
 }
 
 impl<'a, T: Serialize + ?Sized> Chunks<'a, T> {
-    /// Begins to encode a value.
+    /// Starts to encode a value.
     pub fn of(value: &'a T) -> Self {
         Chunks { value, position: Vec::new(), encoded: 0, is_complete: false, min_len: MIN_CHUNK }
     }
@@ -77,14 +76,14 @@ impl<'a, T: Serialize + ?Sized> Chunks<'a, T> {
                 Err(error) => return Err(CodecError(error.to_string())),
             }
             match out.len() {
-                len if len as u64 > LIMIT => Err(CodecError(format!("{len} bytes cannot be divided"))),
+                len if len as u64 > LIMIT => Err(CodecError(format!("{len} bytes cannot be split into chunks"))),
                 _ => Ok(()),
             }
         };
         let chunk = if self.encoded == 0 {
-            gathered(encode)?
+            with_scratch(encode)?
         } else {
-            // With room for the last element, which goes beyond the length: otherwise the buffer would double.
+            // Extra capacity for the last element, which exceeds the length: otherwise the buffer would double.
             let mut chunk = Vec::with_capacity(max_len + max_len / 8);
             encode(&mut chunk)?;
             chunk
@@ -94,7 +93,7 @@ impl<'a, T: Serialize + ?Sized> Chunks<'a, T> {
     }
 }
 
-/// Decodes a value that must use up all of its [`Chunks`]. Each chunk is dropped as soon as it is decoded.
+/// Decodes a value from its [`Chunks`]. Trailing bytes are an error. Each chunk is dropped as soon as it is decoded.
 ///
 /// # Errors
 ///
@@ -339,7 +338,7 @@ mod tests {
         })
     }
 
-    /// The chunks of a value, each of at least `least` bytes.
+    /// The chunks of a value, each of at least `min_len` bytes.
     fn chunks<T: Serialize>(value: &T, min_len: usize) -> Vec<Vec<u8>> {
         let (mut chunks, mut all) = (Chunks { min_len, ..Chunks::of(value) }, Vec::new());
         while let Some(chunk) = chunks.next_chunk().unwrap() {
@@ -382,6 +381,6 @@ mod tests {
     #[test]
     fn a_string_that_cannot_be_divided_has_a_limit() {
         let value = ("x".repeat(LIMIT as usize), 7);
-        assert!(Chunks::of(&value).next_chunk().unwrap_err().to_string().contains("cannot be divided"));
+        assert!(Chunks::of(&value).next_chunk().unwrap_err().to_string().contains("cannot be split"));
     }
 }

@@ -1,4 +1,4 @@
-//! Units of data as people write them: `"64KiB"`, `"10Mbit/s"`, `"unlimited"`.
+//! Units of data as text: `"64KiB"`, `"10Mbit/s"`, `"unlimited"`.
 
 use std::fmt;
 
@@ -29,7 +29,7 @@ impl Rate {
     /// No limit.
     pub const UNLIMITED: Rate = Rate(u64::MAX);
 
-    /// From bytes a second.
+    /// From bytes per second.
     pub const fn from_bytes_per_second(bytes: u64) -> Rate {
         Rate(bytes)
     }
@@ -65,7 +65,7 @@ impl Capacity {
     }
 }
 
-/// How many operations a disk serves in a second.
+/// I/O operations per second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Iops(u64);
 
@@ -73,7 +73,7 @@ impl Iops {
     /// No limit.
     pub const UNLIMITED: Iops = Iops(u64::MAX);
 
-    /// From operations a second; at least one.
+    /// From operations per second; at least one.
     pub fn per_second(operations: u64) -> Iops {
         Iops(operations.max(1))
     }
@@ -95,7 +95,7 @@ pub(crate) const SIZES: [(&str, u64); 7] = [
     ("B", 1),
 ];
 
-/// Units of data a second that count bits.
+/// Units of bandwidth in bits per second.
 pub(crate) const BITS: [(&str, u64); 3] = [("Gbit/s", 125_000_000), ("Mbit/s", 125_000), ("kbit/s", 125)];
 
 const EXPECTED_SIZE: &str =
@@ -105,7 +105,7 @@ const EXPECTED_RATE: &str = "a bandwidth is a number and a unit (kbit/s, Mbit/s,
 
 const EXPECTED_CAPACITY: &str = "a capacity is a number and a unit (B, kB, KiB, MB, MiB, GB, GiB), such as \"64KiB\", or \"unlimited\"; \
                                  a disk that is full is the fault `disk_full`";
-const EXPECTED_IOPS: &str = "the operations in a second are a whole number, such as 200, or \"unlimited\"; \
+const EXPECTED_IOPS: &str = "IOPS are a whole number, such as 200, or \"unlimited\"; \
                              a disk that serves none is the fault `disk_stall`";
 
 fn parse_capacity(text: &str) -> Option<u64> {
@@ -228,7 +228,7 @@ impl<'de> Deserialize<'de> for Iops {
 }
 
 fn wrong_iops<E: Error>(found: &dyn fmt::Display) -> E {
-    E::custom(format!("not a number of operations in a second\nlabel: found {found}\nhelp: {EXPECTED_IOPS}"))
+    E::custom(format!("not a number of operations per second\nlabel: found {found}\nhelp: {EXPECTED_IOPS}"))
 }
 
 /// Reads a text with a unit. Any other value, such as a number without a unit, gives an error that names the expected

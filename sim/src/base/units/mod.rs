@@ -1,4 +1,4 @@
-//! Units as people write them: `"200us"`, `"1m 30s"`, `"-50ms"`.
+//! Durations as text: `"200us"`, `"1m 30s"`, `"-50ms"`.
 
 mod data;
 
@@ -11,7 +11,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 pub(super) use data::{BITS, SIZES};
 pub use data::{Capacity, Iops, Rate, Size};
 
-/// A span of virtual time.
+/// A duration in virtual time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Time(u64);
 
@@ -53,8 +53,9 @@ impl fmt::Display for Time {
     }
 }
 
-/// Virtual nanoseconds since the run began, in the format of all reports, traces and diagrams: `6.725263284s`. The nine
-/// fixed digits let a reader search a trace for a time from a report. [`Time`] parses this format.
+/// A timestamp: virtual nanoseconds since the run began, in the format of all reports, traces and diagrams:
+/// `6.725263284s`. The nine fixed digits let a reader search a trace for a time from a report. [`Time`] parses this
+/// format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stamp(pub u64);
 
@@ -88,7 +89,7 @@ fn parse(text: &str) -> Result<Time, String> {
         let digits = rest.len() - rest.trim_start_matches(|c: char| c.is_ascii_digit()).len();
         let (number, after) = rest.split_at(digits);
         if number.is_empty() {
-            return Err(wrong("a number must stand before each unit"));
+            return Err(wrong("each unit needs a number before it"));
         }
         let decimals = after
             .strip_prefix('.')
@@ -100,10 +101,10 @@ fn parse(text: &str) -> Result<Time, String> {
             let names = UNITS.map(|(name, _)| name).join(", ");
             return Err(wrong(&match unit {
                 "" => format!("`{number}` has no unit: {names}"),
-                _ => format!("`{unit}` is none of the units {names}"),
+                _ => format!("`{unit}` is not one of the units {names}"),
             }));
         };
-        let fraction = fraction(decimals, *size).ok_or_else(|| wrong("a nanosecond is the least"))?;
+        let fraction = fraction(decimals, *size).ok_or_else(|| wrong("the resolution is one nanosecond"))?;
         let part = number.parse::<u64>().ok().and_then(|number| number.checked_mul(*size)?.checked_add(fraction));
         nanos = part.and_then(|part| nanos.checked_add(part)).ok_or_else(|| wrong("more than 584 years"))?;
         rest = after.trim_start();
@@ -160,7 +161,7 @@ fn not_a_duration<E: Error>(found: &str) -> E {
     ))
 }
 
-/// A signed span, for clock offsets.
+/// A signed duration, for clock offsets.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Offset(i64);
 
@@ -238,16 +239,16 @@ mod tests {
         for (text, why) in [
             ("", "nothing"),
             ("5", "`5` has no unit: ns, us, ms, s, m, h"),
-            ("s", "a number must stand before each unit"),
-            ("-5s", "a number must stand before each unit"),
-            (".5s", "a number must stand before each unit"),
-            ("1.s", "`.s` is none of the units"),
-            ("1.5ns", "a nanosecond is the least"),
-            ("0.0000000001s", "a nanosecond is the least"),
+            ("s", "each unit needs a number before it"),
+            ("-5s", "each unit needs a number before it"),
+            (".5s", "each unit needs a number before it"),
+            ("1.s", "`.s` is not one of the units"),
+            ("1.5ns", "the resolution is one nanosecond"),
+            ("0.0000000001s", "the resolution is one nanosecond"),
             ("18446744073.709551616s", "more than 584 years"),
-            ("1M", "`M` is none of the units"),
-            ("1sec", "`sec` is none of the units"),
-            ("1y", "`y` is none of the units"),
+            ("1M", "`M` is not one of the units"),
+            ("1sec", "`sec` is not one of the units"),
+            ("1y", "`y` is not one of the units"),
             ("99999999999999999999s", "more than 584 years"),
             ("18446744073709551615s 1000000000ns", "more than 584 years"),
             ("18446744073s 999999999ns", "more than 584 years"),

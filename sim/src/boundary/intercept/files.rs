@@ -1,6 +1,6 @@
-//! The calls of the C library that are about files: see `table`.
+//! The handlers of the C library's file calls, which `table` lists.
 //!
-//! Code that blocks (see [`task::blocking`]) has the node's simulated disk, and `descriptors` answers it. To other code
+//! In blocking code (see [`task::blocking`]) they go to the node's simulated disk, through `descriptors`. In other code
 //! of a run they are refused.
 
 use std::cell::RefCell;
@@ -9,12 +9,12 @@ use std::io;
 use std::ops::Range;
 use std::sync::atomic::AtomicPtr;
 
-use super::super::descriptors::{self, Entry, FIRST, Hold, Open, Status};
+use super::super::descriptors::{self, Entry, FIRST, LockMode, OpenFile, Status};
 use super::super::refuse::{Kind, is_inside, is_refused};
 use super::{Function, Word, denied, fail_with, original, random};
 use crate::api::task;
 
-/// The error number for a call with a path; `None` if the call passes.
+/// The `errno` for a call with a path; `None` if the call passes through.
 ///
 /// # Safety
 ///
@@ -23,9 +23,9 @@ pub(super) unsafe fn on_path(kind: Kind, call: &str, path: *const c_char) -> Opt
     if path.is_null() {
         return None;
     }
-    // SAFETY: as the caller says.
+    // SAFETY: guaranteed by the caller.
     let path = unsafe { CStr::from_ptr(path) }.to_bytes();
-    // An empty path stands for a file that is open already.
+    // An empty path stands for an open descriptor.
     let passes: [&[u8]; 4] = [b"", b"/dev/null", b"/dev/zero", b"/dev/full"];
     if passes.contains(&path) || RANDOM.contains(&path) {
         return None;
@@ -42,7 +42,7 @@ pub(super) unsafe fn on_path(kind: Kind, call: &str, path: *const c_char) -> Opt
 const RANDOM: [&[u8]; 2] = [b"/dev/urandom", b"/dev/random"];
 
 thread_local! {
-    /// Open files of random bytes.
+    /// The open descriptors of random devices.
     static RANDOM_FILES: RefCell<Vec<c_int>> = const { RefCell::new(Vec::new()) };
 }
 
@@ -52,11 +52,11 @@ thread_local! {
 ///
 /// The path is null or a C string.
 unsafe fn random_file(path: *const c_char) -> Option<c_int> {
-    // SAFETY: as the caller says.
+    // SAFETY: guaranteed by the caller.
     if path.is_null() || !RANDOM.contains(&unsafe { CStr::from_ptr(path) }.to_bytes()) {
         return None;
     }
-    // What is opened is never read: it only keeps the number of the file from being given away.
+    // This file is never read: it only reserves the descriptor.
     // SAFETY: the path is a C string, and the flags need no mode.
     let file = unsafe { libc::syscall(libc::SYS_openat, libc::AT_FDCWD, c"/dev/null".as_ptr(), libc::O_RDONLY, 0) };
     let file = file as c_int;
@@ -68,29 +68,29 @@ fn is_random_file(file: c_int) -> bool {
     RANDOM_FILES.with_borrow(|files| files.contains(&file))
 }
 
-// ---- the simulated disk of code that blocks -----------------------------------------------------------------------
+// ---- the simulated disk of blocking code --------------------------------------------------------------------------
 
-/// Converts a result to the C library's convention.
-fn answer<R>(result: io::Result<R>, failed: R) -> R {
-    // An error without a number is one of std's own, about an argument.
+/// Converts a result to the C library's convention: `failed` and `errno` on error.
+fn to_c<R>(result: io::Result<R>, failed: R) -> R {
+    // An error without an `errno` is std's own, about an invalid argument.
     result.unwrap_or_else(|error| fail_with(error.raw_os_error().unwrap_or(libc::EINVAL), failed))
 }
 
-/// Whether a number is that of a file on a simulated disk.
+/// Whether a descriptor belongs to a simulated file.
 fn is_simulated(file: c_int) -> bool {
     file >= FIRST && task::is_blocking()
 }
 
-/// Where a path leads on the simulated disk; none if the caller does not block or means the machine's own devices.
+/// Resolves a path on the simulated disk. `None` outside of blocking code, and for paths in `/dev`, `/proc` and `/sys`.
 ///
 /// # Safety
 ///
 /// The path is null or a C string.
-unsafe fn on_disk(at: c_int, path: *const c_char) -> Option<io::Result<String>> {
+unsafe fn resolve(at: c_int, path: *const c_char) -> Option<io::Result<String>> {
     if path.is_null() || !task::is_blocking() {
         return None;
     }
-    // SAFETY: as the caller says.
+    // SAFETY: guaranteed by the caller.
     let path = unsafe { CStr::from_ptr(path) }.to_bytes();
     let is_machine = |part: &[u8]| path.starts_with(part);
     if is_machine(b"/dev/") || is_machine(b"/proc/") || is_machine(b"/sys/") {
@@ -105,49 +105,49 @@ unsafe fn on_disk(at: c_int, path: *const c_char) -> Option<io::Result<String>> 
         _ if path.starts_with('/') => Ok(String::new()),
         _ => descriptors::find(at).map(|dir| dir.path().to_owned()),
     };
-    Some(above.map(|above| descriptors::normal(&above, path)))
+    Some(above.map(|above| descriptors::normalize(&above, path)))
 }
 
-/// The answer to a call on a path: of the simulated disk for code that blocks, otherwise a refusal.
+/// Handles a call on a path: on the simulated disk in blocking code, and refused elsewhere.
 macro_rules! path {
-    ($name:literal, $at:expr, $path:ident, $failed:expr, $answer:expr) => {
-        // SAFETY: the caller passes a C string, as the function of this name wants it.
-        match unsafe { on_disk($at, $path) } {
-            Some(found) => Some(answer(found.and_then($answer), $failed)),
+    ($name:literal, $at:expr, $path:ident, $failed:expr, $to_c:expr) => {
+        // SAFETY: the caller passes a C string, as the C function requires.
+        match unsafe { resolve($at, $path) } {
+            Some(found) => Some(to_c(found.and_then($to_c), $failed)),
             None => refused!(Files, $name, $path, $failed),
         }
     };
 }
 
-/// The answer to a call on an open file: none if it is the machine's.
+/// Handles a call on a descriptor; `None` if it is a real one.
 macro_rules! file {
-    ($file:expr, $failed:expr, $answer:expr) => {
-        is_simulated($file).then(|| answer(descriptors::find($file).and_then($answer), $failed))
+    ($file:expr, $failed:expr, $to_c:expr) => {
+        is_simulated($file).then(|| to_c(descriptors::find($file).and_then($to_c), $failed))
     };
 }
 
-/// The answer to a call that a simulated file has not: it fails the run.
-macro_rules! missing {
+/// Handles a call that simulated files do not support: it fails the run.
+macro_rules! unsupported {
     ($name:literal, $file:expr, $failed:expr) => {
         (is_simulated($file) && is_refused(Kind::Files, $name, None)).then(|| fail_with(libc::ENODEV, $failed))
     };
 }
 
-const HERE: c_int = libc::AT_FDCWD;
+const CWD: c_int = libc::AT_FDCWD;
 
-/// Opens a file of random bytes, or one on the simulated disk.
+/// openat(2), for a random device or a file on the simulated disk.
 ///
 /// # Safety
 ///
 /// The path is null or a C string.
-pub(super) unsafe fn opened(name: &str, at: c_int, path: *const c_char, flags: c_int) -> Option<c_int> {
-    // SAFETY: as the caller says.
+pub(super) unsafe fn open_at(name: &str, at: c_int, path: *const c_char, flags: c_int) -> Option<c_int> {
+    // SAFETY: guaranteed by the caller.
     unsafe {
         if let Some(file) = random_file(path) {
             return Some(file);
         }
-        match on_disk(at, path) {
-            Some(path) => Some(answer(path.and_then(|path| descriptors::open(&path, flags)), -1)),
+        match resolve(at, path) {
+            Some(path) => Some(to_c(path.and_then(|path| descriptors::open(&path, flags)), -1)),
             None => on_path(Kind::Files, name, path).map(|errno| fail_with(errno, -1)),
         }
     }
@@ -158,25 +158,25 @@ pub(super) unsafe fn opened(name: &str, at: c_int, path: *const c_char, flags: c
 /// # Safety
 ///
 /// The buffer is writable for its length, and not aliased.
-unsafe fn room<'a>(into: *mut c_void, size: usize) -> &'a mut [u8] {
-    // SAFETY: as the caller says; a slice without bytes must not be null either.
+unsafe fn buf_mut<'a>(into: *mut c_void, size: usize) -> &'a mut [u8] {
+    // SAFETY: guaranteed by the caller; a slice without bytes must not be null either.
     if size == 0 { &mut [] } else { unsafe { std::slice::from_raw_parts_mut(into.cast(), size) } }
 }
 
 /// # Safety
 ///
 /// The buffer is readable for its length.
-unsafe fn bytes<'a>(from: *const c_void, size: usize) -> &'a [u8] {
-    // SAFETY: as the caller says.
+unsafe fn buf<'a>(from: *const c_void, size: usize) -> &'a [u8] {
+    // SAFETY: guaranteed by the caller.
     if size == 0 { &[] } else { unsafe { std::slice::from_raw_parts(from.cast(), size) } }
 }
 
 /// # Safety
 ///
 /// The array has the given length.
-unsafe fn parts<'a>(parts: *const libc::iovec, count: c_int) -> &'a [libc::iovec] {
-    // SAFETY: as the caller says.
-    if count <= 0 { &[] } else { unsafe { std::slice::from_raw_parts(parts, count as usize) } }
+unsafe fn iovecs<'a>(iovecs: *const libc::iovec, count: c_int) -> &'a [libc::iovec] {
+    // SAFETY: guaranteed by the caller.
+    if count <= 0 { &[] } else { unsafe { std::slice::from_raw_parts(iovecs, count as usize) } }
 }
 
 const BLOCK: u64 = 4096;
@@ -185,9 +185,9 @@ const BLOCK: u64 = 4096;
 ///
 /// # Safety
 ///
-/// There is room for the answer.
-unsafe fn tell(Status { metadata, device }: Status, into: *mut c_void) -> c_int {
-    // SAFETY: all fields of the struct may be zero, and there is room for it.
+/// `into` is valid for writing a `stat64`.
+unsafe fn fill_stat(Status { metadata, device }: Status, into: *mut c_void) -> c_int {
+    // SAFETY: all fields of the struct may be zero, and `into` is valid for it.
     unsafe {
         let mut found: libc::stat64 = std::mem::zeroed();
         found.st_mode = mode(metadata.is_dir());
@@ -202,13 +202,13 @@ unsafe fn tell(Status { metadata, device }: Status, into: *mut c_void) -> c_int 
     0
 }
 
-/// As [`tell`], in the way of `statx`.
+/// As [`fill_stat`], for `statx`.
 ///
 /// # Safety
 ///
-/// There is room for the answer.
-unsafe fn tell_all(Status { metadata, device }: Status, into: *mut c_void) -> c_int {
-    // SAFETY: all fields of the struct may be zero, and there is room for it.
+/// `into` is valid for writing a `statx`.
+unsafe fn fill_statx(Status { metadata, device }: Status, into: *mut c_void) -> c_int {
+    // SAFETY: all fields of the struct may be zero, and `into` is valid for it.
     unsafe {
         let mut found: libc::statx = std::mem::zeroed();
         found.stx_mask = libc::STATX_BASIC_STATS;
@@ -234,16 +234,16 @@ fn mode(is_dir: bool) -> libc::mode_t {
 ///
 /// The path is null or a C string.
 unsafe fn status_at(at: c_int, path: *const c_char) -> Option<io::Result<Status>> {
-    // SAFETY: as the caller says.
+    // SAFETY: guaranteed by the caller.
     if is_simulated(at) && !path.is_null() && unsafe { *path } == 0 {
         return Some(descriptors::find(at).and_then(|open| open.status()));
     }
-    // SAFETY: as the caller says.
-    unsafe { on_disk(at, path) }.map(|path| path.and_then(|path| descriptors::look(&path)))
+    // SAFETY: guaranteed by the caller.
+    unsafe { resolve(at, path) }.map(|path| path.and_then(|path| descriptors::stat(&path)))
 }
 
 /// The range of a lock.
-fn range(open: &Open, lock: &libc::flock64) -> io::Result<Range<u64>> {
+fn range(open: &OpenFile, lock: &libc::flock64) -> io::Result<Range<u64>> {
     let invalid = || io::Error::from_raw_os_error(libc::EINVAL);
     let start = match c_int::from(lock.l_whence) {
         libc::SEEK_SET => 0,
@@ -262,8 +262,8 @@ fn range(open: &Open, lock: &libc::flock64) -> io::Result<Range<u64>> {
 /// # Safety
 ///
 /// The argument has the type that the operation requires.
-pub(super) unsafe fn control(file: c_int, operation: c_int, argument: Word) -> Option<c_int> {
-    // SAFETY: the operations that look at it have a lock there.
+pub(super) unsafe fn apply_fcntl(file: c_int, operation: c_int, argument: Word) -> Option<c_int> {
+    // SAFETY: the operations that call this take a `flock64`.
     let lock = || unsafe { &mut *(argument as *mut libc::flock64) };
     file!(file, -1, |open| match operation {
         libc::F_DUPFD | libc::F_DUPFD_CLOEXEC => Ok(descriptors::duplicate(&open)),
@@ -275,7 +275,7 @@ pub(super) unsafe fn control(file: c_int, operation: c_int, argument: Word) -> O
             open.flags().set(open.flags().get() & !libc::O_APPEND | changed);
             Ok(0)
         }
-        // Such a lock is the process's, and nothing of the same process is in its way: a node has one.
+        // POSIX record locks belong to the process, and a node is one process, so they never conflict.
         libc::F_SETLK | libc::F_SETLKW => Ok(0),
         libc::F_GETLK => {
             lock().l_type = libc::F_UNLCK as i16;
@@ -283,10 +283,10 @@ pub(super) unsafe fn control(file: c_int, operation: c_int, argument: Word) -> O
         }
         libc::F_OFD_SETLK | libc::F_OFD_SETLKW => {
             let waits = operation == libc::F_OFD_SETLKW;
-            open.lock(Some(range(&open, lock())?), hold(lock()), waits).map(|()| 0)
+            open.lock(Some(range(&open, lock())?), lock_mode(lock()), waits).map(|()| 0)
         }
         libc::F_OFD_GETLK => {
-            if !open.is_locked(Some(&range(&open, lock())?), hold(lock()))? {
+            if !open.is_locked(Some(&range(&open, lock())?), lock_mode(lock()))? {
                 lock().l_type = libc::F_UNLCK as i16;
             }
             Ok(0)
@@ -295,26 +295,26 @@ pub(super) unsafe fn control(file: c_int, operation: c_int, argument: Word) -> O
     })
 }
 
-fn hold(lock: &libc::flock64) -> Hold {
+fn lock_mode(lock: &libc::flock64) -> LockMode {
     match c_int::from(lock.l_type) {
-        libc::F_RDLCK => Hold::Shared,
-        libc::F_WRLCK => Hold::Exclusive,
-        _ => Hold::Nothing,
+        libc::F_RDLCK => LockMode::Shared,
+        libc::F_WRLCK => LockMode::Exclusive,
+        _ => LockMode::Unlocked,
     }
 }
 
 /// flock(2).
-fn flocked(open: &Open, operation: c_int) -> io::Result<c_int> {
-    let hold = match operation & !libc::LOCK_NB {
-        libc::LOCK_SH => Hold::Shared,
-        libc::LOCK_EX => Hold::Exclusive,
-        libc::LOCK_UN => Hold::Nothing,
+fn apply_flock(open: &OpenFile, operation: c_int) -> io::Result<c_int> {
+    let lock_mode = match operation & !libc::LOCK_NB {
+        libc::LOCK_SH => LockMode::Shared,
+        libc::LOCK_EX => LockMode::Exclusive,
+        libc::LOCK_UN => LockMode::Unlocked,
         _ => return Err(io::Error::from_raw_os_error(libc::EINVAL)),
     };
-    open.lock(None, hold, operation & libc::LOCK_NB == 0).map(|()| 0)
+    open.lock(None, lock_mode, operation & libc::LOCK_NB == 0).map(|()| 0)
 }
 
-// A stream of a directory is the number of its file: no address is as low as that.
+// A `DIR *` holds the descriptor: no valid address is that low.
 
 fn stream(file: c_int) -> *mut c_void {
     std::ptr::without_provenance_mut(file as usize)
@@ -331,7 +331,7 @@ thread_local! {
     };
 }
 
-fn next_entry(open: &Open) -> *mut c_void {
+fn next_entry(open: &OpenFile) -> *mut c_void {
     let Some(Entry { name, is_dir, inode }) = open.next_entry() else { return std::ptr::null_mut() };
     ENTRY.with(|entry| {
         let mut found = entry.borrow_mut();
@@ -347,85 +347,85 @@ fn next_entry(open: &Open) -> *mut c_void {
     })
 }
 
-/// Puts text where the caller wants it, or into memory that the caller frees.
+/// Copies text into the caller's buffer, or with a null buffer into memory that the caller frees.
 ///
 /// # Safety
 ///
 /// The buffer is writable for its length, or the pointer is null.
-unsafe fn put_text(text: &str, into: *mut c_char, size: usize) -> io::Result<*mut c_char> {
+unsafe fn copy_string(text: &str, into: *mut c_char, size: usize) -> io::Result<*mut c_char> {
     let text = CString::new(text).map_err(|_| io::Error::from_raw_os_error(libc::EINVAL))?;
-    let bytes = text.as_bytes_with_nul();
-    // SAFETY: as the caller says.
+    let buf = text.as_bytes_with_nul();
+    // SAFETY: guaranteed by the caller.
     unsafe {
         if into.is_null() {
             return Ok(libc::strdup(text.as_ptr()));
         }
-        if bytes.len() > size {
+        if buf.len() > size {
             return Err(io::Error::from_raw_os_error(libc::ERANGE));
         }
-        into.copy_from_nonoverlapping(bytes.as_ptr().cast(), bytes.len());
+        into.copy_from_nonoverlapping(buf.as_ptr().cast(), buf.len());
     }
     Ok(into)
 }
 
-/// A simulated disk has one name for each file, as some real ones.
+/// link(2) and symlink(2): the simulated disk supports no links, like some real file systems.
 fn no_links(_: String) -> io::Result<c_int> {
     Err(io::Error::from_raw_os_error(libc::EPERM))
 }
 
 /// The result of `readlink`: the disk has no links.
-fn is_no_link(path: String) -> io::Result<isize> {
-    descriptors::look(&path).and_then(|_| Err(io::Error::from_raw_os_error(libc::EINVAL)))
+fn not_a_link(path: String) -> io::Result<isize> {
+    descriptors::stat(&path).and_then(|_| Err(io::Error::from_raw_os_error(libc::EINVAL)))
 }
 
-/// Nothing is done, since there are no rights and owners, but the file must be there.
-fn is_there(path: String) -> io::Result<c_int> {
-    descriptors::look(&path).map(|_| 0)
+/// access(2), chmod(2) and chown(2): there are no permissions and owners, so the file only has to exist.
+fn check_exists(path: String) -> io::Result<c_int> {
+    descriptors::stat(&path).map(|_| 0)
 }
 
-const NO_TEXT: *mut c_char = std::ptr::null_mut();
-const NO_STREAM: *mut c_void = std::ptr::null_mut();
+const NULL_STRING: *mut c_char = std::ptr::null_mut();
+const NULL_STREAM: *mut c_void = std::ptr::null_mut();
 
-/// Renames a file. A path that is not on the simulated disk refuses both.
+/// renameat(2). Refused unless both paths are on the simulated disk.
 ///
 /// # Safety
 ///
 /// Both paths are null or C strings.
-unsafe fn renamed(from_at: c_int, from: *const c_char, to_at: c_int, to: *const c_char) -> Option<c_int> {
-    // SAFETY: as the caller says.
-    let (found, to) = unsafe { (on_disk(from_at, from), on_disk(to_at, to)) };
+unsafe fn rename_at(from_at: c_int, from: *const c_char, to_at: c_int, to: *const c_char) -> Option<c_int> {
+    // SAFETY: guaranteed by the caller.
+    let (found, to) = unsafe { (resolve(from_at, from), resolve(to_at, to)) };
     match (found, to) {
-        (Some(from), Some(to)) => Some(answer(from.and_then(|from| descriptors::rename(&from, &to?)).map(|()| 0), -1)),
+        (Some(from), Some(to)) => Some(to_c(from.and_then(|from| descriptors::rename(&from, &to?)).map(|()| 0), -1)),
         _ => refused!(Files, "rename", from, -1),
     }
 }
 
 /// # Safety
 ///
-/// There is room for the answer, and the path is null or a C string.
-unsafe fn looked_at(
+/// `into` is valid for `fill`, and the path is null or a C string.
+unsafe fn stat_at(
     name: &str,
     at: c_int,
     path: *const c_char,
     into: *mut c_void,
-    tell: unsafe fn(Status, *mut c_void) -> c_int,
+    fill: unsafe fn(Status, *mut c_void) -> c_int,
 ) -> Option<c_int> {
-    // SAFETY: as the caller says.
+    // SAFETY: guaranteed by the caller.
     unsafe {
         match status_at(at, path) {
-            Some(status) => Some(answer(status.map(|status| tell(status, into)), -1)),
+            Some(status) => Some(to_c(status.map(|status| fill(status, into)), -1)),
             None => on_path(Kind::Files, name, path).map(|errno| fail_with(errno, -1)),
         }
     }
 }
 
-/// Sums the bytes read or written, part by part, up to the first short part.
-fn each<'a>(
-    parts: impl IntoIterator<Item = &'a libc::iovec>,
+/// Vectored I/O: sums the bytes read or written over the buffers, up to the first short transfer.
+fn vectored<'a>(
+    iovecs: impl IntoIterator<Item = &'a libc::iovec>,
     mut pass: impl FnMut(&libc::iovec) -> io::Result<usize>,
 ) -> io::Result<isize> {
     let mut passed = 0;
-    for part in parts {
+    for part in iovecs {
         match pass(part) {
             Ok(size) => {
                 passed += size as isize;
@@ -440,17 +440,17 @@ fn each<'a>(
     Ok(passed)
 }
 
-/// As [`each`], from an offset on.
-fn each_at(
-    parts: &[libc::iovec],
+/// As [`vectored`], from an offset on.
+fn vectored_at(
+    iovecs: &[libc::iovec],
     mut at: i64,
     mut pass: impl FnMut(&libc::iovec, i64) -> io::Result<usize>,
 ) -> io::Result<isize> {
-    each(parts, |part| pass(part, at).inspect(|size| at += *size as i64))
+    vectored(iovecs, |part| pass(part, at).inspect(|size| at += *size as i64))
 }
 
-pub(super) mod numbered;
 mod stdio;
+pub(super) mod syscalls;
 // The table's closures get the arguments that the C function of their name requires.
 #[expect(clippy::undocumented_unsafe_blocks, reason = "all for this one reason")]
 pub(super) mod table;

@@ -1,9 +1,8 @@
-//! The calls of the C library that would let a run see the machine or change it, each under its own name.
+//! Interception of the C library's functions that would let a run observe or change the real machine.
 //!
-//! A function that the program defines takes the place of the C library's function of the same name, for all code that
-//! the program is linked from. Each function here asks whether its thread is in a run; everywhere else it calls the
-//! original. The C library's own inner calls do not come through here. `raw` brings the system calls that bypass the C
-//! library.
+//! Symbol interposition: a function that the program defines overrides the C library's function of the same name, for
+//! all code in the program. Each function here checks whether its thread is in a run, and otherwise calls the original.
+//! The C library's internal calls are not intercepted. `raw` catches the system calls that bypass the C library.
 //!
 //! The crate's other unsafe code is in `hang`, `world::{fatal, waker}` and `task::{blocking, overflow}`.
 
@@ -13,13 +12,13 @@ use std::ffi::{CStr, c_char, c_int, c_long, c_uint, c_void};
 use std::sync::atomic::{AtomicPtr, Ordering};
 use std::time::Duration;
 
-use super::refuse::{End, Kind, ends, is_inside, is_refused};
+use super::refuse::{End, Kind, is_inside, is_refused, report_end};
 use crate::api::{task, time};
 
 /// One register: a number, a pointer or a size.
 type Word = c_long;
 
-/// Pretends that a call failed because it is not permitted.
+/// Fails a call with EPERM.
 fn denied<R>(result: R) -> R {
     fail_with(libc::EPERM, result)
 }
@@ -39,15 +38,15 @@ fn original(known: &AtomicPtr<c_void>, name: &CStr) -> *mut c_void {
     // SAFETY: the name ends with a NUL, and `RTLD_NEXT` asks for the definition after the one in this program.
     let found = unsafe { libc::dlsym(libc::RTLD_NEXT, name.as_ptr()) };
     if found.is_null() {
-        // Without the original nothing is right: it is as if the program had not been linked.
+        // Without the original the program cannot continue.
         std::process::abort();
     }
     known.store(found, Ordering::Relaxed);
     found
 }
 
-/// Defines the functions. `KIND: name(..) -> result, answer`: in a run the answer is given if it is `Some`, and
-/// everywhere else the call goes to the original.
+/// Defines interposed functions: `name(..) -> result, handler`. In a run, a handler that returns `Some` gives the
+/// result; otherwise the call goes to the original.
 macro_rules! calls {
     ($($name:ident ($($arg:ident: $type:ty),*) -> $result:ty, $answer:expr;)*) => {
         $(
@@ -83,13 +82,13 @@ pub(super) struct Function(#[expect(dead_code, reason = "what refers to a functi
 // SAFETY: the address of a function is never dereferenced, and is the same in every thread.
 unsafe impl Sync for Function {}
 
-/// The answer to a refused call.
+/// Refuses a call.
 macro_rules! refused {
     ($kind:ident, $name:expr, $result:expr) => {
         is_refused(Kind::$kind, $name, None).then(|| denied($result))
     };
     ($kind:ident, $name:expr, $path:ident, $result:expr) => {
-        // SAFETY: the caller passes a C string, as the function of this name wants it.
+        // SAFETY: the caller passes a C string, as the C function requires.
         unsafe { on_path(Kind::$kind, $name, $path) }.map(|errno| fail_with(errno, $result))
     };
 }
@@ -113,20 +112,20 @@ pub(super) fn install() {
     raw::catch();
 }
 
-/// Random bytes from the seed: the boundary has defined this function.
+/// Random bytes from the seed: madsim intercepts `getrandom`.
 ///
 /// # Safety
 ///
 /// The buffer is writable for `length` bytes.
 unsafe fn random(buffer: *mut c_void, length: usize) -> isize {
-    // SAFETY: as the caller says.
+    // SAFETY: guaranteed by the caller.
     unsafe { libc::getrandom(buffer, length, 0) }
 }
 
-/// Nanoseconds of the wall clock, in the run's time.
+/// The virtual wall-clock time.
 fn wall_clock() -> libc::timespec {
     let mut now = libc::timespec { tv_sec: 0, tv_nsec: 0 };
-    // SAFETY: there is room for the answer.
+    // SAFETY: `now` is valid for writing.
     unsafe { libc::clock_gettime(libc::CLOCK_REALTIME, &raw mut now) };
     now
 }
@@ -157,7 +156,7 @@ const NO_LIMIT: libc::rlimit = libc::rlimit { rlim_cur: libc::RLIM_INFINITY, rli
 fn system() -> libc::utsname {
     // SAFETY: all fields of the struct are text, which may be empty.
     let mut system: libc::utsname = unsafe { std::mem::zeroed() };
-    // SAFETY: there is room for so many bytes.
+    // SAFETY: the buffer has this length.
     unsafe { libc::gethostname(system.nodename.as_mut_ptr(), system.nodename.len()) };
     let texts = [
         (&mut system.sysname, "Linux"),
@@ -176,22 +175,22 @@ fn system() -> libc::utsname {
 calls! {
     // The exit and the identity of the process.
     exit(code: c_int) -> c_int, {
-        ends(End::Exit(code));
+        report_end(End::Exit(code));
         None
     };
     _exit(code: c_int) -> c_int, {
-        ends(End::Exit(code));
+        report_end(End::Exit(code));
         None
     };
     abort() -> c_int, {
-        ends(End::Abort);
+        report_end(End::Abort);
         None
     };
     getpid() -> c_int, Some(PROCESS);
     gettid() -> c_int, Some(PROCESS);
     getppid() -> c_int, Some(0);
 
-    // The machine: one processor, a system that says nothing of itself, and no limits.
+    // The machine: one processor, a fixed `uname`, and no resource limits.
     getuid() -> c_uint, Some(0);
     geteuid() -> c_uint, Some(0);
     getgid() -> c_uint, Some(0);
@@ -199,7 +198,7 @@ calls! {
     sched_getcpu() -> c_int, Some(0);
     getcpu(processor: *mut c_uint, memory: *mut c_uint) -> c_int, {
         for into in [processor, memory] {
-            // SAFETY: the caller says where the answers go.
+            // SAFETY: the caller passes null or valid pointers.
             if let Some(into) = unsafe { into.as_mut() } {
                 *into = 0;
             }
@@ -207,46 +206,46 @@ calls! {
         Some(0)
     };
     uname(into: *mut libc::utsname) -> c_int, {
-        // SAFETY: the caller says where the answer goes.
+        // SAFETY: the caller passes a valid pointer for the result.
         unsafe { *into = system() };
         Some(0)
     };
     getrlimit(what: c_int, into: *mut libc::rlimit) -> c_int, {
-        // SAFETY: the caller says where the answer goes.
+        // SAFETY: the caller passes a valid pointer for the result.
         unsafe { *into = NO_LIMIT };
         Some(0)
     };
     getrlimit64(what: c_int, into: *mut libc::rlimit) -> c_int, {
-        // SAFETY: the caller says where the answer goes.
+        // SAFETY: the caller passes a valid pointer for the result.
         unsafe { *into = NO_LIMIT };
         Some(0)
     };
 
     // Sleeps and clocks.
     nanosleep(time: *const libc::timespec, left: *mut c_void) -> c_int, {
-        // SAFETY: the caller says how long.
-        slept(|| unsafe { duration(time) }).or_else(|| refused!(Sleeps, "nanosleep", 0))
+        // SAFETY: the caller passes a valid `timespec`.
+        virtual_sleep(|| unsafe { duration(time) }).or_else(|| refused!(Sleeps, "nanosleep", 0))
     };
     clock_nanosleep(clock: c_int, flags: c_int, time: *const libc::timespec, left: *mut c_void) -> c_int, {
-        // SAFETY: the caller says how long, or until when.
-        let slept = if flags == 0 { slept(|| unsafe { duration(time) }) } else { None };
+        // SAFETY: the caller passes a valid `timespec`.
+        let slept = if flags == 0 { virtual_sleep(|| unsafe { duration(time) }) } else { None };
         slept.or_else(|| is_refused(Kind::Sleeps, "clock_nanosleep", None).then_some(0))
     };
     sleep(seconds: c_uint) -> c_uint,
-        slept(|| Duration::from_secs(seconds.into())).map(|_| 0).or_else(|| refused!(Sleeps, "sleep", 0));
+        virtual_sleep(|| Duration::from_secs(seconds.into())).map(|_| 0).or_else(|| refused!(Sleeps, "sleep", 0));
     usleep(micros: c_uint) -> c_int,
-        slept(|| Duration::from_micros(micros.into())).or_else(|| refused!(Sleeps, "usleep", 0));
+        virtual_sleep(|| Duration::from_micros(micros.into())).or_else(|| refused!(Sleeps, "usleep", 0));
     time(into: *mut libc::time_t) -> libc::time_t, {
         let now = wall_clock().tv_sec;
         if !into.is_null() {
-            // SAFETY: the caller says where the answer goes.
+            // SAFETY: the caller passes a valid pointer for the result.
             unsafe { *into = now };
         }
         Some(now)
     };
     timespec_get(into: *mut libc::timespec, base: c_int) -> c_int, match base {
         TIME_UTC => {
-            // SAFETY: the caller says where the answer goes.
+            // SAFETY: the caller passes a valid pointer for the result.
             unsafe { *into = wall_clock() };
             Some(base)
         }
@@ -256,47 +255,47 @@ calls! {
     // Randomness from the seed.
     arc4random() -> c_uint, {
         let mut bytes = [0; 4];
-        // SAFETY: there is room for so many bytes.
+        // SAFETY: the buffer has this length.
         unsafe { random(bytes.as_mut_ptr().cast(), bytes.len()) };
         Some(c_uint::from_ne_bytes(bytes))
     };
     arc4random_buf(into: *mut c_void, size: usize) -> (), {
-        // SAFETY: the caller has room for so many bytes.
+        // SAFETY: the caller passes a buffer of this length.
         unsafe { random(into, size) };
         Some(())
     };
     arc4random_uniform(below: c_uint) -> c_uint, {
         let mut bytes = [0; 8];
-        // SAFETY: there is room for so many bytes.
+        // SAFETY: the buffer has this length.
         unsafe { random(bytes.as_mut_ptr().cast(), bytes.len()) };
         Some((u64::from_ne_bytes(bytes) % u64::from(below.max(1))) as c_uint)
     };
 
     // System calls by number.
     syscall(number: Word, a: Word, b: Word, c: Word, d: Word, e: Word, f: Word) -> Word, {
-        // SAFETY: the caller passes what the call of this number wants.
+        // SAFETY: the caller passes the arguments that this system call requires.
         unsafe { by_number(number, [a, b, c, d, e, f]) }
     };
 }
 
 /// # Safety
 ///
-/// The pointer is to a time.
+/// The pointer is to a valid `timespec`.
 unsafe fn duration(time: *const libc::timespec) -> Duration {
-    // SAFETY: as the caller says.
+    // SAFETY: guaranteed by the caller.
     let libc::timespec { tv_sec, tv_nsec } = unsafe { *time };
     Duration::new(tv_sec as u64, tv_nsec as u32)
 }
 
-/// Lets code that blocks sleep in virtual time. None if other code asks.
-fn slept(duration: impl FnOnce() -> Duration) -> Option<c_int> {
+/// Sleeps in virtual time. `None` outside of blocking code.
+fn virtual_sleep(duration: impl FnOnce() -> Duration) -> Option<c_int> {
     task::is_blocking().then(|| {
         task::block_on(time::sleep(duration()));
         0
     })
 }
 
-/// The answer to a system call by its number.
+/// Handles a system call by number.
 ///
 /// # Safety
 ///
@@ -304,15 +303,15 @@ fn slept(duration: impl FnOnce() -> Duration) -> Option<c_int> {
 unsafe fn by_number(number: Word, arguments: [Word; 6]) -> Option<Word> {
     let [a, b, _, d, ..] = arguments;
     match number {
-        // SAFETY: the caller has room for so many bytes.
+        // SAFETY: the caller passes a buffer of this length.
         libc::SYS_getrandom => Some(unsafe { random(a as *mut c_void, b as usize) } as Word),
         libc::SYS_gettid | libc::SYS_getpid => Some(Word::from(PROCESS)),
         libc::SYS_clock_gettime if is_virtual(a as c_int) => {
-            // SAFETY: the caller says where the answer goes.
+            // SAFETY: the caller passes a valid pointer for the result.
             Some(Word::from(unsafe { libc::clock_gettime(a as c_int, b as *mut libc::timespec) }))
         }
         libc::SYS_clock_gettime => refused!(Clocks, "clock_gettime", -1),
-        // A wait with an end is a wait in real time. Another wait is a lock's.
+        // A wait with a timeout waits in real time. A wait without one belongs to a lock.
         libc::SYS_futex if is_wait(b as c_int) && d != 0 => {
             is_refused(Kind::Sleeps, "futex", None).then(|| fail_with(libc::ETIMEDOUT, -1))
         }
@@ -321,14 +320,14 @@ unsafe fn by_number(number: Word, arguments: [Word; 6]) -> Option<Word> {
         libc::SYS_ppoll | libc::SYS_pselect6 | libc::SYS_epoll_pwait => refused!(Sockets, "poll", -1),
         libc::SYS_clone | libc::SYS_clone3 | libc::SYS_execve | libc::SYS_execveat => refused!(Processes, "clone", -1),
         libc::SYS_sysinfo => refused!(Machine, "sysinfo", -1),
-        // SAFETY: as the caller says.
-        _ => older(number).or_else(|| unsafe { files::numbered::by_number(number, arguments) }),
+        // SAFETY: guaranteed by the caller.
+        _ => legacy(number).or_else(|| unsafe { files::syscalls::by_number(number, arguments) }),
     }
 }
 
-/// Calls that newer machines do without.
+/// Legacy calls, which newer architectures do not have.
 #[cfg(target_arch = "x86_64")]
-fn older(number: Word) -> Option<Word> {
+fn legacy(number: Word) -> Option<Word> {
     match number {
         libc::SYS_fork | libc::SYS_vfork => refused!(Processes, "fork", -1),
         libc::SYS_time => Some(wall_clock().tv_sec),
@@ -337,7 +336,7 @@ fn older(number: Word) -> Option<Word> {
 }
 
 #[cfg(not(target_arch = "x86_64"))]
-fn older(_: Word) -> Option<Word> {
+fn legacy(_: Word) -> Option<Word> {
     None
 }
 

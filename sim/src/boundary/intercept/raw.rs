@@ -1,4 +1,4 @@
-//! System calls without the C library, such as those of `rustix` and so of `tempfile`.
+//! Raw system calls, which bypass the C library, such as those of `rustix` and so of `tempfile`.
 //!
 //! Linux 5.11 and later can turn the system calls of a thread into signals, except for one range of addresses (Syscall
 //! User Dispatch). That range holds the shared libraries. The handler passes each call of the program's own code to the
@@ -17,7 +17,7 @@ unsafe extern "C" {
     static _end: u8;
 }
 
-/// Catches the raw system calls of this thread until it ends. An older kernel declines, and the calls pass.
+/// Catches the raw system calls of this thread until it ends. On an older kernel they pass through.
 pub(super) fn catch() {
     static HANDLER: Once = Once::new();
     // SAFETY: all fields of the struct may be zero, and the handler has the type that `SA_SIGINFO` asks for.

@@ -1,4 +1,4 @@
-//! The table of the calls that are refused to all code of a run, whatever their arguments are.
+//! The table of the calls that are always refused in a run.
 
 use super::super::refuse::{Kind, is_refused};
 use super::*;
@@ -34,7 +34,7 @@ refuse! {
     // 2 is `thrd_error`.
     Threads => 2, thrd_create;
 
-    // Waits with an end.
+    // Timed waits.
     Sleeps => -1, thrd_sleep pause sigsuspend sigtimedwait sem_timedwait sem_clockwait semtimedop;
     Sleeps => libc::ETIMEDOUT, pthread_cond_timedwait pthread_cond_clockwait pthread_mutex_timedlock pthread_mutex_clocklock
         pthread_rwlock_timedrdlock pthread_rwlock_timedwrlock pthread_rwlock_clockrdlock pthread_rwlock_clockwrlock

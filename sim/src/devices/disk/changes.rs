@@ -1,18 +1,19 @@
-//! Changes of names that are not durable yet, and their dependencies.
+//! Unsynced directory operations, and their dependencies.
 //!
-//! A change sets some directory entries atomically: a rename removes one name and replaces another. A change depends on
-//! the earlier changes of the same entries, and on changes whose loss would orphan a file. A crash keeps any set of
-//! changes that is closed under these dependencies. A sync makes a change durable together with its dependencies.
+//! A change updates some directory entries atomically: a rename removes one entry and replaces another. A change
+//! depends on the earlier changes of the same entries, and on changes whose loss would orphan a file. A crash keeps any
+//! set of changes that is closed under these dependencies. A sync makes a change durable together with its
+//! dependencies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use super::inode::Inode;
 
-/// The number of a directory.
+/// The inode number of a directory.
 pub(super) type DirNo = u64;
 
-/// The target of a name.
+/// The target of a directory entry.
 #[derive(Clone, Debug)]
 pub(crate) enum Entry {
     File(Rc<Inode>),
@@ -32,32 +33,32 @@ impl Entry {
 
 /// A new value of one entry of one directory.
 #[derive(Clone, Debug)]
-pub(super) struct Set {
+pub(super) struct EntryUpdate {
     pub dir: DirNo,
     pub name: Rc<str>,
     pub value: Option<Entry>,
 }
 
-impl Set {
-    fn is_of(&self, other: &Set) -> bool {
+impl EntryUpdate {
+    fn is_of(&self, other: &EntryUpdate) -> bool {
         self.dir == other.dir && self.name == other.name
     }
 }
 
-/// One change.
+/// One atomic directory operation.
 #[derive(Debug)]
 pub(super) struct Change {
-    /// When the first part of it was made.
+    /// The sequence number of its earliest part.
     pub first: u64,
-    pub sets: Vec<Set>,
-    /// The changes that it comes after, as far as they are not durable yet.
+    pub sets: Vec<EntryUpdate>,
+    /// The unsynced changes that it depends on.
     pub after: Vec<u64>,
 }
 
 /// The number of changes that are tracked one by one; beyond that, each chain of changes is merged.
-const TOLD_APART: usize = 64;
+const MERGE_THRESHOLD: usize = 64;
 
-/// All changes that are not durable, by when they were made.
+/// All unsynced changes, by sequence number.
 #[derive(Debug)]
 pub(super) struct Changes {
     list: BTreeMap<u64, Change>,
@@ -67,7 +68,7 @@ pub(super) struct Changes {
 
 impl Default for Changes {
     fn default() -> Self {
-        Changes { list: BTreeMap::new(), merge_at: TOLD_APART }
+        Changes { list: BTreeMap::new(), merge_at: MERGE_THRESHOLD }
     }
 }
 
@@ -123,22 +124,21 @@ impl Changes {
         kept
     }
 
-    /// Keeps the list short: of a chain of old changes, the first becomes a part of the next. Returns whether it did
-    /// anything.
-    pub fn merge(&mut self, is_durable: impl Fn(&Set) -> bool) -> bool {
+    /// Keeps the list short: merges each old change into its first dependent. Returns whether it did anything.
+    pub fn merge(&mut self, is_durable: impl Fn(&EntryUpdate) -> bool) -> bool {
         if self.list.len() < self.merge_at {
             return false;
         }
         let old: Vec<u64> = self.list.keys().copied().take(self.list.len() / 2).collect();
         for id in old {
-            // Nothing between the two comes after the first.
+            // No change between the two depends on the first.
             let next = self.iter().find(|(_, change)| change.after.contains(&id)).map(|(next, _)| next);
             if let Some(next) = next {
                 self.merge_into(id, next);
                 self.forget_idle(next, &is_durable);
             }
         }
-        self.merge_at = TOLD_APART.max(2 * self.list.len());
+        self.merge_at = MERGE_THRESHOLD.max(2 * self.list.len());
         true
     }
 
@@ -162,10 +162,12 @@ impl Changes {
         }
     }
 
-    /// Forgets short-lived names: this change removes an entry that never was durable and that no other change touches.
-    fn forget_idle(&mut self, id: u64, is_durable: impl Fn(&Set) -> bool) {
+    /// Forgets short-lived entries: this change removes an entry that never was durable and that no other change
+    /// touches.
+    fn forget_idle(&mut self, id: u64, is_durable: impl Fn(&EntryUpdate) -> bool) {
         let Some(change) = self.list.get(&id) else { return };
-        let touched = |set: &Set| self.iter().any(|(other, c)| other != id && c.sets.iter().any(|s| s.is_of(set)));
+        let touched =
+            |set: &EntryUpdate| self.iter().any(|(other, c)| other != id && c.sets.iter().any(|s| s.is_of(set)));
         let idle: Vec<bool> =
             change.sets.iter().map(|set| set.value.is_none() && !is_durable(set) && !touched(set)).collect();
         if let Some(change) = self.list.get_mut(&id) {

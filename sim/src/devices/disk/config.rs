@@ -1,23 +1,23 @@
-//! The properties of a disk, and patches of them.
+//! The settings of a disk, and patches of them.
 
 use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::dice::Rules;
+use super::draws::CrashModel;
 use crate::base::{Capacity, Iops, Latency, Problem, Rate, Time};
 
-/// The properties of a disk: the table `[disk]`. To be written with `..DiskConfig::default()`, since properties will be
+/// The settings of a disk: the table `[disk]`. Construct it with `..DiskConfig::default()`, since settings will be
 /// added.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct DiskConfig {
-    /// The duration of a read.
+    /// The latency of a read.
     pub read: Latency,
-    /// The duration of a write, which goes to the page cache. Zero by default.
+    /// The latency of a write, which goes to the page cache. Zero by default.
     pub write: Latency,
-    /// The duration of a sync.
+    /// The latency of a sync (fsync).
     pub sync: Latency,
     /// The number of reads and syncs per second; operations queue for the disk. Unlimited by default.
     pub iops: Iops,
@@ -32,17 +32,18 @@ pub struct DiskConfig {
     /// The probability that a sync fails with EIO, 0 to 1. The sync drops its dirty pages, and later syncs do not write
     /// them.
     pub sync_error: f64,
-    /// The probability that a read returns one flipped bit, 0 to 1. The bytes on the disk are right.
+    /// The probability that a read returns one flipped bit, 0 to 1. The bytes on the disk stay intact.
     pub corrupt_read: f64,
-    /// The probability that a sector written by a sync lands in the place of another sector, 0 to 1. The sync succeeds.
+    /// The probability of a misdirected write, 0 to 1: a sync writes a sector to the location of another sector, and
+    /// succeeds.
     pub misdirect: f64,
-    /// Whether a sync does nothing and succeeds.
+    /// Whether a sync reports success and writes nothing (lost writes).
     pub lying_sync: bool,
-    /// The pages that a failed sync dropped.
+    /// What the page cache holds after a failed sync.
     pub failed_sync: FailedSync,
-    /// How a crash leaves a length that was not synced.
+    /// Which file sizes a crash may leave after unsynced changes of the size.
     pub lengths: Lengths,
-    /// The bytes that a crash never tears: 1, 8, 512 or 4096.
+    /// The atomic write unit in bytes, which a crash never tears: 1, 8, 512 or 4096.
     pub atomic: u16,
     #[doc(hidden)]
     #[serde(skip)]
@@ -53,19 +54,19 @@ pub struct DiskConfig {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum FailedSync {
-    /// The new bytes, as ext4 and XFS do it.
+    /// The new bytes, as on ext4 and XFS.
     Clean,
-    /// The old bytes, as Btrfs does it.
+    /// The old bytes, as on Btrfs.
     Old,
-    /// The new bytes after one failure and the old bytes after another.
+    /// Either, drawn for each failure.
     Any,
 }
 
-/// How a crash leaves a length that was not synced.
+/// Which file sizes a crash may leave after unsynced changes of the size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Lengths {
-    /// A `set_len` survives whole or not at all, as journaling file systems do it. Appended data survives in any part.
+    /// A `set_len` is atomic, as on journaling file systems. Any part of appended data may survive.
     Whole,
     /// Any length between the old and the new length survives, in sectors of 512 bytes. Truncated bytes may reappear.
     Any,
@@ -139,8 +140,8 @@ impl DiskConfig {
     }
 
     /// The allowed effects of a crash.
-    pub(super) fn rules(&self) -> Rules {
-        Rules { pieces: self.lengths == Lengths::Any, atomic: usize::from(self.atomic) }
+    pub(super) fn model(&self) -> CrashModel {
+        CrashModel { any_length: self.lengths == Lengths::Any, atomic: usize::from(self.atomic) }
     }
 
     /// Whether a successful sync may lose or misplace data.
@@ -149,7 +150,7 @@ impl DiskConfig {
     }
 }
 
-/// A change of some of a disk's properties; the others stay as they are.
+/// Overrides some settings of a disk; the others stay as they are.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct DiskPatch {

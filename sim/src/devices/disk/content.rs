@@ -14,11 +14,11 @@ use super::error;
 use super::lengths::Lengths;
 use super::pages::Pages;
 use super::sector::{self, Block, SECTOR};
-use super::shadow::{Shadow, Stamp, Version};
+use super::shadow::{Shadow, Version, WriteStamp};
 use super::space::Space;
 
-/// The longest file: files are memory here.
-pub(super) const LONGEST: u64 = 1 << 30;
+/// The maximum file size, since files are kept in memory.
+pub(super) const MAX_FILE_SIZE: u64 = 1 << 30;
 
 /// The damage of a durable sector.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,29 +29,29 @@ pub(super) enum Damage {
     Bad,
 }
 
-/// A sync that is under way.
+/// A sync in progress.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RunningSync {
     /// The sync covers the writes up to this sequence number.
     pub since: u64,
-    /// The length then, and whether there was a change of it to write.
+    /// The length at the start of the sync, and whether that length is dirty.
     pub len: u64,
     pub len_changed: bool,
 }
 
-/// See the module's words.
+/// The cached and the durable bytes of a file.
 #[derive(Debug)]
 pub(crate) struct Content {
     pub bytes: Pages,
     pub durable_len: u64,
-    /// The changes of the length that are still to be written.
+    /// The unsynced changes of the length.
     pub(super) lengths: Lengths,
     pub(super) shadows: BTreeMap<u64, Shadow>,
     /// The damaged durable sectors.
     pub(super) damage: BTreeMap<u64, Damage>,
     pub(super) syncing: Option<RunningSync>,
     space: Rc<Space>,
-    /// Sectors of the account that are this file's.
+    /// The sectors allocated to this file.
     held: u64,
 }
 
@@ -73,7 +73,7 @@ impl Content {
         self.bytes.len() as u64
     }
 
-    /// How many of this many bytes can be read.
+    /// The number of bytes that a read of `wanted` bytes returns.
     pub fn readable(&self, wanted: usize, offset: u64) -> usize {
         wanted.min(self.bytes.len() - offset.min(self.len()) as usize)
     }
@@ -89,35 +89,36 @@ impl Content {
         Ok(n)
     }
 
-    /// Whether any of these sectors would have to be read from a place that cannot be.
+    /// Whether any of these sectors is unreadable and not in the cache.
     fn is_bad(&self, from: u64, to: u64) -> bool {
         let mut bad = self.damage.range(from..to).filter(|(_, damage)| **damage == Damage::Bad);
         bad.any(|(sector, _)| !self.shadows.get(sector).is_some_and(|shadow| shadow.is_cached()))
     }
 
-    /// Writes, and says how many bytes: fewer if there is space for only some, or if a bad sector is in the way.
-    pub fn write(&mut self, data: &[u8], offset: u64, stamp: Stamp) -> io::Result<usize> {
+    /// Writes, and returns the number of bytes written. The write is short if the disk fills up, or if it reaches a bad
+    /// sector.
+    pub fn write(&mut self, data: &[u8], offset: u64, stamp: WriteStamp) -> io::Result<usize> {
         if data.is_empty() {
-            // Nothing is written, so no gap before it either.
+            // An empty write does not extend the file.
             return Ok(0);
         }
         let old = self.len();
         let wanted =
-            offset.checked_add(data.len() as u64).filter(|&end| end <= LONGEST).ok_or_else(error::too_large)?;
-        let end = self.up_to_bad(offset, wanted, old)?;
-        let end = self.up_to_full(end);
+            offset.checked_add(data.len() as u64).filter(|&end| end <= MAX_FILE_SIZE).ok_or_else(error::too_large)?;
+        let end = self.end_before_bad_sector(offset, wanted, old)?;
+        let end = self.allocate_up_to(end);
         if end <= offset {
-            self.settle_space();
+            self.update_space();
             return Err(error::no_space());
         }
         let data = &data[..(end - offset) as usize];
         if offset > old {
-            // Up to the first that is written.
+            // Up to the first written sector.
             self.regrow(old, sector::start(offset / SECTOR as u64), stamp);
         }
         for sector in offset / SECTOR as u64..sector::count(end) {
             let first = sector::start(sector);
-            // Bytes beyond the end need no reading either.
+            // No read-modify-write is needed for bytes beyond the end either.
             let whole = offset <= first && (end >= first + SECTOR as u64 || end >= old);
             self.touch(sector, whole, stamp);
         }
@@ -132,8 +133,8 @@ impl Content {
         Ok(data.len())
     }
 
-    /// How far a write gets: a sector that it covers only in part has to be read first.
-    fn up_to_bad(&self, offset: u64, end: u64, old: u64) -> io::Result<u64> {
+    /// Where a write ends because of bad sectors: a partial write of a sector must read it first.
+    fn end_before_bad_sector(&self, offset: u64, end: u64, old: u64) -> io::Result<u64> {
         if self.damage.is_empty() {
             return Ok(end);
         }
@@ -150,8 +151,8 @@ impl Content {
         }
     }
 
-    /// How far there is space, which is taken.
-    fn up_to_full(&mut self, end: u64) -> u64 {
+    /// Allocates space up to `end`, and returns how far the space reaches.
+    fn allocate_up_to(&mut self, end: u64) -> u64 {
         let needed = sector::count(end).saturating_sub(self.held);
         if needed > 0 {
             self.held += self.space.take(needed);
@@ -159,15 +160,15 @@ impl Content {
         end.min(sector::start(self.held))
     }
 
-    /// Cuts or extends.
-    pub fn set_len(&mut self, len: u64, stamp: Stamp) -> io::Result<()> {
+    /// Truncates or extends the file.
+    pub fn set_len(&mut self, len: u64, stamp: WriteStamp) -> io::Result<()> {
         let old = self.len();
-        if len > LONGEST {
+        if len > MAX_FILE_SIZE {
             return Err(error::too_large());
         }
         if len > old {
-            if self.up_to_full(len) < len {
-                self.settle_space();
+            if self.allocate_up_to(len) < len {
+                self.update_space();
                 return Err(error::no_space());
             }
             self.regrow(old, len, stamp);
@@ -176,48 +177,48 @@ impl Content {
             let tail = len / SECTOR as u64;
             let is_hole = sector::start(tail) >= self.durable_len && !self.shadows.contains_key(&tail);
             if !len.is_multiple_of(SECTOR as u64) && !is_hole {
-                // The rest of it becomes zeros.
+                // The rest of the last sector is zeroed.
                 if self.is_bad(tail, tail + 1) {
                     return Err(error::io());
                 }
                 self.touch(tail, false, stamp);
             }
-            (sector::count(len)..sector::count(old)).for_each(|sector| self.cut(sector));
+            (sector::count(len)..sector::count(old)).for_each(|sector| self.truncate(sector));
             self.bytes.resize(len as usize);
         } else {
             return Ok(());
         }
         self.lengths.set(stamp.seq, old, len);
-        self.settle_space();
+        self.update_space();
         Ok(())
     }
 
-    /// A sector is about to be written.
-    fn touch(&mut self, sector: u64, whole: bool, stamp: Stamp) {
-        let since = self.syncing.map(|under_way| under_way.since);
+    /// Prepares a sector for a write.
+    fn touch(&mut self, sector: u64, whole: bool, stamp: WriteStamp) {
+        let since = self.syncing.map(|sync| sync.since);
         if let Some(shadow) = self.shadows.get_mut(&sector) {
             return shadow.write(&self.bytes, sector, whole, stamp, since);
         }
         let durable = (sector::start(sector) < self.durable_len).then(|| sector::copy(&self.bytes, sector));
         let tainted = !whole && self.damage.contains_key(&sector);
         let mut shadow = Shadow::dirty(durable, tainted, stamp.seq);
-        // A hole becomes durable with the length that the sync under way writes.
-        if let Some(under_way) = self.syncing.filter(|under_way| sector::start(sector) < under_way.len)
+        // A hole becomes durable with the length that the sync in progress writes.
+        if let Some(sync) = self.syncing.filter(|sync| sector::start(sector) < sync.len)
             && shadow.durable.is_none()
         {
             let block = sector::copy(&self.bytes, sector);
-            shadow.pending = Some(Version { block, seq: under_way.since, tainted: false });
+            shadow.pending = Some(Version { block, seq: sync.since, tainted: false });
         }
         self.shadows.insert(sector, shadow);
     }
 
     /// Truncates a sector. Its bytes stay durable until the new length is durable.
-    fn cut(&mut self, sector: u64) {
-        let since = self.syncing.map(|under_way| under_way.since);
+    fn truncate(&mut self, sector: u64) {
+        let since = self.syncing.map(|sync| sync.since);
         match self.shadows.get_mut(&sector) {
             Some(shadow) => {
-                shadow.cut(&self.bytes, sector, since);
-                if shadow.is_void() {
+                shadow.truncate(&self.bytes, sector, since);
+                if shadow.is_empty() {
                     self.shadows.remove(&sector);
                 }
             }
@@ -230,7 +231,7 @@ impl Content {
     }
 
     /// The file regrows over truncated sectors, whose durable bytes must become zeros.
-    fn regrow(&mut self, old: u64, len: u64, stamp: Stamp) {
+    fn regrow(&mut self, old: u64, len: u64, stamp: WriteStamp) {
         let cut = sector::count(old)..sector::count(len).max(sector::count(old));
         for (_, shadow) in self.shadows.range_mut(cut) {
             shadow.regrow(stamp);
@@ -238,7 +239,7 @@ impl Content {
     }
 
     /// The durable bytes of a sector, if it was ever synced.
-    pub fn on_platter(&self, sector: u64) -> Option<Block> {
+    pub fn durable_block(&self, sector: u64) -> Option<Block> {
         match self.shadows.get(&sector) {
             Some(shadow) => shadow.durable.clone(),
             None => (sector::start(sector) < self.durable_len).then(|| sector::copy(&self.bytes, sector)),
@@ -259,7 +260,7 @@ impl Content {
                     part.extend_from_slice(shadow.durable.as_ref().map_or(&[], |block| &block[a as usize..b as usize]));
                 }
                 None => {
-                    // The cache may have been cut where the durable length was not.
+                    // The cached length may be truncated below the durable length.
                     let [a, b] = [start + a, start + b].map(|at| at.min(self.len()) as usize);
                     part.extend_from_slice(self.bytes.get(a..b));
                 }
@@ -269,23 +270,23 @@ impl Content {
         Some(part)
     }
 
-    /// Brings the account up to date with the lengths.
-    pub fn settle_space(&mut self) {
+    /// Updates the space accounting after a change of length.
+    pub fn update_space(&mut self) {
         let needed = sector::count(self.len().max(self.durable_len));
         if needed < self.held {
             self.space.release(self.held - needed);
         } else {
-            self.space.take_anyway(needed - self.held);
+            self.space.overcommit(needed - self.held);
         }
         self.held = needed;
     }
 
-    /// Moves to a new account: the account of a disk after a crash, which excludes unreachable files.
+    /// Moves to new space accounting: that of the disk after a crash, which excludes unreachable files.
     pub(super) fn move_to(&mut self, space: &Rc<Space>) {
         self.space.release(self.held);
         self.held = 0;
         self.space = space.clone();
-        self.settle_space();
+        self.update_space();
     }
 }
 

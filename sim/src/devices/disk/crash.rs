@@ -7,14 +7,14 @@
 //! appended data survives piecemeal. Where the length survives without the data, a file shows zeros, garbage, or stale
 //! bytes of the disk (Pillai et al., "All File Systems Are Not Created Equal", OSDI 2014).
 //!
-//! Deciding is apart from doing: the same decision makes a crash and an image of one.
+//! The outcome is drawn first and applied separately, so crashes and crash images share one decision.
 
 use super::content::{Content, Damage};
-use super::dice::{About, Dice, Mode};
-use super::lengths::{At, Moment};
+use super::draws::{CrashDraws, Mode, Subject};
+use super::lengths::{At, LengthAt};
 use super::pages::Pages;
 use super::sector::{self, Block, SECTOR};
-use super::tear::{Left, Place};
+use super::tear::{SectorAtCrash, Survivor};
 use crate::base::seed::Draw;
 
 /// The surviving state of a file.
@@ -25,7 +25,7 @@ pub(super) struct Survival {
     pub counts: Counts,
 }
 
-/// Where the bytes of a sector came from.
+/// The origin of a sector's surviving bytes.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Origin {
     /// The durable version.
@@ -33,25 +33,25 @@ pub(super) enum Origin {
     /// A version that was written back before the crash. A tainted version derives from damaged bytes.
     Written { tainted: bool },
     /// The sector was never written.
-    Void,
+    Unwritten,
 }
 
-/// The effects of a crash, counted.
+/// The counted effects of a crash.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Counts {
-    /// Bytes that were there and are not.
+    /// Cached bytes that were lost.
     pub bytes: u64,
-    /// Sectors that were not durable and came through.
+    /// Dirty sectors that survived.
     pub kept: u64,
     /// Dirty sectors that did not survive.
     pub lost: u64,
-    /// Writes of which a part came through.
+    /// Torn writes: only a part survived.
     pub torn: u64,
     /// Sectors with garbage: bytes that were never written there.
     pub garbage: u64,
-    /// Changes of names that came through, and that did not.
-    pub kept_names: u64,
-    pub lost_names: u64,
+    /// Unsynced directory operations that survived, and that were lost.
+    pub kept_dir_ops: u64,
+    pub lost_dir_ops: u64,
 }
 
 impl Counts {
@@ -61,8 +61,8 @@ impl Counts {
         self.lost += other.lost;
         self.torn += other.torn;
         self.garbage += other.garbage;
-        self.kept_names += other.kept_names;
-        self.lost_names += other.lost_names;
+        self.kept_dir_ops += other.kept_dir_ops;
+        self.lost_dir_ops += other.lost_dir_ops;
     }
 }
 
@@ -73,19 +73,19 @@ impl Content {
     }
 
     /// Draws the surviving state. `stale` gives the bytes of some other sector of the disk.
-    pub(super) fn survival(&self, inode: u64, dice: &Dice, stale: &dyn Fn(Draw) -> Option<Block>) -> Survival {
-        let moment = self.surviving_len(inode, dice);
+    pub(super) fn survival(&self, inode: u64, draws: &CrashDraws, stale: &dyn Fn(Draw) -> Option<Block>) -> Survival {
+        let moment = self.surviving_len(inode, draws);
         let len = moment.len;
         let mut counts = Counts { bytes: self.len().abs_diff(len), ..Counts::default() };
         let mut sectors = Vec::new();
         let mut writes: Vec<(u64, bool)> = Vec::new();
         for (&sector, shadow) in &self.shadows {
             let start = sector::start(sector);
-            let is_there = start < len;
-            let Left { block, origin, is_newest, is_torn } =
-                Place { content: self, inode, sector, shadow, moment, dice, stale }.left();
+            let is_within = start < len;
+            let Survivor { block, origin, is_newest, is_torn } =
+                SectorAtCrash { content: self, inode, sector, shadow, moment, draws, stale }.survivor();
             if start < self.len() {
-                let kept = is_there && is_newest;
+                let kept = is_within && is_newest;
                 counts.kept += u64::from(kept);
                 counts.lost += u64::from(!kept);
                 if shadow.dirty {
@@ -93,9 +93,9 @@ impl Content {
                     writes.extend(is_torn.then_some((shadow.seq, true)));
                 }
             }
-            if is_there {
+            if is_within {
                 counts.bytes += self.differing(sector, &block, len);
-                counts.garbage += u64::from(origin == Origin::Void && block.iter().any(|&byte| byte != 0));
+                counts.garbage += u64::from(origin == Origin::Unwritten && block.iter().any(|&byte| byte != 0));
                 sectors.push((sector, block, origin));
             }
         }
@@ -107,18 +107,18 @@ impl Content {
         Survival { len, sectors, counts }
     }
 
-    /// Whether a crash leaves these bytes as the cache shows them, whatever it decides.
-    pub fn is_certain(&self, from: u64, to: u64) -> bool {
-        from <= to && to <= self.least_len() && self.are_certain(from / SECTOR as u64, from, to)
+    /// Whether every crash outcome preserves these cached bytes.
+    pub fn survives(&self, from: u64, to: u64) -> bool {
+        from <= to && to <= self.least_len() && self.sectors_survive(from / SECTOR as u64, from, to)
     }
 
-    /// The least length that there is now, or may be after a crash.
+    /// The minimum of the current length and all lengths that a crash may leave.
     fn least_len(&self) -> u64 {
         self.durable_len.min(self.len()).min(self.lengths.least())
     }
 
-    /// Whether in all that a crash may leave of sectors from `first` on, these bytes are the same.
-    fn are_certain(&self, first: u64, from: u64, to: u64) -> bool {
+    /// Whether these bytes are equal in all versions that a crash may leave of the sectors from `first` on.
+    fn sectors_survive(&self, first: u64, from: u64, to: u64) -> bool {
         self.shadows.range(first..sector::count(to).max(first)).all(|(&sector, shadow)| {
             let Some(durable) = &shadow.durable else { return false };
             let start = sector::start(sector);
@@ -129,25 +129,25 @@ impl Content {
         })
     }
 
-    fn surviving_len(&self, inode: u64, dice: &Dice) -> Moment {
-        let durable = Moment { len: self.durable_len, seq: 0 };
+    fn surviving_len(&self, inode: u64, draws: &CrashDraws) -> LengthAt {
+        let durable = LengthAt { len: self.durable_len, seq: 0 };
         let Some(seq) = self.lengths.changed() else { return durable };
-        let newest = Moment { len: self.len(), seq };
-        let draw = dice.draw(About::Length, inode, 0);
-        if dice.keeps(seq, draw) {
+        let newest = LengthAt { len: self.len(), seq };
+        let draw = draws.draw(Subject::Length, inode, 0);
+        if draws.keeps(seq, draw) {
             return newest;
         }
-        let moment = match dice.mode {
+        let moment = match draws.mode {
             Mode::Nothing | Mode::Everything => None,
             Mode::Until(last) => self.lengths.at(last).map(|at| match at {
                 At::After(moment) => moment,
-                At::Within(from, to) => Moment { len: self.written_until(last).clamp(from, to.max(from)), seq: last },
+                At::Within(from, to) => LengthAt { len: self.written_until(last).clamp(from, to.max(from)), seq: last },
             }),
             Mode::Each(_) => match draw.again().below(4) {
-                0 => self.lengths.drawn(draw.again().again(), dice.rules.pieces),
+                0 => self.lengths.drawn(draw.again().again(), draws.model.any_length),
                 1 => {
                     let sync = self.syncing.filter(|sync| sync.len_changed);
-                    sync.map(|sync| Moment { len: sync.len, seq: sync.since })
+                    sync.map(|sync| LengthAt { len: sync.len, seq: sync.since })
                 }
                 _ => None,
             },
@@ -155,13 +155,13 @@ impl Content {
         moment.unwrap_or(durable)
     }
 
-    /// The known length of the file at that moment.
+    /// The end of the last dirty sector that was written up to the sequence number `last`.
     fn written_until(&self, last: u64) -> u64 {
         let kept = self.shadows.iter().filter(|(_, shadow)| shadow.dirty && shadow.seq <= last);
         kept.map(|(&sector, _)| sector::start(sector + 1)).max().unwrap_or(0)
     }
 
-    /// How many of the bytes that the cache shows in a sector are others in `block`.
+    /// The number of cached bytes of a sector that differ from `block`.
     fn differing(&self, sector: u64, block: &[u8; SECTOR], len: u64) -> u64 {
         let start = sector::start(sector) as usize;
         let end = (start + SECTOR).min(self.bytes.len()).min(len as usize);
@@ -169,13 +169,13 @@ impl Content {
         shown.iter().zip(block).filter(|(a, b)| a != b).count() as u64
     }
 
-    /// The crash happens.
+    /// Applies the outcome of a crash.
     pub(super) fn apply_crash(&mut self, survival: Survival) {
         self.bytes = survived(std::mem::take(&mut self.bytes), &survival);
         for (sector, _, origin) in &survival.sectors {
             match origin {
                 // A misdirected write never reached this sector, so the sector still counts as damaged.
-                Origin::Durable | Origin::Void => {}
+                Origin::Durable | Origin::Unwritten => {}
                 Origin::Written { tainted: true } => drop(self.damage.insert(*sector, Damage::Wrong)),
                 Origin::Written { tainted: false } => drop(self.damage.remove(sector)),
             }
@@ -188,7 +188,7 @@ impl Content {
     }
 }
 
-/// Applies a survival to the cached bytes.
+/// Applies the outcome of a crash to the cached bytes.
 pub(super) fn survived(mut bytes: Pages, survival: &Survival) -> Pages {
     bytes.resize(survival.len as usize);
     for (sector, block, _) in &survival.sectors {

@@ -1,4 +1,4 @@
-//! Damage at rest: sectors that rot, become unreadable, or are overwritten by a misdirected write.
+//! Damage at rest: bit rot, latent sector errors, and misdirected writes.
 //!
 //! Damage hits only durable sectors without a newer version in the page cache, so that there is something to lose. The
 //! choice depends on the disk, on its contents, and on the number of earlier damages.
@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use super::device::Misdirection;
 use super::inode::Inode;
-use super::platter::Place;
+use super::media::CleanSector;
 use super::{Disk, path};
 use crate::base::glob_matches;
 use crate::base::seed::Draw;
@@ -41,7 +41,7 @@ impl Disk {
             let places = self.places("*");
             let all: u64 = places.iter().map(|(_, _, sectors)| sectors).sum();
             // A misdirected write must not hit its own sector: the last sector takes that place.
-            let is_own = |place: &Place| place.inode.number == inode.number && place.sector == stray.sector;
+            let is_own = |place: &CleanSector| place.inode.number == inode.number && place.sector == stray.sector;
             let has_own = places.iter().any(|(_, other, _)| other.number == inode.number)
                 && inode.content.borrow().is_clean(stray.sector);
             let others = all - u64::from(has_own);
@@ -56,9 +56,9 @@ impl Disk {
         (written, misdirected.len() as u64)
     }
 
-    /// The files of a glob that the cache has names of, and how many sectors of each are durable and clean.
+    /// The files that match a glob, each with its number of clean durable sectors.
     fn places(&self, files: &str) -> Vec<(String, Rc<Inode>, u64)> {
-        let files = self.names.cached().into_iter().filter(|(path, _)| glob_matches(files, path));
+        let files = self.namespace.cached().into_iter().filter(|(path, _)| glob_matches(files, path));
         let places = files.map(|(path, inode)| {
             let sectors = inode.content.borrow().clean_sectors();
             (path, inode, sectors)
@@ -66,7 +66,7 @@ impl Disk {
         places.collect()
     }
 
-    /// How many sectors of files of a glob are durable and have no newer version in the cache.
+    /// The number of clean durable sectors in the files that match a glob.
     pub fn durable_sectors(&self, files: &str) -> u64 {
         self.places(files).iter().map(|(_, _, sectors)| sectors).sum()
     }
@@ -88,13 +88,13 @@ impl Disk {
     /// Whether a fault may have destroyed data: the device is unreliable, or a damaged sector was not written again.
     pub fn is_damaged(&self) -> bool {
         self.device.is_unreliable()
-            || self.names.inodes().values().any(|inode| !inode.content.borrow().damage.is_empty())
+            || self.namespace.inodes().values().any(|inode| !inode.content.borrow().damage.is_empty())
     }
 
     /// Whether a fault destroyed some of these bytes of a file.
     pub fn is_damaged_at(&self, path: &str, from: u64, to: u64) -> bool {
-        let cached = self.names.file(path).ok();
-        let inodes: Vec<Rc<Inode>> = cached.into_iter().chain(self.names.durable_file(path)).collect();
+        let cached = self.namespace.file(path).ok();
+        let inodes: Vec<Rc<Inode>> = cached.into_iter().chain(self.namespace.durable_file(path)).collect();
         let is_again = |inode: &Rc<Inode>| inode.content.borrow().len() >= to;
         let was_wiped = !self.wiped.is_empty() && self.wiped.get(&path::normal(path)).is_some_and(|&len| from < len);
         inodes.iter().any(|inode| inode.content.borrow().is_damaged(from, to))
@@ -108,11 +108,11 @@ impl Disk {
     }
 }
 
-fn nth(places: &[(String, Rc<Inode>, u64)], mut n: u64) -> Option<Place> {
+fn nth(places: &[(String, Rc<Inode>, u64)], mut n: u64) -> Option<CleanSector> {
     for (path, inode, sectors) in places {
         if n < *sectors {
             let sector = inode.content.borrow().clean_sector(n);
-            return Some(Place { path: path.clone(), inode: inode.clone(), sector });
+            return Some(CleanSector { path: path.clone(), inode: inode.clone(), sector });
         }
         n -= sectors;
     }

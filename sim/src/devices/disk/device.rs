@@ -1,4 +1,4 @@
-//! The device under the file system decides the duration and the outcome of each operation.
+//! The block device under the file system: it decides the latency and the outcome of each operation.
 //!
 //! The outcome is decided at the end of an operation, so a fault counts if it is active then. Each decision has a draw
 //! of its own, keyed by (disk, operation number), so switching on read errors does not change any latency.
@@ -24,7 +24,7 @@ mod slot {
     pub const PART: u64 = 2;
     pub const CORRUPT: u64 = 3;
     pub const BIT: u64 = 4;
-    /// The first of the draws for sectors, two per sector: whether the sector is misdirected, and its place.
+    /// The first of the draws for sectors, two per sector: whether the sector is misdirected, and its target.
     pub const SECTORS: u64 = 16;
 }
 
@@ -33,7 +33,7 @@ mod slot {
 pub(crate) enum Synced {
     /// The sectors are durable, except misdirected ones.
     Done(Misdirection),
-    /// The sync failed with EIO. The draw decides the fate of each sector.
+    /// The sync failed with EIO. The draw decides which sectors are dropped.
     Failed(FailedSync, Draw),
     /// The sync did nothing and reported success.
     Lied,
@@ -53,7 +53,7 @@ impl Misdirection {
         self.misdirect.is_zero()
     }
 
-    /// Whether the i-th sector that this sync writes does; the draw is for the place that it lands in.
+    /// Whether the i-th sector of this sync is misdirected. The draw selects its target.
     pub fn of(&self, i: u64) -> Option<Draw> {
         let slot = slot::SECTORS + 2 * i;
         let misdirected = !self.none() && self.key.draw(self.number, slot).chance(self.misdirect);
@@ -90,10 +90,10 @@ impl Timing {
 /// The device of one disk.
 pub(crate) struct Device {
     pub(super) key: Key,
-    /// Operations begun so far: the index of the next one's draws.
+    /// The number of operations so far, which keys the draws of the next one.
     begun: u64,
     base: DiskConfig,
-    /// Patches in force, by fault, oldest first.
+    /// Active patches, by fault, oldest first.
     patches: Vec<(u32, DiskPatch)>,
     pub(super) effective: DiskConfig,
     read_error: Probability,
@@ -103,13 +103,13 @@ pub(crate) struct Device {
     misdirect: Probability,
     /// The end of the last queued operation, on a limited device.
     pub(super) busy_until: u64,
-    /// How many stalls are in force.
+    /// The number of active stalls.
     pub stalls: u32,
-    /// Operations that wait for others, for their bytes or for the end of a stall, by number.
+    /// Operations that are queued, transferring or stalled, by number.
     pub waiting: BTreeMap<u64, Waiting>,
-    /// By fault: how many bytes may be in use.
+    /// The space limit of each `disk_full` fault, in bytes.
     pub(super) full: Vec<(u32, u64)>,
-    /// The number of damages at rest.
+    /// The number of faults that have damaged data at rest.
     pub damages: u64,
     /// Whether a sync has reported success without effect.
     lied: bool,
@@ -119,21 +119,21 @@ pub(crate) struct Device {
 
 /// An operation that waits.
 pub(crate) struct Waiting {
-    /// When the device comes to it.
+    /// The end of its wait in the queue.
     pub start: u64,
     /// The duration of the transfer.
     pub transfer: u64,
     pub waker: Waker,
 }
 
-/// How long something takes, by the pace before and the pace after a change.
+/// A service time before and after a change of settings.
 #[derive(Clone, Copy)]
-struct Pace {
+struct ServiceTime {
     before: u64,
     after: u64,
 }
 
-impl Pace {
+impl ServiceTime {
     fn rescaled(self, nanos: u64) -> u64 {
         if self.before == 0 {
             return nanos;
@@ -144,8 +144,8 @@ impl Pace {
 }
 
 impl Waiting {
-    /// Speeds up the rest of the operation, if the new pace is faster.
-    fn speed_up(&mut self, now: u64, queue: Pace, bytes: Pace) {
+    /// Speeds up the rest of the operation, if the new settings are faster.
+    fn speed_up(&mut self, now: u64, queue: ServiceTime, bytes: ServiceTime) {
         let passed = now.saturating_sub(self.start).min(self.transfer);
         let left = self.transfer - passed;
         self.transfer = passed + left.min(bytes.rescaled(left));
@@ -191,7 +191,7 @@ impl Device {
         device
     }
 
-    /// Applies the active patches to the base. Returns the wakers of queued and transferring operations, if the pace
+    /// Applies the active patches to the base. Returns the wakers of queued and transferring operations, if the speed
     /// has changed.
     fn settle(&mut self, now: u64) -> Vec<Waker> {
         let before = self.effective;
@@ -202,9 +202,9 @@ impl Device {
         self.sync_error = Probability::new(config.sync_error);
         self.corrupt_read = Probability::new(config.corrupt_read);
         self.misdirect = Probability::new(config.misdirect);
-        let pace = |of: fn(&DiskConfig) -> u64| Pace { before: of(&before), after: of(&config) };
-        let queue = pace(|config| occupied(config.iops, config.bandwidth, TYPICAL));
-        let bytes = pace(|config| transfer(config.bandwidth, TYPICAL));
+        let service_time = |of: fn(&DiskConfig) -> u64| ServiceTime { before: of(&before), after: of(&config) };
+        let queue = service_time(|config| occupied(config.iops, config.bandwidth, TYPICAL));
+        let bytes = service_time(|config| transfer(config.bandwidth, TYPICAL));
         if queue.before == queue.after && bytes.before == bytes.after {
             return Vec::new();
         }
@@ -217,7 +217,7 @@ impl Device {
         self.waiting.values().map(|waiting| waiting.waker.clone()).collect()
     }
 
-    /// A new operation.
+    /// Starts an operation.
     #[inline]
     pub fn begin(&mut self, now: u64, operation: Operation) -> Timing {
         self.begun += 1;
@@ -226,7 +226,7 @@ impl Device {
         let (latency, bytes) = match operation {
             Operation::Read(bytes) => (config.read.sample(draw), bytes),
             Operation::Sync(bytes) => (config.sync.sample(draw), bytes),
-            // Into the page cache: the device has nothing to do yet.
+            // A write goes to the page cache, and does not occupy the device.
             Operation::Write => {
                 return Timing { number: self.begun, start: now, transfer: 0, latency: config.write.sample(draw) };
             }
@@ -240,7 +240,7 @@ impl Device {
         Timing { number: self.begun, start, transfer: transfer(config.bandwidth, bytes), latency }
     }
 
-    /// The outcome of a read. A draw selects a bit that is read wrong.
+    /// The outcome of a read. A draw selects a bit to flip.
     pub fn end_read(&self, number: u64) -> io::Result<Option<Draw>> {
         if self.happens(number, slot::ERROR, self.read_error) {
             return Err(error::io());
@@ -248,7 +248,7 @@ impl Device {
         Ok(self.happens(number, slot::CORRUPT, self.corrupt_read).then(|| self.key.draw(number, slot::BIT)))
     }
 
-    /// The outcome of a write. The draw of a failed write decides how much of it is done.
+    /// The outcome of a write. The draw of a failed write decides how much of it is performed.
     pub fn end_write(&self, number: u64) -> Result<(), Draw> {
         if self.happens(number, slot::ERROR, self.write_error) {
             Err(self.key.draw(number, slot::PART))
@@ -290,13 +290,13 @@ impl Device {
         !p.is_zero() && self.key.draw(number, slot).chance(p)
     }
 
-    /// The i-th draw for the damage that comes next.
+    /// The i-th draw for the next damage.
     pub fn damage_draw(&self, i: u64) -> Draw {
-        // Numbers of operations begin at the other end.
+        // Counts down, to stay apart from the numbers of operations.
         self.key.draw(u64::MAX - self.damages, i)
     }
 
-    /// How many bytes may be in use.
+    /// The space limit in bytes.
     pub fn limit(&self) -> u64 {
         let full = self.full.iter().map(|&(_, limit)| limit).min();
         full.unwrap_or(u64::MAX).min(self.effective.capacity.bytes())

@@ -1,4 +1,4 @@
-//! The errors of a real file system, by the operating system's numbers.
+//! The errors of a real file system, by `errno`.
 
 use std::io;
 
@@ -18,7 +18,7 @@ pub(crate) fn already_exists() -> io::Error {
     io::Error::from_raw_os_error(libc::EEXIST)
 }
 
-/// A handle that was not opened for that (EBADF).
+/// The handle is not open for this operation (EBADF).
 pub(crate) fn bad_handle() -> io::Error {
     io::Error::from_raw_os_error(libc::EBADF)
 }
@@ -46,7 +46,7 @@ pub(crate) fn busy() -> io::Error {
     io::Error::from_raw_os_error(libc::EBUSY)
 }
 
-/// A file longer than files can be (EFBIG).
+/// The file would exceed the maximum size (EFBIG).
 pub(crate) fn too_large() -> io::Error {
     io::Error::from_raw_os_error(libc::EFBIG)
 }

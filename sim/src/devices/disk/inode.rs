@@ -1,4 +1,4 @@
-//! A file without its name.
+//! Inodes and their metadata.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -6,13 +6,13 @@ use std::rc::Rc;
 use super::content::Content;
 use super::space::Space;
 
-/// An inode exists as long as a cached name, a durable name or an open handle refers to it.
+/// An inode exists as long as a cached or durable directory entry or an open handle refers to it.
 #[derive(Debug)]
 pub(crate) struct Inode {
     /// Unique on its disk, in order of creation.
     pub number: u64,
     pub content: RefCell<Content>,
-    /// Held by the sync under way: syncs of one file follow each other.
+    /// Held by the sync in progress: the syncs of one file are serialized.
     pub syncs: tokio::sync::Mutex<()>,
 }
 
@@ -37,7 +37,7 @@ pub struct Metadata {
 }
 
 impl Metadata {
-    /// The length in bytes, as the page cache has it; 0 for a directory.
+    /// The length in bytes, including unsynced writes; 0 for a directory.
     #[allow(clippy::len_without_is_empty, reason = "as std's")]
     pub fn len(&self) -> u64 {
         self.len

@@ -1,15 +1,15 @@
-//! The changes of a file's length that are not durable.
+//! The unsynced changes of a file's length.
 //!
-//! A file system makes them in order: a crash keeps the first few. A `set_len` is one transaction, as journaling file
-//! systems do it. Appended data is written back piece by piece, and the length follows it.
+//! They become durable in order, so a crash keeps a prefix. A `set_len` is one transaction, as on journaling file
+//! systems. Appended data is written back incrementally, and the length follows it.
 
 use super::sector::{self, SECTOR};
 use crate::base::seed::Draw;
 
-/// More are not remembered: a crash then leaves none of the earliest ones.
-const MOST: usize = 16;
+/// The maximum number of tracked changes. A crash never leaves the lengths of earlier ones.
+const MAX_CHANGES: usize = 16;
 
-/// A change of the length, or some writes that appended one after the other.
+/// One `set_len`, or a run of consecutive appends.
 #[derive(Clone, Copy, Debug, PartialEq)]
 struct Change {
     /// The sequence numbers of the first and the last of the writes.
@@ -20,16 +20,16 @@ struct Change {
     is_append: bool,
 }
 
-/// A moment in the order of the changes.
+/// The length of a file at a point in the order of its changes.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) struct Moment {
+pub(super) struct LengthAt {
     /// The length of the file.
     pub len: u64,
     /// The changes up to this sequence number have happened.
     pub seq: u64,
 }
 
-/// See the module's words.
+/// The unsynced changes of a file's length, oldest first.
 #[derive(Debug, Default)]
 pub(super) struct Lengths {
     changes: Vec<Change>,
@@ -43,7 +43,7 @@ impl Lengths {
         self.changes.last().map(|change| change.last)
     }
 
-    /// A write ends beyond the end.
+    /// Records a write that extends the file.
     pub fn append(&mut self, seq: u64, from: u64, to: u64) {
         match self.changes.last_mut() {
             Some(change) if change.is_append && change.to == from => (change.last, change.to) = (seq, to),
@@ -51,13 +51,13 @@ impl Lengths {
         }
     }
 
-    /// The length is set.
+    /// Records a `set_len`.
     pub fn set(&mut self, seq: u64, from: u64, to: u64) {
         self.push(Change { first: seq, last: seq, from, to, is_append: false });
     }
 
     fn push(&mut self, change: Change) {
-        if self.changes.len() == MOST {
+        if self.changes.len() == MAX_CHANGES {
             let forgotten = self.changes.remove(0);
             let least = forgotten.from.min(forgotten.to);
             self.least_forgotten = Some(self.least_forgotten.map_or(least, |before| before.min(least)));
@@ -65,7 +65,7 @@ impl Lengths {
         self.changes.push(change);
     }
 
-    /// The changes up to a sequence number are over; the durable length is `len`.
+    /// Forgets the changes up to the sequence number `since`; the durable length is `len`.
     pub fn settle(&mut self, since: u64, len: u64) {
         self.changes.retain(|change| change.last > since);
         match self.changes.first_mut() {
@@ -78,7 +78,7 @@ impl Lengths {
         *self = Lengths::default();
     }
 
-    /// The least length that there was since the durable one.
+    /// The minimum length since the durable one.
     pub fn least(&self) -> u64 {
         let lengths = self.changes.iter().map(|change| change.from.min(change.to));
         lengths.chain(self.least_forgotten).min().unwrap_or(u64::MAX)
@@ -87,44 +87,45 @@ impl Lengths {
     /// The latest change that began by `last`: its old and new length, and whether it was complete then.
     pub fn at(&self, last: u64) -> Option<At> {
         let change = self.changes.iter().rfind(|change| change.first <= last)?;
-        let moment = Moment { len: change.to, seq: change.last };
+        let moment = LengthAt { len: change.to, seq: change.last };
         Some(if change.last <= last { At::After(moment) } else { At::Within(change.from, change.to) })
     }
 
-    /// Draws a moment: somewhere within an append, or the end of some change. With `pieces` each change is piecemeal,
-    /// as an append is.
-    pub fn drawn(&self, draw: Draw, pieces: bool) -> Option<Moment> {
+    /// Draws a point within an append, or at the end of any change. With `any_length`, every change may be partial, as
+    /// an append may.
+    pub fn drawn(&self, draw: Draw, any_length: bool) -> Option<LengthAt> {
         let change = self.changes.get(draw.again().below(self.changes.len() as u64) as usize)?;
         let (low, high) = (change.from.min(change.to), change.from.max(change.to));
         let (from, to) = (low / SECTOR as u64 + 1, sector::count(high));
-        let is_piecemeal = pieces || change.is_append && change.from < change.to;
+        let is_piecemeal = any_length || change.is_append && change.from < change.to;
         let len = match is_piecemeal && from < to {
             true => sector::start(draw.between(from, to - 1)),
             false => change.to,
         };
-        Some(Moment { len, seq: change.last })
+        Some(LengthAt { len, seq: change.last })
     }
 
-    /// The length that a cut left after the moment, where the write of that sequence number came after the cut: the
-    /// bytes beyond are of a file that the crash did not leave.
-    pub fn undone(&self, seq: u64, moment: Moment) -> Option<u64> {
-        let undone = self.cuts().filter(|cut| moment.seq < cut.last && cut.last <= seq);
+    /// The smallest length of the truncations between `moment` and the write `seq`. The crash undoes these truncations,
+    /// so the write cannot survive beyond that length.
+    pub fn undone(&self, seq: u64, moment: LengthAt) -> Option<u64> {
+        let undone = self.truncations().filter(|cut| moment.seq < cut.last && cut.last <= seq);
         undone.map(|cut| cut.to).min()
     }
 
     /// The smallest length that truncations left between the write `seq` and the moment. The write is lost beyond that
     /// length.
-    pub fn cut_to(&self, seq: u64, moment: Moment) -> Option<u64> {
-        let cuts = self.cuts().filter(|cut| seq < cut.last && cut.last <= moment.seq);
-        cuts.map(|cut| cut.to).min()
+    pub fn truncated_to(&self, seq: u64, moment: LengthAt) -> Option<u64> {
+        let truncations = self.truncations().filter(|cut| seq < cut.last && cut.last <= moment.seq);
+        truncations.map(|cut| cut.to).min()
     }
 
-    fn cuts(&self) -> impl Iterator<Item = &Change> {
+    fn truncations(&self) -> impl Iterator<Item = &Change> {
         self.changes.iter().filter(|change| change.to < change.from)
     }
 
-    /// Whether these bytes came to the file by a `set_len` before the moment: they are zeros until they are written.
-    pub fn is_extension(&self, at: u64, moment: Moment) -> bool {
+    /// Whether a `set_len` before `moment` added this offset to the file, so that it reads as zeros until it is
+    /// written.
+    pub fn is_extension(&self, at: u64, moment: LengthAt) -> bool {
         let extends = |change: &Change| !change.is_append && change.last <= moment.seq;
         self.changes.iter().any(|change| extends(change) && change.from <= at && at < change.to)
     }
@@ -132,6 +133,6 @@ impl Lengths {
 
 /// See [`Lengths::at`].
 pub(super) enum At {
-    After(Moment),
+    After(LengthAt),
     Within(u64, u64),
 }

@@ -1,10 +1,10 @@
-//! One node's disk: names and files, and the effects of crashes and faults on them.
+//! One node's disk: a file system with a page cache, and the effects of crashes and faults on it.
 //!
-//! The `device` decides the duration and the success of an operation, and the [`Disk`] then performs the operation. A
-//! disk consists of `names` (directories, with their unsynced `changes`) and `inode`s. The `content` of an inode has
-//! the `pages` of the cache, a `shadow` for each sector whose durable bytes differ from the cache, and the `lengths`
-//! since the last sync. `sync` removes shadows, `crash` resolves them by rolling `dice` (`tear` for each sector), and
-//! `damage` hits durable sectors on the `platter`. `fork` makes a second disk from the outcome of a crash.
+//! The `device` decides the latency and the outcome of an operation, and the [`Disk`] then performs it. A disk consists
+//! of a `namespace` (directories, with their unsynced `changes`) and `inode`s. The `content` of an inode has the cached
+//! `pages`, a `shadow` for each sector whose durable bytes differ from the cache, and the `lengths` since the last
+//! sync. `sync` removes shadows, `crash` resolves them by random `draws` (`tear` for each sector), and `damage`
+//! corrupts durable sectors on the `media`. `fork` turns the outcome of a crash into a second disk.
 
 mod changes;
 mod config;
@@ -12,15 +12,15 @@ mod content;
 mod crash;
 mod damage;
 mod device;
-mod dice;
+mod draws;
 pub(crate) mod error;
 mod fork;
 mod inode;
 mod lengths;
-mod names;
+mod media;
+mod namespace;
 mod pages;
 pub(crate) mod path;
-mod platter;
 mod sector;
 mod shadow;
 mod space;
@@ -42,21 +42,21 @@ pub(crate) use inode::Inode;
 pub use inode::Metadata;
 pub(crate) use pages::Pages;
 
-use crate::base::seed::{Draw, Key, Purpose, SPREAD, Seed, fold};
+use crate::base::seed::{Draw, GOLDEN_RATIO, Key, Purpose, Seed, fold};
 use crate::trace::digest::hash_bytes;
 use crash::{Survival, survived};
 use device::Device;
-use dice::{Dice, Mode, Rules};
-use names::Names;
+use draws::{CrashDraws, CrashModel, Mode};
+use namespace::Namespace;
 use sector::Block;
-use shadow::Stamp;
+use shadow::WriteStamp;
 use space::Space;
 
-/// The fate of unsynced data in a crash image.
+/// What a crash image keeps of the unsynced data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Loss {
-    /// All unsynced data is lost. The image may have old names and bytes that another crash would replace: see
-    /// [`survives`](crate::fs::survives).
+    /// All unsynced data is lost. The image may have old directory entries and bytes that another crash would replace:
+    /// see [`survives`](crate::fs::survives).
     Everything,
     /// Nothing is lost.
     Nothing,
@@ -68,15 +68,15 @@ pub enum Loss {
 pub(crate) struct Disk {
     pub device: Device,
     key: Key,
-    /// How much was written so far: each write and each change of a name has a number.
+    /// The last sequence number: each write and each directory operation has one.
     sequence: u64,
-    /// How many files and directories there were.
+    /// The last inode number.
     created: u64,
     crashes: u64,
-    rules: Rules,
+    model: CrashModel,
     space: Rc<Space>,
-    names: Names,
-    /// The lengths of the files that a wipe took.
+    namespace: Namespace,
+    /// The lengths of the files that a wipe destroyed.
     wiped: BTreeMap<String, u64>,
 }
 
@@ -88,7 +88,7 @@ struct Outcome {
 }
 
 /// Separates the draws of images from the draws of crashes.
-const OF_IMAGES: u64 = 1 << 48;
+const IMAGE_DRAWS: u64 = 1 << 48;
 
 impl Disk {
     /// The empty disk of the node with this name.
@@ -99,18 +99,18 @@ impl Disk {
             sequence: 0,
             created: 0,
             crashes: 0,
-            rules: config.rules(),
+            model: config.model(),
             space: Rc::new(Space::new(config.capacity.bytes())),
-            names: Names::default(),
+            namespace: Namespace::default(),
             wiped: BTreeMap::new(),
         }
     }
 
     /// The sequence number of the next write, with a draw.
     #[inline]
-    pub fn stamp(&mut self) -> Stamp {
+    pub fn stamp(&mut self) -> WriteStamp {
         self.sequence += 1;
-        Stamp { seq: self.sequence, draw: self.key.draw(0, self.sequence) }
+        WriteStamp { seq: self.sequence, draw: self.key.draw(0, self.sequence) }
     }
 
     /// The sequence number of the last write.
@@ -123,22 +123,22 @@ impl Disk {
         self.created
     }
 
-    // ---- names ------------------------------------------------------------------------------------------------
+    // ---- directories ------------------------------------------------------------------------------------------
 
-    pub fn names(&self) -> &Names {
-        &self.names
+    pub fn namespace(&self) -> &Namespace {
+        &self.namespace
     }
 
-    /// Creates a file where there is none.
+    /// Creates a file that does not exist yet.
     pub fn create(&mut self, path: &str) -> io::Result<Rc<Inode>> {
         let inode = Inode::new(self.number(), &self.space);
         let seq = self.stamp().seq;
-        self.names.create(path, inode.clone(), seq)?;
+        self.namespace.create(path, inode.clone(), seq)?;
         Ok(inode)
     }
 
     pub fn metadata(&self, path: &str) -> io::Result<Metadata> {
-        Ok(match self.names.find(path)? {
+        Ok(match self.namespace.find(path)? {
             Entry::File(inode) => inode.metadata(),
             Entry::Dir(number) => Metadata { len: 0, is_dir: true, inode: number },
         })
@@ -146,27 +146,27 @@ impl Disk {
 
     pub fn rename(&mut self, from: &str, to: &str) -> io::Result<()> {
         let seq = self.stamp().seq;
-        self.names.rename(from, to, seq)
+        self.namespace.rename(from, to, seq)
     }
 
     pub fn remove_file(&mut self, path: &str) -> io::Result<()> {
         let seq = self.stamp().seq;
-        self.names.remove_file(path, seq)
+        self.namespace.remove_file(path, seq)
     }
 
     pub fn create_dir(&mut self, path: &str) -> io::Result<()> {
         let (number, seq) = (self.number(), self.stamp().seq);
-        self.names.create_dir(path, number, seq)
+        self.namespace.create_dir(path, number, seq)
     }
 
     pub fn remove_dir(&mut self, path: &str) -> io::Result<()> {
         let seq = self.stamp().seq;
-        self.names.remove_dir(path, seq)
+        self.namespace.remove_dir(path, seq)
     }
 
     /// Creates a directory and its missing ancestors.
     pub fn create_dir_all(&mut self, path: &str) -> io::Result<()> {
-        let is_dir = |disk: &Disk| disk.names.directory(path).is_ok();
+        let is_dir = |disk: &Disk| disk.namespace.directory(path).is_ok();
         match self.create_dir(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(_) if is_dir(self) => return Ok(()),
@@ -179,19 +179,19 @@ impl Disk {
     }
 
     /// Makes a directory's changes up to `since` durable.
-    pub fn sync_names(&mut self, dir: u64, since: u64) -> u64 {
-        self.names.sync(dir, since)
+    pub fn sync_dir(&mut self, dir: u64, since: u64) -> u64 {
+        self.namespace.sync(dir, since)
     }
 
     // ---- crashes ----------------------------------------------------------------------------------------------
 
-    fn outcome(&self, dice: impl FnOnce((u64, u64)) -> Dice) -> Outcome {
-        let inodes = self.names.inodes();
+    fn outcome(&self, draws: impl FnOnce((u64, u64)) -> CrashDraws) -> Outcome {
+        let inodes = self.namespace.inodes();
         let (mut first, mut last) = (self.sequence, 0);
         let mut see = |seq: u64| (first, last) = (first.min(seq), last.max(seq));
         inodes.values().for_each(|inode| inode.content.borrow().unsynced().for_each(&mut see));
-        self.names.unsynced().for_each(&mut see);
-        let dice = dice((first, last));
+        self.namespace.unsynced().for_each(&mut see);
+        let draws = draws((first, last));
 
         let sectors: Vec<u64> = inodes.values().map(|inode| inode.content.borrow().clean_sectors()).collect();
         let stale = |draw: Draw| {
@@ -199,21 +199,21 @@ impl Disk {
             for (inode, &sectors) in inodes.values().zip(&sectors) {
                 if n < sectors {
                     let content = inode.content.borrow();
-                    return content.on_platter(content.clean_sector(n));
+                    return content.durable_block(content.clean_sector(n));
                 }
                 n -= sectors;
             }
             None::<Block>
         };
-        let changes = self.names.survivors(|seq| {
-            let draw = dice.draw(dice::About::Name, seq, 0);
-            dice.keeps(seq, draw)
+        let changes = self.namespace.survivors(|seq| {
+            let draw = draws.draw(draws::Subject::Name, seq, 0);
+            draws.keeps(seq, draw)
         });
-        let mut counts = Counts { kept_names: changes.len() as u64, ..Counts::default() };
-        counts.lost_names = self.names.unsynced().count() as u64 - counts.kept_names;
+        let mut counts = Counts { kept_dir_ops: changes.len() as u64, ..Counts::default() };
+        counts.lost_dir_ops = self.namespace.unsynced().count() as u64 - counts.kept_dir_ops;
         let mut files = BTreeMap::new();
         for (&number, inode) in &inodes {
-            let survival = inode.content.borrow().survival(number, &dice, &stale);
+            let survival = inode.content.borrow().survival(number, &draws, &stale);
             counts.add(&survival.counts);
             files.insert(number, (inode.clone(), survival));
         }
@@ -224,73 +224,73 @@ impl Disk {
     pub fn crash(&mut self) -> (Counts, u64) {
         self.device.busy_until = 0;
         self.crashes += 1;
-        let outcome = self.outcome(|span| Dice::drawn(self.key, self.crashes, span, self.rules));
-        self.names.apply_crash(&outcome.changes);
-        let mut hash = outcome.changes.iter().fold(0, |hash, &id| fold(hash ^ id, SPREAD));
+        let outcome = self.outcome(|span| CrashDraws::drawn(self.key, self.crashes, span, self.model));
+        self.namespace.apply_crash(&outcome.changes);
+        let mut hash = outcome.changes.iter().fold(0, |hash, &id| fold(hash ^ id, GOLDEN_RATIO));
         for (number, (inode, survival)) in outcome.files {
-            hash = fold(hash ^ number, survival.len ^ SPREAD);
+            hash = fold(hash ^ number, survival.len ^ GOLDEN_RATIO);
             for (sector, block, _) in &survival.sectors {
-                hash = fold(hash ^ sector, hash_bytes(&**block) ^ SPREAD);
+                hash = fold(hash ^ sector, hash_bytes(&**block) ^ GOLDEN_RATIO);
             }
             inode.content.borrow_mut().apply_crash(survival);
         }
-        // Handles that are still around count no more.
+        // Files that only a stale handle keeps alive no longer take space.
         self.space = Rc::new(Space::new(self.space.limit()));
-        for inode in self.names.inodes().values() {
+        for inode in self.namespace.inodes().values() {
             inode.content.borrow_mut().move_to(&self.space);
         }
         (outcome.counts, hash)
     }
 
-    /// The disk is replaced by an empty one.
+    /// Replaces the disk by an empty one.
     pub fn wipe(&mut self) {
         self.device.empty = true;
-        for (path, inode) in self.names.after(&BTreeSet::new()) {
+        for (path, inode) in self.namespace.after(&BTreeSet::new()) {
             let len = self.wiped.entry(path).or_default();
             *len = inode.content.borrow().durable_len.max(*len);
         }
-        self.names = Names::default();
+        self.namespace = Namespace::default();
         self.space = Rc::new(Space::new(self.space.limit()));
     }
 
     /// The files after a crash.
     pub fn image(&self, loss: Loss) -> Vec<(String, Pages)> {
-        let dice = |span| match loss {
-            Loss::Everything | Loss::Nothing => Dice::fixed(Mode::Nothing, self.rules),
-            Loss::Drawn(i) => Dice::drawn(self.key, OF_IMAGES ^ i, span, self.rules),
+        let draws = |span| match loss {
+            Loss::Everything | Loss::Nothing => CrashDraws::fixed(Mode::Nothing, self.model),
+            Loss::Drawn(i) => CrashDraws::drawn(self.key, IMAGE_DRAWS ^ i, span, self.model),
         };
         if loss == Loss::Nothing {
-            let files = self.names.cached();
+            let files = self.namespace.cached();
             return files.into_iter().map(|(path, inode)| (path, inode.content.borrow().bytes.clone())).collect();
         }
-        let outcome = self.outcome(dice);
-        let files = self.names.after(&outcome.changes).into_iter().map(|(path, inode)| {
+        let outcome = self.outcome(draws);
+        let files = self.namespace.after(&outcome.changes).into_iter().map(|(path, inode)| {
             let (_, survival) = &outcome.files[&inode.number];
             (path, survived(inode.content.borrow().bytes.clone(), survival))
         });
         files.collect()
     }
 
-    /// The part of a file that is sure to be there after a crash; none if it is not sure to be there.
+    /// A range of the durable bytes of a file; `None` if the file or the range is not durable.
     pub fn durable(&self, path: &str, from: u64, to: u64) -> Option<Vec<u8>> {
-        let inode = self.names.durable_file(path)?;
+        let inode = self.namespace.durable_file(path)?;
         let content = inode.content.borrow();
         content.durable_bytes(from, to)
     }
 
-    /// Whether a crash leaves a part of a file as it is read now, whatever it decides.
-    pub fn is_certain(&self, path: &str, from: u64, to: u64) -> bool {
-        self.names.certain_file(path).is_some_and(|inode| inode.content.borrow().is_certain(from, to))
+    /// Whether every crash outcome preserves this range of a file.
+    pub fn survives(&self, path: &str, from: u64, to: u64) -> bool {
+        self.namespace.surviving_file(path).is_some_and(|inode| inode.content.borrow().survives(from, to))
     }
 
-    /// The bytes that are never torn.
+    /// The atomic write unit, in bytes.
     pub fn atomic(&self) -> usize {
-        self.rules.atomic
+        self.model.atomic
     }
 
     // ---- settings ---------------------------------------------------------------------------------------------
 
-    /// Gives the disk of this node the draws of another seed.
+    /// Reseeds the disk of this node.
     pub fn reseed(&mut self, seed: Seed, node: &str) {
         self.key = seed.key(Purpose::Disk, node);
         self.device.key = seed.key(Purpose::Device, node);
@@ -301,7 +301,7 @@ impl Disk {
     pub fn patch(&mut self, now: u64, fault: u32, patch: Option<DiskPatch>) -> Vec<Waker> {
         let wakers = self.device.patch(now, fault, patch);
         self.space.set_limit(self.device.limit());
-        self.rules = self.device.effective.rules();
+        self.model = self.device.effective.model();
         wakers
     }
 

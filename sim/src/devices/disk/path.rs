@@ -1,22 +1,22 @@
-//! Paths: `/`-separated names below the root of a disk.
+//! Paths: `/`-separated components below the root of a disk.
 
 use std::io;
 use std::path::Path;
 
 use super::error;
 
-/// The limits of Linux.
-const LONGEST_PATH: usize = 4095;
-const LONGEST_NAME: usize = 255;
+/// `PATH_MAX` without its NUL, and `NAME_MAX`, as on Linux.
+const MAX_PATH_LEN: usize = 4095;
+const MAX_NAME_LEN: usize = 255;
 
 /// The path as text.
 pub(crate) fn text<P: AsRef<Path>>(path: &P) -> io::Result<&str> {
     path.as_ref().to_str().ok_or_else(error::invalid)
 }
 
-/// The names on the way, without empty ones and dots.
+/// The components, without empty ones and `.`.
 pub(crate) fn parts(path: &str) -> io::Result<impl Iterator<Item = &str>> {
-    if path.len() > LONGEST_PATH {
+    if path.len() > MAX_PATH_LEN {
         return Err(error::name_too_long());
     }
     // `..` is not supported: a disk has no links, so no path needs it.
@@ -27,8 +27,7 @@ pub(crate) fn parts(path: &str) -> io::Result<impl Iterator<Item = &str>> {
     Ok(split(path))
 }
 
-/// The names in a path, without `.`. Names are short, and `str::split` takes longer to set up a search than a loop
-/// takes to end.
+/// The components of a path, without `.`. They are short, so a loop is faster than `str::split`.
 fn split(mut path: &str) -> impl Iterator<Item = &str> {
     std::iter::from_fn(move || {
         while !path.is_empty() {
@@ -48,15 +47,15 @@ pub(crate) fn names_dir(path: &str) -> bool {
 }
 
 pub(crate) fn check_name(name: &str) -> io::Result<()> {
-    if name.len() > LONGEST_NAME { Err(error::name_too_long()) } else { Ok(()) }
+    if name.len() > MAX_NAME_LEN { Err(error::name_too_long()) } else { Ok(()) }
 }
 
-/// The path as an image spells it.
+/// The normalized path, as in a crash image.
 pub(crate) fn normal(path: &str) -> String {
     split(path).collect::<Vec<_>>().join("/")
 }
 
-/// The path without its last name.
+/// The path without its last component.
 pub(crate) fn parent(path: &str) -> Option<&str> {
     let path = path.trim_end_matches('/');
     if path.is_empty() { None } else { Some(path.rfind('/').map_or("", |at| &path[..at])) }

@@ -1,4 +1,4 @@
-//! Sectors: the unit in which a disk writes, and in which a crash keeps or loses.
+//! Sectors: the unit in which a disk writes, and in which a crash keeps or loses data.
 
 use std::ops::Range;
 
@@ -22,21 +22,21 @@ pub(super) fn start(sector: u64) -> u64 {
     sector * SECTOR as u64
 }
 
-/// The part of a sector that `len` bytes reach into.
+/// The byte range of a sector within a file of `len` bytes.
 #[inline]
 fn within(sector: u64, len: usize) -> Range<usize> {
     let start = start(sector) as usize;
     start.min(len)..(start + SECTOR).min(len)
 }
 
-/// A sector of a file with these bytes; zeros beyond the end.
+/// Copies a sector of a file; zeros beyond the end.
 #[inline]
 pub(super) fn copy(bytes: &Pages, sector: u64) -> Block {
     let start = start(sector) as usize;
     Box::new(bytes.get(start..start + SECTOR).try_into().expect("the range is one sector"))
 }
 
-/// Puts a sector into a file, as far as the file goes.
+/// Writes a sector to a file, up to the end of the file.
 pub(super) fn put(bytes: &mut Pages, sector: u64, block: &[u8; SECTOR]) {
     let part = within(sector, bytes.len());
     bytes.write(part.start, &block[..part.len()]);

@@ -1,13 +1,13 @@
 //! A sector whose cached and durable bytes differ.
 
-use super::dice::split;
+use super::draws::split;
 use super::pages::Pages;
 use super::sector::{self, Block};
 use crate::base::seed::Draw;
 
-/// When something is written, in the count of its disk, and the draw that goes with it.
+/// The sequence number of a write on its disk, and its draw.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Stamp {
+pub(crate) struct WriteStamp {
     pub seq: u64,
     pub draw: Draw,
 }
@@ -22,14 +22,14 @@ pub(super) struct Version {
     pub tainted: bool,
 }
 
-/// The other versions of a sector than the cached one.
+/// The versions of a sector other than the cached one.
 #[derive(Debug)]
 pub(super) struct Shadow {
     /// The durable bytes, if the sector was ever synced.
     pub durable: Option<Block>,
-    /// Whether the next sync writes the cached bytes. Not so if they are cut off, or if a failed sync dropped them.
+    /// Whether the next sync writes the cached bytes. False if they are truncated, or if a failed sync dropped them.
     pub dirty: bool,
-    /// When the cached bytes were written, and whether they were made from damaged ones.
+    /// The sequence number of the cached bytes, and whether they derive from damaged bytes.
     pub seq: u64,
     pub tainted: bool,
     /// The number of versions overwritten since the last sync, and a sample. Any of these versions may have been
@@ -39,32 +39,32 @@ pub(super) struct Shadow {
     /// The version that the running sync writes, if the cache has a newer version.
     pub pending: Option<Version>,
     /// Whether the sector lies beyond the end of the file.
-    is_cut: bool,
+    is_truncated: bool,
 }
 
 impl Shadow {
     /// The shadow of a durable sector that is about to be written.
     pub fn dirty(durable: Option<Block>, tainted: bool, seq: u64) -> Shadow {
-        Shadow { durable, dirty: true, seq, tainted, overwritten: 0, middle: None, pending: None, is_cut: false }
+        Shadow { durable, dirty: true, seq, tainted, overwritten: 0, middle: None, pending: None, is_truncated: false }
     }
 
     /// The shadow of a sector that was just truncated.
     pub fn clean(durable: Option<Block>) -> Shadow {
-        Shadow { dirty: false, is_cut: true, ..Shadow::dirty(durable, false, 0) }
+        Shadow { dirty: false, is_truncated: true, ..Shadow::dirty(durable, false, 0) }
     }
 
-    /// Whether reading it needs no reading from the device.
+    /// Whether a read is served from the cache.
     pub fn is_cached(&self) -> bool {
-        !self.is_cut
+        !self.is_truncated
     }
 
-    /// Whether there is nothing to remember.
-    pub fn is_void(&self) -> bool {
-        self.is_cut && self.durable.is_none() && self.pending.is_none()
+    /// Whether the shadow holds no version, and can be dropped.
+    pub fn is_empty(&self) -> bool {
+        self.is_truncated && self.durable.is_none() && self.pending.is_none()
     }
 
     /// Prepares a write over the old `bytes`. `since` is the beginning of the running sync.
-    pub fn write(&mut self, bytes: &Pages, sector: u64, whole: bool, stamp: Stamp, since: Option<u64>) {
+    pub fn write(&mut self, bytes: &Pages, sector: u64, whole: bool, stamp: WriteStamp, since: Option<u64>) {
         if self.dirty {
             self.stash(bytes, sector, since);
             self.overwritten += 1;
@@ -75,7 +75,7 @@ impl Shadow {
             }
         } else {
             self.dirty = true;
-            self.is_cut = false;
+            self.is_truncated = false;
         }
         if whole {
             self.tainted = false;
@@ -91,18 +91,18 @@ impl Shadow {
     }
 
     /// Prepares the truncation of the sector.
-    pub fn cut(&mut self, bytes: &Pages, sector: u64, since: Option<u64>) {
+    pub fn truncate(&mut self, bytes: &Pages, sector: u64, since: Option<u64>) {
         self.stash(bytes, sector, since);
         self.dirty = false;
         self.tainted = false;
-        self.is_cut = true;
+        self.is_truncated = true;
         self.forget_versions();
     }
 
     /// Brings a truncated sector back into the file, as zeros.
-    pub fn regrow(&mut self, stamp: Stamp) {
+    pub fn regrow(&mut self, stamp: WriteStamp) {
         self.dirty = true;
-        self.is_cut = false;
+        self.is_truncated = false;
         self.tainted = false;
         self.seq = stamp.seq;
     }
@@ -112,7 +112,7 @@ impl Shadow {
         self.middle = None;
     }
 
-    /// The sync under way is over and `version` is durable: older ones had their chance.
+    /// Completes a sync: `version` is durable, and older versions can no longer appear.
     pub fn became_durable(&mut self, version: Version, since: u64) {
         self.durable = Some(version.block);
         if self.middle.as_ref().is_some_and(|middle| middle.seq <= since) {

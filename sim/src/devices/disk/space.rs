@@ -1,11 +1,11 @@
-//! How much of a disk is in use, and how much fits.
+//! Space accounting: the used and the available space of a disk.
 
 use std::cell::Cell;
 
 use super::sector::{self, SECTOR};
 
-/// The account of one disk. Each file holds as many sectors as its cached or its durable length takes, whichever is
-/// more, from the first write until the file is unreachable.
+/// The space of one disk. Each file holds the sectors of its cached or its durable length, whichever is greater, from
+/// the first write until the file is unreachable.
 #[derive(Debug)]
 pub(super) struct Space {
     /// Sectors.
@@ -25,7 +25,7 @@ impl Space {
         sector::start(self.used.get())
     }
 
-    /// The most bytes in use. Data beyond a lowered limit stays.
+    /// The limit in bytes. Data beyond a lowered limit stays.
     pub fn limit(&self) -> u64 {
         self.limit.get()
     }
@@ -34,7 +34,7 @@ impl Space {
         self.limit.set(bytes);
     }
 
-    /// Takes up to this many sectors, and returns the number taken.
+    /// Allocates up to this many sectors, and returns their number.
     pub fn take(&self, sectors: u64) -> u64 {
         let free = (self.limit.get() / SECTOR as u64).saturating_sub(self.used.get());
         let taken = sectors.min(free);
@@ -42,8 +42,8 @@ impl Space {
         taken
     }
 
-    /// Takes sectors whether they fit or not: a crash may bring a longer length back.
-    pub fn take_anyway(&self, sectors: u64) {
+    /// Allocates sectors beyond the limit: a crash may undo a truncation.
+    pub fn overcommit(&self, sectors: u64) {
         self.used.set(self.used.get() + sectors);
     }
 

@@ -9,7 +9,7 @@ fn disk(seed: u64) -> (Disk, Rc<Inode>) {
     write(&mut disk, &file, 1, 0).unwrap();
     file.content.borrow_mut().begin_sync(disk.written());
     file.content.borrow_mut().finish_sync();
-    disk.sync_names(disk.names().directory("").unwrap(), disk.written());
+    disk.sync_dir(disk.namespace().directory("").unwrap(), disk.written());
     (disk, file)
 }
 

@@ -9,8 +9,8 @@ use super::MessageId;
 use crate::base::seed::{Draw, Key, Probability};
 use crate::base::{Latency, Problem, Rate, Size, Time};
 
-/// The properties of a link: the table `[network]`. To be written with `..LinkConfig::default()`, since properties will
-/// be added.
+/// The settings of a link: the table `[network]`. Construct it with `..LinkConfig::default()`, since settings will be
+/// added.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct LinkConfig {
@@ -33,7 +33,7 @@ pub struct LinkConfig {
     pub queue: Size,
     /// Whether datagrams may overtake each other.
     pub order: Order,
-    /// The properties that change when a scenario heals. A [`Simulation`](crate::Simulation) has no such moment.
+    /// The settings that change when a scenario heals. A [`Simulation`](crate::Simulation) never heals.
     #[serde(skip_serializing_if = "LinkPatch::is_empty")]
     pub quiet: LinkPatch,
     #[doc(hidden)]
@@ -47,7 +47,8 @@ pub struct LinkConfig {
 pub enum Order {
     /// Each datagram has its own latency, and datagrams of one instant arrive in a drawn order.
     Any,
-    /// The order of sending: a late datagram holds back its successors. Datagrams are still lost and duplicated.
+    /// The order of sending: a late datagram blocks its successors (head-of-line blocking). Datagrams are still lost
+    /// and duplicated.
     Fifo,
 }
 
@@ -92,7 +93,7 @@ impl LinkConfig {
     }
 }
 
-/// A change of some of a link's properties; the others stay as they are.
+/// Overrides some settings of a link; the others stay as they are.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct LinkPatch {
@@ -128,7 +129,7 @@ impl LinkPatch {
     }
 }
 
-/// The fate of one datagram. Each decision has its own draw, so switching duplication on changes no latency.
+/// The random decisions about one datagram. Each has its own draw, so enabling duplication changes no latency.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Fate {
     pub lost: bool,
@@ -141,13 +142,13 @@ pub(crate) struct Fate {
     pub order: Draw,
 }
 
-/// The kernel's side of a directed link.
+/// The state of a directed link.
 pub(crate) struct Link {
     key: Key,
-    /// Datagrams sent so far: the index of the next one's draws.
+    /// The number of datagrams so far, which keys the draws of the next one.
     sent: u64,
     base: LinkConfig,
-    /// Patches in force, by fault, oldest first.
+    /// Active patches, by fault, oldest first.
     patches: Vec<(u32, LinkPatch)>,
     effective: LinkConfig,
     sigma: f64,
@@ -155,14 +156,14 @@ pub(crate) struct Link {
     duplicate: Probability,
     reorder: Probability,
     corrupt: Probability,
-    /// When the last datagram that was sent will be on the wire, if there is a bandwidth.
+    /// With a limited bandwidth: when the last queued datagram will have been transmitted.
     busy_until: u64,
     /// The number of partitions that cut the link.
     pub cut: u16,
     /// The number of partitions that have dropped messages in flight. A message sent before the latest of them never
     /// arrives.
     pub severed: u32,
-    /// How many clogs hold it, and the messages they hold, in order of arrival.
+    /// The number of active clogs, and the messages that they hold, in order of arrival.
     pub clogged: u16,
     pub held: Vec<MessageId>,
     /// The number of messages that were held and have not arrived yet, including those that a clog has just released.
@@ -172,7 +173,7 @@ pub(crate) struct Link {
 }
 
 impl Link {
-    /// Gives the link the draws of another key.
+    /// Reseeds the link.
     pub fn reseed(&mut self, key: Key) {
         self.key = key;
     }
@@ -254,8 +255,8 @@ impl Link {
         self.corrupt = Probability::new(config.corrupt);
     }
 
-    /// Puts a datagram into the queue of a link of limited bandwidth. Returns how long it is until all of it is on the
-    /// wire, and how much of that it waited for others; `None` if the queue is full.
+    /// Queues a datagram on a link of limited bandwidth. Returns the time until it is transmitted, and the queueing
+    /// delay within that time; `None` if the queue is full (tail drop).
     #[inline]
     pub fn enqueue(&mut self, now: u64, bytes: usize) -> Option<(u64, u64)> {
         let rate = self.effective.bandwidth;
@@ -271,7 +272,7 @@ impl Link {
         Some((takes, wait))
     }
 
-    /// Decides the fate of the next datagram.
+    /// Draws the decisions about the next datagram.
     #[inline]
     pub fn next_fate(&mut self) -> Fate {
         self.sent += 1;

@@ -82,7 +82,7 @@ impl Loss {
         }
     }
 
-    /// The counter of this kind of loss in the dose.
+    /// The counter of this kind of loss.
     pub fn counter(self, effects: &mut Effects) -> &mut u64 {
         match self {
             Loss::Partition => &mut effects.partitioned,
@@ -96,7 +96,7 @@ impl Loss {
     }
 }
 
-/// The end of a message's flight.
+/// The outcome of a delivery attempt.
 pub(crate) enum Arrival {
     Delivered(Message),
     /// A clog holds the message, in [`Link::held`].
@@ -112,7 +112,7 @@ pub(crate) struct Net {
     /// The settings of every link while no fault is active.
     config: LinkConfig,
     names: Vec<String>,
-    /// `links[from][to]`. A link is made at its first use: most pairs of a large cluster never talk.
+    /// `links[from][to]`. A link is created at its first use: most pairs of a large cluster never talk.
     links: Vec<Vec<Option<Box<Link>>>>,
     messages: Slab<Message>,
 }
@@ -131,7 +131,7 @@ impl Net {
         self.links.push(Vec::new());
     }
 
-    /// Gives every link the draws of another seed.
+    /// Reseeds every link.
     pub fn reseed(&mut self, seed: Seed) {
         self.seed = seed;
         for (row, from) in self.links.iter_mut().zip(&self.names) {
@@ -143,7 +143,7 @@ impl Net {
         }
     }
 
-    /// Gives all links the properties of [`LinkConfig::quiet`].
+    /// Applies [`LinkConfig::quiet`] to all links.
     pub fn heal(&mut self, now: u64) {
         let quiet = self.config.patched(&self.config.quiet);
         if quiet != self.config {

@@ -39,7 +39,7 @@ pub(crate) trait Port: Any {
     /// Takes a datagram. Returns the waker of the task that awaits it.
     fn receive(&mut self, payload: Vec<u8>) -> Option<Waker>;
 
-    /// The node has crashed: returns all that waits, in order.
+    /// Closes the port after a crash. Returns the wakers of the waiting tasks, in order.
     fn close(&mut self) -> Vec<Waker>;
 }
 

@@ -6,7 +6,7 @@ use super::Rules;
 use crate::api::net::LinkConfig;
 use crate::base::Time;
 use crate::devices::disk::{DiskConfig, DiskPatch};
-use crate::fault::{Fault, LEAST_DRIFT_PPM, MOST_DRIFT_PPM, Nemesis};
+use crate::fault::{Fault, MAX_DRIFT_PPM, MIN_DRIFT_PPM, Nemesis};
 use crate::scenario::locate::Item;
 use crate::scenario::plan::{Action, FaultRule, What};
 use crate::scenario::target::{Target, Targets};
@@ -54,13 +54,13 @@ impl Rules<'_> {
         }
         if rule.lasts.is_some() && !nemesis.takes_time() {
             let title = format!("`for` with `{}`", nemesis.name());
-            self.report(title, key(nemesis.name()), "goes on until it is through", "leave `for` out");
+            self.report(title, key(nemesis.name()), "it ends after its last node", "leave `for` out");
         }
         match nemesis {
             Nemesis::CrashLoop { up, down, .. } => {
                 for (name, time) in [("up", *up), ("down", *down)] {
                     if time.nanos() == 0 {
-                        self.report(format!("`{name}` is zero"), key(name), "expected some time", "");
+                        self.report(format!("`{name}` is zero"), key(name), "expected a duration above zero", "");
                     }
                     self.within_a_year(name, time, key(name));
                 }
@@ -121,14 +121,9 @@ impl Rules<'_> {
             }
             Fault::Clock { offset, drift_ppm, .. } => {
                 if offset.is_zero() && *drift_ppm == 0 {
-                    self.report(
-                        "nothing is wrong with the clock",
-                        key("clock"),
-                        "expected `offset` or `drift_ppm`",
-                        "",
-                    );
-                } else if !(LEAST_DRIFT_PPM..=MOST_DRIFT_PPM).contains(drift_ppm) {
-                    let label = format!("expected {LEAST_DRIFT_PPM} to {MOST_DRIFT_PPM} millionths");
+                    self.report("`clock` changes nothing", key("clock"), "expected `offset` or `drift_ppm`", "");
+                } else if !(MIN_DRIFT_PPM..=MAX_DRIFT_PPM).contains(drift_ppm) {
+                    let label = format!("expected {MIN_DRIFT_PPM} to {MAX_DRIFT_PPM} ppm");
                     let help = "a real clock is off by less than 500; half and twice as fast are the limits here";
                     self.report(format!("`drift_ppm` is {drift_ppm}"), key("drift_ppm"), label, help);
                 }
@@ -137,8 +132,8 @@ impl Rules<'_> {
                 self.report("the action has no name", key("name"), "expected one of the system's actions", "");
             }
             Fault::Buggify(points) if points.is_empty() => {
-                let help = "name a fault point, or use * for any characters: \"kv.*\"";
-                self.report("no fault point is named", key("buggify"), "expected a name", help);
+                let help = "name a failpoint, or use * for any characters: \"kv.*\"";
+                self.report("no failpoint is named", key("buggify"), "expected a name", help);
             }
             Fault::SlowCpu { poll, .. } => self.within_a_year("poll", *poll, key("poll")),
             _ => {}

@@ -56,8 +56,8 @@ const HOUR_NS: u64 = 3600 * 1_000_000_000;
 /// A longer time is a mistake, and could overflow the clock.
 const YEAR_NS: u64 = 365 * 24 * HOUR_NS;
 
-/// The longest phase. A cluster at work costs milliseconds of the machine's time for each virtual second, so a longer
-/// one would not come to its end.
+/// The longest phase. A busy cluster costs milliseconds of real time for each virtual second, so a longer phase would
+/// not finish.
 const DAY_NS: u64 = 24 * HOUR_NS;
 
 impl Rules<'_> {
@@ -113,10 +113,10 @@ impl Rules<'_> {
             [("setup", run.setup, false), ("main", run.main, true), ("quiet", run.quiet, true)]
         {
             if must_pass && time.nanos() == 0 {
-                self.report(format!("`{key}` is zero"), self.span(&["run", key]), "expected some time", "");
+                self.report(format!("`{key}` is zero"), self.span(&["run", key]), "expected a duration above zero", "");
             }
             if time.nanos() > DAY_NS {
-                let help = "no run comes to the end of a longer phase: let faults come more often instead";
+                let help = "a longer phase would not finish: make faults more frequent instead";
                 self.report(
                     format!("`{key}` is more than a day"),
                     self.span(&["run", key]),
@@ -132,8 +132,8 @@ impl Rules<'_> {
             self.report("`zones` is zero", self.span(&["run", "zones"]), "expected at least 1", "");
         }
         for (key, budget, expected) in [
-            ("check_budget", run.check_budget, "expected some steps"),
-            ("event_budget", run.event_budget, "expected some events"),
+            ("check_budget", run.check_budget, "expected at least 1 step"),
+            ("event_budget", run.event_budget, "expected at least 1 event"),
         ] {
             if budget == 0 {
                 self.report(
@@ -190,13 +190,13 @@ impl Rules<'_> {
         }
     }
 
-    /// Where nodes are not drawn: clients of a workload, and the nodes that a trigger watches.
+    /// Checks targets that must not be drawn: the clients of a workload, and the nodes of a trigger.
     fn fixed(&mut self, targets: &Targets, within: Range<usize>) {
         for target in &targets.0 {
             let moves = |part: &&Target| matches!(part, Target::Rest | Target::This | Target::Random { .. });
             if target.parts().iter().any(moves) {
                 let span = self.span_of(target, &within);
-                self.report(format!("`{target}` cannot stand here"), span, "expected nodes or roles", "");
+                self.report(format!("`{target}` is not allowed here"), span, "expected nodes or roles", "");
             }
         }
     }
@@ -211,7 +211,7 @@ impl Rules<'_> {
         self.places.of_target(target, within)
     }
 
-    /// Names are unique, and `after` leads somewhere.
+    /// Checks that names are unique, and that `after` and `while` refer to other faults.
     fn names(&mut self) {
         let mut rules: BTreeMap<&str, &FaultRule> = BTreeMap::new();
         for rule in &self.plan.faults {
@@ -244,7 +244,7 @@ impl Rules<'_> {
                 self.report("a fault waits for itself", during.span(), "expected the name of another fault", "");
             } else if let Some(other) = other {
                 if other.what.get_ref().all().iter().all(|what| what.is_momentary()) {
-                    let title = format!("`{during}` is never in force: it is over when it has happened");
+                    let title = format!("`{during}` is never active: it has no duration");
                     self.report(title, during.span(), "expected a fault that lasts", "use `after` to follow it");
                 } else if in_cycle(name.get_ref(), during.get_ref(), &rules) {
                     let help = "let one of them begin without the others";
@@ -365,7 +365,7 @@ impl Rules<'_> {
         let (low, high) = self.ordered("every", every.get_ref(), every.span());
         let is_limited = rule.times.is_some_and(|times| times <= MAX_FIRINGS);
         if high.nanos() == 0 {
-            self.report("`every` is zero", every.span(), "expected some time", "");
+            self.report("`every` is zero", every.span(), "expected a duration above zero", "");
         } else if low >= main {
             let label = format!("{low} is not before the end of the main phase, which lasts {main}");
             self.report("the fault would never happen", every.span(), label, "");
@@ -383,7 +383,7 @@ impl Rules<'_> {
     fn check_frequency(&mut self, every: Time, within: Time, span: Range<usize>, help: &str) {
         if within.nanos() / every.nanos().max(1) > MAX_FIRINGS {
             let label = format!("more than {MAX_FIRINGS} times in {within}");
-            self.report("the fault would happen more often than any run can bear", span, label, help);
+            self.report("the fault would fire too often", span, label, help);
         }
     }
 

@@ -268,7 +268,7 @@ fn disks() {
         ("rot below zero", "at = \"1s\"\ndo = { bit_rot = { nodes = \"server\", sectors = -1 } }"),
         ("rot of no file", "at = \"1s\"\ndo = { bad_sectors = { nodes = \"server\", files = \"\" } }"),
         (
-            "while rot is in force",
+            "while rot is active",
             "at = \"1s\"\nwhile = \"a\"\ndo = { crash = \"primary\" }\n[[fault]]\nname = \"a\"\nat = \"1s\"\ndo = { bit_rot = { nodes = \"server\" } }",
         ),
     ]);

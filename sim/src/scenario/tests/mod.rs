@@ -11,7 +11,8 @@ mod suggested;
 mod warnings;
 
 use super::Scenario;
-use crate::system::{Cluster, Description, EventInfo, NodeSpec};
+use crate::system::cluster::Cluster;
+use crate::system::{Description, EventInfo, NodeSpec};
 
 /// The smallest valid scenario.
 const HEADER: &str = "[system]\nname = \"primary_backup\"\n";

@@ -146,7 +146,7 @@ fn what_is_in_vain() {
         ),
         ("rot that lasts", fault("at = \"1s\"\nfor = \"1s\"\ndo = { bit_rot = { nodes = \"server\" } }")),
         ("a rule without a name", format!("{}[expect.run]\n\"rule.fault-1\" = 1\n", at("{ pause = \"view\" }"))),
-        ("no fault points in the code", format!("{}[run]\nbuggify = true\n", at("{ pause = \"view\" }"))),
+        ("no failpoints in the code", format!("{}[run]\nbuggify = true\n", at("{ pause = \"view\" }"))),
         ("nobody at all", format!("{}[run]\nmax_down = 0\n", at("{ crash = \"primary\" }"))),
         ("more than there are", at("{ pause = \"random(5, server)\" }")),
         ("a minority of one", at("{ pause = \"minority(view)\" }")),

@@ -1,4 +1,4 @@
-//! The fault budget of disks: of each group that a system declares, one stays whole.
+//! The fault budget of disks: in each set that a system declares, one disk stays intact.
 //!
 //! Three nodes keep a copy of the same file. It is lost for good when all three are damaged, so no fault may do that,
 //! unless the scenario says so.
@@ -21,7 +21,7 @@ struct Params {
     rewrites: u64,
     /// Whether a wiped node is said to have its copy again as soon as it runs.
     recovers: bool,
-    /// How many of the disks must be whole.
+    /// How many of the disks must stay intact.
     whole: usize,
 }
 
@@ -150,7 +150,7 @@ fn happened(system: &str, lines: &str, rules: &[(u64, &str)]) -> String {
     assert_eq!(report.faults.len() + refused, rules.len(), "{:?} {:?}", report.faults, report.skipped_faults);
     assert_eq!(
         refused > 0,
-        report.skipped_faults.iter().any(|line| line.contains("it would damage the last whole disk"))
+        report.skipped_faults.iter().any(|line| line.contains("it would damage the last intact disk"))
     );
     let name = |line: &String| line.split_once("fault-").unwrap().1.split(':').next().unwrap().to_owned();
     report.faults.iter().map(name).collect::<Vec<_>>().join(" ")
@@ -197,7 +197,7 @@ fn a_disk_that_has_lied_is_never_whole_again() {
     let after = [(500, a.as_str()), (1_000, ROT[1]), (1_500, ROT[2])];
     assert!(run("", "", &after).counters["disk.lies"] > 0);
     assert_eq!(happened("", "", &after), "1 2", "honest syncs since make no difference");
-    // The first node is asleep meanwhile: it was told no lie.
+    // The first node sleeps meanwhile, so none of its syncs lied.
     assert_eq!(happened("rewrites = 2900", "", &after), "1 2 3");
 }
 

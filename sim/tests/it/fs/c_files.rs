@@ -1,4 +1,4 @@
-//! The ways to files that std does not take: streams of C, and system calls by number.
+//! File access that std does not use: C streams, and raw system calls.
 
 #![allow(unsafe_code)]
 

@@ -1,5 +1,5 @@
-//! What a crash may leave of what was not synced: the facts that storage code has to live with. Each is shown over many
-//! seeds: what may happen does, and nothing else.
+//! Crash consistency: what a crash may leave of unsynced data. Over many seeds, each allowed outcome occurs, and no
+//! other.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -96,7 +96,7 @@ async fn open(path: &str) -> File {
     OpenOptions::new().read(true).write(true).open(path).await.unwrap()
 }
 
-/// A durable file with a durable name.
+/// A durable file with a durable directory entry.
 pub(super) async fn durable(path: &str, data: &[u8]) -> File {
     put(path, data).await.sync_all().await.unwrap();
     fs::sync_dir("").await.unwrap();
@@ -156,7 +156,7 @@ fn a_rename_without_a_sync_may_leave_an_empty_file() {
     assert!(["old", "", "NEW", "..."].iter().all(|outcome| found.contains_key(*outcome)), "{found:?}");
     let is_strange = |outcome: &&String| !outcome.is_empty() && outcome.as_str() != "NEW" && outcome.as_str() != "...";
     assert!(found.keys().filter(is_strange).any(|outcome| outcome != "old"), "garbage, too: {found:?}");
-    // Names and bytes have nothing to do with each other: the new file may still be where it was.
+    // Directory entries and data are independent: the new file may still be at its old path.
     let both = after_crash(first, async || format!("{:?}", fs::read_dir("").await.unwrap()));
     exactly(&both, &[r#"["f", "new"]"#, r#"["f"]"#]);
 }
@@ -430,7 +430,7 @@ fn after_a_sync_that_lied_an_honest_one_makes_all_durable() {
     exactly(&after_crash_of(first, async || look("f").await, lie), &["B"]);
 }
 
-/// Images of one moment: what is certain, what is cached, and outcomes that crashes have.
+/// Crash images of one moment: the durable data, the cached data, and drawn outcomes.
 #[test]
 fn a_crash_image_is_what_a_crash_may_leave() {
     let run = simulate(7, |sim| {

@@ -1,5 +1,5 @@
-//! Every fault of a disk bites: something that the node sees changes while it is in force, and is as before when it is
-//! undone. What is damaged stays so until it is written again.
+//! Every disk fault has an effect: the node sees a change while it is active, and none after it is undone. Damage stays
+//! until the sector is rewritten.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -96,7 +96,7 @@ impl World<'_> {
         World { sim, seen }
     }
 
-    /// What 300 ms look like to node a, after what was under way has settled. Node b has no part in any fault.
+    /// What 300 ms look like to node a, after what was in progress has settled. Node b has no part in any fault.
     fn window(&self, look: fn(&Seen) -> String) -> String {
         self.sim.run_for(ms(200));
         self.seen.iter().for_each(|seen| {
@@ -233,7 +233,7 @@ fn the_table_has_every_property_of_a_disk() {
     assert_eq!(patched, all.keys().cloned().collect());
 }
 
-// ---- lies --------------------------------------------------------------------------------------------------------
+// ---- lying syncs -------------------------------------------------------------------------------------------------
 
 /// What a node that writes 1, syncs, and writes 2 and syncs finds after a power failure; in between, what `lies` says.
 fn found_after_power_failure(seed: u64, lies: bool, honest_again: bool) -> String {
@@ -364,10 +364,10 @@ fn rot_hits_so_many_different_sectors_by_one_bit_each_and_others_with_another_se
     .unwrap();
 }
 
-// ---- sectors that go astray --------------------------------------------------------------------------------------
+// ---- misdirected writes ------------------------------------------------------------------------------------------
 
-/// A durable file of sectors of 1s, of which the first is written with `new` while all that is synced goes astray. What
-/// is durable then, and which sectors count as damaged.
+/// Overwrites the first sector of a durable file of 1s with `new`, while all writes are misdirected. Returns the
+/// durable bytes, and the sectors that count as damaged.
 fn after_going_astray(seed: u64, sectors: usize, new: u8) -> (Vec<u8>, Vec<bool>) {
     let run = simulate(seed, |sim| {
         sim.node("a", move || async move {
@@ -393,7 +393,7 @@ fn after_going_astray(seed: u64, sectors: usize, new: u8) -> (Vec<u8>, Vec<bool>
 }
 
 #[test]
-fn a_sector_that_goes_astray_lands_in_any_place_but_its_own() {
+fn a_misdirected_sector_lands_in_any_place_but_its_own() {
     let mut hit = BTreeSet::new();
     for seed in 0..100 {
         let (found, damaged) = after_going_astray(seed, 4, 2);
@@ -403,7 +403,7 @@ fn a_sector_that_goes_astray_lands_in_any_place_but_its_own() {
         assert_eq!(damaged, (0..4).map(|i| i == 0 || i == at).collect::<Vec<_>>());
     }
     assert_eq!(hit, BTreeSet::from([1, 2, 3]));
-    // Where there is no other place, it is nowhere.
+    // Without another sector to hit, the write is lost.
     assert_eq!(after_going_astray(1, 1, 2), (vec![1], vec![true]));
 }
 

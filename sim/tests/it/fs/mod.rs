@@ -1,4 +1,4 @@
-//! Disks: what files promise, what a crash leaves, how long operations take, and how disks fail.
+//! Disks: the guarantees of files, crash outcomes, latencies, and faults.
 
 mod blocking;
 mod budget;

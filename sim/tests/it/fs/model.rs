@@ -1,9 +1,8 @@
-//! Random operations and crashes, against a model written apart from the disk: what was found after each crash must be
-//! something that the model allows, and everything that it allows must be found sometimes.
+//! Model-based test with random operations and crashes: the model must allow each outcome of a crash, and each allowed
+//! outcome must occur.
 //!
-//! The model of bytes is in [`bytes`]. The model of names: of the changes that are not durable, any may be lost, but of
-//! those of one name the later ones before the earlier ones, none halfway, and never so that a file is nowhere that was
-//! somewhere before and after.
+//! The model of bytes is in [`bytes`]. The model of directories: any unsynced operation may be lost, but atomically,
+//! only together with the later ones on the same entry, and never so that a file is orphaned.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

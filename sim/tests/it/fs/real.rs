@@ -1,5 +1,4 @@
-//! Random operations on a simulated disk and on the machine's own file system: the same bytes, names and errors, by
-//! number.
+//! Differential test against the real file system: random operations give the same bytes, entries and `errno` values.
 //!
 //! Not compared is what differs on purpose: a directory cannot be opened, and the root cannot be renamed.
 

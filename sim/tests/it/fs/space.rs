@@ -1,4 +1,4 @@
-//! What a full disk refuses, and what it does not; and what a sync that fails leaves of what came after it.
+//! Full disks, and writes that follow a failed sync.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -69,7 +69,7 @@ fn a_full_disk_refuses_what_takes_another_sector_and_nothing_else() {
         full(new.append(&[3]).await.unwrap_err());
         drop(old);
         assert_eq!(new.write_at(&[3; 4096], 0).await.unwrap(), 2048);
-        // So does a cut.
+        // So does a truncation.
         file.set_len(100).await.unwrap();
         full(new.append(&[3]).await.unwrap_err());
         file.sync_all().await.unwrap();

@@ -1,4 +1,4 @@
-//! `std::fs` in code that blocks: the node's disk answers it, and what it says is what the machine says.
+//! `std::fs` in blocking code goes to the node's disk, and behaves as on a real file system.
 
 use std::cell::RefCell;
 use std::fs::{self, File, TryLockError};

@@ -1,6 +1,6 @@
-//! What is said to be certain is the same in every crash image, and what is said not to be is another one in some (but
-//! for names that only lead to another file with the same bytes): for random operations on a disk whose syncs take
-//! their time, fail, and go astray.
+//! Bytes for which `fs::survives` holds are the same in every crash image, and other bytes differ in some (unless a
+//! path leads to another file with the same bytes). For random operations on a disk with slow, failing and misdirected
+//! syncs.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,6 +1,5 @@
-//! The promise of a sync, for random operations on one file while syncs are under way, of which some fail: a byte is
-//! sure to be there after a crash if a sync that began after it was written succeeded, and none that failed came
-//! between.
+//! The guarantee of fsync, for random operations on one file with concurrent syncs, of which some fail: a byte survives
+//! a crash if a sync that began after its write succeeded, and no sync failed in between.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -19,7 +18,7 @@ enum Step {
     Write(usize, usize),
     Append(usize),
     SetLen(usize),
-    /// Unless one is under way.
+    /// Unless one is in progress.
     Sync(bool),
     Pause,
 }

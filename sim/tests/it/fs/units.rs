@@ -1,4 +1,4 @@
-//! What a crash leaves of a file that `set_len` cut or extended, and by the unit that is never torn.
+//! Crash outcomes of `set_len`, and of each atomic write unit.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -96,7 +96,7 @@ fn nothing_of_an_old_incarnation_reaches_the_new_one() {
                     let incarnation = sim::node::incarnation();
                     let socket = UdpSocket::bind(1).unwrap();
                     if incarnation == 1 {
-                        // A timer, a message to itself, a spawned task and a sync, all under way at the crash.
+                        // A timer, a message to itself, a spawned task and a sync, all in progress at the crash.
                         let log = log.clone();
                         task::spawn(async move {
                             time::sleep(ms(5)).await;

@@ -1,4 +1,4 @@
-//! Runs in which no time passes end, and say where.
+//! Livelocks end the run, and name their source line.
 
 use std::time::Duration;
 

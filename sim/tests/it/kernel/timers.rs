@@ -23,7 +23,7 @@ fn timers_cancel_on_drop() {
 }
 
 #[test]
-fn time_has_nanosecond_resolution_and_no_floor() {
+fn time_has_nanosecond_resolution_and_no_minimum() {
     let run = Simulation::builder().seed(1).policy(Policy::Fifo).build().unwrap().run(|sim| {
         sim.node("a", || async {
             for ns in [1, 2, 3, 999, 1_000_001] {

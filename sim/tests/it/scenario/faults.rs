@@ -1,6 +1,6 @@
-//! Every fault bites: something observable changes while it is in force, and is as before when it is undone.
+//! Every fault has an effect: something observable changes while it is active, and is as before when it is undone.
 //!
-//! Three nodes beat at each other, spin, and keep two files; each row of the table looks at one thing that they show.
+//! Three nodes exchange heartbeats, spin, and keep two files; each row of the table checks one observation.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -48,7 +48,7 @@ struct Seen {
     found: [Vec<String>; 3],
     incarnations: [u32; 3],
     wall: [i64; 3],
-    /// The longest that ten polls took on node a, and how often its fault point fired.
+    /// The longest that ten polls took on node a, and how often its failpoint fired.
     spin: Duration,
     fired: u32,
     /// By how much node a's monotonic clock is ahead of node b's.
@@ -116,7 +116,7 @@ impl World<'_> {
         World { sim, seen }
     }
 
-    /// What 300 ms look like, after what was under way has settled.
+    /// What 300 ms look like, after what was in progress has settled.
     fn window<R>(&self, look: impl FnOnce(&Seen) -> R) -> R {
         self.sim.run_for(ms(200));
         {
@@ -200,7 +200,7 @@ fn rate(world: &World) -> String {
     })
 }
 
-/// Whether a's fault point fired.
+/// Whether a's failpoint fired.
 fn fired(world: &World) -> String {
     world.window(|seen| if seen.fired > 0 { "fired".to_owned() } else { "silent".to_owned() })
 }
@@ -428,7 +428,7 @@ fn what_is_under_way_when_a_partition_begins_is_dropped_or_delivered_as_it_says(
         |from, to, in_flight| Fault::OneWay { from: vec![from], to: vec![to], in_flight },
     ];
     for cut in cuts {
-        // Long, and shorter than what is under way is under way.
+        // Long, and shorter than what is in progress is in progress.
         for lasts in [100, 5] {
             let got = |in_flight| {
                 hundred_numbers(|sim, sender, receiver| {
@@ -442,7 +442,7 @@ fn what_is_under_way_when_a_partition_begins_is_dropped_or_delivered_as_it_says(
                 .collect::<Vec<u64>>()
             };
             let (dropped, delivered) = (got(InFlight::Drop), got(InFlight::Deliver));
-            // Sent after about 50 - 30 ms was under way at 50 ms; sent from about 50 ms on met the cut.
+            // Sent after about 50 - 30 ms was in progress at 50 ms; sent from about 50 ms on met the cut.
             let missing = |got: &[u64]| (0..100).filter(|number| !got.contains(number)).collect::<Vec<u64>>();
             let (first, last) = (missing(&dropped)[0], missing(&dropped).len() as u64);
             assert!((18..=21).contains(&first), "{lasts}: first missing is {first}");

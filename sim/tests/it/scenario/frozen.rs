@@ -208,7 +208,7 @@ fn so_has_one_with_planted_bugs_and_buggify() {
 }
 
 /// The faults of a report without the rules' names, and when they struck, in nanoseconds.
-fn strikes(report: &Report) -> Vec<(u64, String)> {
+fn injections(report: &Report) -> Vec<(u64, String)> {
     let parse = |line: &String| {
         let (at, rest) = line.split_once("s ").unwrap();
         ((at.parse::<f64>().unwrap() * 1e9).round() as u64, rest.split_once(": ").unwrap().1.to_owned())
@@ -217,7 +217,7 @@ fn strikes(report: &Report) -> Vec<(u64, String)> {
 }
 
 #[test]
-fn in_an_edited_file_each_fault_strikes_at_its_time() {
+fn in_an_edited_file_each_fault_fires_at_its_time() {
     let scenario = scenario("", "", RULES);
     let (mut exactly, mut late) = (0, 0);
     for seed in 0..8 {
@@ -233,9 +233,9 @@ fn in_an_edited_file_each_fault_strikes_at_its_time() {
             // What was crashed twice may be down already, so a crash that is left may find nobody to hit.
             assert_eq!(replay.failure, None, "{seed} without {without}");
             assert_eq!(replay.faults.len() + replay.skipped_faults.len(), tables.len() - 2, "{seed} without {without}");
-            let mut original = strikes(&report);
+            let mut original = injections(&report);
             original.remove(without - 1);
-            for (at, what) in strikes(&replay) {
+            for (at, what) in injections(&replay) {
                 let (exact, after) = ((at, what.clone()), (at - 1, what));
                 exactly += u64::from(original.contains(&exact));
                 late += u64::from(!original.contains(&exact) && original.contains(&after));
@@ -256,8 +256,8 @@ fn freezing_a_frozen_run_changes_nothing_but_the_names_of_its_faults() {
     }
 }
 
-/// Each of these had an edge of its own: what strikes at the last moment, in the middle of a poll, at the same moment
-/// as another, for no time at all, on a node that is already down, or on a clock whose timers are set.
+/// Edge cases: a fault at the last moment, inside a poll, at the same time as another, with zero duration, on a node
+/// that is down, or on a clock with pending timers.
 const EDGES: &str = r#"
 [[fault]]
 name = "to-the-end"

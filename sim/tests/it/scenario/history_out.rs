@@ -1,4 +1,4 @@
-//! A run gives its history out when it is asked to, and is the same run.
+//! A run returns its history on request, which does not change the run.
 
 use super::toy::{run, scenario};
 use sim::RunOptions;

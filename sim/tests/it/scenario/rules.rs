@@ -1,4 +1,4 @@
-//! Rules of a scenario: when they fire, whom they hit, what refuses them, and that the heal undoes them.
+//! Fault rules: triggers, targets, the budget, and the heal.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -41,7 +41,7 @@ fn events(records: &[Record], text: &str) -> Vec<f64> {
 }
 
 #[test]
-fn at_strikes_once_at_its_nanosecond() {
+fn at_fires_once_at_its_nanosecond() {
     let report = passed("[[fault]]\nat = \"1s\"\ndelay = \"250ms\"\nfor = \"1s\"\ndo = { pause = \"server-1\" }", 1);
     assert_eq!(report.faults, ["1.250000000s fault-1: pause server-1 for 1s"]);
     assert_eq!(report.counters["pause"], 1);
@@ -92,7 +92,7 @@ fn a_client_that_went_down_works_again_where_the_workload_says_so() {
 }
 
 #[test]
-fn every_strikes_again_and_again() {
+fn every_fires_again_and_again() {
     let fixed = "[[fault]]\nevery = \"700ms\"\nfor = \"10ms\"\ndo = { pause = \"server-1\" }";
     assert_eq!(moments(&passed(fixed, 1)), [700.0, 1400.0, 2100.0, 2800.0]);
     assert_eq!(moments(&passed(&format!("{fixed}\ntimes = 2"), 1)), [700.0, 1400.0]);
@@ -144,7 +144,7 @@ fn when_counts_the_events_that_match_in_node_and_fields() {
 }
 
 #[test]
-fn when_with_a_delay_strikes_that_much_later_and_no_more_often_than_times() {
+fn when_with_a_delay_fires_that_much_later_and_no_more_often_than_times() {
     let rule = "[[fault]]\nwhen = { event = \"toy.beat\", node = \"server-0\", nth = 2 }\ndelay = \"30ms\"\ntimes = 3\n\
                 for = \"1ms\"\ndo = { pause = \"client-1\" }";
     let (records, report) = recorded("", "", rule);
@@ -334,7 +334,7 @@ fn targets_name_the_nodes_that_they_should() {
 }
 
 #[test]
-fn a_selector_is_asked_when_the_fault_strikes() {
+fn a_selector_is_asked_when_the_fault_fires() {
     let report = passed(
         "[[fault]]\nat = \"1s\"\nfor = \"1s\"\ndo = { crash = \"first\" }\n\
          [[fault]]\nat = \"1500ms\"\nfor = \"10ms\"\ndo = { pause = \"first\" }\n\

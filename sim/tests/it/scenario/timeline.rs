@@ -1,4 +1,4 @@
-//! What a plan says beforehand is what happens.
+//! The planned faults are those that happen.
 
 use super::toy::{Toy, run, scenario};
 use sim::{Planned, RunOptions, Scenario, main_begins, timeline};
@@ -63,7 +63,7 @@ fn what_the_clock_brings_happens_as_planned() {
         let mut planned: Vec<String> = plan.iter().filter_map(as_line).collect();
         let mut happened = happened(&scenario, seed);
         let guarded = |line: &String| line.contains(" meanwhile: ");
-        // Those that wait for another to be in force are a part of the planned ones.
+        // Those that wait for another to be active are a part of the planned ones.
         assert!(
             happened.iter().filter(|line| guarded(line)).all(|line| planned.contains(line)),
             "seed {seed}: {planned:#?} {happened:#?}"
@@ -102,5 +102,5 @@ fn what_waits_for_an_event_says_so() {
     assert_eq!(last.what, "halves server");
     assert_eq!(last.waits_for.as_deref(), Some("toy.beat number 7 on server-1 with { round = 9 }, and 3ms more"));
     let meanwhile = plan.iter().find(|planned| planned.rule == "meanwhile").unwrap();
-    assert_eq!(meanwhile.waits_for.as_deref(), Some("while `often` is in force"));
+    assert_eq!(meanwhile.waits_for.as_deref(), Some("while `often` is active"));
 }

@@ -1,4 +1,4 @@
-//! A small system to do things to: servers that answer, write and beat; clients that ask. For the tests of scenarios.
+//! A toy system for the tests of scenarios: servers that answer, write and send heartbeats, and their clients.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;

@@ -1,4 +1,4 @@
-//! Every fault with every trigger: its effect shows while it is in force, not before, and not after its `for`.
+//! Every fault with every trigger: its effect shows while it is active, not before, and not after its `for`.
 //!
 //! Three gauges beat at each other and report what they see of clocks, disks and each other. What is reported is dated
 //! by the simulator's own time, so that a wrong clock spoils no measurement.
@@ -368,7 +368,7 @@ const FIRST: &str = "[[fault]]\nname = \"first\"\nat = \"800ms\"\nfor = \"200ms\
 
 type Look = fn(&Window) -> String;
 
-/// What it does, what shows it, and what that shows before, while it is in force, and after.
+/// What it does, what shows it, and what that shows before, while it is active, and after.
 type Row = (&'static str, Look, [&'static str; 3]);
 
 const ALL_OF_0: &str = "0>1 0>2 1>0 2>0";

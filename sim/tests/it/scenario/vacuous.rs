@@ -1,5 +1,5 @@
-//! No run passes for the wrong reason: whatever keeps a run from meaning something is a failure with a signature of its
-//! own, and the same run without the defect passes.
+//! No run passes vacuously: each defect that makes a run meaningless is a failure with a signature of its own, and the
+//! same run without the defect passes.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -174,7 +174,7 @@ impl Invariant for Watch {
     }
 }
 
-/// Objects to the third incarnation of a node, and cannot bear that of a client.
+/// Fails at the third incarnation of a node, and panics at that of a client.
 #[derive(Default)]
 struct BootWatch;
 
@@ -305,7 +305,7 @@ fn a_supervisor_starts_what_panics_again_if_the_scenario_says_so() {
     let (fails, goes_on) = (run("server panics once", MAIN), run_with("server panics once", restarts, MAIN));
     assert!(fails.failure.unwrap().signature.ends_with(":in its first incarnation"));
     assert_eq!((goes_on.failure, goes_on.counters["panic.restarted"]), (None, 1));
-    // What follows is seen: an invariant objects to the third incarnation.
+    // The run continues: an invariant fails at the third incarnation.
     let often = run_with("server panics", restarts, MAIN);
     assert_eq!((often.failure.unwrap().signature.as_str(), often.counters["panic.restarted"]), ("boot-watch", 2));
     // One that panics just before the heal is up after it.

@@ -98,7 +98,7 @@ fn what_cannot_run_is_not_right() {
         std::fs::write(&file, text(clients)).unwrap();
         let ended = dst(&format!("check {}", file.display())).expect(Exit::BadInput);
         assert!(
-            ended.out.contains("this makes a cluster of ") && ended.out.contains("the most are 2000"),
+            ended.out.contains("this makes a cluster of ") && ended.out.contains("the maximum is 2000"),
             "{}",
             ended.out
         );
@@ -117,5 +117,5 @@ fn a_pipe_in_a_folder_is_not_read() {
 #[test]
 fn a_time_has_a_unit_that_is_known() {
     let ended = dst("sweep tests/scenarios/calm.toml --for 1M").expect(Exit::BadInput);
-    assert!(ended.err.contains("`M` is none of the units ns, us, ms, s, m, h"), "{}", ended.err);
+    assert!(ended.err.contains("`M` is not one of the units ns, us, ms, s, m, h"), "{}", ended.err);
 }

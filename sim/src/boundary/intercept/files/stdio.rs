@@ -1,5 +1,5 @@
-//! `fopen` and `mkstemp` on the simulated disk. The C library's inner calls pass no hook, so these functions are
-//! answered as a whole.
+//! `fopen` and `mkstemp` on the simulated disk. The C library's internal calls cannot be intercepted, so these
+//! functions are reimplemented.
 
 use std::collections::BTreeMap;
 
@@ -28,8 +28,7 @@ crate::node_local! {
     static STREAMS: RefCell<BTreeMap<c_int, usize>> = RefCell::default();
 }
 
-/// The descriptor in a cookie. The C library flushes the streams of crashed incarnations at the exit, and those have
-/// none.
+/// The descriptor in a cookie. At exit the C library flushes the streams of crashed incarnations, which have none.
 fn descriptor(cookie: usize) -> io::Result<c_int> {
     let is_own = task::is_blocking() && cookie >> 32 == descriptors::device() as usize;
     if is_own { Ok(cookie as c_int) } else { Err(io::Error::from_raw_os_error(libc::EBADF)) }
@@ -37,17 +36,17 @@ fn descriptor(cookie: usize) -> io::Result<c_int> {
 
 extern "C" fn read(cookie: usize, into: *mut c_void, size: usize) -> isize {
     // SAFETY: the C library passes its buffer.
-    let into = unsafe { room(into, size) };
-    answer(descriptor(cookie).and_then(|file| descriptors::find(file)?.read(into)).map(|size| size as isize), -1)
+    let into = unsafe { buf_mut(into, size) };
+    to_c(descriptor(cookie).and_then(|file| descriptors::find(file)?.read(into)).map(|size| size as isize), -1)
 }
 
 extern "C" fn write(cookie: usize, from: *const c_void, size: usize) -> isize {
     // SAFETY: the C library passes its buffer.
-    let from = unsafe { bytes(from, size) };
+    let from = unsafe { buf(from, size) };
     let mut done = 0;
     // The C library takes a short write for an error, and only the next write sets `errno`.
     while done < size {
-        match answer(descriptor(cookie).and_then(|file| descriptors::find(file)?.write(&from[done..])), 0) {
+        match to_c(descriptor(cookie).and_then(|file| descriptors::find(file)?.write(&from[done..])), 0) {
             0 => break,
             written => done += written,
         }
@@ -57,7 +56,7 @@ extern "C" fn write(cookie: usize, from: *const c_void, size: usize) -> isize {
 
 extern "C" fn seek(cookie: usize, offset: &mut i64, from: c_int) -> c_int {
     let position = descriptor(cookie).and_then(|file| descriptors::find(file)?.seek(*offset, from));
-    answer(position.map(|position| *offset = position).map(|()| 0), -1)
+    to_c(position.map(|position| *offset = position).map(|()| 0), -1)
 }
 
 extern "C" fn close(cookie: usize) -> c_int {
@@ -65,7 +64,7 @@ extern "C" fn close(cookie: usize) -> c_int {
         STREAMS.with(|streams| streams.borrow_mut().remove(&file));
         descriptors::close(file)
     });
-    answer(closed.map(|()| 0), -1)
+    to_c(closed.map(|()| 0), -1)
 }
 
 /// fopen(3).
@@ -100,12 +99,12 @@ pub(super) fn wrap(file: c_int, mode: &CStr) -> io::Result<*mut c_void> {
     Ok(stream)
 }
 
-/// fileno(3); none for a stream of the machine.
+/// fileno(3); `None` for a real stream.
 pub(super) fn number(stream: *mut c_void) -> Option<c_int> {
     STREAMS.with(|streams| streams.borrow().iter().find(|(_, at)| **at == stream.addr()).map(|(file, _)| *file))
 }
 
-/// mkostemp(3), with a name from the seed. `path` is the place of the template on the disk.
+/// mkostemp(3), with a name from the seed. `path` is the resolved template.
 ///
 /// # Safety
 ///
@@ -118,7 +117,7 @@ pub(super) unsafe fn temporary(path: &str, template: *mut c_char, flags: c_int) 
         unsafe { template.add(libc::strlen(template) - end.len()).copy_from(end.as_ptr().cast(), end.len()) };
         match descriptors::open(&format!("{stem}{end}"), flags | libc::O_RDWR | libc::O_CREAT | libc::O_EXCL) {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
-            opened => return opened,
+            open_at => return open_at,
         }
     }
 }

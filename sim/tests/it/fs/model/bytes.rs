@@ -170,9 +170,9 @@ impl Bytes {
     fn version(&self, state: usize, moment: usize, part: &Range<usize>, end: usize, rules: Rules) -> Option<Vec<u8>> {
         let mut bytes = self.states[state].part(part.clone());
         let is_cut = |i: usize| rules.lengths == Lengths::Whole && self.change(i).1 < self.change(i).0;
-        // A cut that did not happen: nothing written after it is there.
+        // An undone truncation: no later write survives.
         let undone = (moment + 1..=state).any(|i| is_cut(i) && self.len(i) < end);
-        // A cut that did: nothing from before is behind it.
+        // A surviving truncation: no earlier data survives beyond it.
         let done = (state + 1..=moment).filter(|&i| is_cut(i)).map(|i| self.len(i)).min();
         if let Some(cut) = done {
             bytes.iter_mut().zip(part.clone()).filter(|(_, at)| *at >= cut).for_each(|(byte, _)| *byte = 0);

@@ -1,11 +1,11 @@
 //! From a due rule to an applied fault, and to its undoing.
 
-use super::agenda::{Active, Due, Firing, Happened};
+use super::agenda::{Active, Due, Firing, InjectedFault};
 use super::rule::slot;
-use super::{Director, targets};
+use super::{Injector, targets};
 use crate::api::event::Moment;
 use crate::base::NodeId;
-use crate::fault::nemesis::{Course, Step};
+use crate::fault::nemesis::{NemesisRun, Step};
 use crate::fault::{self, Fault, Nemesis, SystemHooks};
 use crate::kernel::BoxFuture;
 use crate::scenario::plan::{Exact, What};
@@ -17,14 +17,14 @@ use crate::world;
 /// The origin of a fault.
 struct Cause<'a> {
     rule: usize,
-    /// The poll that it strikes in the middle of.
+    /// The observation at which it fires, if it fires inside a poll.
     moment: Option<&'a Moment>,
-    /// Whether the rule is over with this fault.
+    /// Whether the rule's firing ends with this fault.
     ends_rule: bool,
 }
 
-impl Director {
-    /// A rule fires: draw, resolve, ask the budget, apply, write down.
+impl Injector {
+    /// Fires a rule: draws the fault, resolves its targets, checks the budget, applies and records it.
     pub(super) fn fire(&self, index: usize, moment: Option<&Moment>, about: Option<NodeId>) {
         let (what, lasts, i) = {
             let mut state = self.state.borrow_mut();
@@ -33,14 +33,14 @@ impl Director {
                 return;
             }
             // A timed rule draws by the number of its occurrence, so that a plan can predict the draws.
-            let i = if rule.rule.when.is_some() { rule.tried } else { rule.came.saturating_sub(1) };
+            let i = if rule.rule.when.is_some() { rule.tried } else { rule.times_due.saturating_sub(1) };
             rule.tried += 1;
             let rule = &state.rules[index];
             (rule.what(i).clone(), rule.lasts(i), i)
         };
         match what {
             What::Fault(fault) => match self.resolve_fault(fault, index, i, about) {
-                Ok(fault) => self.happen(Cause { rule: index, moment, ends_rule: true }, fault, lasts),
+                Ok(fault) => self.inject(Cause { rule: index, moment, ends_rule: true }, fault, lasts),
                 Err(why) => self.missed(index, why),
             },
             What::Nemesis(nemesis) => {
@@ -54,7 +54,7 @@ impl Director {
         self.state.borrow_mut().rules[index].skip(why);
     }
 
-    /// A nemesis sets out: it does its first step now, and from then on the agenda has its steps.
+    /// Starts a nemesis. Its first step may happen now; later steps are on the agenda.
     fn begin(&self, nemesis: Nemesis<Targets>, cause: Cause<'_>, i: u64, lasts: Option<u64>, about: Option<NodeId>) {
         let key = self.state.borrow().rules[cause.rule].key;
         let mut next = slot::TARGETS;
@@ -68,20 +68,20 @@ impl Director {
         let found = nemesis.nodes().len();
         let now = world::now();
         let ends = lasts.map_or(self.state.borrow().main_ends, |lasts| now.saturating_add(lasts));
-        let Some(mut course) = Course::new(nemesis, ends.saturating_sub(now), self.roster.nodes.len(), &mut draw)
+        let Some(mut progress) = NemesisRun::new(nemesis, ends.saturating_sub(now), self.roster.nodes.len(), &mut draw)
         else {
-            return self.missed(cause.rule, format!("`{name}` takes more nodes: `{wanted}` named {found}"));
+            return self.missed(cause.rule, format!("`{name}` needs more nodes: `{wanted}` named {found}"));
         };
-        if course.is_one_fault() {
-            return self.happen(cause, course.next().fault, lasts);
+        if progress.is_one_fault() {
+            return self.inject(cause, progress.next().fault, lasts);
         }
         let firing = {
             let mut state = self.state.borrow_mut();
             state.begun += 1;
             let firing = state.begun;
-            let first = course.first();
+            let first = progress.first();
             state.rules[cause.rule].fired += 1;
-            state.firings.insert(firing, Firing { rule: cause.rule, course, ends });
+            state.firings.insert(firing, Firing { rule: cause.rule, progress, ends });
             if lasts.is_some() {
                 state.push(ends, Due::Over { firing });
             }
@@ -94,19 +94,19 @@ impl Director {
         self.step(firing, cause.moment);
     }
 
-    /// The next step of a nemesis.
+    /// Takes the next step of a nemesis.
     pub(super) fn step(&self, firing: u32, moment: Option<&Moment>) {
         let now = world::now();
         let (Step { fault, lasts, then }, rule, left, main_ends) = {
             let mut state = self.state.borrow_mut();
             let main_ends = state.main_ends;
-            let Some(Firing { rule, course, ends }) = state.firings.get_mut(&firing) else { return };
-            (course.next(), *rule, ends.saturating_sub(now), main_ends)
+            let Some(Firing { rule, progress, ends }) = state.firings.get_mut(&firing) else { return };
+            (progress.next(), *rule, ends.saturating_sub(now), main_ends)
         };
         // No fault outlasts its nemesis. A fault that lasts to the heal needs no end of its own.
         let lasts = Some(lasts.min(left)).filter(|lasts| now.saturating_add(*lasts) < main_ends);
         match targets::hits(fault) {
-            Ok(fault) => self.happen(Cause { rule, moment, ends_rule: false }, fault, lasts),
+            Ok(fault) => self.inject(Cause { rule, moment, ends_rule: false }, fault, lasts),
             Err(why) => self.missed(rule, why),
         }
         let mut state = self.state.borrow_mut();
@@ -120,7 +120,7 @@ impl Director {
         }
     }
 
-    /// A nemesis is over.
+    /// Ends a nemesis.
     pub(super) fn end(&self, firing: u32) {
         let firing = self.state.borrow_mut().firings.remove(&firing);
         if let Some(firing) = firing {
@@ -128,8 +128,8 @@ impl Director {
         }
     }
 
-    /// A fault happens, unless the budget refuses it.
-    fn happen(&self, cause: Cause<'_>, fault: Fault<Vec<NodeId>>, lasts: Option<u64>) {
+    /// Injects a fault, unless the budget refuses it.
+    fn inject(&self, cause: Cause<'_>, fault: Fault<Vec<NodeId>>, lasts: Option<u64>) {
         let Cause { rule: index, moment, ends_rule } = cause;
         if !self.frozen
             && let Some(why) = self.over_budget(&fault)
@@ -154,10 +154,10 @@ impl Director {
         {
             let mut state = self.state.borrow_mut();
             let rule = &mut state.rules[index];
-            rule.happened += 1;
+            rule.injected += 1;
             rule.fired += u64::from(ends_rule);
             let name = rule.name.clone();
-            state.happened.push(Happened { name, fault: fault.clone(), text: text.clone(), exact, lasts });
+            state.injected.push(InjectedFault { name, fault: fault.clone(), text: text.clone(), exact, lasts });
             if !fault.is_momentary() {
                 state.active.insert(id, Active { rule: index, fault: fault.clone(), ends_rule, before });
             }
@@ -191,7 +191,7 @@ impl Director {
         }
         self.state.borrow_mut().applying = true;
         fault::undo(id, &fault, self);
-        world::bury();
+        world::drop_deferred();
         self.state.borrow_mut().applying = false;
         if ends_rule {
             self.over(rule);
@@ -199,7 +199,7 @@ impl Director {
     }
 }
 
-impl SystemHooks for Director {
+impl SystemHooks for Injector {
     fn main_of(&self, node: NodeId) -> Option<RoleMain> {
         let with = self.parameters_of(node);
         // Bad values were reported when the scenario was checked.
@@ -225,7 +225,7 @@ impl SystemHooks for Director {
     }
 }
 
-impl Director {
+impl Injector {
     /// The parameters of a node that faults have replaced.
     pub fn parameters_of(&self, node: NodeId) -> toml::Table {
         self.parameters

@@ -1,16 +1,16 @@
-//! The director decides the times and the targets of faults, outside of the scheduler and of every task.
+//! The fault injector decides the times and the targets of faults, outside of the scheduler and of every task.
 //!
-//! Its agenda is asked before the kernel moves time, so a fault wins every tie at its nanosecond. Order on the agenda:
-//! time; undoing before applying; then rules in file order (faults in the order in which they were applied). A fault
-//! triggered by an event strikes at that very `observe!`, inside the poll.
+//! Its agenda is checked before the kernel advances time, so a fault precedes everything else at its nanosecond. Order
+//! on the agenda: time; undoing before applying; then rules in file order (faults in the order in which they were
+//! applied). A fault that an event triggers fires at that `observe!`, inside the poll.
 //!
 //! Each resolved fault is recorded with its exact moment. That list replays the run without the rules.
 
 mod agenda;
 mod budget;
-mod happened;
+mod fire;
+mod log;
 mod rule;
-mod strike;
 mod targets;
 mod triggers;
 
@@ -31,13 +31,13 @@ use crate::world::{self, Crash};
 use agenda::{Due, State};
 pub(crate) use rule::Rule;
 
-/// The sets of nodes of which one each must survive.
+/// Returns the sets of nodes in each of which one must survive.
 type Protections = Rc<dyn Fn() -> Protected>;
 
-/// How long a supervisor waits before it starts a process again: as long as systemd does.
+/// The delay before a supervisor restarts a process: systemd's default `RestartSec`.
 const SUPERVISOR_NS: u64 = 100_000_000;
 
-pub(super) struct Director {
+pub(super) struct Injector {
     instance: Rc<dyn Instance>,
     roster: Roster,
     selectors: Vec<NamedSelector>,
@@ -45,22 +45,22 @@ pub(super) struct Director {
     max_down: MaxDown,
     frozen: bool,
     seed: Seed,
-    /// Other draws, and when they begin.
+    /// The pending reseeding.
     reseed: Cell<Option<Reseed>>,
-    /// Parameters on top of the scenario's own, by fault and node, oldest first.
+    /// Overrides of parameters, by fault and node, oldest first.
     parameters: RefCell<Vec<(u32, NodeId, toml::Table)>>,
     state: RefCell<State>,
 }
 
-impl Director {
+impl Injector {
     pub fn new(
         instance: Rc<dyn Instance>,
         nodes: Vec<NodeSpec>,
         plan: &Plan,
         seed: Seed,
         reseed: Option<Reseed>,
-    ) -> Rc<Director> {
-        let director = Rc::new(Director {
+    ) -> Rc<Injector> {
+        let injector = Rc::new(Injector {
             selectors: instance.install_selectors(),
             protected: if plan.run.protect { instance.install_protected() } else { Vec::new() },
             instance,
@@ -72,8 +72,8 @@ impl Director {
             parameters: RefCell::default(),
             state: RefCell::new(State { rules: Rule::all(&plan.faults, seed), ..State::default() }),
         });
-        director.listen();
-        director
+        injector.listen();
+        injector
     }
 
     fn reseed(&self, reseed: Reseed) {
@@ -88,7 +88,7 @@ impl Director {
         }
     }
 
-    /// The main phase begins, and lasts `main` nanoseconds: times in the file count from now.
+    /// Starts the main phase, which lasts `main` nanoseconds: times in the file count from now.
     pub fn begin_main(&self, main: u64) {
         let now = world::now();
         let mut state = self.state.borrow_mut();
@@ -100,13 +100,13 @@ impl Director {
                 state.schedule(now.saturating_add(after), index, None);
             } else if let Some(exact) = rule.rule.exact {
                 // Exact faults are scheduled only now, so a fault at the last nanosecond of set-up follows set-up. A
-                // fault inside a poll strikes within its nanosecond, or falls back to the next.
+                // fault inside a poll fires within its nanosecond, or falls back to the next.
                 state.schedule(exact.ns.saturating_add(u64::from(exact.observation > 0)), index, None);
             }
         }
     }
 
-    /// The main phase is over: everything is undone, in the order in which it was applied.
+    /// Ends the main phase: undoes all faults, in the order in which they were applied.
     pub fn heal(&self) {
         let ids: Vec<u32> = {
             let mut state = self.state.borrow_mut();
@@ -114,17 +114,17 @@ impl Director {
             // A supervisor's pending restart survives the heal.
             state.agenda.retain(|due| matches!(due.0.1, Due::Restart { .. }));
             state.firings.clear();
-            state.strikes.clear();
+            state.exact_faults.clear();
             state.active.keys().copied().collect()
         };
-        world::with(|world| world.strike = None);
+        world::with(|world| world.exact_fault = None);
         for id in ids {
             self.undo(id);
         }
     }
 
-    /// Lets the world run until `deadline`, or until `done` says so when the kernel halts. False if nothing can happen
-    /// any more though it is not done: a deadlock.
+    /// Runs the world until `deadline`, or until `done` is true when the kernel halts. False on a deadlock: it is not
+    /// done, and nothing more can happen.
     pub fn run_until(&self, deadline: u64, done: &dyn Fn() -> bool) -> bool {
         loop {
             self.supervise();
@@ -138,7 +138,7 @@ impl Director {
             if let Some(reseed) = self.reseed.get().filter(|reseed| reseed.at_ns <= now) {
                 self.reseed(reseed);
             }
-            self.serve(now);
+            self.run_due(now);
             if world::with(|world| world.kernel.halted) {
                 continue;
             }
@@ -157,7 +157,7 @@ impl Director {
         }
     }
 
-    /// Ends the processes of nodes that panicked, and has them started again.
+    /// Kills the nodes that panicked, and schedules their restarts.
     fn supervise(&self) {
         let (now, panicked) = world::with(|world| (world.kernel.now, std::mem::take(&mut world.panicked)));
         if panicked.is_empty() {
@@ -169,8 +169,8 @@ impl Director {
         panicked.iter().for_each(|&node| state.push(now + SUPERVISOR_NS, Due::Restart { node }));
     }
 
-    /// Everything on the agenda that is due.
-    fn serve(&self, now: u64) {
+    /// Performs all due entries of the agenda.
+    fn run_due(&self, now: u64) {
         loop {
             let due = {
                 let mut state = self.state.borrow_mut();
@@ -188,13 +188,13 @@ impl Director {
                 Some(Due::Step { firing }) => self.step(firing, None),
                 Some(Due::Over { firing }) => self.end(firing),
                 Some(Due::Fire { rule, about, .. }) => {
-                    if self.strike_late(rule) && self.is_due(rule) {
+                    if self.is_unfired(rule) && self.is_due(rule) {
                         self.fire(rule, None, about);
                     }
                     self.again(rule, now);
                 }
             }
-            self.serve_waiting();
+            self.fire_waiting();
         }
     }
 
@@ -203,18 +203,18 @@ impl Director {
         let by_event = {
             let mut state = self.state.borrow_mut();
             let rule = &mut state.rules[index];
-            rule.came += 1;
+            rule.times_due += 1;
             rule.scheduled = rule.scheduled.saturating_sub(1);
             rule.rule.when.is_some()
         };
-        by_event || self.is_time_for(index)
+        by_event || self.is_while_active(index)
     }
 
     /// Sets the next time of an `every`.
     fn again(&self, index: usize, now: u64) {
         let mut state = self.state.borrow_mut();
         let rule = &state.rules[index];
-        if let Some(later) = rule.again(rule.came)
+        if let Some(later) = rule.again(rule.times_due)
             && rule.fired < rule.times()
             && state.in_main
         {

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::rc::Rc;
 
-use super::Director;
+use super::Injector;
 use crate::api::event::{EVENTS, EventKind, Moment, Scope};
 use crate::base::seed::Draw;
 use crate::base::{NodeId, glob_matches};
@@ -11,8 +11,8 @@ use crate::observation::event::AnyEvent;
 use crate::scenario::plan::Exact;
 use crate::world;
 
-impl Director {
-    /// Subscribes the triggers, and the exact faults that strike inside a poll.
+impl Injector {
+    /// Subscribes the triggers, and the exact faults that fire inside a poll.
     pub(super) fn listen(self: &Rc<Self>) {
         let mut state = self.state.borrow_mut();
         let mut ops: Vec<(usize, String)> = Vec::new();
@@ -21,10 +21,10 @@ impl Director {
             if let Some(name) = &when.get_ref().event
                 && let Some(kind) = EVENTS.iter().find(|kind| kind.name == name.as_str())
             {
-                let director = Rc::downgrade(self);
+                let injector = Rc::downgrade(self);
                 world::subscribe(kind, "scenario", Scope::System, move |moment, event| {
-                    if let Some(director) = director.upgrade() {
-                        director.matched(index, moment, Some((kind, event)));
+                    if let Some(injector) = injector.upgrade() {
+                        injector.matched(index, moment, Some((kind, event)));
                     }
                     Ok(())
                 });
@@ -32,12 +32,12 @@ impl Director {
             ops.extend(when.get_ref().op.clone().map(|op| (index, op)));
         }
         if !ops.is_empty() {
-            let director = Rc::downgrade(self);
+            let injector = Rc::downgrade(self);
             let listener = Rc::new(move |moment: &Moment, kind: &'static str| {
-                let Some(director) = director.upgrade() else { return };
+                let Some(injector) = injector.upgrade() else { return };
                 for (index, op) in &ops {
                     if op == kind {
-                        director.matched(*index, moment, None);
+                        injector.matched(*index, moment, None);
                     }
                 }
             });
@@ -48,19 +48,19 @@ impl Director {
         if !exact.is_empty() {
             // Earliest last; the faults of one moment in file order.
             exact.sort_by_key(|(exact, i)| Reverse((exact.poll, exact.observation, *i)));
-            state.strikes = exact;
-            state.await_strike();
-            let director = Rc::downgrade(self);
+            state.exact_faults = exact;
+            state.await_exact_fault();
+            let injector = Rc::downgrade(self);
             let listener = Rc::new(move |moment: &Moment| {
-                if let Some(director) = director.upgrade() {
-                    director.strike(moment);
+                if let Some(injector) = injector.upgrade() {
+                    injector.fire_exact(moment);
                 }
             });
-            world::with(|world| world.listeners.strike = Some(listener));
+            world::with(|world| world.listeners.exact_fault = Some(listener));
         }
     }
 
-    /// An event or an operation that a rule waits for, perhaps.
+    /// Handles an event or an operation that may trigger a rule.
     fn matched(&self, index: usize, moment: &Moment, event: Option<(&EventKind, &dyn AnyEvent)>) {
         let when = {
             let state = self.state.borrow();
@@ -95,7 +95,7 @@ impl Director {
             return;
         }
         // `nth` counts only matches while the other fault is active.
-        if !self.is_time_for(index) {
+        if !self.is_while_active(index) {
             return;
         }
         {
@@ -106,8 +106,8 @@ impl Director {
                 return;
             }
             let delay = rule.rule.delay.nanos();
-            // Outside of a poll there is nothing to strike in the middle of: the agenda keeps one order for all that
-            // happens at this nanosecond, which a frozen run has too.
+            // Outside of a poll the fault goes through the agenda, which gives all faults of this nanosecond the same
+            // order as in a frozen run.
             if delay > 0 || moment.observation == 0 {
                 // Counted now, so that a storm of events before the delay is over fires it no more often than `times`.
                 if rule.fired + rule.scheduled < rule.times() {
@@ -121,33 +121,32 @@ impl Director {
                 return;
             }
         }
-        self.serve_waiting();
+        self.fire_waiting();
     }
 
     /// Whether the rule's `while` fault is active.
-    pub(super) fn is_time_for(&self, index: usize) -> bool {
+    pub(super) fn is_while_active(&self, index: usize) -> bool {
         let mut state = self.state.borrow_mut();
         let Some(during) = &state.rules[index].rule.during else { return true };
         let other = state.rules.iter().position(|rule| rule.name == *during.get_ref());
-        let is_time = other.is_some_and(|other| state.in_force(other));
+        let is_time = other.is_some_and(|other| state.is_active(other));
         if !is_time {
             state.rules[index].outside += 1;
         }
         is_time
     }
 
-    /// Exact faults that are due at this observation. If that is at another time than it was, the run is another one
-    /// since the file was edited or the code has changed, and the fault strikes at its time: see
-    /// [`Director::strike_late`].
-    fn strike(&self, moment: &Moment) {
+    /// Fires the exact faults of this observation. If its time differs, the file or the code has changed, and the fault
+    /// fires at its recorded time instead: see [`Injector::is_unfired`].
+    fn fire_exact(&self, moment: &Moment) {
         loop {
             let (exact, rule) = {
                 let mut state = self.state.borrow_mut();
                 let is_due = |exact: &Exact| (exact.poll, exact.observation) == (moment.poll, moment.observation);
-                match state.strikes.pop_if(|(exact, _)| is_due(exact)) {
-                    Some(strike) => strike,
+                match state.exact_faults.pop_if(|(exact, _)| is_due(exact)) {
+                    Some(due) => due,
                     None => {
-                        state.await_strike();
+                        state.await_exact_fault();
                         return;
                     }
                 }
@@ -158,8 +157,8 @@ impl Director {
         }
     }
 
-    /// The time of an exact fault is over. True if its moment did not come.
-    pub(super) fn strike_late(&self, index: usize) -> bool {
+    /// Called when the time of a rule has come. False for an exact fault that has already fired at its observation.
+    pub(super) fn is_unfired(&self, index: usize) -> bool {
         let mut state = self.state.borrow_mut();
         let rule = &state.rules[index];
         if rule.rule.exact.is_none() {
@@ -168,12 +167,12 @@ impl Director {
         if rule.tried > 0 {
             return false;
         }
-        state.strikes.retain(|(_, rule)| *rule != index);
-        state.await_strike();
+        state.exact_faults.retain(|(_, rule)| *rule != index);
+        state.await_exact_fault();
         true
     }
 
-    pub(super) fn serve_waiting(&self) {
+    pub(super) fn fire_waiting(&self) {
         loop {
             let next = {
                 let mut state = self.state.borrow_mut();
@@ -184,7 +183,7 @@ impl Director {
         }
     }
 
-    /// Rules that wait for this one to be over.
+    /// Schedules the rules that wait for the end of this one, with `after`.
     pub(super) fn over(&self, index: usize) {
         let now = world::now();
         let mut state = self.state.borrow_mut();

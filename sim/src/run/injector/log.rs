@@ -1,28 +1,29 @@
-//! The faults that happened, for the dose, the report and the frozen file, and the reasons why others were skipped.
+//! The log of injected faults, for the counters, the report and the frozen file, and the reasons why others were
+//! skipped.
 
 use std::ops::Range;
 
-use super::agenda::Happened;
-use super::{Director, Rule};
+use super::agenda::InjectedFault;
+use super::{Injector, Rule};
 use crate::base::{Counters, NodeId, Stamp, Time};
 use crate::fault::Fault;
 use crate::scenario::counters::counted_as;
 use crate::scenario::freeze::FrozenFault;
 
-impl Director {
+impl Injector {
     pub fn add_to(&self, counters: &mut Counters) {
         let state = self.state.borrow();
-        for happened in &state.happened {
-            *counters.entry(happened.fault.name().to_owned()).or_default() += 1;
+        for injected in &state.injected {
+            *counters.entry(injected.fault.name().to_owned()).or_default() += 1;
         }
-        for rule in state.rules.iter().filter(|rule| rule.happened > 0) {
+        for rule in state.rules.iter().filter(|rule| rule.injected > 0) {
             if let Some(name) = counted_as(self.original(&rule.name)) {
-                *counters.entry(name).or_default() += rule.happened;
+                *counters.entry(name).or_default() += rule.injected;
             }
         }
     }
 
-    /// The rule that a fault is of: in a frozen file each has a number behind the name of its rule.
+    /// The rule that a fault came from. In a frozen file, a fault's name is that of its rule with a number.
     fn original<'n>(&self, name: &'n str) -> &'n str {
         let numbered = |(rule, number): &(&str, &str)| !rule.is_empty() && number.bytes().all(|b| b.is_ascii_digit());
         match name.rsplit_once('-').filter(numbered) {
@@ -34,7 +35,7 @@ impl Director {
     /// For an expectation that was not met: how often each rule's fault happened, and why it was skipped.
     pub fn explain(&self) -> String {
         let state = self.state.borrow();
-        state.rules.iter().map(fate).collect::<Vec<_>>().join("; ")
+        state.rules.iter().map(summarize).collect::<Vec<_>>().join("; ")
     }
 
     /// A line for each rule with faults that were skipped (refused by the budget, without a matching node) or never
@@ -42,25 +43,25 @@ impl Director {
     pub fn skipped(&self) -> Vec<String> {
         let state = self.state.borrow();
         let is_short = |rule: &&Rule| !rule.skipped.is_empty() || rule.tried == 0;
-        state.rules.iter().filter(is_short).map(fate).collect()
+        state.rules.iter().filter(is_short).map(summarize).collect()
     }
 
-    /// The kind of each fault that happened, and when it struck.
-    pub fn strikes(&self) -> Vec<(&'static str, u64)> {
-        self.state.borrow().happened.iter().map(|happened| (happened.fault.name(), happened.exact.ns)).collect()
+    /// The kind and the time of each injected fault.
+    pub fn injections(&self) -> Vec<(&'static str, u64)> {
+        self.state.borrow().injected.iter().map(|injected| (injected.fault.name(), injected.exact.ns)).collect()
     }
 
     /// The times at which the faults of a rule were active.
     pub fn spans_of(&self, rule: &str) -> Vec<Range<u64>> {
         let state = self.state.borrow();
         let lasting = state
-            .happened
+            .injected
             .iter()
-            .filter(|happened| self.original(&happened.name) == rule && !happened.fault.is_momentary());
-        let end = |happened: &Happened| {
-            happened.exact.ns.saturating_add(happened.lasts.unwrap_or(u64::MAX)).min(state.main_ends)
+            .filter(|injected| self.original(&injected.name) == rule && !injected.fault.is_momentary());
+        let end = |injected: &InjectedFault| {
+            injected.exact.ns.saturating_add(injected.lasts.unwrap_or(u64::MAX)).min(state.main_ends)
         };
-        lasting.map(|happened| happened.exact.ns..end(happened)).collect()
+        lasting.map(|injected| injected.exact.ns..end(injected)).collect()
     }
 
     pub fn frozen_faults(&self) -> Vec<FrozenFault> {
@@ -73,12 +74,12 @@ impl Director {
             }
             other => other,
         };
-        let each = state.happened.iter().enumerate().map(|(i, happened)| FrozenFault {
-            // In a frozen file each has a name of its own already.
-            name: if self.frozen { happened.name.clone() } else { format!("{}-{}", happened.name, i + 1) },
-            fault: with_defaults(happened.fault.clone().map(|nodes| nodes.into_iter().map(name_of).collect())),
-            exact: happened.exact,
-            lasts: happened.lasts.map(Time::from_nanos),
+        let each = state.injected.iter().enumerate().map(|(i, injected)| FrozenFault {
+            // In a frozen file the names are unique already.
+            name: if self.frozen { injected.name.clone() } else { format!("{}-{}", injected.name, i + 1) },
+            fault: with_defaults(injected.fault.clone().map(|nodes| nodes.into_iter().map(name_of).collect())),
+            exact: injected.exact,
+            lasts: injected.lasts.map(Time::from_nanos),
         });
         each.collect()
     }
@@ -86,17 +87,17 @@ impl Director {
     /// One line for each fault that happened.
     pub fn lines(&self) -> Vec<String> {
         let state = self.state.borrow();
-        let line = |Happened { name, text, exact, lasts, .. }: &Happened| match lasts {
+        let line = |InjectedFault { name, text, exact, lasts, .. }: &InjectedFault| match lasts {
             Some(lasts) => format!("{} {name}: {text} for {:#}", Stamp(exact.ns), Time::from_nanos(*lasts)),
             None => format!("{} {name}: {text}", Stamp(exact.ns)),
         };
-        state.happened.iter().map(line).collect()
+        state.injected.iter().map(line).collect()
     }
 }
 
-fn fate(rule: &Rule) -> String {
+fn summarize(rule: &Rule) -> String {
     let name = &rule.name;
-    let mut text = match (rule.tried, rule.happened) {
+    let mut text = match (rule.tried, rule.injected) {
         (0, _) => match &rule.rule.when {
             Some(when) => {
                 let nth = when.get_ref().nth.unwrap_or(1);
@@ -105,13 +106,13 @@ fn fate(rule: &Rule) -> String {
             }
             None => format!("{name} never fired"),
         },
-        (_, happened) => format!("{name} happened {}", times(happened)),
+        (_, injected) => format!("{name} happened {}", times(injected)),
     };
     let mut add = |reason: String| {
         text += &format!(", {reason}");
     };
     if let Some(during) = rule.rule.during.as_ref().filter(|_| rule.outside > 0) {
-        add(format!("skipped {}: `{}` was not in force", times(rule.outside), during.get_ref()));
+        add(format!("skipped {}: `{}` was not active", times(rule.outside), during.get_ref()));
     }
     for (why, count) in &rule.skipped {
         add(format!("skipped {}: {why}", times(*count)));

@@ -1,4 +1,4 @@
-//! An operation on its way through a device: queued, under way, held by a stall.
+//! An I/O request to a device: queued, in progress, or stalled.
 
 use std::future::Future;
 use std::io;
@@ -13,7 +13,7 @@ use crate::world::{self, World};
 
 /// Waits for a read of up to `bytes`. A returned draw selects a bit to [`flip`].
 pub(super) async fn read(bytes: usize) -> io::Result<Option<Draw>> {
-    let number = Serving::new(Operation::Read(bytes as u64)).await;
+    let number = Request::new(Operation::Read(bytes as u64)).await;
     world::with(|world| {
         world.disk().device.end_read(number).inspect_err(|_| {
             world.effects.read_errors += 1;
@@ -22,9 +22,9 @@ pub(super) async fn read(bytes: usize) -> io::Result<Option<Draw>> {
     })
 }
 
-/// Waits for a write. The draw of a failed write decides how much of it is done.
+/// Waits for a write. The draw of a failed write decides how much of it is performed.
 pub(super) async fn write() -> Result<(), Draw> {
-    let number = Serving::new(Operation::Write).await;
+    let number = Request::new(Operation::Write).await;
     world::with(|world| {
         world.disk().device.end_write(number).inspect_err(|_| {
             world.effects.write_errors += 1;
@@ -35,7 +35,7 @@ pub(super) async fn write() -> Result<(), Draw> {
 
 /// Waits for a sync of this many bytes.
 pub(super) async fn sync(bytes: u64) -> Synced {
-    let number = Serving::new(Operation::Sync(bytes)).await;
+    let number = Request::new(Operation::Sync(bytes)).await;
     world::with(|world| {
         let synced = world.disk().device.end_sync(number);
         match synced {
@@ -74,16 +74,16 @@ struct InProgress {
     is_listed: bool,
 }
 
-/// Waits until the device has completed an operation, and gives the operation's number.
-struct Serving {
+/// Waits until the device has completed an operation, and returns the operation's number.
+struct Request {
     operation: Operation,
-    /// On which node, once it has begun.
+    /// The node and the state of the operation, once it has begun.
     in_progress: Option<(NodeId, InProgress)>,
 }
 
-impl Serving {
-    fn new(operation: Operation) -> Serving {
-        Serving { operation, in_progress: None }
+impl Request {
+    fn new(operation: Operation) -> Request {
+        Request { operation, in_progress: None }
     }
 
     fn poll_in(&mut self, world: &mut World, waker: &Waker) -> Poll<u64> {
@@ -155,7 +155,7 @@ impl Serving {
     }
 }
 
-impl Future for Serving {
+impl Future for Request {
     type Output = u64;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<u64> {
@@ -163,7 +163,7 @@ impl Future for Serving {
     }
 }
 
-impl Drop for Serving {
+impl Drop for Request {
     fn drop(&mut self) {
         if self.in_progress.is_some() {
             world::try_with(|world| self.cancel(world));

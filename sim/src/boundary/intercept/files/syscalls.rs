@@ -1,4 +1,4 @@
-//! File calls by their numbers. Each goes to the intercepted function of its name, which answers, refuses or passes it.
+//! File system calls by number. Each goes to the intercepted function of its name, which handles, refuses or passes it.
 
 use super::*;
 
@@ -13,7 +13,7 @@ macro_rules! forward {
     };
 }
 
-/// The answer to a system call on files; none if the call passes.
+/// Handles a system call on files; `None` if the call passes through.
 ///
 /// # Safety
 ///
@@ -50,7 +50,7 @@ pub(in super::super) unsafe fn by_number(number: Word, [a, b, c, d, e, f]: [Word
         SYS_renameat2 => renameat2(a, b, c, d, e),
         SYS_chdir => chdir(a),
     }
-    // Newer processors do without these calls.
+    // Newer architectures do not have these calls.
     #[cfg(target_arch = "x86_64")]
     forward! { number:
         SYS_stat => stat64(a, b),
@@ -64,26 +64,26 @@ pub(in super::super) unsafe fn by_number(number: Word, [a, b, c, d, e, f]: [Word
         SYS_renameat => renameat(a, b, c, d),
     }
     let (file, path) = (a as c_int, b as *const c_char);
-    let answer = match number {
+    let to_c = match number {
         #[cfg(target_arch = "x86_64")]
         // SAFETY: the arguments are those of the function.
-        libc::SYS_open => unsafe { opened("open", HERE, a as *const c_char, b as c_int) },
+        libc::SYS_open => unsafe { open_at("open", CWD, a as *const c_char, b as c_int) },
         // SAFETY: the arguments are those of the function.
-        libc::SYS_openat => unsafe { opened("openat", file, path, c as c_int) },
+        libc::SYS_openat => unsafe { open_at("openat", file, path, c as c_int) },
         // SAFETY: the arguments are those of the function.
-        libc::SYS_fcntl => unsafe { control(file, b as c_int, c) },
-        libc::SYS_faccessat | libc::SYS_fchmodat | libc::SYS_fchownat => path!("access", file, path, -1, is_there),
+        libc::SYS_fcntl => unsafe { apply_fcntl(file, b as c_int, c) },
+        libc::SYS_faccessat | libc::SYS_fchmodat | libc::SYS_fchownat => path!("access", file, path, -1, check_exists),
         libc::SYS_openat2 => refused!(Files, "openat2", path, -1),
         libc::SYS_utimensat => refused!(Files, "utimensat", -1),
         libc::SYS_mknodat => refused!(Files, "mknodat", path, -1),
         libc::SYS_memfd_create => refused!(Files, "memfd_create", -1),
         libc::SYS_io_uring_setup => refused!(Files, "io_uring_setup", -1),
         libc::SYS_io_setup => refused!(Files, "io_setup", -1),
-        // The kernel would only say that it has no such file.
+        // The kernel would only return EBADF.
         _ if Word::from(file) == a && is_simulated(file) && descriptors::find(file).is_ok() => {
             refused!(Files, &format!("syscall {number}"), -1)
         }
         _ => None,
     };
-    answer.map(Word::from)
+    to_c.map(Word::from)
 }

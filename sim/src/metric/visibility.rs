@@ -52,12 +52,12 @@ impl<B: Keyed, S: Keyed> Consistency for OnEach<B, S> {
     }
 }
 
-/// A part of a [`Consistency`] for systems that bring all operations into one order, such as a replicated log: an
-/// operation has a position, and is visible when each node that must have it has come that far, in whichever way.
+/// A helper for the [`Consistency`] of systems with a total order, such as a replicated log: an operation has a
+/// position, and is visible when each required node has reached that position, by replication or by a snapshot.
 #[derive(Default)]
 pub struct InOrder {
     required: Vec<NodeId>,
-    /// How far each node has come, by node index.
+    /// The position of each node, by node index.
     reached: Vec<u64>,
     /// The position of each operation that is not visible yet.
     positions: BTreeMap<u64, u64>,
@@ -79,7 +79,7 @@ impl InOrder {
         }
     }
 
-    /// A node has everything up to a position.
+    /// Records that a node has everything up to a position.
     pub fn reached(&mut self, spans: &mut Spans, moment: &Moment, position: u64) {
         let at = moment.node.index();
         if self.reached.len() <= at {

@@ -1,47 +1,4 @@
-//! Experiments: a program outside of the world that has clients do something and waits for the result.
-//!
-//! [`Sim::client`] runs test code on a node of its own and gives its value back, [`Sim::wait`] and [`Sim::until`] let
-//! time pass, and [`Sim::partition`] cuts nodes into sides. An experiment reads like the test of a real cluster:
-//!
-//! ```
-//! use std::time::Duration;
-//! use sim::net::UdpSocket;
-//! use sim::{WaitError, simulate, time};
-//!
-//! let run = simulate(42, |sim| {
-//!     let server = sim.node("server", || async {
-//!         let socket = UdpSocket::bind(80).unwrap();
-//!         loop {
-//!             let ping = socket.recv_from().await;
-//!             socket.send_to(ping.payload, ping.from);
-//!         }
-//!     });
-//!     let ping = |name: &str| {
-//!         sim.client(name, async move {
-//!             let socket = UdpSocket::bind(80).unwrap();
-//!             loop {
-//!                 socket.send_to(b"ping".as_slice(), server.port(80));
-//!                 if let Ok(pong) = time::timeout(Duration::from_millis(10), socket.recv_from()).await {
-//!                     return pong.from;
-//!                 }
-//!             }
-//!         })
-//!     };
-//!     let first = sim.wait(ping("client-0"), Duration::from_secs(1));
-//!     assert_eq!(first, Ok(server.port(80)));
-//!
-//!     let second = ping("client-1");
-//!     let cut = sim.partition([[server], [second.node()]]);
-//!     sim.run_for(Duration::from_secs(1));
-//!     assert!(!second.is_done());
-//!     drop(cut);
-//!     sim.until(Duration::from_secs(1), || second.is_done())?;
-//!     Ok::<_, WaitError>(sim.received(server))
-//! })
-//! .unwrap();
-//! assert!(run.failures.is_empty());
-//! assert_eq!(run.value, Ok(2));
-//! ```
+//! Jobs: test code that runs on a node, and returns its value to the host.
 
 use std::cell::{Cell, RefCell};
 use std::fmt;
@@ -59,10 +16,53 @@ use crate::world;
 /// The role of the nodes that [`Sim::client`] adds.
 const ROLE: &str = "client";
 
-/// How often [`Sim::until`] asks for its condition, in virtual time.
+/// How often [`Sim::until`] evaluates its condition, in virtual time.
 const RESOLUTION: Duration = Duration::from_millis(1);
 
 /// Test code that runs, or ran, on a node of its own. See [`Sim::client`].
+///
+/// [`Sim::client`] runs test code on a node of its own, [`Sim::wait`] and [`Sim::until`] advance time, and
+/// [`Sim::partition`] partitions the network. Such a test reads like the test of a real cluster:
+///
+/// ```
+/// use std::time::Duration;
+/// use sim::net::UdpSocket;
+/// use sim::{WaitError, simulate, time};
+///
+/// let run = simulate(42, |sim| {
+///     let server = sim.node("server", || async {
+///         let socket = UdpSocket::bind(80).unwrap();
+///         loop {
+///             let ping = socket.recv_from().await;
+///             socket.send_to(ping.payload, ping.from);
+///         }
+///     });
+///     let ping = |name: &str| {
+///         sim.client(name, async move {
+///             let socket = UdpSocket::bind(80).unwrap();
+///             loop {
+///                 socket.send_to(b"ping".as_slice(), server.port(80));
+///                 if let Ok(pong) = time::timeout(Duration::from_millis(10), socket.recv_from()).await {
+///                     return pong.from;
+///                 }
+///             }
+///         })
+///     };
+///     let first = sim.wait(ping("client-0"), Duration::from_secs(1));
+///     assert_eq!(first, Ok(server.port(80)));
+///
+///     let second = ping("client-1");
+///     let cut = sim.partition([[server], [second.node()]]);
+///     sim.run_for(Duration::from_secs(1));
+///     assert!(!second.is_done());
+///     drop(cut);
+///     sim.until(Duration::from_secs(1), || second.is_done())?;
+///     Ok::<_, WaitError>(sim.received(server))
+/// })
+/// .unwrap();
+/// assert!(run.failures.is_empty());
+/// assert_eq!(run.value, Ok(2));
+/// ```
 pub struct Job<T> {
     node: NodeId,
     result: Rc<JobResult<T>>,
@@ -70,7 +70,7 @@ pub struct Job<T> {
 
 struct JobResult<T> {
     value: RefCell<Option<T>>,
-    /// Whether the host has to have control when the value is there.
+    /// Whether the kernel must halt for the host when the value is set.
     awaited: Cell<bool>,
 }
 
@@ -100,7 +100,7 @@ impl<T> Job<T> {
         self.result.value.borrow().is_some()
     }
 
-    /// Looks at the value, if there is one yet.
+    /// Calls `look` on the value, if there is one yet.
     pub fn peek<R>(&self, look: impl FnOnce(&T) -> R) -> Option<R> {
         self.result.value.borrow().as_ref().map(look)
     }
@@ -116,7 +116,7 @@ impl<T> fmt::Debug for Job<T> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum WaitError {
-    /// The time was up.
+    /// The timeout elapsed.
     #[error("not done within {0:?}")]
     TimedOut(Duration),
     /// The run has failed, so no more time passes in it: see [`Simulated::failures`](crate::Simulated::failures).
@@ -126,7 +126,7 @@ pub enum WaitError {
 
 impl Sim {
     /// Runs `code` on a new node of the role `client`. The code runs once: if its node crashes, it ends there, and a
-    /// later boot does not begin it again.
+    /// later boot does not restart it.
     ///
     /// # Panics
     /// If there is a node of that name.
@@ -149,8 +149,8 @@ impl Sim {
         Job { node, result }
     }
 
-    /// As [`Sim::client`], on an existing node, so that an experiment needs no new node for each request. A crash of
-    /// the node ends the code.
+    /// As [`Sim::client`], on an existing node, so that a test needs no new node for each request. A crash of the node
+    /// ends the code.
     ///
     /// # Panics
     /// If the node is down.
@@ -167,26 +167,26 @@ impl Sim {
         Job { node, result }
     }
 
-    /// Lets time pass until the job is done, for at most `most`, and returns its value. No time passes after the poll
-    /// in which the job completes.
+    /// Lets time pass until the job is done, for at most `timeout`, and returns its value. No time passes after the
+    /// poll in which the job completes.
     ///
     /// # Errors
     /// If the job takes longer, or the run fails.
-    pub fn wait<T>(&self, job: Job<T>, most: Duration) -> Result<T, WaitError> {
+    pub fn wait<T>(&self, job: Job<T>, timeout: Duration) -> Result<T, WaitError> {
         job.result.awaited.set(true);
-        let deadline = self.now_ns().saturating_add(nanos(most));
+        let deadline = self.now_ns().saturating_add(nanos(timeout));
         while !job.is_done() && !has_failed() && self.now_ns() < deadline {
             if world::run_to(deadline) == Stop::Idle {
                 world::with(|world| world.kernel.advance_to(deadline));
             }
         }
-        // The end of the job is no failure, so time goes on.
+        // The end of the job is no failure, so the kernel may continue.
         job.result.awaited.set(false);
         world::with(|world| world.kernel.halted = !world.failures.is_empty());
-        job.result.value.take().ok_or_else(|| not_done(most))
+        job.result.value.take().ok_or_else(|| not_done(timeout))
     }
 
-    /// Lets time pass until the condition holds, for at most `most`. The condition is evaluated now and after each
+    /// Lets time pass until the condition holds, for at most `timeout`. The condition is evaluated now and after each
     /// millisecond of virtual time, between polls.
     ///
     /// # Errors
@@ -205,12 +205,12 @@ impl Sim {
     /// });
     /// assert_eq!(run.unwrap().value, Err(WaitError::TimedOut(second)));
     /// ```
-    pub fn until(&self, most: Duration, mut holds: impl FnMut() -> bool) -> Result<(), WaitError> {
-        let deadline = self.now_ns().saturating_add(nanos(most));
+    pub fn until(&self, timeout: Duration, mut holds: impl FnMut() -> bool) -> Result<(), WaitError> {
+        let deadline = self.now_ns().saturating_add(nanos(timeout));
         while !holds() {
             let left = deadline.saturating_sub(self.now_ns());
             if left == 0 || has_failed() {
-                return Err(not_done(most));
+                return Err(not_done(timeout));
             }
             self.run_for(RESOLUTION.min(Duration::from_nanos(left)));
         }

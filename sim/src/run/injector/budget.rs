@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use super::{Director, id};
+use super::{Injector, id};
 use crate::base::NodeId;
 use crate::fault::Fault;
 use crate::system::Protected;
 use crate::world::{self, guarded};
 
-impl Director {
+impl Injector {
     /// The reason why the budget rejects the fault; `None` if the budget allows it.
     pub(super) fn over_budget(&self, fault: &Fault<Vec<NodeId>>) -> Option<String> {
         if !fault.destroys().is_empty() || !fault.damages().is_empty() {
@@ -39,7 +39,7 @@ impl Director {
     }
 }
 
-/// The reason, if the fault would destroy protected data for good.
+/// The reason, if the fault would permanently destroy protected data.
 fn loses(fault: &Fault<Vec<NodeId>>, protected: &Protected) -> Option<&'static str> {
     let (destroyed, damaged) = (fault.destroys(), fault.damages());
     let dies = |group: &Vec<NodeId>| !group.is_empty() && group.iter().all(|node| destroyed.contains(node));
@@ -48,5 +48,5 @@ fn loses(fault: &Fault<Vec<NodeId>>, protected: &Protected) -> Option<&'static s
     }
     let is_damaged = |node: &NodeId| damaged.contains(node) || world::with(|world| world.disk_of(*node).is_damaged());
     let ruined = |group: &Vec<NodeId>| group.iter().any(|node| damaged.contains(node)) && group.iter().all(is_damaged);
-    protected.disks.iter().any(ruined).then_some("it would damage the last whole disk")
+    protected.disks.iter().any(ruined).then_some("it would damage the last intact disk")
 }

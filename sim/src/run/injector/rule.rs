@@ -22,12 +22,12 @@ pub(crate) struct Rule {
     pub key: Key,
     /// The numbers of matched triggers, of due times, and of pending delayed firings.
     pub matched: u64,
-    pub came: u64,
+    pub times_due: u64,
     pub scheduled: u64,
     /// The numbers of attempts, of firings, and of resulting faults.
     pub tried: u64,
     pub fired: u64,
-    pub happened: u64,
+    pub injected: u64,
     /// The number of times that the rule was due while its `while` fault was not active.
     pub outside: u64,
     /// The number of faults without a counted effect, and the explanation.
@@ -47,11 +47,11 @@ impl Rule {
                 name,
                 rule: rule.clone(),
                 matched: 0,
-                came: 0,
+                times_due: 0,
                 scheduled: 0,
                 tried: 0,
                 fired: 0,
-                happened: 0,
+                injected: 0,
                 outside: 0,
                 idle: 0,
                 idle_means: "",

@@ -1,16 +1,16 @@
-//! The folders of `sim/src` import downwards only. The table in `lib.rs` defines the floors.
+//! The folders of `sim/src` import downwards only. The table in `lib.rs` defines the layers.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The floor of each folder.
-fn floors() -> BTreeMap<&'static str, u8> {
+/// The layer of each folder.
+fn layers() -> BTreeMap<&'static str, u8> {
     let rows = include_str!("../../src/lib.rs").lines().filter_map(|line| {
         let mut cells = line.strip_prefix("//! | ")?.split(" | ");
         Some((cells.next()?.parse().ok()?, cells.next()?))
     });
-    rows.flat_map(|(floor, folders)| folders.split(", ").map(move |folder| (folder.trim_matches('`'), floor))).collect()
+    rows.flat_map(|(layer, folders)| folders.split(", ").map(move |folder| (folder.trim_matches('`'), layer))).collect()
 }
 
 fn sources(path: &Path) -> Vec<PathBuf> {
@@ -23,15 +23,15 @@ fn sources(path: &Path) -> Vec<PathBuf> {
     }
 }
 
-/// The lines of a file that import from the same floor, from above, or through the exports of the crate's root.
+/// The lines of a file that import from the same layer, from above, or through the exports of the crate's root.
 /// Comments, tests and macros do not count.
 fn upward<'a>(file: &Path, code: &'a str) -> Vec<&'a str> {
-    let (floors, folder) = (floors(), file.iter().next().unwrap().to_str().unwrap());
-    let own = *floors.get(folder).unwrap_or_else(|| panic!("`{folder}` is missing from the floors in lib.rs"));
+    let (layers, folder) = (layers(), file.iter().next().unwrap().to_str().unwrap());
+    let own = *layers.get(folder).unwrap_or_else(|| panic!("`{folder}` is missing from the layers in lib.rs"));
     let to_root = "super::".repeat(file.iter().count() - usize::from(file.ends_with("mod.rs")));
     let is_allowed = |path: &str| {
         let (name, rest) = path.split_at(path.find(|c: char| !c.is_alphanumeric() && c != '_').unwrap_or(path.len()));
-        rest.starts_with('!') || name == folder || floors.get(name).is_some_and(|floor| *floor < own)
+        rest.starts_with('!') || name == folder || layers.get(name).is_some_and(|layer| *layer < own)
     };
     let code = code
         .lines()

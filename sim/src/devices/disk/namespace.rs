@@ -1,10 +1,10 @@
-//! Names: a tree of directories, as the cache has it and as it is durable, and the changes between the two.
+//! The namespace: the cached and the durable directory tree, and the changes between the two.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::rc::Rc;
 
-use super::changes::{Change, Changes, DirNo, Entry, Set};
+use super::changes::{Change, Changes, DirNo, Entry, EntryUpdate};
 use super::inode::Inode;
 use super::{error, path};
 
@@ -15,11 +15,11 @@ type Entries = BTreeMap<Rc<str>, Entry>;
 struct Directory {
     cached: Entries,
     durable: Entries,
-    /// Where it is in the cache.
+    /// The parent in the cached tree.
     parent: DirNo,
-    /// The last change of each entry that is not durable.
+    /// The last unsynced change of each entry.
     pending: BTreeMap<Rc<str>, u64>,
-    /// The change that put it where it is, if that is not durable.
+    /// The change that linked it into its parent, if that is unsynced.
     linked: Option<u64>,
 }
 
@@ -27,41 +27,41 @@ const ROOT: DirNo = 0;
 
 /// All directories of a disk.
 #[derive(Debug)]
-pub(crate) struct Names {
+pub(crate) struct Namespace {
     dirs: BTreeMap<DirNo, Directory>,
     changes: Changes,
-    /// Whether a directory was removed that may still be here.
+    /// Whether a removed directory may not have been freed yet.
     has_garbage: bool,
 }
 
-/// Where a path leads.
-enum Spot<'a> {
+/// The result of path resolution.
+enum Lookup<'a> {
     Root,
     At { dir: DirNo, name: &'a str, entry: Option<&'a Entry> },
 }
 
-impl Default for Names {
+impl Default for Namespace {
     fn default() -> Self {
         let dirs = BTreeMap::from([(ROOT, Directory::default())]);
-        Names { dirs, changes: Changes::default(), has_garbage: false }
+        Namespace { dirs, changes: Changes::default(), has_garbage: false }
     }
 }
 
-impl Names {
-    // ---- looking ----------------------------------------------------------------------------------------------
+impl Namespace {
+    // ---- lookups ----------------------------------------------------------------------------------------------
 
-    fn locate<'a>(&'a self, path: &'a str) -> io::Result<Spot<'a>> {
-        let spot = self.way_to(path)?;
-        if let Spot::At { name, .. } = spot {
+    fn locate<'a>(&'a self, path: &'a str) -> io::Result<Lookup<'a>> {
+        let lookup = self.walk_path(path)?;
+        if let Lookup::At { name, .. } = lookup {
             path::check_name(name)?;
         }
-        Ok(spot)
+        Ok(lookup)
     }
 
-    /// As [`Names::locate`], for any last name.
-    fn way_to<'a>(&'a self, path: &'a str) -> io::Result<Spot<'a>> {
+    /// As [`Namespace::locate`], without checking the last component.
+    fn walk_path<'a>(&'a self, path: &'a str) -> io::Result<Lookup<'a>> {
         let mut parts = path::parts(path)?;
-        let Some(mut name) = parts.next() else { return Ok(Spot::Root) };
+        let Some(mut name) = parts.next() else { return Ok(Lookup::Root) };
         let mut dir = ROOT;
         for next in parts {
             path::check_name(name)?;
@@ -72,25 +72,25 @@ impl Names {
             }
             name = next;
         }
-        Ok(Spot::At { dir, name, entry: self.dirs[&dir].cached.get(name) })
+        Ok(Lookup::At { dir, name, entry: self.dirs[&dir].cached.get(name) })
     }
 
-    /// Resolves a path up to its last name.
+    /// Resolves a path up to its last component.
     pub fn resolve_parent(&self, path: &str) -> io::Result<()> {
-        self.way_to(path).map(drop)
+        self.walk_path(path).map(drop)
     }
 
     /// The target of a path.
     pub fn find(&self, path: &str) -> io::Result<Entry> {
         match self.locate(path)? {
-            Spot::Root => Ok(Entry::Dir(ROOT)),
-            Spot::At { entry: Some(Entry::File(_)), .. } if path::names_dir(path) => Err(error::not_a_directory()),
-            Spot::At { entry: Some(entry), .. } => Ok(entry.clone()),
-            Spot::At { entry: None, .. } => Err(error::not_found()),
+            Lookup::Root => Ok(Entry::Dir(ROOT)),
+            Lookup::At { entry: Some(Entry::File(_)), .. } if path::names_dir(path) => Err(error::not_a_directory()),
+            Lookup::At { entry: Some(entry), .. } => Ok(entry.clone()),
+            Lookup::At { entry: None, .. } => Err(error::not_found()),
         }
     }
 
-    /// The file that a path stands for.
+    /// The file at a path.
     pub fn file(&self, path: &str) -> io::Result<Rc<Inode>> {
         match self.find(path)? {
             Entry::File(inode) => Ok(inode),
@@ -98,7 +98,7 @@ impl Names {
         }
     }
 
-    /// The directory that a path stands for.
+    /// The injectory at a path.
     pub fn directory(&self, path: &str) -> io::Result<DirNo> {
         match self.find(path)? {
             Entry::Dir(dir) => Ok(dir),
@@ -116,17 +116,17 @@ impl Names {
         self.dirs[&dir].cached.is_empty()
     }
 
-    /// The directory and its ancestors.
+    /// The injectory and its ancestors.
     fn ancestors(&self, dir: DirNo) -> impl Iterator<Item = DirNo> {
         std::iter::successors(Some(dir), |&dir| (dir != ROOT).then(|| self.dirs[&dir].parent))
     }
 
-    // ---- changing ---------------------------------------------------------------------------------------------
+    // ---- updates ----------------------------------------------------------------------------------------------
 
     /// Applies a change to the cache. The change depends on the last changes of its entries, and on `others`.
-    fn change(&mut self, seq: u64, sets: Vec<Set>, others: impl IntoIterator<Item = u64>) {
+    fn change(&mut self, seq: u64, sets: Vec<EntryUpdate>, others: impl IntoIterator<Item = u64>) {
         let mut after: BTreeSet<u64> = others.into_iter().collect();
-        for Set { dir, name, value } in &sets {
+        for EntryUpdate { dir, name, value } in &sets {
             if let Some(Entry::Dir(below)) = value
                 && let Some(below) = self.dirs.get_mut(below)
             {
@@ -167,12 +167,12 @@ impl Names {
         }
     }
 
-    /// The changes of a directory's entries that are not durable.
+    /// The unsynced changes of a directory's entries.
     fn pending(&self, dir: DirNo) -> Vec<u64> {
         self.dirs[&dir].pending.values().copied().collect()
     }
 
-    /// Gives a new file its name.
+    /// Links a new file.
     pub fn create(&mut self, path: &str, inode: Rc<Inode>, seq: u64) -> io::Result<()> {
         self.make(path, Entry::File(inode), seq)
     }
@@ -183,8 +183,8 @@ impl Names {
 
     fn make(&mut self, path: &str, entry: Entry, seq: u64) -> io::Result<()> {
         match self.locate(path)? {
-            Spot::At { dir, name, entry: None } => {
-                let set = Set { dir, name: name.into(), value: Some(entry.clone()) };
+            Lookup::At { dir, name, entry: None } => {
+                let set = EntryUpdate { dir, name: name.into(), value: Some(entry.clone()) };
                 if let Entry::Dir(number) = entry {
                     self.dirs.insert(number, Directory::default());
                 }
@@ -197,25 +197,25 @@ impl Names {
 
     pub fn remove_file(&mut self, path: &str, seq: u64) -> io::Result<()> {
         match self.locate(path)? {
-            Spot::At { entry: Some(Entry::File(_)), .. } if path::names_dir(path) => Err(error::not_a_directory()),
-            Spot::At { dir, name, entry: Some(Entry::File(_)) } => {
-                let set = Set { dir, name: name.into(), value: None };
+            Lookup::At { entry: Some(Entry::File(_)), .. } if path::names_dir(path) => Err(error::not_a_directory()),
+            Lookup::At { dir, name, entry: Some(Entry::File(_)) } => {
+                let set = EntryUpdate { dir, name: name.into(), value: None };
                 self.change(seq, vec![set], []);
                 Ok(())
             }
-            Spot::At { entry: None, .. } => Err(error::not_found()),
+            Lookup::At { entry: None, .. } => Err(error::not_found()),
             _ => Err(error::is_a_directory()),
         }
     }
 
     pub fn remove_dir(&mut self, path: &str, seq: u64) -> io::Result<()> {
         match self.locate(path)? {
-            Spot::Root => Err(error::busy()),
-            Spot::At { entry: None, .. } => Err(error::not_found()),
-            Spot::At { entry: Some(Entry::File(_)), .. } => Err(error::not_a_directory()),
-            Spot::At { entry: Some(Entry::Dir(removed)), .. } if !self.is_empty(*removed) => Err(error::not_empty()),
-            Spot::At { dir, name, entry: Some(Entry::Dir(removed)) } => {
-                let set = Set { dir, name: name.into(), value: None };
+            Lookup::Root => Err(error::busy()),
+            Lookup::At { entry: None, .. } => Err(error::not_found()),
+            Lookup::At { entry: Some(Entry::File(_)), .. } => Err(error::not_a_directory()),
+            Lookup::At { entry: Some(Entry::Dir(removed)), .. } if !self.is_empty(*removed) => Err(error::not_empty()),
+            Lookup::At { dir, name, entry: Some(Entry::Dir(removed)) } => {
+                let set = EntryUpdate { dir, name: name.into(), value: None };
                 // Entries that were moved out of the directory must not be lost with it.
                 let emptied = self.pending(*removed);
                 self.change(seq, vec![set], emptied);
@@ -227,9 +227,9 @@ impl Names {
 
     /// Renames a file or a directory, replacing a file or an empty directory.
     pub fn rename(&mut self, from: &str, to: &str, seq: u64) -> io::Result<()> {
-        // In this order Linux finds something wrong.
-        let (source, target) = (self.way_to(from)?, self.way_to(to)?);
-        let (Spot::At { dir, name, entry }, Spot::At { dir: to_dir, name: to_name, entry: replaced }) =
+        // Errors are checked in the same order as on Linux.
+        let (source, target) = (self.walk_path(from)?, self.walk_path(to)?);
+        let (Lookup::At { dir, name, entry }, Lookup::At { dir: to_dir, name: to_name, entry: replaced }) =
             (source, target)
         else {
             return Err(error::busy());
@@ -262,8 +262,8 @@ impl Names {
         }
         let is_garbage = replaced.is_some_and(|entry| directory(entry).is_some());
         let sets = vec![
-            Set { dir, name: name.into(), value: None },
-            Set { dir: to_dir, name: to_name.into(), value: Some(entry.clone()) },
+            EntryUpdate { dir, name: name.into(), value: None },
+            EntryUpdate { dir: to_dir, name: to_name.into(), value: Some(entry.clone()) },
         ];
         if let Entry::Dir(_) = entry {
             // A dependency on all other changes prevents cycles and orphaned trees.
@@ -310,7 +310,7 @@ impl Names {
         }
     }
 
-    /// When the changes that are not durable were made.
+    /// The sequence numbers of the unsynced changes.
     pub fn unsynced(&self) -> impl Iterator<Item = u64> {
         self.changes.iter().map(|(id, _)| id)
     }
@@ -320,7 +320,7 @@ impl Names {
         self.changes.kept(keeps)
     }
 
-    /// The crash happens: these changes are kept, and no others.
+    /// Applies a crash that keeps only these changes.
     pub fn apply_crash(&mut self, kept: &BTreeSet<u64>) {
         kept.iter().for_each(|&id| self.commit(id));
         self.changes.take_all();
@@ -338,7 +338,7 @@ impl Names {
         }
     }
 
-    /// Frees directories that nothing leads to any more.
+    /// Frees unreachable directories.
     fn sweep(&mut self) {
         let changed = self.changes.iter().flat_map(|(_, change)| &change.sets);
         let changed = changed.flat_map(|set| [Some(set.dir), set.value.as_ref().and_then(directory)]).flatten();
@@ -363,7 +363,7 @@ impl Names {
 
     // ---- all files --------------------------------------------------------------------------------------------
 
-    /// The files by path, as the cache has them.
+    /// The files by path, in the cached tree.
     pub fn cached(&self) -> Vec<(String, Rc<Inode>)> {
         walk(|dir| self.dirs.get(&dir).map(|dir| &dir.cached))
     }
@@ -377,9 +377,9 @@ impl Names {
         walk(|dir| dirs.get(&dir))
     }
 
-    /// The names after a crash that keeps these changes. Each file is replaced by the inode of its number.
-    pub fn fork(&self, kept: &BTreeSet<u64>, inodes: &BTreeMap<u64, Rc<Inode>>) -> Names {
-        let mut fork = Names::default();
+    /// The namespace after a crash that keeps these changes. Each file is replaced by the inode of its number.
+    pub fn fork(&self, kept: &BTreeSet<u64>, inodes: &BTreeMap<u64, Rc<Inode>>) -> Namespace {
+        let mut fork = Namespace::default();
         for (number, mut durable) in self.entries_after(kept) {
             for entry in durable.values_mut() {
                 if let Entry::File(inode) = entry {
@@ -418,8 +418,8 @@ impl Names {
         }
     }
 
-    /// The file that has that path now, and after a crash whatever it decides.
-    pub fn certain_file(&self, path: &str) -> Option<Rc<Inode>> {
+    /// The file that has this path now and after every crash outcome.
+    pub fn surviving_file(&self, path: &str) -> Option<Rc<Inode>> {
         let mut at = Entry::Dir(ROOT);
         for part in path::parts(path).ok()? {
             let Entry::Dir(number) = at else { return None };
@@ -441,7 +441,7 @@ impl Names {
         }
     }
 
-    /// All files that a crash may leave or take, by number.
+    /// All files that may exist before or after a crash, by inode number.
     pub fn inodes(&self) -> BTreeMap<u64, Rc<Inode>> {
         let of_dirs = self.dirs.values().flat_map(|dir| dir.cached.values().chain(dir.durable.values()));
         let of_changes = self.changes.iter().flat_map(|(_, change)| &change.sets).filter_map(|set| set.value.as_ref());

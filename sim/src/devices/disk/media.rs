@@ -7,18 +7,18 @@ use super::inode::Inode;
 use super::sector::{self, SECTOR};
 use crate::base::seed::Draw;
 
-/// A durable sector whose cached bytes are the same: there is something to lose.
-pub(super) struct Place {
+/// A clean durable sector: the target of damage.
+pub(super) struct CleanSector {
     pub path: String,
     pub inode: Rc<Inode>,
     pub sector: u64,
 }
 
-impl Place {
+impl CleanSector {
     /// Flips one bit.
     pub fn corrupt(&self, bit: Draw) {
         let mut content = self.inode.content.borrow_mut();
-        // A sector that is read.
+        // Only a bit within the file can be read.
         let used = (content.durable_len - sector::start(self.sector)).min(SECTOR as u64);
         let bit = bit.below(used * 8) as usize;
         content.alter(self.sector, Damage::Wrong, |block| block[bit / 8] ^= 1 << (bit % 8));
@@ -29,14 +29,14 @@ impl Place {
         self.inode.content.borrow_mut().alter(self.sector, Damage::Bad, |block| *block = [0; SECTOR]);
     }
 
-    /// Other bytes are written there.
+    /// Overwrites the sector, for a misdirected write.
     pub fn overwrite(&self, with: &[u8; SECTOR]) {
         self.inode.content.borrow_mut().alter(self.sector, Damage::Wrong, |block| *block = *with);
     }
 }
 
 impl Content {
-    /// How many durable sectors have nothing newer in the cache.
+    /// The number of clean durable sectors.
     pub fn clean_sectors(&self) -> u64 {
         let durable = sector::count(self.durable_len);
         durable - self.shadows.range(..durable).count() as u64

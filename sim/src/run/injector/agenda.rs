@@ -1,7 +1,7 @@
-//! The agenda of future faults, outside of the scheduler and of every task.
+//! The queue of scheduled faults, outside of the scheduler and of every task.
 //!
 //! Order at one nanosecond: undoing before applying, faults in the order in which they were applied; then supervisors;
-//! then nemeses that are under way; then rules, in file order.
+//! then nemeses that are in progress; then rules, in file order.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -10,47 +10,47 @@ use super::rule::Rule;
 use crate::api::event::Moment;
 use crate::base::NodeId;
 use crate::fault::Fault;
-use crate::fault::nemesis::Course;
+use crate::fault::nemesis::NemesisRun;
 use crate::scenario::plan::Exact;
 use crate::world;
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Due {
-    /// A fault is over.
+    /// A fault ends.
     Undo { id: u32 },
     /// A node that panicked is started again.
     Restart { node: NodeId },
-    /// A nemesis does its next step.
+    /// A nemesis takes its next step.
     Step { firing: u32 },
-    /// A nemesis is over.
+    /// A nemesis ends.
     Over { firing: u32 },
     /// A rule is due. `about` is the node that triggered it.
     Fire { rule: usize, sequence: u64, about: Option<NodeId> },
 }
 
-/// A fault in force.
+/// An active fault.
 pub(super) struct Active {
     pub rule: usize,
     pub fault: Fault<Vec<NodeId>>,
-    /// Whether the rule is over with it: not so for one of a nemesis.
+    /// Whether the rule's firing ends with this fault; false for a step of a nemesis.
     pub ends_rule: bool,
     /// The counter of the fault's effects at its beginning.
     pub before: u64,
 }
 
-/// A nemesis under way.
+/// A running nemesis.
 pub(super) struct Firing {
     pub rule: usize,
-    pub course: Course,
-    /// Virtual time at which it is over.
+    pub progress: NemesisRun,
+    /// The virtual time at which it ends.
     pub ends: u64,
 }
 
-/// A fault that happened.
-pub(super) struct Happened {
+/// An injected fault.
+pub(super) struct InjectedFault {
     pub name: String,
     pub fault: Fault<Vec<NodeId>>,
-    /// The fault in words.
+    /// The description of the fault.
     pub text: String,
     pub exact: Exact,
     pub lasts: Option<u64>,
@@ -64,26 +64,26 @@ pub(super) struct State {
     pub active: BTreeMap<u32, Active>,
     pub firings: BTreeMap<u32, Firing>,
     pub begun: u32,
-    pub happened: Vec<Happened>,
-    /// Triggers that matched while a fault was being applied; they are served when it is.
+    pub injected: Vec<InjectedFault>,
+    /// Triggers that matched while a fault was being applied; they fire afterwards.
     pub waiting: Vec<(usize, Moment)>,
     pub applying: bool,
     pub in_main: bool,
     /// When the main phase ends.
     pub main_ends: u64,
-    /// Exact faults that strike inside a poll, with their rules, soonest last.
-    pub strikes: Vec<(Exact, usize)>,
+    /// Exact faults that fire inside a poll, with their rules, earliest last.
+    pub exact_faults: Vec<(Exact, usize)>,
 }
 
 impl State {
-    /// Lets a rule come up at that time.
+    /// Schedules a rule for that time.
     pub fn schedule(&mut self, at: u64, rule: usize, about: Option<NodeId>) {
         self.sequence += 1;
         let sequence = self.sequence;
         self.push(at, Due::Fire { rule, sequence, about });
     }
 
-    /// Puts it on the agenda, unless it would begin something when the main phase is over.
+    /// Adds an entry to the agenda, unless it would start a fault after the main phase.
     pub fn push(&mut self, at: u64, due: Due) {
         // In the middle of a poll other polls of this nanosecond may follow: the next moment that is surely between two
         // steps, and the same in a frozen run, is the next nanosecond.
@@ -93,18 +93,18 @@ impl State {
         if matches!(due, Due::Step { .. } | Due::Fire { .. }) && at >= self.main_ends {
             return;
         }
-        // The kernel is under way to a horizon that may lie behind it.
+        // The kernel may be running towards a later horizon.
         world::with(|world| world.kernel.horizon = world.kernel.horizon.min(at));
         self.agenda.push(Reverse((at, due)));
     }
 
-    pub fn await_strike(&mut self) {
-        let next = self.strikes.last().map(|(exact, _)| (exact.poll, exact.observation));
-        world::with(|world| world.strike = next);
+    pub fn await_exact_fault(&mut self) {
+        let next = self.exact_faults.last().map(|(exact, _)| (exact.poll, exact.observation));
+        world::with(|world| world.exact_fault = next);
     }
 
-    /// Whether something of that rule is in force.
-    pub fn in_force(&self, rule: usize) -> bool {
+    /// Whether a fault or a nemesis of that rule is active.
+    pub fn is_active(&self, rule: usize) -> bool {
         self.active.values().any(|active| active.rule == rule)
             || self.firings.values().any(|firing| firing.rule == rule)
     }

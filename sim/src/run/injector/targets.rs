@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::rule::slot;
-use super::{Director, id};
+use super::{Injector, id};
 use crate::base::NodeId;
 use crate::base::seed::Draw;
 use crate::fault::Fault;
@@ -11,10 +11,10 @@ use crate::fault::nemesis::shuffled;
 use crate::scenario::target::{Count, Target, Targets, ZONES};
 use crate::world::{self, guarded};
 
-/// Where the i-th draw comes from.
+/// A source of draws.
 type Draws<'a> = &'a mut dyn FnMut() -> Draw;
 
-impl Director {
+impl Injector {
     /// The fault with its nodes, or the reason why it matches no node.
     pub(super) fn resolve_fault(
         &self,
@@ -32,7 +32,7 @@ impl Director {
         let mut taken: Vec<NodeId> = Vec::new();
         let partition = matches!(fault, Fault::Partition { .. });
         let ring = matches!(fault, Fault::Ring(_));
-        let mut nobody = None;
+        let mut unmatched = None;
         let fault = fault.map(|targets| {
             let mut nodes = self.resolve(&targets, &taken, about, &mut draw);
             if partition {
@@ -40,11 +40,11 @@ impl Director {
                 nodes.retain(|node| !taken.contains(node));
                 taken.extend(&nodes);
             } else if ring && targets.0.len() < nodes.len() {
-                // Nodes that are listed one by one stand in that order.
+                // Nodes that are listed one by one keep that order.
                 nodes = shuffled(nodes, &mut draw);
             }
             if nodes.is_empty() {
-                nobody.get_or_insert_with(|| format!("`{targets}` matched no node"));
+                unmatched.get_or_insert_with(|| format!("`{targets}` matched no node"));
             }
             nodes
         });
@@ -53,13 +53,13 @@ impl Director {
                 Err("fewer than two sides had a node".to_owned())
             }
             Fault::Ring(nodes) if nodes.len() < 3 => {
-                Err(format!("a ring takes three nodes, and there were {}", nodes.len()))
+                Err(format!("a ring needs three nodes, and there were {}", nodes.len()))
             }
             Fault::Partition { .. } => Ok(fault),
             Fault::Action { on, .. } if self.operator(on.as_deref()).is_none() => {
                 Err("no operator that may do it was up".to_owned())
             }
-            _ => nobody.map_or_else(|| hits(fault), Err),
+            _ => unmatched.map_or_else(|| hits(fault), Err),
         }
     }
 
@@ -122,7 +122,7 @@ impl Director {
     }
 }
 
-/// As many of the pool as `count` says, in the order in which they are drawn.
+/// Draws `count` elements of the pool, without replacement.
 fn pick<T>(mut pool: Vec<T>, count: Count, draw: Draws<'_>) -> Vec<T> {
     (0..count.of(pool.len())).map(|_| pool.remove(draw().below(pool.len() as u64) as usize)).collect()
 }
