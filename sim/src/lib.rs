@@ -125,13 +125,13 @@ pub mod system;
 pub mod trace;
 mod world;
 
+pub use ::check::models;
 pub use api::local::NodeLocal;
 pub use api::{event, fs, group, history, net, node, probe, rand, rpc, sync, task, time};
 pub use base::{
     Addr, Capacity, Counters, Failure, GroupId, Iops, Latency, NodeId, Offset, Phase, Rate, Size, Stamp, Time, codec,
     seed,
 };
-pub use check::linearizable::models;
 pub use history::OpError;
 pub use host::job::{Job, WaitError};
 pub use host::simulation::{ConfigError, Simulated, Simulation, SimulationBuilder, simulate};

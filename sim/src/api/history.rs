@@ -9,7 +9,7 @@ use std::marker::PhantomData;
 use std::rc::Rc;
 
 use crate::observation::history::Value;
-pub use crate::observation::history::{Ended, Entry, History, Line, Op, OpError, jepsen_processes};
+pub use crate::observation::history::{Ended, Entry, History, Line, Op, OpError};
 use crate::trace::digest::{Tag, ValueHasher};
 use crate::trace::record::Kind;
 use crate::world;

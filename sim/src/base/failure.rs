@@ -1,8 +1,11 @@
 //! Violations that oracles find, and the failures that runs report. The same bug always has the same signature.
 
+use check::linearizable::Explanation;
+use check::transactions::Cycle;
+use check::{Details, Violation};
 use serde::{Deserialize, Serialize};
 
-use super::{Cycle, Details, Explanation, glob_matches};
+use super::glob_matches;
 
 /// One violation in one run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -67,41 +70,9 @@ pub(crate) fn is_of(signature: &str, name: &str) -> bool {
     signature.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with(':'))
 }
 
-/// A property that an oracle found violated.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Violation {
-    /// Distinguishes the bugs that one oracle finds; often empty. As part of the signature, it must not depend on the
-    /// seed.
-    pub about: String,
-    /// The time of the violation, if not the current time.
-    pub at_ns: Option<u64>,
-    /// The explanation, for a reader.
-    pub explanation: String,
-    /// The explanation as data, if the oracle provides it.
-    pub details: Option<Box<Details>>,
-}
-
-impl Violation {
-    /// A violation without a subject: its signature is the oracle's name.
-    pub fn new(explanation: impl Into<String>) -> Violation {
-        Violation { about: String::new(), at_ns: None, explanation: explanation.into(), details: None }
-    }
-
-    /// A violation of a certain kind. `about` is part of the signature, so it must not depend on the seed.
-    pub fn about(about: impl Into<String>, explanation: impl Into<String>) -> Violation {
-        Violation { about: about.into(), ..Violation::new(explanation) }
-    }
-
-    /// Sets the time of the violation, in virtual nanoseconds, if it is earlier than now.
-    #[must_use]
-    pub fn at(self, at_ns: u64) -> Violation {
-        Violation { at_ns: Some(at_ns), ..self }
-    }
-
-    /// The failure's signature: the oracle's name and `about`.
-    pub(crate) fn signature(&self, oracle: &str) -> String {
-        if self.about.is_empty() { oracle.to_owned() } else { format!("{oracle}:{}", self.about) }
-    }
+/// The signature of a violation that `oracle` found.
+pub(crate) fn signature(oracle: &str, violation: &Violation) -> String {
+    if violation.about.is_empty() { oracle.to_owned() } else { format!("{oracle}:{}", violation.about) }
 }
 
 /// Returns a [`Violation`](crate::check::Violation) from an oracle, unless a condition holds. The explanation is

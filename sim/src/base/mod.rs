@@ -11,9 +11,8 @@
 //! | `schema` | JSON schemas of `units`, for editors |
 //! | `document` | a parsed TOML file, and its deserializer |
 //! | `glob` | names with wildcards |
-//! | `failure`, `explanation` | violations, as text and as data |
+//! | `failure` | the failures of a run, and their signatures |
 //! | `effects` | counters of the effects of faults |
-//! | `hash` | a hash map without a key |
 //! | `slab` | values in slots that are reused, under names that are not |
 //! | [`seed`] | one seed, many keyed streams of draws |
 //! | [`codec`] | the one place where values become bytes |
@@ -23,10 +22,8 @@ pub mod codec;
 pub(crate) mod content;
 pub(crate) mod document;
 pub(crate) mod effects;
-mod explanation;
 pub(crate) mod failure;
 mod glob;
-pub(crate) mod hash;
 mod ids;
 mod latency;
 mod nodes;
@@ -37,10 +34,10 @@ pub mod seed;
 pub(crate) mod slab;
 mod units;
 
+pub(crate) use check::Violation;
 pub use effects::Counters;
 pub(crate) use effects::Effects;
-pub use explanation::{Cycle, Details, Explanation, Involved, Step};
-pub use failure::{Failure, Violation};
+pub use failure::Failure;
 pub(crate) use glob::glob_matches;
 pub use ids::{Addr, GroupId, NodeId};
 pub use latency::Latency;

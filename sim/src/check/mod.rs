@@ -3,18 +3,20 @@
 //! An [`Invariant`] is a fold over observed events and fails the run at the very event that breaks it. A [`Check`]
 //! looks at the finished run: its history. An [`ImageCheck`] opens the disks that crashes would have left. A verdict of
 //! `unknown` is never a pass.
+//!
+//! The checkers of histories are the crate [`::check`], which needs no simulator. [`Linearizable`] and [`Isolated`]
+//! apply them to the history of a run.
 
 mod image;
-pub mod linearizable;
-pub mod ordered;
-pub mod sessions;
+mod ops;
 pub mod transactions;
 
 use std::marker::PhantomData;
 
+pub use ::check::{Details, Violation, linearizable, ordered, sessions};
+
 use crate::api::event::On;
 use crate::api::history::{History, Op};
-pub use crate::base::{Details, Violation};
 use crate::base::{NodeId, NodeSpec};
 pub use image::ImageCheck;
 pub use transactions::Isolated;
@@ -33,6 +35,19 @@ pub enum Verdict {
 impl From<Result<(), Violation>> for Verdict {
     fn from(found: Result<(), Violation>) -> Verdict {
         found.map_or_else(Verdict::Fail, |()| Verdict::Pass)
+    }
+}
+
+impl From<linearizable::Verdict> for Verdict {
+    fn from(verdict: linearizable::Verdict) -> Verdict {
+        match verdict {
+            linearizable::Verdict::Linearizable { .. } => Verdict::Pass,
+            linearizable::Verdict::Violation(found) => {
+                let details = Some(Box::new(Details::Linearization(found.data)));
+                Verdict::Fail(Violation { details, ..Violation::new(found.explanation).at(found.at) })
+            }
+            linearizable::Verdict::Exhausted { .. } => Verdict::Unknown(verdict.to_string()),
+        }
     }
 }
 
@@ -55,6 +70,11 @@ impl Finished {
     /// The name of a node.
     pub(crate) fn name_of(&self, node: NodeId) -> String {
         self.nodes.get(node.index()).map_or_else(|| format!("{node:?}"), |node| node.name.clone())
+    }
+
+    /// The name of the node that a process of the history ran on.
+    fn client_of(&self, process: u32) -> String {
+        self.history.node_of(process).map_or(String::new(), |node| self.name_of(node))
     }
 }
 
@@ -153,17 +173,6 @@ where
 
     fn check(run: &Finished) -> Result<Verdict, String> {
         let operations = run.history.of::<M::Op>();
-        let client = |process| run.history.node_of(process).map_or(String::new(), |node| run.name_of(node));
-        Ok(match linearizable::check_of::<M>(&operations, &client, run.budget) {
-            linearizable::Verdict::Linearizable { .. } => Verdict::Pass,
-            linearizable::Verdict::Violation(found) => {
-                let details = Some(Box::new(Details::Linearization(found.data)));
-                let at_ns = Some(found.at);
-                Verdict::Fail(Violation { about: String::new(), at_ns, explanation: found.explanation, details })
-            }
-            linearizable::Verdict::Exhausted { part, steps } => {
-                Verdict::Unknown(format!("{} steps on {part} were not enough to decide", steps))
-            }
-        })
+        Ok(linearizable::check_named::<M>(&operations, &|process| run.client_of(process), run.budget).into())
     }
 }

@@ -5,7 +5,9 @@ use std::fmt::Debug;
 use std::hash::Hash;
 use std::rc::Rc;
 
-use serde::{Deserialize, Serialize};
+pub use check::lines::{Ended, Line};
+use check::{Operation, Outcome};
+use serde::Serialize;
 
 use crate::base::NodeId;
 
@@ -19,29 +21,6 @@ pub trait Op: Clone + Debug + Hash + Serialize + 'static {
     fn kind(&self) -> &'static str {
         let [kind] = Self::KINDS else { panic!("`Op::kind` must say which of {:?} {self:?} is", Self::KINDS) };
         kind
-    }
-}
-
-/// How an operation ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Ended {
-    /// With a result.
-    Ok,
-    /// Without effect.
-    Failed,
-    /// With an unknown outcome.
-    Unknown,
-}
-
-impl Ended {
-    /// As reports and traces have it.
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Ended::Ok => "ok",
-            Ended::Failed => "failed",
-            Ended::Unknown => "unknown",
-        }
     }
 }
 
@@ -78,56 +57,6 @@ pub(crate) trait Value: Any + Debug {}
 
 impl<T: Any + Debug> Value for T {}
 
-/// One operation as text, for tools that do not know its type.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Line {
-    /// The process that invoked it.
-    pub process: u32,
-    /// The name of the node that the process ran on.
-    pub node: String,
-    /// The kind of operation.
-    pub kind: String,
-    /// The operation, as `Debug` shows it.
-    pub input: String,
-    /// How it ended; none if it never did.
-    pub outcome: Option<Ended>,
-    /// The result of a successful operation, as `Debug` shows it.
-    pub output: Option<String>,
-    /// The time of the invocation, in virtual nanoseconds.
-    pub invoked_ns: u64,
-    /// The time of the completion, in virtual nanoseconds.
-    pub ended_ns: Option<u64>,
-}
-
-/// The process of each line, as Jepsen numbers them. Clients count from 0. After an unknown outcome a client continues
-/// as a new process, whose number is higher by the number of clients.
-///
-/// ```
-/// use sim::history::{Line, jepsen_processes};
-///
-/// let line = |process, node: &str| Line { process, node: node.to_owned(), ..Line::default() };
-/// // The second process of client-1 is there because the first one has an operation that may yet happen.
-/// let history = [line(1, "client-1"), line(2, "client-0"), line(3, "client-1"), line(2, "client-0")];
-/// assert_eq!(jepsen_processes(&history), [0, 1, 2, 1]);
-/// ```
-pub fn jepsen_processes(history: &[Line]) -> Vec<u64> {
-    let mut clients: Vec<(&str, Vec<u32>)> = Vec::new();
-    let mut places = Vec::with_capacity(history.len());
-    for line in history {
-        let client = clients.iter().position(|(node, _)| *node == line.node).unwrap_or_else(|| {
-            clients.push((&line.node, Vec::new()));
-            clients.len() - 1
-        });
-        let incarnations = &mut clients[client].1;
-        let incarnation = incarnations.iter().rposition(|process| *process == line.process).unwrap_or_else(|| {
-            incarnations.push(line.process);
-            incarnations.len() - 1
-        });
-        places.push((client, incarnation));
-    }
-    places.into_iter().map(|(client, incarnation)| (client + incarnation * clients.len()) as u64).collect()
-}
-
 impl Debug for Entry {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "process {} {} @{} -> {:?}", self.process, self.kind, self.invoked, self.ended)
@@ -141,41 +70,6 @@ pub struct History {
     /// The process that each node is at present, by node index; 0 is none yet.
     processes: Vec<u32>,
     next_process: u32,
-}
-
-/// One operation of a history.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Operation<O, R> {
-    /// The process that invoked the operation; used only in explanations.
-    pub process: u32,
-    /// The operation with its arguments.
-    pub op: O,
-    /// The time of the invocation, in nanoseconds.
-    pub invoked: u64,
-    /// The outcome.
-    pub outcome: Outcome<R>,
-}
-
-/// The outcome of an operation.
-///
-/// `A` precedes `B` only if `A` completed strictly before `B` was invoked. If the two times are equal, the operations
-/// are concurrent, independently of their order in the history.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Outcome<R> {
-    /// The operation took effect once, between its invocation and `at`, and returned `ret`.
-    Ok {
-        /// The time of the completion, in nanoseconds.
-        at: u64,
-        /// The result.
-        ret: R,
-    },
-    /// The operation surely had no effect.
-    Failed {
-        /// The time of the completion, in nanoseconds.
-        at: u64,
-    },
-    /// The operation may take effect at any time after its invocation, or never.
-    Unknown,
 }
 
 impl History {

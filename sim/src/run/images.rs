@@ -6,6 +6,7 @@ use std::rc::Rc;
 use super::injector::Injector;
 use super::phases::Ended;
 use super::prepare::Run;
+use crate::base::failure;
 use crate::base::seed::{Key, Purpose, Seed};
 use crate::base::{Failure, NodeId, Stamp, Violation};
 use crate::devices::disk::Disk;
@@ -116,7 +117,7 @@ impl Ended<'_> {
                 && let Err(violation) = verdict.unwrap_or_else(stuck)
             {
                 let text = format!("{}: {}", world.name_of(node), violation.explanation);
-                failures.push(Failure::new(violation.signature(check), 0, text));
+                failures.push(Failure::new(failure::signature(check, &violation), 0, text));
             }
             for failure in failures {
                 let explanation = format!("in {}: {}", origin.describe(), failure.explanation);

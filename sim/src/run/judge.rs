@@ -4,6 +4,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use super::phases::Ended;
 use crate::base::Failure;
+use crate::base::failure;
 use crate::check::Verdict;
 use crate::metric::Metrics;
 use crate::scenario::plan::{DECLARED, KNOWN};
@@ -73,7 +74,7 @@ impl<'a> Ended<'a> {
         Some(match catch_unwind(AssertUnwindSafe(|| check(&self.finished))) {
             Ok(Ok(Verdict::Pass)) => return None,
             Ok(Ok(Verdict::Fail(violation))) => {
-                let (signature, at_ns) = (violation.signature(name), violation.at_ns.unwrap_or(end));
+                let (signature, at_ns) = (failure::signature(name, &violation), violation.at_ns.unwrap_or(end));
                 Failure { details: violation.details, ..Failure::new(signature, at_ns, violation.explanation) }
             }
             Ok(Ok(Verdict::Unknown(why))) => Failure::new(format!("unknown:{name}"), end, why),

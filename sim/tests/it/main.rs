@@ -6,7 +6,6 @@
 //! | [`net`], [`connections`], [`rpc`] | datagrams, connections and calls |
 //! | [`fs`] | files, their faults, and what a crash leaves |
 //! | [`scenario`] | rules, faults and plans; and that no run passes for the wrong reason |
-//! | [`histories`], [`recorded`] | the checker on recorded histories |
 //! | [`metrics`] | what a run measures |
 //! | [`mutations`] | mutations of the simulated environment |
 //! | [`layers`] | the imports between the folders of the crate |
@@ -19,13 +18,11 @@ mod causes;
 mod connections;
 mod edges;
 mod fs;
-mod histories;
 mod kernel;
 mod layers;
 mod metrics;
 mod mutations;
 mod net;
-mod recorded;
 mod rpc;
 mod scenario;
 mod sync;

@@ -1,23 +1,24 @@
 //! The checker of linearizability beside the crate `porcupine-rs`, a port of Porcupine, on families of histories:
 //! clients of one true object, some of whose answers are lost. In every second history one answer is wrong.
 //!
-//! `cargo bench -p seedbed-bench --bench families` prints for each family the share of histories that each side decides, and
-//! the time of the median history. Both have about 0.2 s for a history. `-- 100` makes 100 histories a family,
-//! `-- 100 queue` those of queues only. Two verdicts that differ end the program.
+//! `cargo bench -p seedbed-bench --bench families` prints for each family the share of histories that each side
+//! decides, and the time of the median history. Both have about 0.2 s for a history. `-- 100` makes 100 histories a
+//! family, `-- 100 queue` those of queues only. Two verdicts that differ end the program.
 //!
 //! The last column holds our checker to its promise: with the default budget, up to 20 clients and up to 40 % loss, it
 //! decides 99 % of each family. That takes twenty times as many histories, and a lower share fails the program.
 
 // Of the tests that check such histories.
-#[path = "../../../sim/src/check/linearizable/reference/families.rs"]
+#[path = "../../../sim/check/src/linearizable/reference/families.rs"]
 mod families;
 
 use std::marker::PhantomData;
 use std::time::{Duration, Instant};
 
+use check::linearizable::{Model, Operation, Outcome, Verdict, check};
+use check::models;
 use families::{Family, MODELS, Visit, visit};
 use porcupine_rs::model::CheckResult;
-use sim::check::linearizable::{Model, Operation, Outcome, Verdict, check};
 
 /// The worth of [`WITHIN`] in steps of the search, memory and comparisons together.
 const BUDGET: u64 = 200_000;

@@ -84,8 +84,9 @@ fn end_to_end(c: &mut Criterion) {
 }
 
 /// Who a line belongs to, by the beginning of its file's path; the first that fits counts.
-const PARTS: [(&str, &str); 14] = [
-    ("sim/check/linearizable", "checker of the history"),
+const PARTS: [(&str, &str); 15] = [
+    ("check/linearizable", "checker of the history"),
+    ("check/models", "checker of the history"),
     ("sim/metric", "metrics"),
     ("sim/fs", "disks"),
     ("sim/rpc", "calls and their encoding"),

@@ -1,20 +1,21 @@
 //! The checker on histories with scans, and on recorded ones against the times of the reference that stand in their
 //! table.
 //!
-//! `DST_HISTORIES=folder cargo bench -p seedbed-bench --bench linearizable`. A time is the median of some checks, each from the
-//! parsed history to the verdict and, where that is a violation, its explanation. The reference gives verdicts only.
+//! `DST_HISTORIES=folder cargo bench -p seedbed-bench --bench linearizable`. A time is the median of some checks, each
+//! from the parsed history to the verdict and, where that is a violation, its explanation. The reference gives verdicts
+//! only.
 
 // Of the tests that check the same histories.
-#[path = "../../../sim/tests/it/recorded.rs"]
+#[path = "../../../sim/check/tests/recorded/files.rs"]
 mod recorded;
 mod scans;
 
 use std::hint::black_box;
 use std::time::{Duration, Instant};
 
+use check::linearizable::{Model, Operation, Outcome, Verdict, check};
+use check::models::{Kv, KvMap, Register, Store, StoreRet};
 use recorded::Row;
-use sim::check::linearizable::{Model, Operation, Outcome, Verdict, check};
-use sim::models::{Kv, KvMap, Register, Store, StoreRet};
 
 const BUDGET: u64 = 100_000_000;
 /// At least so many checks of a file, and for so long.

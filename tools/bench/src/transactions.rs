@@ -2,16 +2,16 @@
 //! histories.
 //!
 //! First both judge many small histories for each isolation level; a verdict that differs ends the program. Then come
-//! times, each the least of three, from the parsed history to the verdict. `cargo run --release -p seedbed-bench` does both,
-//! with `-- --agree` only the first part; `-- --large` has a million transactions, which the other side is not asked
-//! for.
+//! times, each the least of three, from the parsed history to the verdict. `cargo run --release -p seedbed-bench` does
+//! both, with `-- --agree` only the first part; `-- --large` has a million transactions, which the other side is not
+//! asked for.
 
 use std::time::Instant;
 
 use adya::{History, Opts, Valid, Workload, check as adya_check};
+use check::transactions::{Access, Isolation, Level, Order, Status, Transaction, check};
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
-use sim::check::transactions::{Access, Isolation, Level, Order, Status, Transaction, check};
 
 const BUDGET: u64 = 10_000_000;
 

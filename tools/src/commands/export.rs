@@ -93,7 +93,7 @@ pub(crate) fn run(args: &ExportArgs, registry: &Registry<'_>, console: &Console,
         write(file, &perfetto::trace(&run).context("cannot write the trace")?, "trace")?;
     }
     if let Some(file) = &args.history {
-        let lines = history::renumbered(run.report.history.as_deref().unwrap_or_default());
+        let lines = check::jepsen::renumbered(run.report.history.as_deref().unwrap_or_default());
         write(file, history::serialize(&lines, file).as_bytes(), "history")?;
     }
     if let Some(file) = &args.events {

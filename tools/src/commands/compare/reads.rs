@@ -2,10 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use check::lines::parse_debug;
 use serde_json::Value;
 use sim::history::{Ended, Line};
-
-use crate::report::export::value;
 
 /// Operations, by their places in the history.
 #[derive(Debug, Default, PartialEq)]
@@ -39,21 +38,21 @@ struct Key {
 
 /// The key of a single-key read or write.
 pub(crate) fn key(line: &Line) -> Option<String> {
-    Some(text(value::parse(&line.input).get("key")?))
+    Some(text(parse_debug(&line.input).get("key")?))
 }
 
 /// Judges a history.
 pub(crate) fn wrong(history: &[Line]) -> Anomalies {
     let mut keys: BTreeMap<String, Key> = BTreeMap::new();
     for (place, line) in history.iter().enumerate() {
-        let op = value::parse(&line.input);
+        let op = parse_debug(&line.input);
         let Some(key) = op.get("key") else { continue };
         let key = keys.entry(text(key)).or_default();
         let ended = line.ended_ns.filter(|_| line.outcome == Some(Ended::Ok));
         if let Some(value) = op.get("value") {
             key.writes.insert(text(value), Write { place, invoked: line.invoked_ns, ended });
         } else if let (Some(_), Some(output)) = (ended, &line.output) {
-            key.reads.push((place, line.invoked_ns, values(&value::parse(output))));
+            key.reads.push((place, line.invoked_ns, values(&parse_debug(output))));
         }
     }
     let mut wrong = Anomalies::default();

@@ -1,9 +1,9 @@
 //! The system's protocol events, one JSON object per line.
 
+use check::lines::parse_debug;
 use serde_json::json;
 use sim::trace::Kind;
 
-use super::value;
 use crate::runner::recording::Recording;
 
 /// `{"at_ns":1000,"event":"raft.became_leader","fields":{"term":1},"node":"server-0"}`
@@ -16,7 +16,7 @@ pub(crate) fn lines(run: &Recording) -> String {
             Some((group, fields)) => (Some(group), fields),
             None => (None, fields),
         };
-        let fields = if fields.is_empty() { json!({}) } else { value::parse(fields) };
+        let fields = if fields.is_empty() { json!({}) } else { parse_debug(fields) };
         let mut line = json!({ "at_ns": record.at_ns, "node": record.node, "event": name, "fields": fields });
         if let Some(group) = group {
             line["group"] = json!(group);

@@ -6,10 +6,8 @@
 //! | `perfetto` | tasks, messages and faults on a timeline, for Perfetto |
 //! | `history` | the operations of clients, for other checkers: JSON lines and Jepsen's EDN |
 //! | `events` | what the system reported about itself, as JSON lines |
-//! | `value` | `Debug` text as data |
 
 pub(crate) mod events;
 pub(crate) mod history;
 pub(crate) mod pcap;
 pub(crate) mod perfetto;
-pub(crate) mod value;

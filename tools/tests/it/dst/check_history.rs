@@ -57,14 +57,40 @@ fn registers_and_keys_are_judged_by_the_order_in_real_time() {
 }
 
 #[test]
+fn each_model_is_checked_alone_and_for_each_key() {
+    for (model, first, (f, value)) in [
+        ("register", "write", ("read", "nil")),
+        ("counter", "add", ("read", "0")),
+        ("set", "add", ("read", "#{}")),
+        ("list", "append", ("read", "[]")),
+        ("queue", "enqueue", ("dequeue", "nil")),
+        ("lock", "acquire", ("acquire", "2")),
+    ] {
+        let call = |f: &str, value: &str| {
+            let event = |kind| format!("{{:process 0, :type :{kind}, :f :{f}, :value {value}}}\n");
+            event("invoke") + &event("ok")
+        };
+        // The second call finds the initial state, although the first one has changed it.
+        let flags = format!("--model {model}");
+        judged(&call(f, value), &flags, Exit::Passed);
+        let explained = judged(&(call(first, "1") + &call(f, value)), &flags, Exit::BugFound);
+        assert!(explained.starts_with(&format!("2 operations\n{model}: ")), "{explained}");
+        let on = |key: &str| call(first, "[:x 1]") + &call(f, &format!("[{key} {value}]"));
+        judged(&on(":y"), &format!("{flags} --independent"), Exit::Passed);
+        judged(&on(":x"), &format!("{flags} --independent"), Exit::BugFound);
+    }
+    judged("", "--model kv --independent", Exit::BadInput);
+}
+
+#[test]
 fn mistakes_are_shown_with_their_line() {
     let missing = judged("{:process 0, :type :ok, :value []}", "--model list-append", Exit::BadInput);
-    assert!(missing.contains("history.edn:1: a completion without an invocation"), "{missing}");
+    assert!(missing.contains("history.edn:1:1: a completion without an invocation"), "{missing}");
     let open = judged("{:process 0\n", "--model list-append", Exit::BadInput);
     assert!(open.contains("history.edn:"), "{open}");
     let other = "\n{:process 0, :type :invoke, :value [[:push 1 2]]}";
     let other = judged(other, "--model list-append", Exit::BadInput);
-    assert!(other.contains("history.edn:2: unknown access"), "{other}");
+    assert!(other.contains("history.edn:2:1: unknown access"), "{other}");
 }
 
 /// What a run writes for other checkers is what this one reads.

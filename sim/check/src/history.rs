@@ -1,0 +1,68 @@
+//! Histories: operations with their invocations and completions (Herlihy & Wing, "Linearizability", TOPLAS 1990, §2).
+
+use std::ops::Range;
+
+/// One operation of a history. A history is a slice of operations, in any order.
+///
+/// Times come from one clock for all processes. Explanations show them as nanoseconds, but only their order matters, so
+/// a shared counter serves as well.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Operation<O, R> {
+    /// The process that invoked the operation: a client or thread that makes one operation at a time.
+    pub process: u32,
+    /// The operation with its arguments.
+    pub op: O,
+    /// The time of the invocation, in nanoseconds.
+    pub invoked: u64,
+    /// The outcome.
+    pub outcome: Outcome<R>,
+}
+
+/// The outcome of an operation.
+///
+/// `A` precedes `B` only if `A` completed strictly before `B` was invoked. If the two times are equal, the operations
+/// are concurrent, independently of their order in the history.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Outcome<R> {
+    /// The operation took effect once, between its invocation and `at`, and returned `ret`.
+    Ok {
+        /// The time of the completion, in nanoseconds.
+        at: u64,
+        /// The result.
+        ret: R,
+    },
+    /// The operation surely had no effect.
+    Failed {
+        /// The time of the completion, in nanoseconds.
+        at: u64,
+    },
+    /// The operation may take effect at any time after its invocation, or never.
+    Unknown,
+}
+
+impl<O, R> Operation<O, R> {
+    /// An operation that was invoked at `during.start`, and returned `ret` at `during.end`.
+    pub fn ok(process: u32, during: Range<u64>, op: O, ret: R) -> Self {
+        Operation { process, op, invoked: during.start, outcome: Outcome::Ok { at: during.end, ret } }
+    }
+
+    /// An operation that was invoked at `during.start`, and failed without effect at `during.end`.
+    pub fn failed(process: u32, during: Range<u64>, op: O) -> Self {
+        Operation { process, op, invoked: during.start, outcome: Outcome::Failed { at: during.end } }
+    }
+
+    /// An operation whose outcome is unknown, such as one that timed out.
+    pub fn unknown(process: u32, invoked: u64, op: O) -> Self {
+        Operation { process, op, invoked, outcome: Outcome::Unknown }
+    }
+}
+
+impl<R> Outcome<R> {
+    /// The result, if the operation returned one.
+    pub fn ret(&self) -> Option<&R> {
+        match self {
+            Outcome::Ok { ret, .. } => Some(ret),
+            Outcome::Failed { .. } | Outcome::Unknown => None,
+        }
+    }
+}

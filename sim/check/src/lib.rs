@@ -1,0 +1,21 @@
+#![doc = include_str!("../README.md")]
+#![warn(unreachable_pub)]
+
+mod error;
+mod hash;
+mod history;
+pub mod jepsen;
+pub mod linearizable;
+pub mod lines;
+pub mod models;
+pub mod ordered;
+pub mod sessions;
+pub mod transactions;
+mod violation;
+
+pub use error::ParseError;
+pub use history::{Operation, Outcome};
+pub use violation::{Details, Violation};
+
+/// A budget of steps for most histories. A search that exhausts it takes about ten seconds.
+pub const BUDGET: u64 = 10_000_000;

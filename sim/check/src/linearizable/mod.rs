@@ -1,0 +1,272 @@
+//! Linearizability of recorded histories.
+//!
+//! A [history](Operation) is linearizable if each operation can be assigned an instant between its invocation and its
+//! completion such that a sequential [`Model`], executing the operations in the order of these instants, returns every
+//! recorded result (Herlihy & Wing, "Linearizability", TOPLAS 1990).
+//!
+//! [`check`] has three steps:
+//!
+//! 1. Failed operations are removed and the rest is split by [`Model::keys`] (`partition`): a history is linearizable
+//!    exactly when each part is (locality, Herlihy & Wing §3.3; Horn & Kroening, "Faster
+//!    linearizability checking via P-compositionality", FORTE 2015).
+//!    If reads of several keys connect the keys of a part, each key is first checked alone (`projected`).
+//! 2. Each part is searched for a linearization (`search`; Wing & Gong, "Testing and verifying concurrent objects",
+//!    JPDC 1993), never visiting a configuration twice (Lowe, "Testing for linearizability", 2017). A model may say
+//!    what later reads rule out ([`Foresight`]). Some models of this crate look at all operations of a part first
+//!    (`object`): what was seen tells much of the order in which it was written.
+//! 3. A part without a linearization is cut to its earliest illegal prefix (`cut`), and the prefix is explained
+//!    (`explain`).
+//!
+//! The search is limited by a step budget instead of a timeout. The problem is NP-complete, so a limit is needed, and a
+//! wall clock would give the same history different verdicts on different machines. Verdict, step count and explanation
+//! depend only on the history and the budget.
+
+pub(crate) mod cut;
+mod explain;
+pub(crate) mod hints;
+pub(crate) mod memo;
+pub(crate) mod object;
+pub(crate) mod partition;
+mod projected;
+#[cfg(test)]
+mod reference;
+pub(crate) mod search;
+mod states;
+mod timeline;
+
+pub use crate::history::{Operation, Outcome};
+pub use crate::violation::{Explanation, Step};
+pub use explain::{Reason, Unplaced, Violation};
+pub use hints::{Foresight, Hints};
+
+use std::fmt::{self, Debug, Display};
+use std::hash::Hash;
+
+use partition::Part;
+use search::{Conclusion, Task};
+
+/// A sequential specification: the effect and the result of each operation without concurrency.
+///
+/// ```
+/// use check::linearizable::{Keys, Model, Operation, Outcome, Verdict, check};
+///
+/// /// A sequence of tickets: each one is given out once, in order.
+/// struct Tickets;
+///
+/// #[derive(Clone, Debug, PartialEq)]
+/// enum Op {
+///     /// Takes the next ticket.
+///     Take,
+///     /// Says which ticket comes next.
+///     Next,
+/// }
+///
+/// impl Model for Tickets {
+///     type Op = Op;
+///     type Ret = u64;
+///     type State = u64;
+///     type Key = &'static str;
+///     const NAME: &'static str = "tickets";
+///
+///     fn keys(_: &Op, _: Option<&u64>) -> Keys<&'static str> {
+///         Keys::One("tickets")
+///     }
+///
+///     fn init() -> u64 {
+///         0
+///     }
+///
+///     fn step(next: &u64, op: &Op, ret: Option<&u64>) -> Option<u64> {
+///         let fits = ret.is_none_or(|ret| ret == next);
+///         fits.then_some(if *op == Op::Take { next + 1 } else { *next })
+///     }
+///
+///     fn describe(op: &Op, ret: Option<&u64>) -> String {
+///         ret.map_or(format!("{op:?}"), |ret| format!("{op:?} -> {ret}"))
+///     }
+///
+///     fn keeps(op: &Op, _: Option<&u64>) -> bool {
+///         *op == Op::Next
+///     }
+/// }
+///
+/// let take = |process, invoked, at, ret| Operation { process, op: Op::Take, invoked, outcome: Outcome::Ok { at, ret } };
+/// // Two clients at the same time get one ticket each.
+/// assert!(matches!(check::<Tickets>(&[take(0, 0, 10, 1), take(1, 5, 15, 0)], 1_000), Verdict::Linearizable { .. }));
+/// // Two clients one after the other get the same ticket.
+/// let Verdict::Violation(found) = check::<Tickets>(&[take(0, 0, 10, 0), take(1, 20, 30, 0)], 1_000) else { panic!() };
+/// assert_eq!(found.at, 30);
+/// ```
+pub trait Model: Sized + 'static {
+    /// An operation with its arguments. Equal operations have equal effects.
+    type Op: Clone + PartialEq + Debug + 'static;
+    /// The result of an operation.
+    type Ret: Clone + PartialEq + Debug + 'static;
+    /// The state of the object, or of the part with some of its keys. Explanations show it as `Debug` does.
+    type State: Clone + Eq + Hash + Debug;
+    /// The key of an operation. Operations on different keys are independent (locality, Herlihy & Wing 1990 §3.3).
+    type Key: Ord + Clone + Display;
+    /// The name of the model in explanations.
+    const NAME: &'static str;
+    /// The word for a key in explanations: `key x`.
+    const KEY: &'static str = "key";
+    /// Optional hints. Without them, a check may need more steps.
+    const HINTS: Hints<Self> = Hints::NONE;
+
+    /// The keys of `op` with the result `ret`. Neither the effect nor the result depends on other keys.
+    fn keys(op: &Self::Op, ret: Option<&Self::Ret>) -> Keys<Self::Key>;
+
+    /// The state before the first operation.
+    fn init() -> Self::State;
+
+    /// The state after `op` is executed in `state` and returns `ret`, or `None` if `op` cannot return `ret` in `state`.
+    /// A `ret` of `None` means that the result is unknown, so that any result is allowed.
+    fn step(state: &Self::State, op: &Self::Op, ret: Option<&Self::Ret>) -> Option<Self::State>;
+
+    /// One operation in words: `append(x, 3) -> 2`.
+    fn describe(op: &Self::Op, ret: Option<&Self::Ret>) -> String;
+
+    /// Whether `op` with the result `ret` changes no state: a read, or a compare-and-set that failed. Without a result,
+    /// whether `op` changes none whatever it returns.
+    ///
+    /// The search places such an operation at the first state that fits, and does not try later places. `false` is
+    /// always safe, and slow where there are many reads.
+    fn keeps(op: &Self::Op, ret: Option<&Self::Ret>) -> bool {
+        let _ = (op, ret);
+        false
+    }
+}
+
+/// The keys of an operation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Keys<K> {
+    /// One key.
+    One(K),
+    /// All keys in a half-open range.
+    Range {
+        /// The first key of the range.
+        from: K,
+        /// The first key after the range.
+        to: K,
+    },
+    /// All keys.
+    All,
+}
+
+/// The result of [`check`]. A violation of one part takes precedence over an exhausted budget of another part.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    /// Every part has a linearization.
+    Linearizable {
+        /// Steps taken over all parts.
+        steps: u64,
+    },
+    /// At least one part has no linearization. This is the earliest violation.
+    Violation(Box<Violation>),
+    /// The search of some part exhausted its budget.
+    Exhausted {
+        /// The first such part: `key x`.
+        part: String,
+        /// Steps taken over all parts.
+        steps: u64,
+    },
+}
+
+impl Verdict {
+    /// Whether the history is linearizable. An exhausted budget is not a pass.
+    pub fn is_linearizable(&self) -> bool {
+        matches!(self, Verdict::Linearizable { .. })
+    }
+}
+
+/// The verdict in words; for a violation, its explanation.
+impl Display for Verdict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Verdict::Linearizable { .. } => f.write_str("linearizable"),
+            Verdict::Violation(violation) => f.write_str(&violation.explanation),
+            Verdict::Exhausted { part, steps } => write!(f, "{steps} steps on {part} were not enough to decide"),
+        }
+    }
+}
+
+/// Checks `history` against the model `M`.
+///
+/// A step is one attempt to place one operation in one state. The search of each part may take `budget` steps, and the
+/// search for the earliest illegal prefix may take `budget` steps more, so a hard part does not prevent the check of
+/// other parts. Memoization and lookahead count too, so the budget bounds time and memory: ten million steps take about
+/// ten seconds. A history without concurrency needs memory linear in its length.
+///
+/// Only the times of the operations matter, not their order in `history`.
+///
+/// # Panics
+///
+/// If an operation completed before it was invoked.
+pub fn check<M: Model>(history: &[Operation<M::Op, M::Ret>], budget: u64) -> Verdict {
+    check_named::<M>(history, &|process| format!("p{process}"), budget)
+}
+
+/// As [`check`], with a name for each process in explanations.
+pub fn check_named<M: Model>(
+    history: &[Operation<M::Op, M::Ret>],
+    client: &dyn Fn(u32) -> String,
+    budget: u64,
+) -> Verdict {
+    let mut found = Found { steps: 0, exhausted: None, earliest: None };
+    for part in partition::partition::<M>(history) {
+        for key in projected::project::<M>(history, &part).into_iter().flatten() {
+            let exhausted = found.exhausted.take();
+            found.judge::<M>(&key.operations, &key.part, budget, |index| key.indexes[index]);
+            // The projection is a short cut to a violation. The whole part may decide what the projection cannot.
+            found.exhausted = exhausted;
+        }
+        found.judge::<M>(history, &part, budget, |index| index);
+    }
+    let Found { steps, exhausted, earliest } = found;
+    match (earliest, exhausted) {
+        (Some(earliest), _) => Verdict::Violation(Box::new(earliest.explain::<M>(history, client, steps))),
+        (None, Some(part)) => Verdict::Exhausted { part, steps },
+        (None, None) => Verdict::Linearizable { steps },
+    }
+}
+
+/// The results so far.
+struct Found {
+    steps: u64,
+    exhausted: Option<String>,
+    earliest: Option<explain::Illegal>,
+}
+
+impl Found {
+    /// Judges one part of `history`. `original` maps indexes of `history` to indexes of the history given to [`check`].
+    fn judge<M: Model>(
+        &mut self,
+        history: &[Operation<M::Op, M::Ret>],
+        part: &Part<M::Key>,
+        budget: u64,
+        original: impl Fn(usize) -> usize,
+    ) {
+        // Only a violation earlier than the one found matters, so later operations are left out.
+        let until = self.earliest.as_ref().map_or(Some(u64::MAX), |illegal| illegal.at.checked_sub(1));
+        let Some(until) = until else { return };
+        let whole = cut::cut::<M>(history, part, until);
+        let (taken, conclusion) = (M::HINTS.search)(&Task { keys: &part.keys, entries: &whole, budget });
+        self.steps += taken;
+        match conclusion {
+            Conclusion::Linearizable => {}
+            Conclusion::Exhausted(_) => {
+                self.exhausted.get_or_insert_with(|| partition::name::<M>(&part.keys));
+            }
+            Conclusion::Illegal(dead_end) => {
+                let prefix = cut::earliest::<M>(history, part, until, &whole, dead_end, budget);
+                self.steps += prefix.steps;
+                self.earliest = Some(explain::examine::<M>(part, &prefix, original));
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod open;
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,217 @@
+//! The interface between a search and the numbered operations of one part.
+//!
+//! An [`Object`] gives the search its state transitions and its pruning rules. Each search builds its own object, which
+//! can analyse all operations first. [`Plain`] wraps any [`Model`] and prunes nothing, [`Foreseen`] wraps a model with
+//! [`Foresight`], and the other objects are in the files of their models.
+
+use std::fmt::Debug;
+use std::hash::Hash;
+
+use super::cut::Entry;
+use super::memo::BitSet;
+use super::partition::KeySet;
+use super::{Foresight, Model};
+
+/// The operations of a part, by their places in a list of entries.
+pub(crate) trait Object {
+    /// The state. States that no operation of the part can distinguish may be merged.
+    type State: Clone + Eq + Hash + Debug;
+
+    /// The state before the first operation.
+    fn init(&self) -> Self::State;
+
+    /// The state after an operation; `None` if its result is impossible, or no linearization has the operation here.
+    fn step(&self, state: &Self::State, number: usize) -> Option<Self::State>;
+
+    /// Whether the operation changes no state.
+    fn keeps(&self, number: usize) -> bool;
+
+    /// Whether the operation is read-only with any result.
+    fn is_read(&self, number: usize) -> bool;
+
+    /// Whether [`Object::may_return`] applies to the operation.
+    fn tells(&self, number: usize) -> bool {
+        self.is_read(number)
+    }
+
+    /// Whether two operations have the same effects in all states where both are possible.
+    fn have_equal_effects(&self, one: usize, other: usize) -> bool;
+
+    /// Whether two operations and their results are equal.
+    fn are_equal(&self, one: usize, other: usize) -> bool;
+
+    /// Whether an operation can affect the result of a read. `true` is always safe.
+    fn concerns(&self, by: usize, read: usize) -> bool {
+        let _ = (by, read);
+        true
+    }
+
+    /// Whether some of `others`, executed in some order from `state`, could lead to a state in which `read` returns its
+    /// result. `placed` is the operation that led to `state`; each of `others` shares a key with it. `true` is always
+    /// safe.
+    fn may_return(
+        &self,
+        state: &Self::State,
+        placed: usize,
+        read: usize,
+        others: impl Iterator<Item = usize> + Clone,
+    ) -> bool {
+        let _ = (state, placed, read, others);
+        true
+    }
+
+    /// Whether the step from `before` to `after` by `placed`, an operation with an unknown outcome, can affect any of
+    /// `others`: the operations up to the next read that `placed` concerns, including that read. `false` if all of
+    /// them, and all that follows, are possible without the step.
+    fn matters(
+        &self,
+        before: &Self::State,
+        placed: usize,
+        after: &Self::State,
+        others: impl Iterator<Item = usize> + Clone,
+    ) -> bool {
+        let _ = (before, placed, after, others);
+        true
+    }
+
+    /// Whether the operations that are not `placed` may have a linearization after the step from `from` to `to` by
+    /// operation `number`, which is in `placed`. `true` is always safe.
+    fn may_follow(&self, from: &Self::State, number: usize, to: &Self::State, placed: &BitSet) -> bool {
+        let _ = (from, number, to, placed);
+        true
+    }
+
+    /// The keys whose values rule out that the read returns its result, each of them alone and for any values of the
+    /// other keys. None if they are unknown, which is always safe.
+    fn refused_by(&self, state: &Self::State, read: usize) -> KeySet {
+        let _ = (state, read);
+        KeySet::default()
+    }
+
+    /// Whether the result of some completed operation is impossible in every order. A long search asks once.
+    fn is_impossible(&self) -> bool {
+        false
+    }
+}
+
+/// The object of any model, without pruning.
+pub(crate) struct Plain<'a, M: Model>(pub &'a [Entry<'a, M>]);
+
+impl<M: Model> Object for Plain<'_, M> {
+    type State = M::State;
+
+    fn init(&self) -> M::State {
+        M::init()
+    }
+
+    fn step(&self, state: &M::State, number: usize) -> Option<M::State> {
+        M::step(state, self.0[number].op, self.0[number].ret)
+    }
+
+    fn keeps(&self, number: usize) -> bool {
+        M::keeps(self.0[number].op, self.0[number].ret)
+    }
+
+    fn is_read(&self, number: usize) -> bool {
+        M::keeps(self.0[number].op, None)
+    }
+
+    fn have_equal_effects(&self, one: usize, other: usize) -> bool {
+        self.0[one].op == self.0[other].op
+    }
+
+    fn are_equal(&self, one: usize, other: usize) -> bool {
+        self.0[one].op == self.0[other].op && self.0[one].ret == self.0[other].ret
+    }
+}
+
+/// The object of a model with [`Foresight`].
+pub(crate) struct Foreseen<'a, M: Model> {
+    /// The keys of the part.
+    pub keys: &'a [M::Key],
+    /// The operations of the part.
+    pub entries: &'a [Entry<'a, M>],
+}
+
+impl<M: Foresight> Object for Foreseen<'_, M> {
+    type State = M::State;
+
+    fn init(&self) -> M::State {
+        M::init()
+    }
+
+    fn step(&self, state: &M::State, number: usize) -> Option<M::State> {
+        Plain(self.entries).step(state, number)
+    }
+
+    fn keeps(&self, number: usize) -> bool {
+        Plain(self.entries).keeps(number)
+    }
+
+    fn is_read(&self, number: usize) -> bool {
+        Plain(self.entries).is_read(number)
+    }
+
+    fn tells(&self, number: usize) -> bool {
+        M::tells(self.entries[number].op)
+    }
+
+    fn have_equal_effects(&self, one: usize, other: usize) -> bool {
+        Plain(self.entries).have_equal_effects(one, other)
+    }
+
+    fn are_equal(&self, one: usize, other: usize) -> bool {
+        Plain(self.entries).are_equal(one, other)
+    }
+
+    fn concerns(&self, by: usize, read: usize) -> bool {
+        M::concerns(self.entries[by].op, self.entries[read].op)
+    }
+
+    fn may_return(
+        &self,
+        state: &M::State,
+        placed: usize,
+        read: usize,
+        others: impl Iterator<Item = usize> + Clone,
+    ) -> bool {
+        let Entry { op, ret: Some(ret), .. } = &self.entries[read] else { return true };
+        M::may_return(state, self.entries[placed].op, (op, ret), others.map(|other| self.entries[other].op))
+    }
+
+    fn matters(
+        &self,
+        before: &M::State,
+        placed: usize,
+        after: &M::State,
+        others: impl Iterator<Item = usize> + Clone,
+    ) -> bool {
+        let others = others.map(|other| (self.entries[other].op, self.entries[other].ret));
+        M::matters(before, self.entries[placed].op, after, others)
+    }
+
+    fn refused_by(&self, state: &M::State, read: usize) -> KeySet {
+        let Entry { op, ret: Some(ret), .. } = &self.entries[read] else { return KeySet::default() };
+        let refused_by = M::refused_by(state, op, ret);
+        KeySet::of(refused_by.iter().filter_map(|key| self.keys.binary_search(key).ok()))
+    }
+
+    /// Looks for a read that no order explains, such as a value that was never written. The search would have to try
+    /// all orders to find it.
+    fn is_impossible(&self) -> bool {
+        let init = M::init();
+        let is_impossible = |read: usize| {
+            let Entry { op, ret: Some(ret), at: Some(at), .. } = &self.entries[read] else { return false };
+            if self.keys.len() > 1 || !self.tells(read) || M::step(&init, op, Some(ret)).is_some() {
+                return false;
+            }
+            let others =
+                self.entries.iter().enumerate().filter(|(other, entry)| *other != read && entry.invoked <= *at);
+            !M::may_return(&init, op, (op, ret), others.map(|(_, entry)| entry.op))
+        };
+        (0..self.entries.len().min(MAX_READS)).any(is_impossible)
+    }
+}
+
+/// The test is quadratic, so it covers only the first reads of a long history.
+const MAX_READS: usize = 1_000;

@@ -1,0 +1,382 @@
+//! The search for a linearization of one key's operations.
+//!
+//! The search places operations one after the other. A candidate for the next place is an operation that no unplaced
+//! operation precedes: it was invoked no later than the first completion among unplaced operations. The search places
+//! the first candidate that fits the model's state, and continues from there. If no candidate fits, the search takes
+//! back the last operation and tries the next candidate in its place (Wing & Gong 1993). A configuration is never
+//! visited twice (Lowe 2017). Invocations and completions are in a doubly linked list in order of time. Placed
+//! operations are unlinked, so the candidates are always at the front of the list.
+//!
+//! Four rules limit the cost of open operations (unknown outcome) and reads:
+//!
+//! - Open operations are in a list of their own and are tried after completed operations, because they need not be
+//!   placed.
+//! - An open operation is not placed if it changes nothing, or if its effect is lost before any operation can see it
+//!   ([`Object::matters`]): the rest of the linearization is possible without it.
+//! - Among equal operations, only the operation that must come first is tried ([`Symmetry`]): the other choices are
+//!   symmetric.
+//! - A read, or another operation that changes nothing, is placed where it fits before anything else is tried, and for
+//!   good: in any linearization that has it later, it can move here.
+//!
+//! A fifth rule limits the orders of operations between two reads ([`Object::may_return`]): the search does not enter a
+//! state from which the next read that the operation concerns cannot return its result. A long search also looks at
+//! some later reads, because an unread write may fit many places that the next read allows and later reads rule out.
+//! And an object may know from all operations that some must come before others ([`Object::may_follow`]).
+//!
+//! A sixth rule limits the orders of independent operations in a part with several keys. A dead end has a *conflict*: a
+//! set of keys whose operations alone have no continuation from here. The search takes back the operations of other
+//! keys that were placed since, without trying their alternatives (conflict-directed backjumping: Prosser, "Hybrid
+//! algorithms for the constraint satisfaction problem", 1993). This is sound: the operations on the keys of the
+//! conflict, taken from a linearization of all operations, would be a linearization of the conflict.
+//!
+//! Open operations may lead back to a configuration that is still on the stack. Such a *cycle* is in no conflict of
+//! that configuration, because the shortest continuation has no cycles. The configurations visited on the cycle are
+//! known to have no continuation only if that configuration turns out to have none.
+//!
+//! The search uses a loop with a stack of frames instead of recursion, because histories are longer than call stacks.
+
+use super::Model;
+use super::cut::Entry;
+use super::memo::{BitSet, Visited};
+use super::object::Object;
+use super::partition::KeySet;
+use super::states::{StateId, States};
+use super::timeline::Timeline;
+
+/// A search is long when it exceeds two steps per operation by this number. It then calls [`Object::is_impossible`].
+const LONG_SEARCH_STEPS: u64 = if cfg!(test) { 3 } else { 100 };
+
+/// The number of earlier operations that are searched for an equal operation.
+const SYMMETRY_WINDOW: usize = 256;
+
+/// The work of the search's memory, in words compared, that takes as long as a step.
+const WORDS_PER_STEP: u64 = 512;
+
+/// The capacity of the state cache, in words.
+const CACHE_WORDS: u64 = 1 << 21;
+
+/// How many operations are looked at in the time that a step takes.
+const NODES_PER_STEP: u64 = 128;
+
+/// The conclusion of a search.
+pub(crate) enum Conclusion {
+    /// There is a linearization.
+    Linearizable,
+    /// There is no linearization.
+    Illegal(DeadEnd),
+    /// The budget ended first.
+    Exhausted(DeadEnd),
+}
+
+/// How far a search without result got.
+pub(crate) struct DeadEnd {
+    /// The latest completion time (ns) that the search reached. All operations that completed earlier were placed.
+    pub stuck_at: u64,
+    /// The first of the sequences it tried that place the most completed operations: numbers of entries.
+    pub longest: Vec<u32>,
+    /// Keys whose operations alone have no linearization.
+    pub conflict: KeySet,
+}
+
+/// An operation placed.
+struct Frame {
+    /// The number of the operation.
+    number: u32,
+    /// The state before the operation.
+    from: StateId,
+    /// The choice has no alternatives, so backtracking continues past this frame.
+    is_forced: bool,
+    /// The configuration after the operation.
+    to: u32,
+    /// The conflict of the alternatives that were tried before this operation.
+    conflict: KeySet,
+    /// The lowest stack index that a cycle from those alternatives reaches.
+    cycles_to: usize,
+}
+
+/// The input of a search.
+pub(crate) struct Task<'a, M: Model> {
+    /// The keys of the part.
+    pub keys: &'a [M::Key],
+    /// The operations of the part, in the order of [`cut`](super::cut::cut).
+    pub entries: &'a [Entry<'a, M>],
+    /// How many steps may be taken.
+    pub budget: u64,
+}
+
+/// Searches for a linearization with the transitions of `object`. Also returns the number of steps taken.
+pub(crate) fn search<M: Model, O: Object>(part: &Task<'_, M>, object: &O) -> (u64, Conclusion) {
+    let mut search = Search::new(part, object);
+    let conclusion = search.run();
+    (search.steps, conclusion)
+}
+
+/// The state of a depth-first search.
+struct Search<'a, M: Model, O: Object> {
+    task: &'a Task<'a, M>,
+    object: &'a O,
+    /// The number of completed operations, all of which must be placed.
+    completed: usize,
+    has_multi_key: bool,
+    states: States<O::State>,
+    visited: Visited,
+    /// The conflict of each configuration; `None` while the configuration is on the stack.
+    conflicts: Vec<Option<KeySet>>,
+    timeline: Timeline,
+    symmetry: Symmetry,
+
+    state: StateId,
+    placed: BitSet,
+    placed_completed: usize,
+    stack: Vec<Frame>,
+    /// The conflict of the alternatives that have failed in the current configuration.
+    conflict: KeySet,
+    /// The lowest stack index that a cycle from those alternatives reaches.
+    cycles_to: usize,
+
+    steps: u64,
+    stuck_at: u64,
+    longest: Vec<u32>,
+    longest_completed: usize,
+}
+
+/// The result of trying a candidate.
+enum Attempt {
+    Placed,
+    /// The next candidate must be tried.
+    Rejected,
+    /// The current configuration is a dead end for all candidates, and its conflict is complete.
+    Refuted,
+}
+
+impl<'a, M: Model, O: Object> Search<'a, M, O> {
+    fn new(task: &'a Task<'a, M>, object: &'a O) -> Self {
+        let entries = task.entries;
+        let completed = entries.iter().filter(|entry| entry.at.is_some()).count();
+        Search {
+            task,
+            object,
+            completed,
+            has_multi_key: task.keys.len() > 1 && entries.iter().any(|entry| entry.keys.is_multi_key()),
+            // Tests force eviction in short searches.
+            states: States::new(object.init(), if cfg!(test) && entries.len() < 10 { 0 } else { CACHE_WORDS }),
+            visited: Visited::new(),
+            conflicts: Vec::new(),
+            timeline: Timeline::new(entries, completed),
+            symmetry: Symmetry::new(entries, object, completed),
+            state: 0,
+            placed: BitSet::new(entries.len(), completed),
+            placed_completed: 0,
+            stack: Vec::new(),
+            conflict: KeySet::default(),
+            cycles_to: usize::MAX,
+            steps: 0,
+            stuck_at: 0,
+            longest: Vec::new(),
+            longest_completed: 0,
+        }
+    }
+
+    fn run(&mut self) -> Conclusion {
+        let mut cursor = self.timeline.first_of(self.object, &mut self.states, self.state);
+        while self.placed_completed < self.completed {
+            let attempt = match self.timeline.candidate(cursor) {
+                None => {
+                    self.complete_conflict();
+                    Attempt::Refuted
+                }
+                Some(_) if self.cost() >= self.task.budget => return Conclusion::Exhausted(self.dead_end(KeySet::ALL)),
+                Some(number) if self.is_redundant(number) => Attempt::Rejected,
+                Some(number) => {
+                    self.steps += 1;
+                    if self.steps == self.long_search_steps() && self.object.is_impossible() {
+                        return Conclusion::Illegal(self.dead_end(KeySet::ALL));
+                    }
+                    self.successor(number).map_or(Attempt::Rejected, |to| self.place(number, to))
+                }
+            };
+            cursor = match attempt {
+                Attempt::Placed => self.timeline.first_of(self.object, &mut self.states, self.state),
+                Attempt::Rejected => self.timeline.after(cursor),
+                Attempt::Refuted => match self.backjump() {
+                    Some(number) => self.timeline.after(number),
+                    None => return Conclusion::Illegal(self.dead_end(self.conflict)),
+                },
+            };
+        }
+        Conclusion::Linearizable
+    }
+
+    /// The used part of the budget, in steps.
+    fn cost(&self) -> u64 {
+        let memory = self.visited.work().max(self.states.work()) / WORDS_PER_STEP;
+        self.steps.max(memory).max(self.timeline.nodes_visited() / NODES_PER_STEP)
+    }
+
+    fn long_search_steps(&self) -> u64 {
+        2 * self.task.entries.len() as u64 + LONG_SEARCH_STEPS
+    }
+
+    fn is_redundant(&self, number: u32) -> bool {
+        self.symmetry.is_redundant(number, self.task.entries, &self.placed, self.timeline.first_completion())
+    }
+
+    fn dead_end(&mut self, conflict: KeySet) -> DeadEnd {
+        DeadEnd { stuck_at: self.stuck_at, longest: std::mem::take(&mut self.longest), conflict }
+    }
+
+    /// The state after operation `number`, unless the model rejects the operation or lookahead prunes it.
+    fn successor(&mut self, number: u32) -> Option<StateId> {
+        let (entries, object, from) = (self.task.entries, self.object, self.state);
+        let is_open = entries[number as usize].at.is_none();
+        let to = self.states.step(from, number, object)?;
+        if to == from {
+            return (!is_open).then_some(to);
+        }
+        // Tests have few operations, so their limit is low.
+        let is_long = self.steps > if cfg!(test) { 3 } else { self.long_search_steps() };
+        let (before, after) = self.states.both(from, to, object);
+        let is_pruned = self.timeline.rules_out_a_read(number, entries, object, after, is_long)
+            || is_open
+                && (!self.timeline.matters(number, entries, object, before, after)
+                    || self.timeline.completed_twin(number, object, &mut self.states, from, to));
+        (!is_pruned).then_some(to)
+    }
+
+    /// Places operation `number`, unless it violates a required order or leads to a visited configuration.
+    fn place(&mut self, number: u32, to: StateId) -> Attempt {
+        let (entry, from) = (&self.task.entries[number as usize], self.state);
+        let is_forced = self.object.keeps(number as usize);
+        self.placed.toggle(number);
+        if to != from {
+            let (before, after) = self.states.both(from, to, self.object);
+            if !self.object.may_follow(before, number as usize, after, &self.placed) {
+                self.placed.toggle(number);
+                return Attempt::Rejected;
+            }
+        }
+        match self.visited.insert(&self.placed, to) {
+            Ok(new) => {
+                let conflict = std::mem::take(&mut self.conflict);
+                let cycles_to = std::mem::replace(&mut self.cycles_to, usize::MAX);
+                self.conflicts.push(None);
+                self.stack.push(Frame { number, from, is_forced, to: new, conflict, cycles_to });
+                self.timeline.lift(number);
+                self.placed_completed += usize::from(entry.at.is_some());
+                self.state = to;
+                Attempt::Placed
+            }
+            Err(known) => {
+                self.placed.toggle(number);
+                let Some(conflict) = self.conflicts[known as usize] else {
+                    let index = self.stack.iter().rposition(|frame| frame.to == known);
+                    self.cycles_to = self.cycles_to.min(index.expect("the configuration is on the stack"));
+                    return Attempt::Rejected;
+                };
+                if learn(&mut self.conflict, conflict, entry, is_forced) { Attempt::Refuted } else { Attempt::Rejected }
+            }
+        }
+    }
+
+    /// Adds the keys that ruled out the candidates, after all candidates have failed.
+    fn complete_conflict(&mut self) {
+        if self.task.keys.len() > 1 {
+            let Search { task, object, state, conflict, has_multi_key, .. } = *self;
+            let keys = self.timeline.conflict(task.entries, object, &mut self.states, state, conflict, has_multi_key);
+            self.conflict = conflict.with(keys);
+        }
+    }
+
+    /// Records a dead end, and takes back operations until one has alternatives that may resolve the conflict.
+    /// Returns that operation.
+    fn backjump(&mut self) -> Option<u32> {
+        self.stuck_at = self.stuck_at.max(self.timeline.first_completion());
+        if self.placed_completed > self.longest_completed {
+            self.longest_completed = self.placed_completed;
+            self.longest = self.stack.iter().map(|frame| frame.number).collect();
+        }
+        if self.task.keys.len() <= 1 {
+            self.conflict = KeySet::ALL;
+        }
+        loop {
+            let frame = self.stack.pop()?;
+            let entry = &self.task.entries[frame.number as usize];
+            self.timeline.unlift(frame.number);
+            self.placed.toggle(frame.number);
+            self.placed_completed -= usize::from(entry.at.is_some());
+            self.state = frame.from;
+            // The conflict is not certain while a cycle leads further down the stack.
+            let is_certain = self.cycles_to >= self.stack.len();
+            self.conflicts[frame.to as usize] = Some(if is_certain { self.conflict } else { KeySet::ALL });
+            self.cycles_to = frame.cycles_to.min(if is_certain { usize::MAX } else { self.cycles_to });
+            let known = std::mem::replace(&mut self.conflict, frame.conflict);
+            if !learn(&mut self.conflict, known, entry, frame.is_forced) {
+                return Some(frame.number);
+            }
+        }
+    }
+}
+
+/// Symmetry reduction over equal operations.
+///
+/// If two equal operations can both come next, only the more urgent is tried. A linearization with the other order
+/// stays valid when the two are swapped.
+struct Symmetry {
+    /// The preceding equal operation of each operation: by invocation for open operations, by completion for the
+    /// others.
+    before: Vec<Option<u32>>,
+}
+
+impl Symmetry {
+    fn new<M: Model>(entries: &[Entry<'_, M>], object: &impl Object, completed: usize) -> Self {
+        let open = |number: usize| {
+            let earlier = completed.max(number.saturating_sub(SYMMETRY_WINDOW))..number;
+            earlier.rev().find(|&earlier| object.are_equal(earlier, number)).map(|twin| twin as u32)
+        };
+        let mut before = vec![None; completed];
+        before.extend((completed..entries.len()).map(open));
+        let mut order: Vec<usize> = (0..completed).filter(|&number| !object.keeps(number)).collect();
+        order.sort_by_key(|&number| entries[number].at);
+        for (place, &number) in order.iter().enumerate() {
+            let entry = &entries[number];
+            let overlapping = order[..place]
+                .iter()
+                .rev()
+                .take(SYMMETRY_WINDOW)
+                .take_while(|&&other| entries[other].at >= Some(entry.invoked));
+            let twin = overlapping.copied().find(|&other| object.are_equal(other, number));
+            before[number] = twin.map(|twin| twin as u32);
+        }
+        Symmetry { before }
+    }
+
+    /// Whether an equal operation must be tried in place of operation `number`.
+    fn is_redundant<M: Model>(
+        &self,
+        number: u32,
+        entries: &[Entry<'_, M>],
+        placed: &BitSet,
+        first_completion: u64,
+    ) -> bool {
+        let entry = &entries[number as usize];
+        let mut twin = self.before[number as usize];
+        if entry.at.is_none() {
+            return twin.is_some_and(|twin| !placed.contains(twin));
+        }
+        while let Some(other) = twin {
+            if !placed.contains(other) && entries[other as usize].invoked <= first_completion {
+                return true;
+            }
+            twin = self.before[other as usize];
+        }
+        false
+    }
+}
+
+/// Adds the conflict of a failed alternative to `conflict`. Returns `true` if the remaining alternatives need not be
+/// tried.
+fn learn<M: Model>(conflict: &mut KeySet, known: KeySet, entry: &Entry<'_, M>, is_forced: bool) -> bool {
+    let is_decided = is_forced || !known.intersects(entry.keys);
+    *conflict = if is_decided { known } else { conflict.with(known).with(entry.keys) };
+    is_decided
+}

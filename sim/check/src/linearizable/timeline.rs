@@ -1,0 +1,319 @@
+//! The unplaced operations in order of time, and the lookahead over them.
+
+use std::cell::Cell;
+
+use super::Model;
+use super::cut::Entry;
+use super::object::Object;
+use super::partition::KeySet;
+use super::states::{StateId, States};
+
+/// The number of invocations and completions that are inspected to find the next read that an operation concerns.
+const LOOK_AHEAD: usize = 512;
+
+/// The number of invocations and completions that a long search inspects to find more such reads.
+const LONG_LOOK_AHEAD: usize = 64;
+
+/// The cost of trying an operation in a state, in visited list nodes.
+const STEP_COST: u64 = 8;
+
+/// The invocations and completions of the operations not yet placed, in order of time.
+///
+/// Two circular doubly linked lists over one array of nodes: the invocations and completions of completed
+/// operations, and the invocations of open ones. Operation `i`'s invocation is node `i` and its
+/// completion node `operations + i`; the last two nodes are the lists' heads.
+pub(crate) struct Timeline {
+    next: Vec<u32>,
+    previous: Vec<u32>,
+    /// The invocation time of each operation, then the completion time of each completed one, in ns.
+    time: Vec<u64>,
+    /// Operations that completed.
+    completed: u32,
+    /// All operations.
+    operations: u32,
+    /// The number of list nodes that lookahead has visited.
+    nodes_visited: Cell<u64>,
+}
+
+impl Timeline {
+    pub(crate) fn new<M: Model>(entries: &[Entry<'_, M>], completed: usize) -> Self {
+        let nodes = entries.len() + completed;
+        let operations = u32::try_from(entries.len()).expect("fewer than 2^31 operations");
+        let mut time: Vec<u64> = entries.iter().map(|entry| entry.invoked).collect();
+        time.extend(entries.iter().filter_map(|entry| entry.at));
+
+        let mut timeline = Self {
+            next: vec![0; nodes + 2],
+            previous: vec![0; nodes + 2],
+            time,
+            completed: completed as u32,
+            operations,
+            nodes_visited: Cell::new(0),
+        };
+        let mut order: Vec<u32> = (0..timeline.completed).chain(operations..operations + timeline.completed).collect();
+        // Invocations first where times are equal: such operations are concurrent.
+        order.sort_by_key(|&node| (timeline.time[node as usize], node >= operations, node));
+        timeline.link(timeline.completed_head(), &order);
+        let open: Vec<u32> = (timeline.completed..operations).collect();
+        timeline.link(timeline.open_head(), &open);
+        timeline
+    }
+
+    fn link(&mut self, head: u32, order: &[u32]) {
+        let mut last = head;
+        for &node in order.iter().chain([&head]) {
+            self.next[last as usize] = node;
+            self.previous[node as usize] = last;
+            last = node;
+        }
+    }
+
+    /// The work of looking ahead so far, in nodes looked at.
+    pub(crate) fn nodes_visited(&self) -> u64 {
+        self.nodes_visited.get()
+    }
+
+    fn completed_head(&self) -> u32 {
+        self.operations + self.completed
+    }
+
+    fn open_head(&self) -> u32 {
+        self.completed_head() + 1
+    }
+
+    fn is_invocation(&self, node: u32) -> bool {
+        node < self.operations
+    }
+
+    /// Where the candidates start.
+    pub(crate) fn first(&self) -> u32 {
+        self.skip_completion(self.next[self.completed_head() as usize])
+    }
+
+    /// Where to start in `state`: at a completed operation that fits and changes nothing, if there is one.
+    pub(crate) fn first_of<O: Object>(&self, object: &O, states: &mut States<O::State>, state: StateId) -> u32 {
+        let mut cursor = self.first();
+        while let Some(number) = self.candidate(cursor).filter(|&number| number < self.completed) {
+            if object.keeps(number as usize) {
+                self.nodes_visited.set(self.nodes_visited.get() + STEP_COST);
+                if states.step(state, number, object).is_some() {
+                    return cursor;
+                }
+            }
+            cursor = self.after(cursor);
+        }
+        self.first()
+    }
+
+    /// The node to look at after `invocation`, whether or not that is still linked.
+    pub(crate) fn after(&self, invocation: u32) -> u32 {
+        self.skip_completion(self.next[invocation as usize])
+    }
+
+    /// Behind the first completion only open operations can be candidates.
+    fn skip_completion(&self, node: u32) -> u32 {
+        if self.operations <= node && node < self.completed_head() {
+            self.next[self.open_head() as usize]
+        } else {
+            node
+        }
+    }
+
+    /// The operation invoked at `node` if it can be placed next.
+    pub(crate) fn candidate(&self, node: u32) -> Option<u32> {
+        let open = self.completed..self.operations;
+        let is_candidate =
+            self.is_invocation(node) && (!open.contains(&node) || self.time[node as usize] <= self.first_completion());
+        is_candidate.then_some(node)
+    }
+
+    /// The time (ns) of the first completion still to come.
+    pub(crate) fn first_completion(&self) -> u64 {
+        self.time[self.first_completion_node() as usize]
+    }
+
+    /// The first completion still to come.
+    fn first_completion_node(&self) -> u32 {
+        let mut node = self.next[self.completed_head() as usize];
+        while self.is_invocation(node) {
+            node = self.next[node as usize];
+        }
+        node
+    }
+
+    /// Whether placing `placed`, which leads to `state`, makes the result of the next relevant [read](Object::tells)
+    /// impossible. A long search also tests some later reads.
+    pub(crate) fn rules_out_a_read<M: Model, O: Object>(
+        &self,
+        placed: u32,
+        entries: &[Entry<'_, M>],
+        object: &O,
+        state: &O::State,
+        is_long: bool,
+    ) -> bool {
+        let by = &entries[placed as usize];
+        let is_hidden = |node: u32| {
+            let number = node - self.operations;
+            let others = self.until(self.time[node as usize]).filter(|&other| other != placed && other != number);
+            let others = others.map(|other| other as usize).filter(|&other| entries[other].keys.intersects(by.keys));
+            !object.may_return(state, placed as usize, number as usize, others)
+        };
+        let telling =
+            |look_ahead| self.next_completions(placed, entries, object, move |read| object.tells(read), look_ahead);
+        telling(LOOK_AHEAD).next().is_some_and(is_hidden) || is_long && telling(LONG_LOOK_AHEAD).skip(1).any(is_hidden)
+    }
+
+    /// Whether the state change by the open operation `placed` can affect a later operation.
+    pub(crate) fn matters<M: Model, O: Object>(
+        &self,
+        placed: u32,
+        entries: &[Entry<'_, M>],
+        object: &O,
+        before: &O::State,
+        after: &O::State,
+    ) -> bool {
+        let by = &entries[placed as usize];
+        let until = match self.next_completions(placed, entries, object, |read| object.is_read(read), LOOK_AHEAD).next()
+        {
+            Some(read) => self.time[read as usize],
+            // No read follows within the lookahead.
+            None if self.chain(self.completed_head()).nth(LOOK_AHEAD).is_none() => u64::MAX,
+            None => return true,
+        };
+        let others = self.until(until).filter(|&other| other != placed);
+        let others = others.map(|other| other as usize).filter(|&other| entries[other].keys.intersects(by.keys));
+        object.matters(before, placed as usize, after, others)
+    }
+
+    /// Whether a completed operation could come here in place of `open`, with the same effect.
+    pub(crate) fn completed_twin<O: Object>(
+        &self,
+        open: u32,
+        object: &O,
+        states: &mut States<O::State>,
+        state: StateId,
+        to: StateId,
+    ) -> bool {
+        let mut cursor = self.first();
+        while let Some(number) = self.candidate(cursor).filter(|&number| number < self.completed) {
+            if object.have_equal_effects(number as usize, open as usize)
+                && states.step(state, number, object) == Some(to)
+            {
+                return true;
+            }
+            cursor = self.after(cursor);
+        }
+        false
+    }
+
+    /// The completions of the next matching operations that `by` concerns, within a bounded lookahead.
+    fn next_completions<'a, M: Model>(
+        &'a self,
+        by: u32,
+        entries: &'a [Entry<'_, M>],
+        object: &'a impl Object,
+        is_such: impl Fn(usize) -> bool,
+        look_ahead: usize,
+    ) -> impl Iterator<Item = u32> {
+        let by = by as usize;
+        let is_next = move |other: usize| {
+            other != by
+                && is_such(other)
+                && entries[other].keys.intersects(entries[by].keys)
+                && object.concerns(by, other)
+        };
+        let is_concerned = move |node: &u32| !self.is_invocation(*node) && is_next((*node - self.operations) as usize);
+        self.chain(self.completed_head()).take(look_ahead).filter(is_concerned)
+    }
+
+    /// The operations that are invoked until then, the completed ones first.
+    fn until(&self, time: u64) -> impl Iterator<Item = u32> + Clone + '_ {
+        let until = move |head: u32| self.chain(head).take_while(move |&node| self.time[node as usize] <= time);
+        until(self.completed_head()).chain(until(self.open_head())).filter(|&node| self.is_invocation(node))
+    }
+
+    /// The conflict of a dead end in `state`: the keys of the operation that must come next, and of its possible
+    /// predecessors. `conflict` comes from the failed alternatives.
+    pub(crate) fn conflict<M: Model, O: Object>(
+        &self,
+        entries: &[Entry<'_, M>],
+        object: &O,
+        states: &mut States<O::State>,
+        state: StateId,
+        mut conflict: KeySet,
+        has_multi_key: bool,
+    ) -> KeySet {
+        let next = &entries[(self.first_completion_node() - self.operations) as usize];
+        if !next.keys.is_multi_key() {
+            conflict = conflict.with(next.keys);
+        }
+        // A single-key operation was ruled out by its key. A multi-key operation that touches the conflict adds the
+        // keys that rule it out. Those keys may touch further operations, so the loop runs to a fixed point.
+        let mut before = None;
+        while has_multi_key && before != Some(conflict) {
+            before = Some(conflict);
+            let mut cursor = self.first();
+            while let Some(number) = self.candidate(cursor) {
+                let entry = &entries[number as usize];
+                let is_next = entry.index == next.index;
+                if entry.keys.is_multi_key() && (is_next || entry.keys.intersects(conflict)) {
+                    let is_read = object.is_read(number as usize);
+                    let refused_by = match (is_read, entry.ret) {
+                        (true, Some(_)) if states.step(state, number, object).is_none() => {
+                            object.refused_by(states.get(state, object), number as usize).and(entry.keys)
+                        }
+                        // The conflict already includes the result of this alternative.
+                        (true, _) => conflict,
+                        _ => entry.keys,
+                    };
+                    conflict = match () {
+                        () if refused_by == KeySet::default() => conflict.with(entry.keys),
+                        () if !is_read => conflict.with(refused_by),
+                        () if refused_by.intersects(conflict) => conflict,
+                        () => conflict.with(refused_by.first()),
+                    };
+                }
+                cursor = self.after(cursor);
+            }
+        }
+        conflict
+    }
+
+    /// The nodes of the list with this head, in order.
+    fn chain(&self, head: u32) -> impl Iterator<Item = u32> + Clone + '_ {
+        let first = self.next[head as usize];
+        let next = |&node: &u32| {
+            self.nodes_visited.set(self.nodes_visited.get() + 1);
+            Some(self.next[node as usize])
+        };
+        std::iter::successors(Some(first), next).take_while(move |&node| node != head)
+    }
+
+    /// Takes operation `number` out.
+    pub(crate) fn lift(&mut self, number: u32) {
+        self.unlink(number);
+        if number < self.completed {
+            self.unlink(self.operations + number);
+        }
+    }
+
+    /// Links operation `number` again. Calls must come in the reverse order of `lift`.
+    pub(crate) fn unlift(&mut self, number: u32) {
+        if number < self.completed {
+            self.relink(self.operations + number);
+        }
+        self.relink(number);
+    }
+
+    fn unlink(&mut self, node: u32) {
+        let (previous, next) = (self.previous[node as usize], self.next[node as usize]);
+        self.next[previous as usize] = next;
+        self.previous[next as usize] = previous;
+    }
+
+    fn relink(&mut self, node: u32) {
+        let (previous, next) = (self.previous[node as usize], self.next[node as usize]);
+        self.next[previous as usize] = node;
+        self.previous[next as usize] = node;
+    }
+}

@@ -1,0 +1,77 @@
+//! Histories without types: each operation and each result is its `Debug` text.
+//!
+//! A program can record any operation this way. A file of such a history has one JSON object for each [`Line`]
+//! ([`to_json`], [`from_json`]). [`jepsen`](crate::jepsen) converts it to and from Jepsen's format.
+
+mod debug;
+
+use serde::{Deserialize, Serialize};
+
+use crate::ParseError;
+pub use debug::parse_debug;
+
+/// One operation as text, for tools that do not know its type.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Line {
+    /// The process that invoked it.
+    pub process: u32,
+    /// The name of the node that the process ran on.
+    pub node: String,
+    /// The kind of operation.
+    pub kind: String,
+    /// The operation, as `Debug` shows it.
+    pub input: String,
+    /// How it ended; none if it never did.
+    pub outcome: Option<Ended>,
+    /// The result of a successful operation, as `Debug` shows it.
+    pub output: Option<String>,
+    /// The time of the invocation, in nanoseconds.
+    pub invoked_ns: u64,
+    /// The time of the completion, in nanoseconds.
+    pub ended_ns: Option<u64>,
+}
+
+/// How an operation ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Ended {
+    /// With a result.
+    Ok,
+    /// Without effect.
+    Failed,
+    /// With an unknown outcome.
+    Unknown,
+}
+
+impl Ended {
+    /// The name, as in JSON.
+    pub fn name(self) -> &'static str {
+        match self {
+            Ended::Ok => "ok",
+            Ended::Failed => "failed",
+            Ended::Unknown => "unknown",
+        }
+    }
+}
+
+/// The history as JSON lines.
+pub fn to_json(lines: &[Line]) -> String {
+    lines.iter().map(|line| serde_json::json!(line).to_string() + "\n").collect()
+}
+
+/// Reads what [`to_json`] wrote.
+///
+/// # Errors
+///
+/// At the first line that is not empty and is no [`Line`].
+pub fn from_json(text: &str) -> Result<Vec<Line>, ParseError> {
+    let numbered = text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty());
+    let read = |(index, line): (usize, &str)| {
+        serde_json::from_str(line).map_err(|error| {
+            let message = error.to_string();
+            let message = message.split(" at line ").next().unwrap_or_default().to_owned();
+            ParseError { line: index + 1, column: error.column().max(1), message }
+        })
+    };
+    numbered.map(read).collect()
+}

@@ -1,0 +1,116 @@
+//! A counter.
+
+use serde::{Deserialize, Serialize};
+
+use super::wrong_type;
+use crate::linearizable::{Foresight, Hints, Keys, Model};
+
+/// A counter, initially 0.
+///
+/// Unknown outcomes: an addition may have counted, or may yet, or never.
+pub struct Counter;
+
+/// An operation on a [`Counter`].
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum CounterOp {
+    /// Returns the count: [`CounterRet::Value`].
+    Read,
+    /// Adds to the counter: [`CounterRet::Done`].
+    Add {
+        /// The amount to add, which may be negative.
+        by: i64,
+    },
+    /// Adds to the counter and returns the previous value: [`CounterRet::Value`].
+    FetchAdd {
+        /// The amount to add, which may be negative.
+        by: i64,
+    },
+}
+
+/// The result of a [`CounterOp`].
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum CounterRet {
+    /// A read or a fetch-and-add: the count.
+    Value(i64),
+    /// An addition.
+    Done,
+}
+
+impl Model for Counter {
+    type Op = CounterOp;
+    type Ret = CounterRet;
+    type State = i64;
+    type Key = &'static str;
+    const NAME: &'static str = "counter";
+    const KEY: &'static str = "the";
+    const HINTS: Hints<Counter> = Hints::NONE.needs(needs).foresight();
+
+    fn keys(_: &CounterOp, _: Option<&CounterRet>) -> Keys<&'static str> {
+        Keys::One("counter")
+    }
+
+    fn init() -> i64 {
+        0
+    }
+
+    fn step(state: &i64, op: &CounterOp, ret: Option<&CounterRet>) -> Option<i64> {
+        match (op, ret) {
+            (CounterOp::Read, None) => Some(*state),
+            (CounterOp::Read, Some(CounterRet::Value(value))) => (value == state).then_some(*state),
+            (CounterOp::Add { by }, None | Some(CounterRet::Done)) | (CounterOp::FetchAdd { by }, None) => {
+                Some(state.wrapping_add(*by))
+            }
+            (CounterOp::FetchAdd { by }, Some(CounterRet::Value(value))) => {
+                (value == state).then(|| state.wrapping_add(*by))
+            }
+            (_, Some(ret)) => wrong_type(op, ret),
+        }
+    }
+
+    fn describe(op: &CounterOp, ret: Option<&CounterRet>) -> String {
+        let call = match op {
+            CounterOp::Read => "read()".to_owned(),
+            CounterOp::Add { by } => format!("add({by})"),
+            CounterOp::FetchAdd { by } => format!("fetch_add({by})"),
+        };
+        match ret {
+            None | Some(CounterRet::Done) => call,
+            Some(CounterRet::Value(value)) => format!("{call} -> {value}"),
+        }
+    }
+
+    fn keeps(op: &CounterOp, _: Option<&CounterRet>) -> bool {
+        matches!(op, CounterOp::Read | CounterOp::Add { by: 0 } | CounterOp::FetchAdd { by: 0 })
+    }
+}
+
+impl Foresight for Counter {
+    fn tells(op: &CounterOp) -> bool {
+        !matches!(op, CounterOp::Add { .. })
+    }
+
+    /// The sums of all positive and of all negative additions bound the reachable values.
+    fn may_return<'a>(
+        state: &i64,
+        _: &CounterOp,
+        (_, ret): (&CounterOp, &CounterRet),
+        others: impl Iterator<Item = &'a CounterOp>,
+    ) -> bool {
+        let CounterRet::Value(value) = ret else { return true };
+        let (mut least, mut most) = (i128::from(*state), i128::from(*state));
+        for other in others {
+            if let CounterOp::Add { by } | CounterOp::FetchAdd { by } = other {
+                *if *by < 0 { &mut least } else { &mut most } += i128::from(*by);
+            }
+        }
+        // A counter that may wrap around can reach any value.
+        i64::try_from(least).is_err() || i64::try_from(most).is_err() || (least..=most).contains(&i128::from(*value))
+    }
+}
+
+fn needs(_: &CounterOp, ret: &CounterRet) -> Option<String> {
+    match ret {
+        CounterRet::Value(value) => Some(format!("the counter must be {value}")),
+        CounterRet::Done => None,
+    }
+}

@@ -1,0 +1,70 @@
+//! Many objects of one kind, each under a key of its own.
+
+use std::collections::BTreeSet;
+use std::marker::PhantomData;
+
+use serde::{Deserialize, Serialize};
+
+use crate::linearizable::cut::Entry;
+use crate::linearizable::search::{Conclusion, Task};
+use crate::linearizable::{Hints, Keys, Model};
+
+/// Any number of objects that the model `M` is of: a lock for each name, a queue for each topic. They are independent
+/// of each other, and checked apart.
+pub struct Keyed<M>(PhantomData<M>);
+
+/// An operation on one object of a [`Keyed`].
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct At<O> {
+    /// Which object.
+    pub key: String,
+    /// The operation on the object.
+    pub op: O,
+}
+
+impl<M: Model> Model for Keyed<M> {
+    type Op = At<M::Op>;
+    type Ret = M::Ret;
+    type State = M::State;
+    type Key = String;
+    const NAME: &'static str = M::NAME;
+    const HINTS: Hints<Self> =
+        Hints { search: search::<M>, ..Hints::NONE.needs(|at: &At<M::Op>, ret| (M::HINTS.needs)(&at.op, ret)) };
+
+    fn keys(at: &At<M::Op>, _: Option<&M::Ret>) -> Keys<String> {
+        Keys::One(at.key.clone())
+    }
+
+    fn init() -> M::State {
+        M::init()
+    }
+
+    fn step(state: &M::State, at: &At<M::Op>, ret: Option<&M::Ret>) -> Option<M::State> {
+        M::step(state, &at.op, ret)
+    }
+
+    fn describe(at: &At<M::Op>, ret: Option<&M::Ret>) -> String {
+        format!("{}.{}", at.key, M::describe(&at.op, ret))
+    }
+
+    fn keeps(at: &At<M::Op>, ret: Option<&M::Ret>) -> bool {
+        M::keeps(&at.op, ret)
+    }
+}
+
+/// The search of the one object that a part is about.
+fn search<M: Model>(task: &Task<'_, Keyed<M>>) -> (u64, Conclusion) {
+    let entries: Vec<Entry<'_, M>> = task.entries.iter().map(unkeyed).collect();
+    let key = |entry: &Entry<'_, M>| match M::keys(entry.op, entry.ret) {
+        Keys::One(key) => Some(key),
+        _ => None,
+    };
+    let keys: BTreeSet<M::Key> = entries.iter().filter_map(key).collect();
+    let keys: Vec<M::Key> = keys.into_iter().collect();
+    (M::HINTS.search)(&Task { keys: &keys, entries: &entries, budget: task.budget })
+}
+
+fn unkeyed<'a, M: Model>(entry: &Entry<'a, Keyed<M>>) -> Entry<'a, M> {
+    let &Entry { index, op, ret, invoked, at, keys } = entry;
+    Entry { index, op: &op.op, ret, invoked, at, keys }
+}

@@ -1,0 +1,114 @@
+//! A lock.
+
+use std::fmt::{self, Debug, Formatter};
+
+use serde::{Deserialize, Serialize};
+
+use super::wrong_type;
+use crate::linearizable::{Hints, Keys, Model};
+
+/// A lock with one owner at a time, initially free and not reentrant.
+///
+/// Unknown outcomes: an acquire may have taken effect, or may yet, or never: but only while the lock is free. A release
+/// may have freed the lock, if its owner held it.
+pub struct Lock;
+
+/// An operation on a [`Lock`].
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum LockOp {
+    /// Takes the lock, as soon as it is free: [`LockRet::Done`].
+    Acquire {
+        /// The new owner.
+        owner: u32,
+    },
+    /// Takes the lock if it is free: [`LockRet::Was`].
+    TryAcquire {
+        /// The new owner.
+        owner: u32,
+    },
+    /// Frees the lock if its owner holds it: [`LockRet::Was`].
+    Release {
+        /// The expected owner.
+        owner: u32,
+    },
+}
+
+/// The result of a [`LockOp`].
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum LockRet {
+    /// An acquire.
+    Done,
+    /// A try-acquire: whether it was free. A release: whether the owner held it.
+    Was(bool),
+}
+
+/// Whose a [`Lock`] is.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub struct Holder(Option<u32>);
+
+impl Debug for Holder {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        match self.0 {
+            Some(owner) => write!(f, "held by {owner}"),
+            None => f.write_str("free"),
+        }
+    }
+}
+
+impl Model for Lock {
+    type Op = LockOp;
+    type Ret = LockRet;
+    type State = Holder;
+    type Key = &'static str;
+    const NAME: &'static str = "lock";
+    const KEY: &'static str = "the";
+    const HINTS: Hints<Lock> = Hints::NONE.needs(needs);
+
+    fn keys(_: &LockOp, _: Option<&LockRet>) -> Keys<&'static str> {
+        Keys::One("lock")
+    }
+
+    fn init() -> Holder {
+        Holder(None)
+    }
+
+    fn step(holder: &Holder, op: &LockOp, ret: Option<&LockRet>) -> Option<Holder> {
+        let (does, after) = match op {
+            LockOp::Acquire { owner } | LockOp::TryAcquire { owner } => (holder.0.is_none(), Holder(Some(*owner))),
+            LockOp::Release { owner } => (holder.0 == Some(*owner), Holder(None)),
+        };
+        match (op, ret) {
+            (LockOp::Acquire { .. }, None | Some(LockRet::Done)) => does.then_some(after),
+            (LockOp::TryAcquire { .. } | LockOp::Release { .. }, None) => Some(if does { after } else { *holder }),
+            (LockOp::TryAcquire { .. } | LockOp::Release { .. }, Some(LockRet::Was(was))) => {
+                (*was == does).then_some(if does { after } else { *holder })
+            }
+            (_, Some(ret)) => wrong_type(op, ret),
+        }
+    }
+
+    fn describe(op: &LockOp, ret: Option<&LockRet>) -> String {
+        let call = match op {
+            LockOp::Acquire { owner } => format!("acquire({owner})"),
+            LockOp::TryAcquire { owner } => format!("try_acquire({owner})"),
+            LockOp::Release { owner } => format!("release({owner})"),
+        };
+        match ret {
+            None | Some(LockRet::Done) => call,
+            Some(LockRet::Was(was)) => format!("{call} -> {was}"),
+        }
+    }
+
+    /// A failed operation leaves the lock unchanged.
+    fn keeps(_: &LockOp, ret: Option<&LockRet>) -> bool {
+        ret == Some(&LockRet::Was(false))
+    }
+}
+
+fn needs(op: &LockOp, ret: &LockRet) -> Option<String> {
+    let (what, must) = match op {
+        LockOp::Acquire { .. } | LockOp::TryAcquire { .. } => ("be free".to_owned(), *ret != LockRet::Was(false)),
+        LockOp::Release { owner } => (format!("be held by {owner}"), *ret != LockRet::Was(false)),
+    };
+    Some(format!("the lock must {}{what}", if must { "" } else { "not " }))
+}

@@ -1,0 +1,183 @@
+//! A register of integers.
+
+use std::fmt::{self, Debug, Formatter};
+
+use serde::{Deserialize, Serialize};
+
+use super::wrong_type;
+use crate::linearizable::{Foresight, Hints, Keys, Model};
+
+/// One register of integers with compare-and-set, initially empty.
+///
+/// Unknown outcomes: a write or compare-and-set may take effect at any later time, or never. A compare-and-set swaps if
+/// it then finds the expected value. A read without a result is ignored.
+pub struct Register;
+
+/// An operation on a [`Register`].
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum RegisterOp {
+    /// Returns the value.
+    Read,
+    /// Replaces the value.
+    Write {
+        /// The new value.
+        value: i64,
+    },
+    /// Replaces the value if it is the expected one.
+    Cas {
+        /// The expected value.
+        expected: i64,
+        /// The new value.
+        new: i64,
+    },
+}
+
+/// The result of a [`RegisterOp`].
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum RegisterRet {
+    /// A read: the value, `None` while there is none.
+    Value(Option<i64>),
+    /// A write.
+    Done,
+    /// A compare-and-set: whether it found the expected value.
+    Swapped(bool),
+}
+
+/// The value of a [`Register`].
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub struct Held(Option<i64>);
+
+impl Debug for Held {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        match self.0 {
+            Some(value) => write!(f, "{value}"),
+            None => f.write_str("nil"),
+        }
+    }
+}
+
+impl Model for Register {
+    type Op = RegisterOp;
+    type Ret = RegisterRet;
+    type State = Held;
+    type Key = &'static str;
+    const NAME: &'static str = "register";
+    const KEY: &'static str = "the";
+    const HINTS: Hints<Register> = Hints::NONE.needs(needs).foresight();
+
+    fn keys(_: &RegisterOp, _: Option<&RegisterRet>) -> Keys<&'static str> {
+        Keys::One("register")
+    }
+
+    fn init() -> Held {
+        Held(None)
+    }
+
+    fn step(held: &Held, op: &RegisterOp, ret: Option<&RegisterRet>) -> Option<Held> {
+        match (op, ret) {
+            (RegisterOp::Read, None) => Some(*held),
+            (RegisterOp::Read, Some(RegisterRet::Value(value))) => (*value == held.0).then_some(*held),
+            (RegisterOp::Write { value }, None | Some(RegisterRet::Done)) => Some(Held(Some(*value))),
+            (RegisterOp::Cas { expected, new }, None | Some(RegisterRet::Swapped(_))) => {
+                let swaps = held.0 == Some(*expected);
+                let fits = ret.is_none_or(|ret| *ret == RegisterRet::Swapped(swaps));
+                fits.then_some(if swaps { Held(Some(*new)) } else { *held })
+            }
+            (_, Some(ret)) => wrong_type(op, ret),
+        }
+    }
+
+    fn describe(op: &RegisterOp, ret: Option<&RegisterRet>) -> String {
+        let call = match op {
+            RegisterOp::Read => "read()".to_string(),
+            RegisterOp::Write { value } => format!("write({value})"),
+            RegisterOp::Cas { expected, new } => format!("cas({expected}, {new})"),
+        };
+        match ret {
+            None | Some(RegisterRet::Done) => call,
+            Some(RegisterRet::Value(Some(value))) => format!("{call} -> {value}"),
+            Some(RegisterRet::Value(None)) => format!("{call} -> nil"),
+            Some(RegisterRet::Swapped(swapped)) => format!("{call} -> {swapped}"),
+        }
+    }
+
+    fn keeps(op: &RegisterOp, ret: Option<&RegisterRet>) -> bool {
+        *op == RegisterOp::Read || ret == Some(&RegisterRet::Swapped(false))
+    }
+}
+
+impl Foresight for Register {
+    fn may_return<'a>(
+        held: &Held,
+        _: &RegisterOp,
+        (_, ret): (&RegisterOp, &RegisterRet),
+        mut others: impl Iterator<Item = &'a RegisterOp>,
+    ) -> bool {
+        let RegisterRet::Value(value) = ret else { return true };
+        let sets = |other: &RegisterOp| match other {
+            RegisterOp::Read => false,
+            RegisterOp::Write { value: new } | RegisterOp::Cas { new, .. } => Some(*new) == *value,
+        };
+        held.0 == *value || others.any(sets)
+    }
+
+    /// Until the value is overwritten, three kinds of operation depend on `placed`: a read of its value, a swap from
+    /// its value, and a failed swap from the previous value.
+    fn matters<'a>(
+        before: &Held,
+        _: &RegisterOp,
+        after: &Held,
+        mut others: impl Iterator<Item = (&'a RegisterOp, Option<&'a RegisterRet>)> + Clone,
+    ) -> bool {
+        others.any(|(op, ret)| match (op, ret) {
+            (RegisterOp::Read, Some(RegisterRet::Value(value))) => *value == after.0,
+            (RegisterOp::Cas { expected, .. }, Some(RegisterRet::Swapped(false))) => Some(*expected) == before.0,
+            (RegisterOp::Cas { expected, .. }, _) => Some(*expected) == after.0,
+            _ => false,
+        })
+    }
+}
+
+fn needs(op: &RegisterOp, ret: &RegisterRet) -> Option<String> {
+    match (op, ret) {
+        (_, RegisterRet::Value(Some(value))) => Some(format!("the register must be {value}")),
+        (_, RegisterRet::Value(None)) => Some("the register must be nil".to_owned()),
+        (RegisterOp::Cas { expected, .. }, RegisterRet::Swapped(true)) => {
+            Some(format!("the register must be {expected}"))
+        }
+        (RegisterOp::Cas { expected, .. }, RegisterRet::Swapped(false)) => {
+            Some(format!("the register must not be {expected}"))
+        }
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn register_steps() {
+        let step =
+            |held, op, ret: Option<RegisterRet>| Register::step(&Held(held), &op, ret.as_ref()).map(|held| held.0);
+        let (read, cas) = (RegisterOp::Read, RegisterOp::Cas { expected: 1, new: 2 });
+        let value = |v| Some(RegisterRet::Value(v));
+        let swapped = |b| Some(RegisterRet::Swapped(b));
+        assert_eq!(step(None, read.clone(), value(None)), Some(None));
+        assert_eq!(step(Some(1), read.clone(), value(None)), None);
+        assert_eq!(step(Some(1), read, None), Some(Some(1)));
+        assert_eq!(step(Some(1), RegisterOp::Write { value: 5 }, None), Some(Some(5)));
+        assert_eq!(step(Some(1), cas.clone(), swapped(true)), Some(Some(2)));
+        assert_eq!(step(Some(1), cas.clone(), swapped(false)), None);
+        assert_eq!(step(Some(3), cas.clone(), swapped(true)), None);
+        assert_eq!(step(Some(3), cas.clone(), swapped(false)), Some(Some(3)));
+        assert_eq!(step(Some(1), cas.clone(), None), Some(Some(2)));
+        assert_eq!(step(Some(3), cas, None), Some(Some(3)));
+    }
+
+    #[test]
+    #[should_panic(expected = "pairs an operation with another one's result")]
+    fn a_result_of_the_wrong_type_panics() {
+        Register::step(&Held(None), &RegisterOp::Read, Some(&RegisterRet::Done));
+    }
+}

@@ -1,0 +1,270 @@
+//! The analysis of one key's values, before the search.
+
+use std::ops::Range;
+
+use crate::linearizable::memo::BitSet;
+
+/// A value, represented by its length and the range of the observed values that begin with it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Value {
+    from: u32,
+    to: u32,
+    /// In bytes.
+    len: u32,
+}
+
+/// The key is not there.
+pub(super) const ABSENT: Value = Value { from: 0, to: 0, len: u32::MAX };
+/// A value that is no prefix of any observed value.
+pub(super) const LOST: Value = Value { from: 0, to: 0, len: u32::MAX - 1 };
+
+impl Value {
+    fn is_text(self) -> bool {
+        self.len < LOST.len
+    }
+
+    /// Whether appends can turn this value into the different value `other`.
+    pub(super) fn may_grow_to(self, other: Value) -> bool {
+        other.is_text() && (self == ABSENT || self.len < other.len && (self.from..self.to).contains(&other.from))
+    }
+}
+
+/// A text that was written.
+struct Written<'a> {
+    text: &'a str,
+    /// The only writer of this text, if unique, with its invocation time.
+    only: Option<(u32, u64)>,
+    /// All writes of this text are appends.
+    is_appended: bool,
+    /// An observed value contains this text.
+    is_seen: bool,
+}
+
+/// The observed values and the written texts of one key.
+#[derive(Default)]
+pub(super) struct KeyAnalysis<'a> {
+    /// The values that results speak of, in order.
+    seen: Vec<&'a str>,
+    /// For each observed value, the completed operations that observed it.
+    by: Vec<Vec<u32>>,
+    /// The completed operations that found the key absent.
+    absent_for: Vec<u32>,
+    /// For each value of `seen`, the length from which its prefixes cannot be rebuilt.
+    anchors: Vec<u32>,
+    written: Vec<Written<'a>>,
+    /// Something may take the key away, or make its value empty.
+    is_emptied: bool,
+    /// Some value that was seen could not be written.
+    pub is_impossible: bool,
+}
+
+/// An appended text, by its number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Text {
+    Empty,
+    /// An index into [`KeyAnalysis::written`].
+    Written(u32),
+    /// No observed value contains the text.
+    Unseen,
+}
+
+impl<'a> KeyAnalysis<'a> {
+    /// A result speaks of this value.
+    pub(super) fn add_value(&mut self, value: Option<&'a str>) {
+        self.seen.extend(value);
+    }
+
+    /// Operation `number`, invoked at `invoked`, writes this text.
+    pub(super) fn add_write(&mut self, text: &'a str, number: usize, invoked: u64, is_appended: bool) {
+        match text.is_empty() {
+            true => self.is_emptied |= !is_appended,
+            false => {
+                self.written.push(Written { text, only: Some((number as u32, invoked)), is_appended, is_seen: false })
+            }
+        }
+    }
+
+    /// Something takes the key away.
+    pub(super) fn add_delete(&mut self) {
+        self.is_emptied = true;
+    }
+
+    /// Sorts the collected texts. [Values](Value) are available only afterwards.
+    pub(super) fn sort(&mut self) {
+        self.seen.sort();
+        self.seen.dedup();
+        self.by = vec![Vec::new(); self.seen.len()];
+        self.written.sort_by_key(|written| written.text);
+        self.written.dedup_by(|next, first| {
+            let is_same = next.text == first.text;
+            if is_same {
+                first.only = None;
+                first.is_appended &= next.is_appended;
+            }
+            is_same
+        });
+    }
+
+    /// Operation `number`, which completed, found this value.
+    pub(super) fn found(&mut self, value: Value, number: usize) {
+        match value.is_text() {
+            true => self.by[value.from as usize].push(number as u32),
+            false => self.absent_for.push(number as u32),
+        }
+    }
+
+    /// A value by its text.
+    pub(super) fn value(&self, text: Option<&str>) -> Value {
+        text.map_or(ABSENT, |text| self.grown(0..self.seen.len(), 0, text))
+    }
+
+    /// The value after an append.
+    pub(super) fn append(&self, value: Value, text: Text) -> Value {
+        let all = || 0..self.seen.len();
+        match (value, text) {
+            (LOST, _) | (_, Text::Unseen) => LOST,
+            (ABSENT, Text::Empty) => self.grown(all(), 0, ""),
+            (_, Text::Empty) => value,
+            (ABSENT, Text::Written(text)) => self.grown(all(), 0, self.written[text as usize].text),
+            (Value { from, to, len }, Text::Written(text)) => {
+                self.grown(from as usize..to as usize, len as usize, self.written[text as usize].text)
+            }
+        }
+    }
+
+    /// The value that the first `len` bytes of each value in `range` make, and then `text`.
+    fn grown(&self, range: Range<usize>, len: usize, text: &str) -> Value {
+        let text = text.as_bytes();
+        let from = range.start + self.seen[range.clone()].partition_point(|seen| seen.as_bytes()[len..] < *text);
+        let to = from + self.seen[from..range.end].partition_point(|seen| seen.as_bytes()[len..].starts_with(text));
+        match from < to {
+            true => Value { from: from as u32, to: to as u32, len: (len + text.len()) as u32 },
+            false => LOST,
+        }
+    }
+
+    /// Whether appending the text is the next step from one value to another.
+    pub(super) fn leads(&self, value: Value, text: Text, to: Value) -> bool {
+        let Text::Written(text) = text else { return value == ABSENT && text == Text::Empty && to.is_text() };
+        let len = if value == ABSENT { 0 } else { value.len as usize };
+        let rest = &self.seen[to.from as usize].as_bytes()[len..];
+        let text = self.written[text as usize].text.as_bytes();
+        text.len() <= to.len as usize - len && rest.starts_with(text)
+    }
+
+    /// The number of an appended text.
+    pub(super) fn text(&self, text: &str) -> Text {
+        match self.written.binary_search_by_key(&text, |written| written.text) {
+            _ if text.is_empty() => Text::Empty,
+            Ok(place) if self.written[place].is_seen => Text::Written(place as u32),
+            _ => Text::Unseen,
+        }
+    }
+
+    /// Infers which operations wrote the observed values. `at` gives the completion time of an operation. `on_writer`
+    /// is called with each operation that is the only writer of its text, and with the resulting value.
+    ///
+    /// A value splits uniquely into written texts if those are prefix-free, as they usually are.
+    pub(super) fn infer_writers(&mut self, at: impl Fn(u32) -> u64, mut on_writer: impl FnMut(u32, Value)) {
+        self.anchors = vec![u32::MAX; self.seen.len()];
+        if self.seen.first() == Some(&"") && !self.is_emptied {
+            self.anchors[0] = 0;
+        }
+        if self.written.windows(2).any(|pair| pair[1].text.starts_with(pair[0].text)) {
+            self.written.iter_mut().for_each(|written| written.is_seen = true);
+            return;
+        }
+        // The texts of which the present value is made, as far as is known.
+        let mut pieces: Vec<Piece> = Vec::new();
+        for place in 0..=self.seen.len() {
+            let common = match (place.checked_sub(1).map(|before| self.seen[before]), self.seen.get(place)) {
+                (Some(before), Some(seen)) => common_prefix(before.as_bytes(), seen.as_bytes()),
+                _ => 0,
+            };
+            while let Some(piece) = pieces.pop_if(|piece| piece.end > common) {
+                if let Some(below) = pieces.last_mut() {
+                    below.found_at = below.found_at.min(piece.found_at);
+                }
+                let (Some((number, invoked)), Some(found_at)) = (self.written[piece.written].only, piece.found_at.0)
+                else {
+                    continue;
+                };
+                self.is_impossible |= invoked > found_at;
+                on_writer(number, Value { from: piece.from as u32, to: place as u32, len: piece.end as u32 });
+            }
+            let Some(seen) = self.seen.get(place) else { return };
+            let found_at = Earliest(self.by[place].iter().map(|&number| at(number)).min());
+            let mut end = pieces.last().map_or(0, |piece| piece.end);
+            while end < seen.len() {
+                let rest = &seen[end..];
+                let written = self.written.partition_point(|written| written.text <= rest).checked_sub(1);
+                let Some(written) = written.filter(|&written| rest.starts_with(self.written[written].text)) else {
+                    break;
+                };
+                self.written[written].is_seen = true;
+                end += self.written[written].text.len();
+                pieces.push(Piece { end, written, from: place, found_at: Earliest(None) });
+            }
+            self.is_impossible |= end < seen.len() && found_at.0.is_some();
+            if let Some(last) = pieces.last_mut() {
+                last.found_at = last.found_at.min(found_at);
+            }
+            let is_only = |piece: &&Piece| self.written[piece.written].only.is_some();
+            let begins =
+                pieces.first().is_some_and(|first| self.written[first.written].is_appended) && !self.is_emptied;
+            if pieces.is_empty() {
+                continue;
+            }
+            let anchor = pieces.iter().find(is_only).map_or(u32::MAX, |piece| piece.end as u32);
+            self.anchors[place] = if begins { 0 } else { anchor };
+        }
+    }
+
+    /// Whether the step from `from` to `to` makes the result of an operation outside `placed` impossible.
+    pub(super) fn is_left_too_early(&self, from: Value, to: Value, placed: &BitSet) -> bool {
+        let is_missing = |numbers: &[u32]| numbers.iter().any(|&number| !placed.contains(number));
+        let (range, len) = match from {
+            LOST => return false,
+            ABSENT if !self.is_emptied && is_missing(&self.absent_for) => return true,
+            ABSENT => (0..self.seen.len(), 0),
+            Value { from, to, len } => (from as usize..to as usize, len),
+        };
+        let stays = match to.is_text() && to.len >= len && range.contains(&(to.from as usize)) {
+            true => to.from as usize..to.to as usize,
+            false => range.end..range.end,
+        };
+        let is_left =
+            |mut places: Range<usize>| places.any(|place| self.anchors[place] <= len && is_missing(&self.by[place]));
+        is_left(range.start..stays.start) || is_left(stays.end..range.end)
+    }
+}
+
+/// A text in a value that was seen.
+struct Piece {
+    /// The offset at which the text ends in the value.
+    end: usize,
+    /// An index into [`KeyAnalysis::written`].
+    written: usize,
+    /// The first value that has it there.
+    from: usize,
+    /// The earliest completion of an operation that observed the text.
+    found_at: Earliest,
+}
+
+/// The earliest of some times, if there are any.
+#[derive(Clone, Copy)]
+struct Earliest(Option<u64>);
+
+impl Earliest {
+    fn min(self, other: Earliest) -> Earliest {
+        Earliest(self.0.into_iter().chain(other.0).min())
+    }
+}
+
+/// How many bytes two texts have in common at their beginnings.
+fn common_prefix(one: &[u8], other: &[u8]) -> usize {
+    const CHUNK: usize = 64;
+    let chunks = one.chunks_exact(CHUNK).zip(other.chunks_exact(CHUNK));
+    let equal = CHUNK * chunks.take_while(|(one, other)| one == other).count();
+    equal + one[equal..].iter().zip(&other[equal..]).take_while(|(one, other)| one == other).count()
+}

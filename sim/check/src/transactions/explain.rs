@@ -1,0 +1,353 @@
+//! Anomalies in words.
+
+use std::fmt::Write;
+
+use super::graph::{Kind, Node};
+use super::index::Index;
+use super::level::{Isolation, Level, Order};
+use super::{Access, Key, Status, Value};
+use crate::violation::{Cycle, Involved, Stamp};
+
+/// The anomalies, from the most severe to the least.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Phenomenon {
+    Duplicate,
+    Unwritten,
+    Stray,
+    IncompatibleOrder,
+    Internal,
+    G0,
+    AbortedRead,
+    IntermediateRead,
+    DirtyUpdate,
+    G1c,
+    Vanished,
+    LostUpdate,
+    GSingle,
+    GNonadjacent,
+    G2Item,
+    G2,
+}
+
+impl Phenomenon {
+    /// The name in Adya, Elle and Bailis.
+    fn name(self) -> &'static str {
+        match self {
+            Phenomenon::Duplicate => "duplicate-value",
+            Phenomenon::Unwritten => "unwritten-value",
+            Phenomenon::Stray => "stray-key",
+            Phenomenon::IncompatibleOrder => "incompatible-order",
+            Phenomenon::Internal => "internal",
+            Phenomenon::G0 => "G0",
+            Phenomenon::AbortedRead => "G1a",
+            Phenomenon::IntermediateRead => "G1b",
+            Phenomenon::DirtyUpdate => "dirty-update",
+            Phenomenon::G1c => "G1c",
+            Phenomenon::Vanished => "observed-transaction-vanishes",
+            Phenomenon::LostUpdate => "lost-update",
+            Phenomenon::GSingle => "G-single",
+            Phenomenon::GNonadjacent => "G-nonadjacent",
+            Phenomenon::G2Item => "G2-item",
+            Phenomenon::G2 => "G2",
+        }
+    }
+
+    /// The meaning of the name.
+    fn title(self) -> &'static str {
+        match self {
+            Phenomenon::Duplicate => "a value is there twice",
+            Phenomenon::Unwritten => "a value that nobody wrote",
+            Phenomenon::Stray => "a scan finds a key outside of its range, or keys out of order",
+            Phenomenon::IncompatibleOrder => "reads that fit no order of writes",
+            Phenomenon::Internal => "a transaction does not see its own write",
+            Phenomenon::G0 => "a cycle of writes",
+            Phenomenon::AbortedRead => "a read of an aborted write",
+            Phenomenon::IntermediateRead => "a read of an intermediate write",
+            Phenomenon::DirtyUpdate => "a committed write that is built on an aborted one",
+            Phenomenon::G1c => "circular information flow",
+            Phenomenon::Vanished => "an observed transaction vanishes",
+            Phenomenon::LostUpdate => "a lost update",
+            Phenomenon::GSingle => "read skew: a cycle with one anti-dependency",
+            Phenomenon::GNonadjacent => "a cycle whose anti-dependencies do not follow each other",
+            Phenomenon::G2Item => "write skew: a cycle with anti-dependencies",
+            Phenomenon::G2 => "a phantom: a cycle with a key that a scan did not find",
+        }
+    }
+
+    /// Whether `level` forbids the phenomenon. `is_phantom` means that it involves a key which a scan did not find.
+    fn is_forbidden_by(self, level: Isolation, is_phantom: bool) -> bool {
+        use Isolation::{MonotonicAtomicView, ReadCommitted, RepeatableRead, Serializable};
+        match self {
+            Phenomenon::Duplicate
+            | Phenomenon::Unwritten
+            | Phenomenon::Stray
+            | Phenomenon::Internal
+            | Phenomenon::G0 => true,
+            Phenomenon::IncompatibleOrder
+            | Phenomenon::AbortedRead
+            | Phenomenon::IntermediateRead
+            | Phenomenon::DirtyUpdate
+            | Phenomenon::G1c => level >= ReadCommitted,
+            Phenomenon::Vanished if is_phantom => level == MonotonicAtomicView || level > RepeatableRead,
+            Phenomenon::Vanished => level >= MonotonicAtomicView,
+            Phenomenon::LostUpdate | Phenomenon::GSingle | Phenomenon::GNonadjacent => {
+                level >= RepeatableRead && !(is_phantom && level == RepeatableRead)
+            }
+            Phenomenon::G2Item => matches!(level, RepeatableRead | Serializable),
+            Phenomenon::G2 => level == Serializable,
+        }
+    }
+}
+
+/// A transaction of an anomaly, and why it comes before the next one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Step {
+    pub node: Node,
+    pub kind: Kind,
+}
+
+/// An anomaly that was found.
+#[derive(Clone, Debug)]
+pub(super) struct Found {
+    pub phenomenon: Phenomenon,
+    /// The weakest order under which the anomaly exists.
+    pub order: Order,
+    /// The transactions; of a cycle, each comes before the next, and the last before the first.
+    pub steps: Vec<Step>,
+    /// The key of an anomaly without a cycle.
+    pub key: Key,
+    pub value: Value,
+    /// Whether the anomaly involves a key that a scan did not find.
+    pub is_phantom: bool,
+}
+
+impl Found {
+    /// An anomaly that is no cycle.
+    pub(super) fn plain(phenomenon: Phenomenon, nodes: &[Node], key: Key, value: Value) -> Found {
+        let steps = nodes.iter().map(|node| Step { node: *node, kind: Kind::Goes }).collect();
+        Found { phenomenon, order: Order::Any, steps, key, value, is_phantom: false }
+    }
+
+    /// The most severe first.
+    pub(super) fn rank(&self) -> (Order, Phenomenon) {
+        (self.order, self.phenomenon)
+    }
+
+    pub(super) fn is_forbidden_by(&self, level: Level) -> bool {
+        level.order >= self.order && self.phenomenon.is_forbidden_by(level.isolation, self.is_phantom)
+    }
+
+    pub(super) fn explain(self, index: &Index, name: &dyn Fn(u32) -> String) -> Anomaly {
+        let committed = |step: &Step| match index.history[step.node as usize].status {
+            Status::Committed { at } => Some(at),
+            Status::Aborted | Status::Unknown => None,
+        };
+        let at = self.steps.iter().filter_map(committed).max().unwrap_or_default();
+        let words = Explainer { index, found: &self, name };
+        let (explanation, cycle) = (words.all(), words.cycle());
+        let transactions = self.steps.iter().map(|step| step.node as usize).collect();
+        Anomaly { at, transactions, explanation, cycle, found: Id(self.phenomenon, self.order, self.is_phantom) }
+    }
+}
+
+/// The kind of an anomaly.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Id(Phenomenon, Order, bool);
+
+/// A pattern of transactions that some isolation levels forbid.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Anomaly {
+    /// When the last of its transactions was committed, in nanoseconds.
+    pub at: u64,
+    /// The indexes of the transactions in the history.
+    pub transactions: Vec<usize>,
+    /// The anomaly in a few lines.
+    pub explanation: String,
+    /// The same as data, for a picture.
+    pub cycle: Cycle,
+    found: Id,
+}
+
+impl Anomaly {
+    /// The usual name: `G-single`, `lost-update`, `G2-item-realtime`.
+    pub fn name(&self) -> String {
+        let order = match self.found.1 {
+            Order::Any => "",
+            Order::Session => "-process",
+            Order::RealTime => "-realtime",
+        };
+        format!("{}{order}", self.found.0.name())
+    }
+
+    /// Whether no history with it is allowed by the level.
+    pub fn is_forbidden_by(&self, level: Level) -> bool {
+        let Id(phenomenon, order, is_phantom) = self.found;
+        level.order >= order && phenomenon.is_forbidden_by(level.isolation, is_phantom)
+    }
+}
+
+/// The most transactions of a cycle that are shown.
+const SHOWN: usize = 8;
+/// The most characters of a transaction that are shown.
+const CHARS: usize = 200;
+
+struct Explainer<'a> {
+    index: &'a Index<'a>,
+    found: &'a Found,
+    name: &'a dyn Fn(u32) -> String,
+}
+
+impl Explainer<'_> {
+    fn all(&self) -> String {
+        let Found { phenomenon, steps, .. } = self.found;
+        let mut text = phenomenon.title().to_owned();
+        for (n, step) in steps.iter().enumerate().take(SHOWN) {
+            let _ = write!(text, "\n  T{} = {}", n + 1, self.transaction(step.node));
+        }
+        if steps.len() > SHOWN {
+            let _ = write!(text, "\n  and {} more transactions", steps.len() - SHOWN);
+        }
+        if steps.iter().all(|step| step.kind == Kind::Goes) {
+            let _ = write!(text, "\n  {}", self.plain());
+            return text;
+        }
+        for (n, step) in steps.iter().enumerate().take(SHOWN) {
+            let next = (n + 1) % steps.len();
+            let why = self.why(*step, steps[next].node, &format!("T{}", n + 1), &format!("T{}", next + 1));
+            let _ = write!(text, "\n  T{} comes before T{}: {why}", n + 1, next + 1);
+        }
+        text
+    }
+
+    fn cycle(&self) -> Cycle {
+        let steps = &self.found.steps;
+        let is_cycle = steps.iter().any(|step| step.kind != Kind::Goes);
+        let involved = |(n, step): (usize, &Step)| {
+            let (next, transaction) = ((n + 1) % steps.len(), &self.index.history[step.node as usize]);
+            let why = || self.why(*step, steps[next].node, &format!("T{}", n + 1), &format!("T{}", next + 1));
+            Involved {
+                process: transaction.process,
+                client: (self.name)(transaction.process),
+                invoked_ns: transaction.invoked,
+                ended_ns: match transaction.status {
+                    Status::Committed { at } => Some(at),
+                    Status::Aborted | Status::Unknown => None,
+                },
+                accesses: self.accesses(step.node),
+                why: is_cycle.then(why),
+            }
+        };
+        let transactions = steps.iter().enumerate().take(SHOWN).map(involved).collect();
+        Cycle { title: self.found.phenomenon.title().to_owned(), transactions }
+    }
+
+    /// `read 3: [1, 2], append 4 to 7`.
+    fn accesses(&self, node: Node) -> String {
+        let accesses: Vec<String> = self.index.history[node as usize].accesses.iter().map(Access::to_string).collect();
+        let mut accesses = accesses.join(", ");
+        if let Some((cut, _)) = accesses.char_indices().nth(CHARS) {
+            accesses.truncate(cut);
+            accesses.push_str(" ...");
+        }
+        accesses
+    }
+
+    /// `client-1, 1.2s to 1.3s: read 3: [1, 2], append 4 to 7`.
+    fn transaction(&self, node: Node) -> String {
+        let (transaction, accesses) = (&self.index.history[node as usize], self.accesses(node));
+        let end = match transaction.status {
+            Status::Committed { at } => format!("to {}", Stamp(at)),
+            Status::Aborted => "aborted".to_owned(),
+            Status::Unknown => "outcome unknown".to_owned(),
+        };
+        format!("{}, {} {end}: {accesses}", (self.name)(transaction.process), Stamp(transaction.invoked))
+    }
+
+    /// Describes an anomaly without a cycle.
+    fn plain(&self) -> String {
+        let (key, value) = (self.found.key, self.found.value);
+        match self.found.phenomenon {
+            Phenomenon::Duplicate => format!("the value {value} of key {key} is there twice"),
+            Phenomenon::Unwritten => format!("T1 read {value} of key {key}, which nobody wrote"),
+            Phenomenon::Stray => format!("T1 scanned, and found key {key} where it does not belong"),
+            Phenomenon::IncompatibleOrder => {
+                format!("T1 and T2 read lists of key {key}, and neither begins with the other: they differ at {value}")
+            }
+            Phenomenon::Internal => format!("T1 read key {key} without its own write {value}"),
+            Phenomenon::AbortedRead => format!("T1 read {value} of key {key}, which T2 wrote"),
+            Phenomenon::IntermediateRead => format!("T1 read {value} of key {key}, which T2 wrote over before its end"),
+            Phenomenon::DirtyUpdate => format!("T1's write {value} of key {key} follows a write of T2"),
+            Phenomenon::LostUpdate => format!("T1 and T2 read the same version of key {key}, and both wrote it"),
+            _ => format!("T1 read a write of T2, and later read key {key} without T2's write {value}"),
+        }
+    }
+
+    /// Why the transaction of `step`, called `a`, comes before `next`, called `b`.
+    fn why(&self, step: Step, next: Node, a: &str, b: &str) -> String {
+        let (first, second) = (&self.index.history[step.node as usize], &self.index.history[next as usize]);
+        match step.kind {
+            Kind::Session => format!("{} executed {a} first", (self.name)(first.process)),
+            Kind::RealTime => format!("{a} was committed before {b} began at {}", Stamp(second.invoked)),
+            Kind::Reads => {
+                let is_by_first = |(key, value): &(Key, Value)| {
+                    first.accesses.iter().any(|access| access.written() == Some((*key, *value)))
+                };
+                let read =
+                    self.versions(next).into_iter().find_map(|(key, value)| Some((key, value?)).filter(is_by_first));
+                read.map_or_else(String::new, |(key, value)| format!("{b} read {value} of key {key}, which {a} wrote"))
+            }
+            Kind::Overwrites | Kind::Appears => self.missed(step.node, next, a, b),
+            Kind::Writes | Kind::Goes => {
+                let keys: Vec<Key> = first.accesses.iter().filter_map(Access::written).map(|(key, _)| key).collect();
+                let mut later =
+                    second.accesses.iter().filter_map(Access::written).filter(|(key, _)| keys.contains(key));
+                let text = |(key, value)| format!("{b}'s write {value} of key {key} follows {a}'s");
+                later.find(|write| self.follows(step.node, *write)).map_or_else(String::new, text)
+            }
+        }
+    }
+
+    /// The versions that a transaction has read: the last value of each list or register.
+    fn versions(&self, node: Node) -> Vec<(Key, Option<Value>)> {
+        let mut versions = Vec::new();
+        for access in &self.index.history[node as usize].accesses {
+            self.index.each_list(access, |read| versions.push((self.index.key(read.key), read.list.last().copied())));
+            if let Access::Read { key, found: Some(found) } = access {
+                versions.push((*key, *found));
+            }
+        }
+        versions
+    }
+
+    /// Which write of `writer` the transaction did not see.
+    fn missed(&self, reader: Node, writer: Node, a: &str, b: &str) -> String {
+        let writes = || self.index.history[writer as usize].accesses.iter().filter_map(Access::written);
+        let mut text = String::new();
+        for access in &self.index.history[reader as usize].accesses {
+            self.index.each_list(access, |read| {
+                let key = self.index.key(read.key);
+                if let Some((_, value)) = writes().find(|(of, value)| *of == key && !read.list.contains(value))
+                    && text.is_empty()
+                {
+                    text = format!("{a} read key {key} without {value}, which {b} appended");
+                }
+            });
+            if let Access::Read { key, found: Some(found) } = access
+                && let Some((_, value)) = writes().find(|(of, value)| of == key && Some(*value) != *found)
+                && text.is_empty()
+            {
+                let found = found.map_or_else(|| "no value".to_owned(), |found| found.to_string());
+                text = format!("{a} read {found} of key {key}, which {b} overwrote with {value}");
+            }
+        }
+        text
+    }
+
+    /// Whether a write comes after one of `earlier` in the order of its key.
+    fn follows(&self, earlier: Node, (key, value): (Key, Value)) -> bool {
+        let id = self.index.id(key);
+        let order = self.index.orders[id as usize].0;
+        let end = order.iter().position(|other| *other == value).unwrap_or(order.len());
+        order[..end].iter().any(|other| self.index.write(id, *other).is_some_and(|write| write.by == earlier))
+    }
+}

@@ -1,0 +1,328 @@
+//! The order in which each key's values were written, and the anomalies that need no cycle.
+
+use super::explain::{Found, Phenomenon};
+use super::graph::Node;
+use super::{Access, Key, Status, Transaction, Value};
+use crate::hash::FixedMap;
+
+/// The number of a key.
+pub(super) type KeyId = u32;
+
+/// A write of a transaction.
+pub(super) struct Write {
+    pub by: Node,
+    /// Whether the transaction did not write the key again.
+    is_final: bool,
+    /// Whether the value is in the order of its key.
+    pub is_seen: bool,
+}
+
+/// A history with the version order that its reads imply.
+pub(super) struct Index<'h> {
+    pub history: &'h [Transaction],
+    ids: FixedMap<Key, KeyId>,
+    /// All keys in order, with their numbers.
+    keys: Vec<(Key, KeyId)>,
+    /// All keys by their numbers.
+    names: Vec<Key>,
+    /// The longest read of each key's list, and the transaction that read it.
+    pub orders: Vec<(&'h [Value], Node)>,
+    /// For each order, the length of the prefix whose values have a writer.
+    written: Vec<usize>,
+    /// For each key, whether some read is no prefix of its order. The reads of other keys need no second comparison.
+    has_divergent_read: Vec<bool>,
+    /// The writes of each key by their values, in order.
+    writes: Vec<Vec<(Value, Write)>>,
+    /// Whether each transaction is committed, as far as reads tell.
+    committed: Vec<bool>,
+    /// Whether some access is to a register.
+    pub has_registers: bool,
+    /// At most one of each kind.
+    pub anomalies: Vec<Found>,
+}
+
+/// A read of a key's list.
+pub(super) struct Read<'a> {
+    pub key: KeyId,
+    pub list: &'a [Value],
+    /// Whether a scan did not find the key.
+    pub is_missing: bool,
+}
+
+impl<'h> Index<'h> {
+    pub(super) fn new(history: &'h [Transaction]) -> Index<'h> {
+        let mut index = Index {
+            history,
+            ids: FixedMap::default(),
+            keys: Vec::new(),
+            names: Vec::new(),
+            orders: Vec::new(),
+            written: Vec::new(),
+            has_divergent_read: Vec::new(),
+            writes: Vec::new(),
+            committed: history.iter().map(|t| matches!(t.status, Status::Committed { .. })).collect(),
+            has_registers: false,
+            anomalies: Vec::new(),
+        };
+        index.read_history();
+        index.sort_writes();
+        index.find_orders();
+        index.find_committed();
+        for reader in 0..history.len() as Node {
+            index.check_reads(reader);
+        }
+        index
+    }
+
+    /// The transactions that are committed, in the order of the history.
+    pub(super) fn committed(&self) -> impl Iterator<Item = (Node, &'h Transaction)> {
+        (0..).zip(self.history).filter(|(node, _)| self.is_committed(*node))
+    }
+
+    pub(super) fn is_committed(&self, node: Node) -> bool {
+        self.committed[node as usize]
+    }
+
+    pub(super) fn id(&self, key: Key) -> KeyId {
+        self.ids[&key]
+    }
+
+    /// The write of a value, if any.
+    pub(super) fn write(&self, key: KeyId, value: Value) -> Option<&Write> {
+        let writes = &self.writes[key as usize];
+        writes.binary_search_by_key(&value, |(value, _)| *value).ok().map(|at| &writes[at].1)
+    }
+
+    /// Whether a list that a committed transaction has read is in the order of its key.
+    pub(super) fn is_in_order(&self, key: KeyId, list: &[Value]) -> bool {
+        !self.has_divergent_read[key as usize] || self.orders[key as usize].0.starts_with(list)
+    }
+
+    /// The first committed transaction of which the list has a value after the first `length`.
+    pub(super) fn next_writer(&self, key: KeyId, length: usize) -> Option<Node> {
+        let later = self.orders[key as usize].0.get(length..)?.iter();
+        later.filter_map(|value| self.write(key, *value)).map(|write| write.by).find(|by| self.is_committed(*by))
+    }
+
+    /// Calls `each` with every list that an access has read, including the empty lists of keys that a scan did not
+    /// find.
+    pub(super) fn each_list<'a>(&self, access: &'a Access, mut each: impl FnMut(Read<'a>)) {
+        match access {
+            Access::List { key, found: Some(list) } => each(Read { key: self.id(*key), list, is_missing: false }),
+            Access::Scan { from, to, found: Some(found) } => {
+                let mut found = found.iter().peekable();
+                let first = self.keys.partition_point(|(key, _)| key < from);
+                for (key, id) in self.keys[first..].iter().take_while(|(key, _)| key < to) {
+                    let list = found.next_if(|(at, _)| at == key).map(|(_, list)| &list[..]);
+                    each(Read { key: *id, list: list.unwrap_or_default(), is_missing: list.is_none() });
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Numbers the keys and indexes the writes.
+    fn read_history(&mut self) {
+        // The last transaction that wrote each key, as far as the loop is: from the end of each transaction to its
+        // beginning.
+        let mut last: Vec<Node> = Vec::new();
+        for (by, transaction) in (0..).zip(self.history) {
+            for access in transaction.accesses.iter().rev() {
+                let (key, written) = match access {
+                    Access::Scan { found, .. } => {
+                        for (key, _) in found.iter().flatten() {
+                            self.number(*key);
+                        }
+                        continue;
+                    }
+                    Access::List { key, .. } | Access::Read { key, .. } => (*key, None),
+                    Access::Append { key, value } | Access::Write { key, value } => (*key, Some(*value)),
+                };
+                let id = self.number(key) as usize;
+                self.has_registers |= matches!(access, Access::Read { .. } | Access::Write { .. });
+                if let Some(value) = written {
+                    last.resize(self.writes.len(), Node::MAX);
+                    let is_final = std::mem::replace(&mut last[id], by) != by;
+                    self.writes[id].push((value, Write { by, is_final, is_seen: false }));
+                }
+            }
+        }
+        self.keys = (0..).zip(&self.names).map(|(id, key)| (*key, id)).collect();
+        self.keys.sort_unstable();
+        self.orders = vec![(&[], 0); self.names.len()];
+        self.written = vec![0; self.names.len()];
+        self.has_divergent_read = vec![false; self.names.len()];
+    }
+
+    /// The number of a key, which is the next one if the key is new.
+    fn number(&mut self, key: Key) -> KeyId {
+        *self.ids.entry(key).or_insert_with(|| {
+            self.names.push(key);
+            self.writes.push(Vec::new());
+            self.names.len() as KeyId - 1
+        })
+    }
+
+    fn sort_writes(&mut self) {
+        for id in 0..self.writes.len() {
+            self.writes[id].sort_by_key(|(value, _)| *value);
+            let again = self.writes[id].windows(2).find(|pair| pair[0].0 == pair[1].0);
+            if let Some((value, nodes)) = again.map(|pair| (pair[0].0, [pair[0].1.by, pair[1].1.by])) {
+                self.note(Phenomenon::Duplicate, &nodes, self.names[id], value);
+                self.writes[id].dedup_by_key(|(value, _)| *value);
+            }
+        }
+    }
+
+    /// The longest list that was read of each key.
+    fn find_orders(&mut self) {
+        let mut orders = std::mem::take(&mut self.orders);
+        for (reader, transaction) in self.committed() {
+            for access in &transaction.accesses {
+                self.each_list(access, |read| {
+                    let longest = &mut orders[read.key as usize];
+                    if read.list.len() > longest.0.len() {
+                        *longest = (read.list, reader);
+                    }
+                });
+            }
+        }
+        self.orders = orders;
+    }
+
+    /// Transactions with an unknown outcome are committed if a write of them was read.
+    fn find_committed(&mut self) {
+        for at in 0..self.keys.len() {
+            let (key, id) = self.keys[at];
+            let (list, reader) = self.orders[id as usize];
+            let unwritten = list.iter().position(|value| self.write(id, *value).is_none());
+            self.written[id as usize] = unwritten.unwrap_or(list.len());
+            for value in list {
+                let writes = &mut self.writes[id as usize];
+                let Ok(place) = writes.binary_search_by_key(value, |(value, _)| *value) else { continue };
+                let write = &mut writes[place].1;
+                let (by, is_again) = (write.by, std::mem::replace(&mut write.is_seen, true));
+                self.committed[by as usize] |= self.history[by as usize].status == Status::Unknown;
+                if is_again {
+                    self.note(Phenomenon::Duplicate, &[reader], key, *value);
+                }
+            }
+            self.check_order(key, id);
+        }
+        if !self.has_registers {
+            return;
+        }
+        for transaction in self.history.iter().filter(|t| matches!(t.status, Status::Committed { .. })) {
+            for access in &transaction.accesses {
+                if let Access::Read { key, found: Some(Some(value)) } = access
+                    && let Some(by) = self.write(self.ids[key], *value).map(|write| write.by as usize)
+                {
+                    self.committed[by] |= self.history[by].status == Status::Unknown;
+                }
+            }
+        }
+    }
+
+    /// No committed write may be built on an aborted one.
+    fn check_order(&mut self, key: Key, id: KeyId) {
+        let writers = self.orders[id as usize].0.iter().filter_map(|value| Some((*value, self.write(id, *value)?.by)));
+        let mut aborted = None;
+        for (value, by) in writers {
+            match aborted {
+                None if !self.is_committed(by) => aborted = Some(by),
+                Some(aborted) if self.is_committed(by) => {
+                    return self.note(Phenomenon::DirtyUpdate, &[by, aborted], key, value);
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// Checks the reads of a committed transaction.
+    fn check_reads(&mut self, reader: Node) {
+        let transaction = &self.history[reader as usize];
+        if !matches!(transaction.status, Status::Committed { .. }) {
+            return;
+        }
+        let mut own: Vec<(KeyId, Value)> = Vec::new();
+        for access in &transaction.accesses {
+            own.extend(access.written().map(|(key, value)| (self.id(key), value)));
+            if let Access::Scan { from, to, found: Some(found) } = access {
+                let after =
+                    found.iter().skip(1).zip(found).find(|((key, _), (before, _))| key <= before).map(|(this, _)| this);
+                if let Some((key, _)) = found.iter().find(|(key, _)| !(from..to).contains(&key)).or(after) {
+                    self.note(Phenomenon::Stray, &[reader], *key, 0);
+                }
+            }
+            let mut reads = Vec::new();
+            self.each_list(access, |read| reads.push((read.key, read.list)));
+            for (id, list) in reads {
+                let written = own.iter().filter(|(key, _)| *key == id).map(|(_, value)| *value);
+                self.check_list(reader, id, list, written.collect());
+            }
+            if let Access::Read { key, found: Some(found) } = access {
+                let id = self.id(*key);
+                let written = own.iter().rfind(|(key, _)| *key == id).map(|(_, value)| *value);
+                self.check_register(reader, (*key, id), *found, written);
+            }
+        }
+    }
+
+    fn check_list(&mut self, reader: Node, id: KeyId, list: &[Value], own: Vec<Value>) {
+        let (longest, other) = self.orders[id as usize];
+        if !list.ends_with(&own) {
+            self.note(Phenomenon::Internal, &[reader], self.key(id), own.last().copied().unwrap_or_default());
+        }
+        let is_in_order = longest.starts_with(list);
+        if !is_in_order {
+            self.has_divergent_read[id as usize] = true;
+            let differs = list.iter().zip(longest).find(|(a, b)| a != b).map_or(0, |(value, _)| *value);
+            self.note(Phenomenon::IncompatibleOrder, &[reader, other], self.key(id), differs);
+        }
+        let unwritten = match is_in_order {
+            true => list.get(self.written[id as usize]),
+            false => list.iter().find(|value| self.write(id, **value).is_none()),
+        };
+        if let Some(value) = unwritten {
+            self.note(Phenomenon::Unwritten, &[reader], self.key(id), *value);
+        }
+        if let Some(last) = list.last() {
+            self.check_version(reader, id, *last);
+        }
+    }
+
+    fn check_register(&mut self, reader: Node, (key, id): (Key, KeyId), found: Option<Value>, own: Option<Value>) {
+        if own.is_some() && own != found {
+            self.note(Phenomenon::Internal, &[reader], key, own.unwrap_or_default());
+        }
+        let Some(value) = found else { return };
+        match self.write(id, value) {
+            Some(_) => self.check_version(reader, id, value),
+            None => self.note(Phenomenon::Unwritten, &[reader], key, value),
+        }
+    }
+
+    /// A transaction may read only committed writes and its own writes.
+    fn check_version(&mut self, reader: Node, id: KeyId, value: Value) {
+        let Some(&Write { by, is_final, .. }) = self.write(id, value) else { return };
+        if by == reader {
+            return;
+        }
+        if !self.is_committed(by) {
+            self.note(Phenomenon::AbortedRead, &[reader, by], self.key(id), value);
+        } else if !is_final {
+            self.note(Phenomenon::IntermediateRead, &[reader, by], self.key(id), value);
+        }
+    }
+
+    /// The key with that number.
+    pub(super) fn key(&self, id: KeyId) -> Key {
+        self.names[id as usize]
+    }
+
+    fn note(&mut self, phenomenon: Phenomenon, transactions: &[Node], key: Key, value: Value) {
+        if self.anomalies.iter().all(|found| found.phenomenon != phenomenon) {
+            self.anomalies.push(Found::plain(phenomenon, transactions, key, value));
+        }
+    }
+}

@@ -1,0 +1,133 @@
+//! Isolation levels.
+
+use std::fmt::{self, Display};
+
+use serde::{Deserialize, Serialize};
+
+/// An isolation level. Each level is stronger than the preceding levels, except that repeatable read and snapshot
+/// isolation are incomparable.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum Isolation {
+    /// Writes of different transactions are not interleaved (Adya, PL-1).
+    ReadUncommitted,
+    /// Transactions read only the final writes of committed transactions (PL-2).
+    ReadCommitted,
+    /// A transaction that has seen one write of another one sees all its writes from then on (Bailis et al., "Highly
+    /// Available Transactions", VLDB 2014).
+    MonotonicAtomicView,
+    /// As serializable, except for keys that a scan did not find (PL-2.99).
+    RepeatableRead,
+    /// A transaction reads one state of the database, and no other transaction that was committed since has written the
+    /// same keys (PL-SI; Cerone and Gotsman, "Analysing Snapshot Isolation", 2018).
+    SnapshotIsolation,
+    /// The transactions are equivalent to some sequence of them (PL-3).
+    Serializable,
+}
+
+impl Isolation {
+    /// The level that also respects an order of the transactions.
+    pub fn with(self, order: Order) -> Level {
+        Level { isolation: self, order }
+    }
+
+    /// Whether this level is at least as strong as `other`.
+    fn implies(self, other: Isolation) -> bool {
+        self >= other && (self, other) != (Isolation::SnapshotIsolation, Isolation::RepeatableRead)
+    }
+
+    const ALL: [Isolation; 6] = [
+        Isolation::ReadUncommitted,
+        Isolation::ReadCommitted,
+        Isolation::MonotonicAtomicView,
+        Isolation::RepeatableRead,
+        Isolation::SnapshotIsolation,
+        Isolation::Serializable,
+    ];
+}
+
+/// Which order of transactions their effects respect.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schemars", derive(schemars::JsonSchema))]
+#[serde(rename_all = "kebab-case")]
+pub enum Order {
+    /// No order is required.
+    Any,
+    /// Process order: a transaction sees the earlier transactions of its process ("strong session").
+    Session,
+    /// Real time: a transaction sees all that was committed before it began ("strong", or "strict" serializability).
+    RealTime,
+}
+
+/// An isolation level, with the order that it respects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Level {
+    /// The isolation of concurrent transactions.
+    pub isolation: Isolation,
+    /// The order that transactions must respect.
+    pub order: Order,
+}
+
+impl Level {
+    /// All levels.
+    pub fn all() -> impl Iterator<Item = Level> {
+        let orders = [Order::Any, Order::Session, Order::RealTime];
+        Isolation::ALL.into_iter().flat_map(move |isolation| orders.map(|order| isolation.with(order)))
+    }
+
+    /// The strongest level that both imply.
+    #[must_use]
+    pub fn common(self, other: Level) -> Level {
+        let both = |level: &Isolation| self.isolation.implies(*level) && other.isolation.implies(*level);
+        let isolation = Isolation::ALL.into_iter().rfind(both).expect("every level implies the first");
+        isolation.with(self.order.min(other.order))
+    }
+}
+
+impl Display for Level {
+    /// The level's usual name.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let name = match self.isolation {
+            Isolation::ReadUncommitted => "read uncommitted",
+            Isolation::ReadCommitted => "read committed",
+            Isolation::MonotonicAtomicView => "monotonic atomic view",
+            Isolation::RepeatableRead => "repeatable read",
+            Isolation::SnapshotIsolation => "snapshot isolation",
+            Isolation::Serializable => "serializable",
+        };
+        let order = match (self.order, self.isolation) {
+            (Order::Any, _) => "",
+            (Order::Session, _) => "strong session ",
+            (Order::RealTime, Isolation::Serializable) => "strictly ",
+            (Order::RealTime, _) => "strong ",
+        };
+        write!(f, "{order}{name}")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_common_level_is_implied_by_both() {
+        let level = |isolation: Isolation| isolation.with(Order::Session);
+        let (repeatable, snapshot) = (level(Isolation::RepeatableRead), level(Isolation::SnapshotIsolation));
+        assert_eq!(repeatable.common(snapshot), level(Isolation::MonotonicAtomicView));
+        assert_eq!(
+            snapshot.common(Isolation::Serializable.with(Order::Any)),
+            Isolation::SnapshotIsolation.with(Order::Any)
+        );
+        assert!(Level::all().all(|level| level.common(level) == level));
+    }
+
+    #[test]
+    fn levels_have_their_usual_names() {
+        let name = |isolation: Isolation, order| isolation.with(order).to_string();
+        assert_eq!(name(Isolation::Serializable, Order::RealTime), "strictly serializable");
+        assert_eq!(name(Isolation::Serializable, Order::Session), "strong session serializable");
+        assert_eq!(name(Isolation::SnapshotIsolation, Order::RealTime), "strong snapshot isolation");
+        assert_eq!(name(Isolation::ReadCommitted, Order::Any), "read committed");
+    }
+}

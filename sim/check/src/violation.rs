@@ -1,0 +1,132 @@
+//! Violations, as text and as data.
+
+use std::fmt::{self, Display};
+
+use serde::{Deserialize, Serialize};
+
+/// A property that an oracle found violated.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Violation {
+    /// Distinguishes the bugs that one oracle finds; often empty. As part of the signature, it must not depend on the
+    /// seed.
+    pub about: String,
+    /// The time of the violation, if not the current time.
+    pub at_ns: Option<u64>,
+    /// The explanation, for a reader.
+    pub explanation: String,
+    /// The explanation as data, if the oracle provides it.
+    pub details: Option<Box<Details>>,
+}
+
+impl Violation {
+    /// A violation without a subject: its signature is the oracle's name.
+    pub fn new(explanation: impl Into<String>) -> Violation {
+        Violation { about: String::new(), at_ns: None, explanation: explanation.into(), details: None }
+    }
+
+    /// A violation of a certain kind. `about` is part of the signature, so it must not depend on the seed.
+    pub fn about(about: impl Into<String>, explanation: impl Into<String>) -> Violation {
+        Violation { about: about.into(), ..Violation::new(explanation) }
+    }
+
+    /// Sets the time of the violation, in nanoseconds.
+    #[must_use]
+    pub fn at(self, at_ns: u64) -> Violation {
+        Violation { at_ns: Some(at_ns), ..self }
+    }
+}
+
+/// A violation of linearizability as data, for diagrams. Long texts are shortened in the middle.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Explanation {
+    /// The model's name.
+    pub model: String,
+    /// The name of the part of the history: `key x`.
+    pub part: String,
+    /// By when there was no linearization, in virtual nanoseconds.
+    pub at_ns: u64,
+    /// Whether the history just before that time is known to be linearizable.
+    pub at_is_exact: bool,
+    /// Completed operations that have a place in the longest linearizable prefix.
+    pub placed: usize,
+    /// Completed operations that have none.
+    pub unplaced: usize,
+    /// Operations of the prefix before the first one in `operations`.
+    pub hidden: usize,
+    /// The state after the omitted operations.
+    pub before: String,
+    /// The last operations of the prefix in linearization order, then the unplaced operations in order of invocation.
+    pub operations: Vec<Step>,
+    /// The state after the prefix.
+    pub state: String,
+}
+
+/// One operation of an [`Explanation`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Step {
+    /// The invoking process. After an unknown outcome, a client continues as a new process.
+    pub process: u32,
+    /// The client that the process is, as in `client-3`.
+    pub client: String,
+    /// The invocation time, in virtual nanoseconds.
+    pub invoked_ns: u64,
+    /// The completion time; `None` if the operation was still open at the violation.
+    pub ended_ns: Option<u64>,
+    /// The operation with its arguments.
+    pub input: String,
+    /// The result, if the operation had returned by then.
+    pub output: Option<String>,
+    /// The position in the prefix, from 1; `None` for an unplaced operation.
+    pub place: Option<usize>,
+    /// The state after the operation; `None` for an unplaced operation.
+    pub state: Option<String>,
+    /// Why the operation could not be placed.
+    pub why: Option<String>,
+    /// The state that the result requires, if only the state ruled the operation out.
+    pub needs: Option<String>,
+}
+
+/// A dependency cycle: each transaction must precede the next, and the last must precede the first.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Cycle {
+    /// The name of the anomaly: `read skew: a cycle with one anti-dependency`.
+    pub title: String,
+    /// The transactions in cycle order, or the transactions of an anomaly without a cycle.
+    pub transactions: Vec<Involved>,
+}
+
+/// One transaction of a [`Cycle`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Involved {
+    /// The executing process.
+    pub process: u32,
+    /// The client that the process is, as in `client-3`.
+    pub client: String,
+    /// The invocation time, in virtual nanoseconds.
+    pub invoked_ns: u64,
+    /// The commit time, if known.
+    pub ended_ns: Option<u64>,
+    /// The reads and writes, as text.
+    pub accesses: String,
+    /// Why this transaction precedes the next; `None` if there is no cycle.
+    pub why: Option<String>,
+}
+
+/// A violation as data, for diagrams.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Details {
+    /// A history that is not linearizable.
+    Linearization(Explanation),
+    /// Transactions that are not isolated.
+    Cycle(Cycle),
+}
+
+/// A time in nanoseconds, shown as seconds with nine digits: `6.725263284s`.
+pub(crate) struct Stamp(pub u64);
+
+impl Display for Stamp {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{:09}s", self.0 / 1_000_000_000, self.0 % 1_000_000_000)
+    }
+}

@@ -1,0 +1,64 @@
+//! Isolation of the transactions of a run. The checker itself is [`::check::transactions`].
+
+use std::fmt::{self, Debug};
+
+use ::check::Outcome;
+pub use ::check::transactions::*;
+use serde::{Deserialize, Serialize};
+
+use super::{Check, Details, Finished, Verdict, Violation};
+use crate::api::history::Op;
+
+/// A client operation: a transaction whose accesses are known in advance. It returns the same accesses with the results
+/// of the reads.
+#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Txn {
+    /// The level that the client asks for.
+    pub level: Level,
+    /// The reads and writes, in order. Reads have no results yet.
+    pub accesses: Vec<Access>,
+}
+
+impl Debug for Txn {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.accesses.fmt(f)
+    }
+}
+
+impl Op for Txn {
+    type Ret = Vec<Access>;
+    const KINDS: &'static [&'static str] = &["transaction"];
+}
+
+/// Each transaction is isolated as its client asked for. If clients ask for different levels, the history is judged by
+/// the strongest one that all of them imply.
+///
+/// The signature names the anomaly: `isolation:G-single`.
+pub struct Isolated;
+
+impl Check for Isolated {
+    const NAME: &'static str = "isolation";
+
+    fn check(run: &Finished) -> Result<Verdict, String> {
+        let mut level: Option<Level> = None;
+        let operations = run.history.of::<Txn>().into_iter();
+        let transactions: Vec<Transaction> = operations
+            .map(|operation| {
+                level = Some(level.map_or(operation.op.level, |level| level.common(operation.op.level)));
+                let (status, accesses) = match operation.outcome {
+                    Outcome::Ok { at, ret } => (Status::Committed { at }, ret),
+                    Outcome::Failed { .. } => (Status::Aborted, operation.op.accesses),
+                    Outcome::Unknown => (Status::Unknown, operation.op.accesses),
+                };
+                Transaction { process: operation.process, invoked: operation.invoked, accesses, status }
+            })
+            .collect();
+        let Some(level) = level else { return Ok(Verdict::Pass) };
+        let report = check_named(&transactions, &|process| run.client_of(process), run.budget);
+        Ok(report.worst(level).map_or(Verdict::Pass, |anomaly| {
+            let text = format!("the transactions are not {level}\n{}", anomaly.explanation);
+            let violation = Violation::about(anomaly.name(), text).at(anomaly.at);
+            Verdict::Fail(Violation { details: Some(Box::new(Details::Cycle(anomaly.cycle.clone()))), ..violation })
+        }))
+    }
+}
