@@ -100,6 +100,8 @@
 //! | 1 | `trace` | digest and recorder |
 //! | 0 | `base` | basic types |
 
+#![warn(unreachable_pub)]
+
 #[cfg(not(madsim))]
 compile_error!(
     "`sim` needs `--cfg madsim`. The workspace's .cargo/config.toml sets it, but RUSTFLAGS in the environment replaces \
@@ -132,15 +134,15 @@ pub use base::{
     Addr, Capacity, Counters, Failure, GroupId, Iops, Latency, NodeId, Offset, Phase, Rate, Size, Stamp, Time, codec,
     seed,
 };
-pub use history::OpError;
 pub use host::job::{Job, WaitError};
 pub use host::simulation::{ConfigError, Simulated, Simulation, SimulationBuilder, simulate};
 pub use host::{Injected, Sim};
 pub use kernel::{CpuModel, Policy};
+pub use observation::history::OpError;
 pub use run::report::{Outcome, Report};
 pub use run::reseed::{Reseed, Stream};
 pub use run::timeline::{Planned, main_begins, timeline};
-pub use run::{HistorySink, RunError, RunOptions, run, validate};
+pub use run::{RunError, RunOptions, run, validate};
 pub use scenario::parse::Scenario;
 pub use system::client::Client;
 pub use system::cluster::Cluster;

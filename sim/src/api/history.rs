@@ -2,14 +2,14 @@
 //!
 //! An operation begins with [`invoke`] and ends with one of [`Call::ok`], [`Call::fail`] (it certainly did not happen)
 //! and [`Call::unknown`] (it may have, or may yet). A call that is dropped is unknown. A process (in the sense of
-//! linearizability: one operation at a time) whose operation ended unknown is retired, and its node goes on as a new
+//! linearizability: one operation at a time) whose operation ended unknown is retired, and its node continues as a new
 //! one.
 
 use std::marker::PhantomData;
 use std::rc::Rc;
 
-use crate::observation::history::Value;
-pub use crate::observation::history::{Ended, Entry, History, Line, Op, OpError};
+pub use crate::observation::history::{Ended, Entry, History, Line, Op};
+use crate::observation::history::{OpError, Value};
 use crate::trace::digest::{Tag, ValueHasher};
 use crate::trace::record::Kind;
 use crate::world;

@@ -15,10 +15,10 @@ macro_rules! effects {
 
         impl Effects {
             /// The names of the counters.
-            pub const NAMES: &[&str] = &[$($name),+];
+            pub(crate) const NAMES: &[&str] = &[$($name),+];
 
             /// Adds all nonzero counts.
-            pub fn add_to(&self, counters: &mut Counters) {
+            pub(crate) fn add_to(&self, counters: &mut Counters) {
                 $(if self.$field > 0 { counters.insert($name.to_owned(), self.$field); })+
             }
         }

@@ -1,7 +1,7 @@
 //! Glob patterns.
 
 /// Whether `name` matches `pattern`, in which `*` matches any sequence of characters.
-pub fn glob_matches(pattern: &str, name: &str) -> bool {
+pub(crate) fn glob_matches(pattern: &str, name: &str) -> bool {
     let mut parts = pattern.split('*');
     let first = parts.next().unwrap_or_default();
     let Some(mut rest) = name.strip_prefix(first) else { return false };

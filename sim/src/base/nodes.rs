@@ -23,4 +23,4 @@ pub(crate) fn of_role(nodes: &[NodeSpec], role: Option<&str>) -> Vec<NodeId> {
 pub(crate) const OPERATOR: &str = "operator";
 
 /// The target that stands for the set of zones, as in `random(zone)`.
-pub const ZONES: &str = "zone";
+pub(crate) const ZONES: &str = "zone";

@@ -12,7 +12,7 @@ pub(crate) struct Problem {
 
 impl Problem {
     /// The first of these settings that is not a probability.
-    pub fn of_probabilities(settings: &[(&'static str, f64)]) -> Option<Problem> {
+    pub(crate) fn of_probabilities(settings: &[(&'static str, f64)]) -> Option<Problem> {
         let (key, value) = settings.iter().find(|(_, value)| !(0.0..=1.0).contains(value))?;
         Some(Problem { key, title: format!("{key} is {value}"), expected: "expected a probability from 0 to 1" })
     }

@@ -12,7 +12,7 @@ use twox_hash::XxHash3_128;
 
 /// The purpose of a stream of draws. The name is part of the key, so renaming a purpose changes every run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Purpose {
+pub(crate) enum Purpose {
     /// Order and jitter of task wakes.
     Schedule,
     /// Latency, loss and duplication on one directed link, named `from->to`.
@@ -62,7 +62,7 @@ pub struct Seed(pub u64);
 impl Seed {
     /// The key of the stream for `purpose` and `name`. Equal arguments give equal keys; any difference gives an
     /// independent one.
-    pub fn key(self, purpose: Purpose, name: &str) -> Key {
+    pub(crate) fn key(self, purpose: Purpose, name: &str) -> Key {
         let label = XxHash3_128::oneshot(&[purpose.tag().as_bytes(), &[0], name.as_bytes()].concat());
         let mut bytes = [0; 32];
         bytes[..8].copy_from_slice(&self.0.to_le_bytes());
@@ -78,7 +78,7 @@ pub(crate) const GOLDEN_RATIO: u64 = 0x9E37_79B9_7F4A_7C15;
 
 /// The key of one stream of draws.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Key(u64, u64);
+pub(crate) struct Key(u64, u64);
 
 /// Folded multiplication: the XOR of both halves of a 128-bit product. Every input bit affects every output bit.
 #[inline]
@@ -90,7 +90,7 @@ pub(crate) fn fold(a: u64, b: u64) -> u64 {
 impl Key {
     /// The `i`-th draw about `entity`: 64 uniform bits.
     #[inline]
-    pub fn draw(self, entity: u64, i: u64) -> Draw {
+    pub(crate) fn draw(self, entity: u64, i: u64) -> Draw {
         // A second odd constant, so that (entity, i) and (i, entity) differ.
         let x = fold(self.0 ^ entity.wrapping_mul(GOLDEN_RATIO), self.1 ^ i.wrapping_mul(0xD6E8_FEB8_6659_FD93));
         Draw(fold(x ^ self.1, self.0 ^ 0xA076_1D64_78BD_642F))
@@ -154,7 +154,7 @@ impl Draw {
 
     /// True with the given probability.
     #[inline]
-    pub fn chance(self, p: Probability) -> bool {
+    pub(crate) fn chance(self, p: Probability) -> bool {
         self.0 < p.0 || p.0 == u64::MAX
     }
 
@@ -167,20 +167,20 @@ impl Draw {
 
 /// A probability, held as a 64-bit threshold so that deciding is one integer comparison.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Probability(u64);
+pub(crate) struct Probability(u64);
 
 impl Probability {
     /// Never.
-    pub const ZERO: Probability = Probability(0);
+    pub(crate) const ZERO: Probability = Probability(0);
 
     /// `p` in `[0, 1]`; values outside are clamped (scenario files reject them before they get here).
-    pub fn new(p: f64) -> Probability {
+    pub(crate) fn new(p: f64) -> Probability {
         if p >= 1.0 { Probability(u64::MAX) } else { Probability((p.max(0.0) * 2f64.powi(64)) as u64) }
     }
 
     /// Whether the probability is zero.
     #[inline]
-    pub fn is_zero(self) -> bool {
+    pub(crate) fn is_zero(self) -> bool {
         self.0 == 0
     }
 }

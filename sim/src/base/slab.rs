@@ -16,26 +16,26 @@ pub(crate) struct Id<T> {
 
 impl<T> Id<T> {
     /// An id that never refers to a value.
-    pub const NONE: Id<T> = Id::new(u32::MAX, u32::MAX);
+    pub(crate) const NONE: Id<T> = Id::new(u32::MAX, u32::MAX);
 
-    pub const fn new(slot: u32, generation: u32) -> Id<T> {
+    pub(crate) const fn new(slot: u32, generation: u32) -> Id<T> {
         Id { bits: (generation as u64) << 32 | slot as u64, of: PhantomData }
     }
 
     /// Converts to or from an untyped id, for a lower layer that does not know the type of the value.
     #[inline]
-    pub const fn cast<U>(self) -> Id<U> {
+    pub(crate) const fn cast<U>(self) -> Id<U> {
         Id { bits: self.bits, of: PhantomData }
     }
 
     #[inline]
-    pub const fn slot(self) -> u32 {
+    pub(crate) const fn slot(self) -> u32 {
         self.bits as u32
     }
 
     /// Below 2²⁴, except for [`Id::NONE`].
     #[inline]
-    pub const fn generation(self) -> u32 {
+    pub(crate) const fn generation(self) -> u32 {
         (self.bits >> 32) as u32
     }
 }
@@ -81,7 +81,7 @@ impl<T> Default for Slab<T> {
 
 impl<T> Slab<T> {
     #[inline(always)]
-    pub fn insert(&mut self, value: T) -> Id<T> {
+    pub(crate) fn insert(&mut self, value: T) -> Id<T> {
         let slot = self.free.pop().unwrap_or_else(|| self.grow());
         let entry = &mut self.slots[slot as usize];
         // A free slot has nothing to drop.
@@ -96,24 +96,24 @@ impl<T> Slab<T> {
     }
 
     #[inline]
-    pub fn contains(&self, id: Id<T>) -> bool {
+    pub(crate) fn contains(&self, id: Id<T>) -> bool {
         self.get(id).is_some()
     }
 
     #[inline]
-    pub fn get(&self, id: Id<T>) -> Option<&T> {
+    pub(crate) fn get(&self, id: Id<T>) -> Option<&T> {
         let slot = self.slots.get(id.slot() as usize)?;
         if slot.generation == id.generation() { slot.value.as_ref() } else { None }
     }
 
     #[inline]
-    pub fn get_mut(&mut self, id: Id<T>) -> Option<&mut T> {
+    pub(crate) fn get_mut(&mut self, id: Id<T>) -> Option<&mut T> {
         let slot = self.slots.get_mut(id.slot() as usize)?;
         if slot.generation == id.generation() { slot.value.as_mut() } else { None }
     }
 
     #[inline]
-    pub fn remove(&mut self, id: Id<T>) -> Option<T> {
+    pub(crate) fn remove(&mut self, id: Id<T>) -> Option<T> {
         let slot = self.slots.get_mut(id.slot() as usize)?;
         if slot.generation != id.generation() {
             return None;
@@ -125,19 +125,19 @@ impl<T> Slab<T> {
     }
 
     /// The number of values.
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.slots.len() - self.free.len()
     }
 
     /// All values, by slot.
-    pub fn iter(&self) -> impl Iterator<Item = (Id<T>, &T)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (Id<T>, &T)> {
         (0u32..)
             .zip(&self.slots)
             .filter_map(|(slot, entry)| Some((Id::new(slot, entry.generation), entry.value.as_ref()?)))
     }
 
     /// Removes all values, in slot order. Their ids may be issued again.
-    pub fn drain(&mut self) -> impl Iterator<Item = T> {
+    pub(crate) fn drain(&mut self) -> impl Iterator<Item = T> {
         self.free.clear();
         self.slots.drain(..).filter_map(|slot| slot.value)
     }

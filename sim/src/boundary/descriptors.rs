@@ -188,11 +188,11 @@ pub(super) fn close(number: c_int) -> io::Result<()> {
 }
 
 impl OpenFile {
-    pub fn path(&self) -> &str {
+    pub(super) fn path(&self) -> &str {
         &self.path
     }
 
-    pub fn flags(&self) -> &Cell<c_int> {
+    pub(super) fn flags(&self) -> &Cell<c_int> {
         &self.flags
     }
 
@@ -208,13 +208,13 @@ impl OpenFile {
         }
     }
 
-    pub fn read_at(&self, into: &mut [u8], at: i64) -> io::Result<usize> {
+    pub(super) fn read_at(&self, into: &mut [u8], at: i64) -> io::Result<usize> {
         let at = u64::try_from(at).map_err(|_| error(libc::EINVAL))?;
         self.file()?.wait(async |file| file.read_at(into, at).await)
     }
 
     /// read(2): reads at the file offset, and advances it.
-    pub fn read(&self, into: &mut [u8]) -> io::Result<usize> {
+    pub(super) fn read(&self, into: &mut [u8]) -> io::Result<usize> {
         let at = self.position.get();
         let read = self.file()?.wait(async |file| file.read_at(into, at).await)?;
         self.position.set(at + read as u64);
@@ -222,13 +222,13 @@ impl OpenFile {
     }
 
     /// pwrite(2). With `O_APPEND` it appends, as on Linux.
-    pub fn write_at(&self, data: &[u8], at: i64) -> io::Result<usize> {
+    pub(super) fn write_at(&self, data: &[u8], at: i64) -> io::Result<usize> {
         let at = u64::try_from(at).map_err(|_| error(libc::EINVAL))?;
         self.put(data, at).map(|(_, written)| written)
     }
 
     /// write(2): writes at the file offset, and advances it.
-    pub fn write(&self, data: &[u8]) -> io::Result<usize> {
+    pub(super) fn write(&self, data: &[u8]) -> io::Result<usize> {
         let (at, written) = self.put(data, self.position.get())?;
         if written > 0 {
             self.position.set(at + written as u64);
@@ -249,7 +249,7 @@ impl OpenFile {
         Ok(written)
     }
 
-    pub fn seek(&self, offset: i64, from: c_int) -> io::Result<i64> {
+    pub(super) fn seek(&self, offset: i64, from: c_int) -> io::Result<i64> {
         let start = match from {
             libc::SEEK_SET => 0,
             libc::SEEK_CUR => self.position.get(),
@@ -264,26 +264,26 @@ impl OpenFile {
         Ok(at)
     }
 
-    pub fn set_len(&self, len: i64) -> io::Result<()> {
+    pub(super) fn set_len(&self, len: i64) -> io::Result<()> {
         let len = u64::try_from(len).map_err(|_| error(libc::EINVAL))?;
         self.writable(libc::EINVAL)?.set_len(len)
     }
 
     /// fallocate(2): extends the file to `end`.
-    pub fn allocate(&self, end: i64) -> io::Result<()> {
+    pub(super) fn allocate(&self, end: i64) -> io::Result<()> {
         let file = self.writable(libc::EBADF)?;
         let end = u64::try_from(end).map_err(|_| error(libc::EINVAL))?;
         if file.metadata()?.len() < end { file.set_len(end) } else { Ok(()) }
     }
 
-    pub fn sync(&self) -> io::Result<()> {
+    pub(super) fn sync(&self) -> io::Result<()> {
         match &self.file {
             Some(file) => file.wait(async |file| file.sync_all().await),
             None => block_on(fs::sync_dir(&self.path)),
         }
     }
 
-    pub fn status(&self) -> io::Result<Status> {
+    pub(super) fn status(&self) -> io::Result<Status> {
         match &self.file {
             Some(file) => file.metadata().map(status),
             None => stat(&self.path),
@@ -291,7 +291,7 @@ impl OpenFile {
     }
 
     /// Reads a directory from the start.
-    pub fn list(&self) -> io::Result<()> {
+    pub(super) fn list(&self) -> io::Result<()> {
         let mut entries = Vec::new();
         for name in block_on(fs::read_dir(&self.path))? {
             let found = block_on(fs::metadata(normalize(&self.path, &name)))?;
@@ -302,7 +302,7 @@ impl OpenFile {
         Ok(())
     }
 
-    pub fn next_entry(&self) -> Option<Entry> {
+    pub(super) fn next_entry(&self) -> Option<Entry> {
         self.entries.borrow_mut().pop()
     }
 }
@@ -335,7 +335,7 @@ pub(super) enum LockMode {
 
 impl OpenFile {
     /// Whether a lock of another owner conflicts.
-    pub fn is_locked(&self, range: Option<&Range<u64>>, mode: LockMode) -> io::Result<bool> {
+    pub(super) fn is_locked(&self, range: Option<&Range<u64>>, mode: LockMode) -> io::Result<bool> {
         let inode = self.status()?.metadata.inode();
         let wanted = range.cloned().unwrap_or(0..u64::MAX);
         let held = self.locks.held.borrow();
@@ -351,7 +351,7 @@ impl OpenFile {
 
     /// Changes this description's lock on a range, or its flock if there is no range. With `waits`, blocks on
     /// conflicting locks.
-    pub fn lock(&self, range: Option<Range<u64>>, mode: LockMode, waits: bool) -> io::Result<()> {
+    pub(super) fn lock(&self, range: Option<Range<u64>>, mode: LockMode, waits: bool) -> io::Result<()> {
         let inode = self.status()?.metadata.inode();
         let (is_flock, wanted) = (range.is_none(), range.clone().unwrap_or(0..u64::MAX));
         let unlock = || self.release(|lock| lock.inode == inode && lock.is_flock == is_flock, &wanted);

@@ -81,7 +81,7 @@ fn object_of(code: usize) -> usize {
 pub(super) struct Running;
 
 impl Running {
-    pub fn begin() -> Running {
+    pub(super) fn begin() -> Running {
         // SAFETY: `pthread_self` has no preconditions.
         RUN.store(unsafe { libc::pthread_self() } as usize, Ordering::Relaxed);
         Running

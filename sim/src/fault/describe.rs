@@ -17,7 +17,7 @@ pub(crate) fn describe(world: &World, fault: &Fault<Vec<NodeId>>) -> String {
 
 impl<N> Fault<N> {
     /// Describes the fault; `list` formats its targets.
-    pub fn describe(&self, list: impl Fn(&N) -> String) -> String {
+    pub(crate) fn describe(&self, list: impl Fn(&N) -> String) -> String {
         let name = self.name();
         match self {
             Fault::Crash(nodes)
@@ -72,7 +72,7 @@ impl<N> Fault<N> {
 
 impl<N> Nemesis<N> {
     /// Describes the nemesis; `list` formats its targets.
-    pub fn describe(&self, list: impl Fn(&N) -> String) -> String {
+    pub(crate) fn describe(&self, list: impl Fn(&N) -> String) -> String {
         let (name, nodes) = (self.name(), list(self.nodes()));
         match self {
             Nemesis::Halves(_) | Nemesis::Bridge(_) | Nemesis::Swizzle(_) => format!("{name} {nodes}"),

@@ -257,7 +257,7 @@ impl<N> Fault<N> {
     ];
 
     /// All its node lists, in the order in which they are written.
-    pub fn targets(&self) -> Vec<&N> {
+    pub(crate) fn targets(&self) -> Vec<&N> {
         match self {
             Fault::Crash(nodes)
             | Fault::Kill(nodes)
@@ -283,7 +283,7 @@ impl<N> Fault<N> {
     }
 
     /// Maps the targets of the fault. `rename` is called in the order of [`Fault::targets`].
-    pub fn map<M>(self, mut rename: impl FnMut(N) -> M) -> Fault<M> {
+    pub(crate) fn map<M>(self, mut rename: impl FnMut(N) -> M) -> Fault<M> {
         match self {
             Fault::Crash(nodes) => Fault::Crash(rename(nodes)),
             Fault::Kill(nodes) => Fault::Kill(rename(nodes)),
@@ -324,7 +324,7 @@ impl<N> Fault<N> {
     }
 
     /// Whether the fault has no duration, and so nothing to undo.
-    pub fn is_momentary(&self) -> bool {
+    pub(crate) fn is_momentary(&self) -> bool {
         matches!(
             self,
             Fault::Restart(_)
@@ -386,7 +386,7 @@ impl<N> Fault<N> {
 
 impl Fault<Vec<NodeId>> {
     /// The nodes that it takes down for as long as it lasts, which the fault budget counts.
-    pub fn takes_down(&self) -> &[NodeId] {
+    pub(crate) fn takes_down(&self) -> &[NodeId] {
         match self {
             Fault::Crash(nodes) | Fault::Kill(nodes) | Fault::Wipe(nodes) => nodes,
             _ => &[],
@@ -394,7 +394,7 @@ impl Fault<Vec<NodeId>> {
     }
 
     /// The nodes whose disks may lose data silently.
-    pub fn damages(&self) -> &[NodeId] {
+    pub(crate) fn damages(&self) -> &[NodeId] {
         match self {
             Fault::Wipe(nodes) | Fault::BitRot { nodes, .. } | Fault::BadSectors { nodes, .. } => nodes,
             Fault::Disk { nodes, set } if set.can_lose_silently() => nodes,
@@ -403,7 +403,7 @@ impl Fault<Vec<NodeId>> {
     }
 
     /// The nodes that lose their memory, which protected nodes must not.
-    pub fn destroys(&self) -> &[NodeId] {
+    pub(crate) fn destroys(&self) -> &[NodeId] {
         match self {
             Fault::Crash(nodes)
             | Fault::Kill(nodes)

@@ -57,7 +57,7 @@ impl<N> Nemesis<N> {
     pub const NAMES: [&'static str; 5] = ["halves", "bridge", "crash_loop", "rolling_restart", "swizzle"];
 
     /// The affected nodes.
-    pub fn nodes(&self) -> &N {
+    pub(crate) fn nodes(&self) -> &N {
         match self {
             Nemesis::Halves(nodes) | Nemesis::Bridge(nodes) | Nemesis::Swizzle(nodes) => nodes,
             Nemesis::CrashLoop { nodes, .. } | Nemesis::RollingRestart { nodes, .. } => nodes,
@@ -65,7 +65,7 @@ impl<N> Nemesis<N> {
     }
 
     /// Maps the targets of the nemesis.
-    pub fn map<M>(self, rename: impl FnOnce(N) -> M) -> Nemesis<M> {
+    pub(crate) fn map<M>(self, rename: impl FnOnce(N) -> M) -> Nemesis<M> {
         match self {
             Nemesis::Halves(nodes) => Nemesis::Halves(rename(nodes)),
             Nemesis::Bridge(nodes) => Nemesis::Bridge(rename(nodes)),
@@ -78,12 +78,12 @@ impl<N> Nemesis<N> {
     }
 
     /// Whether `for` sets the duration. Otherwise the nemesis ends after its last step.
-    pub fn takes_time(&self) -> bool {
+    pub(crate) fn takes_time(&self) -> bool {
         !matches!(self, Nemesis::RollingRestart { .. })
     }
 
     /// The kind of fault that the nemesis produces.
-    pub fn fault_name(&self) -> &'static str {
+    pub(crate) fn fault_name(&self) -> &'static str {
         match self {
             Nemesis::Halves(_) | Nemesis::Bridge(_) => "partition",
             Nemesis::CrashLoop { .. } | Nemesis::RollingRestart { .. } => "crash",
@@ -114,7 +114,7 @@ pub(crate) struct NemesisRun {
 impl NemesisRun {
     /// Starts a nemesis that lasts `span` nanoseconds. `all` is the number of nodes in the cluster; `draw` gives a new
     /// draw at each call. `None` if the nemesis has too few nodes.
-    pub fn new(
+    pub(crate) fn new(
         nemesis: Nemesis<Vec<NodeId>>,
         span: u64,
         all: usize,
@@ -152,17 +152,17 @@ impl NemesisRun {
     }
 
     /// Whether the nemesis is one fault for its whole duration.
-    pub fn is_one_fault(&self) -> bool {
+    pub(crate) fn is_one_fault(&self) -> bool {
         matches!(self.nemesis, Nemesis::Halves(_) | Nemesis::Bridge(_))
     }
 
     /// The delay until the first step.
-    pub fn first(&self) -> u64 {
+    pub(crate) fn first(&self) -> u64 {
         self.clogs.last().map_or(0, |(from, ..)| *from)
     }
 
     /// The next step.
-    pub fn next(&mut self) -> Step {
+    pub(crate) fn next(&mut self) -> Step {
         self.step += 1;
         let in_flight = InFlight::Drop;
         match &self.nemesis {

@@ -5,7 +5,7 @@
 //! would do.
 
 /// A deadline this far away, 146 years, never expires.
-pub const NEVER: u64 = u64::MAX / 4;
+pub(super) const NEVER: u64 = u64::MAX / 4;
 
 /// The lower bound of the summed drift: a clock runs at a tenth of its rate at least.
 const MIN_PPM: i64 = -900_000;
@@ -28,7 +28,7 @@ pub(crate) struct Clock {
 impl Clock {
     /// The monotonic reading at a true time.
     #[inline]
-    pub fn monotonic(&self, now: u64) -> u64 {
+    pub(crate) fn monotonic(&self, now: u64) -> u64 {
         if self.drift_ppm == 0 && self.since == self.shown { now } else { self.drifted(now) }
     }
 
@@ -43,7 +43,7 @@ impl Clock {
     /// The first true time at which the monotonic clock will show `deadline`, at its current rate; `u64::MAX` from
     /// [`NEVER`] on.
     #[inline]
-    pub fn true_time_of(&self, deadline: u64) -> u64 {
+    pub(crate) fn true_time_of(&self, deadline: u64) -> u64 {
         if deadline >= NEVER {
             return u64::MAX;
         }
@@ -57,13 +57,13 @@ impl Clock {
     }
 
     /// Wall clock minus true time.
-    pub fn wall_error(&self, now: u64) -> i64 {
+    pub(crate) fn wall_error(&self, now: u64) -> i64 {
         let gained = self.monotonic(now) as i64 - now as i64;
         gained.saturating_sub(self.corrected).saturating_add(self.stepped)
     }
 
     /// Skews the clock from `now` on: steps the wall clock and adds to the drift.
-    pub fn skew(&mut self, now: u64, step: i64, drift_ppm: i64) {
+    pub(crate) fn skew(&mut self, now: u64, step: i64, drift_ppm: i64) {
         self.stepped = self.stepped.saturating_add(step);
         if drift_ppm != 0 {
             let shown = self.monotonic(now);

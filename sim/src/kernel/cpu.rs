@@ -34,7 +34,7 @@ pub(super) struct Cpu {
 impl Cpu {
     /// Schedules the next task of the run queue for the end of the last poll.
     #[inline(never)]
-    pub fn await_free(&mut self, node: NodeId, queue: &mut Queue) {
+    pub(super) fn await_free(&mut self, node: NodeId, queue: &mut Queue) {
         if !self.is_awaited {
             self.is_awaited = true;
             queue.push(self.busy_until, 0, Event::CpuFree(Id::new(node.0.into(), self.incarnation)));
@@ -44,29 +44,29 @@ impl Cpu {
 
 impl Kernel {
     /// Adds the CPU of the next node, which is down.
-    pub fn add_cpu(&mut self) {
+    pub(crate) fn add_cpu(&mut self) {
         self.cpus.push(Cpu { poll_cost: self.poll_cost, ..Cpu::default() });
     }
 
     #[inline]
-    pub fn is_up(&self, node: NodeId) -> bool {
+    pub(crate) fn is_up(&self, node: NodeId) -> bool {
         self.cpus[node.index()].up
     }
 
     /// The latest incarnation of a node; 0 before its first boot.
     #[inline]
-    pub fn incarnation(&self, node: NodeId) -> u32 {
+    pub(crate) fn incarnation(&self, node: NodeId) -> u32 {
         self.cpus[node.index()].incarnation
     }
 
     /// The incarnation of a node that is up.
     #[inline]
-    pub fn live_incarnation(&self, node: NodeId) -> Option<u32> {
+    pub(crate) fn live_incarnation(&self, node: NodeId) -> Option<u32> {
         self.cpus.get(node.index()).filter(|cpu| cpu.up).map(|cpu| cpu.incarnation)
     }
 
     /// Begins a new incarnation of a node that is down, and returns its number.
-    pub fn start_cpu(&mut self, node: NodeId) -> u32 {
+    pub(crate) fn start_cpu(&mut self, node: NodeId) -> u32 {
         let cpu = &mut self.cpus[node.index()];
         debug_assert!(!cpu.up, "booting a node that is up");
         cpu.up = true;
@@ -79,7 +79,7 @@ impl Kernel {
 
     /// Ends the incarnation, and defers the drops of its futures, in spawn order. A future in the middle of its poll
     /// follows when the poll returns. Returns the owner for the other deferred drops of the incarnation.
-    pub fn stop_cpu(&mut self, node: NodeId) -> Current {
+    pub(crate) fn stop_cpu(&mut self, node: NodeId) -> Current {
         let cpu = &mut self.cpus[node.index()];
         cpu.up = false;
         cpu.run_queue = RunQueue::default();
@@ -103,12 +103,12 @@ impl Kernel {
     }
 
     /// Pauses the node's tasks. Its clocks and the network continue. Pauses nest.
-    pub fn pause(&mut self, node: NodeId) {
+    pub(crate) fn pause(&mut self, node: NodeId) {
         self.cpus[node.index()].paused += 1;
     }
 
     /// Undoes one pause. After the last pause, all tasks run that were woken meanwhile.
-    pub fn resume(&mut self, node: NodeId) {
+    pub(crate) fn resume(&mut self, node: NodeId) {
         let cpu = &mut self.cpus[node.index()];
         cpu.paused = cpu.paused.saturating_sub(1);
         if cpu.paused == 0 {
@@ -117,7 +117,7 @@ impl Kernel {
     }
 
     /// Sets the cost of a poll for a fault, or ends the fault with `None`. The latest active fault decides.
-    pub fn slow_down(&mut self, node: NodeId, fault: u32, cost: Option<u64>) {
+    pub(crate) fn slow_down(&mut self, node: NodeId, fault: u32, cost: Option<u64>) {
         let cpu = &mut self.cpus[node.index()];
         cpu.slow_downs.retain(|(owner, _)| *owner != fault);
         cpu.slow_downs.extend(cost.map(|cost| (fault, cost)));

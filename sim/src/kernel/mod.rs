@@ -81,7 +81,7 @@ pub(crate) struct Kernel {
 }
 
 impl Kernel {
-    pub fn new(seed: Seed, wakers: Wakers) -> Kernel {
+    pub(crate) fn new(seed: Seed, wakers: Wakers) -> Kernel {
         let mut kernel = Kernel {
             now: 0,
             horizon: 0,
@@ -111,18 +111,18 @@ impl Kernel {
 
     /// Adds an event at the current time to the digest.
     #[inline]
-    pub fn hash(&mut self, tag: Tag, subject: u64, value: u64) {
+    pub(crate) fn hash(&mut self, tag: Tag, subject: u64, value: u64) {
         self.digest.event(tag, subject, value, self.now);
     }
 
     /// Whether a recorder wants lines of this kind.
     #[inline]
-    pub fn shows(&self, kind: Kind) -> bool {
+    pub(crate) fn shows(&self, kind: Kind) -> bool {
         self.recorder.as_ref().is_some_and(|recorder| recorder.wants(kind))
     }
 
     /// Gives the recorder a line, which may be about a message or about the poll of a task.
-    pub fn write(
+    pub(crate) fn write(
         &mut self,
         node: NodeId,
         kind: Kind,

@@ -170,7 +170,7 @@ pub(super) struct Queue {
 
 impl Queue {
     #[inline(always)]
-    pub fn push(&mut self, at: u64, priority: u32, event: Event) {
+    pub(super) fn push(&mut self, at: u64, priority: u32, event: Event) {
         self.sequence = self.sequence.wrapping_add(1);
         let tie = u64::from(priority) << 32 | u64::from(self.sequence);
         let key = u128::from(at) << 64 | u128::from(tie);
@@ -187,20 +187,20 @@ impl Queue {
 
     /// The time of the earliest entry; the end of time if the queue is empty.
     #[inline]
-    pub fn next_at(&self) -> u64 {
+    pub(super) fn next_at(&self) -> u64 {
         let listed = (self.list.key(0) >> 64) as u64;
         self.heap.peek().map_or(listed, |top| top.at().min(listed))
     }
 
     /// Whether an entry is due.
     #[inline]
-    pub fn is_due(&self, now: u64) -> bool {
+    pub(super) fn is_due(&self, now: u64) -> bool {
         self.next_at() <= now && self.len() > 0
     }
 
     /// Takes the earliest entry: its time and its event.
     #[inline(always)]
-    pub fn pop(&mut self) -> Option<(u64, Event)> {
+    pub(super) fn pop(&mut self) -> Option<(u64, Event)> {
         let is_in_heap = self.heap.peek().is_some_and(|top| top.key < self.list.key(0));
         if is_in_heap {
             return Some((self.next_at(), self.pop_from_heap()?));
@@ -214,7 +214,7 @@ impl Queue {
     }
 
     /// Notes that a timer in the queue was cancelled.
-    pub fn cancelled(&mut self, is_pending: impl Fn(TimerId) -> bool) {
+    pub(super) fn cancelled(&mut self, is_pending: impl Fn(TimerId) -> bool) {
         self.cancelled += 1;
         if self.cancelled > MIN_SWEEP && self.cancelled * 2 > self.len() {
             let is_live = |entry: &Entry| !matches!(entry.event, Event::Timer(timer) if !is_pending(timer));
@@ -226,7 +226,7 @@ impl Queue {
 
     /// Notes that the last popped entry was a cancelled timer.
     #[inline]
-    pub fn popped_cancelled(&mut self) {
+    pub(super) fn popped_cancelled(&mut self) {
         self.cancelled -= 1;
     }
 
@@ -235,7 +235,7 @@ impl Queue {
     }
 
     /// The number of entries, without cancelled timers.
-    pub fn live(&self) -> usize {
+    pub(super) fn live(&self) -> usize {
         self.len() - self.cancelled
     }
 }

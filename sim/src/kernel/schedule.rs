@@ -84,7 +84,7 @@ impl Default for RunQueue {
 
 impl RunQueue {
     #[inline]
-    pub fn push(&mut self, ready: Ready) {
+    pub(super) fn push(&mut self, ready: Ready) {
         if self.is_empty() { self.first = ready } else { self.push_to_rest(ready) }
     }
 
@@ -95,7 +95,7 @@ impl RunQueue {
     }
 
     #[inline]
-    pub fn pop(&mut self) -> Option<Ready> {
+    pub(super) fn pop(&mut self) -> Option<Ready> {
         if self.is_empty() {
             return None;
         }
@@ -109,14 +109,14 @@ impl RunQueue {
     }
 
     #[inline]
-    pub fn is_empty(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         self.first.task == TaskId::NONE
     }
 }
 
 impl Kernel {
     /// Sets the policy and the CPU model, before the first node is added.
-    pub fn configure(&mut self, policy: Policy, cpu: CpuModel) {
+    pub(crate) fn configure(&mut self, policy: Policy, cpu: CpuModel) {
         debug_assert!(self.cpus.is_empty(), "a CPU keeps the cost of a poll that it was added with");
         self.policy = policy;
         self.poll_cost = if policy == Policy::Fifo { 0 } else { cpu.poll.as_nanos() as u64 };
@@ -124,13 +124,13 @@ impl Kernel {
     }
 
     /// Reseeds the scheduler.
-    pub fn reseed(&mut self, seed: Seed) {
+    pub(crate) fn reseed(&mut self, seed: Seed) {
         self.schedule = seed.key(Purpose::Schedule, "");
     }
 
     /// Wakes a task: at once, or after a drawn jitter.
     #[inline(always)]
-    pub fn wake(&mut self, id: TaskId) {
+    pub(crate) fn wake(&mut self, id: TaskId) {
         if self.recorder.is_some() {
             self.record_wake(id);
         }
@@ -161,7 +161,7 @@ impl Kernel {
     /// Schedules a [`Step::Deliver`](super::Step::Deliver) of `token`. The draw orders the deliveries of one
     /// nanosecond.
     #[inline]
-    pub fn deliver_at(&mut self, at: u64, order: Draw, token: Id<()>) {
+    pub(crate) fn deliver_at(&mut self, at: u64, order: Draw, token: Id<()>) {
         let priority = if self.policy == Policy::Fifo { 0 } else { (order.0 >> 32) as u32 };
         self.queue.push(at.max(self.now), priority, Event::Deliver(token));
     }

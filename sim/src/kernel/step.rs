@@ -45,7 +45,7 @@ pub(crate) enum Step {
 impl Kernel {
     /// Runs until the owner has something to do.
     #[inline(always)]
-    pub fn next(&mut self) -> Step {
+    pub(crate) fn next(&mut self) -> Step {
         if !self.deferred_drops.is_empty() {
             return Step::DropDeferred;
         }
@@ -161,7 +161,7 @@ impl Kernel {
 
     /// Ends the poll of the current task.
     #[inline(always)]
-    pub fn polled(&mut self, future: BoxFuture, done: bool) {
+    pub(crate) fn polled(&mut self, future: BoxFuture, done: bool) {
         let Current { node, task: id, alive, .. } = self.current;
         match self.tasks.get_mut(id) {
             Some(task) if !done && alive && !task.aborted => task.future = Some(future),

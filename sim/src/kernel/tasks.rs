@@ -28,7 +28,7 @@ pub(crate) struct Current {
 
 impl Current {
     /// The host program, between polls.
-    pub const HOST: Current = Current { node: NodeId::HOST, incarnation: 0, task: TaskId::NONE, alive: false };
+    pub(crate) const HOST: Current = Current { node: NodeId::HOST, incarnation: 0, task: TaskId::NONE, alive: false };
 }
 
 /// A value whose destructor may be code under test. Its drop is deferred until the kernel is no longer borrowed.
@@ -61,7 +61,7 @@ impl Kernel {
     /// The node whose code is running. Panics on the host.
     #[track_caller]
     #[inline]
-    pub fn here(&self) -> NodeId {
+    pub(crate) fn here(&self) -> NodeId {
         if self.current.node == NodeId::HOST {
             panic!("sim: called by the host program, outside of any node; call it from a node's task");
         }
@@ -69,7 +69,7 @@ impl Kernel {
     }
 
     /// Starts a task on the running node. On a crashed node the future is only dropped.
-    pub fn spawn(&mut self, future: BoxFuture, spawned_at: &'static Location<'static>) -> Option<TaskId> {
+    pub(crate) fn spawn(&mut self, future: BoxFuture, spawned_at: &'static Location<'static>) -> Option<TaskId> {
         let node = self.here();
         if !self.current.alive {
             self.deferred_drops.push(DeferredDrop::Future(self.current, future));
@@ -79,7 +79,12 @@ impl Kernel {
     }
 
     /// Starts a task on a node that is up.
-    pub fn spawn_on(&mut self, node: NodeId, future: BoxFuture, spawned_at: &'static Location<'static>) -> TaskId {
+    pub(crate) fn spawn_on(
+        &mut self,
+        node: NodeId,
+        future: BoxFuture,
+        spawned_at: &'static Location<'static>,
+    ) -> TaskId {
         let owner = &mut self.cpus[node.index()];
         owner.spawned += 1;
         let task = Task {
@@ -100,7 +105,7 @@ impl Kernel {
     }
 
     /// Aborts a task: its future is dropped as soon as it is not being polled.
-    pub fn abort(&mut self, id: TaskId) {
+    pub(crate) fn abort(&mut self, id: TaskId) {
         let Some(task) = self.tasks.get_mut(id) else { return };
         task.aborted = true;
         if let Some(future) = task.future.take() {
@@ -111,27 +116,27 @@ impl Kernel {
     }
 
     /// Removes a task whose poll has panicked. Unwinding has dropped its future.
-    pub fn remove_task(&mut self, id: TaskId) {
+    pub(crate) fn remove_task(&mut self, id: TaskId) {
         self.tasks.remove(id);
     }
 
     /// The source location of a task's spawn; `None` once the task has ended.
-    pub fn spawned_at(&self, id: TaskId) -> Option<&'static Location<'static>> {
+    pub(crate) fn spawned_at(&self, id: TaskId) -> Option<&'static Location<'static>> {
         self.tasks.get(id).map(|task| task.spawned_at)
     }
 
     /// Whether a task has not ended.
-    pub fn has_task(&self, id: TaskId) -> bool {
+    pub(crate) fn has_task(&self, id: TaskId) -> bool {
         self.tasks.contains(id)
     }
 
     /// The number of tasks, for leak checks.
-    pub fn live_tasks(&self) -> usize {
+    pub(crate) fn live_tasks(&self) -> usize {
         self.tasks.len()
     }
 
     /// The tasks of `node`, in spawn order.
-    pub fn tasks_of(&self, node: NodeId) -> Vec<TaskId> {
+    pub(crate) fn tasks_of(&self, node: NodeId) -> Vec<TaskId> {
         let of_node = self.tasks.iter().filter(|(_, task)| task.node == node);
         let mut found: Vec<(u32, TaskId)> = of_node.map(|(id, task)| (task.ordinal, id)).collect();
         found.sort_unstable_by_key(|&(ordinal, _)| ordinal);

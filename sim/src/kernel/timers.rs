@@ -11,24 +11,24 @@ use crate::base::NodeId;
 impl Kernel {
     /// Moves true time forward to `at`.
     #[inline]
-    pub fn advance_to(&mut self, at: u64) {
+    pub(crate) fn advance_to(&mut self, at: u64) {
         self.now = self.now.max(at);
     }
 
     /// The clocks of a node. The host's clocks show true time.
-    pub fn clock(&self, node: NodeId) -> Clock {
+    pub(crate) fn clock(&self, node: NodeId) -> Clock {
         self.cpus.get(node.index()).map_or_else(Clock::default, |cpu| cpu.clock)
     }
 
     /// Steps the wall clock of a node, and adds to the drift of both its clocks.
-    pub fn skew(&mut self, node: NodeId, step: i64, drift_ppm: i64) {
+    pub(crate) fn skew(&mut self, node: NodeId, step: i64, drift_ppm: i64) {
         self.drifts |= drift_ppm != 0;
         self.cpus[node.index()].clock.skew(self.now, step, drift_ppm);
     }
 
     /// The reading of the running node's monotonic clock.
     #[inline]
-    pub fn clock_now(&self) -> u64 {
+    pub(crate) fn clock_now(&self) -> u64 {
         if self.drifts { self.drifted_now() } else { self.now }
     }
 
@@ -45,13 +45,13 @@ impl Kernel {
     /// Sets a timer for the time at which the running node's clock shows `deadline`. If the clock slows down in the
     /// meantime, the timer fires early, and its owner must check the clock again.
     #[inline]
-    pub fn add_timer(&mut self, deadline: u64, waker: &Waker) -> TimerId {
+    pub(crate) fn add_timer(&mut self, deadline: u64, waker: &Waker) -> TimerId {
         let at = if self.drifts { self.true_time_of(deadline) } else { deadline };
         self.arm((deadline < NEVER).then_some(at), waker)
     }
 
     /// Sets a timer for a true time: devices do not follow a node's clock.
-    pub fn add_true_timer(&mut self, at: u64, waker: &Waker) -> TimerId {
+    pub(crate) fn add_true_timer(&mut self, at: u64, waker: &Waker) -> TimerId {
         self.arm((at < NEVER).then_some(at), waker)
     }
 
@@ -66,7 +66,7 @@ impl Kernel {
     }
 
     /// Cancels the timer that was set for `deadline`, unless it has fired.
-    pub fn cancel_timer(&mut self, id: TimerId, deadline: u64) {
+    pub(crate) fn cancel_timer(&mut self, id: TimerId, deadline: u64) {
         if let Some(waiter) = self.timers.remove(id) {
             self.discard_waiter(waiter);
             if deadline < NEVER {
@@ -76,12 +76,12 @@ impl Kernel {
     }
 
     #[inline]
-    pub fn is_timer_pending(&self, id: TimerId) -> bool {
+    pub(crate) fn is_timer_pending(&self, id: TimerId) -> bool {
         self.timers.contains(id)
     }
 
     /// Replaces the waker of a pending timer.
-    pub fn rearm_timer(&mut self, id: TimerId, waker: &Waker) {
+    pub(crate) fn rearm_timer(&mut self, id: TimerId, waker: &Waker) {
         let Some(pending) = self.timers.get_mut(id) else { return };
         if !matches!(pending, Waiter::Foreign(old) if old.will_wake(waker)) {
             let old = std::mem::replace(pending, self.wakers.waiter(waker));

@@ -25,7 +25,7 @@ pub(crate) struct Wakers {
 impl Wakers {
     /// The data pointer of a task's waker.
     #[inline]
-    pub fn pack(self, task: TaskId) -> *const () {
+    pub(crate) fn pack(self, task: TaskId) -> *const () {
         debug_assert!(u64::from(task.slot()) <= MASK);
         let bits = u64::from(task.slot()) | u64::from(task.generation()) << BITS | u64::from(self.run) << (2 * BITS);
         std::ptr::without_provenance(bits as usize)
@@ -33,7 +33,7 @@ impl Wakers {
 
     /// The task of a data pointer, if the task belongs to this run.
     #[inline]
-    pub fn unpack(self, data: *const ()) -> Option<TaskId> {
+    pub(crate) fn unpack(self, data: *const ()) -> Option<TaskId> {
         let bits = data.addr() as u64;
         (bits >> (2 * BITS) == u64::from(self.run))
             .then_some(TaskId::new((bits & MASK) as u32, (bits >> BITS & MASK) as u32))
@@ -71,7 +71,7 @@ pub(crate) enum Waiter {
 impl Kernel {
     /// Wakes the task of a waker. Returns a foreign waker, which the caller must wake with the kernel released.
     #[inline]
-    pub fn wake_waker(&mut self, waker: Waker) -> Option<Waker> {
+    pub(crate) fn wake_waker(&mut self, waker: Waker) -> Option<Waker> {
         self.wake_waiter(self.wakers.adopt(waker))
     }
 
@@ -86,7 +86,7 @@ impl Kernel {
 
     /// Drops a waker. The drop of a foreign waker is deferred.
     #[inline]
-    pub fn discard(&mut self, waker: Option<Waker>) {
+    pub(crate) fn discard(&mut self, waker: Option<Waker>) {
         if let Some(waker) = waker {
             self.discard_waiter(self.wakers.adopt(waker));
         }

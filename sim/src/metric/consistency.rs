@@ -89,9 +89,9 @@ impl Spans {
     /// Begins the span `key` at the invocation of the node's pending operation, if there is one. Does nothing if the
     /// span has begun already.
     pub fn begin(&mut self, moment: &Moment, key: u64) {
-        let under_way = history::peek(|history| history.under_way(moment.node));
-        let began_ns = under_way.map_or(moment.at_ns, |(_, invoked)| invoked);
-        self.open.entry(key).or_insert(Span { began_ns, operation: under_way.map(|(at, _)| at) });
+        let pending = history::peek(|history| history.pending(moment.node));
+        let began_ns = pending.map_or(moment.at_ns, |(_, invoked)| invoked);
+        self.open.entry(key).or_insert(Span { began_ns, operation: pending.map(|(at, _)| at) });
     }
 
     /// Ends the span `key`: the operation is visible everywhere. Does nothing if the span is not open.

@@ -30,13 +30,13 @@ pub(crate) struct Coverage {
 }
 
 impl Coverage {
-    pub fn new(nodes: usize) -> Coverage {
+    pub(crate) fn new(nodes: usize) -> Coverage {
         Coverage { buckets: vec![0; WORDS], last_of: vec![0; nodes], last: NodeId::new(0) }
     }
 
     /// Adds an event, by the hash of its name.
     #[inline]
-    pub fn event(&mut self, node: NodeId, name: u64) {
+    pub(crate) fn event(&mut self, node: NodeId, name: u64) {
         if self.last != node {
             self.add(Feature::Interleaving, self.last_of[self.last.index()], name);
         }
@@ -44,12 +44,12 @@ impl Coverage {
         (self.last, self.last_of[node.index()]) = (node, name);
     }
 
-    pub fn fault(&mut self, node: NodeId, kind: &str) {
+    pub(crate) fn fault(&mut self, node: NodeId, kind: &str) {
         self.add(Feature::Fault, self.last_of[node.index()], hash_bytes(kind.as_bytes()));
     }
 
     /// Adds the probes that held, and returns all buckets in order.
-    pub fn finish(mut self, probes: &[&str]) -> Vec<u16> {
+    pub(crate) fn finish(mut self, probes: &[&str]) -> Vec<u16> {
         probes.iter().for_each(|name| self.add(Feature::Probe, 0, hash_bytes(name.as_bytes())));
         let mut buckets = Vec::new();
         for (index, mut word) in (0u16..).zip(self.buckets) {

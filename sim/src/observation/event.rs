@@ -117,7 +117,7 @@ pub(crate) trait AnyEvent: Any + Debug {
 
 impl dyn AnyEvent {
     #[inline]
-    pub fn downcast<E: Event>(&self) -> Option<&E> {
+    pub(crate) fn downcast<E: Event>(&self) -> Option<&E> {
         (self as &dyn Any).downcast_ref()
     }
 }

@@ -35,7 +35,7 @@ pub enum OpError {
     Unknown,
 }
 
-/// One operation of the history, whatever its type.
+/// A type-erased operation of the history.
 #[derive(Clone)]
 pub struct Entry {
     /// The process that invoked it.
@@ -52,7 +52,7 @@ pub struct Entry {
     ret: Option<Rc<dyn Value>>,
 }
 
-/// An operation or a result, whatever its type.
+/// A type-erased operation or result.
 pub(crate) trait Value: Any + Debug {}
 
 impl<T: Any + Debug> Value for T {}
@@ -67,7 +67,7 @@ impl Debug for Entry {
 #[derive(Clone, Debug, Default)]
 pub struct History {
     entries: Vec<Entry>,
-    /// The process that each node is at present, by node index; 0 is none yet.
+    /// The current process of each node, by node index; 0 if it has none.
     processes: Vec<u32>,
     next_process: u32,
 }
@@ -112,7 +112,7 @@ impl History {
         self.entries.iter().find(|entry| entry.process == process).map(|entry| entry.node)
     }
 
-    /// All operations as text. `name_of` knows the nodes.
+    /// All operations as text. `name_of` gives the name of a node.
     pub fn lines(&self, name_of: impl Fn(NodeId) -> String) -> Vec<Line> {
         let line = |entry: &Entry| Line {
             process: entry.process,
@@ -128,20 +128,18 @@ impl History {
     }
 
     /// How many operations ended with a result.
-    pub fn ok_count(&self) -> u64 {
+    pub(crate) fn ok_count(&self) -> u64 {
         self.entries.iter().filter(|entry| matches!(entry.ended, Some((_, Ended::Ok)))).count() as u64
     }
 
     /// How many operations of nodes have begun and not ended.
     pub(crate) fn in_flight(&self) -> u64 {
-        // The open ones are among the last of each process; a scan from the end stops early enough in practice, but
-        // crashes are rare and this is exact.
         self.entries.iter().filter(|entry| entry.ended.is_none()).count() as u64
     }
 
-    /// The operation that the node has invoked last, if it has not ended: its place among the entries, and when it was
+    /// The operation that the node has invoked last, if it has not ended: its index, and when it was
     /// invoked.
-    pub(crate) fn under_way(&self, node: NodeId) -> Option<(usize, u64)> {
+    pub(crate) fn pending(&self, node: NodeId) -> Option<(usize, u64)> {
         let last = self.entries.iter().rposition(|entry| entry.node == node)?;
         let entry = &self.entries[last];
         entry.ended.is_none().then_some((last, entry.invoked))
@@ -178,16 +176,16 @@ impl History {
 pub(crate) mod tests {
     use super::*;
 
-    /// An operation of a node, whatever it is.
+    /// An arbitrary operation of a node.
     pub fn entry(node: u16, invoked: u64, ended: Option<(u64, Ended)>) -> Entry {
         Entry { process: 1, node: NodeId(node), kind: "op", invoked, ended, op: Rc::new(()), ret: None }
     }
 
     #[test]
-    fn what_a_node_has_under_way_is_the_last_that_it_invoked() {
+    fn the_pending_operation_of_a_node_is_its_last() {
         let entries = vec![entry(0, 10, None), entry(1, 20, Some((30, Ended::Ok))), entry(0, 40, None)];
         let history = History { entries, ..History::default() };
-        assert_eq!(history.under_way(NodeId(0)), Some((2, 40)));
-        assert_eq!((history.under_way(NodeId(1)), history.under_way(NodeId(2))), (None, None));
+        assert_eq!(history.pending(NodeId(0)), Some((2, 40)));
+        assert_eq!((history.pending(NodeId(1)), history.pending(NodeId(2))), (None, None));
     }
 }

@@ -44,19 +44,19 @@ pub(crate) struct Listeners {
 }
 
 impl Listeners {
-    pub fn subscribe(&mut self, kind: &'static EventKind, subscription: Subscription) {
+    pub(crate) fn subscribe(&mut self, kind: &'static EventKind, subscription: Subscription) {
         self.events.resize(EVENTS.len(), None);
         Rc::make_mut(self.events[dense_id(kind)].get_or_insert_default()).push(subscription);
     }
 
     #[inline]
-    pub fn of(&self, kind: &'static EventKind) -> Option<Rc<Vec<Subscription>>> {
+    pub(crate) fn of(&self, kind: &'static EventKind) -> Option<Rc<Vec<Subscription>>> {
         self.events.get(dense_id(kind))?.clone()
     }
 
     /// The names of the events that `owner` listens to. They are sorted, since the linker decides the order of the
     /// catalogue.
-    pub fn subscriptions_of(&self, owner: &str) -> Vec<&'static str> {
+    pub(crate) fn subscriptions_of(&self, owner: &str) -> Vec<&'static str> {
         let is_subscribed =
             |kind: &&'static EventKind| self.of(kind).is_some_and(|all| all.iter().any(|one| one.owner == owner));
         let mut names: Vec<_> = EVENTS.iter().filter(is_subscribed).map(|kind| kind.name).collect();

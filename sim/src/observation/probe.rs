@@ -74,7 +74,7 @@ struct Buggify {
 }
 
 impl Probes {
-    pub fn new() -> Probes {
+    pub(crate) fn new() -> Probes {
         Probes {
             catalogue: &PROBES,
             events: vec![0; EVENTS.len()],
@@ -93,7 +93,7 @@ impl Probes {
 
     /// Counts an event. Returns the hash of its name, for the digest.
     #[inline]
-    pub fn count(&mut self, kind: &'static EventKind) -> u64 {
+    pub(crate) fn count(&mut self, kind: &'static EventKind) -> u64 {
         let id = event::dense_id(kind);
         self.events[id] += 1;
         EVENT_NAMES[id]
@@ -101,13 +101,13 @@ impl Probes {
 
     /// Counts a site that held or fired.
     #[inline]
-    pub fn hit(&mut self, site: &'static Probe) {
+    pub(crate) fn hit(&mut self, site: &'static Probe) {
         let id = self.id(site);
         self.hits[id] += 1;
     }
 
     /// Whether a planted bug is on, which counts as a hit.
-    pub fn is_planted(&mut self, site: &'static Probe) -> bool {
+    pub(crate) fn is_planted(&mut self, site: &'static Probe) -> bool {
         let id = self.id(site);
         self.hits[id] += u64::from(self.planted[id]);
         self.planted[id]
@@ -115,13 +115,13 @@ impl Probes {
 
     /// Whether a failpoint is enabled, for the run or by a fault.
     #[inline]
-    pub fn is_on(&self, site: &'static Probe) -> bool {
+    pub(crate) fn is_on(&self, site: &'static Probe) -> bool {
         let point = &self.buggify[self.id(site)];
         point.enabled || point.forced > 0
     }
 
     /// Whether an enabled failpoint fires this time.
-    pub fn draw_buggify(&mut self, site: &'static Probe, node: NodeId) -> bool {
+    pub(crate) fn draw_buggify(&mut self, site: &'static Probe, node: NodeId) -> bool {
         let id = self.id(site);
         let point = &mut self.buggify[id];
         let Some(key) = point.key else { return false };
@@ -130,14 +130,14 @@ impl Probes {
     }
 
     /// Switches planted bugs on.
-    pub fn plant(&mut self, names: &[String]) {
+    pub(crate) fn plant(&mut self, names: &[String]) {
         for (probe, on) in PROBES.iter().zip(&mut self.planted) {
             *on |= probe.kind == ProbeKind::Planted && names.iter().any(|name| name == probe.name);
         }
     }
 
     /// Enables the named failpoints, or a random quarter. Returns the enabled names, sorted.
-    pub fn enable_buggify(&mut self, seed: Seed, named: Option<&[String]>) -> Vec<String> {
+    pub(crate) fn enable_buggify(&mut self, seed: Seed, named: Option<&[String]>) -> Vec<String> {
         let mut enabled = std::collections::BTreeSet::new();
         for (probe, state) in PROBES.iter().zip(&mut self.buggify) {
             if probe.kind != ProbeKind::Buggify {
@@ -157,12 +157,12 @@ impl Probes {
     }
 
     /// Undoes [`Probes::enable_buggify`] at the heal.
-    pub fn disable_buggify(&mut self) {
+    pub(crate) fn disable_buggify(&mut self) {
         self.buggify.iter_mut().for_each(|point| point.enabled = false);
     }
 
     /// Enables failpoints for a fault, or disables them again: `by` is 1 or -1.
-    pub fn force_buggify(&mut self, seed: Seed, by: i32, wanted: impl Fn(&str) -> bool) {
+    pub(crate) fn force_buggify(&mut self, seed: Seed, by: i32, wanted: impl Fn(&str) -> bool) {
         for (probe, state) in PROBES.iter().zip(&mut self.buggify) {
             if probe.kind == ProbeKind::Buggify && wanted(probe.name) {
                 state.forced = state.forced.saturating_add_signed(by);
@@ -172,7 +172,7 @@ impl Probes {
     }
 
     /// Reseeds every failpoint. Enabled failpoints stay enabled.
-    pub fn reseed(&mut self, seed: Seed) {
+    pub(crate) fn reseed(&mut self, seed: Seed) {
         for (probe, state) in PROBES.iter().zip(&mut self.buggify) {
             if let Some(key) = &mut state.key {
                 *key = seed.key(Purpose::Buggify, probe.name);
@@ -181,12 +181,12 @@ impl Probes {
     }
 
     /// The counts of the observed events, by name.
-    pub fn event_counts(&self) -> impl Iterator<Item = (&'static str, u64)> {
+    pub(crate) fn event_counts(&self) -> impl Iterator<Item = (&'static str, u64)> {
         EVENTS.iter().zip(&self.events).filter(|(_, count)| **count > 0).map(|(kind, count)| (kind.name, *count))
     }
 
     /// The names of `sometimes!` and `reachable!` sites that held, sorted.
-    pub fn held(&self) -> Vec<&'static str> {
+    pub(crate) fn held(&self) -> Vec<&'static str> {
         let mut held: Vec<&'static str> = PROBES
             .iter()
             .zip(&self.hits)
@@ -199,7 +199,7 @@ impl Probes {
     }
 
     /// How often failpoints and planted bugs fired.
-    pub fn fired(&self, kind: ProbeKind) -> u64 {
+    pub(crate) fn fired(&self, kind: ProbeKind) -> u64 {
         PROBES.iter().zip(&self.hits).filter(|(probe, _)| probe.kind == kind).map(|(_, hits)| hits).sum()
     }
 }

@@ -88,12 +88,12 @@ pub(super) struct Clients {
 }
 
 impl Clients {
-    pub fn new(nodes: Vec<NodeId>) -> Clients {
+    pub(super) fn new(nodes: Vec<NodeId>) -> Clients {
         Clients { nodes: nodes.into(), restartable: Rc::default() }
     }
 
     /// The code of a client node: it restarts the node's restartable workloads.
-    pub fn main(&self, node: NodeId) -> RoleMain {
+    pub(super) fn main(&self, node: NodeId) -> RoleMain {
         let clients = self.clone();
         Rc::new(move || {
             let clients = clients.clone();
@@ -115,7 +115,7 @@ impl Clients {
     }
 
     /// Starts the workloads of a phase, each on its clients.
-    pub fn start(&self, when: Phase, prepared: &Prepared<'_>) -> Result<Running, ScenarioError> {
+    pub(super) fn start(&self, when: Phase, prepared: &Prepared<'_>) -> Result<Running, ScenarioError> {
         let Prepared { run: Run { scenario, plan, .. }, instance, nodes, .. } = prepared;
         let running = Running::default();
         for table in plan.workloads.iter().filter(|workload| workload.phase == when) {

@@ -77,7 +77,7 @@ fn fork(node: NodeId, seed: u64) -> Disk {
 impl Ended<'_> {
     /// Opens the images in order, up to the first failure. A run that has failed may still have faults active, and
     /// opens none.
-    pub fn open_images(mut self) -> Self {
+    pub(super) fn open_images(mut self) -> Self {
         let (run, images) = (self.prepared.run, self.prepared.images.take());
         let Some(table) = run.images().filter(|_| self.finished.healed_ns.is_some() && !world::has_failed()) else {
             return self;

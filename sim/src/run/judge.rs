@@ -29,7 +29,7 @@ pub(super) fn is_unknown(failure: &Failure) -> bool {
 }
 
 impl<'a> Ended<'a> {
-    pub fn judge(mut self) -> Judged<'a> {
+    pub(super) fn judge(mut self) -> Judged<'a> {
         let take_failures = || world::with(|world| std::mem::take(&mut world.failures));
         let (prepared, finished) = (&self.prepared, &self.finished);
         let mut failures = take_failures();

@@ -59,7 +59,7 @@ pub struct RunOptions {
 }
 
 /// Gets the client operations of a run.
-pub type HistorySink = Box<dyn FnOnce(Vec<history::Line>) + Send>;
+type HistorySink = Box<dyn FnOnce(Vec<history::Line>) + Send>;
 
 /// Why there is no report.
 #[derive(Debug, Clone, thiserror::Error)]

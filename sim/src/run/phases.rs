@@ -36,14 +36,14 @@ pub(super) struct Ended<'a> {
 
 impl Ended<'_> {
     /// The client operations as text.
-    pub fn history(&self) -> Vec<history::Line> {
+    pub(super) fn history(&self) -> Vec<history::Line> {
         self.finished.history.lines(|node| self.finished.name_of(node))
     }
 }
 
 impl<'a> Prepared<'a> {
     /// Runs the phases, up to the beginning of `end` if that is the main phase.
-    pub fn execute(self, end: Option<Phase>) -> Result<Ended<'a>, ScenarioError> {
+    pub(super) fn execute(self, end: Option<Phase>) -> Result<Ended<'a>, ScenarioError> {
         let healed_ns = self.phases(end)?;
         Ok(self.end(healed_ns))
     }

@@ -40,7 +40,7 @@ pub(super) struct Prepared<'a> {
 }
 
 impl<'a> Run<'a> {
-    pub fn new(
+    pub(super) fn new(
         system: &'a dyn DynSystem,
         scenario: &'a Scenario,
         seed: u64,
@@ -56,7 +56,7 @@ impl<'a> Run<'a> {
     }
 
     /// The settings of the run's world.
-    pub fn world(&self, checks: Vec<String>, recorder: Option<Recorder>) -> Config {
+    pub(super) fn world(&self, checks: Vec<String>, recorder: Option<Recorder>) -> Config {
         let table = &self.plan.run;
         Config {
             seed: Seed(self.seed),
@@ -74,7 +74,7 @@ impl<'a> Run<'a> {
     }
 
     /// Populates the world that this thread has entered.
-    pub fn prepare(&self, reseed: Option<Reseed>, coverage: bool) -> Result<Prepared<'_>, ScenarioError> {
+    pub(super) fn prepare(&self, reseed: Option<Reseed>, coverage: bool) -> Result<Prepared<'_>, ScenarioError> {
         let Run { system, scenario, plan, .. } = self;
         let instance = system.instantiate(plan.system_params()).map_err(|error| scenario.system_error(plan, &error))?;
         let instance: Rc<dyn Instance> = Rc::from(instance);

@@ -16,7 +16,7 @@ use crate::fault::{Fault, Nemesis};
 
 impl Action {
     /// All alternatives.
-    pub fn all(&self) -> Vec<&What> {
+    pub(crate) fn all(&self) -> Vec<&What> {
         match self {
             Action::Always(what) => vec![what],
             Action::OneOf(choices) => choices.iter().map(|choice| &choice.what).collect(),
@@ -34,12 +34,12 @@ impl What {
     }
 
     /// Whether the fault has no duration.
-    pub fn is_momentary(&self) -> bool {
+    pub(crate) fn is_momentary(&self) -> bool {
         matches!(self, What::Fault(fault) if fault.is_momentary())
     }
 
     /// All targets, in the order of the file.
-    pub fn targets(&self) -> Vec<&Targets> {
+    pub(crate) fn targets(&self) -> Vec<&Targets> {
         match self {
             What::Fault(fault) => fault.targets(),
             What::Nemesis(nemesis) => vec![nemesis.nodes()],

@@ -24,7 +24,7 @@ pub(super) struct Cluster {
 }
 
 impl Cluster {
-    pub fn new(plan: &Plan, description: &Description, instance: &dyn Instance) -> Cluster {
+    pub(super) fn new(plan: &Plan, description: &Description, instance: &dyn Instance) -> Cluster {
         Cluster {
             roster: Roster::new(instance.nodes(), plan.run.zones),
             client_role: instance.client_role(),
@@ -33,13 +33,13 @@ impl Cluster {
         }
     }
 
-    pub fn len(&self) -> usize {
+    pub(super) fn len(&self) -> usize {
         self.roster.nodes.len()
     }
 
     /// The most clients that the targets can hit along with other nodes. Targets that name only clients are intentional
     /// and do not count.
-    pub fn collateral_clients(&self, targets: &Targets) -> usize {
+    pub(super) fn collateral_clients(&self, targets: &Targets) -> usize {
         let is_along = |target: &&Target| {
             let pool = self.pool(target).unwrap_or_default();
             pool.iter().any(|&node| !self.is_client(node) && self.node(node).role != OPERATOR)
@@ -80,7 +80,7 @@ impl Cluster {
     }
 
     /// The names of all nodes.
-    pub fn names(&self) -> impl Iterator<Item = &str> {
+    pub(super) fn names(&self) -> impl Iterator<Item = &str> {
         self.roster.nodes.iter().map(|node| node.name.as_str())
     }
 
@@ -89,16 +89,16 @@ impl Cluster {
     }
 
     /// The clients.
-    pub fn clients(&self) -> impl Iterator<Item = &NodeSpec> {
+    pub(super) fn clients(&self) -> impl Iterator<Item = &NodeSpec> {
         self.roster.nodes.iter().filter(|node| Some(&node.role) == self.client_role.as_ref())
     }
 
-    pub fn is_client(&self, node: usize) -> bool {
+    pub(super) fn is_client(&self, node: usize) -> bool {
         Some(&self.node(node).role) == self.client_role.as_ref()
     }
 
     /// The nodes that a target always matches; `None` if that depends on the state of the run.
-    pub fn nodes_of(&self, target: &Target) -> Option<BTreeSet<usize>> {
+    pub(super) fn nodes_of(&self, target: &Target) -> Option<BTreeSet<usize>> {
         match target {
             Target::All => Some((0..self.len()).collect()),
             Target::Name(name) if self.selectors.contains(name) || name == ZONES => None,
@@ -117,7 +117,7 @@ impl Cluster {
     }
 
     /// The nodes that several targets always match together.
-    pub fn fixed(&self, targets: &Targets) -> Option<BTreeSet<usize>> {
+    pub(super) fn fixed(&self, targets: &Targets) -> Option<BTreeSet<usize>> {
         targets.0.iter().try_fold(BTreeSet::new(), |mut all, target| {
             all.extend(self.nodes_of(target)?);
             Some(all)
@@ -125,7 +125,7 @@ impl Cluster {
     }
 
     /// The maximum number of nodes that several targets match; `None` if that depends on the state of the run.
-    pub fn most(&self, targets: &Targets) -> Option<usize> {
+    pub(super) fn most(&self, targets: &Targets) -> Option<usize> {
         if let Some(nodes) = self.fixed(targets) {
             return Some(nodes.len());
         }
@@ -140,7 +140,7 @@ impl Cluster {
     }
 
     /// The reason, if the budget allows none of these nodes to be down.
-    pub fn refusal_of_each(&self, targets: &Targets) -> Option<String> {
+    pub(super) fn refusal_of_each(&self, targets: &Targets) -> Option<String> {
         let mut pool = BTreeSet::new();
         for target in &targets.0 {
             pool.extend(self.nodes_of(target.base())?);
@@ -157,7 +157,7 @@ impl Cluster {
     }
 
     /// The reason, if the budget never allows these nodes to be down together.
-    pub fn refusal(&self, targets: &Targets) -> Option<String> {
+    pub(super) fn refusal(&self, targets: &Targets) -> Option<String> {
         let mut least: BTreeMap<&str, usize> = BTreeMap::new();
         let fixed: BTreeSet<usize> = targets.0.iter().filter_map(|target| self.nodes_of(target)).flatten().collect();
         for node in fixed {

@@ -22,7 +22,7 @@ use crate::system::{Description, NodeSpec, OPERATOR};
 ///
 /// All unknown names, with suggestions. An unknown name in `[expect]` counts zero, and is only a warning of
 /// [`super::examine()`].
-pub fn check(
+pub(crate) fn check(
     scenario: &Scenario,
     plan: &Plan,
     description: &Description,

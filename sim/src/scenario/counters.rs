@@ -36,7 +36,7 @@ pub(crate) enum Availability<'a> {
 }
 
 impl Availability<'_> {
-    pub fn parse(name: &str) -> Option<Availability<'_>> {
+    pub(crate) fn parse(name: &str) -> Option<Availability<'_>> {
         if name == UNAVAILABLE {
             return Some(Availability::Unavailable);
         }

@@ -43,7 +43,7 @@ impl Diagnostic {
     }
 
     /// A warning with only a title so far.
-    pub fn warning(title: impl Into<String>) -> Diagnostic {
+    pub(crate) fn warning(title: impl Into<String>) -> Diagnostic {
         Diagnostic { level: Level::Warning, ..Diagnostic::error(title) }
     }
 

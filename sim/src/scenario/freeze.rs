@@ -17,7 +17,7 @@ use crate::fault::Fault;
 
 /// An injected fault, with the nodes that it hit and a unique name.
 #[derive(Clone, Debug)]
-pub struct FrozenFault {
+pub(crate) struct FrozenFault {
     /// The name of its rule, made unique.
     pub name: String,
     /// The fault, with its resolved targets.
@@ -43,7 +43,7 @@ struct Tables<'a> {
 }
 
 /// Writes a scenario that replays this run: with any seed it gives `plan`, with `faults` as its rules.
-pub fn freeze(scenario: &Scenario, plan: &Plan, frozen: &Frozen, faults: &[FrozenFault]) -> String {
+pub(crate) fn freeze(scenario: &Scenario, plan: &Plan, frozen: &Frozen, faults: &[FrozenFault]) -> String {
     let tables = Tables {
         description: &plan.description,
         system: plan.system.get_ref(),

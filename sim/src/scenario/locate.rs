@@ -22,7 +22,7 @@ pub(super) fn value_at<'t>(root: &'t Table, path: &[&str]) -> Option<&'t Spanned
 pub(super) struct Places<'t>(Vec<(Range<usize>, Item<'t>)>);
 
 impl<'t> Places<'t> {
-    pub fn of(root: &'t Table) -> Places<'t> {
+    pub(super) fn of(root: &'t Table) -> Places<'t> {
         let mut items = Vec::new();
         each(root, &mut |item, span| items.push((span, item)));
         items.sort_by_key(|(span, _)| span.start);
@@ -31,19 +31,19 @@ impl<'t> Places<'t> {
 
     /// The errors that `check` finds. Each run validates its plan and only an error needs a span, so the first pass has
     /// no spans.
-    pub fn errors(root: &'t Table, check: impl Fn(&Places<'t>) -> Vec<Diagnostic>) -> Vec<Diagnostic> {
+    pub(super) fn errors(root: &'t Table, check: impl Fn(&Places<'t>) -> Vec<Diagnostic>) -> Vec<Diagnostic> {
         if check(&Places(Vec::new())).is_empty() { Vec::new() } else { check(&Places::of(root)) }
     }
 
     /// The span of the first item inside `within` that satisfies `wanted`.
-    pub fn find(&self, within: &Range<usize>, wanted: impl Fn(Item<'t>) -> bool) -> Option<Range<usize>> {
+    pub(super) fn find(&self, within: &Range<usize>, wanted: impl Fn(Item<'t>) -> bool) -> Option<Range<usize>> {
         let first = self.0.partition_point(|(span, _)| span.start < within.start);
         let mut inside = self.0[first..].iter().take_while(|(span, _)| span.start <= within.end);
         inside.find(|(span, item)| span.end <= within.end && wanted(*item)).map(|(span, _)| span.clone())
     }
 
     /// The string that a target was read from, or else all of `within`.
-    pub fn of_target(&self, target: &Target, within: &Range<usize>) -> Range<usize> {
+    pub(super) fn of_target(&self, target: &Target, within: &Range<usize>) -> Range<usize> {
         let wanted = |item: Item<'_>| matches!(item, Item::Text(text) if text.parse().as_ref() == Ok(target));
         self.find(within, wanted).unwrap_or_else(|| within.clone())
     }

@@ -12,7 +12,7 @@ use crate::system::{NodeSpec, OPERATOR};
 /// How many nodes of one group may be down at once.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Limit {
+pub(crate) enum Limit {
     /// Fewer than half of its nodes: none in a group of one or two.
     #[default]
     Minority,
@@ -44,7 +44,7 @@ pub struct MaxDown {
 
 impl MaxDown {
     /// The same limit for every group.
-    pub fn each(limit: Limit) -> MaxDown {
+    pub(crate) fn each(limit: Limit) -> MaxDown {
         MaxDown { limits: vec![("*".to_owned(), limit)] }
     }
 

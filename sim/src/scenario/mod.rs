@@ -33,7 +33,7 @@ pub(crate) use check::check;
 pub use error::{Diagnostic, Level, Place, ScenarioError, suggest};
 pub use examine::{Examined, examine};
 pub(crate) use freeze::freeze;
-pub use max_down::{Limit, MaxDown};
+pub use max_down::MaxDown;
 pub use parse::Draft;
 pub(crate) use parse::Scenario;
 pub use plan::{
@@ -43,7 +43,7 @@ pub use plan::{
 pub use read::read;
 pub use schema::schema;
 pub use source::Source;
-pub use target::{Count, Target, Targets};
+pub use target::Targets;
 
 #[cfg(test)]
 mod tests;

@@ -244,12 +244,12 @@ impl Scenario {
     }
 
     /// Locates an error in the arguments of a workload.
-    pub fn workload_error(&self, workload: &WorkloadTable, error: &ReadError) -> ScenarioError {
+    pub(crate) fn workload_error(&self, workload: &WorkloadTable, error: &ReadError) -> ScenarioError {
         self.error(vec![self.draft.in_table(args_span(workload), error)])
     }
 
     /// Locates an error in the parameters or arguments of a fault.
-    pub fn action_error(&self, rule: &FaultRule, error: &ReadError) -> ScenarioError {
+    pub(crate) fn action_error(&self, rule: &FaultRule, error: &ReadError) -> ScenarioError {
         self.error(vec![self.draft.in_table(rule.what.span(), error)])
     }
 
@@ -267,7 +267,7 @@ pub(super) struct Findings {
 
 impl Findings {
     /// Adds the problems of another sample.
-    pub fn add(&mut self, problems: Vec<Diagnostic>) {
+    pub(super) fn add(&mut self, problems: Vec<Diagnostic>) {
         let known = |problem: &Diagnostic| match &problem.span {
             Some(span) => self.all.iter().any(|known| known.span.as_ref() == Some(span)),
             None => self.all.iter().any(|known| known.title == problem.title),

@@ -61,7 +61,7 @@ pub struct Plan {
     pub draws: Vec<(String, String)>,
     /// The phases whose workloads the file specifies, possibly as none.
     #[serde(skip)]
-    pub phases: BTreeSet<Phase>,
+    pub(crate) phases: BTreeSet<Phase>,
 }
 
 fn default_network() -> Spanned<LinkConfig> {
@@ -70,7 +70,7 @@ fn default_network() -> Spanned<LinkConfig> {
 
 impl Plan {
     /// The name of the system under test.
-    pub fn system_name(&self) -> &str {
+    pub(crate) fn system_name(&self) -> &str {
         self.system.get_ref().get("name").and_then(toml::Value::as_str).unwrap_or_default()
     }
 

@@ -36,17 +36,17 @@ pub(super) struct Suppressed {
 
 impl Suppressed {
     /// Whether errors at this span are suppressed.
-    pub fn covers(&self, span: &Range<usize>) -> bool {
+    pub(super) fn covers(&self, span: &Range<usize>) -> bool {
         self.spans.iter().any(|outer| outer.start <= span.start && span.end <= outer.end)
     }
 
     /// Whether this diagnostic is a follow-up error.
-    pub fn hides(&self, problem: &Diagnostic) -> bool {
+    pub(super) fn hides(&self, problem: &Diagnostic) -> bool {
         problem.span.as_ref().is_some_and(|span| self.covers(span))
     }
 
     /// Whether the entry at this span may have lost its trigger.
-    pub fn trigger(&self, entry: &Range<usize>) -> bool {
+    pub(super) fn trigger(&self, entry: &Range<usize>) -> bool {
         self.triggers.contains(&entry.start)
     }
 
@@ -94,7 +94,7 @@ pub(super) struct Recovery {
 
 impl Recovery {
     /// Reports malformed draws and removes their units.
-    pub fn remove_draws(&mut self, tree: &mut Table, problems: Vec<Diagnostic>) {
+    pub(super) fn remove_draws(&mut self, tree: &mut Table, problems: Vec<Diagnostic>) {
         for problem in problems {
             if let Some(path) = problem.span.as_ref().and_then(|span| find(tree, span)) {
                 self.suppressed.add(tree, unit(&path));
@@ -105,7 +105,7 @@ impl Recovery {
     }
 
     /// Reads a plan from the valid parts of the tree. Afterwards the tree matches the plan.
-    pub fn read(&mut self, tree: &mut Table) -> Option<Plan> {
+    pub(super) fn read(&mut self, tree: &mut Table) -> Option<Plan> {
         for _ in 0..MAX_ERRORS {
             match document::from_table(tree) {
                 Ok(plan) => return Some(plan),

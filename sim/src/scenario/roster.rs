@@ -16,7 +16,7 @@ pub(crate) struct Roster {
 
 impl Roster {
     /// The n-th node of each group is in zone n modulo `zones`.
-    pub fn new(nodes: Vec<NodeSpec>, zones: u16) -> Roster {
+    pub(crate) fn new(nodes: Vec<NodeSpec>, zones: u16) -> Roster {
         let mut seen = BTreeMap::<&str, u16>::new();
         let mut of = Vec::with_capacity(nodes.len());
         for NodeSpec { role, group, .. } in &nodes {
@@ -28,7 +28,7 @@ impl Roster {
     }
 
     /// The nodes that a name stands for: a node, a group or a role, a zone, or else a glob of node names.
-    pub fn named(&self, name: &str) -> Vec<usize> {
+    pub(crate) fn named(&self, name: &str) -> Vec<usize> {
         let exact = self.matching(|node| node.name == name);
         if !exact.is_empty() {
             return exact;
@@ -48,12 +48,12 @@ impl Roster {
     }
 
     /// The nodes of a zone.
-    pub fn in_zone(&self, zone: u16) -> Vec<usize> {
+    pub(crate) fn in_zone(&self, zone: u16) -> Vec<usize> {
         (0..self.nodes.len()).filter(|&index| self.zones[index] == Some(zone)).collect()
     }
 
     /// The zones that have nodes.
-    pub fn zones(&self) -> BTreeSet<u16> {
+    pub(crate) fn zones(&self) -> BTreeSet<u16> {
         self.zones.iter().copied().flatten().collect()
     }
 }

@@ -8,12 +8,12 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::error::suggest;
 use crate::base::NodeSpec;
-pub use crate::base::ZONES;
+pub(crate) use crate::base::ZONES;
 use crate::base::glob_matches;
 
-/// The union of several targets.
+/// The nodes that a fault or a workload names: the union of several target expressions, as `scenarios/README.md` has them.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Targets(pub Vec<Target>);
+pub struct Targets(pub(crate) Vec<Target>);
 
 /// An expression that selects nodes.
 ///
@@ -24,7 +24,7 @@ pub struct Targets(pub Vec<Target>);
 /// draw   = "random" "(" [number ","] target ")" | ("minority" | "majority") "(" target ")"
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Target {
+pub(crate) enum Target {
     /// Every node.
     All,
     /// In a partition: every node that no other group has.
@@ -49,7 +49,7 @@ pub enum Target {
 
 /// How many nodes to draw.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Count {
+pub(crate) enum Count {
     /// This many nodes, or all nodes if there are fewer.
     Nodes(u64),
     /// The largest number that is less than half.
@@ -72,7 +72,7 @@ impl Count {
 
 impl Target {
     /// The target without `random(..)` and the like around it.
-    pub fn base(&self) -> &Target {
+    pub(crate) fn base(&self) -> &Target {
         match self {
             Target::Random { of, .. } => of,
             plain => plain,
@@ -80,7 +80,7 @@ impl Target {
     }
 
     /// The target and its subexpressions, outermost first.
-    pub fn parts(&self) -> Vec<&Target> {
+    pub(crate) fn parts(&self) -> Vec<&Target> {
         let mut parts = vec![self];
         match self {
             Target::Not(of) | Target::Random { of, .. } => parts.extend(of.parts()),
@@ -118,12 +118,12 @@ impl Target {
 
 impl Targets {
     /// The first target that contains `part`.
-    pub fn mentions(&self, part: &Target) -> Option<&Target> {
+    pub(crate) fn mentions(&self, part: &Target) -> Option<&Target> {
         self.0.iter().find(|target| target.parts().contains(&part))
     }
 
     /// Whether a target matches the node by name, role or group. Selectors and draws match no node here.
-    pub fn names(&self, node: &NodeSpec) -> bool {
+    pub(crate) fn names(&self, node: &NodeSpec) -> bool {
         self.0.iter().any(|target| target.has(node).unwrap_or(false))
     }
 }

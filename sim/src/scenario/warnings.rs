@@ -44,12 +44,12 @@ struct Linter<'w, 'a> {
 }
 
 impl<'a> Warnings<'a> {
-    pub fn new(tree: &'a Table, places: &'a Places<'a>) -> Warnings<'a> {
+    pub(super) fn new(tree: &'a Table, places: &'a Places<'a>) -> Warnings<'a> {
         Warnings { tree, places, found: BTreeMap::new(), suggested: BTreeSet::new(), frozen: false }
     }
 
     /// Lints one sample of the scenario.
-    pub fn lint(&mut self, plan: &Plan, description: &Description, instance: &dyn Instance) {
+    pub(super) fn lint(&mut self, plan: &Plan, description: &Description, instance: &dyn Instance) {
         // A frozen file records a run, and gets no warnings.
         self.frozen |= plan.frozen.is_some();
         self.suggested.extend(description.suggested.iter().map(|suggested| suggested.phase));
@@ -63,7 +63,7 @@ impl<'a> Warnings<'a> {
     }
 
     /// All warnings.
-    pub fn all(mut self) -> Vec<Diagnostic> {
+    pub(super) fn all(mut self) -> Vec<Diagnostic> {
         if self.frozen {
             return Vec::new();
         }

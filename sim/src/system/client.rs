@@ -2,7 +2,8 @@
 
 use std::rc::Rc;
 
-use crate::api::history::{self, Call, Op, OpError};
+use crate::api::history::{self, Call, Op};
+use crate::observation::history::OpError;
 
 /// The context of a workload on a client, or of an action on an operator.
 pub struct Client<P> {

@@ -34,7 +34,7 @@ fn key(task: TaskId) -> Option<Key> {
 
 impl Causes {
     /// The causes of the record that is written next, by `task` if in one.
-    pub fn of(&mut self, task: TaskId, record: &Record) -> Vec<u64> {
+    pub(crate) fn of(&mut self, task: TaskId, record: &Record) -> Vec<u64> {
         let number = self.written;
         self.written += 1;
         let mut causes = Vec::new();
@@ -67,7 +67,7 @@ impl Causes {
     }
 
     /// `task` was spawned or woken, by the task `by` or from outside of any task.
-    pub fn woke(&mut self, task: TaskId, by: TaskId, at_ns: u64) {
+    pub(crate) fn woke(&mut self, task: TaskId, by: TaskId, at_ns: u64) {
         let cause = match key(by) {
             Some(by) => self.last.get(&by).copied(),
             None => self.now(at_ns),
@@ -78,12 +78,12 @@ impl Causes {
     }
 
     /// The number of the last record, from 1. A datagram in a mailbox keeps it as its arrival.
-    pub fn arrival(&self) -> u32 {
+    pub(crate) fn arrival(&self) -> u32 {
         self.written as u32
     }
 
     /// `task` has received the datagram that arrived with this record.
-    pub fn took(&mut self, task: TaskId, arrival: u32) {
+    pub(crate) fn took(&mut self, task: TaskId, arrival: u32) {
         if let (Some(task), Some(arrival)) = (key(task), arrival.checked_sub(1)) {
             self.pending.entry(task).or_default().push(u64::from(arrival));
         }

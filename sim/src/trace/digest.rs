@@ -44,7 +44,7 @@ impl Default for Digest {
 impl Digest {
     /// Adds an event. The subject has 56 bits.
     #[inline]
-    pub fn event(&mut self, tag: Tag, subject: u64, value: u64, now: u64) {
+    pub(crate) fn event(&mut self, tag: Tag, subject: u64, value: u64, now: u64) {
         if self.buffer.len() == self.buffer.capacity() {
             self.flush();
         }
@@ -59,13 +59,13 @@ impl Digest {
     }
 
     /// The digest of all events so far.
-    pub fn value(&mut self) -> u128 {
+    pub(crate) fn value(&mut self) -> u128 {
         self.flush();
         self.hasher.finish_128()
     }
 
     /// The number of hashed events.
-    pub fn events(&self) -> u64 {
+    pub(crate) fn events(&self) -> u64 {
         self.flushed + self.buffer.len() as u64
     }
 }
@@ -89,7 +89,7 @@ pub(crate) struct ValueHasher {
 const SHORT: usize = 128;
 
 impl ValueHasher {
-    pub fn hash(value: &(impl std::hash::Hash + ?Sized)) -> u64 {
+    pub(crate) fn hash(value: &(impl std::hash::Hash + ?Sized)) -> u64 {
         let mut hasher = ValueHasher { short: [0; SHORT], used: 0, long: None };
         value.hash(&mut hasher);
         hasher.finish()

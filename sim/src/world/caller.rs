@@ -79,7 +79,7 @@ const PLUMBING: [&str; 7] =
 const MAX_FRAMES: usize = 24;
 
 impl Backtrace {
-    pub fn capture() -> Backtrace {
+    pub(super) fn capture() -> Backtrace {
         let (mut frames, mut is_done) = (Vec::new(), false);
         backtrace::trace(|frame| {
             backtrace::resolve_frame(frame, |symbol| {
@@ -97,7 +97,7 @@ impl Backtrace {
 
     /// The file to blame for a panic in `file`: the innermost file of the crate under test. That crate is the outermost
     /// library on the stack. Without a library, a panic in std belongs to its caller.
-    pub fn culprit<'a>(&'a self, file: &'a str) -> &'a str {
+    pub(super) fn culprit<'a>(&'a self, file: &'a str) -> &'a str {
         let mut files = [file].into_iter().chain(self.0.iter().map(|(_, site)| site.file.as_str()));
         let crate_of = |file: &'a str| short(file).split('/').next();
         let found = match files.clone().rfind(|file| is_library(file)) {
@@ -143,12 +143,12 @@ impl Caller {
     }
 
     /// Whether there is no debug information for the caller.
-    pub fn is_unknown(&self) -> bool {
+    pub(crate) fn is_unknown(&self) -> bool {
         self.call.is_none()
     }
 
     /// The signature of a refused call. It names the project's own file if there is one.
-    pub fn signature(&self, call: &str) -> String {
+    pub(crate) fn signature(&self, call: &str) -> String {
         let file = self.from.as_ref().or(self.call.as_ref()).map_or("?", |site| short(&site.file));
         format!("boundary:{}:{file}", call.replace(' ', "-"))
     }

@@ -74,7 +74,7 @@ fn outside() -> ! {
 pub(crate) struct Passthrough(bool);
 
 impl Passthrough {
-    pub fn begin() -> Passthrough {
+    pub(crate) fn begin() -> Passthrough {
         Passthrough(context(|context| context.passthrough.replace(true)))
     }
 }

@@ -9,12 +9,12 @@ use crate::trace::record::Kind;
 
 impl World {
     #[inline]
-    pub fn disk_of(&mut self, node: NodeId) -> &mut Disk {
+    pub(crate) fn disk_of(&mut self, node: NodeId) -> &mut Disk {
         &mut self.disks[node.index()]
     }
 
     /// Applies a power loss to the node's disk.
-    pub fn crash_disk(&mut self, node: NodeId) {
+    pub(crate) fn crash_disk(&mut self, node: NodeId) {
         let (counts, hash) = self.disk_of(node).crash();
         self.effects.unsynced_bytes += counts.bytes;
         self.effects.unsynced_dir_ops += counts.lost_dir_ops;
@@ -36,21 +36,21 @@ impl World {
     }
 
     /// Replaces the node's disk by an empty one.
-    pub fn wipe_disk(&mut self, node: NodeId) {
+    pub(crate) fn wipe_disk(&mut self, node: NodeId) {
         self.disk_of(node).wipe();
         self.kernel.hash(Tag::Disk, u64::from(node.0), u64::MAX);
     }
 
     /// The disk of the running node.
     #[inline]
-    pub fn disk(&mut self) -> &mut Disk {
+    pub(crate) fn disk(&mut self) -> &mut Disk {
         let here = self.kernel.here();
         self.disk_of(here)
     }
 
     /// Puts an operation into digest and trace. `which` and `what` are hashes of its arguments and its result.
     #[inline]
-    pub fn record_disk_op(&mut self, op: &'static str, which: u64, what: u64, text: impl FnOnce() -> String) {
+    pub(crate) fn record_disk_op(&mut self, op: &'static str, which: u64, what: u64, text: impl FnOnce() -> String) {
         let here = self.kernel.here();
         self.effects.disk_ops += 1;
         self.disk_changed = op != "read";
@@ -60,14 +60,14 @@ impl World {
     }
 
     /// Records a fault of the running node's device in digest and trace.
-    pub fn record_disk_fault(&mut self, what: &'static str) {
+    pub(crate) fn record_disk_fault(&mut self, what: &'static str) {
         let here = self.kernel.here();
         self.kernel.hash(Tag::Disk, u64::from(here.0), hash_bytes(what.as_bytes()));
         self.record(here, Kind::Disk, |_| what.to_owned());
     }
 
     /// Flips one bit in each of some sectors of a disk.
-    pub fn rot(&mut self, node: NodeId, sectors: u64, files: &str) {
+    pub(crate) fn rot(&mut self, node: NodeId, sectors: u64, files: &str) {
         for (n, bit) in self.disk_of(node).pick(sectors, files) {
             let hit = self.disk_of(node).corrupt(files, n, bit);
             self.effects.rotten += 1;
@@ -76,7 +76,7 @@ impl World {
     }
 
     /// Makes some sectors of a disk unreadable.
-    pub fn make_unreadable(&mut self, node: NodeId, sectors: u64, files: &str) {
+    pub(crate) fn make_unreadable(&mut self, node: NodeId, sectors: u64, files: &str) {
         for (n, _) in self.disk_of(node).pick(sectors, files) {
             let hit = self.disk_of(node).make_unreadable(files, n);
             self.effects.bad_sectors += 1;

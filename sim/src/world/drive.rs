@@ -144,7 +144,7 @@ pub(super) struct StdClock {
 }
 
 impl StdClock {
-    pub fn new() -> StdClock {
+    pub(super) fn new() -> StdClock {
         StdClock { handle: madsim::time::TimeHandle::current(), shown: 0 }
     }
 

@@ -20,7 +20,7 @@ pub(crate) struct Observation {
 
 impl Observation {
     /// Applies the frozen fault with these coordinates, if there is one. The world must be released.
-    pub fn fire_if_due(self) {
+    pub(crate) fn fire_if_due(self) {
         if self.has_fault
             && let Some(exact_fault) = with(|world| world.listeners.exact_fault.clone())
         {
@@ -32,7 +32,7 @@ impl Observation {
 impl World {
     /// Counts an observation of the running node, about `group` or its home group. A crashed node observes nothing.
     #[inline]
-    pub fn next_observation(&mut self, group: Option<GroupId>) -> Option<Observation> {
+    pub(crate) fn next_observation(&mut self, group: Option<GroupId>) -> Option<Observation> {
         let node = self.kernel.here();
         if !self.kernel.current.alive {
             return None;
@@ -48,7 +48,7 @@ impl World {
     /// The current time and place on a node. Its coordinates (poll, observation) let a frozen fault fire at the same
     /// point again.
     #[inline]
-    pub fn moment(&self, node: NodeId, group: Option<GroupId>) -> Moment {
+    pub(crate) fn moment(&self, node: NodeId, group: Option<GroupId>) -> Moment {
         Moment {
             at_ns: self.kernel.now,
             node,

@@ -18,7 +18,7 @@ pub(crate) const CLOCK_HELP: &str =
 
 impl World {
     /// The running node and task, as the subject of a sentence.
-    pub fn describe_running(&self) -> String {
+    pub(crate) fn describe_running(&self) -> String {
         let current = self.kernel.current;
         if current.node == NodeId::HOST {
             return "the host program".to_owned();

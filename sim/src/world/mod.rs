@@ -52,7 +52,7 @@ pub(crate) use drive::{drop_deferred, run_to};
 pub(crate) use events::{format_if_shown, note, observe, subscribe, subscribe_to_notes};
 pub(crate) use lifecycle::{Crash, boot, crash, end, set_main, spawn_on};
 pub use mutation::Mutation;
-pub use nodes::RoleMain;
+pub(crate) use nodes::RoleMain;
 pub(crate) use panics::guarded;
 
 use crate::base::seed::Seed;
@@ -191,7 +191,7 @@ impl World {
 
     /// Writes a line of trace if a recorder wants it. Otherwise `text` is not called.
     #[inline]
-    pub fn record(&mut self, node: NodeId, kind: Kind, text: impl FnOnce(&Self) -> String) {
+    pub(crate) fn record(&mut self, node: NodeId, kind: Kind, text: impl FnOnce(&Self) -> String) {
         if self.kernel.shows(kind) {
             let text = text(self);
             self.kernel.write(node, kind, text, None, None);
@@ -199,12 +199,12 @@ impl World {
     }
 
     /// Whether an oracle is on: a check, an invariant, or `always` for all assertions.
-    pub fn is_checked(&self, oracle: &str) -> bool {
+    pub(crate) fn is_checked(&self, oracle: &str) -> bool {
         self.checks.is_empty() || self.checks.iter().any(|check| check == oracle)
     }
 
     /// Reports a violation that an oracle found. The run continues if the signature is listed as known.
-    pub fn report_violation(&mut self, failure: Failure) {
+    pub(crate) fn report_violation(&mut self, failure: Failure) {
         if !failure.matches_any(&self.known) {
             self.fail(failure);
         } else if self.tolerated.iter().all(|earlier| earlier.signature != failure.signature) {
@@ -214,7 +214,7 @@ impl World {
     }
 
     /// Records a failure. The first one halts the run.
-    pub fn fail(&mut self, failure: Failure) {
+    pub(crate) fn fail(&mut self, failure: Failure) {
         self.kernel.hash(Tag::Failure, 0, hash_bytes(failure.signature.as_bytes()));
         self.record(NodeId::HOST, Kind::Failure, |_| format!("{}: {}", failure.signature, failure.explanation));
         self.failures.push(failure);

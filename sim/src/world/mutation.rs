@@ -143,11 +143,11 @@ impl Mutations {
     }
 
     #[inline]
-    pub fn is_on(&self, mutation: Mutation) -> bool {
+    pub(crate) fn is_on(&self, mutation: Mutation) -> bool {
         self.on & 1 << mutation as u16 != 0
     }
 
-    pub fn heal(&mut self) {
+    pub(crate) fn heal(&mut self) {
         self.on = 0;
     }
 
@@ -162,13 +162,13 @@ impl Mutations {
 impl World {
     /// Whether a mutation fires at this opportunity.
     #[inline]
-    pub fn mutates(&mut self, mutation: Mutation) -> bool {
+    pub(crate) fn mutates(&mut self, mutation: Mutation) -> bool {
         self.mutations.is_on(mutation) && self.draw_mutation(mutation).is_some()
     }
 
     /// As [`World::mutates`], with a draw for the details.
     #[cold]
-    pub fn draw_mutation(&mut self, mutation: Mutation) -> Option<Draw> {
+    pub(crate) fn draw_mutation(&mut self, mutation: Mutation) -> Option<Draw> {
         let key = self.mutations.key.filter(|_| self.mutations.is_on(mutation))?;
         self.mutations.opportunities += 1;
         let draw = key.draw(0, self.mutations.opportunities);

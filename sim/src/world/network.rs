@@ -11,7 +11,7 @@ use crate::trace::record::{self, Kind};
 
 impl World {
     /// Sends a datagram from the running node. On a crashed node it has no effect.
-    pub fn send(&mut self, from_port: u16, to: Addr, payload: Vec<u8>) {
+    pub(crate) fn send(&mut self, from_port: u16, to: Addr, payload: Vec<u8>) {
         let from = self.kernel.here().port(from_port);
         if !self.kernel.current.alive {
             return;
@@ -73,7 +73,7 @@ impl World {
     }
 
     /// Undoes one clog. After the last clog, the held messages arrive in one burst, in their order.
-    pub fn unclog(&mut self, from: NodeId, to: NodeId) {
+    pub(crate) fn unclog(&mut self, from: NodeId, to: NodeId) {
         let link = self.net.link(from, to);
         link.clogged -= 1;
         if link.clogged == 0 {

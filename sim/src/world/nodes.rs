@@ -11,7 +11,7 @@ use crate::devices::net::Sockets;
 use crate::kernel::BoxFuture;
 
 /// The code of a node: creates the main task of each incarnation.
-pub type RoleMain = Rc<dyn Fn() -> BoxFuture>;
+pub(crate) type RoleMain = Rc<dyn Fn() -> BoxFuture>;
 
 /// A node, apart from its CPU and its disk.
 pub(crate) struct Node {
@@ -32,12 +32,12 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    pub fn home(&self) -> GroupId {
+    pub(crate) fn home(&self) -> GroupId {
         self.groups[0]
     }
 
     /// From now on the boots and crashes of the node concern this group.
-    pub fn join(&mut self, group: GroupId) {
+    pub(crate) fn join(&mut self, group: GroupId) {
         if !self.groups.contains(&group) {
             self.groups.push(group);
         }
@@ -55,7 +55,7 @@ impl World {
     ///
     /// # Panics
     /// If the name is taken.
-    pub fn add_node(&mut self, name: &str, role: &str, group: &str) -> NodeId {
+    pub(crate) fn add_node(&mut self, name: &str, role: &str, group: &str) -> NodeId {
         assert!(self.find_node(name).is_none(), "there already is a node named {name}");
         assert!(self.nodes.len() < NodeId::HOST.index(), "at most 65535 nodes");
         let id = NodeId(self.nodes.len() as u16);
@@ -83,11 +83,11 @@ impl World {
     }
 
     #[inline]
-    pub fn node(&mut self, id: NodeId) -> &mut Node {
+    pub(crate) fn node(&mut self, id: NodeId) -> &mut Node {
         &mut self.nodes[id.index()]
     }
 
-    pub fn name_of(&self, id: NodeId) -> String {
+    pub(crate) fn name_of(&self, id: NodeId) -> String {
         match self.nodes.get(id.index()) {
             Some(node) => node.name.clone(),
             None if id == NodeId::HOST => "the host".to_owned(),
@@ -95,15 +95,15 @@ impl World {
         }
     }
 
-    pub fn find_node(&self, name: &str) -> Option<NodeId> {
+    pub(crate) fn find_node(&self, name: &str) -> Option<NodeId> {
         self.nodes.iter().find(|node| node.name == name).map(|node| node.id)
     }
 
-    pub fn group_name(&self, id: GroupId) -> &str {
+    pub(crate) fn group_name(&self, id: GroupId) -> &str {
         self.groups.get(id.index()).map_or("no group", |group| &group.name)
     }
 
-    pub fn find_group(&self, name: &str) -> Option<GroupId> {
+    pub(crate) fn find_group(&self, name: &str) -> Option<GroupId> {
         self.groups.iter().position(|group| group.name == name).map(|index| GroupId::new(index as u16))
     }
 

@@ -22,14 +22,14 @@ pub(super) struct Window {
 }
 
 impl Window {
-    pub fn first(budget: u64) -> Window {
+    pub(super) fn first(budget: u64) -> Window {
         Window { budget, began_ns: 0, ends: budget, sent: Vec::new() }
     }
 }
 
 impl World {
     /// Grants a whole budget from now on.
-    pub fn renew_event_budget(&mut self) {
+    pub(crate) fn renew_event_budget(&mut self) {
         self.window.began_ns = self.kernel.now;
         self.window.ends = self.kernel.digest.events().saturating_add(self.window.budget);
     }

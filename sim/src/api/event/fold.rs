@@ -22,14 +22,14 @@ impl<T> Clone for Folds<T> {
 }
 
 impl<T: Default> Folds<T> {
-    pub fn new(scope: Scope) -> Folds<T> {
+    pub(crate) fn new(scope: Scope) -> Folds<T> {
         let first = (scope == Scope::System).then(T::default);
         Folds { scope, states: Rc::new(RefCell::new(first.into_iter().map(Some).collect())) }
     }
 
     /// Calls `step` on the state that the event belongs to.
     #[inline]
-    pub fn at<R>(&self, moment: &Moment, step: impl FnOnce(&mut T) -> R) -> R {
+    pub(crate) fn at<R>(&self, moment: &Moment, step: impl FnOnce(&mut T) -> R) -> R {
         let index = match self.scope {
             Scope::System => 0,
             Scope::Group => moment.group.index(),
@@ -48,7 +48,7 @@ impl<T: Default> Folds<T> {
     }
 
     /// Maps each state, in the order of the groups.
-    pub fn each<R>(&self, map: impl FnMut(&T) -> R) -> Vec<R> {
+    pub(crate) fn each<R>(&self, map: impl FnMut(&T) -> R) -> Vec<R> {
         self.states.borrow().iter().flatten().map(map).collect()
     }
 }

@@ -15,16 +15,16 @@ pub(super) struct Access {
 }
 
 impl Access {
-    pub fn may_read(self) -> io::Result<()> {
+    pub(super) fn may_read(self) -> io::Result<()> {
         if self.read { Ok(()) } else { Err(error::bad_handle()) }
     }
 
-    pub fn may_write(self) -> io::Result<()> {
+    pub(super) fn may_write(self) -> io::Result<()> {
         if self.write { Ok(()) } else { Err(error::bad_handle()) }
     }
 
     /// ftruncate(2) fails with EINVAL instead of EBADF.
-    pub fn may_truncate(self) -> io::Result<()> {
+    pub(super) fn may_truncate(self) -> io::Result<()> {
         if self.write { Ok(()) } else { Err(error::invalid()) }
     }
 }

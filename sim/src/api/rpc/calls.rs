@@ -77,7 +77,7 @@ pub(super) struct Call {
 }
 
 impl Call {
-    pub fn open() -> Call {
+    pub(super) fn open() -> Call {
         world::with(|world| {
             let here = world.kernel.here();
             let incarnation = world.kernel.current.incarnation;
@@ -90,7 +90,7 @@ impl Call {
     }
 
     /// Awaits the next reply frame.
-    pub async fn reply(&self) -> Vec<u8> {
+    pub(super) async fn reply(&self) -> Vec<u8> {
         std::future::poll_fn(|cx| {
             world::with(|world| {
                 let calls = world.node(self.node).sockets.replies::<Calls>();

@@ -100,37 +100,37 @@ pub(crate) fn with_span(value: toml::Value, span: &Range<usize>) -> Spanned<Valu
 
 impl Value {
     /// The value of `key`, if this is a table.
-    pub fn get(&self, key: &str) -> Option<&Spanned<Value>> {
+    pub(crate) fn get(&self, key: &str) -> Option<&Spanned<Value>> {
         self.as_table()?.get(key)
     }
 
-    pub fn as_table(&self) -> Option<&Table> {
+    pub(crate) fn as_table(&self) -> Option<&Table> {
         if let Value::Table(table) = self { Some(table) } else { None }
     }
 
-    pub fn as_table_mut(&mut self) -> Option<&mut Table> {
+    pub(crate) fn as_table_mut(&mut self) -> Option<&mut Table> {
         if let Value::Table(table) = self { Some(Arc::make_mut(table)) } else { None }
     }
 
-    pub fn as_array(&self) -> Option<&[Spanned<Value>]> {
+    pub(crate) fn as_array(&self) -> Option<&[Spanned<Value>]> {
         if let Value::Array(array) = self { Some(array) } else { None }
     }
 
-    pub fn as_str(&self) -> Option<&str> {
+    pub(crate) fn as_str(&self) -> Option<&str> {
         if let Value::String(text) = self { Some(text) } else { None }
     }
 
-    pub fn as_bool(&self) -> Option<bool> {
+    pub(crate) fn as_bool(&self) -> Option<bool> {
         if let Value::Boolean(value) = self { Some(*value) } else { None }
     }
 
     /// The integer, if it fits into a `T`.
-    pub fn as_integer<T: TryFrom<i128>>(&self) -> Option<T> {
+    pub(crate) fn as_integer<T: TryFrom<i128>>(&self) -> Option<T> {
         if let Value::Integer(number) = self { T::try_from(*number).ok() } else { None }
     }
 
     /// A float or an integer.
-    pub fn as_number(&self) -> Option<f64> {
+    pub(crate) fn as_number(&self) -> Option<f64> {
         match *self {
             Value::Float(number) => Some(number),
             Value::Integer(number) => Some(number as f64),
@@ -139,7 +139,7 @@ impl Value {
     }
 
     /// The name of the type in TOML.
-    pub fn type_str(&self) -> &'static str {
+    pub(crate) fn type_str(&self) -> &'static str {
         match self {
             Value::String(_) => "string",
             Value::Integer(_) => "integer",

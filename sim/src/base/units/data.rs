@@ -35,13 +35,13 @@ impl Rate {
     }
 
     /// The nanoseconds needed to transfer `bytes`.
-    pub fn time_for(self, bytes: u64) -> u64 {
+    pub(crate) fn time_for(self, bytes: u64) -> u64 {
         let nanos = u128::from(bytes) * 1_000_000_000 / u128::from(self.0.max(1));
         u64::try_from(nanos).unwrap_or(u64::MAX)
     }
 
     /// The bytes transferred in `nanos` nanoseconds.
-    pub fn bytes_in(self, nanos: u64) -> u64 {
+    pub(crate) fn bytes_in(self, nanos: u64) -> u64 {
         u64::try_from(u128::from(nanos) * u128::from(self.0) / 1_000_000_000).unwrap_or(u64::MAX)
     }
 }
@@ -79,7 +79,7 @@ impl Iops {
     }
 
     /// The nanoseconds between two operations.
-    pub fn interval(self) -> u64 {
+    pub(crate) fn interval(self) -> u64 {
         1_000_000_000 / self.0
     }
 }

@@ -43,7 +43,7 @@ macro_rules! trampolines {
         mod targets {
             use super::*;
 
-            $($(pub extern "C" fn $name() -> *const c_void {
+            $($(pub(super) extern "C" fn $name() -> *const c_void {
                 static ORIGINAL: AtomicPtr<c_void> = AtomicPtr::new(std::ptr::null_mut());
                 if is_inside() && is_refused(Kind::$kind, stringify!($name), None) {
                     return refusal as *const c_void;

@@ -22,7 +22,7 @@ pub(crate) enum Entry {
 
 impl Entry {
     /// Whether both entries have the same target.
-    pub fn is(&self, other: &Entry) -> bool {
+    pub(crate) fn is(&self, other: &Entry) -> bool {
         match (self, other) {
             (Entry::File(a), Entry::File(b)) => Rc::ptr_eq(a, b),
             (Entry::Dir(a), Entry::Dir(b)) => a == b,
@@ -73,32 +73,32 @@ impl Default for Changes {
 }
 
 impl Changes {
-    pub fn iter(&self) -> impl Iterator<Item = (u64, &Change)> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = (u64, &Change)> {
         self.list.iter().map(|(&id, change)| (id, change))
     }
 
-    pub fn all(&self) -> Vec<u64> {
+    pub(super) fn all(&self) -> Vec<u64> {
         self.list.keys().copied().collect()
     }
 
-    pub fn get(&self, id: u64) -> Option<&Change> {
+    pub(super) fn get(&self, id: u64) -> Option<&Change> {
         self.list.get(&id)
     }
 
-    pub fn add(&mut self, id: u64, change: Change) {
+    pub(super) fn add(&mut self, id: u64, change: Change) {
         self.list.insert(id, change);
     }
 
-    pub fn take(&mut self, id: u64) -> Option<Change> {
+    pub(super) fn take(&mut self, id: u64) -> Option<Change> {
         self.list.remove(&id)
     }
 
-    pub fn take_all(&mut self) {
+    pub(super) fn take_all(&mut self) {
         self.list.clear();
     }
 
     /// The wanted changes and all their dependencies, in order.
-    pub fn closure(&self, wanted: impl Fn(&Change) -> bool) -> BTreeSet<u64> {
+    pub(super) fn closure(&self, wanted: impl Fn(&Change) -> bool) -> BTreeSet<u64> {
         let mut found = BTreeSet::new();
         let mut open: Vec<u64> = self.iter().filter(|(_, change)| wanted(change)).map(|(id, _)| id).collect();
         while let Some(id) = open.pop() {
@@ -112,7 +112,7 @@ impl Changes {
     }
 
     /// The changes that `keeps` selects and that depend on no lost change, in order.
-    pub fn kept(&self, keeps: impl Fn(u64) -> bool) -> BTreeSet<u64> {
+    pub(super) fn kept(&self, keeps: impl Fn(u64) -> bool) -> BTreeSet<u64> {
         let mut kept = BTreeSet::new();
         for (id, change) in self.iter() {
             let is_possible =
@@ -125,7 +125,7 @@ impl Changes {
     }
 
     /// Keeps the list short: merges each old change into its first dependent. Returns whether it did anything.
-    pub fn merge(&mut self, is_durable: impl Fn(&EntryUpdate) -> bool) -> bool {
+    pub(super) fn merge(&mut self, is_durable: impl Fn(&EntryUpdate) -> bool) -> bool {
         if self.list.len() < self.merge_at {
             return false;
         }

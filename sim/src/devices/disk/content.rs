@@ -69,17 +69,17 @@ impl Content {
         }
     }
 
-    pub fn len(&self) -> u64 {
+    pub(crate) fn len(&self) -> u64 {
         self.bytes.len() as u64
     }
 
     /// The number of bytes that a read of `wanted` bytes returns.
-    pub fn readable(&self, wanted: usize, offset: u64) -> usize {
+    pub(crate) fn readable(&self, wanted: usize, offset: u64) -> usize {
         wanted.min(self.bytes.len() - offset.min(self.len()) as usize)
     }
 
     /// Reads up to `buf.len()` bytes.
-    pub fn read(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
+    pub(crate) fn read(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
         let from = offset.min(self.len()) as usize;
         let n = self.readable(buf.len(), offset);
         if n > 0 && !self.damage.is_empty() && self.is_bad(offset / SECTOR as u64, sector::count(offset + n as u64)) {
@@ -97,7 +97,7 @@ impl Content {
 
     /// Writes, and returns the number of bytes written. The write is short if the disk fills up, or if it reaches a bad
     /// sector.
-    pub fn write(&mut self, data: &[u8], offset: u64, stamp: WriteStamp) -> io::Result<usize> {
+    pub(crate) fn write(&mut self, data: &[u8], offset: u64, stamp: WriteStamp) -> io::Result<usize> {
         if data.is_empty() {
             // An empty write does not extend the file.
             return Ok(0);
@@ -161,7 +161,7 @@ impl Content {
     }
 
     /// Truncates or extends the file.
-    pub fn set_len(&mut self, len: u64, stamp: WriteStamp) -> io::Result<()> {
+    pub(crate) fn set_len(&mut self, len: u64, stamp: WriteStamp) -> io::Result<()> {
         let old = self.len();
         if len > MAX_FILE_SIZE {
             return Err(error::too_large());
@@ -239,7 +239,7 @@ impl Content {
     }
 
     /// The durable bytes of a sector, if it was ever synced.
-    pub fn durable_block(&self, sector: u64) -> Option<Block> {
+    pub(crate) fn durable_block(&self, sector: u64) -> Option<Block> {
         match self.shadows.get(&sector) {
             Some(shadow) => shadow.durable.clone(),
             None => (sector::start(sector) < self.durable_len).then(|| sector::copy(&self.bytes, sector)),
@@ -247,7 +247,7 @@ impl Content {
     }
 
     /// A range of the durable bytes; `None` if the durable file is shorter. Unreadable sectors have zeros.
-    pub fn durable_bytes(&self, from: u64, to: u64) -> Option<Vec<u8>> {
+    pub(crate) fn durable_bytes(&self, from: u64, to: u64) -> Option<Vec<u8>> {
         if from > to || to > self.durable_len {
             return None;
         }
@@ -271,7 +271,7 @@ impl Content {
     }
 
     /// Updates the space accounting after a change of length.
-    pub fn update_space(&mut self) {
+    pub(crate) fn update_space(&mut self) {
         let needed = sector::count(self.len().max(self.durable_len));
         if needed < self.held {
             self.space.release(self.held - needed);

@@ -55,7 +55,7 @@ pub(crate) struct Counts {
 }
 
 impl Counts {
-    pub fn add(&mut self, other: &Counts) {
+    pub(crate) fn add(&mut self, other: &Counts) {
         self.bytes += other.bytes;
         self.kept += other.kept;
         self.lost += other.lost;
@@ -68,7 +68,7 @@ impl Counts {
 
 impl Content {
     /// The sequence numbers of unsynced writes.
-    pub fn unsynced(&self) -> impl Iterator<Item = u64> {
+    pub(crate) fn unsynced(&self) -> impl Iterator<Item = u64> {
         self.shadows.values().filter(|shadow| shadow.dirty).map(|shadow| shadow.seq).chain(self.lengths.changed())
     }
 
@@ -108,7 +108,7 @@ impl Content {
     }
 
     /// Whether every crash outcome preserves these cached bytes.
-    pub fn survives(&self, from: u64, to: u64) -> bool {
+    pub(crate) fn survives(&self, from: u64, to: u64) -> bool {
         from <= to && to <= self.least_len() && self.sectors_survive(from / SECTOR as u64, from, to)
     }
 

@@ -16,7 +16,7 @@ use crate::base::seed::Draw;
 impl Disk {
     /// Picks distinct sectors among the [`Disk::durable_sectors`]. Returns their positions, each with a draw of its
     /// own.
-    pub fn pick(&mut self, sectors: u64, files: &str) -> Vec<(u64, Draw)> {
+    pub(crate) fn pick(&mut self, sectors: u64, files: &str) -> Vec<(u64, Draw)> {
         let all = self.durable_sectors(files);
         let mut picked = BTreeSet::new();
         let mut list = Vec::new();
@@ -35,7 +35,7 @@ impl Disk {
     }
 
     /// Completes a sync with misdirected writes. Returns the numbers of written and of misdirected sectors.
-    pub fn finish_misdirected(&mut self, inode: &Inode, misdirection: Misdirection) -> (u64, u64) {
+    pub(crate) fn finish_misdirected(&mut self, inode: &Inode, misdirection: Misdirection) -> (u64, u64) {
         let (written, misdirected) = inode.content.borrow_mut().finish_misdirected(misdirection);
         for stray in &misdirected {
             let places = self.places("*");
@@ -67,32 +67,32 @@ impl Disk {
     }
 
     /// The number of clean durable sectors in the files that match a glob.
-    pub fn durable_sectors(&self, files: &str) -> u64 {
+    pub(crate) fn durable_sectors(&self, files: &str) -> u64 {
         self.places(files).iter().map(|(_, _, sectors)| sectors).sum()
     }
 
     /// Flips a bit in the n-th durable sector. Returns its file and its number.
-    pub fn corrupt(&mut self, files: &str, n: u64, bit: Draw) -> Option<(String, u64)> {
+    pub(crate) fn corrupt(&mut self, files: &str, n: u64, bit: Draw) -> Option<(String, u64)> {
         let place = nth(&self.places(files), n)?;
         place.corrupt(bit);
         Some((place.path, place.sector))
     }
 
     /// Makes the n-th durable sector unreadable. Returns its file and its number.
-    pub fn make_unreadable(&mut self, files: &str, n: u64) -> Option<(String, u64)> {
+    pub(crate) fn make_unreadable(&mut self, files: &str, n: u64) -> Option<(String, u64)> {
         let place = nth(&self.places(files), n)?;
         place.make_unreadable();
         Some((place.path, place.sector))
     }
 
     /// Whether a fault may have destroyed data: the device is unreliable, or a damaged sector was not written again.
-    pub fn is_damaged(&self) -> bool {
+    pub(crate) fn is_damaged(&self) -> bool {
         self.device.is_unreliable()
             || self.namespace.inodes().values().any(|inode| !inode.content.borrow().damage.is_empty())
     }
 
     /// Whether a fault destroyed some of these bytes of a file.
-    pub fn is_damaged_at(&self, path: &str, from: u64, to: u64) -> bool {
+    pub(crate) fn is_damaged_at(&self, path: &str, from: u64, to: u64) -> bool {
         let cached = self.namespace.file(path).ok();
         let inodes: Vec<Rc<Inode>> = cached.into_iter().chain(self.namespace.durable_file(path)).collect();
         let is_again = |inode: &Rc<Inode>| inode.content.borrow().len() >= to;
@@ -102,7 +102,7 @@ impl Disk {
     }
 
     /// Whether a fault destroyed any byte of a file.
-    pub fn is_file_damaged(&self, path: &str) -> bool {
+    pub(crate) fn is_file_damaged(&self, path: &str) -> bool {
         let wiped = self.wiped.get(&path::normal(path)).copied().unwrap_or(0);
         self.is_damaged_at(path, 0, wiped) || self.is_damaged_at(path, wiped, u64::MAX)
     }

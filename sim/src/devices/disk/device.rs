@@ -18,14 +18,14 @@ use crate::base::{Iops, Rate};
 
 /// The index of each draw of an operation.
 mod slot {
-    pub const LATENCY: u64 = 0;
-    pub const ERROR: u64 = 1;
+    pub(super) const LATENCY: u64 = 0;
+    pub(super) const ERROR: u64 = 1;
     /// The part that a failed operation performed.
-    pub const PART: u64 = 2;
-    pub const CORRUPT: u64 = 3;
-    pub const BIT: u64 = 4;
+    pub(super) const PART: u64 = 2;
+    pub(super) const CORRUPT: u64 = 3;
+    pub(super) const BIT: u64 = 4;
     /// The first of the draws for sectors, two per sector: whether the sector is misdirected, and its target.
-    pub const SECTORS: u64 = 16;
+    pub(super) const SECTORS: u64 = 16;
 }
 
 /// The outcome of a sync.
@@ -49,12 +49,12 @@ pub(crate) struct Misdirection {
 
 impl Misdirection {
     /// Whether no sector can be misdirected.
-    pub fn none(&self) -> bool {
+    pub(crate) fn none(&self) -> bool {
         self.misdirect.is_zero()
     }
 
     /// Whether the i-th sector of this sync is misdirected. The draw selects its target.
-    pub fn of(&self, i: u64) -> Option<Draw> {
+    pub(crate) fn of(&self, i: u64) -> Option<Draw> {
         let slot = slot::SECTORS + 2 * i;
         let misdirected = !self.none() && self.key.draw(self.number, slot).chance(self.misdirect);
         misdirected.then(|| self.key.draw(self.number, slot + 1))
@@ -82,7 +82,7 @@ pub(crate) struct Timing {
 
 impl Timing {
     /// The end of the transfer.
-    pub fn passed(&self) -> u64 {
+    pub(crate) fn passed(&self) -> u64 {
         self.start.saturating_add(self.transfer)
     }
 }
@@ -219,7 +219,7 @@ impl Device {
 
     /// Starts an operation.
     #[inline]
-    pub fn begin(&mut self, now: u64, operation: Operation) -> Timing {
+    pub(crate) fn begin(&mut self, now: u64, operation: Operation) -> Timing {
         self.begun += 1;
         let config = &self.effective;
         let draw = self.key.draw(self.begun, slot::LATENCY);
@@ -241,7 +241,7 @@ impl Device {
     }
 
     /// The outcome of a read. A draw selects a bit to flip.
-    pub fn end_read(&self, number: u64) -> io::Result<Option<Draw>> {
+    pub(crate) fn end_read(&self, number: u64) -> io::Result<Option<Draw>> {
         if self.happens(number, slot::ERROR, self.read_error) {
             return Err(error::io());
         }
@@ -249,7 +249,7 @@ impl Device {
     }
 
     /// The outcome of a write. The draw of a failed write decides how much of it is performed.
-    pub fn end_write(&self, number: u64) -> Result<(), Draw> {
+    pub(crate) fn end_write(&self, number: u64) -> Result<(), Draw> {
         if self.happens(number, slot::ERROR, self.write_error) {
             Err(self.key.draw(number, slot::PART))
         } else {
@@ -258,7 +258,7 @@ impl Device {
     }
 
     /// The outcome of a sync.
-    pub fn end_sync(&mut self, number: u64) -> Synced {
+    pub(crate) fn end_sync(&mut self, number: u64) -> Synced {
         if self.happens(number, slot::ERROR, self.sync_error) {
             Synced::Failed(self.effective.failed_sync, self.key.draw(number, slot::PART))
         } else if self.effective.lying_sync {
@@ -279,7 +279,7 @@ impl Device {
     }
 
     /// Undoes one stall. After the last stall, returns the wakers of all waiting operations.
-    pub fn unstall(&mut self) -> Vec<Waker> {
+    pub(crate) fn unstall(&mut self) -> Vec<Waker> {
         self.stalls -= 1;
         if self.stalls == 0 { self.wakers() } else { Vec::new() }
     }
@@ -291,13 +291,13 @@ impl Device {
     }
 
     /// The i-th draw for the next damage.
-    pub fn damage_draw(&self, i: u64) -> Draw {
+    pub(crate) fn damage_draw(&self, i: u64) -> Draw {
         // Counts down, to stay apart from the numbers of operations.
         self.key.draw(u64::MAX - self.damages, i)
     }
 
     /// The space limit in bytes.
-    pub fn limit(&self) -> u64 {
+    pub(crate) fn limit(&self) -> u64 {
         let full = self.full.iter().map(|&(_, limit)| limit).min();
         full.unwrap_or(u64::MAX).min(self.effective.capacity.bytes())
     }

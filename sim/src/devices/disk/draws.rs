@@ -51,7 +51,7 @@ pub(super) struct CrashDraws {
 
 impl CrashDraws {
     /// The draws of a disk's n-th crash. `span` is the first and the last unsynced sequence number.
-    pub fn drawn(key: Key, crash: u64, span: (u64, u64), model: CrashModel) -> CrashDraws {
+    pub(super) fn drawn(key: Key, crash: u64, span: (u64, u64), model: CrashModel) -> CrashDraws {
         let mut draws = CrashDraws { key: Some(key), crash, mode: Mode::Nothing, model };
         let draw = draws.draw(Subject::Mode, 0, 0);
         draws.mode = match draw.below(16) {
@@ -65,12 +65,12 @@ impl CrashDraws {
     }
 
     /// A crash with a given mode, without randomness.
-    pub fn fixed(mode: Mode, model: CrashModel) -> CrashDraws {
+    pub(super) fn fixed(mode: Mode, model: CrashModel) -> CrashDraws {
         CrashDraws { key: None, crash: 0, mode, model }
     }
 
     /// The draw about something, such as a sector of an inode.
-    pub fn draw(&self, subject: Subject, which: u64, part: u64) -> Draw {
+    pub(super) fn draw(&self, subject: Subject, which: u64, part: u64) -> Draw {
         match self.key {
             Some(key) => {
                 let entity = fold(which ^ 0xD6E8_FEB8_6659_FD93, part ^ 0x8EBC_6AF0_9C88_C6E3);
@@ -81,12 +81,12 @@ impl CrashDraws {
     }
 
     /// Whether the outcome is random.
-    pub fn is_drawn(&self) -> bool {
+    pub(super) fn is_drawn(&self) -> bool {
         self.key.is_some()
     }
 
     /// Whether the write with this sequence number survives.
-    pub fn keeps(&self, seq: u64, draw: Draw) -> bool {
+    pub(super) fn keeps(&self, seq: u64, draw: Draw) -> bool {
         match self.mode {
             Mode::Nothing => false,
             Mode::Everything => true,

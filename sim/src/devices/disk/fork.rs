@@ -9,14 +9,14 @@ use crate::base::{Latency, Time};
 
 impl Disk {
     /// Whether a crash has only one outcome.
-    pub fn is_clean(&self) -> bool {
+    pub(crate) fn is_clean(&self) -> bool {
         self.namespace.unsynced().next().is_none()
             && self.namespace.inodes().values().all(|inode| inode.content.borrow().unsynced().next().is_none())
     }
 
     /// The files that a drawn power loss leaves now, on a device without delays, limits and errors. Each seed draws its
     /// own outcome.
-    pub fn fork(&self, seed: Seed) -> Disk {
+    pub(crate) fn fork(&self, seed: Seed) -> Disk {
         let instant = Latency::Constant(Time::from_nanos(0));
         let device = DiskConfig { read: instant, write: instant, sync: instant, ..DiskConfig::default() };
         let fork = Disk { created: self.created, model: self.model, ..Disk::new(seed, "image", device) };

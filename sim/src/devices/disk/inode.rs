@@ -22,7 +22,7 @@ impl Inode {
         Rc::new(Inode { number, content, syncs: tokio::sync::Mutex::new(()) })
     }
 
-    pub fn metadata(&self) -> Metadata {
+    pub(crate) fn metadata(&self) -> Metadata {
         Metadata { len: self.content.borrow().len(), is_dir: false, inode: self.number }
     }
 }

@@ -39,12 +39,12 @@ pub(super) struct Lengths {
 
 impl Lengths {
     /// The sequence number of the last change.
-    pub fn changed(&self) -> Option<u64> {
+    pub(super) fn changed(&self) -> Option<u64> {
         self.changes.last().map(|change| change.last)
     }
 
     /// Records a write that extends the file.
-    pub fn append(&mut self, seq: u64, from: u64, to: u64) {
+    pub(super) fn append(&mut self, seq: u64, from: u64, to: u64) {
         match self.changes.last_mut() {
             Some(change) if change.is_append && change.to == from => (change.last, change.to) = (seq, to),
             _ => self.push(Change { first: seq, last: seq, from, to, is_append: true }),
@@ -52,7 +52,7 @@ impl Lengths {
     }
 
     /// Records a `set_len`.
-    pub fn set(&mut self, seq: u64, from: u64, to: u64) {
+    pub(super) fn set(&mut self, seq: u64, from: u64, to: u64) {
         self.push(Change { first: seq, last: seq, from, to, is_append: false });
     }
 
@@ -66,7 +66,7 @@ impl Lengths {
     }
 
     /// Forgets the changes up to the sequence number `since`; the durable length is `len`.
-    pub fn settle(&mut self, since: u64, len: u64) {
+    pub(super) fn settle(&mut self, since: u64, len: u64) {
         self.changes.retain(|change| change.last > since);
         match self.changes.first_mut() {
             Some(change) => (change.first, change.from) = (change.first.max(since + 1), len),
@@ -74,18 +74,18 @@ impl Lengths {
         }
     }
 
-    pub fn clear(&mut self) {
+    pub(super) fn clear(&mut self) {
         *self = Lengths::default();
     }
 
     /// The minimum length since the durable one.
-    pub fn least(&self) -> u64 {
+    pub(super) fn least(&self) -> u64 {
         let lengths = self.changes.iter().map(|change| change.from.min(change.to));
         lengths.chain(self.least_forgotten).min().unwrap_or(u64::MAX)
     }
 
     /// The latest change that began by `last`: its old and new length, and whether it was complete then.
-    pub fn at(&self, last: u64) -> Option<At> {
+    pub(super) fn at(&self, last: u64) -> Option<At> {
         let change = self.changes.iter().rfind(|change| change.first <= last)?;
         let moment = LengthAt { len: change.to, seq: change.last };
         Some(if change.last <= last { At::After(moment) } else { At::Within(change.from, change.to) })
@@ -93,7 +93,7 @@ impl Lengths {
 
     /// Draws a point within an append, or at the end of any change. With `any_length`, every change may be partial, as
     /// an append may.
-    pub fn drawn(&self, draw: Draw, any_length: bool) -> Option<LengthAt> {
+    pub(super) fn drawn(&self, draw: Draw, any_length: bool) -> Option<LengthAt> {
         let change = self.changes.get(draw.again().below(self.changes.len() as u64) as usize)?;
         let (low, high) = (change.from.min(change.to), change.from.max(change.to));
         let (from, to) = (low / SECTOR as u64 + 1, sector::count(high));
@@ -107,14 +107,14 @@ impl Lengths {
 
     /// The smallest length of the truncations between `moment` and the write `seq`. The crash undoes these truncations,
     /// so the write cannot survive beyond that length.
-    pub fn undone(&self, seq: u64, moment: LengthAt) -> Option<u64> {
+    pub(super) fn undone(&self, seq: u64, moment: LengthAt) -> Option<u64> {
         let undone = self.truncations().filter(|cut| moment.seq < cut.last && cut.last <= seq);
         undone.map(|cut| cut.to).min()
     }
 
     /// The smallest length that truncations left between the write `seq` and the moment. The write is lost beyond that
     /// length.
-    pub fn truncated_to(&self, seq: u64, moment: LengthAt) -> Option<u64> {
+    pub(super) fn truncated_to(&self, seq: u64, moment: LengthAt) -> Option<u64> {
         let truncations = self.truncations().filter(|cut| seq < cut.last && cut.last <= moment.seq);
         truncations.map(|cut| cut.to).min()
     }
@@ -125,7 +125,7 @@ impl Lengths {
 
     /// Whether a `set_len` before `moment` added this offset to the file, so that it reads as zeros until it is
     /// written.
-    pub fn is_extension(&self, at: u64, moment: LengthAt) -> bool {
+    pub(super) fn is_extension(&self, at: u64, moment: LengthAt) -> bool {
         let extends = |change: &Change| !change.is_append && change.last <= moment.seq;
         self.changes.iter().any(|change| extends(change) && change.from <= at && at < change.to)
     }

@@ -16,7 +16,7 @@ pub(super) struct CleanSector {
 
 impl CleanSector {
     /// Flips one bit.
-    pub fn corrupt(&self, bit: Draw) {
+    pub(super) fn corrupt(&self, bit: Draw) {
         let mut content = self.inode.content.borrow_mut();
         // Only a bit within the file can be read.
         let used = (content.durable_len - sector::start(self.sector)).min(SECTOR as u64);
@@ -25,30 +25,30 @@ impl CleanSector {
     }
 
     /// Makes the sector unreadable.
-    pub fn make_unreadable(&self) {
+    pub(super) fn make_unreadable(&self) {
         self.inode.content.borrow_mut().alter(self.sector, Damage::Bad, |block| *block = [0; SECTOR]);
     }
 
     /// Overwrites the sector, for a misdirected write.
-    pub fn overwrite(&self, with: &[u8; SECTOR]) {
+    pub(super) fn overwrite(&self, with: &[u8; SECTOR]) {
         self.inode.content.borrow_mut().alter(self.sector, Damage::Wrong, |block| *block = *with);
     }
 }
 
 impl Content {
     /// The number of clean durable sectors.
-    pub fn clean_sectors(&self) -> u64 {
+    pub(crate) fn clean_sectors(&self) -> u64 {
         let durable = sector::count(self.durable_len);
         durable - self.shadows.range(..durable).count() as u64
     }
 
     /// Whether a sector is durable and clean.
-    pub fn is_clean(&self, sector: u64) -> bool {
+    pub(crate) fn is_clean(&self, sector: u64) -> bool {
         sector::start(sector) < self.durable_len && !self.shadows.contains_key(&sector)
     }
 
     /// The n-th clean sector.
-    pub fn clean_sector(&self, n: u64) -> u64 {
+    pub(crate) fn clean_sector(&self, n: u64) -> u64 {
         let mut at = n;
         for &shadowed in self.shadows.keys() {
             if shadowed > at {
@@ -75,7 +75,7 @@ impl Content {
     }
 
     /// Whether any of these bytes was damaged, and not written again since.
-    pub fn is_damaged(&self, from: u64, to: u64) -> bool {
+    pub(crate) fn is_damaged(&self, from: u64, to: u64) -> bool {
         let sectors = from / SECTOR as u64..sector::count(to);
         !sectors.is_empty() && self.damage.range(sectors).next().is_some()
     }

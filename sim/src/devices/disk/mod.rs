@@ -92,7 +92,7 @@ const IMAGE_DRAWS: u64 = 1 << 48;
 
 impl Disk {
     /// The empty disk of the node with this name.
-    pub fn new(seed: Seed, node: &str, config: DiskConfig) -> Disk {
+    pub(crate) fn new(seed: Seed, node: &str, config: DiskConfig) -> Disk {
         Disk {
             device: Device::new(seed.key(Purpose::Device, node), config),
             key: seed.key(Purpose::Disk, node),
@@ -108,13 +108,13 @@ impl Disk {
 
     /// The sequence number of the next write, with a draw.
     #[inline]
-    pub fn stamp(&mut self) -> WriteStamp {
+    pub(crate) fn stamp(&mut self) -> WriteStamp {
         self.sequence += 1;
         WriteStamp { seq: self.sequence, draw: self.key.draw(0, self.sequence) }
     }
 
     /// The sequence number of the last write.
-    pub fn written(&self) -> u64 {
+    pub(crate) fn written(&self) -> u64 {
         self.sequence
     }
 
@@ -125,47 +125,47 @@ impl Disk {
 
     // ---- directories ------------------------------------------------------------------------------------------
 
-    pub fn namespace(&self) -> &Namespace {
+    pub(crate) fn namespace(&self) -> &Namespace {
         &self.namespace
     }
 
     /// Creates a file that does not exist yet.
-    pub fn create(&mut self, path: &str) -> io::Result<Rc<Inode>> {
+    pub(crate) fn create(&mut self, path: &str) -> io::Result<Rc<Inode>> {
         let inode = Inode::new(self.number(), &self.space);
         let seq = self.stamp().seq;
         self.namespace.create(path, inode.clone(), seq)?;
         Ok(inode)
     }
 
-    pub fn metadata(&self, path: &str) -> io::Result<Metadata> {
+    pub(crate) fn metadata(&self, path: &str) -> io::Result<Metadata> {
         Ok(match self.namespace.find(path)? {
             Entry::File(inode) => inode.metadata(),
             Entry::Dir(number) => Metadata { len: 0, is_dir: true, inode: number },
         })
     }
 
-    pub fn rename(&mut self, from: &str, to: &str) -> io::Result<()> {
+    pub(crate) fn rename(&mut self, from: &str, to: &str) -> io::Result<()> {
         let seq = self.stamp().seq;
         self.namespace.rename(from, to, seq)
     }
 
-    pub fn remove_file(&mut self, path: &str) -> io::Result<()> {
+    pub(crate) fn remove_file(&mut self, path: &str) -> io::Result<()> {
         let seq = self.stamp().seq;
         self.namespace.remove_file(path, seq)
     }
 
-    pub fn create_dir(&mut self, path: &str) -> io::Result<()> {
+    pub(crate) fn create_dir(&mut self, path: &str) -> io::Result<()> {
         let (number, seq) = (self.number(), self.stamp().seq);
         self.namespace.create_dir(path, number, seq)
     }
 
-    pub fn remove_dir(&mut self, path: &str) -> io::Result<()> {
+    pub(crate) fn remove_dir(&mut self, path: &str) -> io::Result<()> {
         let seq = self.stamp().seq;
         self.namespace.remove_dir(path, seq)
     }
 
     /// Creates a directory and its missing ancestors.
-    pub fn create_dir_all(&mut self, path: &str) -> io::Result<()> {
+    pub(crate) fn create_dir_all(&mut self, path: &str) -> io::Result<()> {
         let is_dir = |disk: &Disk| disk.namespace.directory(path).is_ok();
         match self.create_dir(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
@@ -179,7 +179,7 @@ impl Disk {
     }
 
     /// Makes a directory's changes up to `since` durable.
-    pub fn sync_dir(&mut self, dir: u64, since: u64) -> u64 {
+    pub(crate) fn sync_dir(&mut self, dir: u64, since: u64) -> u64 {
         self.namespace.sync(dir, since)
     }
 
@@ -221,7 +221,7 @@ impl Disk {
     }
 
     /// Loses power. Returns the effects, and a hash of the surviving data.
-    pub fn crash(&mut self) -> (Counts, u64) {
+    pub(crate) fn crash(&mut self) -> (Counts, u64) {
         self.device.busy_until = 0;
         self.crashes += 1;
         let outcome = self.outcome(|span| CrashDraws::drawn(self.key, self.crashes, span, self.model));
@@ -243,7 +243,7 @@ impl Disk {
     }
 
     /// Replaces the disk by an empty one.
-    pub fn wipe(&mut self) {
+    pub(crate) fn wipe(&mut self) {
         self.device.empty = true;
         for (path, inode) in self.namespace.after(&BTreeSet::new()) {
             let len = self.wiped.entry(path).or_default();
@@ -254,7 +254,7 @@ impl Disk {
     }
 
     /// The files after a crash.
-    pub fn image(&self, loss: Loss) -> Vec<(String, Pages)> {
+    pub(crate) fn image(&self, loss: Loss) -> Vec<(String, Pages)> {
         let draws = |span| match loss {
             Loss::Everything | Loss::Nothing => CrashDraws::fixed(Mode::Nothing, self.model),
             Loss::Drawn(i) => CrashDraws::drawn(self.key, IMAGE_DRAWS ^ i, span, self.model),
@@ -272,33 +272,33 @@ impl Disk {
     }
 
     /// A range of the durable bytes of a file; `None` if the file or the range is not durable.
-    pub fn durable(&self, path: &str, from: u64, to: u64) -> Option<Vec<u8>> {
+    pub(crate) fn durable(&self, path: &str, from: u64, to: u64) -> Option<Vec<u8>> {
         let inode = self.namespace.durable_file(path)?;
         let content = inode.content.borrow();
         content.durable_bytes(from, to)
     }
 
     /// Whether every crash outcome preserves this range of a file.
-    pub fn survives(&self, path: &str, from: u64, to: u64) -> bool {
+    pub(crate) fn survives(&self, path: &str, from: u64, to: u64) -> bool {
         self.namespace.surviving_file(path).is_some_and(|inode| inode.content.borrow().survives(from, to))
     }
 
     /// The atomic write unit, in bytes.
-    pub fn atomic(&self) -> usize {
+    pub(crate) fn atomic(&self) -> usize {
         self.model.atomic
     }
 
     // ---- settings ---------------------------------------------------------------------------------------------
 
     /// Reseeds the disk of this node.
-    pub fn reseed(&mut self, seed: Seed, node: &str) {
+    pub(crate) fn reseed(&mut self, seed: Seed, node: &str) {
         self.key = seed.key(Purpose::Disk, node);
         self.device.key = seed.key(Purpose::Device, node);
     }
 
     /// Applies the patch of a fault, or removes it with `None`. Returns the wakers of operations whose timing may have
     /// changed.
-    pub fn patch(&mut self, now: u64, fault: u32, patch: Option<DiskPatch>) -> Vec<Waker> {
+    pub(crate) fn patch(&mut self, now: u64, fault: u32, patch: Option<DiskPatch>) -> Vec<Waker> {
         let wakers = self.device.patch(now, fault, patch);
         self.space.set_limit(self.device.limit());
         self.model = self.device.effective.model();
@@ -306,7 +306,7 @@ impl Disk {
     }
 
     /// Leaves only `free` bytes for a fault, or ends the fault with `None`.
-    pub fn fill(&mut self, fault: u32, free: Option<u64>) {
+    pub(crate) fn fill(&mut self, fault: u32, free: Option<u64>) {
         self.device.full.retain(|(owner, _)| *owner != fault);
         self.device.full.extend(free.map(|free| (fault, self.space.used().saturating_add(free))));
         self.space.set_limit(self.device.limit());

@@ -76,12 +76,12 @@ impl Namespace {
     }
 
     /// Resolves a path up to its last component.
-    pub fn resolve_parent(&self, path: &str) -> io::Result<()> {
+    pub(crate) fn resolve_parent(&self, path: &str) -> io::Result<()> {
         self.walk_path(path).map(drop)
     }
 
     /// The target of a path.
-    pub fn find(&self, path: &str) -> io::Result<Entry> {
+    pub(crate) fn find(&self, path: &str) -> io::Result<Entry> {
         match self.locate(path)? {
             Lookup::Root => Ok(Entry::Dir(ROOT)),
             Lookup::At { entry: Some(Entry::File(_)), .. } if path::names_dir(path) => Err(error::not_a_directory()),
@@ -91,7 +91,7 @@ impl Namespace {
     }
 
     /// The file at a path.
-    pub fn file(&self, path: &str) -> io::Result<Rc<Inode>> {
+    pub(crate) fn file(&self, path: &str) -> io::Result<Rc<Inode>> {
         match self.find(path)? {
             Entry::File(inode) => Ok(inode),
             Entry::Dir(_) => Err(error::is_a_directory()),
@@ -99,7 +99,7 @@ impl Namespace {
     }
 
     /// The injectory at a path.
-    pub fn directory(&self, path: &str) -> io::Result<DirNo> {
+    pub(crate) fn directory(&self, path: &str) -> io::Result<DirNo> {
         match self.find(path)? {
             Entry::Dir(dir) => Ok(dir),
             Entry::File(_) => Err(error::not_a_directory()),
@@ -107,7 +107,7 @@ impl Namespace {
     }
 
     /// The names in a directory.
-    pub fn list(&self, path: &str) -> io::Result<Vec<String>> {
+    pub(crate) fn list(&self, path: &str) -> io::Result<Vec<String>> {
         let dir = self.directory(path)?;
         Ok(self.dirs[&dir].cached.keys().map(|name| String::from(&**name)).collect())
     }
@@ -173,11 +173,11 @@ impl Namespace {
     }
 
     /// Links a new file.
-    pub fn create(&mut self, path: &str, inode: Rc<Inode>, seq: u64) -> io::Result<()> {
+    pub(crate) fn create(&mut self, path: &str, inode: Rc<Inode>, seq: u64) -> io::Result<()> {
         self.make(path, Entry::File(inode), seq)
     }
 
-    pub fn create_dir(&mut self, path: &str, number: DirNo, seq: u64) -> io::Result<()> {
+    pub(crate) fn create_dir(&mut self, path: &str, number: DirNo, seq: u64) -> io::Result<()> {
         self.make(path, Entry::Dir(number), seq)
     }
 
@@ -195,7 +195,7 @@ impl Namespace {
         }
     }
 
-    pub fn remove_file(&mut self, path: &str, seq: u64) -> io::Result<()> {
+    pub(crate) fn remove_file(&mut self, path: &str, seq: u64) -> io::Result<()> {
         match self.locate(path)? {
             Lookup::At { entry: Some(Entry::File(_)), .. } if path::names_dir(path) => Err(error::not_a_directory()),
             Lookup::At { dir, name, entry: Some(Entry::File(_)) } => {
@@ -208,7 +208,7 @@ impl Namespace {
         }
     }
 
-    pub fn remove_dir(&mut self, path: &str, seq: u64) -> io::Result<()> {
+    pub(crate) fn remove_dir(&mut self, path: &str, seq: u64) -> io::Result<()> {
         match self.locate(path)? {
             Lookup::Root => Err(error::busy()),
             Lookup::At { entry: None, .. } => Err(error::not_found()),
@@ -226,7 +226,7 @@ impl Namespace {
     }
 
     /// Renames a file or a directory, replacing a file or an empty directory.
-    pub fn rename(&mut self, from: &str, to: &str, seq: u64) -> io::Result<()> {
+    pub(crate) fn rename(&mut self, from: &str, to: &str, seq: u64) -> io::Result<()> {
         // Errors are checked in the same order as on Linux.
         let (source, target) = (self.walk_path(from)?, self.walk_path(to)?);
         let (Lookup::At { dir, name, entry }, Lookup::At { dir: to_dir, name: to_name, entry: replaced }) =
@@ -280,7 +280,7 @@ impl Namespace {
     // ---- syncs and crashes ------------------------------------------------------------------------------------
 
     /// Makes a directory's changes up to `since` durable. Returns their number.
-    pub fn sync(&mut self, dir: DirNo, since: u64) -> u64 {
+    pub(crate) fn sync(&mut self, dir: DirNo, since: u64) -> u64 {
         let wanted = |change: &Change| change.first <= since && change.sets.iter().any(|set| set.dir == dir);
         let closure = self.changes.closure(wanted);
         closure.iter().for_each(|&id| self.commit(id));
@@ -311,17 +311,17 @@ impl Namespace {
     }
 
     /// The sequence numbers of the unsynced changes.
-    pub fn unsynced(&self) -> impl Iterator<Item = u64> {
+    pub(crate) fn unsynced(&self) -> impl Iterator<Item = u64> {
         self.changes.iter().map(|(id, _)| id)
     }
 
     /// The changes that a crash keeps, if `keeps` decides about each.
-    pub fn survivors(&self, keeps: impl Fn(u64) -> bool) -> BTreeSet<u64> {
+    pub(crate) fn survivors(&self, keeps: impl Fn(u64) -> bool) -> BTreeSet<u64> {
         self.changes.kept(keeps)
     }
 
     /// Applies a crash that keeps only these changes.
-    pub fn apply_crash(&mut self, kept: &BTreeSet<u64>) {
+    pub(crate) fn apply_crash(&mut self, kept: &BTreeSet<u64>) {
         kept.iter().for_each(|&id| self.commit(id));
         self.changes.take_all();
         for dir in self.dirs.values_mut() {
@@ -364,12 +364,12 @@ impl Namespace {
     // ---- all files --------------------------------------------------------------------------------------------
 
     /// The files by path, in the cached tree.
-    pub fn cached(&self) -> Vec<(String, Rc<Inode>)> {
+    pub(crate) fn cached(&self) -> Vec<(String, Rc<Inode>)> {
         walk(|dir| self.dirs.get(&dir).map(|dir| &dir.cached))
     }
 
     /// The files by path, as they would be if these changes were durable.
-    pub fn after(&self, kept: &BTreeSet<u64>) -> Vec<(String, Rc<Inode>)> {
+    pub(crate) fn after(&self, kept: &BTreeSet<u64>) -> Vec<(String, Rc<Inode>)> {
         if kept.is_empty() {
             return walk(|dir| self.dirs.get(&dir).map(|dir| &dir.durable));
         }
@@ -378,7 +378,7 @@ impl Namespace {
     }
 
     /// The namespace after a crash that keeps these changes. Each file is replaced by the inode of its number.
-    pub fn fork(&self, kept: &BTreeSet<u64>, inodes: &BTreeMap<u64, Rc<Inode>>) -> Namespace {
+    pub(crate) fn fork(&self, kept: &BTreeSet<u64>, inodes: &BTreeMap<u64, Rc<Inode>>) -> Namespace {
         let mut fork = Namespace::default();
         for (number, mut durable) in self.entries_after(kept) {
             for entry in durable.values_mut() {
@@ -406,7 +406,7 @@ impl Namespace {
     }
 
     /// The durable file of that path.
-    pub fn durable_file(&self, path: &str) -> Option<Rc<Inode>> {
+    pub(crate) fn durable_file(&self, path: &str) -> Option<Rc<Inode>> {
         let mut at = &Entry::Dir(ROOT);
         for part in path::parts(path).ok()? {
             let Entry::Dir(dir) = at else { return None };
@@ -419,7 +419,7 @@ impl Namespace {
     }
 
     /// The file that has this path now and after every crash outcome.
-    pub fn surviving_file(&self, path: &str) -> Option<Rc<Inode>> {
+    pub(crate) fn surviving_file(&self, path: &str) -> Option<Rc<Inode>> {
         let mut at = Entry::Dir(ROOT);
         for part in path::parts(path).ok()? {
             let Entry::Dir(number) = at else { return None };
@@ -442,7 +442,7 @@ impl Namespace {
     }
 
     /// All files that may exist before or after a crash, by inode number.
-    pub fn inodes(&self) -> BTreeMap<u64, Rc<Inode>> {
+    pub(crate) fn inodes(&self) -> BTreeMap<u64, Rc<Inode>> {
         let of_dirs = self.dirs.values().flat_map(|dir| dir.cached.values().chain(dir.durable.values()));
         let of_changes = self.changes.iter().flat_map(|(_, change)| &change.sets).filter_map(|set| set.value.as_ref());
         let files = of_dirs.chain(of_changes).filter_map(|entry| match entry {

@@ -22,25 +22,25 @@ fn split(range: Range<usize>) -> impl Iterator<Item = Range<usize>> {
 }
 
 impl Pages {
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.len
     }
 
     /// A range within one page, such as a part of a sector.
     #[inline]
-    pub fn get(&self, range: Range<usize>) -> &[u8] {
+    pub(crate) fn get(&self, range: Range<usize>) -> &[u8] {
         let page = self.pages.get(range.start / PAGE).and_then(Option::as_deref).unwrap_or(&HOLE);
         &page[range.start % PAGE..][..range.len()]
     }
 
-    pub fn read(&self, offset: usize, buf: &mut [u8]) {
+    pub(crate) fn read(&self, offset: usize, buf: &mut [u8]) {
         for part in split(offset..offset + buf.len()) {
             buf[part.start - offset..part.end - offset].copy_from_slice(self.get(part));
         }
     }
 
     /// Overwrites bytes, and extends the sequence to their end.
-    pub fn write(&mut self, offset: usize, data: &[u8]) {
+    pub(crate) fn write(&mut self, offset: usize, data: &[u8]) {
         let end = offset + data.len();
         self.len = self.len.max(end);
         if self.pages.len() < end.div_ceil(PAGE) {
@@ -53,7 +53,7 @@ impl Pages {
     }
 
     /// Truncates the sequence, or extends it with zeros.
-    pub fn resize(&mut self, len: usize) {
+    pub(crate) fn resize(&mut self, len: usize) {
         if len < self.len {
             self.pages.truncate(len.div_ceil(PAGE));
             if let Some(Some(last)) = self.pages.get_mut(len / PAGE) {
@@ -63,7 +63,7 @@ impl Pages {
         self.len = len;
     }
 
-    pub fn to_vec(&self) -> Vec<u8> {
+    pub(crate) fn to_vec(&self) -> Vec<u8> {
         let mut bytes = vec![0; self.len];
         self.read(0, &mut bytes);
         bytes

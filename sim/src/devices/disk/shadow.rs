@@ -44,27 +44,27 @@ pub(super) struct Shadow {
 
 impl Shadow {
     /// The shadow of a durable sector that is about to be written.
-    pub fn dirty(durable: Option<Block>, tainted: bool, seq: u64) -> Shadow {
+    pub(super) fn dirty(durable: Option<Block>, tainted: bool, seq: u64) -> Shadow {
         Shadow { durable, dirty: true, seq, tainted, overwritten: 0, middle: None, pending: None, is_truncated: false }
     }
 
     /// The shadow of a sector that was just truncated.
-    pub fn clean(durable: Option<Block>) -> Shadow {
+    pub(super) fn clean(durable: Option<Block>) -> Shadow {
         Shadow { dirty: false, is_truncated: true, ..Shadow::dirty(durable, false, 0) }
     }
 
     /// Whether a read is served from the cache.
-    pub fn is_cached(&self) -> bool {
+    pub(super) fn is_cached(&self) -> bool {
         !self.is_truncated
     }
 
     /// Whether the shadow holds no version, and can be dropped.
-    pub fn is_empty(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         self.is_truncated && self.durable.is_none() && self.pending.is_none()
     }
 
     /// Prepares a write over the old `bytes`. `since` is the beginning of the running sync.
-    pub fn write(&mut self, bytes: &Pages, sector: u64, whole: bool, stamp: WriteStamp, since: Option<u64>) {
+    pub(super) fn write(&mut self, bytes: &Pages, sector: u64, whole: bool, stamp: WriteStamp, since: Option<u64>) {
         if self.dirty {
             self.stash(bytes, sector, since);
             self.overwritten += 1;
@@ -91,7 +91,7 @@ impl Shadow {
     }
 
     /// Prepares the truncation of the sector.
-    pub fn truncate(&mut self, bytes: &Pages, sector: u64, since: Option<u64>) {
+    pub(super) fn truncate(&mut self, bytes: &Pages, sector: u64, since: Option<u64>) {
         self.stash(bytes, sector, since);
         self.dirty = false;
         self.tainted = false;
@@ -100,20 +100,20 @@ impl Shadow {
     }
 
     /// Brings a truncated sector back into the file, as zeros.
-    pub fn regrow(&mut self, stamp: WriteStamp) {
+    pub(super) fn regrow(&mut self, stamp: WriteStamp) {
         self.dirty = true;
         self.is_truncated = false;
         self.tainted = false;
         self.seq = stamp.seq;
     }
 
-    pub fn forget_versions(&mut self) {
+    pub(super) fn forget_versions(&mut self) {
         self.overwritten = 0;
         self.middle = None;
     }
 
     /// Completes a sync: `version` is durable, and older versions can no longer appear.
-    pub fn became_durable(&mut self, version: Version, since: u64) {
+    pub(super) fn became_durable(&mut self, version: Version, since: u64) {
         self.durable = Some(version.block);
         if self.middle.as_ref().is_some_and(|middle| middle.seq <= since) {
             self.forget_versions();
@@ -121,7 +121,7 @@ impl Shadow {
     }
 
     /// The future of the sync in progress was dropped: each of its sectors may or may not have been written.
-    pub fn abandon(&mut self) {
+    pub(super) fn abandon(&mut self) {
         if let Some(version) = self.pending.take()
             && self.dirty
             && self.middle.is_none()

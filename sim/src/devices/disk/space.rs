@@ -16,26 +16,26 @@ pub(super) struct Space {
 
 impl Space {
     /// An empty disk.
-    pub fn new(limit: u64) -> Space {
+    pub(super) fn new(limit: u64) -> Space {
         Space { used: Cell::new(0), limit: Cell::new(limit) }
     }
 
     /// Bytes in use, in whole sectors.
-    pub fn used(&self) -> u64 {
+    pub(super) fn used(&self) -> u64 {
         sector::start(self.used.get())
     }
 
     /// The limit in bytes. Data beyond a lowered limit stays.
-    pub fn limit(&self) -> u64 {
+    pub(super) fn limit(&self) -> u64 {
         self.limit.get()
     }
 
-    pub fn set_limit(&self, bytes: u64) {
+    pub(super) fn set_limit(&self, bytes: u64) {
         self.limit.set(bytes);
     }
 
     /// Allocates up to this many sectors, and returns their number.
-    pub fn take(&self, sectors: u64) -> u64 {
+    pub(super) fn take(&self, sectors: u64) -> u64 {
         let free = (self.limit.get() / SECTOR as u64).saturating_sub(self.used.get());
         let taken = sectors.min(free);
         self.used.set(self.used.get() + taken);
@@ -43,11 +43,11 @@ impl Space {
     }
 
     /// Allocates sectors beyond the limit: a crash may undo a truncation.
-    pub fn overcommit(&self, sectors: u64) {
+    pub(super) fn overcommit(&self, sectors: u64) {
         self.used.set(self.used.get() + sectors);
     }
 
-    pub fn release(&self, sectors: u64) {
+    pub(super) fn release(&self, sectors: u64) {
         self.used.set(self.used.get() - sectors);
     }
 }

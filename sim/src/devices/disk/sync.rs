@@ -26,14 +26,14 @@ pub(super) struct MisdirectedWrite {
 
 impl Content {
     /// Starts a sync. Returns the number of bytes to write.
-    pub fn begin_sync(&mut self, since: u64) -> u64 {
+    pub(crate) fn begin_sync(&mut self, since: u64) -> u64 {
         self.syncing = Some(RunningSync { since, len: self.len(), len_changed: self.lengths.changed().is_some() });
         let dirty = self.shadows.values().filter(|shadow| shadow.dirty).count();
         (dirty * SECTOR) as u64
     }
 
     /// The sync's future was dropped.
-    pub fn abandon_sync(&mut self) {
+    pub(crate) fn abandon_sync(&mut self) {
         if self.syncing.take().is_some() {
             self.shadows.values_mut().for_each(|shadow| shadow.abandon());
             self.shadows.retain(|_, shadow| !shadow.is_empty());
@@ -41,7 +41,7 @@ impl Content {
     }
 
     /// Makes the covered data durable. Returns the number of written sectors.
-    pub fn finish_sync(&mut self) -> u64 {
+    pub(crate) fn finish_sync(&mut self) -> u64 {
         let Some(sync) = self.syncing.take() else { return 0 };
         let mut written = 0;
         let damage = &mut self.damage;
@@ -92,7 +92,7 @@ impl Content {
     }
 
     /// Fails the sync. Returns the number of dropped sectors.
-    pub fn fail_sync(&mut self, pages: FailedSync, atomic: usize, draw: Draw) -> u64 {
+    pub(crate) fn fail_sync(&mut self, pages: FailedSync, atomic: usize, draw: Draw) -> u64 {
         let Some(sync) = self.syncing else { return 0 };
         let sectors = self.in_flight(sync);
         // All sectors of an atomic unit have the same outcome.

@@ -49,7 +49,7 @@ pub(super) struct SectorAtCrash<'a> {
 
 impl<'a> SectorAtCrash<'a> {
     /// Draws the surviving bytes.
-    pub fn survivor(&self) -> Survivor {
+    pub(super) fn survivor(&self) -> Survivor {
         let draw = self.draws.draw(Subject::Sector, self.inode, self.sector);
         let which = if self.draws.model.atomic > SECTOR { self.of_page() } else { self.drawn(draw) };
         let is_newest = matches!(which, Which::Newest);

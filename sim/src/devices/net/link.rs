@@ -174,16 +174,16 @@ pub(crate) struct Link {
 
 impl Link {
     /// Reseeds the link.
-    pub fn reseed(&mut self, key: Key) {
+    pub(crate) fn reseed(&mut self, key: Key) {
         self.key = key;
     }
 
     /// How many datagrams were sent so far.
-    pub fn sent(&self) -> u64 {
+    pub(crate) fn sent(&self) -> u64 {
         self.sent
     }
 
-    pub fn new(key: Key, base: LinkConfig) -> Link {
+    pub(crate) fn new(key: Key, base: LinkConfig) -> Link {
         let mut link = Link {
             key,
             sent: 0,
@@ -207,29 +207,29 @@ impl Link {
         link
     }
 
-    pub fn patch(&mut self, now: u64, fault: u32, patch: LinkPatch) {
+    pub(crate) fn patch(&mut self, now: u64, fault: u32, patch: LinkPatch) {
         self.patches.push((fault, patch));
         self.change(now);
     }
 
-    pub fn unpatch(&mut self, now: u64, fault: u32) {
+    pub(crate) fn unpatch(&mut self, now: u64, fault: u32) {
         self.patches.retain(|(owner, _)| *owner != fault);
         self.change(now);
     }
 
     /// Replaces the settings below all patches.
-    pub fn rebase(&mut self, now: u64, base: LinkConfig) {
+    pub(crate) fn rebase(&mut self, now: u64, base: LinkConfig) {
         self.base = base;
         self.change(now);
     }
 
-    pub fn is_fifo(&self) -> bool {
+    pub(crate) fn is_fifo(&self) -> bool {
         self.effective.order == Order::Fifo
     }
 
     /// The arrival of a datagram that is due `at`, and its draw for ties. Equal draws keep the order of scheduling.
     #[inline]
-    pub fn arrival(&mut self, at: u64, order: Draw) -> (u64, Draw) {
+    pub(crate) fn arrival(&mut self, at: u64, order: Draw) -> (u64, Draw) {
         if !self.is_fifo() {
             return (at, order);
         }
@@ -258,7 +258,7 @@ impl Link {
     /// Queues a datagram on a link of limited bandwidth. Returns the time until it is transmitted, and the queueing
     /// delay within that time; `None` if the queue is full (tail drop).
     #[inline]
-    pub fn enqueue(&mut self, now: u64, bytes: usize) -> Option<(u64, u64)> {
+    pub(crate) fn enqueue(&mut self, now: u64, bytes: usize) -> Option<(u64, u64)> {
         let rate = self.effective.bandwidth;
         if rate == Rate::UNLIMITED {
             return Some((0, 0));
@@ -274,7 +274,7 @@ impl Link {
 
     /// Draws the decisions about the next datagram.
     #[inline]
-    pub fn next_fate(&mut self) -> Fate {
+    pub(crate) fn next_fate(&mut self) -> Fate {
         self.sent += 1;
         let i = self.sent;
         let draw = |slot: u64| self.key.draw(i, slot);

@@ -42,7 +42,7 @@ pub(crate) struct Message {
 
 impl Message {
     #[inline]
-    pub fn new(from: Addr, incarnation: u32, to: Addr, payload: Vec<u8>) -> Message {
+    pub(crate) fn new(from: Addr, incarnation: u32, to: Addr, payload: Vec<u8>) -> Message {
         Message {
             from,
             to,
@@ -70,7 +70,7 @@ pub(crate) enum Loss {
 }
 
 impl Loss {
-    pub fn why(self) -> &'static str {
+    pub(crate) fn why(self) -> &'static str {
         match self {
             Loss::Partition => "partitioned",
             Loss::Random => "lost",
@@ -83,7 +83,7 @@ impl Loss {
     }
 
     /// The counter of this kind of loss.
-    pub fn counter(self, effects: &mut Effects) -> &mut u64 {
+    pub(crate) fn counter(self, effects: &mut Effects) -> &mut u64 {
         match self {
             Loss::Partition => &mut effects.partitioned,
             Loss::Random => &mut effects.lost,
@@ -122,17 +122,17 @@ fn link_key(seed: Seed, from: &str, to: &str) -> Key {
 }
 
 impl Net {
-    pub fn new(seed: Seed, config: LinkConfig) -> Net {
+    pub(crate) fn new(seed: Seed, config: LinkConfig) -> Net {
         Net { seed, config, names: Vec::new(), links: Vec::new(), messages: Slab::default() }
     }
 
-    pub fn add_node(&mut self, name: &str) {
+    pub(crate) fn add_node(&mut self, name: &str) {
         self.names.push(name.to_owned());
         self.links.push(Vec::new());
     }
 
     /// Reseeds every link.
-    pub fn reseed(&mut self, seed: Seed) {
+    pub(crate) fn reseed(&mut self, seed: Seed) {
         self.seed = seed;
         for (row, from) in self.links.iter_mut().zip(&self.names) {
             for (link, to) in row.iter_mut().zip(&self.names) {
@@ -144,7 +144,7 @@ impl Net {
     }
 
     /// Applies [`LinkConfig::quiet`] to all links.
-    pub fn heal(&mut self, now: u64) {
+    pub(crate) fn heal(&mut self, now: u64) {
         let quiet = self.config.patched(&self.config.quiet);
         if quiet != self.config {
             self.config = quiet;
@@ -153,13 +153,13 @@ impl Net {
     }
 
     /// The number of datagrams sent on each link: `[from][to]`.
-    pub fn sent(&self) -> Vec<Vec<u64>> {
+    pub(crate) fn sent(&self) -> Vec<Vec<u64>> {
         let sent = |link: Option<&Option<Box<Link>>>| link.and_then(Option::as_deref).map_or(0, Link::sent);
         self.links.iter().map(|row| (0..self.names.len()).map(|to| sent(row.get(to))).collect()).collect()
     }
 
     #[inline]
-    pub fn link(&mut self, from: NodeId, to: NodeId) -> &mut Link {
+    pub(crate) fn link(&mut self, from: NodeId, to: NodeId) -> &mut Link {
         let (from, to) = (from.index(), to.index());
         if !matches!(self.links[from].get(to), Some(Some(_))) {
             self.connect(from, to);
@@ -177,7 +177,7 @@ impl Net {
     /// Puts a message on its link, or gives it back with the reason for its loss. For each copy in flight, `schedule`
     /// gets the time for [`Net::arrive`] and a draw that breaks ties.
     #[inline(always)]
-    pub fn send(
+    pub(crate) fn send(
         &mut self,
         now: u64,
         mut message: Message,
@@ -220,7 +220,7 @@ impl Net {
 
     /// Takes a message off its link. `incarnation_of` gives `None` for a node that is down.
     #[inline]
-    pub fn arrive(&mut self, id: MessageId, incarnation_of: impl FnOnce(NodeId) -> Option<u32>) -> Arrival {
+    pub(crate) fn arrive(&mut self, id: MessageId, incarnation_of: impl FnOnce(NodeId) -> Option<u32>) -> Arrival {
         let mut message = self.messages.remove(id).expect("a message arrives once");
         let (from, to) = (message.from.node, message.to.node);
         if from != to {

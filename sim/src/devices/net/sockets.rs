@@ -54,7 +54,7 @@ pub(crate) struct Sockets {
 }
 
 impl Sockets {
-    pub fn bind(&mut self, port: u16) -> Result<(), BindError> {
+    pub(crate) fn bind(&mut self, port: u16) -> Result<(), BindError> {
         if self.mailbox(port).is_some() {
             return Err(BindError::InUse(port));
         }
@@ -64,25 +64,31 @@ impl Sockets {
 
     /// The receiver at the reply port. Its type is the same for the whole run.
     #[inline]
-    pub fn replies<P: Port + Default>(&mut self) -> &mut P {
+    pub(crate) fn replies<P: Port + Default>(&mut self) -> &mut P {
         let port = self.replies.get_or_insert_with(|| Box::new(P::default()));
         (port.as_mut() as &mut dyn Any).downcast_mut().expect("one kind of port receives replies")
     }
 
-    pub fn unbind(&mut self, port: u16) -> Option<Waker> {
+    pub(crate) fn unbind(&mut self, port: u16) -> Option<Waker> {
         let at = self.bound.iter().position(|mailbox| mailbox.port == port)?;
         self.bound.remove(at).waker
     }
 
     /// A node has a handful of ports: a scan beats a map.
     #[inline]
-    pub fn mailbox(&mut self, port: u16) -> Option<&mut Mailbox> {
+    pub(crate) fn mailbox(&mut self, port: u16) -> Option<&mut Mailbox> {
         self.bound.iter_mut().find(|mailbox| mailbox.port == port)
     }
 
     /// Puts a message into the mailbox of its port. Gives it back if no socket is bound to the port.
     #[inline]
-    pub fn receive(&mut self, from: Addr, port: u16, payload: Vec<u8>, arrival: u32) -> Result<Option<Waker>, Vec<u8>> {
+    pub(crate) fn receive(
+        &mut self,
+        from: Addr,
+        port: u16,
+        payload: Vec<u8>,
+        arrival: u32,
+    ) -> Result<Option<Waker>, Vec<u8>> {
         self.received += 1;
         if port == REPLY_PORT {
             return Ok(self.replies.as_mut().and_then(|port| port.receive(payload)));
@@ -93,7 +99,7 @@ impl Sockets {
     }
 
     /// Closes all ports, which loses their datagrams. Returns the wakers of the waiting tasks.
-    pub fn close(&mut self) -> Vec<Waker> {
+    pub(crate) fn close(&mut self) -> Vec<Waker> {
         let bound = self.bound.drain(..).filter_map(|mailbox| mailbox.waker);
         bound.chain(self.replies.iter_mut().flat_map(|port| port.close())).collect()
     }

@@ -77,14 +77,14 @@ pub(super) struct State {
 
 impl State {
     /// Schedules a rule for that time.
-    pub fn schedule(&mut self, at: u64, rule: usize, about: Option<NodeId>) {
+    pub(super) fn schedule(&mut self, at: u64, rule: usize, about: Option<NodeId>) {
         self.sequence += 1;
         let sequence = self.sequence;
         self.push(at, Due::Fire { rule, sequence, about });
     }
 
     /// Adds an entry to the agenda, unless it would start a fault after the main phase.
-    pub fn push(&mut self, at: u64, due: Due) {
+    pub(super) fn push(&mut self, at: u64, due: Due) {
         // In the middle of a poll other polls of this nanosecond may follow: the next moment that is surely between two
         // steps, and the same in a frozen run, is the next nanosecond.
         let at = world::with(
@@ -98,13 +98,13 @@ impl State {
         self.agenda.push(Reverse((at, due)));
     }
 
-    pub fn await_exact_fault(&mut self) {
+    pub(super) fn await_exact_fault(&mut self) {
         let next = self.exact_faults.last().map(|(exact, _)| (exact.poll, exact.observation));
         world::with(|world| world.exact_fault = next);
     }
 
     /// Whether a fault or a nemesis of that rule is active.
-    pub fn is_active(&self, rule: usize) -> bool {
+    pub(super) fn is_active(&self, rule: usize) -> bool {
         self.active.values().any(|active| active.rule == rule)
             || self.firings.values().any(|firing| firing.rule == rule)
     }

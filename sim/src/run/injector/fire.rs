@@ -227,7 +227,7 @@ impl SystemHooks for Injector {
 
 impl Injector {
     /// The parameters of a node that faults have replaced.
-    pub fn parameters_of(&self, node: NodeId) -> toml::Table {
+    pub(crate) fn parameters_of(&self, node: NodeId) -> toml::Table {
         self.parameters
             .borrow()
             .iter()

@@ -11,7 +11,7 @@ use crate::scenario::counters::counted_as;
 use crate::scenario::freeze::FrozenFault;
 
 impl Injector {
-    pub fn add_to(&self, counters: &mut Counters) {
+    pub(crate) fn add_to(&self, counters: &mut Counters) {
         let state = self.state.borrow();
         for injected in &state.injected {
             *counters.entry(injected.fault.name().to_owned()).or_default() += 1;
@@ -33,26 +33,26 @@ impl Injector {
     }
 
     /// For an expectation that was not met: how often each rule's fault happened, and why it was skipped.
-    pub fn explain(&self) -> String {
+    pub(crate) fn explain(&self) -> String {
         let state = self.state.borrow();
         state.rules.iter().map(summarize).collect::<Vec<_>>().join("; ")
     }
 
     /// A line for each rule with faults that were skipped (refused by the budget, without a matching node) or never
     /// fired.
-    pub fn skipped(&self) -> Vec<String> {
+    pub(crate) fn skipped(&self) -> Vec<String> {
         let state = self.state.borrow();
         let is_short = |rule: &&Rule| !rule.skipped.is_empty() || rule.tried == 0;
         state.rules.iter().filter(is_short).map(summarize).collect()
     }
 
     /// The kind and the time of each injected fault.
-    pub fn injections(&self) -> Vec<(&'static str, u64)> {
+    pub(crate) fn injections(&self) -> Vec<(&'static str, u64)> {
         self.state.borrow().injected.iter().map(|injected| (injected.fault.name(), injected.exact.ns)).collect()
     }
 
     /// The times at which the faults of a rule were active.
-    pub fn spans_of(&self, rule: &str) -> Vec<Range<u64>> {
+    pub(crate) fn spans_of(&self, rule: &str) -> Vec<Range<u64>> {
         let state = self.state.borrow();
         let lasting = state
             .injected
@@ -64,7 +64,7 @@ impl Injector {
         lasting.map(|injected| injected.exact.ns..end(injected)).collect()
     }
 
-    pub fn frozen_faults(&self) -> Vec<FrozenFault> {
+    pub(crate) fn frozen_faults(&self) -> Vec<FrozenFault> {
         let name_of = |id: NodeId| self.roster.nodes[id.index()].name.clone();
         let state = self.state.borrow();
         let with_defaults = |fault| match fault {
@@ -85,7 +85,7 @@ impl Injector {
     }
 
     /// One line for each fault that happened.
-    pub fn lines(&self) -> Vec<String> {
+    pub(crate) fn lines(&self) -> Vec<String> {
         let state = self.state.borrow();
         let line = |InjectedFault { name, text, exact, lasts, .. }: &InjectedFault| match lasts {
             Some(lasts) => format!("{} {name}: {text} for {:#}", Stamp(exact.ns), Time::from_nanos(*lasts)),

@@ -53,7 +53,7 @@ pub(super) struct Injector {
 }
 
 impl Injector {
-    pub fn new(
+    pub(super) fn new(
         instance: Rc<dyn Instance>,
         nodes: Vec<NodeSpec>,
         plan: &Plan,
@@ -89,7 +89,7 @@ impl Injector {
     }
 
     /// Starts the main phase, which lasts `main` nanoseconds: times in the file count from now.
-    pub fn begin_main(&self, main: u64) {
+    pub(super) fn begin_main(&self, main: u64) {
         let now = world::now();
         let mut state = self.state.borrow_mut();
         state.in_main = true;
@@ -107,7 +107,7 @@ impl Injector {
     }
 
     /// Ends the main phase: undoes all faults, in the order in which they were applied.
-    pub fn heal(&self) {
+    pub(super) fn heal(&self) {
         let ids: Vec<u32> = {
             let mut state = self.state.borrow_mut();
             state.in_main = false;
@@ -125,7 +125,7 @@ impl Injector {
 
     /// Runs the world until `deadline`, or until `done` is true when the kernel halts. False on a deadlock: it is not
     /// done, and nothing more can happen.
-    pub fn run_until(&self, deadline: u64, done: &dyn Fn() -> bool) -> bool {
+    pub(super) fn run_until(&self, deadline: u64, done: &dyn Fn() -> bool) -> bool {
         loop {
             self.supervise();
             if world::has_failed() || done() {

@@ -10,10 +10,10 @@ use crate::scenario::plan::{Action, Every, FaultRule, What};
 
 /// The index of each draw of a rule. Targets and nemeses use the slots from `TARGETS` on.
 pub(super) mod slot {
-    pub const EVERY: u64 = 0;
-    pub const LASTS: u64 = 1;
-    pub const ACTION: u64 = 2;
-    pub const TARGETS: u64 = 3;
+    pub(crate) const EVERY: u64 = 0;
+    pub(crate) const LASTS: u64 = 1;
+    pub(crate) const ACTION: u64 = 2;
+    pub(crate) const TARGETS: u64 = 3;
 }
 
 pub(crate) struct Rule {
@@ -39,7 +39,7 @@ pub(crate) struct Rule {
 
 impl Rule {
     /// The rules of a plan. Planning has given each a name.
-    pub fn all(rules: &[FaultRule], seed: Seed) -> Vec<Rule> {
+    pub(crate) fn all(rules: &[FaultRule], seed: Seed) -> Vec<Rule> {
         let one = |(i, rule): (usize, &FaultRule)| {
             let name = rule.name.as_ref().map_or_else(|| format!("fault-{}", i + 1), |name| name.get_ref().clone());
             Rule {
@@ -61,7 +61,7 @@ impl Rule {
         rules.iter().enumerate().map(one).collect()
     }
 
-    pub fn draw(&self, slot: u64, i: u64) -> Draw {
+    pub(crate) fn draw(&self, slot: u64, i: u64) -> Draw {
         self.key.draw(slot, i)
     }
 
@@ -73,7 +73,7 @@ impl Rule {
     }
 
     /// The first due time of a timed rule, from the beginning of the main phase.
-    pub fn first(&self) -> Option<u64> {
+    pub(crate) fn first(&self) -> Option<u64> {
         let delay = self.rule.delay.nanos();
         if let Some(at) = &self.rule.at {
             Some(at.get_ref().nanos().saturating_add(delay))
@@ -84,17 +84,17 @@ impl Rule {
     }
 
     /// The interval of an `every` after its i-th occurrence.
-    pub fn again(&self, i: u64) -> Option<u64> {
+    pub(crate) fn again(&self, i: u64) -> Option<u64> {
         self.rule.every.as_ref().map(|every| self.span(every.get_ref(), slot::EVERY, i).max(1))
     }
 
     /// The duration of the i-th fault; `None` lasts to the end of the main phase.
-    pub fn lasts(&self, i: u64) -> Option<u64> {
+    pub(crate) fn lasts(&self, i: u64) -> Option<u64> {
         self.rule.lasts.as_ref().map(|lasts| self.span(lasts, slot::LASTS, i))
     }
 
     /// The action of the i-th occurrence.
-    pub fn what(&self, i: u64) -> &What {
+    pub(crate) fn what(&self, i: u64) -> &What {
         match self.rule.what.get_ref() {
             Action::Always(what) => what,
             Action::OneOf(choices) => {
@@ -112,12 +112,12 @@ impl Rule {
     }
 
     /// How often the fault may happen. A fault that the budget refuses or that matches no node does not count.
-    pub fn times(&self) -> u64 {
+    pub(crate) fn times(&self) -> u64 {
         self.rule.times.unwrap_or(if self.rule.every.is_some() { u64::MAX } else { 1 })
     }
 
     /// Notes why the fault is skipped.
-    pub fn skip(&mut self, why: String) {
+    pub(crate) fn skip(&mut self, why: String) {
         *self.skipped.entry(why).or_default() += 1;
     }
 }
