@@ -13,7 +13,6 @@ use std::process::{self, Command, Stdio};
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use sim::{Outcome, Report, RunOptions, Scenario, run};
-use systems::kv::Kv;
 
 const SCENARIO: &str = r#"
 [system]
@@ -59,7 +58,7 @@ partition = 10
 const PROFILED: u64 = 40;
 
 fn simulate(scenario: &Scenario, seed: u64) -> Report {
-    let report = run(&Kv, scenario, seed, RunOptions::default()).unwrap_or_else(|error| panic!("{error}"));
+    let report = run(&*kv::system(), scenario, seed, RunOptions::default()).unwrap_or_else(|error| panic!("{error}"));
     assert_eq!(report.outcome, Outcome::Pass, "{:?}", report.failure);
     report
 }
@@ -84,7 +83,7 @@ fn end_to_end(c: &mut Criterion) {
 }
 
 /// Who a line belongs to, by the beginning of its file's path; the first that fits counts.
-const PARTS: [(&str, &str); 15] = [
+const PARTS: [(&str, &str); 19] = [
     ("check/linearizable", "checker of the history"),
     ("check/models", "checker of the history"),
     ("sim/metric", "metrics"),
@@ -97,21 +96,25 @@ const PARTS: [(&str, &str); 15] = [
     ("sim/check", "what is observed: events, history, report"),
     ("sim/run", "what is observed: events, history, report"),
     ("sim/", "kernel: tasks, schedule, time, network, digest"),
-    ("systems/raft/checks", "invariants"),
-    ("systems/kv/workload", "workload"),
-    ("systems/", "the system"),
+    ("raft/testing/checks", "invariants"),
+    ("kv/testing/workload", "workload"),
+    ("kv/", "the system"),
+    ("rsm/", "the system"),
+    ("raft/", "the system"),
+    ("storage/", "the system"),
+    ("kit/", "the system"),
 ];
 
 /// The part that a frame of a stack belongs to, if it is ours: a function, and the line in it. Old versions of perf
 /// give a function that was inlined the line of what was inlined into it: then its name says more.
 fn part_of(function: &str, line: &str) -> Option<&'static str> {
     let of = |path: &str| PARTS.iter().find(|(beginning, _)| path.starts_with(beginning)).map(|(_, part)| *part);
-    // `drop_in_place<alloc::vec::Vec<systems::raft::message::Entry>>`, `<sim::net::Socket as ..>::recv`
+    // `drop_in_place<alloc::vec::Vec<raft::messages::Entry>>`, `<sim::net::Socket as ..>::recv`
     let mut names = function.split(|c: char| !c.is_alphanumeric() && c != '_' && c != ':');
     if function.contains("drop_in_place<") {
         // What is stored is the system's also where its key is a node.
         let ours: Vec<String> = names.map(|name| name.replace("::", "/")).filter(|path| of(path).is_some()).collect();
-        return of(ours.iter().find(|path| path.starts_with("systems/")).or(ours.first())?);
+        return of(ours.iter().find(|path| !path.starts_with("sim/")).or(ours.first())?);
     }
     let by_line =
         line.rsplit_once("/src/").and_then(|(krate, file)| of(&format!("{}/{file}", krate.rsplit('/').next()?)));

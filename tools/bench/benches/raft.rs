@@ -11,7 +11,6 @@ use std::hint::black_box;
 use bytes::Bytes;
 use criterion::{BatchSize, BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
 use sim::{Outcome, RunOptions, Scenario, run};
-use systems::raft::RaftLog;
 
 const ENTRIES: u64 = 10_000;
 const BATCH: u64 = 100;
@@ -19,11 +18,12 @@ const COMMAND: [u8; 64] = [7; 64];
 
 /// The core of this crate.
 mod ours {
+    use raft::core::{Core, Restored};
+    use raft::membership::Membership;
+    use raft::messages::{Payload, Position, SnapshotMeta};
+    use raft::{Config, Id};
+
     use super::*;
-    use systems::raft::core::{Core, Restored};
-    use systems::raft::membership::Membership;
-    use systems::raft::message::{Payload, Position, SnapshotMeta};
-    use systems::raft::{Config, Id};
 
     pub struct Cluster {
         servers: Vec<Core>,
@@ -84,10 +84,11 @@ mod ours {
 
 /// The crate `raft`.
 mod theirs {
+    use tikv_raft::eraftpb::Message;
+    use tikv_raft::storage::MemStorage;
+    use tikv_raft::{Config, RawNode, StateRole};
+
     use super::*;
-    use raft::eraftpb::Message;
-    use raft::storage::MemStorage;
-    use raft::{Config, RawNode, StateRole};
 
     pub struct Cluster {
         servers: Vec<RawNode<MemStorage>>,
@@ -136,7 +137,7 @@ mod theirs {
                     idle = false;
                     let mut ready = server.ready();
                     queue.extend(ready.take_messages());
-                    let applied = |entries: Vec<raft::eraftpb::Entry>| {
+                    let applied = |entries: Vec<tikv_raft::eraftpb::Entry>| {
                         entries.iter().filter(|entry| !entry.data.is_empty()).count() as u64
                     };
                     self.applied[at] += applied(ready.take_committed_entries());
@@ -214,7 +215,8 @@ phase = "final"
 
 fn simulated(c: &mut Criterion) {
     let scenario = Scenario::parse("cluster.toml", CLUSTER).unwrap_or_else(|error| panic!("{error}"));
-    let simulate = || run(&RaftLog, &scenario, 1, RunOptions::default()).unwrap_or_else(|error| panic!("{error}"));
+    let simulate =
+        || run(&*raft_log::system(), &scenario, 1, RunOptions::default()).unwrap_or_else(|error| panic!("{error}"));
     let report = simulate();
     assert_eq!(report.outcome, Outcome::Pass, "{:?}", report.failure);
     let (seconds, proposals) = (report.virtual_ns / 1_000_000_000, report.counters["ops_ok"]);

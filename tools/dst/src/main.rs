@@ -1,5 +1,7 @@
 //! The `dst` command, with the systems of this repository.
 
+mod systems;
+
 use std::process::ExitCode;
 
 fn main() -> ExitCode {

@@ -85,7 +85,7 @@ fn of_small_scenarios() {
 #[test]
 fn of_docs() {
     let mut files = Vec::new();
-    for folder in ["sim/src", "sim/check/src", "systems/src", "tools/src"] {
+    for folder in ["sim/src", "sim/check/src", "systems", "tools/src"] {
         rust_files(&root().join(folder), &mut files);
     }
     let mut commands = 0;

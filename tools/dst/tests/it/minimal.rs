@@ -8,6 +8,9 @@
 //!
 //! The scenarios are left in `target/tmp/minimal`.
 
+#[path = "../../src/systems.rs"]
+mod systems;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;

@@ -1,0 +1,307 @@
+//! The cache of a client.
+
+use std::cell::{OnceCell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use kit::session::Requests;
+use sim::rpc::{Incoming, Server};
+use sim::sync::Notify;
+use sim::time::Instant;
+use sim::{NodeId, OpError, always, buggify, node, observe, planted, rand, reachable, rpc, sometimes, task, time};
+
+use super::events::{Lapsed, Read, Step, Wrote};
+use super::messages::{Answer, CACHE_PORT, DIRECTORY_PORT, Directory, Grant, Recall, Reply, Request};
+use super::table::{Action, Input, State};
+use super::{DIRECTORY, table};
+use crate::events::Holds;
+use crate::{Epoch, LineId, Params};
+
+/// A copy of a line.
+struct Copy {
+    state: State,
+    value: u64,
+    /// The number of the grant.
+    epoch: Epoch,
+    /// The end of the lease.
+    until: Instant,
+    /// Grants up to this number are recalled.
+    recalled: Epoch,
+    /// The answer to that recall.
+    answer: Answer,
+    requests: Requests,
+}
+
+impl Copy {
+    fn new() -> Copy {
+        let now = time::now();
+        let requests = Requests::begin();
+        Copy { state: State::Invalid, value: 0, epoch: 0, until: now, recalled: 0, answer: Answer::Clean, requests }
+    }
+
+    fn is_held(&self) -> bool {
+        matches!(self.state, State::Shared | State::Exclusive | State::Modified)
+    }
+}
+
+/// See the module.
+pub struct Cache {
+    params: Rc<Params>,
+    directory: NodeId,
+    copies: RefCell<BTreeMap<LineId, Copy>>,
+    /// Some copy has another state.
+    changed: Notify,
+}
+
+sim::node_local! {
+    static CACHE: OnceCell<Rc<Cache>> = OnceCell::new();
+}
+
+impl Cache {
+    /// The cache of the running client. It begins empty after each start of the node.
+    pub fn here(params: &Rc<Params>) -> Rc<Cache> {
+        CACHE.with(|here| {
+            let start = || {
+                let cache = Rc::new(Cache {
+                    params: params.clone(),
+                    directory: node::of_role(DIRECTORY)[0],
+                    copies: RefCell::default(),
+                    changed: Notify::new(),
+                });
+                task::spawn(cache.clone().answer());
+                task::spawn(cache.clone().renew());
+                cache
+            };
+            here.get_or_init(start).clone()
+        })
+    }
+
+    /// Reads a line.
+    ///
+    /// # Errors
+    ///
+    /// [`OpError::Failed`] after `within`.
+    pub async fn read(self: &Rc<Self>, line: LineId, within: Duration) -> Result<u64, OpError> {
+        let value = self.access(line, Input::Read, within, |copy| copy.value).await?;
+        observe!(Read { line, value });
+        Ok(value)
+    }
+
+    /// Writes a line.
+    ///
+    /// # Errors
+    ///
+    /// [`OpError::Failed`] after `within`: nothing was written.
+    pub async fn write(self: &Rc<Self>, line: LineId, value: u64, within: Duration) -> Result<(), OpError> {
+        self.access(line, Input::Write, within, |copy| copy.value = value).await?;
+        observe!(Wrote { line, value });
+        Ok(())
+    }
+
+    async fn access<T>(
+        self: &Rc<Self>,
+        line: LineId,
+        input: Input,
+        within: Duration,
+        mut hit: impl FnMut(&mut Copy) -> T,
+    ) -> Result<T, OpError> {
+        let deadline = time::now() + within;
+        while time::now() < deadline {
+            self.expire(line);
+            self.make_place(line);
+            match self.step(line, input) {
+                Action::Hit => return Ok(hit(self.copies.borrow_mut().get_mut(&line).expect("it is there"))),
+                Action::Ask => drop(task::spawn(self.clone().ask(line, input == Input::Write))),
+                _ => {}
+            }
+            let _ = time::timeout_at(deadline, self.changed.notified()).await;
+        }
+        Err(OpError::Failed)
+    }
+
+    /// Applies the table to a copy.
+    fn step(&self, line: LineId, input: Input) -> Action {
+        let mut copies = self.copies.borrow_mut();
+        let copy = copies.entry(line).or_insert_with(Copy::new);
+        let state = copy.state;
+        observe!(Step { line, state, input });
+        let Some((action, next)) = table::step(state, input) else {
+            always!(false, "cache.step-is-possible", "{input:?} in state {state:?} of line {line}");
+            return Action::Ignore;
+        };
+        copy.state = next;
+        if copy.state != state {
+            if !copy.is_held() && copy.state != State::Upgrades {
+                observe!(Holds { line, left_ns: 0 });
+            }
+            self.changed.notify_waiters();
+        }
+        action
+    }
+
+    /// Ends a lease that is over.
+    fn expire(self: &Rc<Self>, line: LineId) {
+        let is_over = |copy: &Copy| {
+            let has_lease = copy.is_held() || copy.state == State::Upgrades;
+            has_lease && copy.until <= time::now() && !planted!("cache.lease-ignored")
+        };
+        if self.copies.borrow().get(&line).is_some_and(is_over) {
+            if self.copies.borrow()[&line].state == State::Modified {
+                observe!(Lapsed { line });
+            }
+            self.drop_copy(line, Input::Expire);
+        }
+    }
+
+    /// Evicts another line if the cache is full, and this one is not in it.
+    fn make_place(self: &Rc<Self>, line: LineId) {
+        let (held, is_here) = {
+            let copies = self.copies.borrow();
+            let held = copies.iter().filter(|(_, copy)| copy.is_held()).map(|(line, _)| *line).collect::<Vec<_>>();
+            (held, copies.get(&line).is_some_and(|copy| copy.state != State::Invalid))
+        };
+        if held.len() < self.params.capacity || is_here {
+            return;
+        }
+        let evicted = held[rand::below(held.len() as u64) as usize];
+        self.expire(evicted);
+        let is_held = self.copies.borrow().get(&evicted).is_some_and(Copy::is_held);
+        if is_held {
+            self.drop_copy(evicted, Input::Evict);
+        }
+    }
+
+    /// Gives a copy up. A changed value goes back to the directory.
+    fn drop_copy(self: &Rc<Self>, line: LineId, why: Input) {
+        if self.step(line, why) == Action::PutBack {
+            task::spawn(self.clone().put_back(line));
+        }
+    }
+
+    /// Asks the directory until it has granted a line.
+    async fn ask(self: Rc<Self>, line: LineId, writes: bool) {
+        loop {
+            let sent = time::now();
+            let request = {
+                let mut copies = self.copies.borrow_mut();
+                Request::Get(line, copies.get_mut(&line).expect("it is there").requests.next_id(), writes)
+            };
+            let grant = loop {
+                if let Some(Reply::Granted(grant)) = self.call(&request).await {
+                    break grant;
+                }
+            };
+            if self.take(line, grant, sent) {
+                return;
+            }
+        }
+    }
+
+    async fn call(&self, request: &Request) -> Option<Reply> {
+        rpc::call::<Directory>(self.directory.port(DIRECTORY_PORT), request, self.params.cache_attempt()).await.ok()
+    }
+
+    /// Takes a grant, which was asked for at `sent`. False if it is recalled or over by now.
+    fn take(self: &Rc<Self>, line: LineId, grant: Grant, sent: Instant) -> bool {
+        let from = if planted!("cache.lease-from-reply") { time::now() } else { sent };
+        let until = from + self.params.held();
+        self.expire(line);
+        let is_recalled =
+            self.copies.borrow()[&line].recalled >= grant.epoch && !planted!("cache.recalled-grant-taken");
+        sometimes!(is_recalled, "cache: a recall overtakes its grant");
+        sometimes!(until <= time::now(), "cache: a grant arrives after its lease");
+        if is_recalled || until <= time::now() {
+            return false;
+        }
+        self.step(line, grant.kind);
+        let mut copies = self.copies.borrow_mut();
+        let copy = copies.get_mut(&line).expect("it is there");
+        (copy.value, copy.epoch, copy.until) = (grant.value, grant.epoch, until);
+        observe!(Holds { line, left_ns: (until - time::now()).as_nanos() as u64 });
+        true
+    }
+
+    /// Gives a changed value back.
+    async fn put_back(self: Rc<Self>, line: LineId) {
+        let request = {
+            let copies = self.copies.borrow();
+            Request::Put(line, copies[&line].epoch, copies[&line].value)
+        };
+        while !planted!("cache.evicted-without-a-word") && self.call(&request).await.is_none() {}
+        self.step(line, Input::Done);
+    }
+
+    /// Answers the recalls of the directory.
+    async fn answer(self: Rc<Self>) {
+        let mut server = Server::<super::messages::Cache>::bind(CACHE_PORT).expect("the port is free");
+        loop {
+            let Incoming { request, responder, .. } = server.recv().await;
+            let answer = self.recall(request);
+            if !buggify!("cache.answer-dropped") {
+                responder.send(&answer);
+            }
+        }
+    }
+
+    fn recall(self: &Rc<Self>, Recall { line, epoch, owned, may_share }: Recall) -> Answer {
+        self.expire(line);
+        let input = {
+            let mut copies = self.copies.borrow_mut();
+            let copy = copies.entry(line).or_insert_with(Copy::new);
+            if epoch == copy.recalled && !planted!("cache.answers-recalls-anew") {
+                reachable!("cache: a repeated recall gets the first answer");
+                return copy.answer;
+            }
+            if epoch < copy.epoch.max(copy.recalled) {
+                return Answer::Clean;
+            }
+            copy.recalled = epoch;
+            // A directory that has crashed may repeat a grant for which nobody waits any more. There is no right to
+            // write to give up.
+            match copy.state {
+                State::Shared | State::GaveBack => Input::Invalidate,
+                _ if may_share => Input::Downgrade,
+                _ => Input::Invalidate,
+            }
+        };
+        let action = self.step(line, input);
+        let mut copies = self.copies.borrow_mut();
+        let copy = copies.get_mut(&line).expect("it is there");
+        copy.answer = match action {
+            // A change from before a crash of the directory is lost: others may have seen the line without it.
+            Action::YieldValue if copy.epoch == owned => Answer::Changed(copy.value),
+            _ if copy.epoch == 0 => Answer::Unknown,
+            _ => Answer::Clean,
+        };
+        copy.answer
+    }
+
+    /// Renews the leases of lines that only this cache has: the directory would lose their changes.
+    async fn renew(self: Rc<Self>) {
+        loop {
+            time::sleep(self.params.held() / 4).await;
+            let own = |(line, copy): (&LineId, &Copy)| {
+                let is_own = matches!(copy.state, State::Exclusive | State::Modified);
+                (is_own && copy.until < time::now() + self.params.held() / 2).then_some((*line, copy.epoch))
+            };
+            let own: Vec<(LineId, Epoch)> = self.copies.borrow().iter().filter_map(own).collect();
+            // At the same time: a line that is recalled has no answer, and the others must not wait for that.
+            for (line, epoch) in own {
+                task::spawn(self.clone().renew_line(line, epoch));
+            }
+        }
+    }
+
+    async fn renew_line(self: Rc<Self>, line: LineId, epoch: Epoch) {
+        let sent = time::now();
+        let is_renewed = self.call(&Request::Renew(line, epoch)).await.is_some();
+        self.expire(line);
+        let mut copies = self.copies.borrow_mut();
+        let copy = copies.get_mut(&line).filter(|copy| copy.is_held() && copy.epoch == epoch);
+        if let Some(copy) = copy.filter(|_| is_renewed) {
+            copy.until = copy.until.max(sent + self.params.held());
+            observe!(Holds { line, left_ns: (copy.until - time::now()).as_nanos() as u64 });
+        }
+    }
+}

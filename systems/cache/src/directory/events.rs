@@ -1,0 +1,58 @@
+//! The events of the directory, and of caches that ask it.
+
+use sim::{NodeId, event};
+
+use super::table::{Input, State};
+use crate::{Epoch, LineId};
+
+event! {
+    /// A client has read a line.
+    "cache.read" => pub struct Read {
+        /// The line.
+        pub line: LineId,
+        /// What was there.
+        pub value: u64,
+    }
+
+    /// A client has written a line.
+    "cache.wrote" => pub struct Wrote {
+        /// The line.
+        pub line: LineId,
+        /// The new value, which no other write has.
+        pub value: u64,
+    }
+
+    /// Something happens to a copy.
+    "cache.step" => pub struct Step {
+        /// The line.
+        pub line: LineId,
+        /// The state before.
+        pub state: State,
+        /// What happens.
+        pub input: Input,
+    }
+
+    /// The lease of a copy is over that the cache has changed: the change may be lost.
+    "cache.lapsed" => pub struct Lapsed {
+        /// The line.
+        pub line: LineId,
+    }
+
+    /// The directory gives a line to a cache.
+    "cache.granted" => pub struct Granted {
+        /// The line.
+        pub line: LineId,
+        /// The number of the grant.
+        pub epoch: Epoch,
+    }
+
+    /// The directory has given up a copy that could be newer than its own: its value is the latest again.
+    "cache.recovered" => pub struct Recovered {
+        /// The line.
+        pub line: LineId,
+        /// The value of the directory.
+        pub value: u64,
+        /// The node that had the copy; the directory itself if that has crashed.
+        pub owner: NodeId,
+    }
+}

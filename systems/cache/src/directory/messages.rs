@@ -1,0 +1,85 @@
+//! The requests to the directory, and those to the caches.
+
+use kit::session::RequestId;
+use serde::{Deserialize, Serialize};
+use sim::rpc::Service;
+
+use super::table::Input;
+use crate::{Epoch, LineId};
+
+/// The port of the directory.
+pub const DIRECTORY_PORT: u16 = 1;
+
+/// The port of each cache.
+pub const CACHE_PORT: u16 = 2;
+
+/// The service of the directory.
+pub struct Directory;
+
+impl Service for Directory {
+    type Request = Request;
+    type Reply = Reply;
+}
+
+/// A request of a cache.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum Request {
+    /// Gives the line to this cache, for writing or only for reading: [`Reply::Granted`].
+    Get(LineId, RequestId, bool),
+    /// Takes the line back, which was granted with this number, with its value: [`Reply::Done`].
+    Put(LineId, Epoch, u64),
+    /// The cache still has the line, which was granted with this number: [`Reply::Done`], or nothing if it is recalled.
+    Renew(LineId, Epoch),
+}
+
+/// A reply of the directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Reply {
+    /// The cache has the line from now on.
+    Granted(Grant),
+    /// Done.
+    Done,
+}
+
+/// A line for a cache.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Grant {
+    /// Its number.
+    pub epoch: Epoch,
+    /// The value of the line.
+    pub value: u64,
+    /// What the cache may do with it: [`Input::Shared`], [`Input::Exclusive`] or [`Input::Modified`].
+    pub kind: Input,
+}
+
+/// The service of a cache.
+pub struct Cache;
+
+impl Service for Cache {
+    type Request = Recall;
+    type Reply = Answer;
+}
+
+/// The answer to a recall.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Answer {
+    /// The directory has the latest value.
+    Clean,
+    /// The cache has changed the value to this one.
+    Changed(u64),
+    /// The cache never had the line, as far as it knows: it may have crashed since.
+    Unknown,
+}
+
+/// Takes all copies of a line back that were granted with this number, or a smaller one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Recall {
+    /// The line.
+    pub line: LineId,
+    /// The number.
+    pub epoch: Epoch,
+    /// The number of the grant by which the cache may write the line; 0 if it may not.
+    pub owned: Epoch,
+    /// Whether the cache may keep a shared copy.
+    pub may_share: bool,
+}

@@ -1,0 +1,212 @@
+//! The directory: it has the lines, and knows who has copies.
+//!
+//! It serves one request for a line after another. It recalls copies that are in the way, and waits for each until the
+//! cache has answered or its lease is over. What it knows may name more caches than have copies, since they drop those
+//! without a word; never fewer.
+//!
+//! After a crash it knows nothing. It waits until all leases are over, and begins with lines that are 0. Its grants
+//! have greater numbers than those before the crash, so late messages do no harm.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use kit::session::{Replies, RequestId, Seen};
+use kit::tasks::Tasks;
+use sim::rpc::{Incoming, Server};
+use sim::sync::Mutex;
+use sim::time::Instant;
+use sim::{NodeId, buggify, node, observe, planted, reachable, rpc, sometimes, task, time};
+
+use super::events::{Granted, Recovered};
+use super::messages::{Answer, CACHE_PORT, Cache, DIRECTORY_PORT, Directory, Grant, Recall, Reply, Request};
+use super::table::Input;
+use crate::{Epoch, LineId, Params};
+
+/// What the directory knows of a line.
+#[derive(Default)]
+struct Line {
+    value: u64,
+    /// The number of the last grant.
+    epoch: Epoch,
+    /// The cache that may write, the number of its grant, and the end of its lease.
+    owner: Option<(NodeId, Epoch, Instant)>,
+    /// The caches that may read, and the ends of their leases.
+    sharers: BTreeMap<NodeId, Instant>,
+    granted: Replies<Grant>,
+}
+
+/// A line, and whose turn it is.
+struct Entry {
+    line: RefCell<Line>,
+    turn: Mutex<()>,
+}
+
+/// The last incarnation of each cache that the directory has heard of.
+type Incarnations = Rc<RefCell<BTreeMap<NodeId, u32>>>;
+
+/// Runs the directory.
+pub async fn boot(params: Rc<Params>) {
+    let mut server = Server::<Directory>::bind(DIRECTORY_PORT).expect("the port is free");
+    let mut lines: BTreeMap<LineId, Rc<Entry>> = BTreeMap::new();
+    let has_crashed = node::incarnation() > 1;
+    if has_crashed && !planted!("cache.restarts-at-once") {
+        reachable!("cache: a restarted directory waits for its leases");
+        time::sleep(params.lease()).await;
+    }
+    let incarnations = Incarnations::default();
+    loop {
+        let Incoming { from, request, responder } = server.recv().await;
+        if let Request::Get(_, RequestId { session, .. }, _) = &request {
+            let mut incarnations = incarnations.borrow_mut();
+            let last = incarnations.entry(from.node).or_default();
+            *last = session.incarnation.max(*last);
+        }
+        let (Request::Get(id, ..) | Request::Put(id, ..) | Request::Renew(id, ..)) = request;
+        let entry = lines.entry(id).or_insert_with(|| {
+            if has_crashed {
+                observe!(Recovered { line: id, value: 0, owner: node::this() });
+            }
+            let epoch = u64::from(node::incarnation()) << 32;
+            Rc::new(Entry { line: RefCell::new(Line { epoch, ..Line::default() }), turn: Mutex::new(()) })
+        });
+        let turn = Turn { params: params.clone(), id, entry: entry.clone(), incarnations: incarnations.clone() };
+        task::spawn(async move {
+            let reply = turn.serve(from.node, request).await;
+            if let Some(reply) = reply.filter(|_| !buggify!("cache.reply-dropped")) {
+                responder.send(&reply);
+            }
+        });
+    }
+}
+
+/// A request for a line.
+#[derive(Clone)]
+struct Turn {
+    params: Rc<Params>,
+    id: LineId,
+    entry: Rc<Entry>,
+    incarnations: Incarnations,
+}
+
+impl Turn {
+    async fn serve(self, from: NodeId, request: Request) -> Option<Reply> {
+        let _turn = self.entry.turn.lock().await;
+        match request {
+            Request::Get(_, id, writes) => self.get(from, id, writes).await.map(Reply::Granted),
+            Request::Put(_, epoch, value) => {
+                let line = &mut *self.entry.line.borrow_mut();
+                sometimes!(
+                    line.owner.is_none_or(|(_, of, _)| of != epoch),
+                    "cache: a line comes back after its recall"
+                );
+                // Else it was recalled in the meantime.
+                if line.owner.is_some_and(|(owner, of, _)| owner == from && of == epoch)
+                    || planted!("cache.late-value-taken")
+                {
+                    (line.value, line.owner) = (value, None);
+                }
+                Some(Reply::Done)
+            }
+            Request::Renew(_, epoch) => {
+                let owner = &mut self.entry.line.borrow_mut().owner;
+                let own = owner.as_mut().filter(|(owner, of, _)| *owner == from && *of == epoch)?;
+                own.2 = time::now() + self.params.lease();
+                Some(Reply::Done)
+            }
+        }
+    }
+
+    /// None if the request is older than another one of the cache.
+    async fn get(&self, from: NodeId, id: RequestId, writes: bool) -> Option<Grant> {
+        // A late message of an earlier incarnation must not take the line from the present one.
+        if id.session.incarnation < self.incarnations.borrow()[&from] {
+            reachable!("cache: a request of an earlier incarnation is ignored");
+            return None;
+        }
+        match self.entry.line.borrow().granted.seen(id).copied() {
+            Seen::Answered(grant) => return Some(grant),
+            Seen::Stale => return None,
+            Seen::New => {}
+        }
+        self.recall_owner(from, writes).await;
+        if writes {
+            self.recall_sharers(from).await;
+        }
+        let line = &mut *self.entry.line.borrow_mut();
+        line.epoch += 1;
+        let until = time::now() + self.params.lease();
+        let kind = match writes {
+            true => Input::Modified,
+            false if line.sharers.keys().all(|sharer| *sharer == from) => Input::Exclusive,
+            false => Input::Shared,
+        };
+        if kind == Input::Shared {
+            if planted!("cache.sharer-forgotten") {
+                line.sharers.clear();
+            }
+            line.sharers.insert(from, until);
+        } else {
+            line.sharers.clear();
+            line.owner = Some((from, line.epoch, until));
+        }
+        let grant = Grant { epoch: line.epoch, value: line.value, kind };
+        line.granted.insert(id, grant);
+        observe!(Granted { line: self.id, epoch: line.epoch });
+        Some(grant)
+    }
+
+    async fn recall_owner(&self, from: NodeId, writes: bool) {
+        let Some((owner, owned, until)) = self.entry.line.borrow().owner else { return };
+        if owner != from
+            && let Some(answer @ (Answer::Clean | Answer::Changed(_))) = self.recall(owner, owned, until, !writes).await
+        {
+            let line = &mut *self.entry.line.borrow_mut();
+            if let Answer::Changed(value) = answer {
+                line.value = value;
+            }
+            line.owner = None;
+            if !writes {
+                line.sharers.insert(owner, until);
+            }
+            return;
+        }
+        // An owner that asks anew has nothing any more.
+        let line = &mut *self.entry.line.borrow_mut();
+        line.owner = None;
+        observe!(Recovered { line: self.id, value: line.value, owner });
+    }
+
+    async fn recall_sharers(&self, from: NodeId) {
+        let others: Vec<(NodeId, Instant)> = {
+            let line = self.entry.line.borrow();
+            line.sharers
+                .iter()
+                .filter(|(sharer, _)| **sharer != from)
+                .map(|(sharer, until)| (*sharer, *until))
+                .collect()
+        };
+        let mut tasks = Tasks::default();
+        for (sharer, until) in others {
+            let turn = self.clone();
+            tasks.spawn(async move { turn.recall(sharer, 0, until, false).await });
+        }
+        if !planted!("cache.recalls-not-awaited") {
+            tasks.join().await;
+        } else {
+            time::sleep(self.params.cache_attempt() / 10).await;
+        }
+    }
+
+    /// Recalls a copy. None if the lease is over before the cache answers.
+    async fn recall(&self, cache: NodeId, owned: Epoch, until: Instant, may_share: bool) -> Option<Answer> {
+        let recall = Recall { line: self.id, epoch: self.entry.line.borrow().epoch, owned, may_share };
+        while time::now() < until {
+            let within = self.params.cache_attempt().min(until - time::now());
+            if let Ok(answer) = rpc::call::<Cache>(cache.port(CACHE_PORT), &recall, within).await {
+                return Some(answer);
+            }
+        }
+        None
+    }
+}

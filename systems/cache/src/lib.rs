@@ -1,0 +1,31 @@
+//! Coherent caches: several clients keep copies of the same lines. Three protocols serve the same workload.
+//!
+//! | [`Protocol`] | where the lines are | a read returns | a write is lost |
+//! |---|---|---|---|
+//! | [`directory`] | in the memory of a directory, and of the clients | the latest write | with its client |
+//! | [`write_back`] | in shared storage, with a log for each client | the latest write | never |
+//! | [`look_aside`] | in a database, with cache servers in front | a value that was the latest a short time ago | never |
+//!
+//! The first two rely on *leases*: a client counts on its copies only for a time, so that others need not wait for ever
+//! when it is silent (Gray and Cheriton, "Leases: An Efficient Fault-Tolerant Mechanism for Distributed File Cache
+//! Consistency", SOSP 1989).
+//!
+//! Each protocol is a folder, which says what it promises and by which check.
+
+pub mod client;
+pub mod directory;
+pub mod events;
+pub mod look_aside;
+pub mod testing;
+pub mod write_back;
+
+pub use testing::{Params, Protocol, system};
+
+/// The number of a line.
+pub type LineId = u32;
+
+/// The number of a grant: each of a line has a greater one than those before.
+pub type Epoch = u64;
+
+/// Clocks may run fast or slow by this share.
+pub const CLOCK_DRIFT: f64 = 0.05;

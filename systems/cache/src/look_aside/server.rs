@@ -1,0 +1,113 @@
+//! The servers: those of the cache, and those of the database, of which the leader sends invalidations.
+
+use std::cell::Cell;
+use std::rc::Rc;
+
+use kit::tasks::Tasks;
+use raft::Index;
+use rsm::{Replica, service};
+use sim::rpc::{Incoming, Server};
+use sim::{Addr, buggify, group, node, observe, planted, rpc, task, time};
+
+use super::GUTTER;
+use super::database::Database;
+use super::events::InvalidatedEverywhere;
+use super::lines::{Limits, Lines};
+use super::messages::{CacheServer, PORT, Reply, Request};
+use crate::Params;
+
+/// The leader asks a cache server for its position after this many looks that have found no change.
+const IDLE: u32 = 20;
+
+/// Runs a cache server. It begins empty.
+pub async fn boot(params: Rc<Params>) {
+    let mut server = Server::<CacheServer>::bind(PORT).expect("the port is free");
+    let is_gutter = group::home().name() == GUTTER;
+    let ttl = if is_gutter { params.gutter_ttl() } else { params.ttl() };
+    let limits = Limits { capacity: params.capacity, ttl, token: params.token() };
+    // A token of an earlier incarnation is not good.
+    let tokens = if planted!("cache.tokens-repeat") { 0 } else { u64::from(node::incarnation()) << 32 };
+    let mut lines = Lines::new(limits, tokens);
+    let warm_at = time::now() + params.cold();
+    loop {
+        let Incoming { request, responder, .. } = server.recv().await;
+        let now = time::now();
+        let reply = match request {
+            Request::Get(line) => lines
+                .get(line, now)
+                .unwrap_or_else(|| Reply::Miss { token: lines.token(line, now), is_cold: now < warm_at && !is_gutter }),
+            Request::Copy(line) => lines.get(line, now).unwrap_or(Reply::Miss { token: None, is_cold: false }),
+            Request::Fill { line, token, value, copied } => {
+                lines.fill(line, token, value, copied, now);
+                Reply::Done
+            }
+            Request::Delete(line) => {
+                lines.drop(line);
+                Reply::Done
+            }
+            Request::Position => Reply::Position(lines.position()),
+            Request::Invalidate { since, upto, lines: changed } => {
+                Reply::Position(lines.invalidate(since, upto, changed))
+            }
+        };
+        if !buggify!("cache.server-reply-dropped") {
+            responder.send(&reply);
+        }
+    }
+}
+
+/// Runs a server of the database.
+pub async fn boot_database(params: Rc<Params>) {
+    let started = |replica: &Replica<Database>| {
+        task::spawn(invalidate(params.clone(), replica.clone()));
+    };
+    service::run(params.options("database"), Database::default(), rsm::PORT, started).await;
+}
+
+/// Tells all cache servers what has changed, whenever this replica leads.
+async fn invalidate(params: Rc<Params>, replica: Replica<Database>) {
+    let servers: Vec<Addr> = (0..params.clusters).flat_map(|nth| super::cluster(nth).addrs(PORT)).collect();
+    let stream_all = async || {
+        let positions: Rc<[Cell<Index>]> = servers.iter().map(|_| Cell::new(0)).collect();
+        let mut tasks = Tasks::default();
+        for (nth, server) in servers.iter().enumerate() {
+            let (params, replica, positions) = (params.clone(), replica.clone(), positions.clone());
+            tasks.spawn(stream(params, replica, *server, nth, positions));
+        }
+        tasks.join().await;
+    };
+    replica.while_leading(stream_all).await;
+}
+
+/// Tells a cache server what has changed since its position, again and again. A new leader, or a server that has
+/// restarted, begins with all lines. A server does not say that it has restarted. So the leader also asks when nothing
+/// has changed, and the answer has the server's position.
+async fn stream(
+    params: Rc<Params>,
+    replica: Replica<Database>,
+    server: Addr,
+    nth: usize,
+    positions: Rc<[Cell<Index>]>,
+) {
+    let slowest = |positions: &[Cell<Index>]| positions.iter().map(Cell::get).min().expect("there are servers");
+    let mut idle = 0;
+    loop {
+        let since = positions[nth].get();
+        let (upto, lines) = replica.peek(|state| (replica.applied(), state.state().changed_since(since)));
+        if lines.is_empty() && (idle < IDLE || planted!("cache.restart-unnoticed")) {
+            idle += 1;
+            time::sleep(params.stream()).await;
+            continue;
+        }
+        idle = 0;
+        let request = Request::Invalidate { since, upto, lines };
+        if let Ok(Reply::Position(position)) = rpc::call::<CacheServer>(server, &request, params.cache_attempt()).await
+        {
+            let before = slowest(&positions);
+            positions[nth].set(position);
+            if slowest(&positions) > before {
+                observe!(InvalidatedEverywhere { index: slowest(&positions) });
+            }
+        }
+    }
+}

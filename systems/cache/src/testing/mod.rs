@@ -1,0 +1,11 @@
+//! What tests the protocol: the system as `sim` sees it, with its parameters, workloads, checks, metrics and planted bugs.
+
+mod bugs;
+pub mod checks;
+pub mod metrics;
+mod params;
+mod system;
+pub mod workload;
+
+pub use params::{Params, Protocol};
+pub use system::system;

@@ -1,0 +1,82 @@
+//! The system as `sim` sees it.
+
+use rsm::testing::operator;
+use sim::check::Linearizable;
+use sim::models::{self, StoreOp};
+use sim::{Cluster, DynSystem, Manifest, Phase, System};
+
+use super::checks::{BoundedStaleness, LatestValue, ReplayedOnce, SingleWriter};
+use super::metrics::Coherent;
+use super::params::{Params, Protocol};
+use super::workload::CacheOp;
+use super::{bugs, workload};
+use crate::directory::DIRECTORY;
+use crate::directory::events::{Granted, Read, Wrote};
+use crate::events::Holds;
+use crate::look_aside::events::{Hit, Missed};
+use crate::look_aside::{CACHE, DATABASE, GUTTER, cluster_name};
+use crate::write_back::events::Changed;
+use crate::write_back::{LOCKS, STORAGE};
+use crate::{directory, look_aside, write_back};
+
+/// Coherent caches.
+pub fn system() -> Box<dyn DynSystem> {
+    Box::new(Caches)
+}
+
+struct Caches;
+
+impl System for Caches {
+    type Params = Params;
+
+    fn describe(m: &mut Manifest<Self>) {
+        m.name("cache", "Coherent caches: with a directory, write-back with logs, or look-aside")
+            .role(DIRECTORY, directory::server::boot)
+            .role(LOCKS, write_back::boot_locks)
+            .role(STORAGE, write_back::boot_storage)
+            .role(DATABASE, look_aside::server::boot_database)
+            .role(CACHE, look_aside::server::boot)
+            .client_role("client")
+            .ops::<CacheOp>()
+            .ops::<StoreOp>()
+            .events_in_module_of::<Granted>()
+            .events_in_module_of::<Changed>()
+            .events_in_module_of::<Hit>()
+            .events_in_module_of::<Holds>();
+        m.workload("mixed", workload::mixed)
+            .workload("each", workload::each)
+            .suggest(Phase::Main, "mixed")
+            .suggest(Phase::Final, "each");
+        operator::declare(m, "cache", &[LOCKS, STORAGE, DATABASE]);
+        rsm::testing::checks::declare(m);
+        m.check::<Linearizable<models::Store>>()
+            .invariant::<LatestValue>()
+            .invariant::<SingleWriter>()
+            .invariant::<ReplayedOnce>()
+            .invariant::<BoundedStaleness>()
+            .consistency::<Coherent>()
+            .work::<Read>()
+            .work::<Wrote>()
+            .work::<Changed>()
+            .work::<Hit>()
+            .share::<Hit, Missed>("hit rate");
+        bugs::declare(m);
+    }
+
+    fn build(&self, params: &Params, cluster: &mut Cluster) {
+        match params.protocol {
+            Protocol::Directory => drop(cluster.nodes(DIRECTORY, 1)),
+            Protocol::WriteBack => drop(cluster.nodes(LOCKS, params.replicas()).nodes(STORAGE, params.replicas())),
+            Protocol::LookAside => {
+                cluster.nodes(DATABASE, params.replicas());
+                for nth in 0..params.clusters {
+                    cluster.group(&cluster_name(nth), CACHE, params.cache_servers);
+                }
+                if params.gutters > 0 {
+                    cluster.group(GUTTER, CACHE, params.gutters);
+                }
+            }
+        }
+        cluster.nodes("client", params.clients);
+    }
+}

@@ -1,0 +1,114 @@
+//! What clients do.
+
+use std::time::Duration;
+
+use serde::Serialize;
+use sim::history::Op;
+use sim::models::{StoreOp, StoreRet};
+use sim::{Client, rand, time};
+
+use super::metrics;
+use super::params::{Params, Protocol};
+use crate::LineId;
+use crate::client::Cache;
+
+/// An operation of a client. Where reads and writes are linearizable, they are in the history as [`StoreOp`]s.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
+pub enum CacheOp {
+    /// Reads a line.
+    Read(LineId),
+    /// Writes a line. No other write has this value.
+    Write(LineId, u64),
+}
+
+impl Op for CacheOp {
+    /// What was there, or is there now.
+    type Ret = u64;
+    const KINDS: &'static [&'static str] = &["read", "write"];
+
+    fn kind(&self) -> &'static str {
+        match self {
+            CacheOp::Read(_) => "read",
+            CacheOp::Write(..) => "write",
+        }
+    }
+}
+
+kit::args! {
+    /// Arguments of `mixed`.
+    pub struct Mixed {
+        /// Share of reads among the operations, 0 to 1.
+        reads: f64 = 0.6,
+    } paced { think_ms: (0, 20), deadline_ms: 3_000 }
+}
+
+/// Reads and writes random lines.
+pub async fn mixed(cx: Client<Params>, args: Mixed) {
+    let (cache, pace) = (Cache::here(&cx.params, cx.index), args.pace());
+    let once = async |number: u64| {
+        let line = rand::below(cx.params.lines.into()) as LineId;
+        let op = match rand::chance(args.reads) {
+            true => CacheOp::Read(line),
+            false => CacheOp::Write(line, number * 100 + cx.index as u64),
+        };
+        perform(&cx, &cache, op, pace.deadline()).await;
+    };
+    pace.run(&cx, once).await;
+}
+
+async fn perform(cx: &Client<Params>, cache: &Cache, op: CacheOp, within: Duration) -> bool {
+    let work = async {
+        match op {
+            CacheOp::Read(line) => cache.read(line, within).await,
+            CacheOp::Write(line, value) => {
+                metrics::begun(value);
+                cache.write(line, value, within).await.map(|()| value)
+            }
+        }
+    };
+    if cx.params.protocol != Protocol::WriteBack {
+        return cx.record(op.clone(), work).await.is_ok();
+    }
+    let op = match op {
+        CacheOp::Read(line) => StoreOp::Get { key: line.to_string() },
+        CacheOp::Write(line, value) => StoreOp::Put { key: line.to_string(), value: value.to_string() },
+    };
+    let is_read = matches!(op, StoreOp::Get { .. });
+    let ret = |value: u64| match is_read {
+        true => StoreRet::Value((value > 0).then(|| value.to_string())),
+        false => StoreRet::Done,
+    };
+    cx.record(op, async { work.await.map(ret) }).await.is_ok()
+}
+
+kit::args! {
+    /// Arguments of `each`.
+    pub struct Each {
+        /// An attempt is given up after this many milliseconds.
+        deadline_ms: u64 = 2_000,
+    }
+}
+
+/// Waits until every cache has heard of the client's earlier writes. Then reads and writes every line, and tries until
+/// it has: a line that nobody gets is a failure. So is a cache that never hears of the writes.
+pub async fn each(cx: Client<Params>, args: Each) {
+    let (cache, within) = (Cache::here(&cx.params, cx.index), Duration::from_millis(args.deadline_ms));
+    // A cache that has restarted hears of the writes before it, also if there are no more.
+    cache.settle().await;
+    // Beyond all values of `mixed`.
+    let mut value = (1 << 60) + cx.index as u64;
+    for line in 0..cx.params.lines {
+        for writes in [false, true, false] {
+            loop {
+                // An attempt that seems to have failed may take effect later.
+                value += 100;
+                let op = if writes { CacheOp::Write(line, value) } else { CacheOp::Read(line) };
+                if perform(&cx, &cache, op, within).await {
+                    break;
+                }
+                time::sleep(Duration::from_millis(20)).await;
+            }
+        }
+    }
+    cache.settle().await;
+}

@@ -1,0 +1,290 @@
+//! A client with its copies of lines.
+
+use std::cell::{Cell, OnceCell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use sim::rpc::{Incoming, Server};
+use sim::sync::Mutex;
+use sim::time::Instant;
+use sim::{NodeId, OpError, buggify, observe, planted, rand, rpc, sometimes, task, time};
+
+use super::events::{Changed, Flushed, Revoked};
+use super::locks::{Mode, SessionId};
+use super::messages::{Holder, PORT, Revoke};
+use super::session::{Session, Sessions};
+use super::storage::{Record, Version};
+use super::{locks, storage};
+use crate::events::Holds;
+use crate::{Epoch, LineId, Params};
+
+/// The longest pause before a client asks for a line again that another one has.
+const PAUSE: Duration = Duration::from_millis(5);
+
+/// A copy of a line.
+#[derive(Clone, Copy)]
+struct Copy {
+    /// The copy is good as long as the session is.
+    session: SessionId,
+    mode: Mode,
+    epoch: Epoch,
+    value: u64,
+    version: Version,
+    /// Whether the storage has an older value.
+    is_dirty: bool,
+}
+
+/// A line, and whose turn it is: an operation, or a task that gives the line back.
+#[derive(Default)]
+struct Line {
+    copy: Cell<Option<Copy>>,
+    turn: Mutex<()>,
+}
+
+/// See the module.
+pub struct Cache {
+    params: Rc<Params>,
+    sessions: Rc<Sessions>,
+    lines: RefCell<BTreeMap<LineId, Rc<Line>>>,
+    /// Whether the log is being made shorter.
+    trims: Cell<bool>,
+}
+
+sim::node_local! {
+    static CACHE: OnceCell<Rc<Cache>> = OnceCell::new();
+}
+
+/// Who has a line that the client wants.
+type Others = Vec<(NodeId, SessionId, Epoch)>;
+
+impl Cache {
+    /// The cache of the running client. It begins empty after each start of the node.
+    pub fn here(params: &Rc<Params>) -> Rc<Cache> {
+        CACHE.with(|here| {
+            let start = || {
+                let (sessions, lines) = (Sessions::new(params), RefCell::default());
+                let cache = Rc::new(Cache { params: params.clone(), sessions, lines, trims: Cell::new(false) });
+                task::spawn(cache.clone().answer());
+                cache
+            };
+            here.get_or_init(start).clone()
+        })
+    }
+
+    /// Reads a line.
+    ///
+    /// # Errors
+    ///
+    /// [`OpError::Failed`] after `within`.
+    pub async fn read(self: &Rc<Self>, line: LineId, within: Duration) -> Result<u64, OpError> {
+        self.access(line, None, time::now() + within).await
+    }
+
+    /// Writes a line.
+    ///
+    /// # Errors
+    ///
+    /// [`OpError::Failed`] after `within`: nothing was written. [`OpError::Unknown`] if the log may have the change.
+    pub async fn write(self: &Rc<Self>, line: LineId, value: u64, within: Duration) -> Result<(), OpError> {
+        self.access(line, Some(value), time::now() + within).await.map(drop)
+    }
+
+    async fn access(self: &Rc<Self>, id: LineId, new: Option<u64>, deadline: Instant) -> Result<u64, OpError> {
+        let (line, mode) = (self.line(id), if new.is_some() { Mode::Exclusive } else { Mode::Shared });
+        while time::now() < deadline {
+            let Some(session) = self.sessions.begin(deadline).await else { continue };
+            let others = {
+                let _turn = line.turn.lock().await;
+                match self.hold(id, &line, session, mode, deadline).await {
+                    Ok(copy) => {
+                        self.make_place(id);
+                        return match new {
+                            Some(value) => self.change(id, &line, copy, value, deadline).await,
+                            None => Ok(copy.value),
+                        };
+                    }
+                    Err(others) => others,
+                }
+            };
+            self.revoke(id, mode, others).await;
+            time::sleep(rand::duration(Duration::ZERO, PAUSE)).await;
+        }
+        Err(OpError::Failed)
+    }
+
+    fn line(&self, id: LineId) -> Rc<Line> {
+        self.lines.borrow_mut().entry(id).or_default().clone()
+    }
+
+    /// The copy of a line, if it is good.
+    fn copy(&self, line: &Line) -> Option<Copy> {
+        let session = self.sessions.current()?;
+        line.copy.get().filter(|copy| copy.session == session.id)
+    }
+
+    /// The copy, with the right to use it in this way. Otherwise the others who have the line, as far as the client
+    /// knows.
+    async fn hold(
+        &self,
+        id: LineId,
+        line: &Line,
+        session: Session,
+        mode: Mode,
+        deadline: Instant,
+    ) -> Result<Copy, Others> {
+        let has = self.copy(line);
+        if let Some(copy) = has.filter(|copy| copy.mode >= mode) {
+            return Ok(copy);
+        }
+        let command = locks::Command::Acquire(session.id, id, mode);
+        let epoch = match self.sessions.locks.command(command, deadline.min(session.until)).await {
+            Ok(locks::Reply::Granted(epoch)) => epoch,
+            Ok(locks::Reply::Held(others)) => return Err(others),
+            Ok(_) => {
+                self.sessions.abandon(session.id);
+                return Err(Others::new());
+            }
+            Err(_) => return Err(Others::new()),
+        };
+        // A copy that could be read is still the latest.
+        let (version, value) = match has {
+            Some(copy) => (copy.version, copy.value),
+            None => self.sessions.storage.query(id, deadline).await.map_err(|_| Others::new())?,
+        };
+        line.copy.set(Some(Copy { session: session.id, mode, epoch, value, version, is_dirty: false }));
+        self.report(id, line);
+        self.copy(line).ok_or_else(Others::new)
+    }
+
+    /// Says how long the client counts on a copy.
+    fn report(&self, id: LineId, line: &Line) {
+        let until = self.copy(line).and_then(|_| self.sessions.current()).map_or(time::now(), |session| session.until);
+        observe!(Holds { line: id, left_ns: (until - time::now()).as_nanos() as u64 });
+    }
+
+    /// Changes a copy, after the log has the change. The lease may end in the meantime: the lock does not before the
+    /// log is closed.
+    async fn change(
+        self: &Rc<Self>,
+        id: LineId,
+        line: &Line,
+        copy: Copy,
+        value: u64,
+        deadline: Instant,
+    ) -> Result<u64, OpError> {
+        let nth = if copy.version.0 == copy.epoch { copy.version.1 + 1 } else { 1 };
+        let record = Record { line: id, version: (copy.epoch, nth), value };
+        let reply = self.sessions.storage.command(storage::Command::Append(copy.session, record), deadline).await;
+        let Ok(storage::Reply::Logged(number, records)) = reply else {
+            sometimes!(reply == Ok(storage::Reply::Closed), "cache: a client writes to a log that is closed");
+            // Nobody can say whether the change is there: whoever replays the log will.
+            if !planted!("cache.unknown-append-ignored") {
+                self.sessions.abandon(copy.session);
+            }
+            return Err(OpError::Unknown);
+        };
+        // Otherwise another client writes the line.
+        if self.copy(line).is_some() {
+            line.copy.set(Some(Copy { value, version: record.version, is_dirty: true, ..copy }));
+            observe!(Changed { line: id, value });
+            if records >= self.params.log_records && !self.trims.replace(true) {
+                task::spawn(self.clone().trim(copy.session, number));
+            }
+        }
+        Ok(value)
+    }
+
+    /// Writes all changes up to a record to the lines, and removes them from the log.
+    async fn trim(self: Rc<Self>, session: SessionId, upto: u64) {
+        let lines: Vec<(LineId, Rc<Line>)> = self.lines.borrow().iter().map(|(id, line)| (*id, line.clone())).collect();
+        let mut is_done = true;
+        for (id, line) in lines {
+            let _turn = line.turn.lock().await;
+            is_done &= planted!("cache.trimmed-before-flushed") || self.flush(id, &line).await.is_some();
+        }
+        if is_done && self.sessions.current().is_some_and(|current| current.id == session) {
+            let within = time::now() + self.params.held();
+            let _ = self.sessions.storage.command(storage::Command::Trim(session, upto), within).await;
+        }
+        self.trims.set(false);
+    }
+
+    /// Writes a changed copy to the storage. None if the session is over before that is certain.
+    async fn flush(&self, id: LineId, line: &Line) -> Option<()> {
+        let Some(copy) = self.copy(line).filter(|copy| copy.is_dirty) else { return Some(()) };
+        let record = Record { line: id, version: copy.version, value: copy.value };
+        let until = self.sessions.current()?.until;
+        if self.sessions.flush(record, until).await.is_none() {
+            self.sessions.abandon(copy.session);
+            return None;
+        }
+        line.copy.set(Some(Copy { is_dirty: false, ..copy }));
+        observe!(Flushed { line: id });
+        Some(())
+    }
+
+    /// Gives another line back if there are too many.
+    fn make_place(self: &Rc<Self>, wanted: LineId) {
+        let lines = self.lines.borrow();
+        let others = lines.iter().filter(|(id, _)| **id != wanted);
+        let held: Vec<(LineId, Copy)> = others.filter_map(|(id, line)| Some((*id, self.copy(line)?))).collect();
+        if held.len() >= self.params.capacity {
+            let (id, copy) = held[rand::below(held.len() as u64) as usize];
+            let revoke = Revoke { session: copy.session, line: id, epoch: copy.epoch, may_share: false };
+            task::spawn(self.clone().give_back(revoke));
+        }
+    }
+
+    /// Asks others for a line, and waits for a while.
+    async fn revoke(&self, line: LineId, mode: Mode, others: Others) {
+        let mut tasks = kit::tasks::Tasks::default();
+        for (node, session, epoch) in others {
+            let revoke = Revoke { session, line, epoch, may_share: mode == Mode::Shared };
+            let within = self.params.cache_attempt();
+            observe!(Revoked { line });
+            tasks.spawn(async move { rpc::call::<Holder>(node.port(PORT), &revoke, within).await });
+        }
+        tasks.join().await;
+    }
+
+    /// Answers the requests of others.
+    async fn answer(self: Rc<Self>) {
+        let mut server = Server::<Holder>::bind(PORT).expect("the port is free");
+        loop {
+            let Incoming { request, responder, .. } = server.recv().await;
+            let cache = self.clone();
+            task::spawn(async move {
+                cache.give_back(request).await;
+                if !buggify!("cache.revocation-unanswered") {
+                    responder.send(&());
+                }
+            });
+        }
+    }
+
+    /// Gives back a line that was granted with that number.
+    async fn give_back(self: Rc<Self>, Revoke { session, line: id, epoch, may_share }: Revoke) {
+        let line = self.line(id);
+        let _turn = line.turn.lock().await;
+        let Some(current) = self.sessions.current().filter(|current| current.id == session) else { return };
+        let copy = self.copy(&line);
+        if copy.is_some_and(|copy| copy.epoch > epoch) {
+            return;
+        }
+        let is_flushed = planted!("cache.released-before-flushed") || self.flush(id, &line).await.is_some();
+        if !is_flushed {
+            return;
+        }
+        // The lock service may know a later grant, of which the client has never heard.
+        let keeps_shared = may_share && copy.is_some_and(|copy| copy.epoch == epoch);
+        let kept = self.copy(&line).filter(|_| keeps_shared);
+        line.copy.set(kept.map(|copy| Copy { mode: Mode::Shared, ..copy }));
+        self.report(id, &line);
+        let release = locks::Command::Release { session, line: id, epoch, keeps_shared };
+        // Without an answer the lock may be free or not.
+        if self.sessions.locks.command(release, current.until).await.is_err() {
+            self.sessions.abandon(session);
+        }
+    }
+}

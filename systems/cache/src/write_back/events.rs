@@ -1,0 +1,56 @@
+//! The events of write-back caches.
+
+use sim::event;
+
+use super::locks::SessionId;
+use crate::LineId;
+
+event! {
+    /// A client has changed its copy of a line. Its log has the change.
+    "cache.changed" => pub struct Changed {
+        /// The line.
+        pub line: LineId,
+        /// The new value, which no other write has.
+        pub value: u64,
+    }
+
+    /// A replica of the storage has a change in a log.
+    "cache.logged" => pub struct Logged {
+        /// The line.
+        pub line: LineId,
+        /// The new value.
+        pub value: u64,
+    }
+
+    /// A client begins a session, and counts on no copies of earlier ones.
+    "cache.session_begun" => pub struct SessionBegun {
+        /// The session.
+        pub session: SessionId,
+    }
+
+    /// A client has renewed its lease, and counts on all its copies for so long by its clock.
+    "cache.renewed" => pub struct Renewed {
+        /// How long, in nanoseconds.
+        pub left_ns: u64,
+    }
+
+    /// A client has written a changed line to the storage.
+    "cache.flushed" => pub struct Flushed {
+        /// The line.
+        pub line: LineId,
+    }
+
+    /// A client asks another one for a line.
+    "cache.revoked" => pub struct Revoked {
+        /// The line.
+        pub line: LineId,
+    }
+
+    /// A client has replayed the log of a session that was over, and freed its locks.
+    "cache.replayed" => pub struct Replayed {
+        /// The session.
+        pub session: SessionId,
+        /// How many records there were.
+        pub records: usize,
+    }
+}

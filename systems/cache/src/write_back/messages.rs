@@ -1,0 +1,32 @@
+//! The requests between clients.
+
+use serde::{Deserialize, Serialize};
+use sim::rpc::Service;
+
+use super::locks::SessionId;
+use crate::{Epoch, LineId};
+
+/// The port of each client.
+pub const PORT: u16 = 3;
+
+/// The service of a client.
+pub struct Holder;
+
+impl Service for Holder {
+    type Request = Revoke;
+    /// The client has given back what it had.
+    type Reply = ();
+}
+
+/// Another client wants the line.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Revoke {
+    /// The session that has the lock.
+    pub session: SessionId,
+    /// The line.
+    pub line: LineId,
+    /// The number of the grant.
+    pub epoch: Epoch,
+    /// Whether the other client only reads.
+    pub may_share: bool,
+}

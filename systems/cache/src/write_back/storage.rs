@@ -1,0 +1,213 @@
+//! The shared storage: the lines, and a write-ahead log for each session. A replicated state machine.
+//!
+//! No clock protects what is here. A log is closed before it is replayed, and takes no records from then on. A line
+//! only takes versions that are greater than its own, and a version begins with the number of the lock.
+
+use std::collections::BTreeMap;
+
+use rsm::{At, StateMachine};
+use serde::{Deserialize, Serialize};
+use sim::{observe, planted};
+
+use super::events::Logged;
+use super::locks::SessionId;
+use crate::{Epoch, LineId};
+
+/// A change of a line: the grant by which it was made, and its number within the grant, from 1.
+pub type Version = (Epoch, u32);
+
+/// A record of a log: a line's new value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Record {
+    /// The line.
+    pub line: LineId,
+    /// Its version from now on.
+    pub version: Version,
+    /// The value.
+    pub value: u64,
+}
+
+/// What changes the state. Each command may be executed again, at any time.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Command {
+    /// Begins the log of a session: [`Reply::Done`]. Sessions that are older than another one with a log come too late.
+    Begin(SessionId),
+    /// Adds a record to a log: [`Reply::Logged`].
+    Append(SessionId, Record),
+    /// Changes a line, unless it has that version or a later one: [`Reply::Done`].
+    Write(Record),
+    /// Removes the records up to this number, which are in the lines by now: [`Reply::Done`].
+    Trim(SessionId, u64),
+    /// Closes a log: [`Reply::Records`].
+    Close(SessionId),
+    /// Removes a log: [`Reply::Done`].
+    Remove(SessionId),
+}
+
+/// The reply to a command.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Reply {
+    /// Done.
+    Done,
+    /// The record is in the log, with this number. So many records are there.
+    Logged(u64, usize),
+    /// The records of the log in order.
+    Records(Vec<Record>),
+    /// The log is closed, or there is none.
+    Closed,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Log {
+    is_closed: bool,
+    /// The number of the last record that was ever added.
+    last: u64,
+    records: BTreeMap<u64, Record>,
+}
+
+/// See the module.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Storage {
+    lines: BTreeMap<LineId, (Version, u64)>,
+    logs: BTreeMap<SessionId, Log>,
+    /// The greatest session that ever had a log, or was to be replayed.
+    newest: SessionId,
+}
+
+impl Storage {
+    fn append(&mut self, session: SessionId, record: Record) -> Reply {
+        if planted!("cache.late-records-taken") {
+            self.logs.entry(session).or_default().is_closed = false;
+        }
+        let Some(log) = self.logs.get_mut(&session).filter(|log| !log.is_closed) else { return Reply::Closed };
+        if let Some((number, _)) = log.records.iter().find(|(_, other)| **other == record) {
+            return Reply::Logged(*number, log.records.len());
+        }
+        log.last += 1;
+        log.records.insert(log.last, record);
+        observe!(Logged { line: record.line, value: record.value });
+        Reply::Logged(log.last, log.records.len())
+    }
+}
+
+impl StateMachine for Storage {
+    type Command = Command;
+    type Reply = Reply;
+    type Query = LineId;
+    /// The version and the value of the line.
+    type Answer = (Version, u64);
+
+    fn apply(&mut self, _: &At, command: Command) -> Reply {
+        match command {
+            Command::Begin(session) if self.logs.contains_key(&session) => {}
+            Command::Begin(session) if session <= self.newest => return Reply::Closed,
+            Command::Begin(session) => {
+                self.newest = session;
+                self.logs.insert(session, Log::default());
+            }
+            Command::Append(session, record) => return self.append(session, record),
+            Command::Write(Record { line, version, value }) => {
+                let held = self.lines.entry(line).or_default();
+                if version > held.0 || planted!("cache.versions-ignored") {
+                    *held = (version, value);
+                }
+            }
+            Command::Trim(session, upto) => {
+                if let Some(log) = self.logs.get_mut(&session) {
+                    log.records = log.records.split_off(&(upto + 1));
+                }
+            }
+            Command::Close(session) => {
+                // A log that has not begun by now never will.
+                self.newest = self.newest.max(session);
+                let Some(log) = self.logs.get_mut(&session) else { return Reply::Records(Vec::new()) };
+                log.is_closed = true;
+                return Reply::Records(log.records.values().copied().collect());
+            }
+            Command::Remove(session) => drop(self.logs.remove(&session)),
+        }
+        Reply::Done
+    }
+
+    fn query(&self, line: &LineId) -> (Version, u64) {
+        self.lines.get(line).copied().unwrap_or_default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn apply<const N: usize>(storage: &mut Storage, commands: [Command; N]) -> [Reply; N] {
+        commands.map(|command| {
+            let at = At { index: 1, now: std::time::Duration::ZERO };
+            storage.apply(&at, command)
+        })
+    }
+
+    fn record(version: Version, value: u64) -> Record {
+        Record { line: 1, version, value }
+    }
+
+    #[test]
+    fn a_log_takes_nothing_when_it_is_closed() {
+        let storage = &mut Storage::default();
+        let first = record((3, 1), 10);
+        let replies = apply(
+            storage,
+            [
+                Command::Begin(5),
+                Command::Append(5, first),
+                Command::Append(5, first),
+                Command::Close(5),
+                Command::Append(5, record((3, 2), 11)),
+                Command::Close(5),
+                Command::Remove(5),
+                Command::Begin(5),
+                Command::Append(5, first),
+            ],
+        );
+        let records = Reply::Records(vec![first]);
+        let logged = Reply::Logged(1, 1);
+        let [done, closed] = [Reply::Done, Reply::Closed];
+        assert_eq!(
+            replies,
+            [
+                done.clone(),
+                logged.clone(),
+                logged,
+                records.clone(),
+                closed.clone(),
+                records,
+                done,
+                closed.clone(),
+                closed
+            ]
+        );
+    }
+
+    #[test]
+    fn a_log_that_is_closed_before_it_begins_never_begins() {
+        let replies = apply(&mut Storage::default(), [Command::Close(5), Command::Begin(5), Command::Begin(6)]);
+        assert_eq!(replies, [Reply::Records(vec![]), Reply::Closed, Reply::Done]);
+    }
+
+    #[test]
+    fn a_line_keeps_the_latest_version() {
+        let storage = &mut Storage::default();
+        for (version, value, expected) in [((3, 2), 10, 10), ((3, 1), 11, 10), ((4, 1), 12, 12), ((3, 9), 13, 12)] {
+            apply(storage, [Command::Write(record(version, value))]);
+            assert_eq!(storage.query(&1).1, expected);
+        }
+    }
+
+    #[test]
+    fn what_is_trimmed_is_not_replayed() {
+        let (first, second) = (record((3, 1), 10), record((3, 2), 11));
+        let appends = [Command::Begin(5), Command::Append(5, first), Command::Append(5, second)];
+        let storage = &mut Storage::default();
+        apply(storage, appends);
+        let replies = apply(storage, [Command::Trim(5, 1), Command::Close(5)]);
+        assert_eq!(replies, [Reply::Done, Reply::Records(vec![second])]);
+    }
+}

@@ -1,0 +1,366 @@
+//! A chunkserver: it has replicas, and reports them to the master.
+//!
+//! It serves a replica only as long as the master counts it among the members, so that nobody reads what is stale: each
+//! answered report is good for a while, which the server measures from when it sent the report.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::rc::Rc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use kit::session::RequestId;
+use kit::tasks::Tasks;
+use sim::rpc::{CallOptions, Incoming, Server};
+use sim::sync::{Mutex, Notify, mpsc};
+use sim::time::Instant;
+use sim::{NodeId, always, buggify, group, node, observe, planted, rpc, select, sometimes, task, time};
+use storage::StorageError;
+
+use crate::chunk::Origin;
+use crate::events::{Confirmed, Copies, Leads};
+use crate::master::{Command, Located, Master, Orders, Reply as Answer, Report};
+use crate::messages::{ChunkService, Content, PORT, Reply, Request};
+use crate::primary::Led;
+use crate::record::ALIGN;
+use crate::server::masters;
+use crate::store::{Change, Store, StoreError};
+use crate::{Handle, Params, Version, counted};
+
+/// So much data is kept for changes that are to come.
+const PUSHED: usize = 32;
+
+/// A chunk is copied in so many pieces.
+const PIECES: u32 = 4;
+
+/// Runs a chunkserver.
+pub async fn boot(params: Rc<Params>) {
+    let mut server = Server::<ChunkService>::bind(PORT).expect("the port is free");
+    let mut incarnation = u64::from(node::incarnation()) << 16;
+    storage::restart(async || {
+        incarnation += 1;
+        let store = Store::open(params.chunk_bytes, params.block_bytes).await?;
+        let (failed, mut failure) = mpsc::unbounded_channel();
+        let here = Rc::new(ChunkServer::new(&params, incarnation, store, failed));
+        let mut tasks = Tasks::default();
+        tasks.spawn(here.clone().report());
+        tasks.spawn(here.clone().scrub());
+        loop {
+            select! {
+                Some(error) = failure.recv() => {
+                    here.end();
+                    return Err(error);
+                }
+                incoming = server.recv() => drop(task::spawn(here.clone().answer(incoming))),
+            }
+        }
+    })
+    .await
+}
+
+/// A running chunkserver.
+pub(super) struct ChunkServer {
+    pub me: NodeId,
+    pub params: Rc<Params>,
+    /// Each opening of the disk is another incarnation.
+    pub incarnation: u64,
+    pub store: Store,
+    pub masters: rsm::Clients<Master>,
+    /// Data for changes, and the order in which it came.
+    pushed: RefCell<(BTreeMap<RequestId, Bytes>, VecDeque<RequestId>)>,
+    /// The chunks that the server leads or has led.
+    pub led: RefCell<BTreeMap<Handle, Rc<Mutex<Led>>>>,
+    /// The ends of its leases.
+    pub leases: RefCell<BTreeMap<Handle, Instant>>,
+    /// The replicas that the master has confirmed, and until when.
+    confirmed: RefCell<BTreeSet<Handle>>,
+    serves_until: Cell<Instant>,
+    copying: RefCell<BTreeSet<Handle>>,
+    /// There is something new to report.
+    news: Notify,
+    failed: mpsc::UnboundedSender<StorageError>,
+    /// Whether the disk has failed. What is still under way has no effect.
+    pub is_over: Cell<bool>,
+}
+
+impl ChunkServer {
+    fn new(
+        params: &Rc<Params>,
+        incarnation: u64,
+        store: Store,
+        failed: mpsc::UnboundedSender<StorageError>,
+    ) -> ChunkServer {
+        ChunkServer {
+            me: node::this(),
+            params: params.clone(),
+            incarnation,
+            store,
+            masters: rsm::Clients::new(masters(), params.timeouts()),
+            pushed: RefCell::default(),
+            led: RefCell::default(),
+            leases: RefCell::default(),
+            confirmed: RefCell::default(),
+            serves_until: Cell::new(time::now()),
+            copying: RefCell::default(),
+            news: Notify::new(),
+            failed,
+            is_over: Cell::new(false),
+        }
+    }
+
+    fn end(&self) {
+        self.is_over.set(true);
+        for handle in std::mem::take(&mut *self.leases.borrow_mut()).into_keys() {
+            observe!(Leads { handle, left_ns: 0 });
+        }
+        // Nor does it serve anything: the next incarnation has to ask the master again.
+        observe!(Confirmed { handles: Vec::new(), left_ns: 0 });
+    }
+
+    async fn answer(self: Rc<Self>, Incoming { request, responder, .. }: Incoming<ChunkService>) {
+        let reply = match request {
+            Request::Push { id, data, next } => self.push(id, data, next).await,
+            Request::Change { file, handle, version, id, offset } => {
+                self.change((file, handle), version, id, offset).await
+            }
+            Request::Read(handle, ..) if !self.may_read(handle) => Reply::Failed,
+            Request::Read(handle, offset, len) => self.read(handle, offset, len).await,
+            Request::Copy(handle, version, ..) if !self.has(handle, version) => Reply::Failed,
+            Request::Copy(handle, _, offset, len) => self.read(handle, offset, len).await,
+            Request::Adopt { .. } | Request::Apply { .. } => self.obey(request).await,
+        };
+        if !buggify!("dfs.reply-dropped") {
+            responder.send(&reply);
+        }
+    }
+
+    /// Does what a primary says, which may be this server.
+    pub async fn obey(&self, request: Request) -> Reply {
+        let done = match request {
+            Request::Adopt { handle, version, origin, incarnation } => {
+                self.adopt(handle, version, origin, incarnation).await
+            }
+            Request::Apply { handle, version, serial, offset, content } => {
+                let bytes = match content {
+                    Content::Padding(len) => vec![0; len as usize].into(),
+                    Content::Pushed(id, header) => {
+                        let Some(data) = self.pushed(id) else { return Reply::NoData };
+                        if header.is_empty() {
+                            data
+                        } else {
+                            let mut bytes = [header, data].concat();
+                            bytes.resize(bytes.len().next_multiple_of(ALIGN as usize), 0);
+                            bytes.into()
+                        }
+                    }
+                };
+                self.store.write(handle, Change { version, serial, offset, bytes: &bytes }).await
+            }
+            _ => return Reply::Failed,
+        };
+        self.reply(done)
+    }
+
+    /// The reply to a request that has no other answer. An error of the disk is passed on: the server starts again.
+    fn reply(&self, done: Result<(), StoreError>) -> Reply {
+        match done {
+            Ok(()) => Reply::Done,
+            Err(StoreError::Version(version)) => Reply::Version(version),
+            Err(StoreError::Missing | StoreError::Damaged(_)) => Reply::Failed,
+            Err(StoreError::Disk(error)) => {
+                let _ = self.failed.send(error);
+                Reply::Failed
+            }
+        }
+    }
+
+    async fn push(&self, id: RequestId, data: Bytes, mut next: Vec<NodeId>) -> Reply {
+        {
+            let (pushed, order) = &mut *self.pushed.borrow_mut();
+            if pushed.insert(id, data.clone()).is_none() {
+                order.push_back(id);
+            }
+            if order.len() > PUSHED {
+                order.pop_front().map(|first| pushed.remove(&first));
+            }
+        }
+        if next.is_empty() {
+            return Reply::Done;
+        }
+        let to = next.remove(0);
+        let within = self.params.attempt() * (next.len() as u32 + 1);
+        rpc::call::<ChunkService>(to.port(PORT), &Request::Push { id, data, next }, within)
+            .await
+            .unwrap_or(Reply::Failed)
+    }
+
+    /// The pushed data of that name.
+    pub fn pushed(&self, id: RequestId) -> Option<Bytes> {
+        self.pushed.borrow().0.get(&id).cloned()
+    }
+
+    /// Whether a replica is certainly not stale.
+    fn may_read(&self, handle: Handle) -> bool {
+        let now = time::now();
+        let is_confirmed = self.confirmed.borrow().contains(&handle) && now < self.serves_until.get();
+        let leads = self.leases.borrow().get(&handle).is_some_and(|until| now < *until);
+        is_confirmed || leads || planted!("dfs.stale-replicas-served")
+    }
+
+    fn has(&self, handle: Handle, version: Version) -> bool {
+        self.store.list().iter().any(|listed| listed.handle == handle && listed.version == version)
+    }
+
+    async fn read(&self, handle: Handle, offset: u32, len: u32) -> Reply {
+        match self.store.read(handle, offset, len).await {
+            Ok(bytes) => Reply::Data(bytes, self.store.len_of(handle).unwrap_or(0)),
+            Err(error) => self.reply(Err(error)),
+        }
+    }
+
+    async fn adopt(
+        &self,
+        handle: Handle,
+        version: Version,
+        origin: Origin,
+        incarnation: u64,
+    ) -> Result<(), StoreError> {
+        if self.store.len_of(handle).is_some() {
+            return self.store.adopt(handle, version).await;
+        }
+        // A late copy of the request may come to a server that has lost its disk since.
+        let is_meant = incarnation == self.incarnation;
+        let content = match origin {
+            Origin::Empty if is_meant => Bytes::new(),
+            Origin::CopyOf(source) if is_meant => self.store.read(source, 0, u32::MAX).await?,
+            _ if planted!("dfs.lost-replica-made-anew") => Bytes::new(),
+            _ => return Err(StoreError::Missing),
+        };
+        self.store.insert(handle, version, &content).await?;
+        self.news.notify_one();
+        Ok(())
+    }
+
+    /// Verifies one replica after another.
+    async fn scrub(self: Rc<Self>) {
+        let mut last = 0;
+        loop {
+            time::sleep(Duration::from_millis(self.params.scrub_ms)).await;
+            let list = self.store.list();
+            let Some(next) = list.iter().find(|listed| listed.handle > last).or(list.first()) else { continue };
+            last = next.handle;
+            if self.store.read(last, 0, u32::MAX).await.is_err() {
+                self.news.notify_one();
+            }
+        }
+    }
+
+    /// Reports to the master, and does what it says.
+    async fn report(self: Rc<Self>) {
+        let (mut number, mut since) = (self.incarnation << 32, 0);
+        let all = group::home().nodes();
+        let nth = all.iter().position(|node| *node == self.me).unwrap_or(0);
+        loop {
+            number += 1;
+            let sent = time::now();
+            let report = Report {
+                server: self.me,
+                number,
+                since,
+                zone: nth as u16 % self.params.zones,
+                space: self.params.space_bytes,
+                replicas: self.store.list(),
+            };
+            let listed: Vec<Handle> = report.replicas.iter().map(|listed| listed.handle).collect();
+            let silence = self.params.policy().silence;
+            let answer = self.masters.command(Command::Report(report), time::now() + silence).await;
+            if let Ok(Answer::Orders(orders)) = answer {
+                always!(
+                    orders.index > since,
+                    "dfs.no-report-is-stale",
+                    "the master knows a later report than the last"
+                );
+                since = orders.index;
+                let kept = listed.into_iter().filter(|handle| !orders.drop.contains(handle));
+                let handles: Vec<Handle> = kept.collect();
+                *self.confirmed.borrow_mut() = handles.iter().copied().collect();
+                let since = if planted!("dfs.counts-from-the-answer") { time::now() } else { sent };
+                let until = since + counted(silence);
+                self.serves_until.set(until);
+                let left = until.saturating_duration_since(time::now());
+                observe!(Confirmed { handles, left_ns: left.as_nanos() as u64 });
+                self.follow(orders).await;
+            }
+            let pause = Duration::from_millis(self.params.report_ms);
+            if time::timeout(pause, self.news.notified()).await.is_ok() {
+                // News seldom come alone.
+                time::sleep(pause / 10).await;
+            }
+        }
+    }
+
+    async fn follow(self: &Rc<Self>, orders: Orders) {
+        for handle in orders.drop {
+            self.led.borrow_mut().remove(&handle);
+            self.leases.borrow_mut().remove(&handle);
+            if let Err(error) = self.store.drop(handle).await {
+                self.reply(Err(error.into()));
+            }
+        }
+        for (handle, version) in orders.adopt {
+            let done = self.store.adopt(handle, version).await;
+            self.reply(done);
+            self.news.notify_one();
+        }
+        for handle in orders.resign {
+            task::spawn(self.clone().resign(handle));
+        }
+        for located in orders.copy {
+            if self.copying.borrow_mut().insert(located.handle) {
+                task::spawn(self.clone().copy(located));
+            }
+        }
+    }
+
+    /// Copies a chunk from other servers.
+    async fn copy(self: Rc<Self>, Located { handle, version, servers, .. }: Located) {
+        observe!(Copies { handle });
+        let mut bytes = Vec::new();
+        let is_whole = loop {
+            match self.copy_piece(handle, version, bytes.len() as u32, &servers).await {
+                Some((piece, len)) => {
+                    bytes.extend(&piece);
+                    if piece.is_empty() || bytes.len() as u32 >= len {
+                        break true;
+                    }
+                }
+                None => break false,
+            }
+        };
+        sometimes!(!is_whole, "dfs: a chunk cannot be copied");
+        if is_whole {
+            let done = self.store.insert(handle, version, &bytes).await;
+            self.reply(done);
+            self.news.notify_one();
+        }
+        self.copying.borrow_mut().remove(&handle);
+    }
+
+    /// Each piece may come from another server: one may have damage where the next has none.
+    async fn copy_piece(
+        &self,
+        handle: Handle,
+        version: Version,
+        from: u32,
+        servers: &[NodeId],
+    ) -> Option<(Bytes, u32)> {
+        let request = Request::Copy(handle, version, from, self.params.chunk_bytes / PIECES);
+        let options = CallOptions::timeout(3 * self.params.attempt()).retry(self.params.attempt());
+        for server in servers {
+            if let Ok(Reply::Data(bytes, len)) = rpc::call::<ChunkService>(server.port(PORT), &request, options).await {
+                return Some((bytes, len));
+            }
+        }
+        None
+    }
+}

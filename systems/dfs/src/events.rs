@@ -1,0 +1,141 @@
+//! The events of the master and of chunkservers. Each replica of the master reports those that have an index.
+
+use rsm::At;
+use sim::{NodeId, event, observe};
+
+use crate::chunk::Chunk;
+use crate::{Handle, Version};
+
+event! {
+    /// The master has granted a lease.
+    "dfs.leased" => pub struct Leased {
+        /// The entry of the master's log.
+        pub index: u64,
+        /// The chunk.
+        pub handle: Handle,
+        /// The version of the lease.
+        pub version: Version,
+        /// The primary.
+        pub holder: NodeId,
+        /// The members, which must have each change.
+        pub members: Vec<NodeId>,
+    }
+
+    /// Other servers than before have all that was acknowledged of a chunk.
+    "dfs.members" => pub struct Members {
+        /// The entry of the master's log.
+        pub index: u64,
+        /// The chunk.
+        pub handle: Handle,
+        /// The servers.
+        pub members: Vec<NodeId>,
+    }
+
+    /// The master has learnt that a chunk has another number of good replicas than before.
+    "dfs.replicas" => pub struct Replicas {
+        /// The entry of the master's log.
+        pub index: u64,
+        /// The chunk.
+        pub handle: Handle,
+        /// How many there are.
+        pub good: u32,
+        /// How many there should be.
+        pub goal: u32,
+    }
+
+    /// A server begins to copy a chunk from others.
+    "dfs.copies" => pub struct Copies {
+        /// The chunk.
+        pub handle: Handle,
+    }
+
+    /// A server has copied a chunk, and is a member without damage.
+    "dfs.joined" => pub struct Joined {
+        /// The entry of the master's log.
+        pub index: u64,
+        /// The chunk.
+        pub handle: Handle,
+        /// The server.
+        pub server: NodeId,
+    }
+
+    /// A snapshot shares chunks.
+    "dfs.shared" => pub struct Shared {
+        /// The entry of the master's log.
+        pub index: u64,
+        /// How many chunks.
+        pub chunks: u32,
+    }
+
+    /// No file refers to a chunk any more.
+    "dfs.forgot" => pub struct Forgot {
+        /// The entry of the master's log.
+        pub index: u64,
+        /// The chunk.
+        pub handle: Handle,
+    }
+
+    /// A server counts on a lease, or does not any more.
+    "dfs.leads" => pub struct Leads {
+        /// The chunk.
+        pub handle: Handle,
+        /// For how long at most, by the server's own clock; 0 if it does not.
+        pub left_ns: u64,
+    }
+
+    /// The master has confirmed replicas of a server, which may serve them.
+    "dfs.confirmed" => pub struct Confirmed {
+        /// The chunks.
+        pub handles: Vec<Handle>,
+        /// For how long at most, by the server's own clock.
+        pub left_ns: u64,
+    }
+
+    /// A server has a change on its disk.
+    "dfs.applied" => pub struct Applied {
+        /// The chunk.
+        pub handle: Handle,
+        /// The version of the lease.
+        pub version: Version,
+        /// The number of the change.
+        pub serial: u64,
+        /// Where it begins in the chunk.
+        pub offset: u32,
+        /// A hash of the bytes.
+        pub hash: u64,
+    }
+
+    /// The primary acknowledges a change.
+    "dfs.acked" => pub struct Acked {
+        /// The chunk.
+        pub handle: Handle,
+        /// The version of the lease.
+        pub version: Version,
+        /// The number of the change.
+        pub serial: u64,
+    }
+
+    /// A server has found bytes that are not those that it wrote.
+    "dfs.damaged" => pub struct Damaged {
+        /// The chunk.
+        pub handle: Handle,
+        /// Whether they are the same whenever they are read.
+        pub lasts: bool,
+    }
+
+    /// A client has waited until all chunks have their replicas, and all servers have verified them.
+    "dfs.verified" => pub struct Verified {}
+
+    /// A server has dropped a replica.
+    "dfs.dropped" => pub struct Dropped {
+        /// The chunk.
+        pub handle: Handle,
+    }
+}
+
+impl Members {
+    /// Reports the members of a chunk.
+    pub(super) fn observe(at: &At, handle: Handle, chunk: &Chunk) {
+        observe!(Members { index: at.index, handle, members: chunk.members.keys().copied().collect() });
+    }
+}

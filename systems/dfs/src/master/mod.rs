@@ -1,0 +1,365 @@
+//! The master: the names of files, their chunks, and who has them. A replicated state machine.
+//!
+//! The master decides only where an entry is applied, so each of its replicas decides alike, and a new leader knows all
+//! leases. It sends nothing by itself: a chunkserver reports what it has ([`Report`]), and the answer says what it is
+//! to do ([`Orders`]).
+
+mod commands;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+pub use commands::{Answer, Claimed, Command, Found, Listed, Located, Orders, Policy, Query, Reply, Report};
+use rsm::{At, StateMachine};
+use serde::{Deserialize, Serialize};
+use sim::{NodeId, observe, planted};
+
+use crate::chunk::{Chunk, Lease, Origin};
+use crate::events::{Forgot, Leased, Members, Shared};
+use crate::namespace::{File, NameError, Namespace};
+use crate::placement::Servers;
+use crate::{FILES, FileId, Handle, Version};
+
+/// See the module.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Master {
+    policy: Policy,
+    names: Namespace,
+    chunks: BTreeMap<Handle, Chunk>,
+    servers: Servers,
+    /// The time of the last entry.
+    now: Duration,
+}
+
+impl StateMachine for Master {
+    type Command = Command;
+    type Reply = Reply;
+    type Query = Query;
+    type Answer = Answer;
+
+    fn apply(&mut self, at: &At, command: Command) -> Reply {
+        self.now = at.now;
+        self.empty_trash(at);
+        let done = |result: Result<(), NameError>| result.map_or_else(Reply::Refused, |()| Reply::Done);
+        match command {
+            Command::Create(path) => done(self.names.create(&path, at.index * FILES)),
+            Command::Delete(path) => done(self.names.delete(&path, at.now, at.index)),
+            Command::Rename(from, to) => done(self.names.rename(&from, &to)),
+            Command::Snapshot(from, to) => self.snapshot(at, &from, &to).unwrap_or_else(Reply::Refused),
+            Command::Prepare(path, nth) => self.prepare(at, &path, nth).unwrap_or_else(Reply::Refused),
+            Command::Claim { handle, by, has } => Reply::Claimed(self.claim(at, handle, by, has)),
+            Command::Complete(handle, version) => self.complete(at, handle, version),
+            Command::Resign { handle, version, missing } => self.resign(at, handle, version, &missing),
+            Command::Report(report) => Reply::Orders(self.report(at, &report)),
+        }
+    }
+
+    fn query(&self, query: &Query) -> Answer {
+        match query {
+            Query::Stat(path) => Answer::Chunks(self.names.get(path).map(|file| file.chunks.len() as u32)),
+            Query::List(dir) => Answer::Names(self.names.below(dir).cloned().collect()),
+            Query::IsFree(path) => Answer::IsFree(self.names.check_free(path)),
+            Query::Locate(path, nth) => Answer::Found(self.locate(path, *nth)),
+            Query::Health => Answer::Healthy(self.is_healthy()),
+        }
+    }
+
+    fn digest(&self) -> u64 {
+        let newest = self.chunks.last_key_value().map_or(0, |(handle, chunk)| handle ^ chunk.version << 32);
+        newest ^ (self.chunks.len() as u64) << 16
+    }
+}
+
+impl Master {
+    /// A master without files.
+    pub fn new(policy: Policy) -> Master {
+        let (names, chunks, servers) = Default::default();
+        Master { policy, names, chunks, servers, now: Duration::ZERO }
+    }
+
+    fn empty_trash(&mut self, at: &At) {
+        while let Some(file) = self.names.take_deleted(at.now.saturating_sub(self.policy.trash)) {
+            file.chunks.into_iter().for_each(|handle| self.release(at, handle, file.id));
+        }
+    }
+
+    /// A file or an unfinished copy does not need the chunk any more.
+    fn release(&mut self, at: &At, handle: Handle, owner: FileId) {
+        let Some(chunk) = self.chunks.get_mut(&handle) else { return };
+        chunk.owners.remove(&owner);
+        if !chunk.owners.is_empty() {
+            return;
+        }
+        let origin = chunk.origin;
+        self.chunks.remove(&handle);
+        observe!(Forgot { index: at.index, handle });
+        if let Origin::CopyOf(source) = origin {
+            self.release(at, source, handle * FILES);
+        }
+    }
+
+    fn snapshot(&mut self, at: &At, from: &str, to: &str) -> Result<Reply, NameError> {
+        let files = self.names.tree(from)?;
+        self.names.check_free(to)?;
+        let chunks: Vec<Handle> =
+            files.iter().flat_map(|path| self.names.get(path).map(|file| &file.chunks)).flatten().copied().collect();
+        let until = at.now + self.policy.still;
+        let mut is_still = true;
+        for handle in &chunks {
+            let chunk = self.chunks.get_mut(handle).expect("a file's chunks are known");
+            is_still &= chunk.still(until, &self.servers, at.now);
+        }
+        if !is_still && !planted!("dfs.snapshot-without-revoking") {
+            return Ok(Reply::Later);
+        }
+        for copy in self.names.copy(from, to, at.index * FILES) {
+            for handle in &copy.chunks {
+                let chunk = self.chunks.get_mut(handle).expect("it was there");
+                chunk.hold = at.now;
+                if !planted!("dfs.snapshot-not-counted") {
+                    chunk.owners.insert(copy.id);
+                }
+            }
+        }
+        observe!(Shared { index: at.index, chunks: chunks.len() as u32 });
+        Ok(Reply::Done)
+    }
+
+    fn prepare(&mut self, at: &At, path: &str, nth: u32) -> Result<Reply, NameError> {
+        let (now, nth) = (at.now, nth as usize);
+        let File { id, chunks } = self.names.get(path).ok_or(NameError::NotFound)?;
+        let id = *id;
+        let shared = match chunks.get(nth) {
+            None if nth > chunks.len() => return Ok(Reply::TooFar(chunks.len() as u32)),
+            None => None,
+            Some(&handle) => {
+                if self.chunks[&handle].owners.len() == 1 || planted!("dfs.copy-on-write-forgotten") {
+                    self.replace_members(at, handle);
+                    return Ok(Reply::Located(self.located(id, handle)));
+                }
+                Some(handle)
+            }
+        };
+        let origin = match shared.map(|handle| (handle, self.chunks[&handle].origin)) {
+            None => Origin::Empty,
+            Some((handle, Origin::Complete(_))) => Origin::CopyOf(handle),
+            // An unfinished copy has what its source has.
+            Some((_, unfinished)) => unfinished,
+        };
+        let members = self.members_for(origin, now);
+        if members.len() < self.policy.least {
+            let live = self.servers.0.values().filter(|server| now < server.until).count();
+            let is_full = origin == Origin::Empty && live >= self.policy.least;
+            return Ok(if is_full { Reply::Full } else { Reply::Later });
+        }
+        self.give_space(&members);
+        let (handle, chunk) = (at.index, Chunk::new(id, members, origin));
+        Members::observe(at, handle, &chunk);
+        self.chunks.insert(handle, chunk);
+        if let Origin::CopyOf(source) = origin {
+            self.chunks.get_mut(&source).expect("it was there").owners.insert(handle * FILES);
+        }
+        let file = self.names.get_mut(path).expect("it was there");
+        match shared {
+            None => file.chunks.push(handle),
+            Some(before) => {
+                file.chunks[nth] = handle;
+                self.release(at, before, id);
+            }
+        }
+        Ok(Reply::Located(self.located(id, handle)))
+    }
+
+    /// The servers that can begin a chunk of that origin.
+    fn members_for(&self, origin: Origin, now: Duration) -> Vec<NodeId> {
+        match origin {
+            Origin::CopyOf(source) => self.chunks[&source].good(&self.servers, now),
+            _ => self.servers.choose(self.policy.replicas, self.policy.chunk_bytes, now, &[]),
+        }
+    }
+
+    fn give_space(&mut self, to: &[NodeId]) {
+        for server in to {
+            self.servers.0.get_mut(server).expect("it is known").used += self.policy.chunk_bytes;
+        }
+    }
+
+    /// A chunk that has never been complete does not wait for members that are gone: nothing is lost with them.
+    fn replace_members(&mut self, at: &At, handle: Handle) {
+        let (chunk, least) = (&self.chunks[&handle], self.policy.least);
+        if chunk.is_complete() || chunk.lease(at.now).is_some() {
+            return;
+        }
+        let mut good = chunk.good(&self.servers, at.now);
+        if let Origin::CopyOf(source) = chunk.origin {
+            // Only members of the source can make the copy, and those may have changed since.
+            let has_source = |member: &NodeId| self.chunks[&source].members.contains_key(member);
+            good.retain(|member| has_source(member) || planted!("dfs.copies-without-the-source"));
+        }
+        if good.len() >= least {
+            return;
+        }
+        let mut members = self.members_for(chunk.origin, at.now);
+        if members.len() < least {
+            return;
+        }
+        let chunk = self.chunks.get_mut(&handle).expect("it was there");
+        chunk.end_lease();
+        let gone: Vec<NodeId> = chunk.members.keys().copied().filter(|member| !members.contains(member)).collect();
+        members.retain(|member| !chunk.members.contains_key(member));
+        chunk.include(&members);
+        gone.into_iter().for_each(|member| chunk.exclude(member, least));
+        Members::observe(at, handle, chunk);
+        self.give_space(&members);
+    }
+
+    fn located(&self, file: FileId, handle: Handle) -> Located {
+        let chunk = &self.chunks[&handle];
+        Located { file, handle, version: chunk.version, servers: chunk.live(&self.servers, self.now) }
+    }
+
+    fn locate(&self, path: &str, nth: u32) -> Option<Found> {
+        let File { id, chunks } = self.names.get(path)?;
+        let Some(handle) = chunks.get(nth as usize) else { return Some(Found::Nowhere) };
+        Some(match self.chunks[handle].origin {
+            Origin::Empty => Found::Empty,
+            Origin::CopyOf(source) => Found::At(self.located(*id, source)),
+            Origin::Complete(_) => Found::At(self.located(*id, *handle)),
+        })
+    }
+
+    fn claim(&mut self, at: &At, handle: Handle, (by, incarnation): (NodeId, u64), has: Version) -> Claimed {
+        let Master { chunks, servers, policy, .. } = self;
+        let Some(chunk) = chunks.get_mut(&handle) else { return Claimed::Lost };
+        // A late copy of a request, from before a crash of the server.
+        if incarnation < servers.incarnation_of(by)
+            || chunk.lease.is_some_and(|lease| lease.holder == by && incarnation < lease.incarnation)
+        {
+            return Claimed::Lost;
+        }
+        let granted = |chunk: &Chunk| Claimed::Granted {
+            version: chunk.version,
+            members: chunk.members.keys().map(|member| (*member, servers.incarnation_of(*member))).collect(),
+            file: chunk.owners.first().copied().unwrap_or(0),
+            is_begun: chunk.is_complete() && chunk.silent.is_empty(),
+            origin: chunk.origin,
+        };
+        let until = at.now + policy.lease;
+        if let Some(lease) = chunk.lease(at.now) {
+            match lease.holder == by {
+                // A late copy of a request. The server may count on the lease, although it has not reported.
+                true if !servers.is_live(by, at.now) => return Claimed::Lost,
+                false if planted!("dfs.leases-forgotten") => {}
+                false => return Claimed::Held(lease.holder),
+                true if at.now < chunk.hold => return Claimed::Later,
+                true if has == chunk.version => {
+                    chunk.lease = Some(Lease { until, ..lease });
+                    return granted(chunk);
+                }
+                // It does not know what it has done with the lease.
+                true => {}
+            }
+        }
+        if chunk.owners.len() > 1 && !planted!("dfs.copy-on-write-forgotten") {
+            return Claimed::Shared;
+        }
+        chunk.end_lease();
+        let live = chunk.live(servers, at.now);
+        if !live.contains(&by) {
+            return Claimed::Lost;
+        }
+        let good = chunk.good(servers, at.now).len();
+        if at.now < chunk.hold || chunk.has_leaving(servers, at.now) || good < policy.least {
+            return Claimed::Later;
+        }
+        // Silent members miss what comes now.
+        chunk.silent = chunk.members.extract_if(.., |member, _| !live.contains(member)).collect();
+        chunk.damaged.retain(|member| live.contains(member));
+        chunk.leaving.clear();
+        chunk.version += 1;
+        chunk.is_sealed = false;
+        chunk.lease = Some(Lease { holder: by, incarnation, until });
+        observe!(Leased { index: at.index, handle, version: chunk.version, holder: by, members: live });
+        granted(chunk)
+    }
+
+    fn complete(&mut self, at: &At, handle: Handle, version: Version) -> Reply {
+        let Some(chunk) = self.chunks.get_mut(&handle) else { return Reply::Later };
+        // Without the lease others may have become members.
+        if chunk.version != version || chunk.is_sealed || chunk.lease.is_none() {
+            return Reply::Later;
+        }
+        // One that is back may serve what it has.
+        if chunk.silent.keys().any(|member| self.servers.is_live(*member, at.now)) {
+            return Reply::Later;
+        }
+        if !std::mem::take(&mut chunk.silent).is_empty() {
+            Members::observe(at, handle, chunk);
+        }
+        let origin = chunk.origin;
+        if !chunk.is_complete() {
+            chunk.origin = Origin::Complete(at.index);
+            chunk.members.values_mut().for_each(|has| *has = version);
+        }
+        if let Origin::CopyOf(source) = origin {
+            self.release(at, source, handle * FILES);
+        }
+        Reply::Done
+    }
+
+    fn resign(&mut self, at: &At, handle: Handle, version: Version, missing: &[NodeId]) -> Reply {
+        let Master { chunks, servers, policy, .. } = self;
+        let Some(chunk) = chunks.get_mut(&handle) else { return Reply::Done };
+        if chunk.version != version || chunk.is_sealed {
+            return Reply::Done;
+        }
+        chunk.end_lease();
+        let left = chunk.good(servers, at.now).into_iter().filter(|member| !missing.contains(member)).count();
+        // Nothing was written yet: others can take their place at once.
+        let others = match chunk.origin {
+            Origin::Empty => {
+                let taken: Vec<NodeId> = chunk.members.keys().chain(missing).copied().collect();
+                servers.choose(missing.len(), policy.chunk_bytes, at.now, &taken)
+            }
+            _ => Vec::new(),
+        };
+        let is_enough = left + others.len() >= policy.least || planted!("dfs.too-few-members-left");
+        if is_enough && !missing.is_empty() {
+            chunk.include(&others);
+            missing.iter().for_each(|member| chunk.exclude(*member, policy.least));
+            Members::observe(at, handle, chunk);
+            self.give_space(&others);
+        }
+        Reply::Done
+    }
+
+    fn is_healthy(&self) -> bool {
+        let live = || self.servers.0.values().filter(|server| self.now < server.until);
+        let count = live().count();
+        let is_healthy = |chunk: &Chunk| {
+            let good = chunk.good(&self.servers, self.now);
+            let is_settled = chunk.damaged.is_empty() && !chunk.has_leaving(&self.servers, self.now);
+            let has_place = || !self.servers.choose(1, self.policy.chunk_bytes, self.now, &good).is_empty();
+            let is_missed = good.len() < self.policy.replicas.min(count) && (good.is_empty() || has_place());
+            !chunk.is_complete() || is_settled && !is_missed && good.len() <= self.policy.replicas
+        };
+        // What no file has any more is a leak.
+        let owned = |(handle, chunk): (&Handle, &Chunk)| {
+            let copies = self.chunks.iter().filter(|(_, copy)| copy.origin == Origin::CopyOf(*handle));
+            let copies = copies.map(|(copy, _)| copy * FILES);
+            let files = self.names.all().filter(|file| file.chunks.contains(handle)).map(|file| file.id);
+            chunk.owners == files.chain(copies).collect()
+        };
+        live().all(|server| server.garbage == 0)
+            && self.chunks.values().all(is_healthy)
+            && self.chunks.iter().all(owned)
+    }
+
+    /// The parts that a report is about: see [`super::orders`].
+    pub(super) fn parts(&mut self) -> (&Policy, &mut BTreeMap<Handle, Chunk>, &mut Servers) {
+        (&self.policy, &mut self.chunks, &mut self.servers)
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests;

@@ -1,0 +1,22 @@
+//! The servers of the master.
+
+use std::rc::Rc;
+
+use rsm::{PORT, service};
+use sim::{GroupId, group};
+
+use crate::Params;
+use crate::master::Master;
+
+/// The role of the master's servers, and their group.
+pub const MASTER: &str = "master";
+
+/// The master's servers.
+pub fn masters() -> GroupId {
+    group::lookup(MASTER).expect("the system has a master")
+}
+
+/// Runs a server of the master.
+pub async fn boot(params: Rc<Params>) {
+    service::run(params.options("master"), Master::new(params.policy()), PORT, |_| ()).await;
+}

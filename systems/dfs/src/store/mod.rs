@@ -1,0 +1,332 @@
+//! The disk of a chunkserver: a file for each replica, with a checksum for each block.
+//!
+//! A change is written to a log first, and acknowledged when it is durable there. Then it is written to the replica's
+//! file. After a crash the changes in the log are written again, so a torn file becomes whole. From time to time the
+//! files are synced, the list of replicas with their checksums becomes a snapshot, and the log begins anew.
+//!
+//! A server that cannot write these changes does not start, unless the file is damaged.
+//!
+//! If the log has lost a record, nobody knows which replica misses a change. The server then gives all of them up, and
+//! copies them from others.
+
+mod blocks;
+mod recovery;
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use blocks::checksum;
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use sim::fs::{self, File, OpenOptions};
+use sim::sync::Mutex;
+use sim::{codec, observe, planted, time};
+use storage::checkpointed::Checkpointed;
+use storage::error::Context;
+use storage::{StorageError, replace};
+use twox_hash::XxHash3_64;
+
+use crate::events::{Applied, Damaged, Dropped};
+use crate::master::Listed;
+use crate::{Handle, Version};
+
+/// The directory of the files.
+const DIR: &str = "chunks";
+
+/// A replica of a chunk.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Replica {
+    version: Version,
+    /// The last change of that version.
+    serial: u64,
+    len: u32,
+    /// The checksum of each block; the last one may be short.
+    sums: Vec<u32>,
+    /// The number of the file. No other replica ever has the same.
+    file: u64,
+    #[serde(skip)]
+    volatile: Volatile,
+}
+
+/// What is known of a replica in memory.
+#[derive(Clone, Debug, Default)]
+struct Volatile {
+    /// Odd while the file is being changed.
+    changes: u64,
+    is_damaged: bool,
+    /// Whether the file was changed since the last snapshot.
+    is_dirty: bool,
+}
+
+/// A record of the log.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+enum Record {
+    /// There is a replica with this content; the file is durable.
+    Insert(Handle, Replica),
+    /// The replica takes only changes of this version from now on.
+    Adopt(Handle, Version),
+    /// A change: the replica as it is then, the place of the bytes, and the bytes.
+    Write(Handle, Replica, u32, Bytes),
+    /// The replica is gone.
+    Drop(Handle),
+}
+
+/// A change of a chunk.
+#[derive(Clone, Copy, Debug)]
+pub struct Change<'b> {
+    /// The version of the lease.
+    pub version: Version,
+    /// Its number; that of the first one is 1.
+    pub serial: u64,
+    /// Where it begins.
+    pub offset: u32,
+    /// The bytes from there on.
+    pub bytes: &'b [u8],
+}
+
+/// Why a replica cannot be read or changed.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum StoreError {
+    /// There is no such replica.
+    #[error("no replica")]
+    Missing,
+    /// The replica has this version, and the change is of another one.
+    #[error("the replica has version {0}")]
+    Version(Version),
+    /// A block is not what was written: whether each attempt to read it has the same wrong bytes.
+    #[error("a block is damaged")]
+    Damaged(bool),
+    /// The disk has failed: the store must be opened again.
+    #[error(transparent)]
+    Disk(#[from] StorageError),
+}
+
+sim::node_local! {
+    /// The number of the next file. A store that has failed may still be at work when the next one is open.
+    static NEXT_FILE: Cell<u64> = Cell::new(1);
+}
+
+/// Sees to it that no file gets this number, or a smaller one. Returns the next number.
+fn after(file: u64) -> u64 {
+    NEXT_FILE.with(|next| {
+        next.set(next.get().max(file + 1));
+        next.get()
+    })
+}
+
+/// See the module.
+pub struct Store {
+    disk: Checkpointed,
+    block: u32,
+    /// After so many bytes in the log a snapshot is made.
+    log_bytes: usize,
+    logged: Cell<usize>,
+    replicas: RefCell<BTreeMap<Handle, Replica>>,
+    /// Changes come one after another.
+    changing: Mutex<()>,
+    /// Whether a logged change is only partly in its file. The list fits the files again after the next opening.
+    is_poisoned: Cell<bool>,
+}
+
+fn path_of(file: u64) -> String {
+    format!("{DIR}/{file:016x}")
+}
+
+async fn write_file(file: u64, changes: &[(u32, Bytes)]) -> Result<(), StorageError> {
+    let path = path_of(file);
+    let open = OpenOptions::new().write(true).create(true).open(&path).await.context("open", &path)?;
+    for (offset, bytes) in changes {
+        open.write_all_at(bytes, u64::from(*offset)).await.context("write", &path)?;
+    }
+    Ok(())
+}
+
+impl Store {
+    /// All replicas.
+    pub fn list(&self) -> Vec<Listed> {
+        let listed = |(handle, replica): (&Handle, &Replica)| Listed {
+            handle: *handle,
+            version: replica.version,
+            len: replica.len,
+            is_damaged: replica.volatile.is_damaged,
+        };
+        self.replicas.borrow().iter().map(listed).collect()
+    }
+
+    /// The length of a replica.
+    pub fn len_of(&self, handle: Handle) -> Option<u32> {
+        self.replicas.borrow().get(&handle).map(|replica| replica.len)
+    }
+
+    fn usable(&self) -> Result<(), StorageError> {
+        if self.is_poisoned.get() { Err(StorageError::Poisoned) } else { Ok(()) }
+    }
+
+    fn get(&self, handle: Handle) -> Result<Replica, StoreError> {
+        self.usable()?;
+        self.replicas.borrow().get(&handle).cloned().ok_or(StoreError::Missing)
+    }
+
+    /// Writes a record durably.
+    async fn log(&self, record: &Record) -> Result<(), StorageError> {
+        self.usable()?;
+        let bytes = codec::encode(record).expect("a record can be encoded");
+        self.logged.set(self.logged.get() + bytes.len());
+        let index = self.disk.wal().append(&bytes)?;
+        if matches!(record, Record::Write(..)) && planted!("dfs.acked-before-sync") {
+            return Ok(());
+        }
+        self.disk.wal().sync(index).await
+    }
+
+    /// Makes a replica with these bytes, which are what the chunk had when it got this version. It takes the place of
+    /// one that there is.
+    ///
+    /// # Errors
+    ///
+    /// `Version` if the replica that there is has later changes; `Disk`.
+    pub async fn insert(&self, handle: Handle, version: Version, bytes: &[u8]) -> Result<(), StoreError> {
+        let _turn = self.changing.lock().await;
+        if let Ok(has) = self.get(handle)
+            && (has.version, has.serial) > (version, 0)
+        {
+            return Err(StoreError::Version(has.version));
+        }
+        let file = after(0);
+        after(file);
+        if !bytes.is_empty() {
+            let (path, draft) = (path_of(file), format!("{DIR}/{file:x}.draft"));
+            let open = File::create(&draft).await.context("create", &draft)?;
+            open.write_all_at(bytes, 0).await.context("write", &draft)?;
+            replace(&open, &draft, &path).await?;
+        }
+        let blocks = bytes.chunks(self.block as usize).enumerate();
+        let sums = blocks.map(|(at, block)| checksum(file, at, block)).collect();
+        let replica =
+            Replica { version, serial: 0, len: bytes.len() as u32, sums, file, volatile: Volatile::default() };
+        self.log(&Record::Insert(handle, replica.clone())).await?;
+        let before = self.replicas.borrow_mut().insert(handle, replica);
+        if let Some(before) = before {
+            let _ = fs::remove_file(path_of(before.file)).await;
+        }
+        Ok(())
+    }
+
+    /// From now on the replica takes only changes of this version, or of later ones.
+    ///
+    /// # Errors
+    ///
+    /// Each [`StoreError`] but `Damaged`.
+    pub async fn adopt(&self, handle: Handle, version: Version) -> Result<(), StoreError> {
+        let _turn = self.changing.lock().await;
+        let has = self.get(handle)?.version;
+        if has >= version {
+            return if has == version { Ok(()) } else { Err(StoreError::Version(has)) };
+        }
+        self.log(&Record::Adopt(handle, version)).await?;
+        if let Some(replica) = self.replicas.borrow_mut().get_mut(&handle) {
+            (replica.version, replica.serial) = (version, 0);
+        }
+        Ok(())
+    }
+
+    /// Changes a replica, durably. Does nothing if it has the change.
+    ///
+    /// # Errors
+    ///
+    /// Each [`StoreError`]: nothing was changed.
+    pub async fn write(&self, handle: Handle, change: Change<'_>) -> Result<(), StoreError> {
+        let _turn = self.changing.lock().await;
+        let mut replica = self.get(handle)?;
+        if replica.version != change.version {
+            return Err(StoreError::Version(replica.version));
+        }
+        let Change { version, serial, offset, bytes } = change;
+        let applied = Applied { handle, version, serial, offset, hash: XxHash3_64::oneshot(bytes) };
+        if serial <= replica.serial {
+            observe!(applied);
+            return Ok(());
+        }
+        // What is between the end and the change becomes zeros.
+        let gap = offset.saturating_sub(replica.len);
+        let (offset, bytes) = (offset - gap, Bytes::from([&vec![0; gap as usize], bytes].concat()));
+        self.sum_up(&mut replica, offset, &bytes).await.inspect_err(|error| self.note(handle, error))?;
+        replica.serial = serial;
+        self.log(&Record::Write(handle, replica.clone(), offset, bytes.clone())).await?;
+        observe!(applied);
+        if !self.update(handle, |of| of.volatile.changes += 1) {
+            return Err(StoreError::Missing);
+        }
+        if let Err(error) = write_file(replica.file, &[(offset, bytes)]).await {
+            self.is_poisoned.set(true);
+            return Err(error.into());
+        }
+        self.update(handle, |of| {
+            let Volatile { changes, is_damaged, .. } = of.volatile;
+            *of = Replica { volatile: Volatile { changes: changes + 1, is_damaged, is_dirty: true }, ..replica };
+        });
+        if self.logged.get() > self.log_bytes {
+            self.checkpoint().await?;
+        }
+        Ok(())
+    }
+
+    fn update(&self, handle: Handle, change: impl FnOnce(&mut Replica)) -> bool {
+        self.replicas.borrow_mut().get_mut(&handle).map(change).is_some()
+    }
+
+    /// The list names a damaged replica from now on.
+    fn note(&self, handle: Handle, error: &StoreError) {
+        if let StoreError::Damaged(lasts) = *error
+            && self.update(handle, |of| of.volatile.is_damaged = true)
+        {
+            observe!(Damaged { handle, lasts });
+        }
+    }
+
+    /// Reads up to `len` bytes of a replica from an offset on; fewer only at the end.
+    ///
+    /// # Errors
+    ///
+    /// `Missing`; `Damaged` if a block cannot be read, which the list says from then on; `Disk` after a failed change.
+    pub async fn read(&self, handle: Handle, offset: u32, len: u32) -> Result<Bytes, StoreError> {
+        loop {
+            let replica = self.get(handle)?;
+            let changes = replica.volatile.changes;
+            let read = match changes.is_multiple_of(2) {
+                true => self.read_range(&replica, offset, offset.saturating_add(len).min(replica.len)).await,
+                // The change is at the file.
+                false => {
+                    time::sleep(Duration::from_micros(10)).await;
+                    continue;
+                }
+            };
+            let now = self.get(handle)?;
+            if (now.file, now.volatile.changes) != (replica.file, changes) {
+                continue;
+            }
+            return read.inspect_err(|error| self.note(handle, error));
+        }
+    }
+
+    /// Drops a replica: from the call on nobody reads it.
+    ///
+    /// # Errors
+    ///
+    /// Errors of the disk.
+    pub async fn drop(&self, handle: Handle) -> Result<(), StorageError> {
+        let Some(replica) = self.replicas.borrow_mut().remove(&handle) else { return Ok(()) };
+        observe!(Dropped { handle });
+        let _turn = self.changing.lock().await;
+        // A copy that was under way may have taken its place.
+        if self.len_of(handle).is_none() {
+            self.log(&Record::Drop(handle)).await?;
+        }
+        let _ = fs::remove_file(path_of(replica.file)).await;
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,166 @@
+//! Opening a store after a crash, and the snapshots that limit the work of opening.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::io;
+
+use bytes::Bytes;
+use sim::fs::{self, OpenOptions};
+use sim::sync::Mutex;
+use sim::{codec, observe, planted, reachable, sometimes};
+use storage::checkpointed::{Checkpointed, Opened};
+use storage::error::Context;
+use storage::wal::{Marking, Read};
+use storage::{StorageError, TRIES, wal};
+
+use super::{DIR, Record, Replica, Store, after, path_of, write_file};
+use crate::Handle;
+use crate::events::Damaged;
+
+impl Store {
+    /// Opens the disk of this node, for chunks of so many bytes with blocks of so many.
+    ///
+    /// # Errors
+    ///
+    /// Errors of the disk: another attempt may succeed.
+    pub async fn open(chunk: u32, block: u32) -> Result<Store, StorageError> {
+        fs::create_dir_all(DIR).await.context("create", DIR)?;
+        let max_record = chunk as usize + 8 * (chunk / block) as usize + 256;
+        let log = wal::Options {
+            dir: "chunk-log".to_owned(),
+            segment: 2 * max_record as u64,
+            max_record,
+            // Else a crash alone could leave it open whether a record was acknowledged.
+            marking: Marking::AfterBatch,
+        };
+        let Opened { store: disk, snapshot, skipped, .. } = Checkpointed::open("chunk-lists", log).await?;
+        let (mut replicas, mut last) = (BTreeMap::new(), 0);
+        if let Some(mut snapshot) = snapshot {
+            let next: u64;
+            ((replicas, next), last) = (snapshot.get().await?, snapshot.index());
+            after(next);
+        }
+        let mut is_lost = disk.wal().first() > last + 1;
+        let mut changes: BTreeMap<u64, Vec<(u32, Bytes)>> = BTreeMap::new();
+        // A server that crashes often must get to its next snapshot, too.
+        let mut logged = 0;
+        let mut reader = disk.wal().read(last + 1);
+        while let Some(read) = reader.next().await? {
+            match read {
+                Read::Record { payload, .. } => {
+                    logged += payload.len();
+                    let record = codec::decode(&payload).expect("a record is what was encoded");
+                    if let Record::Insert(_, Replica { file, .. }) = &record {
+                        after(*file);
+                    }
+                    replay(&mut replicas, &mut changes, record);
+                }
+                Read::Lost { .. } => is_lost = !planted!("dfs.lost-records-ignored"),
+            }
+        }
+        drop(reader);
+        sometimes!(is_lost, "dfs: a chunkserver gives all replicas up, since its log has lost a record");
+        if is_lost {
+            replicas.clear();
+        }
+        let mut damaged = Vec::new();
+        for (handle, replica) in &mut replicas {
+            if let Some(changes) = changes.get(&replica.file) {
+                replica.volatile.is_dirty = !planted!("dfs.replayed-not-synced");
+                if !write_again(replica.file, changes).await? {
+                    observe!(Damaged { handle: *handle, lasts: true });
+                    damaged.push(*handle);
+                }
+            }
+        }
+        replicas.retain(|handle, _| !damaged.contains(handle));
+        for name in fs::read_dir(DIR).await.context("list", DIR)? {
+            let path = format!("{DIR}/{name}");
+            if !replicas.values().any(|replica| path_of(replica.file) == path) {
+                fs::remove_file(&path).await.context("remove", &path)?;
+            }
+            after(u64::from_str_radix(&name, 16).unwrap_or(0));
+        }
+        let store = Store {
+            disk,
+            block,
+            log_bytes: 4 * max_record,
+            logged: Cell::new(logged),
+            replicas: RefCell::new(replicas),
+            changing: Mutex::new(()),
+            is_poisoned: Cell::new(false),
+        };
+        if is_lost {
+            // The next start finds the loss again unless a snapshot stands for it.
+            store.checkpoint().await?;
+        }
+        store.disk.discard(&skipped).await;
+        Ok(store)
+    }
+
+    /// Syncs the files, and replaces the log by a snapshot. To be called by whoever changes the store.
+    pub(super) async fn checkpoint(&self) -> Result<(), StorageError> {
+        let dirty: Vec<(Handle, u64)> = {
+            let replicas = self.replicas.borrow();
+            let dirty = replicas.iter().filter(|(_, replica)| replica.volatile.is_dirty);
+            dirty.map(|(handle, replica)| (*handle, replica.file)).collect()
+        };
+        for (handle, file) in dirty {
+            let path = path_of(file);
+            match OpenOptions::new().write(true).open(&path).await {
+                // It was dropped in the meantime.
+                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+                open => open.context("open", &path)?.sync_all().await.context("sync", &path)?,
+            }
+            self.update(handle, |of| of.volatile.is_dirty = false);
+        }
+        fs::sync_dir(DIR).await.context("sync the directory", DIR)?;
+        let mut writer = self.disk.begin(self.disk.wal().last()).await?;
+        let list = (self.replicas.borrow().clone(), after(0));
+        writer.put(&list).await?;
+        self.disk.commit(writer).await?;
+        if let Some(older) = self.disk.older() {
+            self.disk.cut(older + 1).await?;
+        }
+        self.logged.set(0);
+        Ok(())
+    }
+}
+
+/// Applies a record to the list of replicas, and notes what is to be written to files.
+fn replay(replicas: &mut BTreeMap<Handle, Replica>, changes: &mut BTreeMap<u64, Vec<(u32, Bytes)>>, record: Record) {
+    match record {
+        Record::Insert(handle, replica) => drop(replicas.insert(handle, replica)),
+        Record::Adopt(handle, version) => {
+            if let Some(replica) = replicas.get_mut(&handle) {
+                (replica.version, replica.serial) = (version, 0);
+            }
+        }
+        Record::Write(handle, replica, offset, bytes) => {
+            changes.entry(replica.file).or_default().push((offset, bytes));
+            replicas.insert(handle, replica);
+        }
+        Record::Drop(handle) => drop(replicas.remove(&handle)),
+    }
+}
+
+/// Writes the logged changes of a file again. Returns `false` if the file is damaged: a part of a sector cannot be
+/// written if the rest cannot be read.
+///
+/// # Errors
+///
+/// Other errors may pass. A full disk may also strike all members of a chunk at once, so the replica must not be given
+/// up.
+async fn write_again(file: u64, changes: &[(u32, Bytes)]) -> Result<bool, StorageError> {
+    let Err(error) = write_file(file, changes).await else { return Ok(true) };
+    if planted!("dfs.write-error-is-damage") {
+        return Ok(false);
+    }
+    for _ in 0..TRIES {
+        if !fs::read(path_of(file)).await.is_err_and(|error| error.raw_os_error() == Some(libc::EIO)) {
+            reachable!("dfs: a chunkserver cannot write a logged change again");
+            return Err(error);
+        }
+    }
+    Ok(false)
+}

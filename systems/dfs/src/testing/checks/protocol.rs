@@ -1,0 +1,245 @@
+//! What must hold between the servers.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use sim::check::Invariant;
+use sim::event::{Crashed, On};
+use sim::system::Protect;
+use sim::{NodeId, ensure, fs};
+
+use crate::events::{Acked, Applied, Confirmed, Damaged, Dropped, Leads, Leased, Members, Replicas, Verified};
+use crate::{CLOCK_DRIFT, Handle, Version};
+
+/// A change is acknowledged when each member of its lease has it on its disk: the same bytes at the same place.
+#[derive(Default)]
+pub struct OnAllMembers {
+    members: BTreeMap<(Handle, Version), Vec<NodeId>>,
+    /// The last change of each lease.
+    applied: BTreeMap<(Handle, Version), (u64, OnDisks)>,
+}
+
+/// Where each server has a change, and a hash of its bytes.
+type OnDisks = BTreeMap<NodeId, (u32, u64)>;
+
+impl Invariant for OnAllMembers {
+    const NAME: &'static str = "on-all-members";
+
+    fn subscribe(on: &mut On<Self>) {
+        on.fold::<Leased>(|this, _, event| {
+            this.members.insert((event.handle, event.version), event.members.clone());
+        });
+        on.fold::<Applied>(|this, moment, event| {
+            let (serial, applied) = this.applied.entry((event.handle, event.version)).or_default();
+            if event.serial > *serial {
+                (*serial, *applied) = (event.serial, BTreeMap::new());
+            }
+            if event.serial == *serial {
+                applied.insert(moment.node, (event.offset, event.hash));
+            }
+        });
+        on.event::<Acked>(|this, _, Acked { handle, version, serial }| {
+            let none = (0, BTreeMap::new());
+            let (last, applied) = this.applied.get(&(*handle, *version)).unwrap_or(&none);
+            let members = this.members.get(&(*handle, *version)).map_or(&[][..], Vec::as_slice);
+            ensure!(!members.is_empty(), about = "lease", "acknowledges a change of chunk {handle} without a lease");
+            let missing = members.iter().find(|member| last != serial || !applied.contains_key(member));
+            let is_same = applied.values().collect::<BTreeSet<_>>().len() <= 1;
+            ensure!(missing.is_none(), about = "missing", "{} does not have it", missing.unwrap().name());
+            ensure!(is_same, about = "differs", "the servers of chunk {handle} have different bytes: {applied:?}");
+            Ok(())
+        });
+    }
+}
+
+/// At most one server counts on the lease of a chunk, and only that one acknowledges changes.
+#[derive(Default)]
+pub struct OnePrimary(BTreeMap<Handle, BTreeMap<NodeId, u64>>);
+
+impl Invariant for OnePrimary {
+    const NAME: &'static str = "one-primary";
+
+    fn subscribe(on: &mut On<Self>) {
+        on.event::<Leads>(|this, moment, event| {
+            let leaders = this.0.entry(event.handle).or_default();
+            // The server's clock may be slow.
+            let until = moment.at_ns + (event.left_ns as f64 / (1.0 - CLOCK_DRIFT)) as u64;
+            leaders.insert(moment.node, until);
+            let other = leaders.iter().find(|(node, until)| **node != moment.node && **until > moment.at_ns);
+            ensure!(
+                event.left_ns == 0 || other.is_none(),
+                about = "two",
+                "leads chunk {}, and so does {}",
+                event.handle,
+                other.unwrap().0.name()
+            );
+            Ok(())
+        });
+        on.event::<Acked>(|this, moment, event| {
+            let until = this.0.get(&event.handle).and_then(|leaders| leaders.get(&moment.node));
+            let leads = until.is_some_and(|until| *until > moment.at_ns);
+            ensure!(leads, about = "over", "acknowledges a change of chunk {} after its lease", event.handle);
+            Ok(())
+        });
+        on.fold::<Crashed>(|this, moment, _| {
+            for leaders in this.0.values_mut() {
+                leaders.remove(&moment.node);
+            }
+        });
+    }
+}
+
+/// When a change is acknowledged, no server that misses it serves the chunk: nobody reads what is stale.
+#[derive(Default)]
+pub struct NothingStaleServed {
+    /// The version of the last lease of each chunk, and its members.
+    members: BTreeMap<Handle, (Version, Vec<NodeId>)>,
+    /// What each server serves, and until when at least.
+    serves: BTreeMap<NodeId, (u64, BTreeSet<Handle>)>,
+}
+
+impl Invariant for NothingStaleServed {
+    const NAME: &'static str = "nothing-stale-served";
+
+    fn subscribe(on: &mut On<Self>) {
+        on.fold::<Leased>(|this, _, event| {
+            let last = this.members.entry(event.handle).or_default();
+            if event.version > last.0 {
+                *last = (event.version, event.members.clone());
+            }
+        });
+        on.fold::<Confirmed>(|this, moment, event| {
+            // The server's clock may be fast.
+            let until = moment.at_ns + (event.left_ns as f64 / (1.0 + CLOCK_DRIFT)) as u64;
+            this.serves.insert(moment.node, (until, event.handles.iter().copied().collect()));
+        });
+        on.fold::<Dropped>(|this, moment, event| {
+            if let Some((_, handles)) = this.serves.get_mut(&moment.node) {
+                handles.remove(&event.handle);
+            }
+        });
+        on.fold::<Crashed>(|this, moment, _| drop(this.serves.remove(&moment.node)));
+        on.event::<Acked>(|this, moment, Acked { handle, version, .. }| {
+            let Some((_, members)) = this.members.get(handle).filter(|(last, _)| last == version) else {
+                return Ok(());
+            };
+            let is_stale = |(server, (until, handles)): &(&NodeId, &(u64, BTreeSet<Handle>))| {
+                *until > moment.at_ns && !members.contains(server) && handles.contains(handle)
+            };
+            let stale = this.serves.iter().find(is_stale).map(|(server, _)| server.name());
+            ensure!(
+                stale.is_none(),
+                "acknowledges a change of chunk {handle}, and {} serves it without",
+                stale.unwrap()
+            );
+            Ok(())
+        });
+    }
+}
+
+/// What a server wrote is damaged only if a fault has damaged the disk: neither a crash nor a concurrent change does
+/// it. And when all was verified, no damage is left. A copy that has never been finished does not count: nobody reads
+/// it.
+#[derive(Default)]
+pub struct DamageHasACause {
+    is_verified: bool,
+    finished: BTreeSet<Handle>,
+}
+
+impl Invariant for DamageHasACause {
+    const NAME: &'static str = "damage-has-a-cause";
+
+    fn subscribe(on: &mut On<Self>) {
+        on.event::<Damaged>(|this, moment, event| {
+            let is_known = !event.lasts || fs::damaged_disk(moment.node);
+            let is_left = this.is_verified && this.finished.contains(&event.handle);
+            ensure!(!is_left, about = "left", "finds chunk {} damaged, which was verified", event.handle);
+            ensure!(is_known, about = "none", "finds chunk {} damaged, and its disk is not", event.handle);
+            Ok(())
+        });
+        on.fold::<Verified>(|this, _, _| this.is_verified = true);
+        // The master counts the replicas of those alone.
+        on.fold::<Replicas>(|this, _, event| {
+            this.finished.insert(event.handle);
+        });
+    }
+}
+
+/// Keeps faults from destroying all replicas of a chunk: one of its members has a whole disk.
+#[derive(Default)]
+pub struct OneOfEach {
+    /// By chunk: the entry that made it so, and the members.
+    members: BTreeMap<Handle, (u64, Vec<NodeId>)>,
+    /// Servers whose disks were wiped, as long as the master takes them for members.
+    wiped: BTreeSet<(Handle, NodeId)>,
+}
+
+impl Protect for OneOfEach {
+    fn subscribe(on: &mut On<Self>) {
+        on.fold::<Members>(|this, _, event| {
+            let members = this.members.entry(event.handle).or_default();
+            if event.index >= members.0 {
+                *members = (event.index, event.members.clone());
+                this.wiped.retain(|(handle, node)| *handle != event.handle || event.members.contains(node));
+            }
+        });
+        on.fold::<Crashed>(|this, moment, event| {
+            if event.wiped {
+                let of = this.members.iter().filter(|(_, (_, members))| members.contains(&moment.node));
+                this.wiped.extend(of.map(|(handle, _)| (*handle, moment.node)));
+            }
+        });
+    }
+
+    fn memories(&self) -> Vec<Vec<NodeId>> {
+        Vec::new()
+    }
+
+    fn disks(&self) -> Vec<Vec<NodeId>> {
+        let whole = |(handle, (_, members)): (&Handle, &(u64, Vec<NodeId>))| -> Vec<NodeId> {
+            members.iter().copied().filter(|member| !self.wiped.contains(&(*handle, *member))).collect()
+        };
+        let sets: BTreeSet<Vec<NodeId>> = self.members.iter().map(whole).filter(|set| !set.is_empty()).collect();
+        sets.into_iter().collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use sim::observe;
+    use testkit::invariants::{at, violations_of};
+
+    use super::*;
+
+    #[test]
+    fn who_misses_a_change_must_have_stopped_to_serve() {
+        // Every 10 ms: server 1 serves chunk 7 for so long, a lease goes to these servers, and server 0 acknowledges a
+        // change.
+        let violations = |left_ms: u64, handle, members: &[u16]| {
+            let members: Vec<NodeId> = members.iter().copied().map(NodeId::new).collect();
+            let lease =
+                move || Leased { index: 1, handle: 7, version: 2, holder: members[0], members: members.clone() };
+            violations_of::<NothingStaleServed>(vec![
+                at(1, move || observe!(Confirmed { handles: vec![handle], left_ns: left_ms * 1_000_000 })),
+                at(0, move || observe!(lease())),
+                at(0, || observe!(Acked { handle: 7, version: 2, serial: 1 })),
+            ])
+        };
+        assert_eq!(violations(50, 7, &[0]), ["nothing-stale-served"]);
+        assert_eq!(violations(15, 7, &[0]), [""; 0], "its time is over");
+        assert_eq!(violations(50, 8, &[0]), [""; 0], "it serves another chunk");
+        assert_eq!(violations(50, 7, &[0, 1]), [""; 0], "it has the change");
+    }
+
+    #[test]
+    fn what_was_verified_has_no_damage() {
+        let violations = |handle| {
+            violations_of::<DamageHasACause>(vec![
+                at(0, || observe!(Replicas { index: 1, handle: 7, good: 3, goal: 3 })),
+                at(0, || observe!(Verified {})),
+                at(1, move || observe!(Damaged { handle, lasts: false })),
+            ])
+        };
+        assert_eq!(violations(7), ["damage-has-a-cause:left"]);
+        assert_eq!(violations(8), [""; 0], "that copy was never finished");
+    }
+}

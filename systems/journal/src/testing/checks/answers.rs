@@ -1,0 +1,116 @@
+//! The invariant that the journal is as available as its disk.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use kit::session::Session;
+use sim::check::{Invariant, Violation};
+use sim::event::On;
+use sim::time::{self, Instant};
+use sim::{NodeId, ensure, fs};
+use storage::StorageError;
+
+use crate::Params;
+use crate::events::{Poisoned, Recovered, Recovering};
+use crate::messages::Answer;
+use crate::notes::{Failed, Received, Replied, Resting, Served};
+
+/// The promised rest after a first failure, and the longest rest. The check does not share them with the server.
+const REST: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(320));
+
+/// The journal closes only for an error of its disk, and opens again with exponential backoff. It answers each request,
+/// and each answer but an acknowledgement has its reason.
+#[derive(Default)]
+pub struct Answers {
+    max_record: usize,
+    is_open: bool,
+    /// Whether the next recovery may begin.
+    has_rested: bool,
+    /// The last rest; zero after the log has worked for longer than the longest rest.
+    rest: Duration,
+    /// When the last recovery ended, until the next rest.
+    recovered: Option<Instant>,
+    /// The copies without an answer.
+    waiting: Vec<Received>,
+    /// The highest request of each session that has arrived, in any incarnation.
+    latest: BTreeMap<Session, u64>,
+}
+
+impl Answers {
+    fn replied(&mut self, node: NodeId, Replied { copy, answer }: &Replied) -> Result<(), Violation> {
+        self.waiting.retain(|other| other != copy);
+        let has_reason = match answer {
+            None => self.latest.get(&copy.request.session) > Some(&copy.request.number),
+            Some(Answer::Appended(_)) => copy.len <= self.max_record,
+            Some(Answer::TooLarge) => copy.len > self.max_record,
+            // A copy that has waited for the disk may have had an effect.
+            Some(Answer::Refused) => !self.is_open && copy.at == time::now_on(node),
+            Some(Answer::Uncertain) => !self.is_open,
+            Some(Answer::Contents(..)) => false,
+        };
+        ensure!(has_reason, about = "reason", "has no reason to answer {answer:?} to {copy:?}");
+        Ok(())
+    }
+
+    fn rests(&mut self, node: NodeId, rest: Duration) -> Result<(), Violation> {
+        ensure!(!self.is_open, about = "rest", "gives up a log that has not failed");
+        if self.recovered.take().is_some_and(|since| time::now_on(node) - since > REST.1) {
+            self.rest = Duration::ZERO;
+        }
+        (self.rest, self.has_rested) = ((self.rest * 2).clamp(REST.0, REST.1), true);
+        ensure!(rest == self.rest, about = "rest", "rests for {rest:?} instead of {:?}", self.rest);
+        Ok(())
+    }
+}
+
+impl Invariant for Answers {
+    const NAME: &'static str = "answers";
+
+    fn subscribe(on: &mut On<Self>) {
+        on.note::<Params>(|this, _, &Params { max_record, .. }| {
+            let latest = std::mem::take(&mut this.latest);
+            *this = Answers { max_record, has_rested: true, latest, ..Answers::default() };
+            Ok(())
+        });
+        on.event::<Recovering>(|this, _, _| {
+            ensure!(std::mem::take(&mut this.has_rested), about = "rest", "recovers again without a rest");
+            Ok(())
+        });
+        on.event::<Recovered>(|this, moment, _| {
+            (this.is_open, this.recovered) = (true, Some(time::now_on(moment.node)));
+            ensure!(this.waiting.is_empty(), about = "silent", "{:?} still wait for the log that failed", this.waiting);
+            Ok(())
+        });
+        on.fold::<Poisoned>(|this, _, _| this.is_open = false);
+        on.note::<Resting>(|this, moment, Resting(rest)| this.rests(moment.node, *rest));
+        on.note::<Received>(|this, _, copy| {
+            let latest = this.latest.entry(copy.request.session).or_default();
+            *latest = copy.request.number.max(*latest);
+            this.waiting.push(*copy);
+            Ok(())
+        });
+        on.note::<Replied>(|this, moment, replied| this.replied(moment.node, replied));
+        on.note::<Served>(|this, _, Served(contents)| {
+            ensure!(
+                contents.is_some() == this.is_open,
+                about = "read",
+                "answers a read with {contents:?} (log open: {})",
+                this.is_open
+            );
+            Ok(())
+        });
+        on.note::<Failed>(|this, moment, Failed(error)| {
+            let is_fault = match error {
+                // Reads are repeated, and a sector that stays unreadable is a loss.
+                StorageError::Io { what, error: io, .. } => {
+                    error.is_full() || io.raw_os_error() == Some(libc::EIO) && *what != "read"
+                }
+                StorageError::Corrupt { path, .. } => fs::damaged_file(moment.node, path),
+                StorageError::Poisoned => this.is_open,
+                _ => false,
+            };
+            ensure!(is_fault, about = "error", "fails without a fault of its disk: {error}");
+            Ok(())
+        });
+    }
+}

@@ -1,0 +1,199 @@
+//! Stories that the audits accept and reject: real files, and events that may lie about them.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use kit::session::Requests;
+use sim::check::{ImageCheck, Invariant};
+use sim::event::note;
+use sim::{fs, observe};
+use storage::StorageError;
+use storage::wal::{Finding, Recovery};
+
+use super::Durable;
+use super::answers::Answers;
+use super::findings::Findings;
+use super::images::Reopens;
+use super::marked::Marked;
+use super::model::Model;
+use super::redundant::Redundant;
+use super::tidy::Tidy;
+use crate::events::{
+    Acked, Appended, Asked, Compacted, Contents, Poisoned, Recovered, Recovering, SnapshotSkipped, Snapshotted,
+    Snapshotting,
+};
+use crate::messages::Answer;
+use crate::notes::{Failed, Received, Replied, Resting, Served};
+use crate::recovery::Open;
+use crate::state::Record;
+use crate::{Params, recovery};
+
+/// What an invariant says of a story. The story begins with three acknowledged records, each in its own segment.
+fn told<I: Invariant>(story: impl AsyncFn(Open) + Copy + Send + 'static) -> String {
+    let run = sim::simulate(1, move |sim| {
+        sim.watch::<I>();
+        sim.node("journal-0", move || async move {
+            let params = Params { segment: 1, snapshot_every: 2, ..Params::default() };
+            note(params.clone());
+            let open = recovery::open(&params).await.unwrap();
+            append(&open, 3).await;
+            story(open).await;
+        });
+        sim.run_for(Duration::from_secs(1));
+    });
+    run.expect("the world runs").failures.first().map(|failure| failure.signature.clone()).unwrap_or_default()
+}
+
+fn record() -> Record {
+    Record { request: Requests::begin().next_id(), body: String::new() }
+}
+
+async fn append(open: &Open, records: usize) {
+    for new in std::iter::repeat_with(record).take(records) {
+        let (wal, record) = (open.store.wal(), new.id());
+        observe!(Asked { record });
+        let index = wal.append(&new.encode()).unwrap();
+        observe!(Appended { index, record });
+        wal.sync(index).await.unwrap();
+        let place = wal.locate(index).unwrap();
+        observe!(Acked { index, record, path: place.path, offset: place.offset, len: place.len });
+        open.state.borrow_mut().push(index, new);
+    }
+}
+
+/// Saves the present state under this index.
+async fn snapshot(open: &Open, index: u64) {
+    observe!(Snapshotting { index });
+    let bytes = open.state.borrow().encode();
+    let mut writer = open.store.begin(index).await.unwrap();
+    writer.write(&bytes).await.unwrap();
+    open.store.commit(writer).await.unwrap();
+    observe!(Snapshotted { index });
+}
+
+/// Two compactions, of which the second cuts the log before `first`.
+async fn compact(open: &Open, first: u64) {
+    for (index, first) in [(3, 1), (5, first)] {
+        snapshot(open, index).await;
+        open.store.cut(first).await.unwrap();
+        observe!(Compacted { first });
+        append(open, 2).await;
+    }
+}
+
+fn invented() -> Contents {
+    Contents { records: vec![(4, 4711)], lost: Vec::new() }
+}
+
+fn recovered(contents: Contents) {
+    observe!(Recovered { first: 1, last: 4, snapshot: 0, contents });
+}
+
+#[test]
+fn each_record_needs_two_snapshots_or_the_log() {
+    assert_eq!(told::<Redundant>(async |open| compact(&open, 4).await), "");
+    assert_eq!(told::<Redundant>(async |open| compact(&open, 5).await), "redundant:cut");
+    let removed = async |open: Open| {
+        compact(&open, 4).await;
+        open.store.snapshots().remove(3).await;
+        observe!(Recovering { attempt: 1 });
+    };
+    assert_eq!(told::<Redundant>(removed), "redundant:snapshot");
+    let skipped = async |open| {
+        snapshot(&open, 3).await;
+        observe!(SnapshotSkipped { index: 3 });
+    };
+    assert_eq!(told::<Redundant>(skipped), "redundant:skipped");
+}
+
+#[test]
+fn space_is_given_back() {
+    assert_eq!(told::<Tidy>(async |open| compact(&open, 4).await), "");
+    assert_eq!(told::<Tidy>(async |open| compact(&open, 3).await), "tidy:segment");
+    assert_eq!(told::<Tidy>(async |open| append(&open, 20).await), "tidy:overdue");
+    assert_eq!(told::<Tidy>(async |open| snapshot(&open, 1).await), "tidy:early");
+    let leaked = async |open: Open| {
+        open.store.begin(2).await.unwrap();
+        compact(&open, 4).await;
+    };
+    assert_eq!(told::<Tidy>(leaked), "tidy:draft");
+}
+
+#[test]
+fn the_journal_is_the_list_of_its_appends() {
+    assert_eq!(told::<Model>(async |open| compact(&open, 4).await), "");
+    assert_eq!(told::<Model>(async |open| snapshot(&open, 2).await), "model:snapshot");
+    assert_eq!(told::<Model>(async |_| observe!(Appended { index: 3, record: 4711 })), "model:number");
+    assert_eq!(
+        told::<Model>(async |_| (4..6).for_each(|index| observe!(Appended { index, record: 1 }))),
+        "model:twice"
+    );
+    assert_eq!(told::<Model>(async |_| note(Served(Some(invented())))), "model:read");
+    assert_eq!(told::<Model>(async |_| recovered(invented())), "model:reappeared");
+    assert_eq!(told::<Model>(async |_| recovered(Contents::default())), "model:gap");
+}
+
+#[test]
+fn a_record_is_durable_before_it_is_shown() {
+    assert_eq!(told::<Durable>(async |_| note(Served(Some(invented())))), "durable:shown");
+    assert_eq!(told::<Durable>(async |_| recovered(invented())), "durable:shown");
+}
+
+#[test]
+fn marks_cover_what_is_promised() {
+    assert_eq!(told::<Marked>(async |open| compact(&open, 4).await), "");
+    let unmarked = async |_| observe!(Acked { index: 4, record: 1, path: "".into(), offset: 0, len: 0 });
+    assert_eq!(told::<Marked>(unmarked), "marked:acked");
+    assert_eq!(told::<Marked>(async |_| observe!(Compacted { first: 2 })), "marked:cut");
+    assert_eq!(told::<Marked>(async |_| recovered(invented())), "marked:recovered");
+}
+
+/// Empties the segment of a record, which is no fault of the disk.
+async fn erase(open: Open, index: u64) {
+    fs::File::create(&*open.store.wal().locate(index).unwrap().path).await.unwrap();
+}
+
+#[test]
+fn each_finding_needs_its_cause() {
+    let found = |erased, last, finding| {
+        told::<Findings>(async move |open| {
+            erase(open, erased).await;
+            note(Recovery { first: 1, last, findings: vec![finding], read: 0, buffer: 0 });
+        })
+    };
+    assert_eq!(found(3, 3, Finding::Ambiguous { first: 3, last: 3 }), "");
+    assert_eq!(found(2, 3, Finding::Ambiguous { first: 2, last: 2 }), "findings:ambiguous");
+    assert_eq!(found(2, 3, Finding::Corrupt { first: 2, last: 2 }), "findings:corrupt");
+    assert_eq!(found(2, 3, Finding::Corrupt { first: 1, last: 2 }), "findings:intact");
+    assert_eq!(found(3, 2, Finding::Torn { from: 3 }), "findings:torn");
+}
+
+#[test]
+fn an_image_has_no_corrupt_record() {
+    let story = async |open| {
+        erase(open, 2).await;
+        let verdict = Reopens::default().open(Rc::default()).await;
+        assert_eq!(verdict.unwrap_err().about, "finding");
+    };
+    assert_eq!(told::<Model>(story), "");
+}
+
+#[test]
+fn the_journal_needs_a_reason_not_to_serve() {
+    let reply = |answer| note(Replied { copy: Received::now(&record()), answer });
+    assert_eq!(told::<Answers>(async move |_| reply(Some(Answer::Appended(1)))), "");
+    assert_eq!(told::<Answers>(async move |_| reply(Some(Answer::Refused))), "answers:reason");
+    assert_eq!(told::<Answers>(async move |_| reply(Some(Answer::TooLarge))), "answers:reason");
+    assert_eq!(told::<Answers>(async move |_| reply(None)), "answers:reason");
+    assert_eq!(told::<Answers>(async |_| note(Served(None))), "answers:read");
+    assert_eq!(told::<Answers>(async |_| note(Failed(StorageError::InUse { dir: "log".into() }))), "answers:error");
+    let rests = |millis: &'static [u64]| {
+        told::<Answers>(async move |_| {
+            observe!(Poisoned { full: false });
+            millis.iter().for_each(|ms| note(Resting(Duration::from_millis(*ms))));
+        })
+    };
+    assert_eq!(rests(&[5, 10, 20, 40, 80, 160, 320, 320]), "");
+    assert_eq!(rests(&[5, 10, 20, 40, 80, 160, 320, 640]), "answers:rest");
+    assert_eq!(rests(&[5, 5]), "answers:rest");
+}

@@ -1,0 +1,101 @@
+//! The invariant that the journal's files stay few and short.
+
+use sim::check::{Invariant, Violation};
+use sim::ensure;
+use sim::event::On;
+use sim::fs::CrashImage;
+use storage::wal;
+
+use super::files;
+use crate::Params;
+use crate::events::{Acked, Compacted, Recovered, Recovering, SnapshotFailed, Snapshotted, Snapshotting};
+
+/// A compaction that is due begins before so many more records for each client are acknowledged. Its task needs one
+/// poll.
+const GRACE: u64 = 5;
+
+/// Compactions run when they are due, one at a time, and cut all that they may. No file is left that nothing needs.
+#[derive(Default)]
+pub struct Tidy {
+    params: Params,
+    is_open: bool,
+    is_compacting: bool,
+    /// The snapshot before the newest, and the newest.
+    snapshots: (u64, u64),
+    /// The last record of the last snapshot that was begun.
+    begun: u64,
+    /// The next snapshot has at least this record.
+    earliest: u64,
+    /// The last record that was acknowledged.
+    acked: u64,
+    /// The number of records that were acknowledged while a compaction was due.
+    overdue: u64,
+}
+
+/// The files are snapshots, one file of marks, and segments that count for records from `first` on.
+fn audit(image: &CrashImage, first: u64) -> Result<(), Violation> {
+    let firsts: Vec<u64> = files::segments(image).map(|(first, _)| first).collect();
+    let names: Vec<&str> = image.paths().collect();
+    let needed = firsts.len() + files::snapshots(image).count() + 1;
+    ensure!(names.len() <= needed, about = "draft", "keeps a file that nothing needs among {names:?}");
+    let all_count = firsts.windows(2).all(|pair| pair[0].max(first) < pair[1]);
+    ensure!(all_count, about = "segment", "needs the records from {first} on, and keeps segments from {firsts:?}");
+    Ok(())
+}
+
+impl Invariant for Tidy {
+    const NAME: &'static str = "tidy";
+
+    fn subscribe(on: &mut On<Self>) {
+        on.note::<Params>(|this, _, params| {
+            this.params = params.clone();
+            Ok(())
+        });
+        on.fold::<Recovering>(|this, _, _| *this = Tidy { params: this.params.clone(), ..Tidy::default() });
+        on.event::<Recovered>(|this, moment, &Recovered { first, snapshot, .. }| {
+            (this.is_open, this.snapshots.1, this.begun) = (true, snapshot, snapshot);
+            this.earliest = snapshot + this.params.snapshot_every;
+            let image = files::cached(moment.node);
+            let newest = files::snapshots(&image).last().map_or(0, |(index, _)| index);
+            ensure!(
+                snapshot == 0 || snapshot == newest,
+                about = "snapshot",
+                "loads snapshot {snapshot}, and keeps {newest}"
+            );
+            audit(&image, first)
+        });
+        on.event::<Acked>(|this, _, &Acked { index, ref path, offset, len, .. }| {
+            let fits = offset + len <= this.params.segment || wal::first_in(path) == Some(index);
+            ensure!(fits, about = "length", "record {index} ends at {} of its segment", offset + len);
+            let is_due = !this.is_compacting && index >= this.begun + this.params.snapshot_every;
+            this.overdue += u64::from(is_due && index > this.acked);
+            this.acked = this.acked.max(index);
+            let grace = GRACE * this.params.clients as u64;
+            ensure!(this.overdue <= grace, about = "overdue", "has begun no snapshot from {} to {index}", this.begun);
+            Ok(())
+        });
+        on.event::<Snapshotting>(|this, _, &Snapshotting { index }| {
+            ensure!(this.is_open && !this.is_compacting, about = "overlap", "begins a snapshot beside other work");
+            ensure!(index >= this.earliest, about = "early", "begins snapshot {index} before {}", this.earliest);
+            (this.is_compacting, this.begun, this.overdue) = (true, index, 0);
+            this.earliest += this.params.snapshot_every;
+            Ok(())
+        });
+        on.event::<Snapshotted>(|this, _, &Snapshotted { index }| {
+            ensure!(this.is_compacting, about = "overlap", "completes snapshot {index} of a log that has failed");
+            this.snapshots = (this.snapshots.1, index);
+            Ok(())
+        });
+        on.event::<SnapshotFailed>(|this, moment, _| {
+            ensure!(std::mem::take(&mut this.is_compacting), about = "overlap", "compacts a log that has failed");
+            audit(&files::cached(moment.node), 0)
+        });
+        on.event::<Compacted>(|this, moment, _| {
+            this.is_compacting = false;
+            let image = files::cached(moment.node);
+            let snapshots = files::snapshots(&image).count();
+            ensure!(snapshots <= 2, about = "snapshot", "keeps {snapshots} snapshots");
+            audit(&image, this.snapshots.0 + 1)
+        });
+    }
+}

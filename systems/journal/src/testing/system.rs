@@ -1,0 +1,51 @@
+//! The system as `sim` sees it.
+
+use sim::{Cluster, DynSystem, Manifest, Phase, System};
+
+use super::checks::answers::Answers;
+use super::checks::findings::Findings;
+use super::checks::images::Reopens;
+use super::checks::marked::Marked;
+use super::checks::model::Model;
+use super::checks::ordered::Ordered;
+use super::checks::redundant::Redundant;
+use super::checks::tidy::Tidy;
+use super::checks::{Durable, ReadBack, TheOnlyDisk};
+use super::metrics::OnDisk;
+use super::workload::JournalOp;
+use super::{bugs, workload};
+use crate::events::Asked;
+use crate::{Params, server};
+
+/// A journal on one disk.
+pub fn system() -> Box<dyn DynSystem> {
+    Box::new(Journal)
+}
+
+struct Journal;
+
+impl System for Journal {
+    type Params = Params;
+
+    fn describe(m: &mut Manifest<Self>) {
+        m.name("journal", "A journal on one disk: appends are acknowledged when they would survive a crash")
+            .role("journal", server::boot)
+            .client_role("client")
+            .ops::<JournalOp>();
+        m.workload("append", workload::append)
+            .workload("read-all", workload::read_all)
+            .suggest(Phase::Main, "append")
+            .suggest(Phase::Final, "read-all");
+        m.events_in_module_of::<Asked>();
+        m.protected::<TheOnlyDisk>();
+        m.check::<Ordered>().invariant::<Durable>().invariant::<ReadBack>().invariant::<Redundant>();
+        m.invariant::<Model>().invariant::<Findings>().invariant::<Marked>().invariant::<Tidy>().invariant::<Answers>();
+        m.image_check::<Reopens>("journal");
+        m.consistency::<OnDisk>();
+        bugs::declare(m);
+    }
+
+    fn build(&self, params: &Params, cluster: &mut Cluster) {
+        cluster.nodes("journal", 1).nodes("client", params.clients);
+    }
+}

@@ -1,0 +1,118 @@
+//! What clients do.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use sim::history::Op;
+use sim::{Client, OpError, always, observe, rand, time};
+
+use crate::Params;
+use crate::client::Clerk;
+use crate::events::{Answered, Asked, Audited, Contents, Listed, Reading};
+
+/// What a client asks of the journal, as the history has it.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum JournalOp {
+    /// Keep a record.
+    Append {
+        /// Its identity.
+        record: u64,
+    },
+    /// Return everything.
+    Read,
+}
+
+/// What it gets.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum JournalRet {
+    /// The record's number.
+    Appended(u64),
+    /// Everything.
+    Contents(Contents),
+}
+
+impl Op for JournalOp {
+    type Ret = JournalRet;
+    const KINDS: &'static [&'static str] = &["append", "read"];
+
+    fn kind(&self) -> &'static str {
+        match self {
+            JournalOp::Append { .. } => "append",
+            JournalOp::Read => "read",
+        }
+    }
+}
+
+kit::args! {
+    /// Arguments of `append`.
+    pub struct Append {
+        /// The least and the most bytes of a record.
+        bytes: (u64, u64) = (8, 300),
+        /// Share of reads, 0 to 1.
+        reads: f64 = 0.03,
+    } paced { think_ms: (5, 60), deadline_ms: 3_000 }
+}
+
+/// Appends records that all differ, and now and then reads everything.
+pub async fn append(cx: Client<Params>, args: Append) {
+    let (mut clerk, pace) = (Clerk::default(), args.pace());
+    let one = async |_| {
+        if rand::chance(args.reads) {
+            return read(&cx, &clerk, pace.deadline()).await;
+        }
+        write(&cx, &mut clerk, rand::between(args.bytes.0, args.bytes.1), pace.deadline()).await;
+    };
+    pace.run(&cx, one).await;
+}
+
+kit::args! {
+    /// Arguments of `read-all`.
+    pub struct ReadAll {
+        /// After this many milliseconds an operation is given up. The quiet phase ends earlier, and fails the run.
+        deadline_ms: u64 = 60_000,
+    }
+}
+
+/// Appends an empty record, since a journal that only answers reads has not recovered. Then reads everything once.
+pub async fn read_all(cx: Client<Params>, args: ReadAll) {
+    let (mut clerk, within) = (Clerk::default(), Duration::from_millis(args.deadline_ms));
+    write(&cx, &mut clerk, 0, within).await;
+    read(&cx, &clerk, within).await;
+    observe!(Audited {});
+}
+
+async fn write(cx: &Client<Params>, clerk: &mut Clerk, len: u64, within: Duration) {
+    let record = clerk.record(body(len));
+    let id = record.id();
+    let work = async {
+        observe!(Asked { record: id });
+        let index = persistent(within, clerk.append(&record, within)).await?;
+        observe!(Answered { record: id, index });
+        Ok(JournalRet::Appended(index))
+    };
+    let _ = cx.record(JournalOp::Append { record: id }, work).await;
+}
+
+/// Holds a call of the clerk to its promise to try for so long.
+async fn persistent<T>(within: Duration, call: impl Future<Output = Result<T, OpError>>) -> Result<T, OpError> {
+    let (began, result) = (time::now(), call.await);
+    always!(!matches!(result, Err(OpError::Unknown)) || began.elapsed() >= within, "journal.client-tries-to-the-end");
+    result
+}
+
+async fn read(cx: &Client<Params>, clerk: &Clerk, within: Duration) {
+    let work = async {
+        observe!(Reading {});
+        let (records, lost) = persistent(within, clerk.read(within)).await?;
+        let contents = Contents::of(&records, &lost);
+        observe!(Listed { contents: contents.clone() });
+        Ok(JournalRet::Contents(contents))
+    };
+    let _ = cx.record(JournalOp::Read, work).await;
+}
+
+/// A text of that length which is not all the same.
+fn body(len: u64) -> String {
+    let start = rand::below(26) as u8;
+    (0..len).map(|i| char::from(b'a' + (start + (i % 26) as u8) % 26)).collect()
+}

@@ -1,0 +1,39 @@
+//! The system as `sim` sees it.
+
+use rsm::testing::operator;
+use sim::check::Linearizable;
+use sim::models::{self, StoreOp};
+use sim::{Cluster, DynSystem, Manifest, Phase, System};
+
+use super::workload::boundaries;
+use super::{bugs, workload};
+use crate::{Params, server};
+
+/// A key/value store on Raft.
+pub fn system() -> Box<dyn DynSystem> {
+    Box::new(Kv)
+}
+
+struct Kv;
+
+impl System for Kv {
+    type Params = Params;
+
+    fn describe(m: &mut Manifest<Self>) {
+        m.name("kv", "A key/value store on Raft").ops::<StoreOp>();
+        m.workload("mixed", workload::mixed)
+            .workload("registers", workload::registers)
+            .workload("boundaries", boundaries::boundaries)
+            .workload("read-all", workload::read_all)
+            .suggest(Phase::Main, "mixed")
+            .suggest(Phase::Final, "read-all");
+        operator::declare(m, "kv", &[rsm::SERVER]);
+        rsm::declare(m, server::replica);
+        m.check::<Linearizable<models::Store>>();
+        bugs::declare(m);
+    }
+
+    fn build(&self, params: &Params, cluster: &mut Cluster) {
+        cluster.nodes(rsm::SERVER, params.replicas()).nodes("client", params.clients);
+    }
+}

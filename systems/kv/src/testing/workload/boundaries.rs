@@ -1,0 +1,116 @@
+//! The workload `boundaries`: operations at the edges of keys, values and limits, each compared with a model that knows
+//! the limits.
+//!
+//! To linearizability a refusal is only an operation without effect. Whether the refusal was due depends on all keys,
+//! so this client must be the only writer.
+
+use std::collections::BTreeMap;
+
+use sim::models::{StoreOp, StoreRet};
+use sim::{Client, OpError, always, rand, sometimes, time};
+
+use crate::Params;
+use crate::client::Clerk;
+use crate::store::PAIR;
+
+kit::args! {
+    /// Arguments of `boundaries`.
+    pub struct Boundaries {} paced { think_ms: (1, 20), deadline_ms: 10_000 }
+}
+
+/// The empty key, prefixes, neighbours in the order, both cases, white space, and characters of several bytes.
+const KEYS: [&str; 10] = ["", "K0", "k", "k0", "k0\0", "k0 ", "k1", "k10", "k2", "é€"];
+
+/// The expected contents of the store.
+struct Model {
+    map: BTreeMap<String, String>,
+    max_value: usize,
+    max_bytes: usize,
+}
+
+impl Model {
+    /// The longest value that the key can have.
+    fn room(&self, key: &str) -> Option<usize> {
+        let others =
+            self.map.iter().filter(|(other, _)| *other != key).map(|(key, value)| PAIR + key.len() + value.len());
+        Some(self.max_bytes.checked_sub(others.sum::<usize>() + PAIR + key.len())?.min(self.max_value))
+    }
+
+    fn set(&mut self, key: String, value: String, done: StoreRet) -> Result<StoreRet, OpError> {
+        let room = self.room(&key);
+        sometimes!(room == Some(value.len()), "kv: a write fits exactly");
+        if room < Some(value.len()) {
+            return Err(OpError::Failed);
+        }
+        self.map.insert(key, value);
+        Ok(done)
+    }
+
+    fn perform(&mut self, op: StoreOp) -> Result<StoreRet, OpError> {
+        match op {
+            StoreOp::Get { key } => Ok(StoreRet::Value(self.map.get(&key).cloned())),
+            StoreOp::Scan { from, to, limit } => {
+                let within = self.map.clone().into_iter().filter(|(key, _)| from <= *key && *key < to);
+                Ok(StoreRet::Pairs(within.take(limit).collect()))
+            }
+            StoreOp::Put { key, value } => self.set(key, value, StoreRet::Done),
+            StoreOp::Append { key, value } => {
+                let whole = self.map.get(&key).cloned().unwrap_or_default() + &value;
+                self.set(key, whole, StoreRet::Done)
+            }
+            StoreOp::Cas { key, expected, .. } if self.map.get(&key) != expected.as_ref() => {
+                Ok(StoreRet::Swapped(false))
+            }
+            StoreOp::Cas { key, new, .. } => self.set(key, new, StoreRet::Swapped(true)),
+            StoreOp::Delete { key } => Ok(StoreRet::Deleted(self.map.remove(&key).is_some())),
+        }
+    }
+
+    fn draw(&self) -> StoreOp {
+        let any_key = || one_of(KEYS).to_owned();
+        let key = any_key();
+        let (old, room) = (self.map.get(&key).cloned(), self.room(&key).unwrap_or(0));
+        let same = old.clone().unwrap_or_default();
+        let near = |room: usize| match rand::chance(0.15) {
+            true => same.clone(),
+            false => text(one_of([0, 1, 2, 5, room.saturating_sub(1), room, room + 1])),
+        };
+        match rand::below(7) {
+            0 => StoreOp::Get { key },
+            1 => StoreOp::Scan { from: key, to: any_key(), limit: one_of([0, 1, 2, KEYS.len(), usize::MAX]) },
+            2 | 3 => StoreOp::Put { key, value: near(room) },
+            4 => StoreOp::Append { key, value: near(room.saturating_sub(same.len())) },
+            5 => {
+                let expected = one_of([old.clone(), old, None, Some(near(same.len()))]);
+                StoreOp::Cas { key, expected, new: near(room) }
+            }
+            _ => StoreOp::Delete { key },
+        }
+    }
+}
+
+fn one_of<T: Clone, const N: usize>(choices: [T; N]) -> T {
+    choices[rand::below(N as u64) as usize].clone()
+}
+
+/// A text of exactly so many bytes. There are few such texts, so that values repeat.
+fn text(bytes: usize) -> String {
+    let letter = one_of(["a", "A", " ", "é"]);
+    letter.repeat(bytes / letter.len()) + &"z".repeat(bytes % letter.len())
+}
+
+/// Performs drawn operations, and expects the model's results until an outcome is unknown.
+pub async fn boundaries(cx: Client<Params>, args: Boundaries) {
+    let (mut clerk, pace) = (Clerk::new(&cx.params), args.pace());
+    let mut model = Model { map: BTreeMap::new(), max_value: cx.params.max_value, max_bytes: cx.params.max_bytes };
+    assert_eq!(cx.count, 1, "`boundaries` must be the only writer: run it on one client");
+    let mut is_exact = true;
+    let one = async |_| {
+        let (op, began) = (model.draw(), time::now());
+        let found = cx.record(op.clone(), clerk.perform(op.clone(), rand::chance(0.2), pace.deadline())).await;
+        is_exact &= found != Err(OpError::Unknown) && began.elapsed() < pace.deadline();
+        let expected = model.perform(op.clone());
+        always!(!is_exact || found == expected, "kv.as-the-model", "{op:?} gives {found:?} instead of {expected:?}");
+    };
+    pace.run(&cx, one).await;
+}

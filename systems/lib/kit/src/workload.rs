@@ -1,0 +1,170 @@
+//! The arguments of workloads, and their pace.
+
+use std::time::Duration;
+
+use sim::{Client, node, rand, time};
+
+/// The pace of a client. Arguments of a workload include it as three of their keys: see [`args!`](crate::args).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Pace {
+    /// The least and the most time between operations, in milliseconds.
+    pub think_ms: (u64, u64),
+    /// An operation is given up after this many milliseconds.
+    pub deadline_ms: u64,
+    /// The number of operations of a client; 0 is unlimited.
+    pub ops: u64,
+}
+
+impl Pace {
+    /// The timeout of an operation.
+    pub fn deadline(&self) -> Duration {
+        Duration::from_millis(self.deadline_ms)
+    }
+
+    /// Performs one operation after another, with a pause after each. `operation` gets a number, from 1 in a client's
+    /// first incarnation. Ends after [`Pace::ops`] operations, or with the phase of the workload.
+    pub async fn run<P>(&self, cx: &Client<P>, mut operation: impl AsyncFnMut(u64)) {
+        // Values are unique by these numbers, so a restarted client continues far above the numbers of earlier
+        // incarnations. They stay below 2^32, since some workloads put the number of the client above that.
+        let before = u64::from(node::incarnation() - 1) << 20;
+        let mut number = 0;
+        while cx.running() && (self.ops == 0 || number < self.ops) {
+            number += 1;
+            operation(before + number).await;
+            time::sleep(Duration::from_millis(rand::between(self.think_ms.0, self.think_ms.1))).await;
+        }
+    }
+}
+
+crate::args! {
+    /// Arguments of `registers`: gets and puts of whole values. Several systems have this workload, so that one
+    /// scenario can compare them.
+    pub struct Registers {
+        /// How many keys there are.
+        keys: u64 = 6,
+        /// Share of gets among the operations, 0 to 1.
+        reads: f64 = 0.5,
+    } paced { think_ms: (5, 100), deadline_ms: 2_000 }
+}
+
+crate::args! {
+    /// Arguments of `read-all`, which reads every key once.
+    pub struct ReadAll {
+        /// How many keys there are.
+        keys: u64 = 3,
+        /// After this many milliseconds a read is given up.
+        deadline_ms: u64 = 10_000,
+    }
+}
+
+/// Numbers that are drawn by Zipf's law.
+///
+/// ```
+/// use kit::workload::Zipf;
+///
+/// let run = sim::simulate(1, |sim| {
+///     let drawn = sim.client("client", async {
+///         let keys = Zipf::new(10, 2);
+///         (0..100).filter(|_| keys.draw() == 0).count()
+///     });
+///     sim.wait(drawn, std::time::Duration::from_secs(1)).unwrap()
+/// });
+/// assert!(run.unwrap().value > 50);
+/// ```
+#[derive(Clone, Debug)]
+pub struct Zipf {
+    /// The sum of the weights up to each number.
+    sums: Vec<u64>,
+    is_uniform: bool,
+}
+
+impl Zipf {
+    /// The weight of the number 0.
+    const HEAVIEST: u64 = 1_000_000;
+
+    /// Numbers below `count`, of which there is at least one. The exponent 0 makes all alike.
+    pub fn new(count: u64, exponent: u32) -> Zipf {
+        let mut sum = 0;
+        let weight = |rank: u64| (Zipf::HEAVIEST / (rank + 1).saturating_pow(exponent)).max(1);
+        let sums = (0..count.max(1)).map(|rank| {
+            sum += weight(rank);
+            sum
+        });
+        Zipf { sums: sums.collect(), is_uniform: exponent == 0 }
+    }
+
+    /// The weight of each number, from 0: numbers are drawn in proportion to their weights.
+    pub fn weights(&self) -> impl Iterator<Item = u64> {
+        self.sums.iter().scan(0, |before, sum| Some(sum - std::mem::replace(before, *sum)))
+    }
+
+    /// The next number.
+    pub fn draw(&self) -> u64 {
+        if self.is_uniform {
+            // A search misses the processor's cache at each step when hundreds of clients have a table each.
+            return rand::below(self.sums.len() as u64 * Zipf::HEAVIEST) / Zipf::HEAVIEST;
+        }
+        let at = rand::below(*self.sums.last().expect("there is a number"));
+        self.sums.partition_point(|sum| *sum <= at) as u64
+    }
+}
+
+/// Declares the arguments of a workload, each with its default. `paced` adds the fields of [`Pace`], and the method
+/// `pace` that returns it.
+///
+/// ```
+/// kit::args! {
+///     /// Arguments of `mixed`.
+///     pub struct Mixed {
+///         /// How many keys there are.
+///         keys: u64 = 3,
+///     } paced { think_ms: (5, 100), deadline_ms: 4_000 }
+/// }
+///
+/// let args = Mixed { ops: 50, ..Mixed::default() };
+/// assert_eq!((args.keys, args.pace().ops, args.pace().think_ms), (3, 50, (5, 100)));
+/// ```
+#[macro_export]
+macro_rules! args {
+    (
+        $(#[$meta:meta])*
+        pub struct $name:ident { $($(#[$doc:meta])* $field:ident : $type:ty = $default:expr),* $(,)? }
+        paced { think_ms: $think:expr, deadline_ms: $deadline:expr }
+    ) => {
+        $crate::args! {
+            $(#[$meta])*
+            pub struct $name {
+                $($(#[$doc])* $field: $type = $default,)*
+                /// The least and the most time between operations, in milliseconds.
+                think_ms: (u64, u64) = $think,
+                /// An operation is given up after this many milliseconds.
+                deadline_ms: u64 = $deadline,
+                /// The number of operations of a client; 0 is unlimited.
+                ops: u64 = 0,
+            }
+        }
+
+        impl $name {
+            /// The pace of the client.
+            pub fn pace(&self) -> $crate::workload::Pace {
+                let $name { think_ms, deadline_ms, ops, .. } = *self;
+                $crate::workload::Pace { think_ms, deadline_ms, ops }
+            }
+        }
+    };
+    (
+        $(#[$meta:meta])*
+        pub struct $name:ident { $($(#[$doc:meta])* $field:ident : $type:ty = $default:expr),* $(,)? }
+    ) => {
+        $(#[$meta])*
+        #[derive(Clone, Debug, ::serde::Serialize, ::serde::Deserialize, ::schemars::JsonSchema)]
+        #[serde(default, deny_unknown_fields)]
+        pub struct $name { $($(#[$doc])* pub $field: $type),* }
+
+        impl ::core::default::Default for $name {
+            fn default() -> Self {
+                $name { $($field: $default),* }
+            }
+        }
+    };
+}

@@ -1,0 +1,310 @@
+//! The disk of a server: a write-ahead log of records, and snapshots.
+//!
+//! Records are only appended. An entry supersedes all earlier records of entries with the same or a higher index. When
+//! a snapshot is durable, the records that it replaces are removed from the front. The previous snapshot and the
+//! records behind it are kept, so that a rotten snapshot loses nothing.
+
+use std::borrow::Cow;
+use std::collections::VecDeque;
+
+use serde::{Deserialize, Serialize};
+use sim::{GroupId, codec, observe, reachable, sometimes};
+use storage::checkpointed::{Checkpointed, Opened};
+use storage::snapshot::{Skipped, Snapshot};
+use storage::wal::{Finding, Location, Marking, Read};
+use storage::{StorageError, wal};
+
+use super::EmptyDisk;
+use super::snapshots::Kept;
+use crate::core::{Persist, Restored};
+use crate::events;
+use crate::messages::{Entry, HardState, Index, Position, SnapshotMeta, Term};
+
+/// A record of the log.
+#[derive(Debug, Serialize, Deserialize)]
+enum Record<'a> {
+    State(HardState),
+    Entry(Cow<'a, Entry>),
+    /// A snapshot whose last entry is this one is durable.
+    Snapshot(Position),
+}
+
+/// The disk of a server.
+pub(super) struct Disk {
+    store: Checkpointed,
+    /// The index of the entry in each record, oldest first.
+    entries: VecDeque<(Index, u64)>,
+    hard_state: HardState,
+    /// The encoding of the last entry, kept for its memory.
+    encoded: Vec<u8>,
+}
+
+/// Why a server cannot start.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum StartError {
+    /// The disk failed. Another attempt may succeed.
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+    /// Votes or entries are lost that other servers rely on. The server must not take part with its old id.
+    #[error("records {first} to {last} of the log are lost")]
+    Forgotten {
+        /// The first lost record.
+        first: u64,
+        /// The last lost record.
+        last: u64,
+    },
+}
+
+/// The state that was found on the disk.
+pub(super) struct Found {
+    pub disk: Disk,
+    pub restored: Restored,
+    /// The newest snapshot.
+    pub kept: Kept,
+    /// The snapshot's state, if there is a snapshot.
+    pub state: Option<Snapshot>,
+}
+
+impl Disk {
+    /// Reads the disk. `first` is the snapshot of a server that has none yet: it has the initial members.
+    pub async fn open(
+        dir: &str,
+        segment: u64,
+        first: SnapshotMeta,
+        empty_disk: EmptyDisk,
+    ) -> Result<Found, StartError> {
+        let options = wal::Options {
+            dir: format!("{dir}/log"),
+            segment,
+            max_record: codec::LIMIT as usize,
+            // A power failure must not look like rot: a server that cannot tell them apart does not start.
+            marking: Marking::AfterBatch,
+        };
+        let Opened { store, snapshot, skipped, recovery } =
+            Checkpointed::open(&format!("{dir}/snapshots"), options).await?;
+        for finding in recovery.findings {
+            // Torn records were not acknowledged. All others may have been.
+            if let Finding::Corrupt { first, last } | Finding::Ambiguous { first, last } = finding {
+                sometimes!(
+                    matches!(finding, Finding::Ambiguous { .. }),
+                    "raft: a server may have lost acknowledged records"
+                );
+                return Err(StartError::Forgotten { first, last });
+            }
+        }
+        let has_snapshot = snapshot.is_some();
+        let (kept, state) = match snapshot {
+            None => (Kept { meta: first, start: 0, len: 0 }, None),
+            Some(mut snapshot) => (Kept::read(&mut snapshot).await?, Some(snapshot)),
+        };
+        let mut disk = Disk { store, entries: VecDeque::new(), hard_state: HardState::default(), encoded: Vec::new() };
+        let wal = disk.store.wal().clone();
+        if !has_snapshot && wal.last() < wal.first() {
+            match empty_disk {
+                EmptyDisk::New => {}
+                EmptyDisk::Marked => {
+                    let mark = wal.append(&encode(&Record::State(HardState::default())))?;
+                    wal.sync(mark).await?;
+                }
+                EmptyDisk::Lost => return Err(StartError::Forgotten { first: 0, last: 0 }),
+            }
+        }
+        let entries = disk.replay(kept.meta.last, &skipped).await?;
+        disk.store.discard(&skipped).await;
+        let restored = Restored { hard_state: disk.hard_state, snapshot: kept.meta.clone(), entries };
+        Ok(Found { disk, restored, kept, state })
+    }
+
+    /// The entries behind the snapshot. `damaged` are newer snapshots that cannot be read.
+    async fn replay(&mut self, snapshot: Position, damaged: &[Skipped]) -> Result<Vec<Entry>, StartError> {
+        let mut entries: Vec<Entry> = Vec::new();
+        // Without a snapshot up to this index, the log has no meaning.
+        let mut only = 0;
+        // A snapshot that ends with this entry was durable.
+        let mut highest = 0;
+        let wal = self.store.wal().clone();
+        let mut reader = wal.read(wal.first());
+        while let Some(read) = reader.next().await? {
+            let (at, payload) = match read {
+                Read::Record { index, payload } => (index, payload),
+                Read::Lost { first, last } => return Err(StartError::Forgotten { first, last }),
+            };
+            match codec::decode(&payload).map_err(|_| StartError::Forgotten { first: at, last: at })? {
+                Record::State(state) => self.hard_state = state,
+                // The entry was appended while the snapshot that includes it was written.
+                Record::Entry(entry) if entry.index <= only => {}
+                Record::Entry(entry) => {
+                    while entries.pop_if(|earlier| earlier.index >= entry.index).is_some() {}
+                    self.wrote_entry(entry.index, at);
+                    entries.push(entry.into_owned());
+                }
+                Record::Snapshot(last) => {
+                    highest = highest.max(last.index);
+                    if !has(&entries, last) {
+                        // A snapshot of the leader, whose log conflicts with this one. None of the earlier entries
+                        // remains.
+                        entries.clear();
+                        only = last.index;
+                    }
+                }
+            }
+        }
+        if !entries.is_empty() && !has(&entries, snapshot) {
+            // The server crashed after it had stored the leader's snapshot, and before its log recorded that.
+            reachable!("raft: a server finds a snapshot that its log does not know");
+            entries.clear();
+            let record = wal.append(&encode(&Record::Snapshot(snapshot)))?;
+            wal.sync(record).await?;
+        }
+        entries.retain(|entry| entry.index > snapshot.index);
+        // The snapshot before these entries has rotted, and the previous snapshot ends too early.
+        let gap = entries.first().is_some_and(|first| first.index > snapshot.index + 1);
+        let end = entries.last().map_or(snapshot.index, |last| last.index);
+        // A leader's snapshot is acknowledged before the log records it. The log replaces such a snapshot only if it
+        // reaches as far, and agrees with the leader's log: an entry of the present term proves that.
+        let agrees = entries.last().is_some_and(|last| last.term == self.hard_state.term);
+        let is_irreplaceable = damaged.iter().any(|&Skipped { index, .. }| index > highest && (end < index || !agrees));
+        if gap || snapshot.index < only || end < highest || is_irreplaceable {
+            reachable!("raft: a server has lost the snapshot that its log continues");
+            return Err(StartError::Forgotten { first: wal.first(), last: wal.last() });
+        }
+        Ok(entries)
+    }
+
+    fn wrote_entry(&mut self, index: Index, record: u64) {
+        while self.entries.pop_back_if(|(earlier, _)| *earlier >= index).is_some() {}
+        self.entries.push_back((index, record));
+    }
+
+    /// Appends a write to the log's buffer and returns the record to wait for.
+    pub fn append(&mut self, persist: &Persist) -> Result<u64, StorageError> {
+        if let Some(state) = persist.hard_state {
+            self.hard_state = state;
+            self.store.wal().append(&encode(&Record::State(state)))?;
+        }
+        for entry in &persist.entries {
+            self.encoded.clear();
+            codec::encode_into(&mut self.encoded, &Record::Entry(Cow::Borrowed(entry))).expect(SMALL);
+            let record = self.store.wal().append(&self.encoded)?;
+            self.wrote_entry(entry.index, record);
+        }
+        Ok(self.store.wal().last())
+    }
+
+    /// The log and the snapshots.
+    pub fn store(&self) -> Checkpointed {
+        self.store.clone()
+    }
+
+    /// Reports the place of a durable entry on the disk.
+    pub fn report(&self, group: GroupId, index: Index, term: Term) {
+        let at = self.entries.partition_point(|(of, _)| *of < index);
+        let record = self.entries.get(at).filter(|(of, _)| *of == index);
+        if let Some(Location { path, offset, len }) = record.and_then(|(_, record)| self.store.wal().locate(*record)) {
+            observe!(group: group, events::Wrote { index, term, path, offset, len });
+        }
+    }
+
+    /// Records that a snapshot is durable, and that entries before `oldest` are not needed any more. Returns the first
+    /// record that is still needed, and the record that must be durable before earlier ones are removed.
+    pub fn has_snapshot(&mut self, last: Position, oldest: Option<Index>) -> Result<(Option<u64>, u64), StorageError> {
+        let wal = self.store.wal();
+        // The newest term and vote must not be removed with the other records.
+        wal.append(&encode(&Record::State(self.hard_state)))?;
+        let all = wal.append(&encode(&Record::Snapshot(last)))?;
+        let Some(oldest) = oldest else { return Ok((None, all)) };
+        // The last entry of the older snapshot stays, as evidence that the following entries belong to that snapshot.
+        while self.entries.pop_front_if(|(index, _)| *index < oldest).is_some() {}
+        Ok((Some(self.entries.front().map_or(all - 1, |(_, record)| *record)), all))
+    }
+}
+
+/// Whether the entries continue the log of a snapshot whose last entry is `last` (Figure 13, steps 6 and 7).
+fn has(entries: &[Entry], last: Position) -> bool {
+    // A log that begins behind `last` was compacted there, and committed entries are the same everywhere.
+    entries.first().is_some_and(|first| first.index > last.index)
+        || entries.iter().any(|entry| entry.index == last.index && entry.term == last.term)
+}
+
+/// The entry in a record.
+pub(crate) fn entry_of(record: &[u8]) -> Option<Position> {
+    match codec::decode(record).ok()? {
+        Record::Entry(entry) => Some(Position { term: entry.term, index: entry.index }),
+        _ => None,
+    }
+}
+
+const SMALL: &str = "an entry is far below the limit";
+
+fn encode(record: &Record<'_>) -> Vec<u8> {
+    codec::encode(record).expect(SMALL)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::messages::Payload;
+
+    fn persist(indexes: &[Index]) -> Persist {
+        let entries = indexes.iter().map(|&index| Entry { term: 1, index, payload: Payload::Noop }).collect();
+        Persist { number: 0, hard_state: None, entries }
+    }
+
+    async fn open() -> Found {
+        Disk::open("raft", 8192, SnapshotMeta::default(), EmptyDisk::New).await.expect("the disk is sound")
+    }
+
+    async fn save(disk: &mut Disk, index: Index) {
+        let meta = SnapshotMeta { last: Position { term: 1, index }, ..SnapshotMeta::default() };
+        let mut writer = disk.store().begin(index).await.unwrap();
+        writer.put(&meta).await.unwrap();
+        writer.write(b"state").await.unwrap();
+        disk.store().commit(writer).await.unwrap();
+    }
+
+    /// The indexes of the entries that a server finds when it starts after `story`.
+    fn found_after<F: Future<Output = ()> + 'static>(story: impl Fn(Disk) -> F + Send + 'static) -> Vec<Index> {
+        let run = sim::simulate(1, |sim| {
+            let (tell, mut told) = sim::sync::mpsc::unbounded_channel();
+            let story = std::rc::Rc::new(story);
+            sim.node("server-0", move || {
+                let (story, tell) = (story.clone(), tell.clone());
+                async move {
+                    story(open().await.disk).await;
+                    let _ = tell.send(open().await.restored.entries.iter().map(|entry| entry.index).collect());
+                }
+            });
+            sim.run_for(std::time::Duration::from_secs(1));
+            told.try_recv().expect("it came to its end")
+        });
+        run.expect("the world runs").value
+    }
+
+    #[test]
+    fn entries_follow_a_leaders_snapshot_also_if_some_came_while_it_was_written() {
+        let found = found_after(|mut disk| async move {
+            disk.append(&persist(&[1, 2, 3])).unwrap();
+            save(&mut disk, 5).await;
+            disk.has_snapshot(Position { term: 1, index: 5 }, None).unwrap();
+            disk.append(&persist(&[4])).unwrap();
+            let last = disk.append(&persist(&[6, 7])).unwrap();
+            disk.store().wal().sync(last).await.unwrap();
+        });
+        assert_eq!(found, [6, 7]);
+    }
+
+    #[test]
+    fn a_leaders_snapshot_that_the_log_does_not_know_yet_replaces_the_log_for_good() {
+        let found = found_after(|mut disk| async move {
+            let last = disk.append(&persist(&[1, 2, 3])).unwrap();
+            disk.store().wal().sync(last).await.unwrap();
+            save(&mut disk, 5).await;
+            drop(disk);
+            // The server crashes here, restarts, and gets the following records.
+            let mut disk = open().await.disk;
+            let last = disk.append(&persist(&[6])).unwrap();
+            disk.store().wal().sync(last).await.unwrap();
+        });
+        assert_eq!(found, [6]);
+    }
+}

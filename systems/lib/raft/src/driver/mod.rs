@@ -1,0 +1,384 @@
+//! The driver: gives the pure core a clock, a network and a disk.
+//!
+//! A reply is sent when everything that it promises is durable. One task writes, and all writes that arrived in the
+//! meantime share one sync. The leader sends appends while its own write is in progress. Committed entries come out of
+//! [`Applies`] in order, beginning with the snapshot on the disk.
+//!
+//! A server stops when its disk fails: its handle says so, and the owner starts the server again from the disk.
+
+mod disk;
+mod jobs;
+mod pump;
+mod queue;
+mod report;
+mod snapshots;
+mod ticks;
+mod watch;
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use bytes::Bytes;
+pub use disk::StartError;
+pub(super) use disk::entry_of;
+use disk::{Disk, Found};
+use jobs::Job;
+pub use queue::Queue;
+use sim::net::UdpSocket;
+use sim::sync::watch::{Receiver, Sender, channel};
+use sim::sync::{Notify, oneshot};
+use sim::task::JoinHandle;
+use sim::{GroupId, observe, planted, rand, task, time};
+pub use snapshots::NewSnapshot;
+use snapshots::{Kept, Wanted};
+use storage::StorageError;
+use storage::snapshot::Snapshot;
+use ticks::Clock;
+use watch::{Watch, requests};
+
+use crate::config::Config;
+use crate::core::{Core, Output};
+use crate::events;
+use crate::leader::ProposeError;
+use crate::membership::{ChangeError, Membership, Target};
+use crate::messages::{Id, Index, Position, SnapshotMeta, Term};
+
+/// The options of a server.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// The id of the server.
+    pub id: Id,
+    /// The group of the server, to which its events belong. Servers are the nodes of the group, and the number of a
+    /// node is the id of its server.
+    pub group: GroupId,
+    /// The configuration.
+    pub config: Config,
+    /// The directory of the server, which has no other files.
+    pub dir: String,
+    /// The port for messages of other servers.
+    pub port: u16,
+    /// The meaning of an empty disk.
+    pub empty_disk: EmptyDisk,
+    /// The members of a new cluster.
+    pub members: Membership,
+}
+
+/// The meaning of an empty disk when a server starts. The disk itself cannot tell a new server from one that lost its
+/// disk, but the starter of the server knows.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum EmptyDisk {
+    /// The server is new.
+    #[default]
+    New,
+    /// The server is new, and writes a mark to its disk before it does anything else. If the disk is empty again later,
+    /// it was lost.
+    Marked,
+    /// The server has run before, and has lost its promises. It cannot start.
+    Lost,
+}
+
+/// The next step of the state machine.
+#[derive(Debug)]
+pub enum Apply {
+    /// Replace the state by a snapshot: the state after the entry at `index`.
+    Snapshot {
+        /// The last entry in the snapshot.
+        index: Index,
+        /// The term of that entry.
+        term: Term,
+        /// The state as it was written to [`NewSnapshot::state`]. `None` is the state before the first entry. If the
+        /// state cannot be read, pass the error to [`Raft::fail`].
+        state: Option<Box<Snapshot>>,
+    },
+    /// Execute a command.
+    Command {
+        /// The index of the command's entry.
+        index: Index,
+        /// The term of the entry.
+        term: Term,
+        /// The command.
+        command: Bytes,
+    },
+    /// Do nothing: the entry has no command. Everything up to `index` is applied.
+    Nothing {
+        /// The index of the entry.
+        index: Index,
+        /// The term of the entry.
+        term: Term,
+    },
+}
+
+/// The steps of the state machine, in order.
+pub type Applies = Queue<Apply>;
+
+/// The traffic of a server.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Traffic {
+    /// The number of messages sent.
+    pub messages: u64,
+    /// The number of bytes sent.
+    pub bytes: u64,
+}
+
+/// Why there is no read index. The present leader may have one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("no leader confirmed the read")]
+pub struct NotConfirmed;
+
+/// A running server. Clones are the same server.
+#[derive(Clone)]
+pub struct Raft(Rc<Server>);
+
+struct Server {
+    options: Options,
+    state: RefCell<State>,
+    jobs: queue::Sender<Job>,
+    applies: queue::Sender<Apply>,
+    /// The term that the server leads. `None` after the server has stopped.
+    leads: RefCell<Option<Sender<Option<Term>>>>,
+    stops: Notify,
+    /// Signals that a follower needs a part of a snapshot.
+    wants: Notify,
+    /// An empty output, kept for its memory.
+    output: Cell<Option<Box<Output>>>,
+}
+
+struct State {
+    core: Core,
+    watch: Watch,
+    /// `None` after the server was closed, so that another one can bind the port.
+    disk: Option<Disk>,
+    socket: Option<Rc<UdpSocket>>,
+    tasks: Vec<JoinHandle<()>>,
+    kept: Kept,
+    /// The snapshot that is being received.
+    incoming: Option<NewSnapshot>,
+    wanted: Wanted,
+    reads: BTreeMap<u64, oneshot::Sender<Option<Index>>>,
+    next_read: u64,
+    unconfirmed_reads: u64,
+    traffic: Traffic,
+    /// The buffers of received messages, for the next ones to send.
+    buffers: Vec<Vec<u8>>,
+    stopped: Option<StorageError>,
+    clock: Clock,
+    /// The last term of leadership, the last term, and the last commit index that were reported as events.
+    led: Term,
+    acted: Term,
+    committed: Index,
+}
+
+impl Raft {
+    /// Starts a server from its disk.
+    pub async fn start(options: Options) -> Result<(Raft, Applies), StartError> {
+        let first = SnapshotMeta { membership: options.members.clone(), ..SnapshotMeta::default() };
+        let Found { disk, restored, kept, state } =
+            Disk::open(&options.dir, options.config.segment, first, options.empty_disk).await?;
+        let core = Core::new(options.id, options.config.clone(), restored, Box::new(rand::below));
+        events::restored(options.group, &core);
+        for entry in core.log().entries_from(core.log().snapshot().last.index + 1) {
+            disk.report(options.group, entry.index, entry.term);
+        }
+        let (applies, applied) = queue::channel();
+        let (jobs, todo) = queue::channel();
+        let socket = Rc::new(UdpSocket::bind(options.port).expect("the port is the server's own"));
+        let Position { index, term } = kept.meta.last;
+        let _ = applies.send(Apply::Snapshot { index, term, state: state.map(Box::new) });
+        let state = State {
+            core,
+            watch: Watch::new(options.group),
+            disk: Some(disk),
+            socket: Some(socket.clone()),
+            tasks: Vec::new(),
+            kept,
+            incoming: None,
+            wanted: Wanted::new(),
+            reads: BTreeMap::new(),
+            // A reply to a request of an earlier incarnation may still arrive. It must not match a request of this one.
+            next_read: if planted!("raft.read-numbers-reused") { 0 } else { rand::below(u64::MAX) },
+            unconfirmed_reads: 0,
+            traffic: Traffic::default(),
+            buffers: Vec::new(),
+            stopped: None,
+            clock: Clock::new(options.config.tick()),
+            led: 0,
+            acted: 0,
+            committed: 0,
+        };
+        let raft = Raft(Rc::new(Server {
+            options,
+            state: RefCell::new(state),
+            jobs,
+            applies,
+            leads: RefCell::new(Some(channel(None).0)),
+            stops: Notify::new(),
+            wants: Notify::new(),
+            output: Cell::default(),
+        }));
+        let tasks = vec![
+            task::spawn(raft.clone().ticks()),
+            task::spawn(raft.clone().receives(socket)),
+            task::spawn(raft.clone().writes(todo)),
+            task::spawn(raft.clone().sends_snapshots()),
+        ];
+        raft.0.state.borrow_mut().tasks = tasks;
+        Ok((raft, applied))
+    }
+
+    /// Stops the server, and frees its port and its disk.
+    pub fn close(&self) {
+        let (tasks, disk, socket) = {
+            let state = &mut *self.0.state.borrow_mut();
+            state.stopped.get_or_insert(StorageError::Poisoned);
+            state.reads.clear();
+            (std::mem::take(&mut state.tasks), state.disk.take(), state.socket.take())
+        };
+        tasks.iter().for_each(JoinHandle::abort);
+        self.0.leads.borrow_mut().take();
+        self.0.stops.notify_waiters();
+        drop((disk, socket));
+    }
+
+    /// Appends a command to the log if this server is the leader, and returns at once. The command is committed if an
+    /// entry of the returned term is applied at the returned index.
+    pub fn propose(&self, command: Bytes) -> Result<(Index, Term), ProposeError> {
+        self.with(|core| requests::propose(core, command))
+    }
+
+    /// Waits for an index. When that index is applied here, the state includes every write that completed before the
+    /// call.
+    pub async fn read_index(&self) -> Result<Index, NotConfirmed> {
+        let (answer, answered) = oneshot::channel();
+        let request = {
+            let state = &mut *self.0.state.borrow_mut();
+            state.next_read = state.next_read.wrapping_add(1);
+            state.reads.insert(state.next_read, answer);
+            state.next_read
+        };
+        observe!(group: self.group(), events::ReadIndexRequested { request });
+        self.watched(|watch, core| watch.read(core, request));
+        // The request of a follower, or the reply, may be lost.
+        let election = self.0.options.config.tick() * self.0.options.config.election_ticks as u32;
+        let answer = time::timeout(election, answered).await;
+        self.0.state.borrow_mut().reads.remove(&request);
+        let Some(index) = answer.ok().and_then(Result::ok).flatten() else {
+            self.0.state.borrow_mut().unconfirmed_reads += 1;
+            return Err(NotConfirmed);
+        };
+        observe!(group: self.group(), events::ReadIndexReceived { request, index });
+        Ok(index)
+    }
+
+    /// Changes the membership: see [`Core::change_membership`].
+    pub fn change_membership(&self, target: &Target) -> Result<Index, ChangeError> {
+        self.with(|core| requests::change_membership(core, target))
+    }
+
+    /// Transfers leadership: see [`Core::transfer_leadership`].
+    pub fn transfer_leadership(&self, to: Id) -> bool {
+        self.with(|core| requests::transfer_leadership(core, to))
+    }
+
+    /// Compacts the log after the state machine has written its state: earlier entries are not needed any more. Returns
+    /// before the snapshot is durable.
+    pub fn compact(&self, snapshot: NewSnapshot) {
+        let _ = self.0.jobs.send(Job::Compact(Box::new(snapshot)));
+    }
+
+    /// The group of the server.
+    pub fn group(&self) -> GroupId {
+        self.0.options.group
+    }
+
+    /// The current term, and whether the server is the leader as far as it knows.
+    pub fn status(&self) -> (Term, bool) {
+        let state = self.0.state.borrow();
+        (state.core.term(), state.core.is_leader())
+    }
+
+    /// The term that the server leads, as far as it can know. First the server counts all ticks that have passed on its
+    /// clock. So a server that was paused for two election timeouts or more knows that it is not the leader any more
+    /// (with [`Config::check_quorum`]).
+    pub fn leads(&self) -> Option<Term> {
+        self.with(|core| core.is_leader().then(|| core.term())).filter(|_| self.stopped().is_none())
+    }
+
+    /// Watches the term that the server leads. The channel closes when the server stops. See
+    /// [`rsm::Leadership`].
+    pub fn leadership(&self) -> Receiver<Option<Term>> {
+        match &*self.0.leads.borrow() {
+            Some(leads) => leads.subscribe(),
+            None => channel(None).1,
+        }
+    }
+
+    /// The leader, if the server knows it.
+    pub fn leader(&self) -> Option<Id> {
+        self.0.state.borrow().core.leader()
+    }
+
+    /// The newest membership in the log.
+    pub fn membership(&self) -> Membership {
+        self.0.state.borrow().core.membership().clone()
+    }
+
+    /// The number of bytes of the entries in the log, and of the newest snapshot.
+    pub fn size(&self) -> (usize, usize) {
+        let state = self.0.state.borrow();
+        (state.core.log().bytes(), state.kept.len as usize)
+    }
+
+    /// The last entry in the newest snapshot.
+    pub fn snapshot_index(&self) -> Index {
+        self.0.state.borrow().kept.meta.last.index
+    }
+
+    /// The number of calls of [`Raft::read_index`] that have failed.
+    pub fn unconfirmed_reads(&self) -> u64 {
+        self.0.state.borrow().unconfirmed_reads
+    }
+
+    /// The configuration of the server.
+    pub fn config(&self) -> &Config {
+        &self.0.options.config
+    }
+
+    /// The traffic so far.
+    pub fn traffic(&self) -> Traffic {
+        self.0.state.borrow().traffic
+    }
+
+    /// The reason why the server has stopped: its disk failed. `None` while it runs.
+    pub fn stopped(&self) -> Option<StorageError> {
+        self.0.state.borrow().stopped.clone()
+    }
+
+    /// Waits until the server has stopped, and returns the reason.
+    pub async fn failed(&self) -> StorageError {
+        loop {
+            let stops = self.0.stops.notified();
+            match self.stopped() {
+                Some(reason) => return reason,
+                None => stops.await,
+            }
+        }
+    }
+
+    /// Calls the core, and performs its output.
+    fn with<R>(&self, f: impl FnOnce(&mut Core) -> R) -> R {
+        self.watched(|_, core| f(core))
+    }
+
+    /// As [`Raft::with`], for inputs that go through the watch.
+    fn watched<R>(&self, f: impl FnOnce(&mut Watch, &mut Core) -> R) -> R {
+        self.catch_up();
+        let result = {
+            let State { core, watch, .. } = &mut *self.0.state.borrow_mut();
+            f(watch, core)
+        };
+        self.pump();
+        self.advance_alarm();
+        result
+    }
+}

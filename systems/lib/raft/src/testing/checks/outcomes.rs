@@ -1,0 +1,66 @@
+//! The replies to proposals.
+
+use sim::check::Invariant;
+use sim::ensure;
+use sim::event::On;
+
+use crate::events::Applied;
+use crate::{Index, Term};
+
+/// A server has told a client that its entry is applied, or that it never will be.
+pub struct Settled {
+    /// The index of the entry.
+    pub index: Index,
+    /// The term of the entry.
+    pub term: Term,
+    /// Whether the entry is applied.
+    pub is_applied: bool,
+}
+
+/// A request that a server calls executed is in the log. A request that a server calls overwritten can never be
+/// committed.
+#[derive(Default)]
+pub struct CertainOutcomes {
+    /// The terms of the committed entries, from index 1.
+    terms: Vec<Term>,
+}
+
+impl Invariant for CertainOutcomes {
+    const NAME: &'static str = "certain-outcomes";
+
+    fn subscribe(on: &mut On<Self>) {
+        on.fold::<Applied>(|this, _, event| {
+            if event.index as usize > this.terms.len() {
+                this.terms.resize(event.index as usize, event.term);
+            }
+        });
+        on.note::<Settled>(|this, _, &Settled { index, term, is_applied }| {
+            let is_certain = match this.terms.get(index as usize - 1) {
+                Some(&committed) => (committed == term) == is_applied,
+                // Terms never decrease along a log.
+                None => !is_applied && this.terms.last().is_some_and(|&last| last > term),
+            };
+            let said = if is_applied { "applied" } else { "overwritten" };
+            ensure!(is_certain, "calls entry {index} of term {term} {said}, which the committed log does not show");
+            Ok(())
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use sim::event::note;
+    use sim::observe;
+
+    use super::*;
+    use crate::testing::checks::histories::{at, violations_of};
+
+    #[test]
+    fn an_entry_that_may_be_committed_is_not_called_overwritten() {
+        for (index, term, violations) in [(1, 1, 0), (1, 2, 1), (2, 1, 0), (2, 2, 1)] {
+            let applied = at(0, || observe!(Applied { index: 1, term: 2, hash: 0 }));
+            let history = vec![applied, at(0, move || note(Settled { index, term, is_applied: false }))];
+            assert_eq!(violations_of::<CertainOutcomes>(history).len(), violations);
+        }
+    }
+}

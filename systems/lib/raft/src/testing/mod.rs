@@ -1,0 +1,8 @@
+//! What tests the library in every system that uses it: checks, metrics and the actions of operators.
+
+pub mod checks;
+mod declare;
+pub mod metrics;
+pub mod operator;
+
+pub use declare::declare;

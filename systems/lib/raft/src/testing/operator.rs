@@ -1,0 +1,213 @@
+//! Operator actions of every system on Raft: leadership transfers, membership changes, and waiting until servers have
+//! converged.
+//!
+//! An action concerns one group of servers: the group that its arguments name, or a random one. The arguments name a
+//! server by its position in the group, from 0: server 2 of the group `shard-1` is the node `shard-1-2`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use sim::{GroupId, group, rand, time};
+
+use crate::Index;
+
+/// Arguments of a leadership transfer.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct TransferTo {
+    /// The target, by its position in the group, from 0; drawn by default.
+    pub to: Option<u64>,
+    /// The group of servers; drawn by default.
+    pub group: Option<String>,
+}
+
+impl TransferTo {
+    /// The arguments for [`Manifest::positions`](sim::Manifest::positions).
+    pub const POSITIONS: &[&str] = &["to"];
+
+    /// The id of the target, drawn from the group by default.
+    ///
+    /// # Panics
+    ///
+    /// If the group has no such server.
+    pub fn drawn(&self, group: GroupId) -> u64 {
+        let servers = servers(group);
+        self.to.map_or_else(|| any(&servers), |nth| id_of(group, &servers, nth))
+    }
+}
+
+/// Arguments of a membership change.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct MembersAre {
+    /// The voters, by their positions in the group, from 0; drawn by default.
+    pub voters: Option<Vec<u64>>,
+    /// The learners, by their positions in the group, from 0; drawn by default.
+    pub learners: Option<Vec<u64>>,
+    /// The group of servers; drawn by default.
+    pub group: Option<String>,
+}
+
+impl MembersAre {
+    /// The arguments for [`Manifest::positions`](sim::Manifest::positions).
+    pub const POSITIONS: &[&str] = &["voters", "learners"];
+
+    /// The ids of the voters and of the learners, drawn from the group by default.
+    ///
+    /// # Panics
+    ///
+    /// If the group has no such server.
+    pub fn drawn(&self, group: GroupId) -> (Vec<u64>, Vec<u64>) {
+        let servers = servers(group);
+        let ids = |named: &Option<Vec<u64>>, p: f64| match named {
+            Some(named) => named.iter().map(|nth| id_of(group, &servers, *nth)).collect::<Vec<_>>(),
+            None => servers.iter().copied().filter(|_| rand::chance(p)).collect(),
+        };
+        (ids(&self.voters, 0.7), ids(&self.learners, 0.3))
+    }
+}
+
+/// The group of an action: the group that its arguments name, or a random one whose servers have one of these roles.
+///
+/// # Panics
+///
+/// If there is no such group. The check of a scenario has reported it, if the action is a
+/// [`group_action`](sim::Manifest::group_action).
+pub fn group_of(named: &Option<String>, roles: &[&str]) -> GroupId {
+    if let Some(name) = named {
+        return group::lookup(name).unwrap_or_else(|| panic!("there is no group `{name}` to act on"));
+    }
+    match group::of_roles(roles)[..] {
+        [only] => only,
+        ref groups => groups[rand::below(groups.len() as u64) as usize],
+    }
+}
+
+/// The ids of the servers of a group, members or not: the numbers of their nodes.
+pub fn servers(group: GroupId) -> Vec<u64> {
+    group.nodes().into_iter().map(|node| node.index() as u64).collect()
+}
+
+fn id_of(group: GroupId, servers: &[u64], nth: u64) -> u64 {
+    let id = servers.get(nth as usize).copied();
+    id.unwrap_or_else(|| panic!("`{}` has no server {nth}: there are {}, from 0", group.name(), servers.len()))
+}
+
+/// Draws one of the servers.
+pub fn any(servers: &[u64]) -> u64 {
+    servers[rand::below(servers.len() as u64) as usize]
+}
+
+/// The progress of a server.
+pub enum Progress {
+    /// The last applied entry, and the members as far as the server knows.
+    Applied(Index, Vec<u64>),
+    /// The server has lost its promises, and does not count any more.
+    Gone,
+}
+
+/// Waits until all members of a group have applied `goal`. Without a goal, it is the last entry that a server had
+/// applied when all were asked for the first time. `ask` asks a server for its progress; a server that has reached a
+/// given goal is not asked again.
+pub async fn converged(group: GroupId, goal: Option<Index>, mut ask: impl AsyncFnMut(u64) -> Option<Progress>) {
+    // Kept from round to round: on a bad network the servers hardly ever answer all at once, and applied indexes never
+    // decrease.
+    let mut applied: BTreeMap<u64, Index> = BTreeMap::new();
+    let mut newest = (0, Vec::new());
+    let (enough, mut goal) = (goal.unwrap_or(Index::MAX), goal.unwrap_or(0));
+    loop {
+        for server in servers(group) {
+            if applied.get(&server).is_some_and(|at| *at >= enough) {
+                continue;
+            }
+            match ask(server).await {
+                Some(Progress::Applied(at, members)) => {
+                    applied.insert(server, at);
+                    if at >= newest.0 {
+                        newest = (at, members);
+                    }
+                }
+                Some(Progress::Gone) => drop(applied.insert(server, Index::MAX)),
+                None => {}
+            }
+        }
+        goal = if goal == 0 { newest.0 } else { goal };
+        let has_goal = |member: &u64| applied.get(member).is_some_and(|at| *at >= goal);
+        if goal > 0 && newest.0 >= goal && newest.1.iter().all(has_goal) {
+            return;
+        }
+        time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+/// The number of attempts after which an operator may give up.
+const ATTEMPTS: u32 = 10;
+
+/// Sends a request to random servers of a group, one after another, until a server accepts it. `ask` sends the request
+/// to a server; a server that rejects the request may name the leader.
+///
+/// The operator gives up after ten attempts, but not before it has asked the last named leader, or each server if none
+/// was named. Ten draws alone may all hit spares, which know no leader.
+pub async fn insist(group: GroupId, ask: impl AsyncFn(u64) -> Result<(), Option<u64>>) {
+    let servers = servers(group);
+    let (mut at, mut leader, mut asked) = (any(&servers), None, BTreeSet::new());
+    for attempt in 1.. {
+        asked.insert(at);
+        let Err(named) = ask(at).await else { return };
+        leader = named.or(leader);
+        at = named.unwrap_or_else(|| any(&servers));
+        time::sleep(Duration::from_millis(20)).await;
+        if attempt >= ATTEMPTS {
+            let due = leader.as_ref().map_or(&servers[..], std::slice::from_ref);
+            let Some(&next) = due.iter().find(|server| !asked.contains(server)) else { return };
+            at = next;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::RefCell;
+
+    use super::*;
+
+    /// The servers that an operator asks, in a group of twenty whose servers give these answers.
+    fn asked(seed: u64, answer: fn(u64) -> Result<(), Option<u64>>) -> Vec<u64> {
+        let run = sim::simulate(seed, move |sim| {
+            for nth in 0..20 {
+                sim.node_in_role("server", &format!("server-{nth}"), || async {});
+            }
+            let operator = sim.client("operator", async move {
+                let asked = RefCell::new(Vec::new());
+                let ask = async |server| {
+                    asked.borrow_mut().push(server);
+                    answer(server)
+                };
+                insist(group::lookup("server").unwrap(), ask).await;
+                asked.into_inner()
+            });
+            sim.wait(operator, Duration::from_secs(10))
+        });
+        run.unwrap().value.unwrap()
+    }
+
+    #[test]
+    fn an_operator_finds_the_one_server_that_knows_the_leader() {
+        for seed in 0..20 {
+            let asked = asked(seed, |server| match server {
+                3 => Ok(()),
+                0 => Err(Some(3)),
+                _ => Err(None),
+            });
+            assert_eq!(asked.last(), Some(&3), "{asked:?}");
+        }
+    }
+
+    #[test]
+    fn an_operator_gives_up_when_the_leader_refuses_or_nobody_knows_one() {
+        assert_eq!(asked(1, |_| Err(Some(3))).len(), ATTEMPTS as usize);
+        assert_eq!(BTreeSet::from_iter(asked(1, |_| Err(None))).len(), 20);
+    }
+}

@@ -1,0 +1,123 @@
+//! A system whose servers are one group of replicas: its parameters, and its declarations.
+
+use std::rc::Rc;
+
+use sim::{GroupId, Manifest, System, group};
+
+use crate::testing::checks;
+use crate::{ExecutedByAll, Options, StateMachine, service};
+
+/// The role of the servers, and their group.
+pub const SERVER: &str = "server";
+/// The port at which servers answer clients and operators.
+pub const PORT: u16 = 2;
+/// The port at which servers receive the messages of Raft.
+pub(super) const RAFT_PORT: u16 = 1;
+
+/// The group of the servers.
+///
+/// # Panics
+///
+/// If the cluster has no servers.
+pub fn servers() -> GroupId {
+    group::lookup(SERVER).expect("the system has servers")
+}
+
+/// Declares servers that run `replica`, clients, and what every system on Raft declares. `replica` is called on each
+/// server at each boot; it returns the options of the replica and the state before the first command.
+pub fn declare<Sys: System, S: StateMachine>(
+    m: &mut Manifest<Sys>,
+    replica: impl Fn(&Sys::Params) -> (Options, S) + 'static,
+) {
+    let replica = Rc::new(replica);
+    let boot = move |params: Rc<Sys::Params>| {
+        let replica = replica.clone();
+        async move {
+            let (options, initial) = replica(&params);
+            service::run(options, initial, PORT, |_| ()).await;
+        }
+    };
+    m.role(SERVER, boot).client_role("client");
+    checks::declare(m);
+    m.per_group().consistency::<ExecutedByAll>();
+}
+
+/// Declares the parameters of a system: those of replicas and their clients, and the system's own with their defaults.
+///
+/// The struct has the methods `replicas`, which gives the number of nodes in a group, `options`, which gives the
+/// [`Options`] of a node's replica, and `timeouts`, which gives the [`Timeouts`](crate::Timeouts) of
+/// its clients.
+#[macro_export]
+macro_rules! params {
+    ($(#[$meta:meta])* pub struct $name:ident { $($own:tt)* }) => {
+        $crate::private::args! {
+            $(#[$meta])*
+            pub struct $name {
+                /// The number of servers that vote at the beginning, in each group: 1 to 100.
+                #[schemars(range(min = 1, max = 100))]
+                servers: usize = 3,
+                /// The number of further servers in each group, which may become members.
+                #[schemars(range(max = 100))]
+                spares: usize = 0,
+                /// The number of clients.
+                #[schemars(range(min = 1, max = 1_000))]
+                clients: usize = 3,
+                /// How reads are answered: `log`, `index` or `lease`.
+                reads: $crate::Reads = $crate::Reads::Index,
+                /// The configuration of Raft.
+                #[serde(deserialize_with = "rsm::raft_config")]
+                raft: $crate::private::Config = $crate::private::Config::default(),
+                /// A snapshot replaces the log when the log has more bytes than this, and more than the last snapshot;
+                /// 0 is never.
+                #[schemars(range(max = 1_073_741_824))]
+                snapshot_bytes: usize = 4_000,
+                /// A session expires when the log has had no command of it for this long.
+                #[schemars(range(min = 1, max = 3_600_000))]
+                session_idle_ms: u64 = 60_000,
+                /// When there are more sessions than this, the least recently used one expires. At most 100,000, since
+                /// sessions are part of snapshots.
+                #[schemars(range(min = 1, max = 100_000))]
+                max_sessions: usize = 10_000,
+                /// A client opens a new session if it has not used its session for this long.
+                #[schemars(range(max = 3_600_000))]
+                client_session_ms: u64 = 20_000,
+                /// How long a client waits for a reply before it tries another server.
+                #[schemars(range(min = 1, max = 3_600_000))]
+                attempt_ms: u64 = 500,
+                $($own)*
+            }
+        }
+
+        impl $name {
+            /// The number of nodes in each group of replicas: servers and spares.
+            pub fn replicas(&self) -> usize {
+                self.servers + self.spares
+            }
+
+            /// The options of this node's replica, which keeps its files in `dir`.
+            pub fn options(&self, dir: &str) -> $crate::Options {
+                let idle = ::std::time::Duration::from_millis(self.session_idle_ms);
+                $crate::Options {
+                    reads: self.reads,
+                    snapshot_bytes: self.snapshot_bytes,
+                    limits: $crate::Limits { idle, sessions: self.max_sessions },
+                    ..$crate::Options::of_home_group(dir, self.raft.clone(), self.servers)
+                }
+            }
+
+            /// The timeouts of a client.
+            pub fn timeouts(&self) -> $crate::Timeouts {
+                $crate::Timeouts {
+                    attempt: ::std::time::Duration::from_millis(self.attempt_ms),
+                    session: ::std::time::Duration::from_millis(self.client_session_ms),
+                    ..$crate::Timeouts::default()
+                }
+            }
+        }
+    };
+}
+
+params! {
+    /// The keys of `[system]` of a system that has no others.
+    pub struct Params {}
+}

@@ -1,0 +1,153 @@
+//! The service of a replica for clients and operators, and the loop that runs it.
+
+use std::marker::PhantomData;
+use std::pin::pin;
+
+use raft::driver::{Raft, StartError};
+use raft::membership::Target;
+use raft::{Id, Index, events};
+use serde::{Deserialize, Serialize};
+use sim::event::note_of;
+use sim::rpc::{Incoming, Server};
+use sim::{buggify, observe, select, task, time};
+use storage::StorageError;
+
+use crate::replica::{Replica, SubmitError};
+use crate::session::Outcome;
+use crate::testing::checks::Queried;
+use crate::{Options, StateMachine, session, watch};
+
+/// The service of a replicated state machine.
+pub struct Service<S>(PhantomData<S>);
+
+impl<S: StateMachine> sim::rpc::Service for Service<S> {
+    type Request = Request<S>;
+    type Reply = Reply<S>;
+}
+
+/// A request to a server.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(bound = "")]
+pub enum Request<S: StateMachine> {
+    /// A request of a client.
+    Client(session::Request<S>),
+    /// A request of an operator.
+    Admin(Admin),
+}
+
+/// A request of an operator.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum Admin {
+    /// Transfer leadership to this server.
+    Transfer(u64),
+    /// Change the membership.
+    Members {
+        /// The voters.
+        voters: Vec<u64>,
+        /// The learners.
+        learners: Vec<u64>,
+    },
+    /// Report the last applied entry and the members.
+    Status,
+}
+
+/// The reply to a request.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(bound = "")]
+pub enum Reply<S: StateMachine> {
+    /// The outcome.
+    Done(Outcome<S>),
+    /// The request is not executed: this server is not the leader. Names the leader, if it is known.
+    Elsewhere(Option<u64>),
+    /// The request is not executed, and no server would take it: it is too large.
+    TooLarge,
+    /// The outcome is unknown.
+    Unknown,
+    /// A transfer or a change of the membership has begun.
+    Begun,
+    /// The progress of the replica.
+    Status {
+        /// The last applied entry.
+        applied: Index,
+        /// The members: voters and learners.
+        members: Vec<u64>,
+    },
+    /// The server has lost promises that others rely on, and does not take part any more.
+    Gone,
+}
+
+/// Runs a server. After a failure of its disk the replica is started again, and `started` is called with each new
+/// replica. If the disk has lost promises that others rely on, the server must never take part again: it answers every
+/// request with [`Reply::Gone`].
+pub async fn run<S: StateMachine>(options: Options, initial: S, port: u16, started: impl Fn(&Replica<S>)) {
+    let mut server = Server::<Service<S>>::bind(port).expect("the port is free");
+    let start = async || match Replica::start(options.clone(), initial.clone()).await {
+        Ok(replica) => {
+            started(&replica);
+            let error = serve(&replica, &mut server).await;
+            replica.close();
+            Err(error)
+        }
+        Err(StartError::Storage(error)) => Err(error),
+        Err(StartError::Forgotten { first, last }) => Ok((first, last)),
+    };
+    let (first, last) = storage::restart(start).await;
+    observe!(group: options.raft.group, events::Forgotten { first, last });
+    loop {
+        server.recv().await.responder.send(&Reply::Gone);
+    }
+}
+
+/// Serves requests until the disk fails, and returns its error.
+async fn serve<S: StateMachine>(replica: &Replica<S>, server: &mut Server<Service<S>>) -> StorageError {
+    let mut failed = pin!(replica.raft().failed());
+    loop {
+        select! {
+            error = &mut failed => return error,
+            incoming = server.recv() => {
+                task::spawn(answer(replica.clone(), incoming));
+            }
+        }
+    }
+}
+
+async fn answer<S: StateMachine>(replica: Replica<S>, incoming: Incoming<Service<S>>) {
+    let Incoming { request, responder, .. } = incoming;
+    let raft = replica.raft();
+    let result = match request {
+        Request::Client(session::Request::Query(query)) => {
+            let arrived = time::now();
+            note_of(raft.group(), Queried::Arrived(arrived));
+            let answer = watch::query(&replica, query).await.map(Outcome::Answered);
+            answer.inspect(|_| note_of(raft.group(), Queried::Answered(arrived, replica.applied())))
+        }
+        Request::Client(request) => watch::submit(&replica, request).await,
+        Request::Admin(Admin::Transfer(to)) => {
+            return responder.send(&begun(raft, raft.transfer_leadership(Id(to))));
+        }
+        Request::Admin(Admin::Members { voters, learners }) => {
+            let ids = |ids: Vec<u64>| ids.into_iter().map(Id).collect();
+            let target = Target { voters: ids(voters), learners: ids(learners) };
+            return responder.send(&begun(raft, raft.change_membership(&target).is_ok()));
+        }
+        Request::Admin(Admin::Status) => {
+            let members = raft.membership().members().map(|id| id.0).collect();
+            return responder.send(&Reply::Status { applied: replica.applied(), members });
+        }
+    };
+    // Has the same effect as a lost reply.
+    if buggify!("rsm.reply-dropped") {
+        return;
+    }
+    responder.send(&match result {
+        Ok(outcome) => Reply::Done(outcome),
+        Err(SubmitError::NotLeader { leader }) => Reply::Elsewhere(leader.map(|id| id.0)),
+        Err(SubmitError::Overwritten) => Reply::Elsewhere(None),
+        Err(SubmitError::TooLarge) => Reply::TooLarge,
+        Err(SubmitError::Unknown) => Reply::Unknown,
+    });
+}
+
+fn begun<S: StateMachine>(raft: &Raft, begun: bool) -> Reply<S> {
+    if begun { Reply::Begun } else { Reply::Elsewhere(raft.leader().map(|id| id.0)) }
+}

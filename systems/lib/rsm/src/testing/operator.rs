@@ -1,0 +1,82 @@
+//! Actions of operators: transfers of leadership, changes of the membership, and waiting until the replicas have
+//! converged.
+
+use std::time::Duration;
+
+use kit::retry::Backoff;
+use raft::testing::operator;
+use raft::testing::operator::{MembersAre, Progress, TransferTo, group_of};
+use serde::{Deserialize, Serialize};
+use sim::{Addr, Client, GroupId, Manifest, NodeId, System, rpc, time};
+
+use crate::service::{Admin, Reply, Request, Service};
+use crate::{At, PORT, StateMachine};
+
+/// How long an operator waits for a reply.
+const ATTEMPT: Duration = Duration::from_millis(200);
+
+/// Declares the actions `SYSTEM.transfer` and `SYSTEM.members` on groups of replicas: those whose servers have one of
+/// these roles.
+pub fn declare<S: System>(m: &mut Manifest<S>, system: &str, roles: &'static [&'static str]) {
+    let (transfers, changes) = (format!("{system}.transfer"), format!("{system}.members"));
+    m.group_action(&transfers, roles, move |_: Client<S::Params>, args| transfer(args, roles))
+        .positions(&transfers, TransferTo::POSITIONS)
+        .group_action(&changes, roles, move |_: Client<S::Params>, args| members(args, roles))
+        .positions(&changes, MembersAre::POSITIONS);
+}
+
+/// Transfers leadership of the group that the arguments name, or of a random one of these roles.
+pub async fn transfer(args: TransferTo, roles: &[&str]) {
+    let group = group_of(&args.group, roles);
+    insist(group, Admin::Transfer(args.drawn(group))).await;
+}
+
+/// Changes the membership of the group that the arguments name, or of a random one of these roles.
+pub async fn members(args: MembersAre, roles: &[&str]) {
+    let group = group_of(&args.group, roles);
+    let (voters, learners) = args.drawn(group);
+    insist(group, Admin::Members { voters, learners }).await;
+}
+
+/// Waits until all members have applied what a server had applied at the beginning: see [`operator::converged`].
+pub async fn converged(group: GroupId) {
+    let (mut backoff, request) = (Backoff::new(ATTEMPT, group.nodes().len()), Request::Admin(Admin::Status));
+    let never = time::now() + Duration::MAX;
+    let status = async |server| match backoff.call::<Service<Any>>(address(server), &request, never).await? {
+        Reply::Status { applied, members } => Some(Progress::Applied(applied, members)),
+        Reply::Gone => Some(Progress::Gone),
+        _ => None,
+    };
+    operator::converged(group, None, status).await;
+}
+
+fn address(server: u64) -> Addr {
+    NodeId::new(server as u16).port(PORT)
+}
+
+async fn insist(group: GroupId, request: Admin) {
+    let request = Request::Admin(request);
+    operator::insist(group, async |server| {
+        match rpc::call::<Service<Any>>(address(server), &request, ATTEMPT).await.ok() {
+            Some(Reply::Begun) => Ok(()),
+            Some(Reply::Elsewhere(other)) => Err(other),
+            _ => Err(None),
+        }
+    })
+    .await;
+}
+
+/// Stands for the state machine of any group. An operator's requests, and the replies to them, have nothing of a state
+/// machine, so their encoding is the same for all.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Any;
+
+impl StateMachine for Any {
+    type Command = ();
+    type Reply = ();
+    type Query = ();
+    type Answer = ();
+
+    fn apply(&mut self, _: &At, (): ()) {}
+    fn query(&self, (): &()) {}
+}

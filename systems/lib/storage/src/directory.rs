@@ -1,0 +1,78 @@
+//! Directories whose names are durable, and atomic replacement of files.
+
+use sim::fs::{self, File};
+use sim::planted;
+
+use crate::StorageError;
+use crate::error::Context;
+
+/// The ending of a file name until the file is complete. Such files are removed at the start, since nothing refers to
+/// them.
+pub(super) const DRAFT: &str = ".tmp";
+
+/// Creates a directory, and makes its name and those of its parents durable. This also applies to a directory that
+/// exists: after a crash of the process alone, its name may be only in the page cache.
+///
+/// # Errors
+///
+/// Errors of the file system. Another attempt may succeed.
+pub async fn create_dir(dir: &str) -> Result<(), StorageError> {
+    fs::create_dir_all(dir).await.context("create", dir)?;
+    let mut above = dir.trim_matches('/');
+    while !above.is_empty() {
+        above = above.rsplit_once('/').map_or("", |(above, _)| above);
+        sync(above).await?;
+    }
+    Ok(())
+}
+
+/// Makes the names in a directory durable.
+pub(super) async fn sync(dir: &str) -> Result<(), StorageError> {
+    fs::sync_dir(dir).await.context("sync the directory", dir)
+}
+
+/// The names in a directory. Removes the drafts of a crashed process.
+pub(super) async fn tidy(dir: &str) -> Result<Vec<String>, StorageError> {
+    let mut names = fs::read_dir(dir).await.context("list", dir)?;
+    for name in names.extract_if(.., |name| name.ends_with(DRAFT)) {
+        sim::reachable!("storage: a draft is removed");
+        remove(&join(dir, &name)).await?;
+    }
+    Ok(names)
+}
+
+/// Removes a file.
+pub(super) async fn remove(path: &str) -> Result<(), StorageError> {
+    fs::remove_file(path).await.context("remove", path)
+}
+
+/// Replaces the file `path` by the draft `file`, durably and atomically: syncs the bytes, renames the draft, syncs the
+/// directory. After a crash `path` is the whole old file or the whole new file.
+///
+/// ```
+/// # use storage;
+/// use sim::fs::File;
+///
+/// async fn save(bytes: &[u8]) -> Result<(), Box<dyn std::error::Error>> {
+///     let file = File::create("settings.tmp").await?;
+///     file.write_all_at(bytes, 0).await?;
+///     Ok(storage::replace(&file, "settings.tmp", "settings").await?)
+/// }
+/// ```
+///
+/// # Errors
+///
+/// Errors of the file system. `path` may then be the old file or the new file, with or without a crash.
+pub async fn replace(file: &File, draft: &str, path: &str) -> Result<(), StorageError> {
+    file.sync_all().await.context("sync", draft)?;
+    fs::rename(draft, path).await.context("rename", draft)?;
+    if planted!("snapshot.no-dir-sync") {
+        return Ok(());
+    }
+    sync(path.rsplit_once('/').map_or("", |(dir, _)| dir)).await
+}
+
+/// The path of a file in a directory.
+pub(super) fn join(dir: &str, name: &str) -> String {
+    if dir.is_empty() { name.to_owned() } else { [dir, "/", name].concat() }
+}

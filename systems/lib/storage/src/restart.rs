@@ -1,0 +1,40 @@
+//! Servers that start again after a failure of their disk.
+
+use std::time::Duration;
+
+use sim::time;
+
+use crate::StorageError;
+
+/// The pause between a failure of the disk and the next start.
+const BACK_OFF: Duration = Duration::from_millis(50);
+
+/// Calls `run` until it succeeds, with a pause after each failure of the disk. `run` starts a server from its disk, and
+/// serves until the disk fails. A crash ends it like all code of the node.
+///
+/// ```
+/// use std::time::Duration;
+/// use storage::{self, StorageError};
+///
+/// let run = sim::simulate(1, |sim| {
+///     let server = sim.client("server", async {
+///         let mut starts = 0;
+///         storage::restart(async || {
+///             starts += 1;
+///             if starts < 3 { Err(StorageError::Poisoned) } else { Ok(starts) }
+///         })
+///         .await
+///     });
+///     sim.wait(server, Duration::from_secs(1))
+/// });
+/// assert_eq!(run.unwrap().value, Ok(3));
+/// ```
+pub async fn restart<T>(mut run: impl AsyncFnMut() -> Result<T, StorageError>) -> T {
+    loop {
+        match run().await {
+            Ok(done) => return done,
+            Err(error) => tracing::warn!(%error, "the disk has failed"),
+        }
+        time::sleep(BACK_OFF).await;
+    }
+}

@@ -1,0 +1,172 @@
+//! The tests that every system has.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Debug;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use libtest_mimic::{Arguments, Trial};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use sim::event::EVENTS;
+use sim::system::{PlantedInfo, Search};
+use sim::{DynSystem, RunOptions, Scenario};
+use storage::snapshot::Snapshots;
+
+use crate::any::any;
+use crate::scenarios::{Scenarios, root};
+
+/// The seeds of each scenario. Sweeps have more.
+const SEEDS: u64 = 2;
+/// The most seeds that it may take until every event has happened.
+const SEEDS_FOR_EVENTS: u64 = 20;
+/// The number of runs of the swarm that are frozen.
+const FROZEN: u64 = 20;
+/// The number of random values of each replicated state.
+const STATES: u64 = 256;
+
+/// The `main` of a system's `tests/scenarios.rs`, which has `harness = false`. It takes the arguments of libtest.
+///
+/// | test | shows |
+/// |---|---|
+/// | `scenario::NAME` | the scenario passes with its first seeds |
+/// | `planted::BUG::SCENARIO` | the scenario finds the bug, by a declared oracle and within the declared seeds |
+/// | `declarations` | the declarations have no errors, and a swarm finds each planted bug |
+/// | `events` | every event that the system declares does happen |
+/// | `frozen` | a frozen run has the same world digest and failure |
+/// | `snapshot::TYPE` | any value of a [replicated state](Suite::state) survives a snapshot |
+pub struct Suite {
+    scenarios: Scenarios,
+    rare: &'static [&'static str],
+    trials: Vec<Trial>,
+}
+
+impl Suite {
+    /// The tests of a system with the scenarios in `scenarios/NAME`, one of which is `swarm`.
+    pub fn of(system: fn() -> Box<dyn DynSystem>) -> Suite {
+        Suite { scenarios: Scenarios::of(system), rare: &[], trials: Vec::new() }
+    }
+
+    /// Names the events that happen only in a scenario of `scenarios/large`.
+    pub fn rare_events(self, rare: &'static [&'static str]) -> Suite {
+        Suite { rare, ..self }
+    }
+
+    /// Adds the test of a replicated state.
+    pub fn state<S: Serialize + DeserializeOwned + PartialEq + Debug + 'static>(mut self) -> Suite {
+        let name = std::any::type_name::<S>().rsplit("::").next().unwrap_or_default();
+        self.add(format!("snapshot::{name}"), |_| survives_a_snapshot::<S>());
+        self
+    }
+
+    /// Runs the tests that the arguments of the process select.
+    pub fn run(mut self) -> ExitCode {
+        let (scenarios, rare) = (self.scenarios, self.rare);
+        for name in scenarios.names() {
+            self.add(format!("scenario::{name}"), move |of| {
+                let scenario = of.load(&name);
+                (0..SEEDS).for_each(|seed| drop(of.passes(&scenario, seed)));
+            });
+        }
+        let description = scenarios.0().description();
+        let mut recorded = recorded_seeds();
+        for bug in description.planted {
+            for search in bug.found_by.clone() {
+                let file = format!("scenarios/{}/{}.toml", description.name, search.scenario);
+                let (bug, seed) = (bug.clone(), recorded.get_mut(&file).and_then(|bugs| bugs.remove(&bug.name)));
+                self.add(format!("planted::{}::{}", bug.name, search.scenario), move |of| {
+                    is_found(of, &bug, &search, seed);
+                });
+            }
+        }
+        self.add("declarations".into(), declarations_are_complete);
+        self.add("events".into(), move |of| every_event_happens(of, rare));
+        self.add("frozen".into(), frozen_runs_are_the_same);
+        libtest_mimic::run(&Arguments::from_args(), self.trials).exit_code()
+    }
+
+    fn add(&mut self, name: String, test: impl FnOnce(Scenarios) + Send + 'static) {
+        let scenarios = self.scenarios;
+        self.trials.push(Trial::test(name, move || {
+            test(scenarios);
+            Ok(())
+        }));
+    }
+}
+
+/// The seeds that `dst corpus run --record` found the bugs with, by scenario file and bug.
+fn recorded_seeds() -> BTreeMap<String, BTreeMap<String, u64>> {
+    let text = std::fs::read_to_string(root().join("seeds/found.lock")).unwrap_or_default();
+    sim::scenario::read("seeds/found.lock", &text).unwrap_or_else(|error| panic!("{error}"))
+}
+
+/// The recorded seed comes first: it finds the bug as long as the code is the same.
+fn is_found(of: Scenarios, bug: &PlantedInfo, Search { scenario: name, within }: &Search, recorded: Option<u64>) {
+    let scenario = of.load(name);
+    let is_found = recorded.filter(|seed| seed < within).into_iter().chain(0..*within).any(|seed| {
+        let options = RunOptions { planted: vec![bug.name.clone()], ..RunOptions::default() };
+        of.run_with(&scenario, seed, options).violations().any(|failure| bug.is_broken_by(&failure.signature))
+    });
+    assert!(is_found, "{} was not found by {name} within {within} seeds", bug.name);
+}
+
+fn declarations_are_complete(of: Scenarios) {
+    let description = of.0().description();
+    assert_eq!(description.errors(), [""; 0]);
+    assert!(!description.planted.is_empty(), "{} has no planted bugs", description.name);
+    for PlantedInfo { name, found_by, .. } in description.planted {
+        let by_swarm = found_by.iter().any(|search| search.scenario.ends_with("swarm"));
+        assert!(by_swarm, "{name}: not by a swarm, but by {found_by:?}");
+    }
+}
+
+/// A system need not report all events of its libraries. The library `raft` counts as a part of the system `raft`.
+fn every_event_happens(of: Scenarios, rare: &[&str]) {
+    let description = of.0().description();
+    let is_own = |name: &str| EVENTS.iter().any(|kind| kind.name == name && kind.module.starts_with(&description.name));
+    let events = description.events.iter().map(|event| event.name.as_str());
+    let mut unseen: BTreeSet<&str> = events.filter(|name| is_own(name) && !rare.contains(name)).collect();
+    let mut names = of.names();
+    // Swarms reach the most.
+    names.sort_by_key(|name| !name.ends_with("swarm"));
+    let scenarios: Vec<Scenario> = names.iter().map(|name| of.load(name)).collect();
+    for (seed, scenario) in (0..SEEDS_FOR_EVENTS).flat_map(|seed| scenarios.iter().map(move |each| (seed, each))) {
+        if unseen.is_empty() {
+            return;
+        }
+        let report = of.passes(scenario, seed);
+        unseen.retain(|event| !report.counters.contains_key(*event));
+    }
+    assert!(unseen.is_empty(), "events that never happened: {unseen:?}");
+}
+
+/// Every other run has a planted bug, so that failing runs are frozen too.
+fn frozen_runs_are_the_same(of: Scenarios) {
+    let (swarm, bugs) = (of.load("swarm"), of.0().description().planted);
+    for seed in 0..FROZEN {
+        let planted = (seed % 2 == 1).then(|| bugs[seed as usize / 2 % bugs.len()].name.clone()).into_iter().collect();
+        let original = of.run_with(&swarm, seed, RunOptions { planted, freeze: true, ..RunOptions::default() });
+        let text = original.frozen.expect("a frozen text was asked for");
+        let frozen = Scenario::parse("frozen.toml", &text).unwrap_or_else(|error| panic!("seed {seed}:\n{error}"));
+        let again = of.run(&frozen, 0);
+        assert_eq!((again.world, again.failure), (original.world, original.failure), "seed {seed}");
+    }
+}
+
+fn survives_a_snapshot<S: Serialize + DeserializeOwned + PartialEq + Debug + 'static>() {
+    let saved_and_loaded = async || {
+        let snapshots = Snapshots::open("snapshots").await.unwrap();
+        for seed in 1..=STATES {
+            let state: S = any(seed);
+            let mut writer = snapshots.create(seed).await.unwrap();
+            writer.put(&state).await.unwrap();
+            writer.commit().await.unwrap();
+            let loaded: S = snapshots.open_verified(seed).await.unwrap().get().await.unwrap();
+            assert_eq!(loaded, state, "seed {seed}");
+        }
+    };
+    let run = sim::simulate(1, |sim| sim.wait(sim.client("client", saved_and_loaded()), Duration::from_secs(120)));
+    let run = run.expect("the world runs");
+    assert_eq!(run.failures, []);
+    run.value.expect("it ends");
+}

@@ -1,0 +1,27 @@
+//! A lock service: leases in the log's time, with fencing tokens.
+//!
+//! A lock is granted for a *lease*. It is free again when its holder gives it back, or when the lease is over; so a
+//! holder that crashes does not block the lock for ever. Each grant has a *fencing token*, larger than all before it.
+//! What a lock protects must refuse a token that is smaller than one that it has seen: a holder that was paused may act
+//! on a lease that is over.
+//!
+//! This system is the template of a system on [`rsm`]: a state machine, a client, a workload, a check, known
+//! bugs, a swarm and a scenario.
+//!
+//! | promise | check | scenario |
+//! |---|---|---|
+//! | No client believes in a lease while another does, if clocks run within [`table::CLOCK_DRIFT`] | [`checks::MutualExclusion`](testing::checks::MutualExclusion) | `expiry` |
+//! | Tokens of a lock ascend in the order of its grants | [`checks::MutualExclusion`](testing::checks::MutualExclusion) | `expiry` |
+//! | All replicas end a lease at the same entry | [`raft::testing::checks::SameState`] | `swarm` |
+//! | A lock whose holder crashed is granted again | [`workload::each`](testing::workload::each), the final workload: it ends when the client has held each lock | `swarm` |
+//!
+//! Gray and Cheriton, "Leases: An Efficient Fault-Tolerant Mechanism for Distributed File Cache Consistency", 1989;
+//! Burrows, "The Chubby Lock Service for Loosely-Coupled Distributed Systems", 2006, section 2.4 (sequencers).
+
+pub mod client;
+pub mod events;
+pub mod table;
+pub mod testing;
+
+pub use rsm::Params;
+pub use testing::system;

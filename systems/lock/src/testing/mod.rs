@@ -1,0 +1,8 @@
+//! What tests the protocol: the system as `sim` sees it, with its parameters, workloads, checks, metrics and planted bugs.
+
+mod bugs;
+pub mod checks;
+mod system;
+pub mod workload;
+
+pub use system::system;

@@ -1,0 +1,38 @@
+//! The system as `sim` sees it.
+
+use rsm::testing::operator;
+use sim::{Cluster, DynSystem, Manifest, Phase, System};
+
+use super::checks::MutualExclusion;
+use super::workload::Acquire;
+use super::{bugs, workload};
+use crate::Params;
+use crate::events::Acquired;
+use crate::table::Table;
+
+/// A lock service on Raft.
+pub fn system() -> Box<dyn DynSystem> {
+    Box::new(Lock)
+}
+
+struct Lock;
+
+impl System for Lock {
+    type Params = Params;
+
+    fn describe(m: &mut Manifest<Self>) {
+        m.name("lock", "A lock service on Raft: leases and fencing tokens")
+            .ops::<Acquire>()
+            .events_in_module_of::<Acquired>();
+        m.workload("mixed", workload::mixed).suggest(Phase::Main, "mixed");
+        m.workload("each", workload::each).suggest(Phase::Final, "each");
+        operator::declare(m, "lock", &[rsm::SERVER]);
+        rsm::declare(m, |params| (params.options("lock"), Table::default()));
+        m.invariant::<MutualExclusion>();
+        bugs::declare(m);
+    }
+
+    fn build(&self, params: &Params, cluster: &mut Cluster) {
+        cluster.nodes(rsm::SERVER, params.replicas()).nodes("client", params.clients);
+    }
+}

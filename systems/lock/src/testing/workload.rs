@@ -1,0 +1,63 @@
+//! What clients do: they acquire locks, hold them for a while, and give them back or let their leases end.
+
+use std::time::Duration;
+
+use serde::Serialize;
+use sim::history::Op;
+use sim::{Client, rand, time};
+
+use crate::Params;
+use crate::client::{Held, acquire, release};
+
+/// A client operation: to acquire the lock of that name.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
+pub struct Acquire(pub String);
+
+impl Op for Acquire {
+    /// The grant, if there was one.
+    type Ret = Option<Held>;
+    const KINDS: &'static [&'static str] = &["acquire"];
+}
+
+kit::args! {
+    /// Arguments of `mixed` and `each`.
+    pub struct Args {
+        /// How many locks there are.
+        locks: u64 = 2,
+        /// The least and the most milliseconds of a lease.
+        lease_ms: (u64, u64) = (200, 2_000),
+        /// Share of locks that are not given back.
+        kept: f64 = 0.3,
+    } paced { think_ms: (1, 50), deadline_ms: 2_000 }
+}
+
+/// Acquires locks, holds each for at most its lease, and gives most of them back.
+pub async fn mixed(cx: Client<Params>, args: Args) {
+    let (mut client, pace) = (rsm::Client::new(rsm::servers(), cx.params.timeouts()), args.pace());
+    let once = async |_| {
+        let name = format!("l{}", rand::below(args.locks));
+        let lease = Duration::from_millis(rand::between(args.lease_ms.0, args.lease_ms.1));
+        let acquiring = acquire(&mut client, &name, lease, pace.deadline());
+        let Ok(Some(held)) = cx.record(Acquire(name.clone()), acquiring).await else { return };
+        time::sleep(rand::duration(Duration::ZERO, held.until - time::now())).await;
+        if !rand::chance(args.kept) {
+            let _ = release(&mut client, held, pace.deadline()).await;
+        }
+    };
+    pace.run(&cx, once).await;
+}
+
+/// Acquires each lock, and tries until it has it: a lock that is never granted again is a failure.
+pub async fn each(cx: Client<Params>, args: Args) {
+    let (mut client, within) = (rsm::Client::new(rsm::servers(), cx.params.timeouts()), args.pace().deadline());
+    for name in (0..args.locks).map(|lock| format!("l{lock}")) {
+        let held = loop {
+            let acquiring = acquire(&mut client, &name, Duration::from_secs(1), within);
+            match cx.record(Acquire(name.clone()), acquiring).await {
+                Ok(Some(held)) => break held,
+                _ => time::sleep(Duration::from_millis(20)).await,
+            }
+        };
+        let _ = release(&mut client, held, within).await;
+    }
+}

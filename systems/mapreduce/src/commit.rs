@@ -1,0 +1,99 @@
+//! The outputs of reduce tasks get their final names: each is the file of the attempt that the scheduler's log names.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use dfs::Client;
+use dfs::client::Error;
+use dfs::namespace::NameError;
+use rsm::{Replica, StateMachine};
+use sim::{observe, planted, reachable, time};
+
+use crate::events::Renamed;
+use crate::scheduler::{Answer, Attempt, Command, Query, Scheduler};
+use crate::{JobId, Params};
+
+/// How often the leader looks for outputs without a final name.
+const POLL: Duration = Duration::from_millis(20);
+
+/// How often the leader looks for files that are not needed any more.
+const CLEANING: Duration = Duration::from_millis(500);
+
+/// An operation on a file is given up after this time.
+const WITHIN: Duration = Duration::from_secs(2);
+
+/// The directory of the files that are not committed.
+const ATTEMPTS: &str = ".attempts";
+
+/// The file of an attempt at a reduce task.
+pub(super) fn draft(Attempt { task, number }: Attempt) -> String {
+    format!("{ATTEMPTS}/{}-{}-{number}", task.job, task.nth)
+}
+
+/// The job of such a file.
+fn job_of(draft: &str) -> Option<JobId> {
+    draft.strip_prefix(ATTEMPTS)?.strip_prefix('/')?.split('-').next()?.parse().ok()
+}
+
+/// The files of attempts, each with its job.
+///
+/// # Errors
+///
+/// As [`Client::list`].
+pub(super) async fn drafts(client: &mut Client, within: Duration) -> Result<Vec<(JobId, String)>, Error> {
+    let files = client.list(ATTEMPTS, within).await?;
+    Ok(files.into_iter().filter_map(|file| Some((job_of(&file)?, file))).collect())
+}
+
+/// The final name of an output.
+pub fn output_of(output: &str, nth: u32) -> String {
+    format!("{output}/part-{nth:05}")
+}
+
+/// Renames outputs whenever this replica leads, and removes what other attempts have left.
+pub(super) async fn name_outputs(params: Rc<Params>, replica: Replica<Scheduler>) {
+    let files = Rc::new(params.dfs.clone());
+    let work = async || {
+        let (mut client, mut cleaned) = (Client::new(&files), time::now());
+        loop {
+            time::sleep(POLL).await;
+            if time::now() > cleaned + CLEANING {
+                clean_up(&mut client, &replica).await;
+                cleaned = time::now();
+            }
+            let Answer::Unnamed(unnamed) = replica.peek(|state| state.state().query(&Query::Unnamed)) else {
+                continue;
+            };
+            for (attempt, output) in unnamed {
+                if rename(&mut client, attempt, &output).await {
+                    let _ = replica.execute(Command::Renamed(attempt.task)).await;
+                }
+            }
+        }
+    };
+    replica.while_leading(work).await;
+}
+
+/// Removes the files of finished jobs. An attempt may end after its job, so there is no last time.
+async fn clean_up(client: &mut Client, replica: &Replica<Scheduler>) {
+    for (job, file) in drafts(client, WITHIN).await.unwrap_or_default() {
+        if replica.peek(|state| state.state().is_finished(job)) && !planted!("mapreduce.late-files-stay") {
+            reachable!("mapreduce: the file of a late attempt is removed");
+            let _ = client.delete(&file, WITHIN).await;
+        }
+    }
+}
+
+/// Whether the output has its final name now.
+async fn rename(client: &mut Client, attempt: Attempt, output: &str) -> bool {
+    let Attempt { task, number } = attempt;
+    match client.rename(&draft(attempt), &output_of(output, task.nth), WITHIN).await {
+        Ok(()) => observe!(Renamed { job: task.job, task: task.nth, attempt: number }),
+        // An earlier leader has done it.
+        Err(Error::Name(NameError::NotFound | NameError::Exists)) => {
+            reachable!("mapreduce: an output has its name already")
+        }
+        Err(_) => return false,
+    }
+    true
+}

@@ -1,0 +1,98 @@
+//! MapReduce on a distributed file system: jobs in two steps, whose tasks run wherever there is a machine.
+//!
+//! A *job* says what becomes of a line of text ([`job::Job`]). Its input is in files of [`dfs`]. Each chunk is a
+//! *split*, and a *map task* turns it into pairs of keys and values. Each *reduce task* gets all pairs of its part of
+//! the keys, and writes one file. The *scheduler* assigns tasks to *workers* ([`scheduler`]). It is a replicated state
+//! machine, so a new leader goes on where the last one was.
+//!
+//! # A job of your own
+//!
+//! A job is a value that implements [`job::Job`]. [`jobs`] has some, and the list by which workers find them. This one
+//! tells for each word the longest line that it is in:
+//!
+//! ```
+//! use mapreduce::job::{BadRecord, Job, Pairs, Record, sequential};
+//!
+//! struct LongestLine;
+//!
+//! impl Job for LongestLine {
+//!     fn map(&self, record: &Record, pairs: &mut Pairs) -> Result<(), BadRecord> {
+//!         record.line.split_whitespace().for_each(|word| pairs.add(word, record.line));
+//!         Ok(())
+//!     }
+//!
+//!     fn reduce(&self, key: &str, values: &[String], line: &mut dyn FnMut(String)) {
+//!         let longest = values.iter().max_by_key(|value| value.len());
+//!         line(format!("{key}: {}", longest.map_or("", String::as_str)));
+//!     }
+//! }
+//!
+//! // What the job does on one machine.
+//! let input = [("a".to_owned(), "to be\nor not to be\n".to_owned())];
+//! assert!(sequential(&LongestLine, &input, 1)[0].contains("be: or not to be\n"));
+//! ```
+//!
+//! With a line in [`jobs::JOBS`] the system can run it. `scenarios/mapreduce/join.toml` names its job with
+//! `args = { job = "join" }`, and `cargo dst sweep scenarios/mapreduce/join.toml --seeds 100` runs it while machines
+//! fail. The output is compared with that of one machine.
+//!
+//! By default, simulations make the input of lines of a few words. A job that reads other lines draws its own: see
+//! [`job::Job::sample`] and [`jobs::Join`].
+//!
+//! # Promises
+//!
+//! | promise | check | scenario |
+//! |---|---|---|
+//! | The output of a job is that of the same job on one machine, byte for byte | [`checks::SameAsSequential`](testing::checks::SameAsSequential) | `crashes` |
+//! | Each task is committed by one attempt, whose output alone becomes visible | [`checks::CommittedOnce`](testing::checks::CommittedOnce) | `late-workers` |
+//! | A reduce task uses the output of committed map tasks only | [`checks::CommittedOnce`](testing::checks::CommittedOnce) | `late-workers` |
+//! | Without a failure or a straggler no task runs twice | `[expect]` | `no-failure` |
+//! | No attempt begins while another one of the task runs, unless that takes very long, nor when the output is in the file system | `always!` in [`scheduler`] | `stragglers` |
+//! | A job that has ended stays known, and the outputs of its map tasks go | `always!` in [`client`], and [`workload::last`](testing::workload::last) | `late-losses` |
+//! | A submission is one job, however often it is sent, and no job writes over the output of an earlier one | `always!` in [`workload`](testing::workload) | `same-output-swarm` |
+//! | A job of which the client is told that it failed never begins | `always!` in [`workload::last`](testing::workload::last) | `lost-answers` |
+//! | A job ends, whatever crashes on the way, when all is healed | [`workload::last`](testing::workload::last), the final workload | `dead-worker` |
+//!
+//! # Where tasks run
+//!
+//! A worker gets a map task whose split is on its own disk, if there is one, and reads it there. Reports have the share
+//! of such tasks as `locality`: the part of the input that needs no network (section 3.4 of the paper).
+//!
+//! # How it survives
+//!
+//! - An *attempt* of a task has a number. The scheduler's log says which attempt has done a task. The output of a map
+//!   task stays on the worker's disk. That of a reduce task is a file in the directory `.attempts`, until the
+//!   scheduler's leader gives it its final name. Files of other attempts go when the job is finished.
+//! - A worker that is silent for too long counts as failed. Its tasks are run again, also map tasks that it has done.
+//! - When no other task is left, a worker gets a *backup* attempt of one that takes much longer than others (section
+//!   3.6 of the paper).
+//! - A line on which a job has failed twice is skipped (section 4.6).
+//!
+//! # Limits
+//!
+//! - A job whose input is deleted never ends. Other jobs come before it.
+//! - The scheduler remembers each job, with some bytes for each of its tasks.
+//! - A file that somebody else puts into the output directory of a running job, under the name of an output, stays
+//!   there instead of that output.
+//!
+//! # Sources
+//!
+//! Dean and Ghemawat, "MapReduce: Simplified Data Processing on Large Clusters", OSDI 2004.
+
+pub mod client;
+pub mod commit;
+pub mod events;
+mod input;
+pub mod job;
+pub mod jobs;
+pub mod messages;
+mod outputs;
+pub mod scheduler;
+pub mod server;
+pub mod testing;
+pub mod worker;
+
+pub use testing::{Params, system};
+
+/// The number of a job: the entry of the scheduler's log that submitted it.
+pub type JobId = u64;

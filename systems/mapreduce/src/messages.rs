@@ -1,0 +1,28 @@
+//! The requests of workers to each other: for the outputs of map tasks.
+
+use serde::{Deserialize, Serialize};
+use sim::rpc::Service;
+
+use crate::job::Pair;
+use crate::scheduler::Attempt;
+
+/// The port of a worker.
+pub const PORT: u16 = 5;
+
+/// The service of a worker.
+pub struct WorkerService;
+
+impl Service for WorkerService {
+    type Request = Fetch;
+    /// None if the worker does not have it.
+    type Reply = Option<Vec<Pair>>;
+}
+
+/// Asks for the pairs that an attempt of a map task has for a reduce task.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Fetch {
+    /// The attempt of the map task.
+    pub attempt: Attempt,
+    /// The number of the reduce task.
+    pub part: u32,
+}

@@ -1,0 +1,95 @@
+//! The outputs of map tasks, on a worker's own disk: a file for each attempt, which is whole or not there.
+
+use sim::fs::{self, File};
+use sim::{always, codec, planted};
+use storage::error::Context;
+use storage::{StorageError, create_dir, replace};
+
+use crate::JobId;
+use crate::job::{Mapped, Pair};
+use crate::scheduler::Attempt;
+
+const DIR: &str = "map-outputs";
+
+fn path_of(Attempt { task, number }: Attempt) -> String {
+    format!("{DIR}/{}-{}-{number}", task.job, task.nth)
+}
+
+/// Prepares the directory.
+///
+/// # Errors
+///
+/// Those of the disk: another attempt may succeed.
+pub(super) async fn open() -> Result<(), StorageError> {
+    create_dir(DIR).await
+}
+
+/// Writes the output of an attempt, durably.
+pub(super) async fn write(attempt: Attempt, mapped: &Mapped) -> Result<(), StorageError> {
+    let mut bytes = codec::encode(&mapped.parts).expect("pairs can be encoded");
+    bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
+    let path = path_of(attempt);
+    // What a crash leaves of it, the next output replaces.
+    let draft =
+        if planted!("mapreduce.drafts-pile-up") { path.replace('/', "/draft-") } else { format!("{DIR}/draft") };
+    let file = File::create(&draft).await.context("create", &draft)?;
+    file.write_all_at(&bytes, 0).await.context("write", &draft)?;
+    replace(&file, &draft, &path).await
+}
+
+/// Reads the part of a reduce task. None if it is not there, or damaged.
+pub(super) async fn read(attempt: Attempt, part: u32) -> Option<Vec<Pair>> {
+    let bytes = fs::read(path_of(attempt)).await.ok()?;
+    let (content, sum) = bytes.split_at_checked(bytes.len().checked_sub(4)?)?;
+    if crc32c::crc32c(content).to_le_bytes() != sum && !planted!("mapreduce.damaged-outputs-used") {
+        return None;
+    }
+    let mut parts: Vec<Vec<Pair>> = codec::decode(content).ok()?;
+    (parts.len() > part as usize).then(|| parts.swap_remove(part as usize))
+}
+
+/// The jobs of which there are outputs.
+pub(super) async fn jobs() -> Vec<JobId> {
+    let names = fs::read_dir(DIR).await.unwrap_or_default();
+    let job_of = |name: &String| name.split('-').next()?.parse().ok();
+    let others = names.iter().filter(|name| job_of(name).is_none()).count();
+    always!(others <= 1, "mapreduce.one-draft", "{others} files are neither outputs nor the one that is being written");
+    let mut jobs: Vec<JobId> = names.iter().filter_map(job_of).collect();
+    jobs.dedup();
+    jobs
+}
+
+/// Removes the outputs of a job.
+pub(super) async fn remove(job: JobId) {
+    for name in fs::read_dir(DIR).await.unwrap_or_default() {
+        if name.starts_with(&format!("{job}-")) {
+            let _ = fs::remove_file(format!("{DIR}/{name}")).await;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::scheduler::TaskId;
+
+    #[test]
+    fn the_outputs_of_other_jobs_stay() {
+        let run = sim::simulate(1, |sim| {
+            let left = sim.client("worker", async {
+                open().await.unwrap();
+                let attempt = |job| Attempt { task: TaskId { job, is_map: true, nth: 0 }, number: 1 };
+                for job in [7, 71] {
+                    write(attempt(job), &Mapped::default()).await.unwrap();
+                }
+                assert_eq!(jobs().await, [7, 71]);
+                remove(7).await;
+                jobs().await
+            });
+            sim.wait(left, Duration::from_secs(1))
+        });
+        assert_eq!(run.unwrap().value.unwrap(), [71]);
+    }
+}

@@ -1,0 +1,184 @@
+//! What the scheduler is asked, and what it answers.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use sim::NodeId;
+
+use crate::JobId;
+use crate::job::Counters;
+
+/// What the scheduler goes by.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Policy {
+    /// A worker that has not reported for so long counts as failed.
+    pub silence: Duration,
+    /// A task that takes so much longer than the mean, in hundredths, gets a backup attempt; 0 is never.
+    pub straggler_percent: u32,
+    /// But not before this time.
+    pub straggler_least: Duration,
+}
+
+/// A part of the input: a chunk of a file.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Split {
+    /// The file.
+    pub file: String,
+    /// The length of the file.
+    pub len: u64,
+    /// The number of the chunk.
+    pub nth: u32,
+    /// Machines that have it.
+    pub hosts: Vec<NodeId>,
+}
+
+/// What a job is to do.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Spec {
+    /// The name of the job: see [`crate::jobs`].
+    pub job: String,
+    /// Its argument.
+    pub argument: String,
+    /// The input, in order: a map task for each split.
+    pub splits: Vec<Split>,
+    /// The number of reduce tasks, and of files in the output.
+    pub reduces: u32,
+    /// The directory of the output.
+    pub output: String,
+    /// How many jobs were finished before the directory was found free.
+    pub finished: u64,
+}
+
+/// A task.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct TaskId {
+    /// Its job.
+    pub job: JobId,
+    /// Whether it is a map task.
+    pub is_map: bool,
+    /// Its number among those of its kind.
+    pub nth: u32,
+}
+
+/// An attempt to do a task.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Attempt {
+    /// The task.
+    pub task: TaskId,
+    /// The number of the attempt, from 1.
+    pub number: u32,
+}
+
+/// Why a task is given to a worker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Reason {
+    /// It has not been tried yet.
+    First,
+    /// Attempts before have failed, or what they did is lost.
+    Again,
+    /// Another attempt takes very long.
+    Backup,
+}
+
+/// What changes the state.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Command {
+    /// Begins a job: [`Reply::Submitted`], or [`Reply::Taken`].
+    Submit(Spec),
+    /// What a worker does: [`Reply::Orders`].
+    Report {
+        /// The worker.
+        worker: NodeId,
+        /// The number of the report, greater than all before.
+        number: u64,
+        /// What it works on.
+        attempt: Option<Attempt>,
+    },
+    /// A worker has done a task: [`Reply::Done`].
+    Complete(NodeId, Attempt, Counters),
+    /// A worker has failed, on the record that begins there in its file if it was one: [`Reply::Done`].
+    Fail(Attempt, Option<u64>),
+    /// The output of a map task cannot be had: [`Reply::Done`].
+    Lost(Attempt),
+    /// The output of a reduce task has its final name: [`Reply::Done`].
+    Renamed(TaskId),
+}
+
+/// The reply to a command.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Reply {
+    /// Done.
+    Done,
+    /// The number of the job.
+    Submitted(JobId),
+    /// Another job writes its output there.
+    Taken,
+    /// What the worker is to do.
+    Orders(Orders),
+}
+
+/// What a worker is to do.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Orders {
+    /// To go on, or to wait.
+    GoOn,
+    /// Nothing: the report is older than another one.
+    Stale,
+    /// To stop: somebody else has done the task.
+    Stop,
+    /// A map task: the split, and the records to skip.
+    Map(Attempt, Work, Split, BTreeSet<u64>),
+    /// A reduce task: see [`Query::Outputs`].
+    Reduce(Attempt, Work),
+}
+
+/// What tasks of a job have in common.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Work {
+    /// The name of the job.
+    pub job: String,
+    /// Its argument.
+    pub argument: String,
+    /// The number of reduce tasks.
+    pub reduces: u32,
+}
+
+/// A question.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Query {
+    /// How far a job is: [`Answer::Status`].
+    Status(JobId),
+    /// Where the outputs of map tasks are: [`Answer::Outputs`].
+    Outputs(JobId),
+    /// Reduce tasks that are done and whose output does not have its final name: [`Answer::Unnamed`].
+    Unnamed,
+    /// How many jobs there are: [`Answer::Jobs`].
+    Jobs,
+}
+
+/// The answer to a question.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Answer {
+    /// None if there is no such job.
+    Status(Option<Status>),
+    /// For each map task the attempt that has done it, and the worker; none for those to be done.
+    Outputs(Vec<Option<(u32, NodeId)>>),
+    /// The attempts, with the directories of their outputs.
+    Unnamed(Vec<(Attempt, String)>),
+    /// How many are finished, and how many are not.
+    Jobs(u64, u64),
+}
+
+/// How far a job is.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Status {
+    /// How many map tasks are done, and how many there are.
+    pub maps: (u32, u32),
+    /// The same of reduce tasks.
+    pub reduces: (u32, u32),
+    /// Whether all of the output is there.
+    pub is_finished: bool,
+    /// What the tasks have counted.
+    pub counters: Counters,
+}

@@ -1,0 +1,379 @@
+//! The scheduler: which tasks there are, who runs them, and which attempt has done each. A replicated state machine.
+//!
+//! Workers report, and the answer may be a task. So the scheduler decides only where an entry is applied.
+
+mod commands;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+pub use commands::{Answer, Attempt, Command, Orders, Policy, Query, Reason, Reply, Spec, Split, Status, TaskId, Work};
+use kit::session::{Latest, Seen};
+use rsm::{At, StateMachine};
+use serde::{Deserialize, Serialize};
+use sim::{NodeId, always, observe, planted, reachable, sometimes};
+
+use crate::JobId;
+use crate::events::{Committed, Finished, Skipped, Started, Submitted};
+use crate::job::Counters;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Task {
+    /// The attempts under way: number, worker, and since when.
+    running: Vec<(u32, NodeId, Duration)>,
+    /// The attempt that has done it.
+    done: Option<Done>,
+    /// How many attempts there were.
+    attempts: u32,
+    /// What the last attempt that has done it has counted.
+    counters: Counters,
+    /// The attempts that have failed on each record.
+    failures: BTreeMap<u64, BTreeSet<u32>>,
+    is_renamed: bool,
+}
+
+impl Task {
+    /// Whether it must be done, or done again: what a failed worker has mapped is lost. What it has reduced is in the
+    /// file system.
+    fn is_open(&self, is_map: bool, live: &BTreeSet<NodeId>) -> bool {
+        self.done.as_ref().is_none_or(|done| is_map && !live.contains(&done.worker))
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Done {
+    attempt: u32,
+    worker: NodeId,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct JobState {
+    spec: Spec,
+    maps: Vec<Task>,
+    reduces: Vec<Task>,
+    /// How many tasks are done, and how long they took together.
+    took: (u32, Duration),
+    /// How many attempts have failed since the last one that did not, but for those that failed on a record.
+    failures: u32,
+    /// How many jobs were finished when this one was, with it.
+    finished: Option<u64>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Worker {
+    until: Duration,
+    latest: Option<Latest<Orders>>,
+}
+
+/// See the module.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Scheduler {
+    policy: Policy,
+    jobs: BTreeMap<JobId, JobState>,
+    workers: BTreeMap<NodeId, Worker>,
+}
+
+/// A job of which so many attempts in a row have failed comes after others.
+const PATIENCE: u32 = 10;
+
+/// A record that has made so many attempts fail is skipped.
+const FAILURES: usize = 2;
+
+impl StateMachine for Scheduler {
+    type Command = Command;
+    type Reply = Reply;
+    type Query = Query;
+    type Answer = Answer;
+
+    fn apply(&mut self, at: &At, command: Command) -> Reply {
+        match command {
+            Command::Submit(spec) => {
+                let is_taken = |job: &JobState| {
+                    let is_later =
+                        job.finished.is_none_or(|nth| nth > spec.finished && !planted!("mapreduce.output-shared"));
+                    is_later && job.spec.output == spec.output
+                };
+                if self.jobs.values().any(is_taken) {
+                    return Reply::Taken;
+                }
+                let maps = vec![Task::default(); spec.splits.len()];
+                let reduces = vec![Task::default(); spec.reduces as usize];
+                let job = JobState { spec, maps, reduces, took: Default::default(), failures: 0, finished: None };
+                self.jobs.insert(at.index, job);
+                observe!(Submitted { index: at.index });
+                return Reply::Submitted(at.index);
+            }
+            Command::Report { worker, number, attempt } => {
+                return Reply::Orders(self.report(at, worker, number, attempt));
+            }
+            Command::Complete(worker, attempt, counters) => self.complete(at, worker, attempt, counters),
+            Command::Fail(attempt, record) => self.fail(at, attempt, record),
+            Command::Lost(Attempt { task, number }) => {
+                // When all reduce tasks are done, an attempt that is late may still look for outputs. Nobody needs
+                // them.
+                let is_reduced = |job: &JobState| job.reduces.iter().all(|task| task.done.is_some());
+                let is_needed = !self.jobs.get(&task.job).is_some_and(is_reduced);
+                let task = self.task(task).filter(|_| is_needed);
+                let is_done = |task: &&mut Task| task.done.as_ref().is_some_and(|done| done.attempt == number);
+                if let Some(task) = task.filter(is_done).filter(|_| !planted!("mapreduce.lost-outputs-ignored")) {
+                    reachable!("mapreduce: the output of a map task is lost");
+                    task.done = None;
+                }
+            }
+            Command::Renamed(task) => {
+                if let Some(task) = self.task(task) {
+                    task.is_renamed = true;
+                }
+                let finished = self.finished();
+                let job = self.jobs.get_mut(&task.job).filter(|job| job.finished.is_none());
+                if let Some(job) = job.filter(|job| job.reduces.iter().all(|task| task.is_renamed)) {
+                    job.finished = Some(finished + 1);
+                    job.spec.splits.clear();
+                    observe!(Finished { index: at.index, job: task.job });
+                }
+            }
+        }
+        Reply::Done
+    }
+
+    fn query(&self, query: &Query) -> Answer {
+        match query {
+            Query::Status(job) => Answer::Status(self.jobs.get(job).map(JobState::status)),
+            Query::Outputs(job) => {
+                let maps = self.jobs.get(job).map_or(&[][..], |job| &job.maps);
+                let done = |task: &Task| task.done.as_ref().map(|done| (done.attempt, done.worker));
+                Answer::Outputs(maps.iter().map(done).collect())
+            }
+            Query::Unnamed => {
+                let unnamed = self.jobs.iter().flat_map(|(id, job)| job.unnamed(*id));
+                Answer::Unnamed(unnamed.collect())
+            }
+            Query::Jobs => Answer::Jobs(self.finished(), self.jobs.len() as u64 - self.finished()),
+        }
+    }
+}
+
+impl JobState {
+    fn status(&self) -> Status {
+        let is_finished = self.finished.is_some();
+        let progress = |tasks: &[Task]| {
+            // An output may have been lost after the last reduce task had read it.
+            let done = tasks.iter().filter(|task| is_finished || task.done.is_some()).count();
+            (done as u32, tasks.len() as u32)
+        };
+        let mut counters = Counters::new();
+        for (name, count) in self.maps.iter().flat_map(|task| &task.counters) {
+            *counters.entry(name.clone()).or_default() += count;
+        }
+        let (maps, reduces) = (progress(&self.maps), progress(&self.reduces));
+        Status { maps, reduces, is_finished, counters }
+    }
+
+    fn unnamed(&self, id: JobId) -> impl Iterator<Item = (Attempt, String)> {
+        let tasks = (0..).zip(&self.reduces).filter(|(_, task)| !task.is_renamed);
+        tasks.filter_map(move |(nth, task)| {
+            let task_id = TaskId { job: id, is_map: false, nth };
+            let number = task.done.as_ref()?.attempt;
+            let number = if planted!("mapreduce.newest-attempt-named") { task.attempts } else { number };
+            Some((Attempt { task: task_id, number }, self.spec.output.clone()))
+        })
+    }
+
+    fn work(&self) -> Work {
+        let Spec { job, argument, reduces, .. } = self.spec.clone();
+        Work { job, argument, reduces }
+    }
+}
+
+impl Scheduler {
+    /// A scheduler without jobs.
+    pub fn new(policy: Policy) -> Scheduler {
+        Scheduler { policy, jobs: BTreeMap::new(), workers: BTreeMap::new() }
+    }
+
+    /// Whether all of a job's output is there.
+    pub(super) fn is_finished(&self, job: JobId) -> bool {
+        self.jobs.get(&job).is_some_and(|job| job.finished.is_some())
+    }
+
+    /// How many jobs are finished.
+    fn finished(&self) -> u64 {
+        self.jobs.values().filter(|job| job.finished.is_some()).count() as u64
+    }
+
+    fn task(&mut self, id: TaskId) -> Option<&mut Task> {
+        let job = self.jobs.get_mut(&id.job)?;
+        let tasks = if id.is_map { &mut job.maps } else { &mut job.reduces };
+        tasks.get_mut(id.nth as usize)
+    }
+
+    fn report(&mut self, at: &At, worker: NodeId, number: u64, attempt: Option<Attempt>) -> Orders {
+        let known = self.workers.entry(worker).or_default();
+        match Latest::seen(known.latest.as_ref(), number) {
+            Seen::Answered(orders) => return orders.clone(),
+            Seen::Stale => return Orders::Stale,
+            Seen::New => known.until = at.now + self.policy.silence,
+        }
+        let live: BTreeSet<NodeId> =
+            self.workers.iter().filter(|(_, worker)| at.now < worker.until).map(|(id, _)| *id).collect();
+        for (id, job) in self.jobs.iter_mut().filter(|(_, job)| job.finished.is_none()) {
+            for (is_map, tasks) in [(true, &mut job.maps), (false, &mut job.reduces)] {
+                for (nth, task) in (0..).zip(tasks) {
+                    let is_running = |(number, by, _): &(u32, NodeId, Duration)| {
+                        let this = Attempt { task: TaskId { job: *id, is_map, nth }, number: *number };
+                        // A worker that does not know of a task has crashed, or never heard of it.
+                        live.contains(by) && (*by != worker || attempt == Some(this))
+                    };
+                    task.running.retain(is_running);
+                }
+            }
+        }
+        let orders = match attempt {
+            None => self.assign(at, worker, &live),
+            Some(Attempt { task, number }) => {
+                let is_open = |open: &&mut Task| open.is_open(task.is_map, &live);
+                match self.task(task).filter(is_open) {
+                    Some(task) => {
+                        // The worker counts as failed, and is not.
+                        if !task.running.iter().any(|(running, ..)| *running == number) {
+                            reachable!("mapreduce: a worker that counted as failed goes on");
+                            task.running.push((number, worker, at.now));
+                        }
+                        Orders::GoOn
+                    }
+                    None => Orders::Stop,
+                }
+            }
+        };
+        self.workers.get_mut(&worker).expect("it has reported").latest = Some(Latest::new(number, orders.clone()));
+        orders
+    }
+
+    /// Finds a task for a worker that has none.
+    fn assign(&mut self, at: &At, worker: NodeId, live: &BTreeSet<NodeId>) -> Orders {
+        let mut jobs: Vec<_> = self.jobs.iter_mut().filter(|(_, job)| job.finished.is_none()).collect();
+        // One without a chance does not keep the others waiting.
+        jobs.sort_by_key(|(_, job)| job.failures / PATIENCE);
+        for (id, job) in jobs {
+            if job.reduces.iter().all(|task| task.done.is_some()) {
+                continue;
+            }
+            let is_there = |task: &Task| !task.is_open(true, live);
+            let is_idle = |task: &Task| task.running.is_empty() && !is_there(task);
+            let is_local = |nth: usize| job.spec.splits[nth].hosts.contains(&worker);
+            let idle = (0..job.maps.len()).filter(|nth| is_idle(&job.maps[*nth]));
+            let map = idle.min_by_key(|nth| (!is_local(*nth), *nth));
+            let all_mapped = job.maps.iter().all(is_there);
+            let is_left = |task: &Task| task.running.is_empty() && task.is_open(false, live);
+            let reduce = || job.reduces.iter().position(is_left).filter(|_| all_mapped);
+            let found = map.map(|nth| (true, nth)).or_else(|| reduce().map(|nth| (false, nth)));
+            let backup = || job.straggler(at.now, worker, &self.policy, live).map(|found| (found, true));
+            let Some(((is_map, nth), is_backup)) = found.map(|found| (found, false)).or_else(backup) else { continue };
+            let task = if is_map { &mut job.maps[nth] } else { &mut job.reduces[nth] };
+            let reason = match task.attempts {
+                0 => Reason::First,
+                _ if is_backup => Reason::Backup,
+                _ => Reason::Again,
+            };
+            let others = task.running.len();
+            let is_needed = others == usize::from(is_backup) && (is_map || task.done.is_none());
+            always!(is_needed, "mapreduce.no-needless-attempts", "task {nth} is done, or has {others} attempts");
+            task.attempts += 1;
+            let number = task.attempts;
+            task.running.push((number, worker, at.now));
+            let tasks = if is_map { &job.maps } else { &job.reduces };
+            let at_once = tasks.iter().flat_map(|task| &task.running).any(|(_, by, _)| *by != worker);
+            sometimes!(at_once && is_map, "mapreduce: map tasks run at the same time");
+            sometimes!(at_once && !is_map, "mapreduce: reduce tasks run at the same time");
+            let task = &tasks[nth];
+            let skipped =
+                task.failures.iter().filter(|(_, failures)| failures.len() >= FAILURES).map(|(at, _)| *at).collect();
+            observe!(Started { index: at.index, job: *id, is_map, task: nth as u32, attempt: number, reason });
+            let attempt = Attempt { task: TaskId { job: *id, is_map, nth: nth as u32 }, number };
+            return match is_map {
+                true => Orders::Map(attempt, job.work(), job.spec.splits[nth].clone(), skipped),
+                false => Orders::Reduce(attempt, job.work()),
+            };
+        }
+        Orders::GoOn
+    }
+
+    fn complete(&mut self, at: &At, worker: NodeId, Attempt { task: id, number }: Attempt, counters: Counters) {
+        let is_live = |worker: &NodeId| self.workers.get(worker).is_some_and(|worker| at.now < worker.until);
+        let live: BTreeSet<NodeId> = self.workers.keys().copied().filter(is_live).collect();
+        let Some(task) = self.task(id) else { return };
+        let since = task.running.iter().find(|(running, ..)| *running == number).map(|(.., since)| *since);
+        task.running.retain(|(running, ..)| *running != number);
+        let is_kept = |done: &Done| !id.is_map || live.contains(&done.worker);
+        let is_there =
+            task.done.as_ref().is_some_and(|done| is_kept(done) || planted!("mapreduce.dead-workers-trusted"));
+        if is_there && !planted!("mapreduce.both-attempts-committed") {
+            reachable!("mapreduce: a second attempt completes a task");
+            let is_done = task.done.as_ref().is_some_and(is_kept) || !live.contains(&worker);
+            always!(
+                is_done,
+                "mapreduce.work-counts",
+                "task {} is done, and its output is with a failed worker",
+                id.nth
+            );
+            return;
+        }
+        task.done = Some(Done { attempt: number, worker });
+        if !planted!("mapreduce.counters-added-again") {
+            task.counters.clear();
+        }
+        for (name, count) in counters {
+            *task.counters.entry(name).or_default() += count;
+        }
+        if !id.is_map {
+            task.running.clear();
+        }
+        observe!(Committed { index: at.index, job: id.job, is_map: id.is_map, task: id.nth, attempt: number });
+        if let Some((since, job)) = since.zip(self.jobs.get_mut(&id.job)) {
+            job.failures = 0;
+            job.took.0 += 1;
+            job.took.1 += at.now.saturating_sub(since);
+        }
+    }
+
+    fn fail(&mut self, at: &At, Attempt { task: id, number }: Attempt, record: Option<u64>) {
+        let Some(task) = self.task(id) else { return };
+        task.running.retain(|(running, ..)| *running != number);
+        let Some(offset) = record else {
+            // Somebody may have deleted the input.
+            self.jobs.get_mut(&id.job).expect("it has the task").failures += 1;
+            return;
+        };
+        let failures = task.failures.entry(offset).or_default();
+        // A repeated message counts once.
+        if failures.insert(number) && failures.len() == FAILURES {
+            observe!(Skipped { index: at.index, job: id.job, task: id.nth, offset });
+        }
+    }
+}
+
+impl JobState {
+    /// A task whose only attempt takes much longer than others did.
+    fn straggler(
+        &self,
+        now: Duration,
+        worker: NodeId,
+        policy: &Policy,
+        live: &BTreeSet<NodeId>,
+    ) -> Option<(bool, usize)> {
+        let (done, took) = self.took;
+        if policy.straggler_percent == 0 || done == 0 {
+            return None;
+        }
+        let most = (took / done * policy.straggler_percent / 100).max(policy.straggler_least);
+        let is_late = |task: &Task, is_map| match task.running[..] {
+            [(_, by, since)] => task.is_open(is_map, live) && by != worker && now > since + most,
+            _ => false,
+        };
+        let map = self.maps.iter().position(|task| is_late(task, true)).map(|nth| (true, nth));
+        map.or_else(|| self.reduces.iter().position(|task| is_late(task, false)).map(|nth| (false, nth)))
+    }
+}
+
+#[cfg(test)]
+mod tests;

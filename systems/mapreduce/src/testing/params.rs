@@ -1,0 +1,53 @@
+//! The parameters of the system: the keys of `[system]` in a scenario.
+
+use std::time::Duration;
+
+use crate::scheduler::Policy;
+
+kit::args! {
+    /// The keys of `[system]`. The table `dfs` has those of the file system: its `servers` are the masters as well as
+    /// the schedulers, and its `clients` submit jobs. The first `chunkservers` machines have chunks.
+    pub struct Params {
+        /// The file system.
+        dfs: dfs::Params = dfs::Params::default(),
+        /// The number of machines: 1 to 1,000.
+        #[schemars(range(min = 1, max = 1_000))]
+        machines: usize = 5,
+        /// The last so many machines are workers: 1 to 1,000.
+        #[schemars(range(min = 1, max = 1_000))]
+        workers: usize = 4,
+        /// How often a worker reports to the scheduler: every 1 ms to one minute.
+        #[schemars(range(min = 1, max = 60_000))]
+        report_ms: u64 = 100,
+        /// A worker that has not reported for so long is taken for dead.
+        #[schemars(range(min = 1, max = 3_600_000))]
+        silence_ms: u64 = 600,
+        /// How long a worker takes for a record, in microseconds.
+        #[schemars(range(max = 60_000_000))]
+        record_us: u64 = 200,
+        /// A task that takes so much longer than the mean, in hundredths, gets a backup attempt; 0 is never.
+        #[schemars(range(max = 1_000_000))]
+        straggler_percent: u32 = 300,
+        /// But not before so many milliseconds.
+        #[schemars(range(max = 3_600_000))]
+        straggler_ms: u64 = 300,
+    }
+}
+
+impl Params {
+    /// What the scheduler goes by.
+    pub fn policy(&self) -> Policy {
+        Policy {
+            silence: Duration::from_millis(self.silence_ms),
+            straggler_percent: self.straggler_percent,
+            straggler_least: Duration::from_millis(self.straggler_ms),
+        }
+    }
+
+    /// What does not go together, if something does not.
+    pub fn problem(&self) -> Option<String> {
+        let most = self.dfs.chunkservers.max(self.workers);
+        let too_many = format!("{most} chunkservers or workers need as many machines, and there are {}", self.machines);
+        self.dfs.problem().or((most > self.machines).then_some(too_many))
+    }
+}

@@ -1,0 +1,78 @@
+//! The system as `sim` sees it.
+
+use dfs::events::{
+    Acked, Applied, Confirmed, Copies, Damaged, Dropped, Forgot, Joined, Leads, Leased, Members, Replicas,
+};
+use dfs::server::MASTER;
+use dfs::testing::checks::{DamageHasACause, NothingStaleServed, OnAllMembers, OneOfEach, OnePrimary};
+use rsm::testing::operator;
+use sim::{Cluster, DynSystem, Manifest, Phase, System};
+
+use super::checks::{CommittedOnce, Run, SameAsSequential};
+use super::metrics::Completion;
+use super::{bugs, workload};
+use crate::events::{Mapped, MappedLocally, Started};
+use crate::server::{MACHINE, SCHEDULER};
+use crate::{Params, server};
+
+/// MapReduce on a distributed file system.
+pub fn system() -> Box<dyn DynSystem> {
+    Box::new(MapReduce)
+}
+
+struct MapReduce;
+
+impl System for MapReduce {
+    type Params = Params;
+
+    fn describe(m: &mut Manifest<Self>) {
+        m.name("mapreduce", "MapReduce on the distributed file system: a scheduler on Raft, and workers")
+            .role(MASTER, server::boot_master)
+            .role(SCHEDULER, server::boot_scheduler)
+            .role(MACHINE, server::boot_machine)
+            .client_role("client")
+            .ops::<Run>()
+            .events_in_module_of::<Started>()
+            .event::<Leased>()
+            .event::<Members>()
+            .event::<Replicas>()
+            .event::<Copies>()
+            .event::<Joined>()
+            .event::<Forgot>()
+            .event::<Leads>()
+            .event::<Confirmed>()
+            .event::<Applied>()
+            .event::<Acked>()
+            .event::<Damaged>()
+            .event::<Dropped>();
+        m.workload("jobs", workload::jobs)
+            .workload("last", workload::last)
+            .suggest(Phase::Main, "jobs")
+            .suggest(Phase::Final, "last");
+        operator::declare(m, "mapreduce", &[MASTER, SCHEDULER]);
+        rsm::testing::checks::declare(m);
+        m.check::<SameAsSequential>()
+            .invariant::<CommittedOnce>()
+            .invariant::<OnAllMembers>()
+            .invariant::<OnePrimary>()
+            .invariant::<NothingStaleServed>()
+            .invariant::<DamageHasACause>()
+            .protected::<OneOfEach>()
+            .consistency::<Completion>()
+            .work::<Mapped>()
+            .work::<MappedLocally>()
+            .share::<MappedLocally, Mapped>("locality");
+        bugs::declare(m);
+    }
+
+    fn build(&self, params: &Params, cluster: &mut Cluster) {
+        if let Some(problem) = params.problem() {
+            cluster.refuse(problem);
+        }
+        cluster
+            .nodes(MASTER, params.dfs.replicas())
+            .nodes(SCHEDULER, params.dfs.replicas())
+            .nodes(MACHINE, params.machines)
+            .nodes("client", params.dfs.clients);
+    }
+}

@@ -1,0 +1,262 @@
+//! What clients do: they write texts, run jobs on them, and read the output.
+
+use std::cell::RefCell;
+use std::time::Duration;
+
+use dfs::client::Error;
+use dfs::namespace::NameError;
+use kit::workload::Zipf;
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer};
+use sim::{Client as Context, OpError, always, rand, time};
+use twox_hash::XxHash3_64;
+
+use super::checks::{JobResult, Run};
+use super::metrics;
+use crate::client::{Client, Submission, SubmitError};
+use crate::job::{Job, sequential};
+use crate::{JobId, Params, jobs};
+
+kit::args! {
+    /// Arguments of `jobs` and `last`.
+    pub struct Jobs {
+        /// The job; any if it is empty.
+        #[serde(deserialize_with = "known_job")]
+        job: String = String::new(),
+        /// How many files the input has: 1 to 1,000.
+        #[schemars(range(min = 1, max = 1_000))]
+        files: u32 = 3,
+        /// How many chunks each of them has, the last one in part: 1 to 1,000.
+        #[schemars(range(min = 1, max = 1_000))]
+        chunks: u32 = 3,
+        /// The number of reduce tasks: 1 to 1,000.
+        #[schemars(range(min = 1, max = 1_000))]
+        reduces: u32 = 3,
+        /// The least bytes of a word.
+        word_bytes: usize = 0,
+        /// Share of lines that some jobs cannot handle, 0 to 1.
+        bad: f64 = 0.0,
+        /// Share of jobs whose files are all empty, 0 to 1.
+        empty: f64 = 0.0,
+        /// Share of jobs that run again, 0 to 1: with the same output directory, which is emptied.
+        again: f64 = 0.2,
+        /// Whether the n-th jobs of all clients have the same output directory. One at a time gets it.
+        same_output: bool = false,
+    } paced { think_ms: (1, 100), deadline_ms: 20_000 }
+}
+
+/// Reads the name of a job, or an empty one.
+fn known_job<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
+    let (name, known) = (String::deserialize(from)?, jobs::names());
+    match name.is_empty() || known.contains(&name.as_str()) {
+        true => Ok(name),
+        false => Err(D::Error::custom(format!("expected one of {}, found `{name}`", known.join(", ")))),
+    }
+}
+
+/// Runs one job after another.
+pub async fn jobs(cx: Context<Params>, args: Jobs) {
+    let (mut client, pace) = (Client::new(&cx.params), args.pace());
+    pace.run(&cx, async |number| drop(run(&cx, &mut client, &args, number).await)).await;
+}
+
+sim::node_local! {
+    /// The jobs of this client that have ended.
+    static ENDED: RefCell<Vec<JobId>> = RefCell::default();
+
+    /// The directories of jobs that never began.
+    static FAILED: RefCell<Vec<String>> = RefCell::default();
+}
+
+/// Waits until no job is left, and nothing of those that have ended but their output. Looks for output of jobs that
+/// have failed, and runs one more job. It does not give up: when all is healed, a job that does not end is a failure.
+pub async fn last(cx: Context<Params>, args: Jobs) {
+    let mut client = Client::new(&cx.params);
+    all_finished(&mut client).await;
+    for job in ENDED.with(RefCell::take) {
+        let _ = client.wait(job, args.pace().deadline()).await;
+        while client.has_leftovers(job, Duration::from_secs(1)).await != Ok(false) {
+            time::sleep(Duration::from_millis(50)).await;
+        }
+    }
+    for output in FAILED.with(RefCell::take) {
+        let files = loop {
+            if let Ok(files) = client.files.list(&output, args.pace().deadline()).await {
+                break files;
+            }
+        };
+        always!(
+            files.is_empty(),
+            "mapreduce.failed-is-without-effect",
+            "a job that has not begun has written {files:?}"
+        );
+    }
+    let mut number = 1 << 40;
+    while cx.index == 0 && run(&cx, &mut client, &args, number).await.is_err() {
+        number += 1;
+        all_finished(&mut client).await;
+    }
+}
+
+async fn all_finished(client: &mut Client) {
+    while client.jobs(Duration::from_secs(1)).await.map(|(_, others)| others) != Ok(0) {
+        time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+/// Lines for a job, of this length together at least: its own, or a few words, and now and then a line that is much
+/// longer.
+fn text(job: &dyn Job, bytes: usize, word: usize, bad: f64) -> String {
+    let (words, mut text) = (Zipf::new(40, 1), String::new());
+    while text.len() < bytes {
+        let is_bad = rand::chance(bad);
+        if let Some(line) = job.sample().filter(|_| !is_bad) {
+            text += &(line + "\n");
+            continue;
+        }
+        let count = match () {
+            () if is_bad => 0,
+            () if text.len() + 400 < bytes && rand::chance(0.03) => 80,
+            () => rand::between(2, 9),
+        };
+        // Some words have letters of two bytes.
+        let name = |nth: u64| format!("w{nth}{}", if nth % 5 == 4 { "é" } else { "" });
+        let line: Vec<String> = (0..count).map(|_| format!("{:_<word$}", name(words.draw()))).collect();
+        text += &(line.join(" ") + "\n");
+    }
+    text
+}
+
+/// A job with its input, as it was drawn.
+struct Drawn {
+    name: &'static str,
+    argument: String,
+    input: Vec<(String, String)>,
+    run: Run,
+}
+
+fn draw(args: &Jobs, directory: &str, chunk: usize) -> Drawn {
+    let known = jobs::names();
+    let name = match args.job.as_str() {
+        "" => known[rand::below(known.len() as u64) as usize],
+        name => known.iter().find(|job| **job == name).expect("arguments name known jobs"),
+    };
+    let find = |argument| jobs::find(name, argument).expect("it is known");
+    let (mut input, is_empty) = (Vec::new(), rand::chance(args.empty));
+    for nth in 0..args.files {
+        // The last chunk may have a few bytes, or nearly all.
+        let bytes = chunk * args.chunks as usize - rand::below(chunk as u64 * 7 / 8) as usize - chunk / 8;
+        let bytes = if is_empty { 0 } else { bytes };
+        let mut text = text(&*find(""), bytes, args.word_bytes, args.bad);
+        // The last line may be without its end.
+        if rand::chance(0.2) {
+            text.pop();
+        }
+        input.push((format!("{directory}/{nth}"), text));
+    }
+    let argument = match name {
+        "grep" => "w1 ".to_owned(),
+        "sort" => bounds(&input, args.reduces),
+        _ => String::new(),
+    };
+    let expected = sequential(&*find(&argument), &input, args.reduces);
+    let expected = expected.iter().map(|file| XxHash3_64::oneshot(file.as_bytes())).collect();
+    let count = || input.iter().map(|(_, text)| text.split_whitespace().count() as u64).sum();
+    let words = (name == "word-count").then(count);
+    Drawn { name, argument, input, run: Run { job: name.to_owned(), expected, words } }
+}
+
+async fn run(cx: &Context<Params>, client: &mut Client, args: &Jobs, number: u64) -> Result<JobResult, OpError> {
+    let (deadline, index) = (args.pace().deadline(), cx.index);
+    let Drawn { name, argument, input, run } =
+        draw(args, &format!("in-{index}-{number}"), cx.params.dfs.chunk_bytes as usize);
+    for (path, text) in &input {
+        write(client, path, text, deadline).await?;
+    }
+    let files: Vec<String> = input.into_iter().map(|(path, _)| path).collect();
+    let output = match args.same_output {
+        true => format!("out-{number}"),
+        false => format!("out-{index}-{number}"),
+    };
+    let submission =
+        Submission { job: name, argument: &argument, input: &files, reduces: args.reduces, output: &output };
+    let id = 2 * (number * 100 + index as u64);
+    let ran = cx.record(run.clone(), run_once(client, &submission, args, id)).await?;
+    if rand::chance(0.2) {
+        let again = client.submit(&submission, deadline).await;
+        always!(again.is_err(), "mapreduce.outputs-are-not-overwritten", "{output} has the output of a job");
+    }
+    if cx.running() && rand::chance(args.again) {
+        for file in client.files.list(&output, deadline).await? {
+            client.files.delete(&file, deadline).await?;
+        }
+        cx.record(run, run_once(client, &submission, args, id + 1)).await?;
+    }
+    Ok(ran)
+}
+
+/// Submits a job, waits for its end, and reads its output.
+async fn run_once(client: &mut Client, job: &Submission<'_>, args: &Jobs, id: u64) -> Result<JobResult, OpError> {
+    let deadline = args.pace().deadline();
+    metrics::begun(id);
+    let submitted = client.submit(job, deadline).await;
+    let is_taken = matches!(submitted, Err(SubmitError::Files(Error::Name(NameError::Exists))));
+    always!(!is_taken || args.same_output, "mapreduce.a-submission-is-one-job", "another job writes to {}", job.output);
+    let submitted = submitted.map_err(OpError::from);
+    if submitted == Err(OpError::Failed) && !args.same_output {
+        FAILED.with(|failed| failed.borrow_mut().push(job.output.to_owned()));
+    }
+    let number = submitted?;
+    let status = client.wait(number, deadline).await?;
+    metrics::done(id);
+    ENDED.with(|ended| ended.borrow_mut().push(number));
+    // The job has run, whatever keeps the client from its output.
+    let output = read(client, job.output, deadline).await.map_err(|_| OpError::Unknown)?;
+    let words = (job.job == "word-count").then(|| status.counters.get("words").copied().unwrap_or(0));
+    Ok(JobResult { output, words })
+}
+
+/// A hash of each file in a directory, in the order of their names.
+async fn read(client: &mut Client, directory: &str, within: Duration) -> Result<Vec<u64>, Error> {
+    let mut hashes = Vec::new();
+    for file in client.files.list(directory, within).await? {
+        let len = client.files.len(&file, within).await?;
+        hashes.push(XxHash3_64::oneshot(&client.files.read(&file, 0, len as usize, within).await?));
+    }
+    Ok(hashes)
+}
+
+async fn write(client: &mut Client, path: &str, text: &str, within: Duration) -> Result<(), OpError> {
+    match client.files.create(path, within).await {
+        Ok(()) | Err(Error::Name(NameError::Exists)) => {}
+        Err(error) => return Err(error.into()),
+    }
+    Ok(client.files.write(path, 0, text.as_bytes(), within).await?)
+}
+
+/// Lines that part a sample of the input evenly.
+fn bounds(input: &[(String, String)], parts: u32) -> String {
+    let mut sample: Vec<&str> = input.iter().flat_map(|(_, text)| text.lines().step_by(5)).collect();
+    sample.sort_unstable();
+    let nth = |part| sample.get(sample.len() * part as usize / parts as usize).copied();
+    (1..parts).filter_map(nth).collect::<Vec<_>>().join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use serde::de::value::{Error, MapDeserializer};
+
+    use super::*;
+
+    #[test]
+    fn a_job_that_nobody_knows_is_an_error() {
+        let read = |job: &str| {
+            let table = MapDeserializer::<_, Error>::new([("job", job)].into_iter());
+            Jobs::deserialize(table).map(|args| args.job).map_err(|error| error.to_string())
+        };
+        assert_eq!(read("").unwrap(), "");
+        assert_eq!(read("grep").unwrap(), "grep");
+        let error = read("grpe").unwrap_err();
+        assert!(error.starts_with("expected one of word-count, ") && error.ends_with(", found `grpe`"), "{error}");
+    }
+}

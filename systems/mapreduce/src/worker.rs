@@ -1,0 +1,226 @@
+//! A worker: it does one task at a time, and keeps the outputs of its map tasks.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::time::Duration;
+
+use dfs::Client;
+use dfs::client::Error;
+use dfs::namespace::NameError;
+use sim::rpc::{CallOptions, Incoming, RpcError, Server};
+use sim::sync::Notify;
+use sim::task::JoinHandle;
+use sim::{NodeId, always, buggify, node, observe, planted, rpc, sometimes, task, time};
+
+use crate::events::{Fetched, Mapped, MappedLocally};
+use crate::job::{Counters, Pair, Pairs, Record};
+use crate::messages::{Fetch, PORT, WorkerService};
+use crate::scheduler::{Answer, Attempt, Command, Orders, Query, Reply, Split, TaskId, Work};
+use crate::server::scheduler_client;
+use crate::{Params, commit, input, job, jobs, outputs};
+
+/// An operation on a file is given up after this time, and so is the attempt.
+const WITHIN: Duration = Duration::from_secs(10);
+
+/// How often a worker looks for outputs that nobody needs any more.
+const TIDYING: Duration = Duration::from_millis(500);
+
+/// So many records are one step for the processor.
+const STEP: usize = 8;
+
+/// Runs a worker.
+pub async fn boot(params: Rc<Params>) {
+    storage::restart(outputs::open).await;
+    let here = Rc::new(Worker {
+        me: node::this(),
+        params,
+        working: RefCell::new(None),
+        news: Notify::new(),
+        reports: Cell::new(u64::from(node::incarnation()) << 32),
+    });
+    task::spawn(here.clone().report());
+    task::spawn(here.clone().tidy());
+    let mut server = Server::<WorkerService>::bind(PORT).expect("the port is free");
+    loop {
+        let Incoming { request: Fetch { attempt, part }, responder, .. } = server.recv().await;
+        task::spawn(async move { responder.send(&outputs::read(attempt, part).await) });
+    }
+}
+
+struct Worker {
+    me: NodeId,
+    params: Rc<Params>,
+    /// The task under way.
+    working: RefCell<Option<(Attempt, JoinHandle<()>)>>,
+    /// The task is done.
+    news: Notify,
+    reports: Cell<u64>,
+}
+
+/// Why an attempt has failed: on a record, or otherwise.
+struct Failed(Option<u64>);
+
+impl From<Error> for Failed {
+    fn from(_: Error) -> Failed {
+        Failed(None)
+    }
+}
+
+impl Worker {
+    /// Reports to the scheduler, and does what it says.
+    async fn report(self: Rc<Self>) {
+        let mut scheduler = scheduler_client(&self.params);
+        loop {
+            self.reports.set(self.reports.get() + 1);
+            let attempt = self.working.borrow().as_ref().map(|(attempt, _)| *attempt);
+            let report = Command::Report { worker: self.me, number: self.reports.get(), attempt };
+            let deadline = time::now() + self.params.policy().silence;
+            if let Ok(Reply::Orders(orders)) = scheduler.command(report, deadline).await {
+                match orders {
+                    Orders::Map(attempt, ..) | Orders::Reduce(attempt, _) => {
+                        let work = self.clone().work(attempt, orders);
+                        *self.working.borrow_mut() = Some((attempt, task::spawn(work)));
+                    }
+                    Orders::Stop => self.stop(),
+                    Orders::GoOn => {}
+                    Orders::Stale => {
+                        always!(
+                            false,
+                            "mapreduce.no-report-is-stale",
+                            "the scheduler knows a later report than the last"
+                        );
+                    }
+                }
+            }
+            let _ = time::timeout(Duration::from_millis(self.params.report_ms), self.news.notified()).await;
+        }
+    }
+
+    fn stop(&self) {
+        if let Some((_, task)) = self.working.borrow_mut().take() {
+            task.abort();
+        }
+    }
+
+    /// Removes the outputs of finished jobs.
+    async fn tidy(self: Rc<Self>) {
+        let mut scheduler = scheduler_client(&self.params);
+        loop {
+            time::sleep(TIDYING).await;
+            for job in outputs::jobs().await {
+                let status = scheduler.query(Query::Status(job), time::now() + WITHIN).await;
+                if let Ok(Answer::Status(Some(status))) = status
+                    && status.is_finished
+                {
+                    outputs::remove(job).await;
+                }
+            }
+        }
+    }
+
+    async fn work(self: Rc<Self>, attempt: Attempt, orders: Orders) {
+        let done = match &orders {
+            _ if buggify!("mapreduce.attempt-fails") => Err(Failed(None)),
+            Orders::Map(_, work, split, skipped) => self.map(attempt, work, split, skipped).await,
+            Orders::Reduce(_, work) => self.reduce(attempt, work).await.map(|()| Counters::new()),
+            _ => return,
+        };
+        let command = match done {
+            Ok(counters) => Command::Complete(self.me, attempt, counters),
+            Err(Failed(record)) => Command::Fail(attempt, record),
+        };
+        let mut scheduler = scheduler_client(&self.params);
+        // The scheduler knows a repeated message by the attempt.
+        while scheduler.command(command.clone(), time::now() + WITHIN).await.is_err() {}
+        let ended = self.working.borrow_mut().take().map(|(attempt, _)| attempt);
+        always!(ended == Some(attempt), "mapreduce.one-task-at-a-time", "{attempt:?} ends, and {ended:?} is under way");
+        self.news.notify_one();
+    }
+
+    async fn map(
+        &self,
+        attempt: Attempt,
+        work: &Work,
+        split: &Split,
+        skipped: &BTreeSet<u64>,
+    ) -> Result<Counters, Failed> {
+        let job = jobs::find(&work.job, &work.argument).ok_or(Failed(None))?;
+        let mut client = Client::new(&Rc::new(self.params.dfs.clone()));
+        let lines = input::lines(&mut client, split, self.params.dfs.chunk_bytes.into(), WITHIN).await?;
+        let mut pairs = Pairs::default();
+        for lines in lines.chunks(STEP) {
+            time::sleep(Duration::from_micros(self.params.record_us) * lines.len() as u32).await;
+            for (offset, line) in lines.iter().filter(|(offset, _)| !skipped.contains(offset)) {
+                job.map(&Record { file: &split.file, line }, &mut pairs).map_err(|_| Failed(Some(*offset)))?;
+            }
+        }
+        let mapped = job::partition(&*job, pairs, work.reduces);
+        outputs::write(attempt, &mapped).await.map_err(|_| Failed(None))?;
+        let (job, task) = (attempt.task.job, attempt.task.nth);
+        match split.hosts.contains(&self.me) {
+            true => observe!(MappedLocally { job, task }),
+            false => observe!(Mapped { job, task }),
+        }
+        Ok(mapped.counters)
+    }
+
+    async fn reduce(&self, attempt: Attempt, work: &Work) -> Result<(), Failed> {
+        let job = jobs::find(&work.job, &work.argument).ok_or(Failed(None))?;
+        let pairs = self.fetch(attempt).await?;
+        let steps = pairs.len().div_ceil(STEP);
+        for _ in 0..steps {
+            time::sleep(Duration::from_micros(self.params.record_us)).await;
+        }
+        let output = job::reduce(&*job, pairs);
+        let mut client = Client::new(&Rc::new(self.params.dfs.clone()));
+        let path = commit::draft(attempt);
+        match client.create(&path, WITHIN).await {
+            Ok(()) | Err(Error::Name(NameError::Exists)) => {}
+            Err(error) => return Err(error.into()),
+        }
+        Ok(client.write(&path, 0, output.as_bytes(), WITHIN).await?)
+    }
+
+    /// The pairs of all map tasks for a reduce task, in the order of the map tasks. If one is missing, the attempt has
+    /// failed: the worker may be needed to run that map task again.
+    async fn fetch(&self, Attempt { task, .. }: Attempt) -> Result<Vec<Pair>, Failed> {
+        let mut scheduler = scheduler_client(&self.params);
+        let outputs = scheduler.query(Query::Outputs(task.job), time::now() + WITHIN).await;
+        let Ok(Answer::Outputs(outputs)) = outputs else { return Err(Failed(None)) };
+        // What a crashed worker has is lost, and each answer that it does not give takes a while.
+        let (mut pairs, mut is_whole, mut silent) = (Vec::new(), true, BTreeSet::new());
+        for (nth, output) in (0..).zip(outputs) {
+            let Some((number, worker)) = output else {
+                is_whole = false;
+                continue;
+            };
+            let attempt = Attempt { task: TaskId { is_map: true, nth, ..task }, number };
+            let mut part = None;
+            sometimes!(silent.contains(&worker), "mapreduce: a reduce task skips a silent worker");
+            if !silent.contains(&worker) {
+                match self.fetch_one(worker, Fetch { attempt, part: task.nth }).await {
+                    Ok(found) => part = found,
+                    Err(_) => drop(silent.insert(worker)),
+                }
+            }
+            match part {
+                Some(part) => {
+                    observe!(Fetched { job: task.job, task: nth, attempt: number });
+                    pairs.extend(part);
+                }
+                None => {
+                    is_whole = false;
+                    let _ = scheduler.command(Command::Lost(attempt), time::now() + WITHIN).await;
+                }
+            }
+        }
+        if is_whole || planted!("mapreduce.missing-outputs-left-out") { Ok(pairs) } else { Err(Failed(None)) }
+    }
+
+    /// None if the worker does not have it; an error if it does not answer.
+    async fn fetch_one(&self, worker: NodeId, fetch: Fetch) -> Result<Option<Vec<Pair>>, RpcError> {
+        let options = CallOptions::timeout(self.params.policy().silence).retry(self.params.policy().silence / 8);
+        rpc::call::<WorkerService>(worker.port(PORT), &fetch, options).await
+    }
+}

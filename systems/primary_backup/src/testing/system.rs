@@ -1,0 +1,53 @@
+//! The system as `sim` sees it.
+
+use sim::check::Linearizable;
+use sim::models::{Kv, KvOp};
+use sim::{Cluster, DynSystem, Manifest, Phase, System};
+
+use super::checks::failover::Failover;
+use super::checks::{Backup, Holders, OneServerPerView, Primary, PrimaryHasState, ReplicasAgree, ViewOrder};
+use super::metrics::OnBoth;
+use super::{bugs, workload};
+use crate::events::Applied;
+use crate::{Params, server, view_service};
+
+/// Primary/backup replication with a view service.
+pub fn system() -> Box<dyn DynSystem> {
+    Box::new(PrimaryBackup)
+}
+
+struct PrimaryBackup;
+
+impl System for PrimaryBackup {
+    type Params = Params;
+
+    fn describe(m: &mut Manifest<Self>) {
+        m.name("primary_backup", "A key/value store on a primary and a backup, with a view service")
+            .role("view", view_service::boot)
+            .role("server", server::boot)
+            .client_role("client")
+            .ops::<KvOp>();
+        m.workload("mixed", workload::mixed)
+            .workload("read-all", workload::read_all)
+            .workload("settle", workload::settle)
+            .suggest_on(Phase::Setup, "settle", "client-0")
+            .suggest(Phase::Main, "mixed")
+            .suggest(Phase::Final, "read-all");
+        m.events_in_module_of::<Applied>();
+        m.selector::<Primary>().selector::<Backup>().protected::<Holders>();
+        m.check::<Linearizable<Kv>>()
+            .invariant::<OneServerPerView>()
+            .invariant::<ViewOrder>()
+            .invariant::<PrimaryHasState>()
+            .invariant::<ReplicasAgree>()
+            .invariant::<Failover>();
+        m.consistency::<OnBoth>();
+        // Most datagrams are pings, and go to the view service; what servers are there for is to apply operations.
+        m.work::<Applied>();
+        bugs::declare(m);
+    }
+
+    fn build(&self, params: &Params, cluster: &mut Cluster) {
+        cluster.nodes("view", 1).nodes("server", params.servers).nodes("client", params.clients);
+    }
+}

@@ -1,0 +1,66 @@
+//! What clients do.
+
+use std::time::Duration;
+
+use kit::workload::ReadAll;
+use sim::models::KvOp;
+use sim::{Client, NoArgs, node, rand, rpc, time};
+
+use crate::Params;
+use crate::client::Clerk;
+use crate::messages::{VIEW_PORT, ViewRequest, ViewService};
+
+kit::args! {
+    /// Arguments of `mixed`.
+    pub struct Mixed {
+        /// How many keys there are.
+        keys: u64 = 2,
+        /// Share of reads, 0 to 1.
+        reads: f64 = 0.5,
+        /// Share of appends among the writes, 0 to 1.
+        appends: f64 = 0.7,
+        /// Share of values that are empty or a kilobyte long, 0 to 1.
+        extremes: f64 = 0.0,
+    } paced { think_ms: (1, 40), deadline_ms: 4_000 }
+}
+
+/// Gets, puts and appends on a few keys. Values are unique, or empty.
+pub async fn mixed(cx: Client<Params>, args: Mixed) {
+    let (mut clerk, pace) = (Clerk::default(), args.pace());
+    let one = async |number| {
+        let key = format!("k{}", rand::below(args.keys));
+        let mut value = format!("{}.{number};", cx.index);
+        if args.extremes > 0.0 && rand::chance(args.extremes) {
+            value = if rand::chance(0.8) { String::new() } else { format!("{value:_>1024}") };
+        }
+        let op = match () {
+            () if rand::chance(args.reads) => KvOp::Get { key },
+            () if rand::chance(args.appends) => KvOp::Append { key, value },
+            () => KvOp::Put { key, value },
+        };
+        let _ = cx.record(op.clone(), clerk.execute(op, pace.deadline())).await;
+    };
+    pace.run(&cx, one).await;
+}
+
+/// Reads every key once.
+pub async fn read_all(cx: Client<Params>, args: ReadAll) {
+    let mut clerk = Clerk::default();
+    for key in 0..args.keys {
+        let op = KvOp::Get { key: format!("k{key}") };
+        let _ = cx.record(op.clone(), clerk.execute(op, Duration::from_millis(args.deadline_ms))).await;
+    }
+}
+
+/// Waits until there is a backup that could take over: the state in which a fault can strike without losing data
+/// that nobody else has.
+pub async fn settle(cx: Client<Params>, _: NoArgs) {
+    let service = node::lookup("view-0").expect("there is a view service").port(VIEW_PORT);
+    loop {
+        let asked = rpc::call::<ViewService>(service, &ViewRequest::Get, Duration::from_millis(100)).await;
+        if asked.is_ok_and(|reply| reply.ready || cx.params.servers < 2 && reply.view.primary.is_some()) {
+            return;
+        }
+        time::sleep(Duration::from_millis(50)).await;
+    }
+}

@@ -1,0 +1,139 @@
+//! The view service: one node that receives pings and answers with the present view.
+
+use std::io::ErrorKind;
+use std::rc::Rc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use sim::{codec, event, fs, node, observe, planted, rpc, select, sometimes, time};
+use storage::StorageError;
+use storage::error::Context;
+
+use crate::Params;
+use crate::events::{Acked, Heard, Proposed, Ready, ViewDecided};
+use crate::messages::{Stamp, VIEW_PORT, ViewReply, ViewRequest, ViewService};
+use crate::testing::checks::failover::{Started, Stepped};
+use crate::view::{Core, PING, View};
+
+const FILE: &str = "view";
+const DRAFT: &str = "view.new";
+
+/// The boot function of the view service's node. After an error of its disk the service starts again from its last
+/// durable view. It does not recognise rotten sectors: the file of the view has no checksum.
+pub async fn boot(_: Rc<Params>) {
+    storage::restart(serve).await
+}
+
+/// Serves until the disk fails.
+async fn serve() -> Result<(), StorageError> {
+    let mut saved = load().await?;
+    let mut core = Core::new(saved.view, saved.acked, saved.ready, clock());
+    event::note(Started(saved.view));
+    let mut server = rpc::Server::<ViewService>::bind(VIEW_PORT).expect("nobody else binds the port");
+    let mut tick = time::interval(PING);
+    loop {
+        let mut acknowledged = false;
+        let call = select! {
+                    call = server.recv() => {
+                        if let ViewRequest::Ping { server, number, ready, echo } = call.request {
+                            let alive = echo.filter(|echo| echo.incarnation == node::incarnation()).map(|echo| echo.at);
+        sometimes!(echo.is_some() && alive.is_none(), "pb: a ping echoes an earlier view service");
+        acknowledged = core.ping(server, number, ready, alive, clock());
+                            let alive_ns = alive.map_or(0, |alive| alive.as_nanos() as u64);
+                            observe!(Heard { server: server.node, incarnation: server.incarnation, alive_ns });
+                        }
+                        Some(call)
+                    }
+                    _ = tick.tick() => {
+                        core.tick(clock());
+                        None
+                    }
+                };
+        let next = Saved { view: core.view(), acked: core.acked(), ready: core.ready() };
+        if call.as_ref().is_none_or(|call| matches!(call.request, ViewRequest::Ping { .. })) {
+            event::note(Stepped { view: next.view, acked: next.acked, ready: next.ready });
+        }
+        if next != saved {
+            let result = save_and_announce(saved, next, acknowledged).await;
+            sometimes!(result.is_err(), "pb: the view service cannot save a decision");
+            result?;
+            saved = next;
+        }
+        if let Some(call) = call {
+            let stamp = Stamp { incarnation: node::incarnation(), at: clock() };
+            call.responder.send(&ViewReply { view: saved.view, ready: saved.ready, stamp });
+        }
+    }
+}
+
+/// The durable state. It includes the primary's declarations, because a crashed primary cannot repeat them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Saved {
+    view: View,
+    acked: bool,
+    ready: bool,
+}
+
+/// Makes a decision durable before it is announced, so that no number is given to two views.
+async fn save_and_announce(before: Saved, now: Saved, acknowledged: bool) -> Result<(), StorageError> {
+    let is_new = now.view != before.view;
+    if is_new {
+        observe!(Proposed::new(&now.view));
+    }
+    save(&now).await?;
+    if is_new && acknowledged {
+        // The same ping acknowledged the previous view and caused the next one.
+        observe!(Acked { number: before.view.number });
+    }
+    if is_new {
+        tracing::info!("{}", now.view);
+        observe!(ViewDecided::new(&now.view));
+    }
+    if now.acked && (is_new || !before.acked) {
+        observe!(Acked { number: now.view.number });
+    }
+    if now.ready && (is_new || !before.ready) {
+        observe!(Ready { number: now.view.number });
+    }
+    Ok(())
+}
+
+fn clock() -> Duration {
+    Duration::from_nanos(time::now().as_nanos())
+}
+
+/// Loads the decision of the previous incarnation, which may have crashed before the decision was durable or announced.
+/// So this incarnation first makes the decision durable and then announces it.
+async fn load() -> Result<Saved, StorageError> {
+    let file = match fs::File::open(FILE).await {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Saved::default()),
+        file => file.context("open", FILE)?,
+    };
+    file.sync_all().await.context("sync", FILE)?;
+    fs::sync_dir("").await.context("sync the directory of", FILE)?;
+    let bytes = fs::read(FILE).await.context("read", FILE)?;
+    let saved: Saved = codec::decode(&bytes).expect("the view file is written whole");
+    if saved.view.number > 1 {
+        // The ping that acknowledged the previous view may have caused this one, and neither may have been announced.
+        observe!(Acked { number: saved.view.number - 1 });
+    }
+    observe!(ViewDecided::new(&saved.view));
+    if saved.acked {
+        observe!(Acked { number: saved.view.number });
+    }
+    if saved.ready {
+        observe!(Ready { number: saved.view.number });
+    }
+    Ok(saved)
+}
+
+/// Replaces the view file atomically: writes a draft, syncs it, renames it and syncs the directory.
+async fn save(saved: &Saved) -> Result<(), StorageError> {
+    let bytes = codec::encode(saved).expect("a view is small");
+    let file = fs::File::create(DRAFT).await.context("create", DRAFT)?;
+    file.write_all_at(&bytes, 0).await.context("write", DRAFT)?;
+    if planted!("pb.view-not-durable") {
+        return fs::rename(DRAFT, FILE).await.context("rename", DRAFT);
+    }
+    storage::replace(&file, DRAFT, FILE).await
+}

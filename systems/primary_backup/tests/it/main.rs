@@ -1,0 +1,7 @@
+//! Primary/backup.
+
+mod labs;
+mod metrics;
+mod params;
+mod scenarios;
+mod transcripts;

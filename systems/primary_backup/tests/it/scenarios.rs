@@ -1,0 +1,25 @@
+//! A run depends on nothing but its scenario and its seed.
+
+use testkit::Scenarios;
+
+const SCENARIOS: Scenarios = Scenarios::of(primary_backup::system);
+
+#[test]
+fn a_seed_has_one_digest_in_any_order_and_company() {
+    let swarm = SCENARIOS.load("swarm");
+    let digests = |seeds: Vec<u64>| -> Vec<(u64, String)> {
+        seeds.into_iter().map(|seed| (seed, SCENARIOS.run(&swarm, seed).digest)).collect()
+    };
+    let forward = digests((0..24).collect());
+    let mut backward = digests((0..24).rev().collect());
+    backward.reverse();
+    assert_eq!(forward, backward);
+    let (even, odd) = std::thread::scope(|scope| {
+        let even = scope.spawn(|| digests((0..24).step_by(2).collect()));
+        let odd = digests((1..24).step_by(2).collect());
+        (even.join().expect("no panic"), odd)
+    });
+    for pair in even.into_iter().chain(odd) {
+        assert!(forward.contains(&pair));
+    }
+}

@@ -1,0 +1,18 @@
+//! A replicated log on the library [`raft`]: the system that tests Raft itself.
+//!
+//! Clients append commands and read the last applied index; operators transfer leadership and change the membership.
+//! The promises of Raft, with their checks and the scenarios of this system, are listed in [`raft`]. This system adds
+//! [`Ordered`](testing::checks::Ordered): the operations on the log are linearizable.
+//!
+//! Scenarios set the [`raft::Config`] in `[system.raft]`:
+//!
+//! ```
+//! let text = "[system]\nname = \"raft\"\nservers = 5\n\n[system.raft]\nelection_ticks = 25\npre_vote = false\n";
+//! let scenario = sim::Scenario::parse("example.toml", text).unwrap();
+//! sim::validate(&*raft_log::system(), &scenario).unwrap();
+//! ```
+
+pub mod server;
+pub mod testing;
+
+pub use testing::{Params, system};

@@ -1,0 +1,45 @@
+//! The parameters of the system: the keys of `[system]` in a scenario.
+
+use raft::config::Config;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// The keys of `[system]`.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct Params {
+    /// The number of servers that vote at the beginning.
+    #[schemars(range(min = 1, max = 100))]
+    pub servers: usize,
+    /// The number of further servers, which may become members.
+    #[schemars(range(max = 100))]
+    pub spares: usize,
+    /// The number of clients.
+    #[schemars(range(min = 1, max = 1_000))]
+    pub clients: usize,
+    /// The configuration of Raft.
+    pub raft: Config,
+    /// The number of entries between two snapshots; 0 is never.
+    pub snapshot_every: u64,
+    /// Whether servers mark their disks, to tell a lost disk from a new one. A server writes the mark when it first
+    /// starts; if the mark is gone later, the server does not take part any more. For scenarios that wipe disks. If a
+    /// server crashes before it has written the mark, it counts as wiped.
+    pub marks_disks: bool,
+    /// The approximate number of bytes of a snapshot.
+    #[schemars(range(max = 1_073_741_824))]
+    pub snapshot_bytes: usize,
+}
+
+impl Default for Params {
+    fn default() -> Self {
+        Params {
+            servers: 3,
+            spares: 0,
+            clients: 3,
+            raft: Config::default(),
+            snapshot_every: 50,
+            marks_disks: false,
+            snapshot_bytes: 100,
+        }
+    }
+}

@@ -1,0 +1,46 @@
+//! The system as `sim` sees it.
+
+use raft::testing::checks::{Acked, AckedIsApplied, CertainOutcomes};
+use raft::testing::metrics::AppliedByAll;
+use raft::testing::operator::{MembersAre, TransferTo};
+use sim::{Cluster, DynSystem, Manifest, Phase, System};
+
+use super::checks::Ordered;
+use super::workload;
+use super::workload::{GROUP, LogOp};
+use crate::{Params, server};
+
+/// A replicated log.
+pub fn system() -> Box<dyn DynSystem> {
+    Box::new(RaftLog)
+}
+
+struct RaftLog;
+
+impl System for RaftLog {
+    type Params = Params;
+
+    fn describe(m: &mut Manifest<Self>) {
+        m.name("raft", "A log that servers agree on with Raft")
+            .role(GROUP, server::boot)
+            .client_role("client")
+            .ops::<LogOp>();
+        m.workload("mixed", workload::mixed)
+            .workload("read-all", workload::read_all)
+            .group_action("raft.transfer", &[GROUP], workload::transfer)
+            .positions("raft.transfer", TransferTo::POSITIONS)
+            .group_action("raft.members", &[GROUP], workload::members)
+            .positions("raft.members", MembersAre::POSITIONS)
+            .suggest(Phase::Main, "mixed")
+            .suggest(Phase::Final, "read-all");
+        raft::testing::declare(m);
+        m.event::<Acked>();
+        m.check::<Ordered>();
+        m.per_group().invariant::<AckedIsApplied>().invariant::<CertainOutcomes>().consistency::<AppliedByAll>();
+        super::bugs::declare(m);
+    }
+
+    fn build(&self, params: &Params, cluster: &mut Cluster) {
+        cluster.nodes(GROUP, params.servers + params.spares).nodes("client", params.clients);
+    }
+}

@@ -1,0 +1,184 @@
+//! The client library: it reads through any node, and writes through an owner of the key.
+
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+use std::rc::Rc;
+use std::time::Duration;
+
+use kit::retry::{Backoff, Pause, Route, retry};
+use kit::session::Requests;
+use sim::time::Instant;
+use sim::{GroupId, NodeId, OpError, group, planted, rand, rpc, time};
+
+use crate::Params;
+use crate::messages::{PORT, Reply, Request, Ring};
+use crate::version::{Conflicts, Versions, Write};
+
+/// The role of the nodes, and their group.
+pub const NODE: &str = "node";
+
+/// The nodes.
+pub fn nodes() -> GroupId {
+    group::lookup(NODE).expect("the system has nodes")
+}
+
+/// What a client knows of a key.
+struct Known {
+    versions: Versions,
+    /// When a node has confirmed it.
+    at: Instant,
+}
+
+/// A client's session. It remembers what it has seen of each key, so that it never goes back to older versions,
+/// whichever node it asks.
+///
+/// A write is sent once. If no reply comes, its outcome is unknown: a second copy at another node would be another
+/// write, which could bring a value back that somebody has replaced meanwhile.
+pub struct Clerk {
+    params: Rc<Params>,
+    backoff: Backoff,
+    route: Route,
+    requests: Requests,
+    known: BTreeMap<String, Known>,
+    /// The owners of each key that were up when a node last named them.
+    owners: BTreeMap<String, Vec<NodeId>>,
+    /// The nodes that have not answered, and until when they are avoided.
+    silent: BTreeMap<NodeId, Instant>,
+}
+
+/// For how long a node is avoided that has not answered.
+const AVOIDED: Duration = Duration::from_secs(1);
+
+impl Clerk {
+    /// A client that has seen nothing yet.
+    pub fn new(params: &Rc<Params>) -> Clerk {
+        let nodes = nodes().addrs(PORT);
+        Clerk {
+            params: params.clone(),
+            backoff: Backoff::new(Duration::from_millis(params.client_ms), nodes.len()),
+            route: Route::from_any(nodes),
+            requests: Requests::begin(),
+            known: BTreeMap::new(),
+            owners: BTreeMap::new(),
+            silent: BTreeMap::new(),
+        }
+    }
+
+    /// The values of a key that the client has seen, and which its next write replaces.
+    pub fn seen(&self, key: &str) -> Vec<u64> {
+        self.known.get(key).map_or_else(Vec::new, |known| known.versions.values())
+    }
+
+    /// Reads a key: several values if there were concurrent writes, in no order.
+    ///
+    /// # Errors
+    ///
+    /// [`OpError::Failed`] after `within`.
+    pub async fn get(&mut self, key: &str, within: Duration) -> Result<Vec<u64>, OpError> {
+        let deadline = time::now() + within;
+        self.read(key, deadline).await.ok_or(OpError::Failed)
+    }
+
+    async fn read(&mut self, key: &str, deadline: Instant) -> Option<Vec<u64>> {
+        let Some(Reply::Found(versions, owners, is_complete)) = self.ask(Request::Get(key.to_owned()), deadline).await
+        else {
+            return None;
+        };
+        self.owners.insert(key.to_owned(), owners);
+        // When no owner has anything after so long, the key was deleted and the delete is forgotten.
+        let session = Duration::from_millis(self.params.session_ms);
+        let is_old = |known: &mut Known| known.at.elapsed() >= session;
+        if versions.is_empty() && is_complete && self.known.get_mut(key).is_some_and(is_old) {
+            self.known.remove(key);
+        }
+        Some(self.remember(key, &versions))
+    }
+
+    /// Asks any node, and another one if that has no answer.
+    async fn ask(&mut self, request: Request, deadline: Instant) -> Option<Reply> {
+        let reply = retry(deadline, Pause::UpTo(Duration::from_millis(20)), async || {
+            match self.backoff.call::<Ring>(self.route.next(), &request, deadline).await {
+                Some(Reply::Failed) | None => self.route.anywhere(),
+                Some(reply) => return ControlFlow::Break(reply),
+            }
+            ControlFlow::Continue(())
+        });
+        reply.await
+    }
+
+    /// Adds what a node has answered, and returns the values that are there by all that the client has seen.
+    fn remember(&mut self, key: &str, versions: &Versions) -> Vec<u64> {
+        let new = || Known { versions: Versions::default(), at: time::now() };
+        let known = self.known.entry(key.to_owned()).or_insert_with(new);
+        if planted!("ring.session-goes-back") {
+            *known = new();
+        }
+        known.versions.merge(versions, self.params.conflicts);
+        if !versions.is_empty() {
+            known.at = time::now();
+        }
+        known.versions.values()
+    }
+
+    /// Writes a key: the value replaces those that this client has seen. No value deletes them. Returns the values that
+    /// are there now.
+    ///
+    /// # Errors
+    ///
+    /// [`OpError::Failed`] after `within`, if no node has taken the write. [`OpError::Unknown`] if it may have an
+    /// effect.
+    pub async fn put(&mut self, key: &str, value: Option<u64>, within: Duration) -> Result<Vec<u64>, OpError> {
+        let deadline = time::now() + within;
+        let context = match self.known.get(key) {
+            Some(known) if self.params.conflicts == Conflicts::Siblings => known.versions.context().clone(),
+            _ => Default::default(),
+        };
+        let write = Write { context, value };
+        while time::now() < deadline {
+            if self.owners.get(key).is_none_or(Vec::is_empty) {
+                let owners = self.ask(Request::Owners(key.to_owned()), deadline).await;
+                let Some(Reply::Owners(owners)) = owners else { break };
+                self.owners.insert(key.to_owned(), owners);
+            }
+            let Some((node, stand_in)) = self.choose(key) else {
+                time::sleep(rand::duration(Duration::ZERO, Duration::from_millis(20))).await;
+                continue;
+            };
+            // Each attempt is another request: a node never executes one that it has refused.
+            let id = self.requests.next_id();
+            let request = Request::Put { key: key.to_owned(), id, write: write.clone(), stand_in };
+            let timeout = Duration::from_millis(self.params.client_ms).min(deadline - time::now());
+            let reply = rpc::call::<Ring>(node.port(PORT), &request, timeout).await;
+            match reply {
+                Ok(Reply::Written(..)) if planted!("ring.own-writes-forgotten") => {
+                    return Ok(value.into_iter().collect());
+                }
+                Ok(Reply::Written(versions, true)) => return Ok(self.remember(key, &versions)),
+                Ok(Reply::Owners(owners)) => drop(self.owners.insert(key.to_owned(), owners)),
+                // Nothing was done.
+                Ok(Reply::Failed) => drop(self.silent.insert(node, time::now() + AVOIDED / 10)),
+                reply => {
+                    // A node that has reached too few others has answered all the same.
+                    if !matches!(reply, Ok(Reply::Written(..))) {
+                        self.silent.insert(node, time::now() + AVOIDED);
+                    }
+                    let is_done = planted!("ring.unknown-reported-as-done");
+                    return if is_done { Ok(value.into_iter().collect()) } else { Err(OpError::Unknown) };
+                }
+            }
+        }
+        Err(OpError::Failed)
+    }
+
+    /// A node for a write, and whether it is to stand in for the owners.
+    fn choose(&mut self, key: &str) -> Option<(NodeId, bool)> {
+        self.silent.retain(|_, until| *until > time::now());
+        let any = |nodes: &[NodeId]| {
+            let up: Vec<NodeId> = nodes.iter().copied().filter(|node| !self.silent.contains_key(node)).collect();
+            (!up.is_empty()).then(|| up[rand::below(up.len() as u64) as usize])
+        };
+        let owner = self.owners.get(key).and_then(|owners| any(owners));
+        let other = || any(&nodes().nodes()).filter(|_| self.params.sloppy);
+        owner.map(|owner| (owner, false)).or_else(|| Some((other()?, true)))
+    }
+}

@@ -1,0 +1,336 @@
+//! What a node has on its disk: its copies of keys, and what it knows of the members.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use kit::session::{Replies, RequestId, Seen};
+use serde::{Deserialize, Serialize};
+use sim::sync::Mutex;
+use sim::time::{Instant, SystemTime};
+use sim::{always, codec, observe, planted, rand};
+use storage::StorageError;
+use storage::checkpointed::{Checkpointed, Opened};
+use storage::wal::{Marking, Options, Read};
+
+use crate::events::Stored;
+use crate::hash_tree::{Digest, HashTree, Span};
+use crate::hashing::position_of;
+use crate::members::Members;
+use crate::version::{Actor, Conflicts, Versions, Write};
+
+/// Some keys with their versions.
+pub type Entries = BTreeMap<String, Versions>;
+
+/// A key after its position, so that the keys of a span are neighbours.
+type Place = (u64, String);
+
+fn place(key: &str) -> Place {
+    (position_of(key), key.to_owned())
+}
+
+/// A copy of a key.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+struct Copy {
+    /// The source of its dots. None until it has made one.
+    actor: Option<Actor>,
+    versions: Versions,
+}
+
+/// A record of the log.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+enum Record {
+    /// The copy is this from now on, by this request of a client if it was one.
+    Set(Place, Copy, Option<RequestId>),
+    /// The node has refused this request of a client.
+    Refused(RequestId),
+    /// The copies are gone.
+    Remove(Vec<Place>),
+    /// All copies are gone.
+    Clear,
+    /// What the node knows of the members.
+    Members(Members),
+}
+
+/// The content of the disk.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+struct Contents {
+    copies: BTreeMap<Place, Copy>,
+    members: Option<Members>,
+    /// The latest write of each client.
+    served: Replies<()>,
+}
+
+/// An open store. What it tells is durable.
+pub struct Store {
+    disk: Checkpointed,
+    conflicts: Conflicts,
+    contents: RefCell<Contents>,
+    tree: RefCell<HashTree>,
+    /// Since when copies are the traces of deletes.
+    tombstones: RefCell<BTreeMap<Place, Instant>>,
+    /// Changes come one after another: each is computed from what the one before has left.
+    changing: Mutex<()>,
+}
+
+/// After so many records a snapshot replaces the log.
+const SNAPSHOT: u64 = 200;
+
+impl Store {
+    /// Opens the disk of this node. The tree's largest spans have `top` bits.
+    ///
+    /// # Errors
+    ///
+    /// Errors of the disk: another attempt may succeed.
+    pub async fn open(top: u8, conflicts: Conflicts) -> Result<Store, StorageError> {
+        let log =
+            Options { dir: "log".to_owned(), segment: 64 << 10, max_record: 64 << 10, marking: Marking::default() };
+        let Opened { store: disk, snapshot, .. } = Checkpointed::open("snapshots", log).await?;
+        let (mut contents, mut last) = (Contents::default(), 0);
+        if let Some(mut snapshot) = snapshot {
+            contents = snapshot.get().await?;
+            last = snapshot.index();
+        }
+        let store = Store {
+            disk,
+            conflicts,
+            contents: RefCell::default(),
+            tree: RefCell::new(HashTree::new(top)),
+            tombstones: RefCell::default(),
+            changing: Mutex::new(()),
+        };
+        contents.copies.into_iter().for_each(|(place, copy)| store.put(place, Some(copy)));
+        {
+            let mut now = store.contents.borrow_mut();
+            (now.members, now.served) = (contents.members, contents.served);
+        }
+        let mut reader = store.disk.wal().read(last + 1);
+        while let Some(read) = reader.next().await? {
+            match read {
+                Read::Record { payload, .. } => {
+                    store.apply(codec::decode(&payload).expect("a record is what was encoded"));
+                }
+                Read::Lost { .. } if planted!("ring.reads-up-to-a-loss") => break,
+                // Other nodes have what is lost, and may have dots that this one does not know any more: it begins new
+                // ones. Copies whose removal is lost are there again, and a later record may know less than they do.
+                Read::Lost { .. } => {
+                    store.contents.borrow_mut().copies.values_mut().for_each(|copy| copy.actor = None);
+                }
+            }
+        }
+        drop(reader);
+        Ok(store)
+    }
+
+    /// What is known of a key.
+    pub fn get(&self, key: &str) -> Versions {
+        self.contents.borrow().copies.get(&place(key)).map(|copy| copy.versions.clone()).unwrap_or_default()
+    }
+
+    /// The members that this node knew last.
+    pub fn members(&self) -> Option<Members> {
+        self.contents.borrow().members.clone()
+    }
+
+    /// What the hash tree has of a span.
+    pub fn digest(&self, span: Span) -> Digest {
+        self.tree.borrow().digest(span)
+    }
+
+    /// Whether the hash tree knows the parts of a span.
+    pub fn has_parts(&self, span: Span) -> bool {
+        self.tree.borrow().has_parts(span)
+    }
+
+    /// The first keys of a span: at most so many.
+    pub fn within(&self, span: Span, most: usize) -> Entries {
+        let (first, last) = span.positions().into_inner();
+        let contents = self.contents.borrow();
+        let copies = contents.copies.range((first, String::new())..).take_while(|((position, _), _)| *position <= last);
+        copies.take(most).map(|((_, key), copy)| (key.clone(), copy.versions.clone())).collect()
+    }
+
+    /// All keys.
+    pub fn keys(&self) -> Vec<String> {
+        self.contents.borrow().copies.keys().map(|(_, key)| key.clone()).collect()
+    }
+
+    /// Whether there are no keys, after all changes that have begun.
+    pub async fn is_empty(&self) -> bool {
+        let _changing = self.changing.lock().await;
+        self.contents.borrow().copies.is_empty()
+    }
+
+    /// The keys of which nothing but the trace of a delete is left, for so long.
+    pub fn tombstones(&self, age: Duration) -> Entries {
+        let tombstones = self.tombstones.borrow();
+        let old = tombstones.iter().filter(|(_, since)| since.elapsed() >= age).map(|((_, key), _)| key);
+        old.map(|key| (key.clone(), self.get(key))).collect()
+    }
+
+    /// Executes a client's write, durably. None if it was executed before, or is overtaken by a later one of its
+    /// client.
+    ///
+    /// # Errors
+    ///
+    /// Errors of the disk. The write may be there after the next start.
+    pub async fn write(&self, key: &str, id: RequestId, write: &Write) -> Result<Option<Versions>, StorageError> {
+        let _changing = self.changing.lock().await;
+        let is_new = matches!(self.contents.borrow().served.seen(id), Seen::New);
+        if !is_new && !planted!("ring.executes-again") {
+            return Ok(None);
+        }
+        let place = place(key);
+        let mut copy = self.contents.borrow().copies.get(&place).cloned().unwrap_or_default();
+        let actor = *copy.actor.get_or_insert_with(|| match planted!("ring.dots-used-again") {
+            true => sim::node::this().index() as u64,
+            false => rand::between(1, u64::MAX),
+        });
+        copy.versions.write(actor, write, SystemTime::now().as_nanos() as u64, self.conflicts);
+        let versions = copy.versions.clone();
+        self.log(vec![Record::Set(place, copy, Some(id))]).await?;
+        Ok(Some(versions))
+    }
+
+    /// Refuses a client's write, durably: a copy of the request that comes later must not be executed, since the client
+    /// goes to another node. False if it was executed or refused before.
+    ///
+    /// # Errors
+    ///
+    /// Errors of the disk.
+    pub async fn refuse(&self, id: RequestId) -> Result<bool, StorageError> {
+        let _changing = self.changing.lock().await;
+        let is_new = matches!(self.contents.borrow().served.seen(id), Seen::New);
+        if is_new {
+            self.log(vec![Record::Refused(id)]).await?;
+        }
+        Ok(is_new)
+    }
+
+    /// Adds what another node knows, durably.
+    ///
+    /// # Errors
+    ///
+    /// Errors of the disk. Some of it may be there after the next start.
+    pub async fn merge(&self, entries: Entries) -> Result<(), StorageError> {
+        let _changing = self.changing.lock().await;
+        let replaces = planted!("ring.repair-replaces");
+        let mut records = Vec::new();
+        for (key, theirs) in entries {
+            let place = place(&key);
+            let copy = self.contents.borrow().copies.get(&place).cloned().unwrap_or_default();
+            let mut versions = copy.versions.clone();
+            if replaces {
+                versions = theirs
+            } else {
+                versions.merge(&theirs, self.conflicts)
+            }
+            if versions != copy.versions {
+                records.push(Record::Set(place, Copy { versions, ..copy }, None));
+            }
+        }
+        self.log(records).await
+    }
+
+    /// Removes those of these keys that are still as they are here.
+    ///
+    /// # Errors
+    ///
+    /// Errors of the disk.
+    pub async fn remove(&self, entries: &Entries) -> Result<(), StorageError> {
+        let _changing = self.changing.lock().await;
+        let same = entries.iter().filter(|(key, versions)| self.get(key) == **versions);
+        let places: Vec<Place> = same.map(|(key, _)| place(key)).collect();
+        if places.is_empty() { Ok(()) } else { self.log(vec![Record::Remove(places)]).await }
+    }
+
+    /// Removes all keys.
+    ///
+    /// # Errors
+    ///
+    /// Errors of the disk.
+    pub async fn clear(&self) -> Result<(), StorageError> {
+        let _changing = self.changing.lock().await;
+        self.log(vec![Record::Clear]).await
+    }
+
+    /// Remembers the members.
+    ///
+    /// # Errors
+    ///
+    /// Errors of the disk.
+    pub async fn remember(&self, members: Members) -> Result<(), StorageError> {
+        let _changing = self.changing.lock().await;
+        self.log(vec![Record::Members(members)]).await
+    }
+
+    fn apply(&self, record: Record) {
+        match record {
+            Record::Set(place, copy, by) => {
+                self.put(place, Some(copy));
+                if let Some(id) = by {
+                    self.contents.borrow_mut().served.insert(id, ());
+                }
+            }
+            Record::Refused(id) => self.contents.borrow_mut().served.insert(id, ()),
+            Record::Remove(places) => places.into_iter().for_each(|place| self.put(place, None)),
+            Record::Clear => {
+                let places: Vec<Place> = self.contents.borrow().copies.keys().cloned().collect();
+                places.into_iter().for_each(|place| self.put(place, None));
+            }
+            Record::Members(members) => self.contents.borrow_mut().members = Some(members),
+        }
+    }
+
+    /// Changes a copy in memory, with all that is derived from it.
+    fn put(&self, place: Place, copy: Option<Copy>) {
+        let copies = &mut self.contents.borrow_mut().copies;
+        let hash = |copy: &Copy| copy.versions.hash() ^ place.0.rotate_left(1);
+        let after = copy.as_ref().map(hash);
+        let mut tombstones = self.tombstones.borrow_mut();
+        match &copy {
+            Some(copy) if copy.versions.is_tombstone() => drop(tombstones.insert(place.clone(), Instant::now())),
+            _ => drop(tombstones.remove(&place)),
+        }
+        let before = match copy {
+            Some(copy) => copies.insert(place.clone(), copy),
+            None => copies.remove(&place),
+        };
+        self.tree.borrow_mut().change(place.0, before.as_ref().map(hash), after);
+    }
+
+    async fn log(&self, records: Vec<Record>) -> Result<(), StorageError> {
+        let (wal, mut last) = (self.disk.wal(), None);
+        for record in &records {
+            last = Some(wal.append(&codec::encode(record).expect("records are small"))?);
+        }
+        let Some(index) = last else { return Ok(()) };
+        if !planted!("ring.acknowledged-before-sync") {
+            wal.sync(index).await?;
+        }
+        for record in records {
+            let new = match &record {
+                Record::Set((_, key), copy, _) => {
+                    let (before, now) = (self.get(key), &copy.versions);
+                    let advances = now.context().covers(before.context());
+                    always!(advances, "ring.versions-advance", "{now:?} after {before:?}");
+                    let old = before.values();
+                    now.values().into_iter().filter(|value| !old.contains(value)).collect()
+                }
+                _ => Vec::new(),
+            };
+            self.apply(record);
+            new.into_iter().for_each(|value| observe!(Stored { value }));
+        }
+        if index >= self.disk.newest().unwrap_or(0) + SNAPSHOT {
+            let contents = self.contents.borrow().clone();
+            let mut writer = self.disk.begin(index).await?;
+            writer.put(&contents).await?;
+            self.disk.commit(writer).await?;
+            if let Some(older) = self.disk.older() {
+                self.disk.cut(older + 1).await?;
+            }
+        }
+        Ok(())
+    }
+}

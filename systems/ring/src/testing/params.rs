@@ -1,0 +1,105 @@
+//! The parameters of the system: the keys of `[system]` in a scenario.
+
+use std::time::Duration;
+
+use crate::hashing::Layout;
+use crate::version::Conflicts;
+
+kit::args! {
+    /// The keys of `[system]`.
+    pub struct Params {
+        /// The number of nodes that form the ring at first: 1 to 1,000.
+        #[schemars(range(min = 1, max = 1_000))]
+        nodes: usize = 7,
+        /// The number of further nodes, which may join later: 0 to 1,000.
+        #[schemars(range(min = 0, max = 1_000))]
+        spares: usize = 0,
+        /// The number of clients.
+        #[schemars(range(min = 1, max = 1_000))]
+        clients: usize = 3,
+        /// The number of positions of each node on the ring: 1 to 1,000.
+        #[schemars(range(min = 1, max = 1_000))]
+        virtual_nodes: u32 = 16,
+        /// The number of parts of the key space, each with its owners: a power of two, up to 65,536.
+        #[schemars(range(min = 1, max = 65_536))]
+        partitions: u32 = 32,
+        /// N: the number of nodes that own a key: 1 to 10.
+        #[schemars(range(min = 1, max = 10))]
+        replicas: usize = 3,
+        /// R: how many owners answer a read: 1 or more, and all owners if there are fewer.
+        #[schemars(range(min = 1, max = 10))]
+        read_quorum: usize = 2,
+        /// W: how many nodes have a write before it is acknowledged: 1 or more, and all owners if there are fewer.
+        #[schemars(range(min = 1, max = 10))]
+        write_quorum: usize = 2,
+        /// Whether other nodes stand in for owners that do not answer, and hand the writes over later.
+        sloppy: bool = true,
+        /// What becomes of concurrent writes.
+        conflicts: Conflicts = Conflicts::Siblings,
+        /// The owners of a key are in so many different zones, if there are. The n-th node is in zone n modulo this
+        /// number, as with `zones` of `[run]`.
+        #[schemars(range(min = 1, max = 100))]
+        zones: u16 = 1,
+        /// By how much a node may own more than the average, as a share of it; 0 is without a bound.
+        #[schemars(range(min = 0, max = 1_000))]
+        load_bound: f64 = 0.0,
+        /// How long a node waits for another one.
+        #[schemars(range(min = 1, max = 3_600_000))]
+        attempt_ms: u64 = 50,
+        /// How long a client waits for a node.
+        #[schemars(range(min = 1, max = 3_600_000))]
+        client_ms: u64 = 400,
+        /// How often a node hands over what it holds for others.
+        #[schemars(range(min = 1, max = 3_600_000))]
+        handoff_ms: u64 = 200,
+        /// How often a node compares its keys with another one.
+        #[schemars(range(min = 1, max = 3_600_000))]
+        anti_entropy_ms: u64 = 500,
+        /// How often a node asks another one whether it is up.
+        #[schemars(range(min = 1, max = 3_600_000))]
+        probe_ms: u64 = 200,
+        /// How long a node is suspected before it is taken for dead.
+        #[schemars(range(max = 3_600_000))]
+        suspicion_ms: u64 = 1_000,
+        /// How long the trace of a delete stays at least. It must exceed the longest delay of a message.
+        #[schemars(range(max = 3_600_000))]
+        grace_ms: u64 = 10_000,
+        /// How long a client's session remembers a key that no owner has any more.
+        #[schemars(range(max = 3_600_000))]
+        session_ms: u64 = 10_000,
+    }
+}
+
+impl Params {
+    pub(crate) fn attempt(&self) -> Duration {
+        Duration::from_millis(self.attempt_ms)
+    }
+
+    pub(crate) fn grace(&self) -> Duration {
+        Duration::from_millis(self.grace_ms)
+    }
+
+    pub(crate) fn layout(&self) -> Layout {
+        Layout {
+            virtual_nodes: self.virtual_nodes,
+            partitions: self.partitions,
+            replicas: self.replicas,
+            zones: self.zones,
+            load_bound: self.load_bound,
+        }
+    }
+
+    /// What is wrong with the parameters, apart from numbers out of bounds.
+    pub(crate) fn problem(&self) -> Option<String> {
+        let partitions = self.partitions;
+        (!partitions.is_power_of_two()).then(|| format!("`partitions` must be a power of two, and is {partitions}"))
+    }
+
+    /// Whether a read must reflect every write that was acknowledged before it began: the owners that answer a read and
+    /// those that have a write have a node in common, and they are always the same nodes.
+    pub fn is_strict(&self) -> bool {
+        let owners = self.replicas.min(self.nodes);
+        let overlap = self.read_quorum.min(owners) + self.write_quorum.min(owners) > owners;
+        overlap && !self.sloppy && self.spares == 0 && self.conflicts == Conflicts::Siblings
+    }
+}

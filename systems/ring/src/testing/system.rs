@@ -1,0 +1,54 @@
+//! The system as `sim` sees it.
+
+use sim::{Cluster, DynSystem, Manifest, Phase, System};
+
+use super::checks::{FreshReads, NothingLost, ReplacedStaysReplaced, RingOp, SessionGuarantees};
+use super::metrics::OnOwners;
+use super::{bugs, operator, workload};
+use crate::client::NODE;
+use crate::events::Stored;
+use crate::{Params, server};
+
+/// A key/value store on a ring of equal nodes.
+pub fn system() -> Box<dyn DynSystem> {
+    Box::new(RingStore)
+}
+
+struct RingStore;
+
+impl System for RingStore {
+    type Params = Params;
+
+    fn describe(m: &mut Manifest<Self>) {
+        m.name(
+            "ring",
+            "A highly available key/value store: consistent hashing, sloppy quorums, dotted version vectors",
+        )
+        .role(NODE, server::boot)
+        .client_role("client")
+        .ops::<RingOp>()
+        .events_in_module_of::<Stored>();
+        m.workload("registers", workload::registers)
+            .workload("mixed", workload::mixed)
+            .workload("settle", workload::settle)
+            .action("ring.join", operator::join)
+            .action("ring.leave", operator::leave)
+            .action("ring.remove", operator::remove)
+            .suggest(Phase::Main, "mixed")
+            .suggest(Phase::Final, "settle");
+        m.check::<NothingLost>()
+            .check::<ReplacedStaysReplaced>()
+            .check::<SessionGuarantees>()
+            .check::<FreshReads>()
+            .consistency::<OnOwners>()
+            .work::<Stored>();
+        bugs::declare(m);
+    }
+
+    fn build(&self, params: &Params, cluster: &mut Cluster) {
+        if let Some(problem) = params.problem() {
+            cluster.refuse(problem);
+        }
+        cluster.nodes(NODE, params.nodes + params.spares).nodes("client", params.clients);
+    }
+}

@@ -1,0 +1,148 @@
+//! What clients do.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use kit::workload::{Pace, Registers};
+use sim::{Client, NodeId, OpError, rand, rpc, time};
+
+use super::checks::RingOp;
+use super::metrics;
+use crate::Params;
+use crate::client::{Clerk, nodes};
+use crate::members::{Health, Members, Status};
+use crate::messages::{PORT, Reply, Request, Ring};
+use crate::version::Conflicts;
+use crate::view::View;
+
+/// Gets and puts. A put replaces what its client has last seen of the key.
+pub async fn registers(cx: Client<Params>, args: Registers) {
+    run(cx, args.pace(), args.keys, args.reads, 0.0).await;
+}
+
+kit::args! {
+    /// Arguments of `mixed`.
+    pub struct Mixed {
+        /// How many keys there are.
+        keys: u64 = 6,
+        /// Share of gets among the operations, 0 to 1.
+        reads: f64 = 0.5,
+        /// Share of deletes among the others, 0 to 1. Every other key is never deleted.
+        deletes: f64 = 0.3,
+    } paced { think_ms: (5, 100), deadline_ms: 2_000 }
+}
+
+/// Gets, puts and deletes.
+pub async fn mixed(cx: Client<Params>, args: Mixed) {
+    run(cx, args.pace(), args.keys, args.reads, args.deletes).await;
+}
+
+async fn run(cx: Client<Params>, pace: Pace, keys: u64, reads: f64, deletes: f64) {
+    let (mut clerk, is_strict) = (Clerk::new(&cx.params), cx.params.is_strict());
+    let by_time = cx.params.conflicts == Conflicts::LastWriterWins;
+    let once = async |number: u64| {
+        let nth = rand::below(keys);
+        let key = format!("k{nth}");
+        if rand::chance(reads) {
+            let _ = cx.record(RingOp::Get { key: key.clone(), is_strict }, clerk.get(&key, pace.deadline())).await;
+            return;
+        }
+        let replaces = clerk.seen(&key);
+        // Half of the keys are never deleted: reads of them say more.
+        if deletes > 0.0 && nth.is_multiple_of(2) && !replaces.is_empty() && rand::chance(deletes) {
+            let op = RingOp::Delete { key: key.clone(), replaces };
+            let _ = cx.record(op, clerk.put(&key, None, pace.deadline())).await;
+            return;
+        }
+        let value = number * 100 + cx.index as u64;
+        let op = RingOp::Put { key: key.clone(), value, replaces, by_time };
+        let put = async {
+            metrics::begun(value);
+            clerk.put(&key, Some(value), pace.deadline()).await
+        };
+        let _ = cx.record(op, put).await;
+    };
+    pace.run(&cx, once).await;
+}
+
+kit::args! {
+    /// Arguments of `settle`.
+    pub struct Settle {
+        /// The pause before a node is asked again, in milliseconds.
+        poll_ms: u64 = 50,
+    }
+}
+
+/// Waits until all nodes know the same members and nobody holds anything for others, until nobody takes a member for
+/// dead, and until all owners of each key have the same. Then the last read is what they have. Nodes that never agree
+/// are a failure.
+pub async fn settle(cx: Client<Params>, args: Settle) {
+    if cx.index > 0 {
+        return;
+    }
+    // A network that loses messages makes nodes suspect each other again and again, so each has its moment.
+    let mut alive: BTreeSet<NodeId> = BTreeSet::new();
+    let values = loop {
+        let (known, keys) = statuses(&cx.params).await;
+        if let Some(members) = agreed(&known, &mut alive)
+            && let Some(values) = agreed_values(&cx.params, members, keys.into_values().flatten().collect()).await
+        {
+            break values;
+        }
+        time::sleep(Duration::from_millis(args.poll_ms)).await;
+    };
+    let _ = cx.record(RingOp::Last, async { Ok::<_, OpError>(values) }).await;
+}
+
+async fn ask(params: &Params, node: NodeId, request: Request) -> Option<Reply> {
+    let attempt = Duration::from_millis(params.client_ms);
+    rpc::call::<Ring>(node.port(PORT), &request, rpc::CallOptions::timeout(4 * attempt).retry(attempt / 4)).await.ok()
+}
+
+/// What the nodes know of the members, if all answer and none holds anything for others. And the keys that each has.
+pub(super) async fn statuses(params: &Params) -> (Vec<Members>, BTreeMap<NodeId, BTreeSet<String>>) {
+    let (mut known, mut all): (Vec<Members>, BTreeMap<_, _>) = Default::default();
+    for node in nodes().nodes() {
+        match ask(params, node, Request::Status).await {
+            Some(Reply::Status { members, keys, holds_others: false }) => {
+                known.push(members);
+                all.insert(node, keys.into_iter().collect());
+            }
+            _ => return Default::default(),
+        }
+    }
+    (known, all)
+}
+
+/// The members, if all nodes know the same, and each member was taken for alive by all at some time.
+fn agreed<'k>(known: &'k [Members], alive: &mut BTreeSet<NodeId>) -> Option<&'k Members> {
+    let members = known.first()?;
+    if known.iter().any(|other| other.statuses() != members.statuses()) {
+        return None;
+    }
+    let is_dead = |node: NodeId| known.iter().any(|all| all.get(node).is_none_or(|of| of.health == Health::Dead));
+    let up = members.with(&[Status::Up]);
+    alive.extend(up.iter().filter(|node| !is_dead(**node)));
+    (!up.is_empty() && up.iter().all(|node| alive.contains(node)) && members.is_settled()).then_some(members)
+}
+
+/// The values of all keys, if the owners of each have the same.
+async fn agreed_values(params: &Params, members: &Members, keys: BTreeSet<String>) -> Option<Vec<u64>> {
+    let rings = View::new(members.clone(), params.layout()).rings();
+    let mut values = Vec::new();
+    for key in keys {
+        let mut found = Vec::new();
+        for owner in rings.now.owners(rings.layout.partition_of(&key)) {
+            match ask(params, *owner, Request::Read(key.clone())).await? {
+                Reply::Versions(versions) => found.push(versions),
+                // It knows a newer ring.
+                _ => return None,
+            }
+        }
+        if found.windows(2).any(|pair| pair[0] != pair[1]) {
+            return None;
+        }
+        values.extend(found[0].values());
+    }
+    Some(values)
+}

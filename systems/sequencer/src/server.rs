@@ -1,0 +1,96 @@
+//! A server: a replica, the task of its leader, and a monitor of both.
+
+use std::cell::Cell;
+use std::rc::{Rc, Weak};
+use std::time::Duration;
+
+use raft::{Config, Term};
+use rsm::{Limits, Options, PORT, Reads, Replica, service};
+use sim::task::JoinHandle;
+use sim::{always, sometimes, task, time};
+
+use crate::state::Numbers;
+use crate::{Params, callers, state};
+
+/// The least time between two looks of the monitor.
+const PERIOD: Duration = Duration::from_millis(50);
+/// A replica with a sound disk starts within this time.
+const RESTART: Duration = Duration::from_secs(1);
+
+pub async fn boot(params: Rc<Params>) {
+    let options = Options { expansion_percent: params.expansion_percent, ..params.options("sequencer") };
+    let starts = Rc::new(Cell::new(0));
+    let started = |replica: &Replica<Numbers>| {
+        check_options(replica, &params);
+        task::spawn(expect_freed(state::count_copies_anew()));
+        starts.set(starts.get() + 1);
+        let duty = Rc::new(Duty::default());
+        let mut tasks =
+            vec![task::spawn(lead(replica.clone(), duty.clone(), Duration::from_millis(params.heartbeat_ms)))];
+        if params.callers_ms > 0 {
+            let pause = Duration::from_millis(params.callers_ms);
+            tasks.push(task::spawn(callers::call(replica.clone(), pause)));
+            tasks.push(task::spawn(callers::watch(replica.clone(), pause)));
+        }
+        task::spawn(monitor(replica.clone(), duty, tasks, starts.clone()));
+    };
+    service::run(options, Numbers::default(), PORT, started).await;
+}
+
+/// A changed option may break its promise only in a rare schedule, such as a lease under the greatest drift.
+fn check_options(replica: &Replica<Numbers>, params: &Params) {
+    let config = Config { lease_reads: params.raft.lease_reads || params.reads == Reads::Lease, ..params.raft.clone() };
+    let limits = Limits { idle: Duration::from_millis(params.session_idle_ms), sessions: params.max_sessions };
+    let found = (replica.raft().config(), replica.reads(), replica.limits());
+    always!(found == (&config, params.reads, limits), "sequencer.options-arrive", "{found:?}");
+}
+
+async fn expect_freed(state: Weak<()>) {
+    // After a pause the first sleep may end before the last users of the state have run.
+    time::sleep(RESTART).await;
+    time::sleep(RESTART).await;
+    always!(state.strong_count() == 0, "sequencer.closed-replica-is-freed");
+}
+
+/// The state of the leader's task.
+#[derive(Default)]
+struct Duty {
+    /// The last term in which the work began.
+    term: Cell<Term>,
+    /// The work has a reference until it ends or is dropped.
+    work: Rc<()>,
+}
+
+async fn lead(replica: Replica<Numbers>, duty: Rc<Duty>, pause: Duration) {
+    let work = async || {
+        let (term, _working) = (replica.raft().status().0, duty.work.clone());
+        always!(duty.term.replace(term) < term, "sequencer.leader-works-once-a-term");
+        loop {
+            callers::execute(&replica).await;
+            if pause.is_zero() {
+                return;
+            }
+            time::sleep(pause).await;
+        }
+    };
+    replica.while_leading(work).await;
+    always!(replica.raft().stopped().is_some(), "sequencer.leader-task-stays");
+}
+
+async fn monitor(replica: Replica<Numbers>, duty: Rc<Duty>, tasks: Vec<JoinHandle<()>>, starts: Rc<Cell<u32>>) {
+    let (start, mut wrong) = (starts.get(), 0);
+    while replica.raft().stopped().is_none() {
+        let (term, leads) = replica.raft().status();
+        let is_missing = leads && replica.applied_term() == term && duty.term.get() < term;
+        let lingers = Rc::strong_count(&duty.work) > 1 && (!leads || duty.term.get() < term);
+        // After a pause the monitor may run before the task.
+        wrong = if is_missing || lingers { wrong + 1 } else { 0 };
+        always!(wrong < 3, "sequencer.leader-works", "in term {term}; the work began in term {}", duty.term.get());
+        let _ = time::timeout(PERIOD.max(2 * replica.raft().config().tick()), replica.raft().failed()).await;
+    }
+    drop(replica);
+    time::sleep(RESTART).await;
+    sometimes!(starts.get() == start, "sequencer: a replica stays stopped");
+    time::sleep(PERIOD).await;
+    always!(tasks.iter().all(JoinHandle::is_finished), "sequencer.leader-task-ends");
+}

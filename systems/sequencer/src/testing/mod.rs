@@ -1,0 +1,9 @@
+//! What tests the protocol: the system as `sim` sees it, with its parameters, workloads, checks, metrics and planted bugs.
+
+mod bugs;
+mod params;
+mod system;
+mod workload;
+
+pub use params::Params;
+pub use system::system;

@@ -1,0 +1,43 @@
+//! The system as `sim` sees it.
+
+use rsm::ExecutedByAll;
+use rsm::testing::operator;
+use sim::check::Linearizable;
+use sim::models::{Counter, CounterOp};
+use sim::{Cluster, DynSystem, Manifest, Phase, System};
+
+use super::workload::conformance;
+use super::{bugs, workload};
+use crate::{Params, server};
+
+/// A sequencer on Raft.
+pub fn system() -> Box<dyn DynSystem> {
+    Box::new(Sequencer)
+}
+
+struct Sequencer;
+
+impl System for Sequencer {
+    type Params = Params;
+
+    fn describe(m: &mut Manifest<Self>) {
+        m.name("sequencer", "Consecutive numbers from a replicated state machine").ops::<CounterOp>();
+        m.role(rsm::SERVER, server::boot).client_role("client");
+        m.workload("mixed", workload::mixed).suggest(Phase::Main, "mixed");
+        m.workload("read-all", workload::read_all).suggest(Phase::Final, "read-all");
+        m.workload("bursts", workload::bursts).workload("conformance", conformance::run);
+        m.workload("single-attempts", workload::single_attempts);
+        operator::declare(m, "sequencer", &[rsm::SERVER]);
+        rsm::testing::checks::declare(m);
+        m.per_group().consistency::<ExecutedByAll>();
+        m.check::<Linearizable<Counter>>();
+        bugs::declare(m);
+    }
+
+    fn build(&self, params: &Params, cluster: &mut Cluster) {
+        cluster.nodes(rsm::SERVER, params.replicas()).nodes("client", params.clients);
+        if !params.raft.noop {
+            cluster.refuse("the sequencer needs `raft.noop = true`: a leader's task waits for an entry of its term");
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! What servers, clients and operators show to the reference models in [`checks`](super::testing::checks). These are
+//! [notes](sim::event::note), so they are in no trace.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use rsm::{At, Data};
+use sim::models::StoreRet;
+use sim::time::Instant;
+use sim::{OpError, always, codec};
+
+use crate::config::Config;
+use crate::load::Report;
+use crate::{ClientId, Gid, Params, ShardId, controller, group};
+
+/// A server of the controller boots. The models read limits and policy from the parameters, and do not trust the copies
+/// in the servers' states.
+pub(super) struct Booted(pub Rc<Params>);
+
+/// A replica of a group has applied a command.
+pub(super) struct GroupStep {
+    pub at: At,
+    pub gid: Gid,
+    pub command: group::Command,
+    pub reply: group::Reply,
+    /// After a client's command on a served shard: the number of sessions, and their floor.
+    pub sessions: Option<(usize, u64)>,
+}
+
+/// A replica of the controller has applied a command.
+pub(super) struct ControllerStep {
+    pub at: At,
+    pub command: controller::Command,
+    pub reply: controller::Reply,
+    /// The new configuration, if the command made one.
+    pub made: Option<Config>,
+}
+
+/// The controller's leader looks whether a move by load is worth it.
+#[derive(Default)]
+pub(super) struct Looked {
+    /// The last applied entry.
+    pub applied: u64,
+    pub is_worth: bool,
+    /// The rate of each shard.
+    pub rates: Vec<u64>,
+    /// The move that this state would make, now and at later moments of the log's time. So a short run tests rounds and
+    /// the budget.
+    pub moves: Vec<(Duration, Option<(ShardId, Gid)>)>,
+    /// The answers of this state to some queries.
+    pub answers: Vec<(controller::Query, controller::Answer)>,
+}
+
+/// A leader sends a part of a shard, at this moment of its log's time.
+pub(super) struct Sending(pub Duration);
+
+/// A new leader begins to count its load, at this time of its clock.
+pub(super) struct Counting(pub Instant);
+
+/// A server sends a report.
+pub(super) struct Reporting {
+    pub report: Report,
+    pub now: Instant,
+    /// The last applied entry.
+    pub applied: u64,
+    pub leads: bool,
+}
+
+/// A step of a client.
+pub(super) enum ClientStep {
+    /// A clerk has taken this id.
+    Created(ClientId),
+    /// A clerk looks for an owner, and has the configuration of this number.
+    Routes { client: ClientId, config: u64 },
+    /// A clerk has numbered a command, at these times of its clocks.
+    Numbered { client: ClientId, number: u64, wall_us: i128, now: Instant },
+    /// An operation has returned. `is_early`: before its deadline.
+    Returned { client: ClientId, result: Result<StoreRet, OpError>, is_early: bool },
+}
+
+/// A step of an operator's action, which has a number of its own.
+pub(super) enum OperatorStep {
+    /// The action sends a command to the controller.
+    Sends(u64, controller::Command),
+    /// The action ends before its deadline.
+    Finished(u64),
+}
+
+/// Asserts that a snapshot would restore this state. Real restarts meet few of the states.
+pub(super) fn survives_snapshot<S: Data>(state: &S) {
+    let restored: Option<S> = codec::encode(state).ok().and_then(|bytes| codec::decode(&bytes).ok());
+    always!(restored.as_ref() == Some(state), "shardkv.snapshot-is-whole", "{state:?} comes back as {restored:?}");
+}

@@ -1,0 +1,182 @@
+//! The client library: finds the group of a key, numbers its commands, and tries again until the deadline.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
+use std::rc::Rc;
+use std::time::Duration;
+
+use kit::retry::{Pause, retry};
+use kv::store;
+use sim::event::note;
+use sim::models::{StoreOp, StoreRet};
+use sim::time::{Instant, SystemTime};
+use sim::{OpError, always, buggify, planted, sometimes, time};
+
+use crate::audit::ClientStep;
+use crate::config::Config;
+use crate::controller::Controller;
+use crate::group::{Answer, Group, NotServed, Query, Reply};
+use crate::session::{Numbers, new_client_id};
+use crate::testing::metrics;
+use crate::{ClientId, Gid, Params, ShardId, controller, group, groups, shard_of};
+
+/// A client of the sharded store. One operation at a time.
+pub struct Clerk {
+    params: Rc<Params>,
+    controller: rsm::Client<Controller>,
+    /// The latest configuration that it knows.
+    config: Config,
+    /// The shards whose owner refused a request or was silent. The next attempt on such a shard asks the controller
+    /// first.
+    in_doubt: BTreeSet<ShardId>,
+    groups: BTreeMap<Gid, rsm::Client<Group>>,
+    id: ClientId,
+    numbers: Numbers,
+}
+
+/// How long a client pauses before it asks again for a shard that nobody serves.
+const PAUSE: Pause = Pause::UpTo(Duration::from_millis(20));
+
+/// How often a client tries one group before it asks the controller again.
+const ATTEMPTS: u32 = 2;
+
+impl Clerk {
+    /// A client that knows no configuration yet.
+    pub fn new(params: Rc<Params>) -> Clerk {
+        let controller = groups::controller_client(&params);
+        let config = Config::none(params.shards);
+        let clerk = Clerk {
+            params,
+            controller,
+            config,
+            in_doubt: BTreeSet::new(),
+            groups: BTreeMap::new(),
+            id: new_client_id(),
+            numbers: Numbers::new(),
+        };
+        note(ClientStep::Created(clerk.id));
+        clerk
+    }
+
+    pub(super) fn id(&self) -> ClientId {
+        self.id
+    }
+
+    /// Performs an operation. A read `anywhere` is asked of any server of the group.
+    ///
+    /// # Errors
+    ///
+    /// [`OpError::Failed`] if it certainly had no effect and never will: the store refused it, it only reads, it is a
+    /// scan (there are no operations on several keys), or the controller named no owner. [`OpError::Unknown`] if it may
+    /// have an effect.
+    pub async fn perform(&mut self, op: StoreOp, anywhere: bool, within: Duration) -> Result<StoreRet, OpError> {
+        let deadline = time::now() + within;
+        match (&op, store::Command::of(&op)) {
+            (StoreOp::Get { key }, _) => self.get(key, anywhere, deadline).await.map(StoreRet::Value),
+            (_, Some(command)) => self.execute(command, deadline).await,
+            (_, None) => Err(OpError::Failed),
+        }
+    }
+
+    async fn get(&mut self, key: &str, anywhere: bool, deadline: Instant) -> Result<Option<String>, OpError> {
+        let shard = shard_of(key, self.params.shards);
+        let anywhere = anywhere || buggify!("shardkv.query-anywhere");
+        let query = Query::Get(key.to_owned());
+        let found = retry(deadline, PAUSE, async || {
+            let Some((group, until)) = self.owner(shard, deadline).await else { return ControlFlow::Continue(()) };
+            let answer = match anywhere {
+                true => group.query_anywhere(query.clone(), until).await,
+                false => group.query(query.clone(), until).await,
+            };
+            match answer {
+                Ok(Answer::Value(value)) => return ControlFlow::Break(value),
+                Ok(Answer::NotServed(not_served)) => self.not_served(shard, not_served),
+                Ok(other) => always!(false, "shardkv.answer-fits", "{other:?} is no value"),
+                Err(_) => self.look_again(shard),
+            }
+            ControlFlow::Continue(())
+        });
+        found.await.ok_or(OpError::Failed)
+    }
+
+    async fn execute(&mut self, command: store::Command, deadline: Instant) -> Result<StoreRet, OpError> {
+        let shard = shard_of(command.key(), self.params.shards);
+        let mut number = self.numbers.next();
+        metrics::begun(self.id, number);
+        let wall_us = i128::from(SystemTime::now().as_nanos() / 1_000);
+        note(ClientStep::Numbered { client: self.id, number, wall_us, now: time::now() });
+        let mut error = OpError::Failed;
+        let result = retry(deadline, PAUSE, async || {
+            let request = group::Command::Execute { client: self.id, number, command: command.clone() };
+            let Some((group, until)) = self.owner(shard, deadline).await else { return ControlFlow::Continue(()) };
+            // From now on some duplicate of a message may have it executed, whatever the servers answer to another one.
+            error = OpError::Unknown;
+            match group.command(request, until).await {
+                Ok(Reply::Executed(reply)) => return ControlFlow::Break(Some(reply)),
+                Ok(Reply::Stale(highest)) => {
+                    always!(highest >= number, "shardkv.stale-names-a-higher-number", "{highest} for {number}");
+                    self.numbers.advance_to(highest);
+                    return ControlFlow::Break(None);
+                }
+                Ok(Reply::NotServed(not_served)) => {
+                    self.not_served(shard, not_served);
+                    if planted!("shardkv.new-session-elsewhere") {
+                        (self.id, number) = (new_client_id(), self.numbers.next());
+                    }
+                }
+                Ok(other) => always!(false, "shardkv.reply-fits", "{other:?} is no reply to a command"),
+                Err(_) => self.look_again(shard),
+            }
+            ControlFlow::Continue(())
+        });
+        let reply = result.await.flatten().ok_or(error);
+        sometimes!(reply == Err(OpError::Unknown), "shardkv: the outcome of a command is unknown");
+        let reply = reply?;
+        let fits = command.is_answered_by(reply);
+        always!(fits, "shardkv.reply-fits", "{reply:?} is no reply to it");
+        if fits { reply.result() } else { Err(OpError::Unknown) }
+    }
+
+    /// The group that owns the shard, as far as this client knows, and the deadline for this group. Asks the controller
+    /// if the owner is unknown or in doubt.
+    async fn owner(&mut self, shard: ShardId, deadline: Instant) -> Option<(&mut rsm::Client<Group>, Instant)> {
+        note(ClientStep::Routes { client: self.id, config: self.config.number });
+        if self.in_doubt.remove(&shard) || self.config.owner(shard).is_none() {
+            let until = self.until(deadline);
+            if let Ok(controller::Answer::Config(Some(config))) =
+                self.controller.query(controller::Query::Latest, until).await
+            {
+                self.config = config;
+            }
+        }
+        let gid = self.config.owner(shard)?;
+        if !self.groups.contains_key(&gid) {
+            self.groups.insert(gid, groups::group_client(&self.params, gid)?);
+        }
+        // Counted from now: a silent controller must not use up the time of the group.
+        let until = self.until(deadline);
+        Some((self.groups.get_mut(&gid)?, until))
+    }
+
+    /// The group does not serve the shard. If the configuration may be old, the next attempt asks for the latest.
+    fn not_served(&mut self, shard: ShardId, why: NotServed) {
+        match why {
+            NotServed::WrongGroup(_) if planted!("shardkv.refusal-empties-cache") => {
+                self.config = Config::none(self.params.shards)
+            }
+            NotServed::WrongGroup(_) => self.look_again(shard),
+            NotServed::Arriving => {}
+        }
+    }
+
+    /// The shard may have another owner. The configuration stays, because the other shards must not depend on the
+    /// controller.
+    fn look_again(&mut self, shard: ShardId) {
+        self.in_doubt.insert(shard);
+    }
+
+    /// How long one group is tried.
+    fn until(&self, deadline: Instant) -> Instant {
+        deadline.min(time::now() + ATTEMPTS * Duration::from_millis(self.params.attempt_ms))
+    }
+}

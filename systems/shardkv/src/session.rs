@@ -1,0 +1,221 @@
+//! Sessions: a command is executed at most once, whichever groups own its shard.
+//!
+//! A shard has one session for each client, with the highest executed number and its reply. A session begins with the
+//! client's first command on the shard, so it costs no entry of the log. A shard must then tell a first command from a
+//! late duplicate whose session has expired. It keeps a *floor*, the highest number of any ended session, and only a
+//! command above the floor begins a session.
+//!
+//! The floor is shared by all clients, so they number their commands by their wall clocks. Safety does not depend on
+//! clocks. A client whose clock is too far behind hears "unknown" for a command, and continues above the numbers of
+//! that shard.
+//!
+//! Source: Liskov, Shrira and Wroclawski, "Efficient At-Most-Once Messages Based on Synchronized Clocks", TOCS 1991.
+
+use std::time::Duration;
+
+use kit::session;
+use kit::session::{Latest, Seen};
+use kit::session_table::{Session, SessionTable};
+use kv::store::Reply;
+use serde::{Deserialize, Serialize};
+use sim::time::{self, Instant, SystemTime};
+use sim::{always, planted, reachable};
+use twox_hash::XxHash3_64;
+
+use crate::ClientId;
+
+/// An id that no other client of the run has. The first client of a node has the number of the node.
+pub(super) fn new_client_id() -> ClientId {
+    let session::Session { node, incarnation, nth } = session::Session::begin();
+    assert!(incarnation < 1 << 24 && nth < 1 << 24, "the node has used up its client ids");
+    u64::from(nth) << 40 | u64::from(incarnation - 1) << 16 | node.index() as u64
+}
+
+/// The numbers of a client's commands: microseconds of a clock that never goes back, and is never behind the wall
+/// clock.
+pub(super) struct Numbers {
+    last: u64,
+    at: Instant,
+}
+
+impl Numbers {
+    pub fn new() -> Numbers {
+        Numbers { last: 0, at: time::now() }
+    }
+
+    /// A number above all earlier ones.
+    pub fn next(&mut self) -> u64 {
+        self.advance_to(u64::try_from(SystemTime::now().as_nanos() / 1_000).unwrap_or(0));
+        self.last
+    }
+
+    /// Sets the clock forward if it is behind `number`.
+    pub fn advance_to(&mut self, number: u64) {
+        let passed = self.at.elapsed().as_micros() as u64;
+        *self = Numbers { last: number.max(self.last + passed.max(1)), at: time::now() };
+    }
+}
+
+/// A session on its way to another group. Each group has a time of its own, so the idle time replaces the time of the
+/// last use.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Moved {
+    pub client: ClientId,
+    idle: Duration,
+    latest: Option<Latest<Reply>>,
+}
+
+/// The sessions of a shard. All times are the log's time of the group that holds the shard.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Sessions {
+    table: SessionTable<Duration, Reply>,
+    /// No executed command of a client without a session has a higher number.
+    floor: u64,
+}
+
+fn number_of(latest: Option<&Latest<Reply>>) -> u64 {
+    latest.map_or(0, Latest::number)
+}
+
+impl Sessions {
+    /// Classifies a command. A stale command may have been executed, and must not be executed now.
+    pub fn seen(&self, client: ClientId, number: u64) -> Seen<Reply> {
+        match self.table.get(client) {
+            Some(session) => Latest::seen(session.latest.as_ref(), number).copied(),
+            None if number > self.floor || planted!("shardkv.ended-session-comes-back") => Seen::New,
+            None => {
+                reachable!("shardkv: a command of an ended session is refused");
+                Seen::Stale
+            }
+        }
+    }
+
+    /// Records the latest command of a client. If there are more than `most` sessions then, the least recently used one
+    /// ends.
+    pub fn record(&mut self, client: ClientId, latest: Latest<Reply>, now: Duration, most: usize) {
+        let expected = (self.table.len() + usize::from(!self.table.contains(client))).min(most);
+        self.table.insert(client, Session { used: now, latest: Some(latest) });
+        if self.table.len() > most {
+            reachable!("shardkv: of too many sessions the least recently used one ends");
+            self.end_oldest();
+        }
+        let sessions = self.table.len();
+        always!(sessions == expected, "shardkv.sessions-bounded", "{sessions} sessions instead of {expected}");
+    }
+
+    /// The client of the least recently used session, and the idle time of that session.
+    pub fn oldest(&self, now: Duration) -> Option<(ClientId, Duration)> {
+        self.table.oldest().map(|(used, client)| (client, now.saturating_sub(used)))
+    }
+
+    /// Ends the least recently used session.
+    pub fn end_oldest(&mut self) {
+        let Some(session) = self.table.oldest().and_then(|(_, client)| self.table.get(client)) else { return };
+        let number = number_of(session.latest.as_ref());
+        self.floor = if planted!("shardkv.floor-goes-back") { number } else { self.floor.max(number) };
+        self.table.end_oldest();
+    }
+
+    pub fn len(&self) -> usize {
+        self.table.len()
+    }
+
+    pub fn floor(&self) -> u64 {
+        self.floor
+    }
+
+    /// The highest executed number of any client.
+    pub fn highest(&self) -> u64 {
+        self.table.from(0).map(|(_, session)| number_of(session.latest.as_ref())).fold(self.floor, u64::max)
+    }
+
+    /// The sessions from this client on, in ascending order.
+    pub fn moving(&self, first: ClientId, now: Duration) -> impl Iterator<Item = Moved> {
+        self.table.from(first).map(move |(client, session)| Moved {
+            client,
+            idle: now.saturating_sub(session.used),
+            latest: session.latest.clone().filter(|_| !planted!("shardkv.sessions-not-moved")),
+        })
+    }
+
+    /// Merges the sessions and the floor of another group into these, each by maximum.
+    pub fn merge(&mut self, sessions: Vec<Moved>, floor: u64, now: Duration) {
+        if !planted!("shardkv.floor-not-moved") {
+            self.floor = self.floor.max(floor);
+        }
+        for Moved { client, idle, latest } in sessions {
+            if self.table.get(client).is_none_or(|here| number_of(here.latest.as_ref()) < number_of(latest.as_ref())) {
+                // The time cannot go back beyond the beginning of this log: the session may end late, and never early.
+                self.table.insert(client, Session { used: now.saturating_sub(idle), latest });
+            }
+        }
+    }
+
+    /// A hash that is cheap enough for each entry of the log.
+    pub fn digest(&self) -> u64 {
+        self.floor ^ self.table.len() as u64
+    }
+
+    /// A hash of everything but the times, which each group counts anew.
+    pub fn hash(&self) -> u64 {
+        let of = |(client, session): (ClientId, &Session<_, _>)| {
+            XxHash3_64::oneshot_with_seed(client, format!("{:?}", session.latest).as_bytes())
+        };
+        self.table.from(0).map(of).fold(self.floor, |all, one| all ^ one)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NOW: Duration = Duration::from_secs(100);
+
+    /// The sessions after these commands, one a second: each is a client and a number.
+    fn after(commands: &[(ClientId, u64)], most: usize) -> Sessions {
+        let mut sessions = Sessions::default();
+        for (&(client, number), second) in commands.iter().zip(0..) {
+            assert_eq!(sessions.seen(client, number), Seen::New);
+            sessions.record(client, Latest::new(number, Reply::Done), Duration::from_secs(second), most);
+        }
+        sessions
+    }
+
+    #[test]
+    fn a_command_of_an_ended_session_is_stale_and_a_later_command_is_new() {
+        // The sessions end in this order, so the lower number ends last.
+        let sessions = after(&[(1, 20), (2, 10), (3, 30)], 1);
+        assert_eq!([sessions.seen(1, 20), sessions.seen(2, 10)], [Seen::Stale; 2]);
+        assert_eq!([sessions.seen(1, 21), sessions.seen(4, 21)], [Seen::New; 2]);
+        assert_eq!((sessions.seen(3, 30), sessions.highest()), (Seen::Answered(Reply::Done), 30));
+    }
+
+    #[test]
+    fn the_least_recently_used_session_ends_and_the_floor_does_not_concern_the_others() {
+        let sessions = after(&[(1, 10), (2, 50), (1, 11), (3, 60)], 2);
+        assert_eq!([sessions.seen(2, 50), sessions.seen(1, 10)], [Seen::Stale; 2]);
+        assert_eq!(sessions.seen(1, 12), Seen::New);
+    }
+
+    #[test]
+    fn sessions_are_merged_by_maximum() {
+        let (one, other) = (after(&[(3, 5), (1, 10), (2, 40)], 2), after(&[(1, 20), (2, 30)], 2));
+        for (mut here, there) in [(one.clone(), other.clone()), (other, one)] {
+            here.merge(there.moving(0, NOW).collect(), there.floor(), NOW);
+            assert_eq!([here.seen(1, 20), here.seen(2, 40)], [Seen::Answered(Reply::Done); 2]);
+            assert_eq!(here.seen(3, 5), Seen::Stale);
+        }
+    }
+
+    #[test]
+    fn numbers_ascend_and_keep_their_lead_over_the_wall_clock() {
+        let script = async {
+            let mut numbers = Numbers::new();
+            let (first, second) = (numbers.next(), numbers.next());
+            numbers.advance_to(first + 60_000_000);
+            time::sleep(Duration::from_secs(1)).await;
+            (second - first, (numbers.next() - first) / 1_000_000)
+        };
+        assert_eq!(sim::simulate(1, |sim| sim.wait(sim.client("client", script), NOW)).unwrap().value, Ok((1, 61)));
+    }
+}

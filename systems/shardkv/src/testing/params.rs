@@ -1,0 +1,75 @@
+//! The parameters of the system: the keys of `[system]` in a scenario.
+
+use std::time::Duration;
+
+use kv::store;
+
+use crate::load::Policy;
+use crate::shard::Limits;
+use crate::{Gid, ShardId};
+
+rsm::params! {
+    /// The keys of `[system]`. Sessions belong to shards: `session_idle_ms` and `max_sessions` are those of one shard.
+    /// `client_session_ms` concerns only the sessions that operators and groups have with the controller.
+    pub struct Params {
+        /// The number of groups: 1 to 1,000.
+        #[schemars(range(min = 1, max = 1_000))]
+        groups: Gid = 3,
+        /// The number of groups in the first configuration: those with the lowest numbers, or all groups if there are
+        /// fewer. At least 1.
+        #[schemars(range(min = 1, max = 1_000))]
+        joined: Gid = 2,
+        /// The number of shards: 1 to 10,000.
+        #[schemars(range(min = 1, max = 10_000))]
+        shards: ShardId = 8,
+        /// The number of operators, which act at the same time: 1 to 100.
+        #[schemars(range(min = 1, max = 100))]
+        operators: usize = 1,
+        /// The expansion factor of snapshots in hundredths: see
+        /// [`Options::expansion_percent`](rsm::Options::expansion_percent).
+        #[schemars(range(max = 1_000_000))]
+        expansion_percent: usize = 100,
+        /// The most bytes of a value.
+        #[schemars(range(max = 1_073_741_824))]
+        max_value: usize = 64 << 10,
+        /// The most bytes of all keys and values of a shard.
+        #[schemars(range(max = 1_073_741_824))]
+        max_bytes: usize = 4 << 20,
+        /// The bytes of a shard that move in one message, at least one key: 1 to 524,288.
+        #[schemars(range(min = 1, max = 524_288))]
+        chunk_bytes: usize = 4_000,
+        /// How long a group pauses after each such message.
+        #[schemars(range(max = 3_600_000))]
+        chunk_pause_ms: u64 = 0,
+        /// How often a group asks for the next configuration: every 1 ms to one minute.
+        #[schemars(range(min = 1, max = 60_000))]
+        poll_ms: u64 = 100,
+        /// How often a group reports its load; 0 is never.
+        #[schemars(range(max = 3_600_000))]
+        report_ms: u64 = 500,
+        /// The most shards that the controller moves by load within a minute; 0 is none.
+        moves_per_minute: usize = 0,
+        /// The controller begins to move shards by load only when a group has at least this load, in hundredths of the
+        /// mean load.
+        #[schemars(range(max = 1_000_000))]
+        hysteresis_percent: u64 = 130,
+    }
+}
+
+impl Params {
+    pub(crate) fn limits(&self) -> Limits {
+        Limits {
+            store: store::Limits { value: self.max_value, total: self.max_bytes },
+            idle: Duration::from_millis(self.session_idle_ms),
+            sessions: self.max_sessions,
+        }
+    }
+
+    pub(crate) fn policy(&self) -> Policy {
+        Policy { moves_per_minute: self.moves_per_minute, hysteresis_percent: self.hysteresis_percent }
+    }
+
+    pub(crate) fn poll(&self) -> Duration {
+        Duration::from_millis(self.poll_ms)
+    }
+}

@@ -1,0 +1,76 @@
+//! The system as `sim` sees it.
+
+use sim::check::Linearizable;
+use sim::models::{self, StoreOp};
+use sim::{Cluster, DynSystem, Manifest, Phase, System};
+
+use super::checks::{
+    Balanced, ChangedOnce, Clerks, ControllerModel, ExecutedOnce, Handover, HeldOnce, InOrder, LoadCountedOnce,
+    MovesBounded, OneOwner, ServedByOwner, ShardModel,
+};
+use super::metrics::{ExecutedByOwners, NotSeen, NotServed};
+use super::workload::skewed;
+use super::{bugs, workload};
+use crate::events::{ReadServed, Served};
+use crate::{Params, groups, operator, server};
+
+/// A sharded key/value store.
+pub fn system() -> Box<dyn DynSystem> {
+    Box::new(ShardKv)
+}
+
+struct ShardKv;
+
+impl System for ShardKv {
+    type Params = Params;
+
+    fn describe(m: &mut Manifest<Self>) {
+        m.name("shardkv", "A sharded key/value store: replica groups on Raft, and a controller")
+            .role(groups::CONTROLLER, server::boot_controller)
+            .role(groups::SHARD, server::boot_shard)
+            .client_role("client")
+            .ops::<StoreOp>()
+            .events_in_module_of::<Served>();
+        m.workload("mixed", workload::mixed)
+            .workload("steady", workload::steady)
+            .workload("skewed", skewed::skewed)
+            .workload("settle", workload::settle)
+            .action("shardkv.join", operator::join)
+            .action("shardkv.leave", operator::leave)
+            .action("shardkv.move", operator::move_shard)
+            .action("shardkv.weigh", operator::weigh)
+            .action("shardkv.blind", operator::blind)
+            .suggest(Phase::Main, "mixed")
+            .suggest(Phase::Final, "settle");
+        rsm::testing::operator::declare(m, "shardkv", &[groups::CONTROLLER, groups::SHARD]);
+        rsm::testing::checks::declare(m);
+        m.check::<Linearizable<models::Store>>()
+            .invariant::<OneOwner>()
+            .invariant::<ServedByOwner>()
+            .invariant::<ExecutedOnce>()
+            .invariant::<Handover>()
+            .invariant::<InOrder>()
+            .invariant::<Balanced>()
+            .invariant::<LoadCountedOnce>()
+            .invariant::<MovesBounded>()
+            .invariant::<ShardModel>()
+            .invariant::<ControllerModel>()
+            .invariant::<Clerks>()
+            .invariant::<ChangedOnce>()
+            .invariant::<HeldOnce>()
+            .consistency::<ExecutedByOwners>()
+            .recovery::<NotServed>("move")
+            .recovery::<NotSeen>("move-gap")
+            .work::<Served>()
+            .work::<ReadServed>();
+        bugs::declare(m);
+    }
+
+    fn build(&self, params: &Params, cluster: &mut Cluster) {
+        cluster.nodes(groups::CONTROLLER, params.replicas());
+        for gid in 1..=params.groups {
+            cluster.group(&format!("{}-{gid}", groups::SHARD), groups::SHARD, params.replicas());
+        }
+        cluster.nodes("client", params.clients).operators(params.operators);
+    }
+}

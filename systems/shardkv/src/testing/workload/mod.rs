@@ -1,0 +1,246 @@
+//! What clients do.
+
+pub mod skewed;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use kit::workload::Zipf;
+use rsm::testing::operator;
+use sim::event::note;
+use sim::models::{StoreOp, StoreRet};
+use sim::{Client, OpError, always, observe, rand, time};
+
+use crate::audit::ClientStep;
+use crate::client::Clerk;
+use crate::events::{Settled, Unaffected};
+use crate::group::{Answer, Query};
+use crate::groups::nodes_of;
+use crate::{Gid, Params, ShardId, controller, groups, shard_of};
+
+kit::args! {
+    /// Arguments of `mixed`.
+    pub struct Mixed {
+        /// How many keys there are.
+        keys: u64 = 8,
+        /// The exponent of Zipf's law, by which keys are drawn: 0 (all alike), 1 or 2.
+        zipf: u32 = 0,
+        /// Share of gets among all operations, 0 to 1.
+        reads: f64 = 0.4,
+        /// Share of compare-and-swaps among the writes.
+        swaps: f64 = 0.1,
+        /// Share of deletes among the other writes.
+        deletes: f64 = 0.05,
+        /// Share of appends among the other writes; the rest are puts.
+        appends: f64 = 0.7,
+        /// Share of gets that go to any server of a group, not just to the leader.
+        anywhere: f64 = 0.2,
+        /// The bytes that each written value has at least.
+        value_bytes: usize = 0,
+        /// Every n-th operation of a client has the empty value; 0 is none.
+        empty_every: u64 = 0,
+        /// Whether the first key is the empty string.
+        empty_key: bool = false,
+        /// Whether each operation must return by its deadline. For runs without `buggify`, in which no client pauses.
+        punctual: bool = false,
+    } paced { think_ms: (5, 100), deadline_ms: 4_000 }
+}
+
+/// An operation may return so long after its deadline: up to three pauses between attempts of 20 ms each.
+const GRACE: Duration = Duration::from_millis(61);
+
+/// All operations; each value but the empty one is written once.
+pub async fn mixed(cx: Client<Params>, args: Mixed) {
+    let (mut clerk, pace) = (Clerk::new(cx.params.clone()), args.pace());
+    let keys = Zipf::new(args.keys, args.zipf);
+    let filler = ".".repeat(args.value_bytes);
+    // What was last read, for compare-and-swaps that succeed now and then.
+    let mut seen: Option<(String, Option<String>)> = None;
+    let one = async |number| {
+        let key = match keys.draw() {
+            0 if args.empty_key => String::new(),
+            drawn => key(drawn),
+        };
+        let is_empty = u64::is_multiple_of(number, args.empty_every);
+        let value = if is_empty { String::new() } else { format!("{}.{number}{filler};", cx.index) };
+        let op = match () {
+            () if rand::chance(args.reads) => StoreOp::Get { key },
+            () if rand::chance(args.swaps) => {
+                let (key, expected) = seen.take().unwrap_or((key, None));
+                StoreOp::Cas { key, expected, new: value }
+            }
+            () if rand::chance(args.deletes) => StoreOp::Delete { key },
+            () if rand::chance(args.appends) => StoreOp::Append { key, value },
+            () => StoreOp::Put { key, value },
+        };
+        let anywhere = rand::chance(args.anywhere);
+        let began = time::now();
+        let done = perform(&cx, &mut clerk, op.clone(), anywhere, pace.deadline()).await;
+        let late = began.elapsed().saturating_sub(pace.deadline());
+        always!(!args.punctual || late <= GRACE, "shardkv.deadline-is-kept", "{op:?} returns {late:?} late");
+        if let (StoreOp::Get { key }, Ok(StoreRet::Value(value))) = (op, done) {
+            seen = Some((key, value));
+        }
+    };
+    pace.run(&cx, one).await;
+    // The final workload has new clerks, so only this read shows that a clerk with an old configuration recovers.
+    insist(&cx, &mut clerk, pace.deadline(), StoreOp::Get { key: key(keys.draw()) }).await;
+}
+
+/// Performs an operation, and records it for the checks.
+pub(super) async fn perform(
+    cx: &Client<Params>,
+    clerk: &mut Clerk,
+    op: StoreOp,
+    anywhere: bool,
+    within: Duration,
+) -> Result<StoreRet, OpError> {
+    let (client, began) = (clerk.id(), time::now());
+    let result = cx.record(op.clone(), clerk.perform(op, anywhere, within)).await;
+    note(ClientStep::Returned { client, result: result.clone(), is_early: began.elapsed() < within });
+    result
+}
+
+/// Performs an operation again and again until it completes.
+async fn insist(cx: &Client<Params>, clerk: &mut Clerk, within: Duration, op: StoreOp) {
+    while perform(cx, clerk, op.clone(), false, within).await.is_err() {
+        time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+pub(super) fn key(at: u64) -> String {
+    format!("k{at}")
+}
+
+kit::args! {
+    /// Arguments of `steady`.
+    pub struct Steady {
+        /// How many keys there are.
+        keys: u64 = Mixed::default().keys,
+        /// The shard that moves: its keys are left out.
+        without: ShardId = 0,
+        /// So long after its begin the shard moves, in milliseconds.
+        moves_ms: u64 = 4_000,
+    } paced { think_ms: (1, 20), deadline_ms: 4_000 }
+}
+
+/// Puts and gets of keys in shards that stay. Observes whether they took about as long while another shard moved.
+///
+/// # Panics
+///
+/// If no key is in another shard than the one that moves. The run then fails.
+pub async fn steady(cx: Client<Params>, args: Steady) {
+    let (mut clerk, pace) = (Clerk::new(cx.params.clone()), args.pace());
+    let moves = time::now() + Duration::from_millis(args.moves_ms);
+    let keys: Vec<String> =
+        (0..args.keys).map(key).filter(|key| shard_of(key, cx.params.shards) != args.without).collect();
+    assert!(
+        !keys.is_empty(),
+        "all {} keys are in shard {}, which moves: there is nothing to use",
+        args.keys,
+        args.without
+    );
+    let (mut before, mut during) = (Vec::new(), Vec::new());
+    let one = async |number| {
+        let key = keys[rand::below(keys.len() as u64) as usize].clone();
+        let op = match rand::chance(0.5) {
+            true => StoreOp::Get { key },
+            false => StoreOp::Put { key, value: format!("{}.{number};", cx.index) },
+        };
+        let began = time::now();
+        let _ = perform(&cx, &mut clerk, op, false, pace.deadline()).await;
+        let took = time::now().duration_since(began).as_nanos() as u64;
+        if began < moves { before.push(took) } else { during.push(took) }
+    };
+    pace.run(&cx, one).await;
+    if let (Some(before_ns), Some(during_ns)) = (p99(before), p99(during))
+        && during_ns <= 2 * before_ns
+    {
+        observe!(Unaffected { before_ns, during_ns });
+    }
+}
+
+/// The 99th percentile, if there are enough values for one.
+fn p99(mut values: Vec<u64>) -> Option<u64> {
+    values.sort_unstable();
+    (values.len() >= 100).then(|| values[values.len() * 99 / 100])
+}
+
+kit::args! {
+    /// Arguments of `settle`.
+    pub struct Settle {
+        /// How many keys there are.
+        keys: u64 = Mixed::default().keys,
+        /// After this many milliseconds an operation is given up.
+        deadline_ms: u64 = 10_000,
+    }
+}
+
+/// Reads and deletes every key, and the first client then waits until all groups have come to the latest configuration
+/// and hold what they own and nothing else. It does not give up: when all is healed, groups that do not settle are a
+/// failure.
+pub async fn settle(cx: Client<Params>, args: Settle) {
+    let mut clerk = Clerk::new(cx.params.clone());
+    for at in 0..args.keys {
+        let within = Duration::from_millis(args.deadline_ms);
+        insist(&cx, &mut clerk, within, StoreOp::Get { key: key(at) }).await;
+        // A full shard refuses other writes.
+        insist(&cx, &mut clerk, within, StoreOp::Delete { key: key(at) }).await;
+    }
+    if cx.index == 0 {
+        // This change moves nothing. It shows that the present leaders still follow the controller, and report to it.
+        crate::operator::change(&cx, |config| controller::Change::Move(0, config.owner(0).unwrap_or(0))).await;
+        reported(&cx.params).await;
+        settled(&cx.params).await;
+        for gid in 1..=cx.params.groups {
+            let group = nodes_of(gid).expect("it was built");
+            operator::converged(group).await;
+        }
+    }
+}
+
+/// Waits until each member of the latest configuration has reported in it, if groups report at all.
+async fn reported(params: &Params) {
+    let mut controller = groups::controller_client(params);
+    let mut ask = async || controller.query(controller::Query::Reported, time::now() + Duration::from_secs(1)).await;
+    while params.report_ms > 0 && ask().await != Ok(controller::Answer::Reported(true)) {
+        time::sleep(Duration::from_millis(100)).await;
+    }
+}
+
+/// Waits until each group has adopted the latest configuration, and serves what it holds. Observes what each holds
+/// then.
+pub async fn settled(params: &Params) {
+    let mut controller = groups::controller_client(params);
+    let step = Duration::from_secs(1);
+    // What is kept from round to round: on a bad network they hardly ever answer all at once.
+    let mut held: BTreeMap<Gid, Vec<_>> = BTreeMap::new();
+    let mut of = 0;
+    loop {
+        let latest = controller.query(controller::Query::Latest, time::now() + step).await;
+        if let Ok(controller::Answer::Config(Some(latest))) = latest {
+            if latest.number != of {
+                (held, of) = (BTreeMap::new(), latest.number);
+            }
+            for gid in 1..=params.groups {
+                if held.contains_key(&gid) {
+                    continue;
+                }
+                let mut group = groups::group_client(params, gid).expect("it was built");
+                if let Ok(Answer::Held(number, shards)) = group.query(Query::Held, time::now() + step).await
+                    && number == latest.number
+                    && shards.values().all(|served| *served)
+                {
+                    held.insert(gid, shards.into_keys().collect());
+                }
+            }
+            if held.len() == usize::from(params.groups) {
+                for (gid, held) in held {
+                    observe!(Settled { gid, config: latest.number, held });
+                }
+                return;
+            }
+        }
+        time::sleep(Duration::from_millis(50)).await;
+    }
+}

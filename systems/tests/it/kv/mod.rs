@@ -1,3 +1,0 @@
-//! The key/value store.
-
-mod labs;

@@ -1,5 +1,0 @@
-//! Primary/backup.
-
-mod labs;
-mod scenarios;
-mod transcripts;

@@ -1,0 +1,254 @@
+//! The client library: transactions that are tried again until they are committed or the time is over.
+
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+use std::rc::Rc;
+use std::time::Duration;
+
+use kit::retry::{Pause, retry};
+use sim::check::transactions::{Access, Key};
+use sim::time::Instant;
+use sim::{OpError, always, buggify, planted, rand, time};
+
+use crate::clock::Clock;
+use crate::groups::Coordinators;
+use crate::messages::{Outcome, Request};
+use crate::participant::{Command, Participant, Query, Reply};
+use crate::testing::metrics;
+use crate::testing::params::{Concurrency, Params, Protocol, Timestamps};
+use crate::{ShardId, Ts, Txn, TxnId, groups, messages, participant_of};
+
+/// A client. One transaction at a time.
+pub struct Clerk {
+    params: Rc<Params>,
+    clock: Clock,
+    coordinator: Coordinators,
+    participants: BTreeMap<ShardId, rsm::Client<Participant>>,
+    /// The last attempt, if it may not be committed: its locks are to be freed.
+    given_up: Option<(TxnId, Vec<ShardId>)>,
+}
+
+/// The transaction is aborted, or the time is over: its code should return.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("aborted")]
+pub struct Aborted;
+
+/// The longest pause before a client asks again for a lock.
+const PAUSE: Duration = Duration::from_millis(10);
+
+/// How a transaction accesses its keys.
+enum Mode {
+    /// With the locks or the snapshot of this transaction, and so many accesses at each participant as yet.
+    Writes(Txn, BTreeMap<ShardId, u64>),
+    /// At this timestamp, without locks.
+    Reads(Ts),
+}
+
+/// A transaction that is under way.
+pub struct Transaction<'a> {
+    clerk: &'a mut Clerk,
+    mode: Mode,
+    deadline: Instant,
+}
+
+impl Clerk {
+    /// A client that knows no leader yet.
+    pub fn new(params: Rc<Params>) -> Clerk {
+        let (clock, coordinator) = (Clock::of(&params), Coordinators::new(&params));
+        Clerk { params, clock, coordinator, participants: BTreeMap::new(), given_up: None }
+    }
+
+    /// Executes a transaction, again and again until it is committed. `only_reads` promises that it writes nothing:
+    /// then it reads a snapshot, without locks.
+    ///
+    /// # Errors
+    ///
+    /// [`OpError::Failed`] if it is aborted when the time is over. [`OpError::Unknown`] if the coordinator did not tell
+    /// the outcome.
+    pub async fn transact<T>(
+        &mut self,
+        only_reads: bool,
+        within: Duration,
+        mut code: impl AsyncFnMut(&mut Transaction<'_>) -> Result<T, Aborted>,
+    ) -> Result<T, OpError> {
+        let deadline = time::now() + within;
+        // The versions of a three-phase commit have no common order.
+        let only_reads = only_reads && self.params.protocol == Protocol::TwoPhase;
+        let (mut age, mut attempts) = (None, 0);
+        while time::now() < deadline {
+            let Some(mode) = self.begin(only_reads, &mut age, deadline).await else { break };
+            let mut transaction = Transaction { clerk: self, mode, deadline };
+            match code(&mut transaction).await {
+                Ok(value) => match transaction.commit().await {
+                    Some(true) => return Ok(value),
+                    Some(false) => {}
+                    None => return Err(OpError::Unknown),
+                },
+                Err(Aborted) => transaction.abort(),
+            }
+            // Those in the way need time to end.
+            attempts = (attempts + 1).min(10);
+            time::sleep(rand::duration(Duration::ZERO, attempts * PAUSE)).await;
+        }
+        Err(OpError::Failed)
+    }
+
+    /// The transactions that have voted at a participant, and wait there for the decision.
+    ///
+    /// # Errors
+    ///
+    /// [`OpError::Failed`] after `within`.
+    pub async fn prepared(&mut self, at: ShardId, within: Duration) -> Result<Vec<TxnId>, OpError> {
+        match self.participant(at).query(Query::Prepared, time::now() + within).await? {
+            Reply::Prepared(txns) => Ok(txns),
+            _ => Err(OpError::Failed),
+        }
+    }
+
+    async fn begin(&mut self, only_reads: bool, age: &mut Option<TxnId>, deadline: Instant) -> Option<Mode> {
+        let by_clock = self.params.timestamps == Timestamps::Clocks;
+        if only_reads && by_clock {
+            return Some(Mode::Reads(self.now().await));
+        }
+        let request = if only_reads { Request::Snapshot } else { Request::Begin(self.given_up.clone()) };
+        match self.coordinator.ask(&request, deadline).await? {
+            messages::Reply::Snapshot(ts) => Some(Mode::Reads(ts)),
+            messages::Reply::Begun(id, ts) => {
+                self.given_up = None;
+                let ts = if by_clock { self.now().await } else { ts };
+                let snapshot = (self.params.concurrency == Concurrency::Snapshot).then_some(ts);
+                // Who tries again keeps its age, and is the oldest in the end.
+                let age = *age.get_or_insert(id);
+                Some(Mode::Writes(Txn { id, age, snapshot }, BTreeMap::new()))
+            }
+            other => {
+                always!(false, "txn.reply-fits", "{other:?} is no reply to {request:?}");
+                None
+            }
+        }
+    }
+
+    /// A timestamp that all later commits exceed.
+    async fn now(&self) -> Ts {
+        let now = self.clock.latest();
+        self.clock.passed(now).await;
+        now
+    }
+
+    fn participant(&mut self, number: ShardId) -> &mut rsm::Client<Participant> {
+        let params = &self.params;
+        self.participants.entry(number).or_insert_with(|| groups::participant_client(params, number))
+    }
+}
+
+impl Transaction<'_> {
+    /// Executes an access, and returns it with its result. Keys are less than [`Key::MAX`].
+    ///
+    /// # Errors
+    ///
+    /// [`Aborted`]: the transaction has no effect, and its code should return. It is then tried again.
+    pub async fn access(&mut self, access: Access) -> Result<Access, Aborted> {
+        let all = self.clerk.params.participants;
+        let key = match access {
+            Access::Scan { from, to, .. } => {
+                let mut found = Vec::new();
+                for participant in 1..=all {
+                    match self.access_at(participant, access.clone()).await? {
+                        Access::Scan { found: Some(part), .. } => found.extend(part),
+                        other => always!(false, "txn.reply-fits", "{other} is no scan"),
+                    }
+                }
+                found.sort_unstable();
+                return Ok(Access::Scan { from, to, found: Some(found) });
+            }
+            Access::Append { key, .. }
+            | Access::List { key, .. }
+            | Access::Write { key, .. }
+            | Access::Read { key, .. } => key,
+        };
+        self.access_at(participant_of(key, all), access).await
+    }
+
+    /// Reads a register.
+    ///
+    /// # Errors
+    ///
+    /// As [`Transaction::access`].
+    pub async fn read(&mut self, key: Key) -> Result<Option<u64>, Aborted> {
+        match self.access(Access::Read { key, found: None }).await? {
+            Access::Read { found: Some(found), .. } => Ok(found),
+            other => {
+                always!(false, "txn.reply-fits", "{other} is no read");
+                Err(Aborted)
+            }
+        }
+    }
+
+    /// Writes a register.
+    ///
+    /// # Errors
+    ///
+    /// As [`Transaction::access`].
+    pub async fn write(&mut self, key: Key, value: u64) -> Result<(), Aborted> {
+        self.access(Access::Write { key, value }).await.map(drop)
+    }
+
+    async fn access_at(&mut self, at: ShardId, access: Access) -> Result<Access, Aborted> {
+        let command = match &mut self.mode {
+            Mode::Writes(txn, numbers) => {
+                let number = numbers.entry(at).or_default();
+                *number += 1;
+                Some(Command::Execute(*txn, *number, access.clone()))
+            }
+            Mode::Reads(_) => None,
+        };
+        let done = retry(self.deadline, Pause::UpTo(PAUSE), async || {
+            let participant = self.clerk.participant(at);
+            let reply = match (&command, &self.mode) {
+                (Some(command), _) => participant.command(command.clone(), self.deadline).await,
+                (None, Mode::Reads(ts)) => participant.query(Query::Read(*ts, access.clone()), self.deadline).await,
+                (None, Mode::Writes(..)) => return ControlFlow::Break(Err(Aborted)),
+            };
+            match reply {
+                Ok(Reply::Done(done)) => ControlFlow::Break(Ok(done)),
+                Ok(Reply::Wait) => ControlFlow::Continue(()),
+                _ => ControlFlow::Break(Err(Aborted)),
+            }
+        });
+        done.await.unwrap_or(Err(Aborted))
+    }
+
+    /// Whether it is committed; none if nobody knows.
+    async fn commit(self) -> Option<bool> {
+        let Mode::Writes(txn, numbers) = self.mode else { return Some(true) };
+        metrics::asked(txn.id);
+        let participants: Vec<ShardId> = numbers.into_keys().collect();
+        let request = Request::Commit(txn.id, participants.clone());
+        // If the coordinator has crashed, those that have not voted keep their locks until they hear of it.
+        self.clerk.given_up = Some((txn.id, participants));
+        // The decision may take longer than the client has time.
+        let deadline = self.deadline.max(time::now() + self.clerk.params.vote());
+        let is_committed = retry(deadline, Pause::Fixed(PAUSE), async || {
+            ControlFlow::Break(match self.clerk.coordinator.ask(&request, deadline).await {
+                Some(messages::Reply::Outcome(Outcome::Committed(_))) => {
+                    self.clerk.given_up = None;
+                    Some(true)
+                }
+                Some(messages::Reply::Outcome(Outcome::Aborted)) => Some(false),
+                Some(messages::Reply::Outcome(Outcome::Undecided)) => return ControlFlow::Continue(()),
+                Some(_) => planted!("txn.forgotten-is-aborted").then_some(false),
+                None => None,
+            })
+        });
+        is_committed.await.flatten()
+    }
+
+    /// Has its locks freed: now, and again when the client begins its next transaction.
+    fn abort(self) {
+        let Mode::Writes(txn, numbers) = self.mode else { return };
+        for participant in numbers.keys().filter(|_| !buggify!("txn.client-leaves")) {
+            self.clerk.participant(*participant).send(Command::Refuse(txn.id));
+        }
+        self.clerk.given_up = Some((txn.id, numbers.into_keys().collect()));
+    }
+}

@@ -1,0 +1,31 @@
+//! Wall clocks with a bounded error, in the manner of Spanner's TrueTime (OSDI 2012, section 3).
+
+use std::time::Duration;
+
+use sim::time::{self, SystemTime};
+
+use crate::{Params, Ts};
+
+/// A wall clock that is wrong by no more than a bound.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Clock {
+    error_ns: u64,
+}
+
+impl Clock {
+    pub fn of(params: &Params) -> Clock {
+        Clock { error_ns: params.clock_error_ms * 1_000_000 }
+    }
+
+    /// The latest time that it can be, in nanoseconds.
+    pub fn latest(self) -> Ts {
+        SystemTime::now().as_nanos() as u64 + self.error_ns
+    }
+
+    /// Waits until this time has certainly passed.
+    pub async fn passed(self, ts: Ts) {
+        while let Some(left) = (ts + 2 * self.error_ns + 1).checked_sub(self.latest()).filter(|left| *left > 0) {
+            time::sleep(Duration::from_nanos(left)).await;
+        }
+    }
+}

@@ -1,0 +1,254 @@
+//! Participants in doubt: they have voted yes, and do not hear the decision.
+//!
+//! The leader of each participant asks the coordinator. If that does not answer, it depends on the protocol:
+//!
+//! - *Two-phase commit*: it asks the other participants (cooperative termination: Bernstein, Hadzilacos and Goodman,
+//!   1987, section 7.4). One that knows the decision tells it. One that has not voted refuses for good, so the
+//!   transaction is aborted. If all have voted yes and nobody knows more, they are blocked until the coordinator is
+//!   back.
+//! - *Three-phase commit*: a participant takes over as the coordinator (Skeen, 1981). It asks all participants how far
+//!   they are. If one knows the decision, that is it. If one knows that all have voted yes, the others are told so, and
+//!   then to commit. Else the transaction is aborted. Who does not answer is taken for crashed, which is wrong if the
+//!   network is partitioned.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use kit::tasks::Tasks;
+use rsm::{PORT, Replica, service};
+use sim::time::Instant;
+use sim::{buggify, group, observe, planted, reachable, sometimes, time};
+
+use crate::events::{InDoubt, TakesOver};
+use crate::groups::{Coordinators, PARTICIPANT};
+use crate::messages::{Outcome, Request};
+use crate::participant::{Command, Doubt, Marks, Participant, Reply, State};
+use crate::testing::params::{Params, Protocol};
+use crate::{ShardId, Ts, TxnId, groups, messages};
+
+sim::node_local! {
+    /// Whether the participant knows that it has crashed, if it has.
+    static READY: Cell<bool> = Cell::new(false);
+}
+
+/// Whether this server can say how far its transactions are.
+pub(super) fn is_ready() -> bool {
+    READY.with(Cell::get)
+}
+
+/// Runs a server of a participant.
+pub async fn boot(params: Rc<Params>) {
+    let idle = Duration::from_millis(params.idle_ms);
+    let initial = Participant::new(number(), params.deadlock, idle);
+    let started = |replica: &Replica<Participant>| {
+        READY.with(|ready| ready.set(false));
+        sim::task::spawn(lead(params.clone(), replica.clone()));
+    };
+    service::run(params.options("participant"), initial, PORT, started).await;
+}
+
+async fn lead(params: Rc<Params>, replica: Replica<Participant>) {
+    let work = async || {
+        if params.protocol == Protocol::ThreePhase && !planted!("txn.crash-forgotten") {
+            replica.execute(Command::Recover).await;
+        }
+        READY.with(|ready| ready.set(true));
+        Leader { params: params.clone(), replica: replica.clone(), me: number() }.work().await;
+    };
+    replica.while_leading(work).await;
+}
+
+/// The number of this participant.
+fn number() -> ShardId {
+    let name = group::home().name();
+    let number =
+        name.strip_prefix(PARTICIPANT).and_then(|rest| rest.strip_prefix('-')).and_then(|rest| rest.parse().ok());
+    number.unwrap_or_else(|| panic!("the group `{name}` has no number"))
+}
+
+/// The leader of a participant.
+#[derive(Clone)]
+struct Leader {
+    params: Rc<Params>,
+    replica: Replica<Participant>,
+    me: ShardId,
+}
+
+impl Leader {
+    async fn work(self) {
+        // Since when each transaction waits for its decision.
+        let mut since: BTreeMap<TxnId, Instant> = BTreeMap::new();
+        let (mut expired, idle) = (time::now(), Duration::from_millis(self.params.idle_ms));
+        loop {
+            time::sleep(self.params.doubt() / 3).await;
+            let doubts = self.replica.peek(|state| state.state().in_doubt());
+            since.retain(|txn, _| doubts.iter().any(|doubt| doubt.txn == *txn));
+            let mut tasks = Tasks::default();
+            for doubt in doubts {
+                let waits = since.entry(doubt.txn).or_insert_with(time::now).elapsed();
+                if waits >= self.params.doubt() {
+                    tasks.spawn(self.clone().resolve(doubt, waits));
+                }
+            }
+            tasks.join().await;
+            if expired.elapsed() > idle / 4 && self.replica.peek(|state| state.state().has_active()) {
+                expired = time::now();
+                self.replica.execute(Command::Expire).await;
+            }
+        }
+    }
+
+    async fn resolve(self, doubt: Doubt, waits: Duration) {
+        let txn = doubt.txn;
+        if doubt.has_writes {
+            observe!(InDoubt { participant: self.me, txn });
+        }
+        if planted!("txn.decides-alone") {
+            return self.decide(txn, None).await;
+        }
+        let mut coordinator = Coordinators::new(&self.params);
+        match coordinator.ask(&Request::Outcome(txn), time::now() + self.params.vote()).await {
+            Some(messages::Reply::Outcome(Outcome::Committed(ts))) => self.decide(txn, Some(ts)).await,
+            Some(messages::Reply::Outcome(Outcome::Aborted)) => self.decide(txn, None).await,
+            Some(messages::Reply::Outcome(Outcome::Undecided)) => {}
+            _ if self.params.protocol == Protocol::ThreePhase => self.terminate(doubt, waits).await,
+            _ if self.params.cooperative => self.ask_others(&doubt).await,
+            _ => {}
+        }
+    }
+
+    async fn decide(&self, txn: TxnId, decision: Option<Ts>) {
+        self.replica.execute(Command::Decide(txn, decision, Marks::default())).await;
+    }
+
+    /// Sends a command to these participants at the same time. Returns the states of those that answer in time.
+    async fn states(&self, participants: &[ShardId], command: &Command) -> Vec<(ShardId, State)> {
+        let mut tasks = Tasks::default();
+        for &participant in participants {
+            let (mut client, command) = (groups::participant_client(&self.params, participant), command.clone());
+            let within = self.params.vote();
+            tasks.spawn(async move {
+                groups::between_requests().await;
+                (participant, client.command(command, time::now() + within).await)
+            });
+        }
+        let state = |(participant, reply)| match reply {
+            Ok(Reply::State(state)) => Some((participant, state)),
+            _ => None,
+        };
+        tasks.join().await.into_iter().filter_map(state).collect()
+    }
+
+    /// Two-phase commit without the coordinator.
+    async fn ask_others(&self, doubt: &Doubt) {
+        let others: Vec<ShardId> = doubt.participants.iter().copied().filter(|other| *other != self.me).collect();
+        for (_, state) in self.states(&others, &Command::Refuse(doubt.txn)).await {
+            match state {
+                State::Committed(ts) => return self.decide(doubt.txn, Some(ts)).await,
+                State::Aborted => {
+                    reachable!("txn: a participant learns from another one that a transaction is aborted");
+                    return self.decide(doubt.txn, None).await;
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// Three-phase commit without the coordinator: the participant with the lowest number goes first.
+    async fn terminate(&self, doubt: Doubt, waits: Duration) {
+        let Doubt { txn, participants, coordinator, has_crashed, .. } = doubt;
+        let rank = participants.iter().position(|one| *one == self.me).unwrap_or(0) as u64;
+        // Coordinators have different numbers: each participant its own remainder.
+        let (all, mine) = (participants.len() as u64 + 1, rank + 1);
+        let number = (coordinator / all + 1) * all + mine;
+        if has_crashed {
+            return self.recover(txn, &participants, number).await;
+        }
+        let turn = self.params.doubt() + (self.params.doubt() + self.params.vote()) * rank as u32;
+        // Several at once are slower, and as safe.
+        if waits < turn && !buggify!("txn.takes-over-early") {
+            return;
+        }
+        observe!(TakesOver { txn, coordinator: number });
+        let states = self.states(&participants, &Command::Collect(txn, number)).await;
+        let pre_committed = states.iter().find_map(|(_, state)| match state {
+            State::PreCommitted(ts) => Some(*ts),
+            _ => None,
+        });
+        // A participant that has stopped for a moment may have missed answers, even its own.
+        let has_own = states.iter().any(|(participant, _)| *participant == self.me);
+        let decision = match (decided(&states), pre_committed) {
+            _ if !has_own || is_fenced(&states) => return,
+            (Some(decision), _) => decision,
+            (None, Some(ts)) if !planted!("txn.pre-committed-aborts") => {
+                match self.pre_commit(txn, ts, number, &states).await {
+                    Some(decision) => decision,
+                    None => return,
+                }
+            }
+            (None, _) => None,
+        };
+        self.tell(txn, decision, &participants).await;
+    }
+
+    /// Tells those that are up that all have voted yes, and decides. None if a later coordinator has taken over.
+    async fn pre_commit(&self, txn: TxnId, ts: Ts, number: u64, states: &[(ShardId, State)]) -> Option<Option<Ts>> {
+        let knows_less = |(_, state): &(ShardId, State)| matches!(state, State::Uncertain);
+        sometimes!(states.iter().any(knows_less), "txn: a new coordinator tells participants that all have voted yes");
+        if planted!("txn.takeover-commits-at-once") {
+            return Some(Some(ts));
+        }
+        let live = states.iter().filter(|(_, state)| !matches!(state, State::Recovering(_)));
+        let live: Vec<ShardId> = live.map(|(participant, _)| *participant).collect();
+        let states = self.states(&live, &Command::PreCommit(txn, ts, number)).await;
+        // Another one may have decided in the meantime.
+        if is_fenced(&states) { None } else { Some(decided(&states).unwrap_or(Some(ts))) }
+    }
+
+    /// After a crash a participant does not know what the others have decided since. If all have crashed, they know
+    /// together.
+    async fn recover(&self, txn: TxnId, participants: &[ShardId], number: u64) {
+        let states = self.states(participants, &Command::Refuse(txn)).await;
+        if let Some(decision) = decided(&states) {
+            return self.decide(txn, decision).await;
+        }
+        let has_crashed = |(_, state): &(ShardId, State)| matches!(state, State::Recovering(_));
+        if states.iter().filter(|one| has_crashed(one)).count() < participants.len() {
+            return;
+        }
+        // The first coordinator may still be there: from now on nobody listens to it, and what they say is the last
+        // word.
+        let states = self.states(participants, &Command::Collect(txn, number)).await;
+        if states.iter().filter(|one| has_crashed(one)).count() == participants.len() {
+            reachable!("txn: all participants have crashed, and decide together");
+            observe!(TakesOver { txn, coordinator: number });
+            let pre_committed = states.iter().find_map(|(_, state)| match state {
+                State::Recovering(ts) => *ts,
+                _ => None,
+            });
+            self.decide(txn, pre_committed).await;
+        }
+    }
+
+    async fn tell(&self, txn: TxnId, decision: Option<Ts>, participants: &[ShardId]) {
+        self.decide(txn, decision).await;
+        let others: Vec<ShardId> = participants.iter().copied().filter(|other| *other != self.me).collect();
+        self.states(&others, &Command::Decide(txn, decision, Marks::default())).await;
+    }
+}
+
+/// The decision, if one of them knows it.
+fn decided(states: &[(ShardId, State)]) -> Option<Option<Ts>> {
+    states.iter().find_map(|(_, state)| match state {
+        State::Committed(ts) => Some(Some(*ts)),
+        State::Aborted => Some(None),
+        _ => None,
+    })
+}
+
+/// Whether one of them follows a later coordinator.
+fn is_fenced(states: &[(ShardId, State)]) -> bool {
+    states.iter().any(|(_, state)| matches!(state, State::Fenced(_)))
+}

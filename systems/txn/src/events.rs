@@ -1,0 +1,151 @@
+//! The events of transactions. Replicas observe what they apply: `index` is the index of the entry in the log of their
+//! group.
+
+use std::ops::Range;
+
+use sim::check::transactions::Key;
+use sim::event;
+
+use crate::{ShardId, Ts, TxnId};
+
+event! {
+    /// A participant has voted yes.
+    "txn.prepared" => pub struct Prepared {
+        /// The index of the entry.
+        pub index: u64,
+        /// The participant.
+        pub participant: ShardId,
+        /// The transaction.
+        pub txn: TxnId,
+        /// The keys that it has written there, which stay locked; none if it has only read.
+        pub keys: Vec<Key>,
+        /// The ranges of keys that it has read there, and that stay locked; none if it read a snapshot.
+        pub reads: Vec<Range<Key>>,
+        /// If it is committed, its timestamp is greater than this.
+        pub after: Ts,
+    }
+
+    /// A participant will not vote yes on a transaction, or has aborted it before it voted.
+    "txn.refused" => pub struct Refused {
+        /// The index of the entry.
+        pub index: u64,
+        /// The transaction.
+        pub txn: TxnId,
+    }
+
+    /// A transaction was aborted, because an older one wants its locks (wound-wait) or has those that it wants
+    /// (wait-die).
+    "txn.gave_way" => pub struct GaveWay {
+        /// The index of the entry.
+        pub index: u64,
+        /// The transaction that was aborted.
+        pub txn: TxnId,
+        /// Its age: the first attempt of the same client.
+        pub age: TxnId,
+        /// The age of the older one.
+        pub to: TxnId,
+    }
+
+    /// The coordinator's log has the decision to commit.
+    "txn.committed" => pub struct Committed {
+        /// The index of the entry.
+        pub index: u64,
+        /// The transaction.
+        pub txn: TxnId,
+        /// Its timestamp.
+        pub ts: Ts,
+        /// The participants with writes.
+        pub writers: Vec<ShardId>,
+    }
+
+    /// The coordinator's log forgets a commit.
+    "txn.ended" => pub struct Ended {
+        /// The transaction.
+        pub txn: TxnId,
+        /// The participants with writes.
+        pub writers: Vec<ShardId>,
+    }
+
+    /// The coordinator's log has a new incarnation of the coordinator.
+    "txn.incarnation" => pub struct Begun {
+        /// Its number, which is the index of the entry.
+        pub incarnation: u64,
+    }
+
+    /// The coordinator has decided to abort. There is no entry of it.
+    "txn.aborted" => pub struct Aborted {
+        /// The transaction.
+        pub txn: TxnId,
+    }
+
+    /// A participant that has voted yes has learned the decision.
+    "txn.decided" => pub struct Decided {
+        /// The index of the entry.
+        pub index: u64,
+        /// The participant.
+        pub participant: ShardId,
+        /// The transaction.
+        pub txn: TxnId,
+        /// Its timestamp if it is committed.
+        pub ts: Option<Ts>,
+    }
+
+    /// A participant at which a transaction has only read has freed its locks.
+    "txn.released" => pub struct Released {
+        /// The index of the entry.
+        pub index: u64,
+        /// The participant.
+        pub participant: ShardId,
+        /// The transaction.
+        pub txn: TxnId,
+    }
+
+    /// A participant that has voted yes has waited too long for the decision, and asks for it.
+    "txn.in_doubt" => pub struct InDoubt {
+        /// The participant.
+        pub participant: ShardId,
+        /// The transaction.
+        pub txn: TxnId,
+    }
+
+    /// Three-phase commit: a participant knows that all have voted yes.
+    "txn.pre_committed" => pub struct PreCommitted {
+        /// The index of the entry.
+        pub index: u64,
+        /// The participant.
+        pub participant: ShardId,
+        /// The transaction.
+        pub txn: TxnId,
+        /// The number of the coordinator that told it, 0 for the first.
+        pub coordinator: u64,
+    }
+
+    /// Three-phase commit: a participant has told a new coordinator how far it is, and ignores earlier ones from now
+    /// on.
+    "txn.collected" => pub struct Collected {
+        /// The index of the entry.
+        pub index: u64,
+        /// The participant.
+        pub participant: ShardId,
+        /// The transaction.
+        pub txn: TxnId,
+        /// The number of the coordinator.
+        pub coordinator: u64,
+    }
+
+    /// Three-phase commit: a participant takes itself for crashed since its vote, and does not count any more.
+    "txn.recovering" => pub struct Recovering {
+        /// The participant.
+        pub participant: ShardId,
+        /// The transaction.
+        pub txn: TxnId,
+    }
+
+    /// Three-phase commit: a participant acts as the coordinator of a transaction.
+    "txn.takes_over" => pub struct TakesOver {
+        /// The transaction.
+        pub txn: TxnId,
+        /// The number of the new coordinator.
+        pub coordinator: u64,
+    }
+}

@@ -1,0 +1,74 @@
+//! The groups of servers: their names and ports, and the clients of each.
+
+use std::ops::ControlFlow;
+use std::time::Duration;
+
+use kit::retry::{Backoff, Pause, Route, retry};
+use sim::time::Instant;
+use sim::{GroupId, buggify, group, rand, time};
+
+use crate::messages::{Coordination, Reply, Request};
+use crate::participant::Participant;
+use crate::{Params, ShardId};
+
+/// The role of the coordinator's servers, and their group.
+pub const COORDINATOR: &str = "coordinator";
+/// The role of the servers of all participants. Their groups are `participant-1`, and so on.
+pub const PARTICIPANT: &str = "participant";
+/// The port at which the coordinator's leader answers.
+pub const COORDINATION: u16 = 3;
+
+/// The nodes of a participant.
+///
+/// # Panics
+///
+/// If the cluster does not have it.
+pub fn participant(number: ShardId) -> GroupId {
+    group::lookup(&format!("{PARTICIPANT}-{number}")).expect("the system has the participant")
+}
+
+/// A client of a participant. It tries several times before the coordinator gives up a vote.
+pub fn participant_client(params: &Params, number: ShardId) -> rsm::Client<Participant> {
+    let timeouts = params.timeouts();
+    let attempt = timeouts.attempt.min(params.vote() / 4).max(Duration::from_millis(5));
+    rsm::Client::new(participant(number), rsm::Timeouts { attempt, ..timeouts })
+}
+
+/// A server may crash when it has sent a request to some participants and not yet to the others.
+pub async fn between_requests() {
+    if buggify!("txn.requests-apart") {
+        time::sleep(rand::duration(Duration::ZERO, Duration::from_millis(50))).await;
+    }
+}
+
+/// A client of the coordinator.
+#[derive(Clone, Debug)]
+pub struct Coordinators {
+    route: Route,
+    backoff: Backoff,
+}
+
+impl Coordinators {
+    /// A client that does not know the leader.
+    pub fn new(params: &Params) -> Coordinators {
+        let servers = group::lookup(COORDINATOR).expect("the system has a coordinator").addrs(COORDINATION);
+        let backoff = Backoff::new(Duration::from_millis(params.attempt_ms), servers.len());
+        Coordinators { route: Route::new(servers), backoff }
+    }
+
+    /// Sends a request until the leader answers. None after the deadline. The request may arrive several times.
+    pub async fn ask(&mut self, request: &Request, deadline: Instant) -> Option<Reply> {
+        let pause = Pause::UpTo(Duration::from_millis(20));
+        let reply = retry(deadline, pause, async || {
+            let reply = self.backoff.call::<Coordination>(self.route.next(), request, deadline).await;
+            self.backoff.judge(!matches!(reply, None | Some(Reply::Elsewhere(_))));
+            match reply {
+                Some(Reply::Elsewhere(leader)) => self.route.redirect(leader),
+                Some(reply) => return ControlFlow::Break(reply),
+                None => self.route.anywhere(),
+            }
+            ControlFlow::Continue(())
+        });
+        reply.await
+    }
+}

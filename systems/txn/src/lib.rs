@@ -1,0 +1,97 @@
+//! Distributed transactions: two-phase and three-phase commit over several participants.
+//!
+//! Keys are divided among *participants* ([`participant::Participant`]). A transaction reads and writes keys at any of
+//! them. Then the *coordinator* ([`coordinator`]) asks all of them to vote, decides, and tells them the decision. Each
+//! participant, and the coordinator, is a replicated state machine on [`rsm`]. With `servers = 1` each is a
+//! single server with a write-ahead log, and the protocol is the classic one.
+//!
+//! ```text
+//! client            coordinator                       participants
+//! begin ──────────▶ id, snapshot
+//! read, write ───────────────────────────────────────▶ lock, keep the writes aside
+//! commit ─────────▶ prepare ─────────────────────────▶ vote yes: log it, keep all locks
+//!                   all yes: log the commit
+//!        ◀───────── committed
+//!                   decision ────────────────────────▶ install the writes, free the locks
+//!                   all know it: forget it
+//! ```
+//!
+//! [`params::Protocol`], [`params::Concurrency`], [`params::Deadlock`] and [`params::Timestamps`] are the variants.
+//!
+//! # Promises
+//!
+//! | promise | check | scenario |
+//! |---|---|---|
+//! | Transactions are strictly serializable with `locking`, and strong snapshot isolated with `snapshot` | [`Isolated`](sim::check::Isolated) | `write-skew`, `snapshot` |
+//! | No two participants decide differently | [`checks::AtomicCommit`](testing::checks::AtomicCommit) | `coordinator-crash` |
+//! | A transaction is committed only if all participants have voted yes | [`checks::AtomicCommit`](testing::checks::AtomicCommit) | `participant-crash` |
+//! | A commit is in the coordinator's log before a participant hears of it (two-phase commit) | [`checks::AtomicCommit`](testing::checks::AtomicCommit) | `coordinator-crash` |
+//! | A participant that has voted yes does not abort by itself (two-phase commit) | [`checks::AtomicCommit`](testing::checks::AtomicCommit) | `coordinator-crash` |
+//! | No coordinator commits after its successor has begun | [`checks::AtomicCommit`](testing::checks::AtomicCommit) | `elected-again` |
+//! | What a transaction has read and written stays locked from the vote to the decision, across crashes | [`checks::LocksHeld`](testing::checks::LocksHeld) | `participant-crash` |
+//! | An older transaction never gives way to a younger one | [`checks::OldestFirst`](testing::checks::OldestFirst) | `wait-die` |
+//! | A transaction that has given way stays aborted | [`checks::TwoPhaseLocking`](testing::checks::TwoPhaseLocking) | `late-requests` |
+//! | In three-phase commit no participant that is up is uncertain while another commits | [`checks::NonBlocking`](testing::checks::NonBlocking) | `half-told` |
+//! | The sum of all accounts is the same in every snapshot | [`checks::Conserved`](testing::checks::Conserved) | `bank` |
+//! | When all is healed, each transaction gets a decision, and its locks are free | [`workload::settle`](testing::workload::settle), the final workload | `leaders` |
+//!
+//! What is *not* promised: two-phase commit blocks participants while the coordinator is down, which `servers = 3`
+//! makes rare. Three-phase commit does not block if servers only crash, a request and its reply take less than a
+//! quarter of `vote_ms`, and not all participants crash. If the network is partitioned, participants may decide
+//! differently. The scenarios `blocked`, `not-blocked` and `split` show this. Its participants remember all outcomes.
+//! With `clocks`, a wall clock whose error exceeds `clock_error_ms` may show old data.
+//!
+//! # Sources
+//!
+//! Mohan, Lindsay, Obermarck, "Transaction Management in the R* Distributed Database Management System", 1986 (presumed
+//! abort); Bernstein, Hadzilacos, Goodman, "Concurrency Control and Recovery in Database Systems", 1987, chapter 7;
+//! Skeen, "Nonblocking Commit Protocols", 1981; Rosenkrantz, Stearns, Lewis, "System Level Concurrency Control for
+//! Distributed Database Systems", 1978 (wait-die, wound-wait); Peng and Dabek, "Percolator", OSDI 2010; Corbett et al.,
+//! "Spanner", OSDI 2012.
+
+pub mod client;
+mod clock;
+pub mod coordinator;
+pub mod decisions;
+pub mod doubt;
+pub mod events;
+pub mod groups;
+pub mod messages;
+pub mod participant;
+pub mod testing;
+pub mod versions;
+
+use serde::{Deserialize, Serialize};
+use sim::check::transactions::Key;
+pub use testing::{Params, system};
+
+/// The number of a participant, from 1.
+pub type ShardId = u16;
+
+/// A timestamp: commits are in this order.
+pub type Ts = u64;
+
+/// The name of a transaction. Names ascend.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct TxnId {
+    /// The incarnation of the coordinator that it began with.
+    pub incarnation: u64,
+    /// Its number in that incarnation, from 1.
+    pub number: u64,
+}
+
+/// A transaction, as participants know it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Txn {
+    /// Its name.
+    pub id: TxnId,
+    /// The name of the client's first attempt: the older transaction has the right of way.
+    pub age: TxnId,
+    /// The timestamp of its snapshot, if it reads one.
+    pub snapshot: Option<Ts>,
+}
+
+/// The participant that has a key.
+pub fn participant_of(key: Key, participants: ShardId) -> ShardId {
+    (key % u64::from(participants.max(1))) as ShardId + 1
+}

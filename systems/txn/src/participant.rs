@@ -1,0 +1,539 @@
+//! The replicated state of a participant: its keys, the transactions that use them, and what it has promised to the
+//! coordinator.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+use kit::session::{Latest, Seen};
+use rsm::{At, StateMachine};
+use serde::{Deserialize, Serialize};
+use sim::check::transactions::{Access, Key};
+use sim::{always, observe, planted, reachable};
+
+use crate::events::{Collected, Decided, GaveWay, PreCommitted, Prepared, Recovering, Refused, Released};
+use crate::testing::checks::Accessed;
+use crate::testing::params::Deadlock;
+use crate::versions::{Changes, Versions};
+use crate::{ShardId, Ts, Txn, TxnId, doubt};
+
+/// What changes the state.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Command {
+    /// Execute the n-th access of a transaction at this participant, from 1.
+    Execute(Txn, u64, Access),
+    /// Vote: [`Reply::Vote`].
+    Prepare(Prepare),
+    /// The transaction is committed with that timestamp, or aborted.
+    Decide(TxnId, Option<Ts>, Marks),
+    /// Say how far the transaction is here. If this participant has not voted, it votes no: [`Reply::State`].
+    Refuse(TxnId),
+    /// Abort transactions that have done nothing for too long.
+    Expire,
+    /// Three-phase commit: all have voted yes. Ignored if a later coordinator has taken over, of which the number
+    /// tells.
+    PreCommit(TxnId, Ts, u64),
+    /// Three-phase commit: as [`Command::Refuse`], for a new coordinator with that number. Earlier ones are ignored
+    /// from now on.
+    Collect(TxnId, u64),
+    /// Three-phase commit: this participant has crashed, so it no longer counts for the transactions that it has voted
+    /// on.
+    Recover,
+}
+
+/// The request for a vote.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Prepare {
+    /// Which transaction.
+    pub txn: TxnId,
+    /// All participants.
+    pub participants: Vec<ShardId>,
+    /// If the transaction commits, its timestamp is greater than this.
+    pub after: Ts,
+    /// What may be forgotten.
+    pub marks: Marks,
+}
+
+/// What a participant may forget.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Marks {
+    /// Transactions before this one are over.
+    pub floor: TxnId,
+    /// No reader has an earlier timestamp.
+    pub horizon: Ts,
+}
+
+/// The reply to a command.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Reply {
+    /// The access is executed; a read has its result.
+    Done(Access),
+    /// Another transaction is in the way: ask again.
+    Wait,
+    /// The transaction is aborted here.
+    Aborted,
+    /// The vote.
+    Vote(Vote),
+    /// How far the transaction is.
+    State(State),
+    /// The transactions that wait for a decision.
+    Prepared(Vec<TxnId>),
+    /// The command was executed.
+    Ok,
+}
+
+/// The vote of a participant.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Vote {
+    /// Yes. All timestamps at this participant are at most this one.
+    Yes(Ts),
+    /// Yes, and there is nothing to commit here.
+    ReadOnly,
+    /// No.
+    No,
+}
+
+/// How far a transaction is at a participant.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum State {
+    /// It has voted yes, and knows no more.
+    Uncertain,
+    /// It has voted yes, and knows that all did.
+    PreCommitted(Ts),
+    /// Committed.
+    Committed(Ts),
+    /// Aborted.
+    Aborted,
+    /// It has crashed since it voted. It knows this timestamp if it was pre-committed.
+    Recovering(Option<Ts>),
+    /// A later coordinator has taken over.
+    Fenced(u64),
+}
+
+/// A query.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Query {
+    /// Read the snapshot at this timestamp: [`Reply::Done`], [`Reply::Wait`], or [`Reply::Aborted`] if it is too old.
+    Read(Ts, Access),
+    /// List the transactions that wait for a decision: [`Reply::Prepared`].
+    Prepared,
+}
+
+/// A transaction at this participant.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+enum Local {
+    /// It executes accesses.
+    Active(Work),
+    /// The participant has voted yes.
+    Prepared(Work, Promise),
+    /// It is committed with this timestamp, or aborted.
+    Over(Option<Ts>),
+}
+
+/// What a transaction has done. Its locks are what it has read and written.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Work {
+    txn: Txn,
+    /// Ranges of keys that nobody else may write.
+    reads: Vec<Range<Key>>,
+    writes: Changes,
+    latest: Option<Latest<Access>>,
+    /// When it was last active, in the log's time.
+    used: Duration,
+}
+
+/// What a yes vote promises, and what is known since.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Promise {
+    participants: Vec<ShardId>,
+    after: Ts,
+    pre_committed: Option<Ts>,
+    /// The number of the latest coordinator, 0 for the first.
+    coordinator: u64,
+    has_crashed: bool,
+}
+
+/// A transaction that waits for a decision.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Doubt {
+    /// Which one.
+    pub txn: TxnId,
+    /// All participants.
+    pub participants: Vec<ShardId>,
+    /// The number of the latest coordinator.
+    pub coordinator: u64,
+    /// Whether this participant has crashed since it voted.
+    pub has_crashed: bool,
+    /// Whether it has written here: else it only waits to free its locks.
+    pub has_writes: bool,
+}
+
+/// See the module.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Participant {
+    number: ShardId,
+    deadlock: Deadlock,
+    idle: Duration,
+    versions: Versions,
+    txns: BTreeMap<TxnId, Local>,
+    marks: Marks,
+    /// The greatest timestamp of all commits.
+    newest: Ts,
+}
+
+/// What stands in the way of an access.
+enum Conflict {
+    /// Nothing, after these are aborted. Each has its age.
+    None(Vec<(TxnId, TxnId)>),
+    Wait,
+    /// The transaction in the way is older, with this age.
+    Die(TxnId),
+}
+
+impl Participant {
+    /// The participant with that number, without keys.
+    pub fn new(number: ShardId, deadlock: Deadlock, idle: Duration) -> Participant {
+        Participant {
+            number,
+            deadlock,
+            idle,
+            versions: Versions::default(),
+            txns: BTreeMap::new(),
+            marks: Marks::default(),
+            newest: 0,
+        }
+    }
+
+    /// The transactions that wait for a decision.
+    pub fn in_doubt(&self) -> Vec<Doubt> {
+        let doubt = |(txn, local): (&TxnId, &Local)| match local {
+            Local::Prepared(work, promise) => Some(Doubt {
+                has_writes: !work.writes.is_empty(),
+                txn: *txn,
+                participants: promise.participants.clone(),
+                coordinator: promise.coordinator,
+                has_crashed: promise.has_crashed,
+            }),
+            _ => None,
+        };
+        self.txns.iter().filter_map(doubt).collect()
+    }
+
+    /// Whether some transaction could be idle.
+    pub fn has_active(&self) -> bool {
+        self.txns.values().any(|local| matches!(local, Local::Active(_)))
+    }
+
+    /// The transactions that are in the way of an access, in their order, each with its age and whether it is prepared.
+    fn holders(&self, of: &Txn, access: &Access) -> impl Iterator<Item = (TxnId, TxnId, bool)> {
+        let (wanted, writes) = match *access {
+            Access::Append { key, .. } | Access::Write { key, .. } => (key..key + 1, true),
+            Access::List { key, .. } | Access::Read { key, .. } => (key..key + 1, false),
+            Access::Scan { from, to, .. } => (from..to.max(from), false),
+        };
+        let (id, snapshot) = (of.id, of.snapshot.filter(|_| !writes));
+        self.txns.iter().filter_map(move |(other, local)| {
+            let (work, promise) = match local {
+                Local::Active(work) => (work, None),
+                Local::Prepared(work, promise) => (work, Some(promise)),
+                Local::Over(_) => return None,
+            };
+            // A reader of a snapshot waits only for commits that may belong to it.
+            let matters = match (snapshot, promise) {
+                (None, _) => true,
+                (Some(snapshot), Some(promise)) => {
+                    promise.after < snapshot && !planted!("txn.snapshot-ignores-prepared")
+                }
+                (Some(_), None) => false,
+            };
+            let is_read = writes && work.reads.iter().any(|range| range.start < wanted.end && wanted.start < range.end);
+            let is_held = work.writes.range(wanted.clone()).next().is_some() || is_read;
+            (*other != id && matters && is_held).then_some((*other, work.txn.age, promise.is_some()))
+        })
+    }
+
+    fn conflict(&self, txn: &Txn, access: &Access) -> Conflict {
+        let is_read = !matches!(access, Access::Append { .. } | Access::Write { .. });
+        let (mut wounded, mut must_wait) = (Vec::new(), false);
+        for (other, age, is_prepared) in self.holders(txn, access) {
+            // An earlier attempt of the same client has been given up.
+            let is_older = if planted!("txn.attempts-have-their-own-age") { txn.id <= age } else { txn.age <= age };
+            match self.deadlock {
+                // Prepared transactions wait for nobody, so who reads a snapshot may wait for them.
+                _ if txn.snapshot.is_some() && is_read => must_wait = true,
+                Deadlock::WaitDie if is_older => must_wait = true,
+                Deadlock::WaitDie => return Conflict::Die(age),
+                Deadlock::WoundWait if is_older && (!is_prepared || planted!("txn.prepared-is-wounded")) => {
+                    wounded.push((other, age));
+                }
+                Deadlock::WoundWait => must_wait = true,
+            }
+        }
+        if must_wait && wounded.is_empty() { Conflict::Wait } else { Conflict::None(wounded) }
+    }
+
+    fn execute(&mut self, at: &At, txn: Txn, number: u64, access: Access) -> Reply {
+        let latest = match self.txns.get(&txn.id) {
+            Some(Local::Active(work)) => work.latest.as_ref(),
+            // Late, or forgotten: what it did before is lost.
+            Some(_) => return Reply::Aborted,
+            None if txn.id < self.marks.floor || number > 1 => return Reply::Aborted,
+            None => None,
+        };
+        match Latest::seen(latest, number) {
+            Seen::Answered(done) => return Reply::Done(done.clone()),
+            Seen::Stale => return Reply::Aborted,
+            Seen::New => {}
+        }
+        if txn.snapshot.is_some_and(|snapshot| snapshot < self.marks.horizon) {
+            reachable!("txn: a snapshot is too old");
+            return self.abort(at, txn.id);
+        }
+        match self.conflict(&txn, &access) {
+            Conflict::Wait => return Reply::Wait,
+            Conflict::Die(to) => {
+                reachable!("txn: a younger transaction dies");
+                observe!(GaveWay { index: at.index, txn: txn.id, age: txn.age, to });
+                return self.abort(at, txn.id);
+            }
+            Conflict::None(wounded) => {
+                for (other, age) in wounded {
+                    observe!(GaveWay { index: at.index, txn: other, age, to: txn.age });
+                    if planted!("txn.wounded-is-forgotten") {
+                        self.txns.remove(&other);
+                        continue;
+                    }
+                    self.txns.insert(other, Local::Over(None));
+                }
+                // Others may still be in the way, which are prepared or older.
+                if matches!(self.conflict(&txn, &access), Conflict::Wait) {
+                    return Reply::Wait;
+                }
+            }
+        }
+        let id = txn.id;
+        let new = Work { txn, reads: Vec::new(), writes: Changes::new(), latest: None, used: at.now };
+        let local = self.txns.entry(id).or_insert(Local::Active(new));
+        let Local::Active(work) = local else { return Reply::Aborted };
+        work.used = at.now;
+        sim::event::note(Accessed { index: at.index, txn: id });
+        let done = self.versions.read(&access, work.txn.snapshot.unwrap_or(Ts::MAX), &work.writes);
+        match &done {
+            Access::Append { key, value } => work.writes.entry(*key).or_default().append(*value),
+            Access::Write { key, value } => work.writes.entry(*key).or_default().write(*value),
+            _ if work.txn.snapshot.is_some() => {}
+            Access::List { key, .. } | Access::Read { key, .. } => work.reads.push(*key..*key + 1),
+            Access::Scan { found, .. } if planted!("txn.scan-locks-what-it-found") => {
+                work.reads.extend(found.iter().flatten().map(|(key, _)| *key..*key + 1));
+            }
+            Access::Scan { from, to, .. } => work.reads.push(*from..*to.max(from)),
+        }
+        work.latest = Some(Latest::new(number, done.clone()));
+        Reply::Done(done)
+    }
+
+    /// Aborts a transaction that this participant has not voted on: it will vote no.
+    fn abort(&mut self, at: &At, txn: TxnId) -> Reply {
+        if txn >= self.marks.floor {
+            observe!(Refused { index: at.index, txn });
+            self.txns.insert(txn, Local::Over(None));
+        } else {
+            self.txns.remove(&txn);
+        }
+        Reply::Aborted
+    }
+
+    fn prepare(&mut self, at: &At, Prepare { txn, participants, after, marks }: Prepare) -> Vote {
+        self.forget(marks);
+        let work = match self.txns.get(&txn) {
+            Some(Local::Active(work)) => work.clone(),
+            Some(Local::Prepared(work, _)) if work.writes.is_empty() => return Vote::ReadOnly,
+            Some(Local::Prepared(..)) => return Vote::Yes(self.newest),
+            Some(Local::Over(_)) => return Vote::No,
+            None => {
+                self.abort(at, txn);
+                return Vote::No;
+            }
+        };
+        let is_overtaken = |snapshot| work.writes.keys().any(|key| self.versions.newest(*key) > snapshot);
+        if work.txn.snapshot.is_some_and(is_overtaken) && !planted!("txn.last-committer-wins") {
+            reachable!("txn: the first committer wins");
+            self.abort(at, txn);
+            return Vote::No;
+        }
+        let (is_read_only, reads) = (work.writes.is_empty(), work.reads.clone());
+        if is_read_only && planted!("txn.read-only-releases-early") {
+            self.txns.insert(txn, Local::Over(None));
+            return Vote::ReadOnly;
+        }
+        let mut work = work;
+        if planted!("txn.read-locks-released-at-prepare") {
+            work.reads.clear();
+        }
+        let keys = work.writes.keys().copied().collect();
+        observe!(Prepared { index: at.index, participant: self.number, txn, keys, reads, after });
+        let promise = Promise { participants, after, pre_committed: None, coordinator: 0, has_crashed: false };
+        self.txns.insert(txn, Local::Prepared(work, promise));
+        if is_read_only { Vote::ReadOnly } else { Vote::Yes(self.newest) }
+    }
+
+    fn decide(&mut self, at: &At, txn: TxnId, decision: Option<Ts>, marks: Marks) {
+        let writes = match self.txns.get(&txn) {
+            Some(Local::Prepared(work, _)) => work.writes.clone(),
+            Some(Local::Over(_)) => {
+                self.forget(marks);
+                return;
+            }
+            Some(Local::Active(_)) | None => {
+                always!(decision.is_none() || txn < self.marks.floor, "txn.commits-after-its-vote", "{txn:?}");
+                self.abort(at, txn);
+                self.forget(marks);
+                return;
+            }
+        };
+        if writes.is_empty() {
+            observe!(Released { index: at.index, participant: self.number, txn });
+        } else {
+            observe!(Decided { index: at.index, participant: self.number, txn, ts: decision });
+        }
+        if let Some(ts) = decision {
+            self.versions.install(ts, &writes);
+            self.newest = self.newest.max(ts);
+        }
+        self.txns.insert(txn, Local::Over(decision));
+        self.forget(marks);
+    }
+
+    /// Forgets what is over everywhere.
+    fn forget(&mut self, marks: Marks) {
+        if marks.floor > self.marks.floor {
+            self.marks.floor = marks.floor;
+            self.txns.retain(|txn, local| *txn >= marks.floor || !matches!(local, Local::Over(_)));
+        }
+        if marks.horizon > self.marks.horizon || planted!("txn.horizon-goes-back") {
+            self.marks.horizon = marks.horizon;
+            self.versions.prune(marks.horizon);
+        }
+    }
+
+    fn refuse(&mut self, at: &At, txn: TxnId) -> State {
+        match self.txns.get(&txn) {
+            Some(Local::Prepared(_, Promise { has_crashed: true, pre_committed, .. })) => {
+                State::Recovering(*pre_committed)
+            }
+            Some(Local::Prepared(_, Promise { pre_committed: Some(ts), .. })) => State::PreCommitted(*ts),
+            Some(Local::Prepared(..)) => State::Uncertain,
+            Some(Local::Over(Some(ts))) => State::Committed(*ts),
+            Some(Local::Over(None)) => State::Aborted,
+            // It is over everywhere, and nobody waits for the answer.
+            None if txn < self.marks.floor => State::Uncertain,
+            Some(Local::Active(_)) | None => {
+                reachable!("txn: a participant refuses before it was asked to vote");
+                self.abort(at, txn);
+                State::Aborted
+            }
+        }
+    }
+
+    fn expire(&mut self, at: &At) {
+        let is_idle = |local: &Local| matches!(local, Local::Active(work) if work.used + self.idle < at.now);
+        let idle: Vec<TxnId> = self.txns.iter().filter(|(_, local)| is_idle(local)).map(|(txn, _)| *txn).collect();
+        for txn in idle {
+            reachable!("txn: an idle transaction is aborted");
+            self.abort(at, txn);
+        }
+    }
+
+    fn pre_commit(&mut self, at: &At, txn: TxnId, ts: Ts, coordinator: u64) -> State {
+        if let Some(Local::Prepared(_, promise)) = self.txns.get_mut(&txn) {
+            if promise.coordinator > coordinator && !planted!("txn.earlier-coordinator-obeyed") {
+                return State::Fenced(promise.coordinator);
+            }
+            promise.coordinator = coordinator;
+            promise.pre_committed = Some(ts);
+            observe!(PreCommitted { index: at.index, participant: self.number, txn, coordinator });
+            return State::PreCommitted(ts);
+        }
+        self.refuse(at, txn)
+    }
+
+    fn collect(&mut self, at: &At, txn: TxnId, coordinator: u64) -> State {
+        if let Some(Local::Prepared(_, promise)) = self.txns.get_mut(&txn) {
+            if promise.coordinator > coordinator {
+                return State::Fenced(promise.coordinator);
+            }
+            promise.coordinator = coordinator;
+            observe!(Collected { index: at.index, participant: self.number, txn, coordinator });
+        }
+        self.refuse(at, txn)
+    }
+
+    fn change(&mut self, at: &At, command: Command) -> Reply {
+        match command {
+            Command::Execute(txn, number, access) => self.execute(at, txn, number, access),
+            Command::Prepare(prepare) => Reply::Vote(self.prepare(at, prepare)),
+            Command::Decide(txn, decision, marks) => {
+                self.decide(at, txn, decision, marks);
+                Reply::Ok
+            }
+            Command::Refuse(txn) => Reply::State(self.refuse(at, txn)),
+            Command::Expire => {
+                self.expire(at);
+                Reply::Ok
+            }
+            Command::PreCommit(txn, ts, coordinator) => Reply::State(self.pre_commit(at, txn, ts, coordinator)),
+            Command::Collect(txn, coordinator) => Reply::State(self.collect(at, txn, coordinator)),
+            Command::Recover => {
+                for (txn, local) in &mut self.txns {
+                    if let Local::Prepared(_, promise) = local {
+                        promise.has_crashed = true;
+                        observe!(Recovering { participant: self.number, txn: *txn });
+                    }
+                }
+                Reply::Ok
+            }
+        }
+    }
+}
+
+impl StateMachine for Participant {
+    type Command = Command;
+    type Reply = Reply;
+    type Query = Query;
+    type Answer = Reply;
+
+    fn apply(&mut self, at: &At, command: Command) -> Reply {
+        let (Marks { floor, horizon }, newest) = (self.marks, self.newest);
+        let reply = self.change(at, command);
+        let advances = floor <= self.marks.floor && horizon <= self.marks.horizon && newest <= self.newest;
+        always!(advances, "txn.marks-advance", "{:?} after {floor:?} and {horizon}", self.marks);
+        reply
+    }
+
+    fn query(&self, query: &Query) -> Reply {
+        let Query::Read(snapshot, access) = query else {
+            return Reply::Prepared(self.in_doubt().into_iter().map(|doubt| doubt.txn).collect());
+        };
+        let reader = Txn { id: TxnId::default(), age: TxnId::default(), snapshot: Some(*snapshot) };
+        if *snapshot < self.marks.horizon {
+            return Reply::Aborted;
+        }
+        match self.holders(&reader, access).next() {
+            Some(_) => Reply::Wait,
+            None => Reply::Done(self.versions.read(access, *snapshot, &Changes::new())),
+        }
+    }
+
+    fn refuses(&self, command: &Command) -> Option<Reply> {
+        match command {
+            Command::Execute(txn, _, access) if matches!(self.conflict(txn, access), Conflict::Wait) => {
+                Some(Reply::Wait)
+            }
+            // What it says must not come before it knows that it has crashed.
+            Command::Refuse(_) | Command::PreCommit(..) | Command::Collect(..) if !doubt::is_ready() => {
+                Some(Reply::Wait)
+            }
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,344 @@
+//! What must hold, judged from what the servers apply and what clients saw.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use rsm::First;
+use serde::Serialize;
+use sim::check::linearizable::Outcome;
+use sim::check::transactions::Key;
+use sim::check::{Check, Finished, Invariant, Verdict, Violation};
+use sim::event::{Crashed, Moment, On};
+use sim::history::Op;
+use sim::{NodeId, ensure};
+
+use crate::events::{
+    Aborted, Begun, Collected, Committed, Decided, Ended, GaveWay, PreCommitted, Prepared, Recovering, Refused,
+    Released, TakesOver,
+};
+use crate::{ShardId, Ts, TxnId};
+
+/// All participants decide alike, and only as they may: see the [module](super).
+///
+/// Bernstein, Hadzilacos, Goodman 1987, section 7.3, rules AC1 to AC3.
+#[derive(Default)]
+pub struct AtomicCommit {
+    /// The participants that have voted yes.
+    prepared: BTreeMap<TxnId, BTreeMap<ShardId, Ts>>,
+    committed: BTreeMap<TxnId, Ts>,
+    /// The transactions that somebody had a right to abort: the coordinator, or a participant that had not voted yes.
+    aborted: BTreeSet<TxnId>,
+    /// The incarnations of the coordinator: each is the index of its entry in the log.
+    incarnations: BTreeSet<u64>,
+    /// The transactions that participants decide on without the coordinator.
+    taken_over: BTreeSet<TxnId>,
+    decided: BTreeMap<TxnId, (ShardId, Option<Ts>)>,
+    informed: BTreeSet<(TxnId, ShardId)>,
+}
+
+impl Invariant for AtomicCommit {
+    const NAME: &'static str = "atomic-commit";
+
+    fn subscribe(on: &mut On<Self>) {
+        on.fold::<Prepared>(|this, _, event| {
+            this.prepared.entry(event.txn).or_default().insert(event.participant, event.after);
+        });
+        on.fold::<Refused>(|this, _, event| {
+            this.aborted.insert(event.txn);
+        });
+        on.fold::<GaveWay>(|this, _, event| {
+            this.aborted.insert(event.txn);
+        });
+        on.fold::<Aborted>(|this, _, event| {
+            this.aborted.insert(event.txn);
+        });
+        on.fold::<TakesOver>(|this, _, event| {
+            this.taken_over.insert(event.txn);
+        });
+        on.fold::<Begun>(|this, _, event| {
+            this.incarnations.insert(event.incarnation);
+        });
+        on.event::<Committed>(|this, _, event| {
+            this.committed.insert(event.txn, event.ts);
+            // Whoever asked the later one was told that the transaction is aborted.
+            let later = this.incarnations.range(event.txn.incarnation + 1..event.index).next();
+            ensure!(later.is_none(), about = "deposed", "commits {:?} after incarnation {later:?} began", event.txn);
+            let prepared = this.prepared.get(&event.txn);
+            // Readers of earlier snapshots do not wait for it.
+            let least = prepared.and_then(|prepared| prepared.values().max()).copied().unwrap_or_default();
+            let (txn, ts) = (event.txn, event.ts);
+            ensure!(
+                ts > least,
+                about = "timestamp",
+                "commits {txn:?} at {ts}, and a participant was promised more than {least}"
+            );
+            let missing = event.writers.iter().find(|one| prepared.is_none_or(|prepared| !prepared.contains_key(one)));
+            match missing {
+                Some(missing) => {
+                    let text = format!("commits {:?}, and participant {missing} has not voted yes", event.txn);
+                    Err(Violation::about("votes", text))
+                }
+                None => Ok(()),
+            }
+        });
+        on.fold::<Released>(|this, _, event| {
+            this.informed.insert((event.txn, event.participant));
+        });
+        on.event::<Ended>(|this, _, event| {
+            // Whoever asks later is told that the transaction is aborted.
+            let left = event.writers.iter().find(|one| !this.informed.contains(&(event.txn, **one)));
+            ensure!(
+                left.is_none(),
+                about = "forgotten",
+                "forgets {:?}, which participant {left:?} has not heard of",
+                event.txn
+            );
+            Ok(())
+        });
+        on.event::<Decided>(|this, _, event| {
+            let Decided { txn, participant, ts, .. } = *event;
+            this.informed.insert((txn, participant));
+            let (first, decision) = *this.decided.entry(txn).or_insert((participant, ts));
+            let is_same = decision == ts;
+            let word = |ts: Option<Ts>| if ts.is_some() { "commits" } else { "aborts" };
+            ensure!(is_same, about = "differ", "{} {txn:?}, which participant {first} {}", word(ts), word(decision));
+            let is_lost = ts.is_none() && this.committed.contains_key(&txn);
+            ensure!(!is_lost, about = "differ", "aborts {txn:?}, which the coordinator has committed");
+            if this.taken_over.contains(&txn) {
+                return Ok(());
+            }
+            let is_known = ts.is_none() || this.committed.contains_key(&txn);
+            ensure!(is_known, about = "log", "commits {txn:?}, which the coordinator's log has not");
+            let is_over = this.incarnations.last().is_some_and(|last| txn.incarnation < *last);
+            let may_abort = ts.is_some() || this.aborted.contains(&txn) || is_over;
+            ensure!(may_abort, about = "alone", "aborts {txn:?}, which nobody else has aborted");
+            Ok(())
+        });
+    }
+}
+
+/// An older transaction never gives way to a younger one, so the oldest is committed in the end.
+///
+/// Rosenkrantz, Stearns, Lewis 1978.
+#[derive(Default)]
+pub struct OldestFirst;
+
+impl Invariant for OldestFirst {
+    const NAME: &'static str = "oldest-first";
+
+    fn subscribe(on: &mut On<Self>) {
+        on.event::<GaveWay>(|_, _, GaveWay { txn, age, to, .. }| {
+            ensure!(to <= age, "{txn:?} of age {age:?} gives way to a transaction of age {to:?}");
+            Ok(())
+        });
+    }
+}
+
+/// A participant has executed a read or a write of a transaction, by the entry at `index`.
+pub(crate) struct Accessed {
+    pub index: u64,
+    pub txn: TxnId,
+}
+
+/// A transaction that has lost its locks at a participant gets no others there: the two-phase rule (Eswaran et al.
+/// 1976). Kept per group.
+#[derive(Default)]
+pub struct TwoPhaseLocking {
+    /// The entry by which each transaction gave way.
+    released: BTreeMap<TxnId, u64>,
+}
+
+impl Invariant for TwoPhaseLocking {
+    const NAME: &'static str = "two-phase-locking";
+
+    fn subscribe(on: &mut On<Self>) {
+        on.fold::<GaveWay>(|this, _, event| _ = this.released.entry(event.txn).or_insert(event.index));
+        on.note::<Accessed>(|this, _, Accessed { index, txn }| {
+            ensure!(this.released.get(txn).is_none_or(|at| at > index), "{txn:?} goes on after it has given way");
+            Ok(())
+        });
+    }
+}
+
+/// What is known of a participant that has voted yes in a three-phase commit.
+#[derive(Clone, Copy, Debug)]
+struct Voter {
+    node: NodeId,
+    has_crashed: bool,
+    is_pre_committed: bool,
+    coordinator: u64,
+}
+
+/// The rules by which three-phase commit does not block: while one participant commits, no other is uncertain, and
+/// while one aborts, no other is pre-committed, so those that are left can decide; and whoever has told a new
+/// coordinator how far it is listens to no earlier one.
+///
+/// Skeen 1981; Bernstein, Hadzilacos, Goodman 1987, section 7.5.
+#[derive(Default)]
+pub struct NonBlocking {
+    first: First,
+    voters: BTreeMap<(TxnId, ShardId), Voter>,
+    /// The new coordinators that have heard of a vote that all voted yes, by somebody that has not crashed since its
+    /// own.
+    informed: BTreeSet<(TxnId, u64)>,
+}
+
+impl Invariant for NonBlocking {
+    const NAME: &'static str = "non-blocking";
+
+    fn subscribe(on: &mut On<Self>) {
+        on.fold::<Prepared>(|this, moment, event| {
+            let voter = Voter { node: moment.node, has_crashed: false, is_pre_committed: false, coordinator: 0 };
+            this.voters.entry((event.txn, event.participant)).or_insert(voter);
+        });
+        on.fold::<Crashed>(|this, moment, _| {
+            this.voters
+                .values_mut()
+                .filter(|voter| voter.node == moment.node)
+                .for_each(|voter| voter.has_crashed = true);
+        });
+        on.fold::<Recovering>(|this, _, event| {
+            if let Some(voter) = this.voters.get_mut(&(event.txn, event.participant)) {
+                voter.has_crashed = true;
+            }
+        });
+        on.fold::<Collected>(|this, _, event| {
+            let Some(voter) = this.voters.get_mut(&(event.txn, event.participant)) else { return };
+            voter.coordinator = voter.coordinator.max(event.coordinator);
+            if voter.is_pre_committed && !voter.has_crashed {
+                this.informed.insert((event.txn, event.coordinator));
+            }
+        });
+        on.event::<PreCommitted>(|this, moment, event| {
+            let PreCommitted { txn, participant, coordinator, index } = *event;
+            let is_first = this.first.is_first(moment, index);
+            let Some(voter) = this.voters.get_mut(&(txn, participant)).filter(|_| is_first) else { return Ok(()) };
+            voter.is_pre_committed = true;
+            let latest = voter.coordinator;
+            ensure!(
+                latest <= coordinator,
+                about = "fence",
+                "participant {participant} follows coordinator {coordinator} of {txn:?} after {latest}"
+            );
+            let is_informed = coordinator == 0 || this.informed.contains(&(txn, coordinator));
+            ensure!(
+                is_informed,
+                about = "uncertain",
+                "coordinator {coordinator} of {txn:?} commits, and nobody knew that all voted yes"
+            );
+            Ok(())
+        });
+        on.event::<Decided>(|this, _, event| {
+            let Decided { txn, participant, ts, .. } = *event;
+            let mut voters = this.voters.range((txn, 0)..=(txn, ShardId::MAX));
+            let committable = voters.clone().find(|(_, voter)| voter.is_pre_committed && !voter.has_crashed);
+            if let Some(((_, other), _)) = committable.filter(|_| ts.is_none()) {
+                return Err(Violation::about(
+                    "committable",
+                    format!("participant {participant} aborts {txn:?}, and {other} is pre-committed"),
+                ));
+            }
+            // Two-phase commit has no such phase.
+            let is_three_phase = voters.clone().any(|(_, voter)| voter.is_pre_committed);
+            let uncertain = voters.find(|(_, voter)| !voter.is_pre_committed && !voter.has_crashed);
+            if let Some(((_, other), _)) = uncertain.filter(|_| is_three_phase && ts.is_some()) {
+                return Err(Violation::about(
+                    "uncertain",
+                    format!("participant {participant} commits {txn:?}, and {other} is uncertain"),
+                ));
+            }
+            Ok(())
+        });
+    }
+}
+
+/// What a transaction has read and written stays locked from the vote to the decision: of two that are between them,
+/// none writes what the other has used.
+#[derive(Default)]
+pub struct LocksHeld {
+    first: First,
+    prepared: BTreeMap<ShardId, Vec<Prepared>>,
+}
+
+impl LocksHeld {
+    fn free(&mut self, moment: &Moment, index: u64, participant: ShardId, txn: TxnId) {
+        if self.first.is_first(moment, index) {
+            self.prepared.entry(participant).or_default().retain(|holder| holder.txn != txn);
+        }
+    }
+}
+
+impl Invariant for LocksHeld {
+    const NAME: &'static str = "locks-held";
+
+    fn subscribe(on: &mut On<Self>) {
+        on.event::<Prepared>(|this, moment, event| {
+            if !this.first.is_first(moment, event.index) {
+                return Ok(());
+            }
+            let holders = this.prepared.entry(event.participant).or_default();
+            let uses =
+                |one: &Prepared, key: &Key| one.keys.contains(key) || one.reads.iter().any(|range| range.contains(key));
+            for holder in holders.iter().filter(|holder| holder.txn != event.txn) {
+                let (txn, other) = (event.txn, holder.txn);
+                let written = event.keys.iter().find(|key| uses(holder, key));
+                if let Some(key) = written.or_else(|| holder.keys.iter().find(|key| uses(event, key))) {
+                    return Err(Violation::new(format!(
+                        "votes yes on {txn:?} with key {key}, which {other:?} has locked"
+                    )));
+                }
+            }
+            holders.push(event.clone());
+            Ok(())
+        });
+        on.fold::<Decided>(|this, moment, event| this.free(moment, event.index, event.participant, event.txn));
+        on.fold::<Released>(|this, moment, event| this.free(moment, event.index, event.participant, event.txn));
+    }
+}
+
+/// An operation on accounts.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
+pub enum Bank {
+    /// Move money from one account to another, if there is enough.
+    Transfer {
+        /// The first account.
+        from: Key,
+        /// The second account.
+        to: Key,
+        /// How much.
+        amount: u64,
+    },
+    /// Add up all accounts.
+    Audit,
+}
+
+impl Op for Bank {
+    /// An audit: the sum of all accounts, and what it must be.
+    type Ret = Option<(u64, u64)>;
+    const KINDS: &'static [&'static str] = &["transfer", "audit"];
+
+    fn kind(&self) -> &'static str {
+        match self {
+            Bank::Transfer { .. } => "transfer",
+            Bank::Audit => "audit",
+        }
+    }
+}
+
+/// Transfers keep the sum of all accounts: every audit finds the same.
+pub struct Conserved;
+
+impl Check for Conserved {
+    const NAME: &'static str = "conserved";
+
+    fn check(run: &Finished) -> Result<Verdict, String> {
+        for operation in run.history.of::<Bank>() {
+            if let Outcome::Ok { at, ret: Some((sum, expected)) } = operation.outcome
+                && sum != expected
+            {
+                let text = format!("an audit finds {sum} in all accounts, which had {expected} at first");
+                return Ok(Verdict::Fail(Violation::new(text).at(at)));
+            }
+        }
+        Ok(Verdict::Pass)
+    }
+}

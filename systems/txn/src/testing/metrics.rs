@@ -1,0 +1,94 @@
+//! When a transaction is visible everywhere it must be: all participants have installed its writes ([`Installed`]). And
+//! for how long a participant waits for a decision that it had to ask for ([`Blocked`]).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use sim::event::Moment;
+use sim::metric::{Consistency, Watch};
+
+use crate::events::{Committed, Decided, InDoubt, Prepared};
+use crate::{ShardId, TxnId};
+
+/// A client asks to commit a transaction.
+struct Asked(TxnId);
+
+/// Says that a client asks to commit a transaction.
+pub(crate) fn asked(txn: TxnId) {
+    sim::event::note(Asked(txn));
+}
+
+/// One number for each value that comes.
+struct Numbers<T>(BTreeMap<T, u64>);
+
+impl<T> Default for Numbers<T> {
+    fn default() -> Self {
+        Numbers(BTreeMap::new())
+    }
+}
+
+impl<T: Ord> Numbers<T> {
+    fn of(&mut self, value: T) -> u64 {
+        let next = self.0.len() as u64;
+        *self.0.entry(value).or_insert(next)
+    }
+}
+
+/// From the begin of the client's operation to the moment at which the last participant has the writes.
+#[derive(Default)]
+pub struct Installed {
+    numbers: Numbers<TxnId>,
+    asked: BTreeMap<TxnId, Moment>,
+    /// The participants that have voted on writes, and do not have them yet.
+    left: BTreeMap<TxnId, BTreeSet<ShardId>>,
+}
+
+impl Consistency for Installed {
+    fn subscribe(on: &mut Watch<Self>) {
+        on.note::<Asked>(|this, _, moment, note| {
+            this.asked.insert(note.0, *moment);
+        });
+        on.event::<Committed>(|this, spans, _, event| {
+            // An aborted attempt does not count, so the span begins with the commit, and from when the client asked.
+            if let Some(asked) = this.asked.remove(&event.txn) {
+                spans.begin(&asked, this.numbers.of(event.txn));
+            }
+        });
+        on.event::<Prepared>(|this, _, _, event| {
+            if !event.keys.is_empty() && this.asked.contains_key(&event.txn) {
+                this.left.entry(event.txn).or_default().insert(event.participant);
+            }
+        });
+        on.event::<Decided>(|this, spans, moment, event| {
+            let Some(left) = this.left.get_mut(&event.txn) else { return };
+            left.remove(&event.participant);
+            if left.is_empty() {
+                this.left.remove(&event.txn);
+                spans.end(moment, this.numbers.of(event.txn));
+            }
+        });
+    }
+}
+
+/// From the vote to the decision, for participants that had to ask for it.
+#[derive(Default)]
+pub struct Blocked {
+    numbers: Numbers<(ShardId, TxnId)>,
+    voted: BTreeMap<(ShardId, TxnId), Moment>,
+}
+
+impl Consistency for Blocked {
+    fn subscribe(on: &mut Watch<Self>) {
+        on.event::<Prepared>(|this, _, moment, event| {
+            this.voted.entry((event.participant, event.txn)).or_insert(*moment);
+        });
+        on.event::<InDoubt>(|this, spans, _, event| {
+            if let Some(voted) = this.voted.get(&(event.participant, event.txn)) {
+                spans.begin(voted, this.numbers.of((event.participant, event.txn)));
+            }
+        });
+        on.event::<Decided>(|this, spans, moment, event| {
+            this.voted.remove(&(event.participant, event.txn));
+            spans.end(moment, this.numbers.of((event.participant, event.txn)));
+        });
+    }
+}

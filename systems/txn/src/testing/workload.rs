@@ -1,0 +1,215 @@
+//! What clients do.
+
+use std::time::Duration;
+
+use kit::workload::Zipf;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use sim::check::transactions::{Access, Key, Txn as TxnOp};
+use sim::{Client, OpError, rand, time};
+
+use super::checks::Bank;
+use crate::Params;
+use crate::client::{Aborted, Clerk, Transaction};
+
+/// The keys of lists.
+const LISTS: Key = 0;
+/// The keys of registers.
+const REGISTERS: Key = 1_000;
+/// The keys of accounts.
+const ACCOUNTS: Key = 2_000;
+/// After all keys.
+const END: Key = 3_000;
+
+/// What the transactions of a workload look like.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum Shape {
+    /// Reads, writes and scans.
+    Any,
+    /// Read two keys and write one of them: the transactions that snapshot isolation does not keep apart (write skew).
+    Skew,
+    /// Write one key, or read two: readers must agree on the order of the writes (long fork).
+    Fork,
+}
+
+kit::args! {
+    /// Arguments of `lists` and `registers`.
+    pub struct Mixed {
+        /// How many keys there are, at most 1,000.
+        keys: u64 = 6,
+        /// The exponent of Zipf's law, by which keys are drawn: 0 (all alike), 1 or 2.
+        zipf: u32 = 0,
+        /// The fewest and the most accesses of a transaction.
+        accesses: (u64, u64) = (1, 4),
+        /// Share of reads among the accesses, 0 to 1.
+        reads: f64 = 0.5,
+        /// Share of scans among the reads of lists.
+        scans: f64 = 0.1,
+        /// Share of transactions that only read, from a snapshot.
+        only_reads: f64 = 0.2,
+        /// What transactions look like: `any`, `skew` or `fork`.
+        shape: Shape = Shape::Any,
+    } paced { think_ms: (1, 50), deadline_ms: 4_000 }
+}
+
+/// Appends to lists, and reads them.
+pub async fn lists(cx: Client<Params>, args: Mixed) {
+    mixed(cx, args, LISTS).await;
+}
+
+/// Writes registers, and reads them.
+pub async fn registers(cx: Client<Params>, args: Mixed) {
+    mixed(cx, args, REGISTERS).await;
+}
+
+async fn mixed(cx: Client<Params>, args: Mixed, first: Key) {
+    let (mut clerk, pace) = (Clerk::new(cx.params.clone()), args.pace());
+    let keys = Zipf::new(args.keys.clamp(1, REGISTERS), args.zipf);
+    let once = async |number: u64| {
+        let only_reads = rand::chance(args.only_reads);
+        // The values of a client are its own, and each is written once.
+        let mut value = (number * 16) * 100 + cx.index as u64;
+        let mut write = |key| {
+            value += 100;
+            if first == LISTS { Access::Append { key, value } } else { Access::Write { key, value } }
+        };
+        let read = |key| match first {
+            LISTS => Access::List { key, found: None },
+            _ => Access::Read { key, found: None },
+        };
+        let draw = || first + keys.draw();
+        let accesses: Vec<Access> = match args.shape {
+            Shape::Any => {
+                let length = rand::between(args.accesses.0, args.accesses.1.min(15));
+                let one = |_| match only_reads || rand::chance(args.reads) {
+                    true if first == LISTS && rand::chance(args.scans) => {
+                        let from = draw();
+                        Access::Scan { from, to: from + 1 + rand::below(args.keys), found: None }
+                    }
+                    true => read(draw()),
+                    false => write(draw()),
+                };
+                (0..length).map(one).collect()
+            }
+            Shape::Skew => {
+                let (one, other) = (draw(), draw());
+                vec![read(one), read(other), write(one)]
+            }
+            Shape::Fork if only_reads => vec![read(draw()), read(draw())],
+            Shape::Fork => vec![write(draw())],
+        };
+        let _ = record(&cx, &mut clerk, accesses, pace.deadline()).await;
+    };
+    pace.run(&cx, once).await;
+}
+
+/// Executes a transaction whose accesses are known, and writes it into the history.
+async fn record(
+    cx: &Client<Params>,
+    clerk: &mut Clerk,
+    accesses: Vec<Access>,
+    within: Duration,
+) -> Result<Vec<Access>, OpError> {
+    let only_reads = !accesses.iter().any(|access| matches!(access, Access::Append { .. } | Access::Write { .. }));
+    let op = TxnOp { level: cx.params.level(), accesses: accesses.clone() };
+    let code = async |transaction: &mut Transaction<'_>| {
+        let mut done = Vec::with_capacity(accesses.len());
+        for access in &accesses {
+            done.push(transaction.access(access.clone()).await?);
+        }
+        Ok(done)
+    };
+    cx.record(op, clerk.transact(only_reads, within, code)).await
+}
+
+kit::args! {
+    /// Arguments of `bank`.
+    pub struct Accounts {
+        /// How many accounts there are, at most 1,000.
+        accounts: u64 = 8,
+        /// Share of audits, which read all accounts.
+        audits: f64 = 0.2,
+    } paced { think_ms: (1, 50), deadline_ms: 4_000 }
+}
+
+/// What is in an account that nobody has used.
+const BALANCE: u64 = 100;
+
+async fn balance(transaction: &mut Transaction<'_>, account: u64) -> Result<u64, Aborted> {
+    Ok(transaction.read(ACCOUNTS + account).await?.unwrap_or(BALANCE))
+}
+
+/// Moves money between accounts, and adds them up.
+pub async fn bank(cx: Client<Params>, args: Accounts) {
+    let (mut clerk, pace) = (Clerk::new(cx.params.clone()), args.pace());
+    let accounts = args.accounts.clamp(2, END - ACCOUNTS);
+    let once = async |_| {
+        if rand::chance(args.audits) {
+            let sum = async |transaction: &mut Transaction<'_>| {
+                let mut sum = 0;
+                for account in 0..accounts {
+                    sum += balance(transaction, account).await?;
+                }
+                Ok(Some((sum, accounts * BALANCE)))
+            };
+            let _ = cx.record(Bank::Audit, clerk.transact(true, pace.deadline(), sum)).await;
+            return;
+        }
+        let from = rand::below(accounts);
+        let to = (from + 1 + rand::below(accounts - 1)) % accounts;
+        let amount = rand::between(1, 10);
+        let transfer = async |transaction: &mut Transaction<'_>| {
+            let (left, there) = (balance(transaction, from).await?, balance(transaction, to).await?);
+            if let Some(left) = left.checked_sub(amount) {
+                transaction.write(ACCOUNTS + from, left).await?;
+                transaction.write(ACCOUNTS + to, there + amount).await?;
+            }
+            Ok(None)
+        };
+        let op = Bank::Transfer { from, to, amount };
+        let _ = cx.record(op, clerk.transact(false, pace.deadline(), transfer)).await;
+    };
+    pace.run(&cx, once).await;
+}
+
+kit::args! {
+    /// Arguments of `settle`.
+    pub struct Settle {
+        /// An attempt is given up after this many milliseconds, and made again.
+        deadline_ms: u64 = 4_000,
+    }
+}
+
+/// Reads all keys and writes one at each participant, and tries until that is committed. Then it waits until no
+/// participant is in doubt: a lock that is never freed is a failure.
+pub async fn settle(cx: Client<Params>, args: Settle) {
+    if cx.index > 0 {
+        return;
+    }
+    let (mut clerk, within) = (Clerk::new(cx.params.clone()), Duration::from_millis(args.deadline_ms));
+    let pause = Duration::from_millis(20);
+    let all = async |transaction: &mut Transaction<'_>| {
+        transaction.access(Access::Scan { from: REGISTERS, to: END, found: None }).await.map(drop)
+    };
+    while clerk.transact(false, within, all).await.is_err() {
+        time::sleep(pause).await;
+    }
+    let participants = cx.params.participants;
+    for attempt in 1.. {
+        let last = (REGISTERS - u64::from(participants)..REGISTERS).zip(1..);
+        // Far above the values of all clients.
+        let append = |(key, nth): (Key, u64)| Access::Append { key, value: (1 << 52) + attempt * 1_000 + nth };
+        let mut accesses = vec![Access::Scan { from: LISTS, to: REGISTERS, found: None }];
+        accesses.extend(last.map(append));
+        if record(&cx, &mut clerk, accesses, within).await.is_ok() {
+            break;
+        }
+        time::sleep(pause).await;
+    }
+    for participant in 1..=participants {
+        while clerk.prepared(participant, within).await != Ok(Vec::new()) {
+            time::sleep(pause).await;
+        }
+    }
+}

@@ -1,0 +1,18 @@
+//! The systems of this repository.
+
+pub(crate) fn all() -> Vec<Box<dyn sim::DynSystem>> {
+    vec![
+        primary_backup::system(),
+        journal::system(),
+        raft_log::system(),
+        kv::system(),
+        shardkv::system(),
+        txn::system(),
+        ring::system(),
+        cache::system(),
+        dfs::system(),
+        mapreduce::system(),
+        lock::system(),
+        sequencer::system(),
+    ]
+}
