@@ -11,6 +11,7 @@
 //! |---|---|
 //! | [`time`], [`task`], [`sync`], [`select!`], [`rand`] | clocks and timers, tasks, channels and locks, randomness |
 //! | [`net`], [`rpc`], [`fs`], [`codec`] | datagrams, RPC, files, serialization |
+//! | [`collections`] | an ordered map and set that compile fast |
 //! | [`node`], [`group`], [`node_local!`], [`NodeId`], [`Addr`] | the cluster, and per-node state |
 //! | [`mod@event`], [`probe`] | events, assertions, failpoints and planted bugs |
 //! | [`boundary`] | which calls of the C library are simulated, and which are refused |
@@ -132,7 +133,7 @@ pub use api::local::NodeLocal;
 pub use api::{event, fs, group, history, net, node, probe, rand, rpc, sync, task, time};
 pub use base::{
     Addr, Capacity, Counters, Failure, GroupId, Iops, Latency, NodeId, Offset, Phase, Rate, Size, Stamp, Time, codec,
-    seed,
+    collections, seed,
 };
 pub use host::job::{Job, WaitError};
 pub use host::simulation::{ConfigError, Simulated, Simulation, SimulationBuilder, simulate};

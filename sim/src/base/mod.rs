@@ -16,9 +16,11 @@
 //! | `slab` | values in slots that are reused, under names that are not |
 //! | [`seed`] | one seed, many keyed streams of draws |
 //! | [`codec`] | the one place where values become bytes |
+//! | [`collections`] | an ordered map and set that compile fast |
 //! | `content` | descriptions of encoded messages, for traces |
 
 pub mod codec;
+pub mod collections;
 pub(crate) mod content;
 pub(crate) mod document;
 pub(crate) mod effects;

@@ -177,7 +177,7 @@ pub(crate) mod tests {
     use super::*;
 
     /// An arbitrary operation of a node.
-    pub fn entry(node: u16, invoked: u64, ended: Option<(u64, Ended)>) -> Entry {
+    pub(crate) fn entry(node: u16, invoked: u64, ended: Option<(u64, Ended)>) -> Entry {
         Entry { process: 1, node: NodeId(node), kind: "op", invoked, ended, op: Rc::new(()), ret: None }
     }
 

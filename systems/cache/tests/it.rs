@@ -1,9 +1,9 @@
 //! The table of the directory's protocol: whatever it says can happen does happen.
 
-use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
 use cache::directory::table::{INPUTS, STATES, step};
+use sim::collections::Set;
 use sim::trace::{Kind, Record, Recorder};
 use sim::{Outcome, RunOptions, run};
 use testkit::Scenarios;
@@ -14,11 +14,11 @@ const SCENARIOS: Scenarios = Scenarios::of(cache::system);
 fn every_cell_of_the_table_is_reached() {
     let cells = STATES.iter().flat_map(|state| INPUTS.iter().map(move |input| (*state, *input)));
     let possible = cells.filter(|(state, input)| step(*state, *input).is_some());
-    let mut left: BTreeSet<String> =
+    let mut left: Set<String> =
         possible.map(|(state, input)| format!("state: {state:?}, input: {input:?} }}")).collect();
     let swarm = SCENARIOS.load("swarm");
     for seed in 0..400 {
-        let reached = Arc::new(Mutex::new(BTreeSet::new()));
+        let reached = Arc::new(Mutex::new(Set::new()));
         let heard = reached.clone();
         let hear = move |record: Record| {
             if record.text.starts_with("cache.step") {

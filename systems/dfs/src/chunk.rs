@@ -8,10 +8,10 @@
 //! A chunk is *still* when nobody may change it: no lease is left, and all live members have adopted a version that no
 //! lease has. Then it can be copied to another server, and a snapshot can share it.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use sim::collections::{Map, Set};
 use sim::{NodeId, always, planted};
 
 use crate::placement::Servers;
@@ -54,20 +54,20 @@ pub struct Chunk {
     /// The version of the last lease, or the one that made the chunk still.
     pub version: Version,
     /// The members, and the version that each has last reported.
-    pub members: BTreeMap<NodeId, Version>,
+    pub members: Map<NodeId, Version>,
     /// Members that are silent, and are out when the primary says that the lease has begun. If it never does, nothing
     /// has changed.
-    pub silent: BTreeMap<NodeId, Version>,
+    pub silent: Map<NodeId, Version>,
     /// The members with damage: they have the rest, and copy the chunk from others.
-    pub damaged: BTreeSet<NodeId>,
+    pub damaged: Set<NodeId>,
     /// Servers that are members no more, and may not know it yet.
-    pub leaving: BTreeSet<NodeId>,
+    pub leaving: Set<NodeId>,
     /// The lease; it may be over.
     pub lease: Option<Lease>,
     /// Where the content comes from.
     pub origin: Origin,
     /// The files that have the chunk, and the unfinished copies of it. It can be written as long as it is one file.
-    pub owners: BTreeSet<FileId>,
+    pub owners: Set<FileId>,
     /// Until then no lease is granted or extended.
     pub hold: Duration,
     /// Whether the version is one that no lease has.
@@ -84,12 +84,12 @@ impl Chunk {
         Chunk {
             version: 0,
             members: members.into_iter().map(|member| (member, 0)).collect(),
-            silent: BTreeMap::new(),
-            damaged: BTreeSet::new(),
-            leaving: BTreeSet::new(),
+            silent: Map::new(),
+            damaged: Set::new(),
+            leaving: Set::new(),
             lease: None,
             origin,
-            owners: BTreeSet::from([owner]),
+            owners: Set::from([owner]),
             hold: Duration::ZERO,
             is_sealed: false,
             joining: None,
@@ -153,7 +153,7 @@ impl Chunk {
     /// Ends a lease. If it has never begun, all are members that were before.
     pub fn end_lease(&mut self) {
         self.lease = None;
-        self.members.append(&mut self.silent);
+        self.members.extend(std::mem::take(&mut self.silent));
     }
 
     /// Makes servers members of a chunk that has never been complete: what they may have of it is as good as new.

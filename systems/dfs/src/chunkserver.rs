@@ -4,13 +4,14 @@
 //! answered report is good for a while, which the server measures from when it sent the report.
 
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use kit::session::RequestId;
 use kit::tasks::Tasks;
+use sim::collections::{Map, Set};
 use sim::rpc::{CallOptions, Incoming, Server};
 use sim::sync::{Mutex, Notify, mpsc};
 use sim::time::Instant;
@@ -67,15 +68,15 @@ pub(super) struct ChunkServer {
     pub store: Store,
     pub masters: rsm::Clients<Master>,
     /// Data for changes, and the order in which it came.
-    pushed: RefCell<(BTreeMap<RequestId, Bytes>, VecDeque<RequestId>)>,
+    pushed: RefCell<(Map<RequestId, Bytes>, VecDeque<RequestId>)>,
     /// The chunks that the server leads or has led.
-    pub led: RefCell<BTreeMap<Handle, Rc<Mutex<Led>>>>,
+    pub led: RefCell<Map<Handle, Rc<Mutex<Led>>>>,
     /// The ends of its leases.
-    pub leases: RefCell<BTreeMap<Handle, Instant>>,
+    pub leases: RefCell<Map<Handle, Instant>>,
     /// The replicas that the master has confirmed, and until when.
-    confirmed: RefCell<BTreeSet<Handle>>,
+    confirmed: RefCell<Set<Handle>>,
     serves_until: Cell<Instant>,
-    copying: RefCell<BTreeSet<Handle>>,
+    copying: RefCell<Set<Handle>>,
     /// There is something new to report.
     news: Notify,
     failed: mpsc::UnboundedSender<StorageError>,

@@ -1,6 +1,5 @@
 //! The client library: names, and the content of files.
 
-use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::rc::Rc;
 use std::time::Duration;
@@ -8,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use kit::retry::{Pause, retry};
 use kit::session::{RequestId, Requests};
+use sim::collections::Map;
 use sim::rpc::CallOptions;
 use sim::time::Instant;
 use sim::{NodeId, OpError, node, planted, rand, rpc, time};
@@ -71,9 +71,9 @@ pub struct Client {
     master: rsm::Client<Master>,
     requests: Requests,
     /// Where chunks are, by file and number.
-    located: BTreeMap<(String, u32), (Instant, Located)>,
+    located: Map<(String, u32), (Instant, Located)>,
     /// The chunk that a record is appended to.
-    last: BTreeMap<String, u32>,
+    last: Map<String, u32>,
     /// Which of a chunk's servers reads ask; any if there is none.
     asks: Option<usize>,
 }
@@ -93,8 +93,8 @@ impl Client {
             params: params.clone(),
             master: rsm::Client::new(masters(), params.timeouts()),
             requests: Requests::begin(),
-            located: BTreeMap::new(),
-            last: BTreeMap::new(),
+            located: Map::new(),
+            last: Map::new(),
             asks: None,
         }
     }

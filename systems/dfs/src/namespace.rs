@@ -3,10 +3,10 @@
 //!
 //! A deleted file gets a hidden name that says when that was. It can be renamed back until the master forgets it.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use sim::collections::Map;
 
 use crate::{FileId, Handle};
 
@@ -41,7 +41,7 @@ pub enum NameError {
 
 /// All files.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Namespace(BTreeMap<String, File>);
+pub struct Namespace(Map<String, File>);
 
 fn is_valid(path: &str) -> bool {
     path.split('/').all(|part| !part.is_empty()) && path.split('/').next() != Some(TRASH)

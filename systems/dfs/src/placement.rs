@@ -1,11 +1,11 @@
 //! Where replicas go: into zones that have none yet, and to servers that have little (section 4.2 of the paper).
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kit::session::Latest;
 use serde::{Deserialize, Serialize};
 use sim::NodeId;
+use sim::collections::Map;
 
 use crate::master::Orders;
 
@@ -30,7 +30,7 @@ pub struct Server {
 
 /// The chunkservers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Servers(pub BTreeMap<NodeId, Server>);
+pub struct Servers(pub Map<NodeId, Server>);
 
 impl Servers {
     /// Whether the server may serve at that time. If not, it has certainly stopped.

@@ -1,10 +1,10 @@
 //! The replicated state: who holds which lock, until when.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rsm::{At, StateMachine};
 use serde::{Deserialize, Serialize};
+use sim::collections::Map;
 use sim::{planted, sometimes};
 
 /// By how much a clock may run fast or slow, as a fraction. A holder counts on less than the lease by as much.
@@ -24,7 +24,7 @@ pub enum Command {
 
 /// The locks that are held: the token of the grant, and when its lease is over, in the log's time.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Table(BTreeMap<String, (Token, Duration)>);
+pub struct Table(Map<String, (Token, Duration)>);
 
 impl StateMachine for Table {
     type Command = Command;

@@ -1,8 +1,7 @@
 //! What a job is: two functions, and what follows from them.
 
-use std::collections::BTreeMap;
-
 use serde::{Deserialize, Serialize};
+use sim::collections::Map;
 use twox_hash::XxHash3_64;
 
 /// A line of the input.
@@ -31,7 +30,7 @@ pub struct Pairs {
 }
 
 /// Numbers that a job counts, by name.
-pub type Counters = BTreeMap<String, u64>;
+pub type Counters = Map<String, u64>;
 
 impl Pairs {
     /// Emits a pair.
@@ -123,7 +122,7 @@ pub fn reduce(job: &dyn Job, mut pairs: Vec<Pair>) -> String {
 /// What a job does on one machine, with so many reduce tasks: the files of its output, given names and texts of the
 /// input. Bad records are left out.
 pub fn sequential(job: &dyn Job, input: &[(String, String)], parts: u32) -> Vec<String> {
-    let mut all: Vec<BTreeMap<String, Vec<String>>> = vec![BTreeMap::new(); parts as usize];
+    let mut all: Vec<Map<String, Vec<String>>> = vec![Map::new(); parts as usize];
     for (file, line) in input.iter().flat_map(|(file, text)| text.split_terminator('\n').map(move |line| (file, line)))
     {
         let mut pairs = Pairs::default();
@@ -133,7 +132,7 @@ pub fn sequential(job: &dyn Job, input: &[(String, String)], parts: u32) -> Vec<
             }
         }
     }
-    let write = |part: BTreeMap<String, Vec<String>>| {
+    let write = |part: Map<String, Vec<String>>| {
         let mut output = String::new();
         for (key, values) in part {
             job.reduce(&key, &values, &mut |line| output += &format!("{line}\n"));

@@ -1,13 +1,13 @@
 //! A worker: it does one task at a time, and keeps the outputs of its map tasks.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
 use dfs::Client;
 use dfs::client::Error;
 use dfs::namespace::NameError;
+use sim::collections::Set;
 use sim::rpc::{CallOptions, Incoming, RpcError, Server};
 use sim::sync::Notify;
 use sim::task::JoinHandle;
@@ -138,13 +138,7 @@ impl Worker {
         self.news.notify_one();
     }
 
-    async fn map(
-        &self,
-        attempt: Attempt,
-        work: &Work,
-        split: &Split,
-        skipped: &BTreeSet<u64>,
-    ) -> Result<Counters, Failed> {
+    async fn map(&self, attempt: Attempt, work: &Work, split: &Split, skipped: &Set<u64>) -> Result<Counters, Failed> {
         let job = jobs::find(&work.job, &work.argument).ok_or(Failed(None))?;
         let mut client = Client::new(&Rc::new(self.params.dfs.clone()));
         let lines = input::lines(&mut client, split, self.params.dfs.chunk_bytes.into(), WITHIN).await?;
@@ -189,7 +183,7 @@ impl Worker {
         let outputs = scheduler.query(Query::Outputs(task.job), time::now() + WITHIN).await;
         let Ok(Answer::Outputs(outputs)) = outputs else { return Err(Failed(None)) };
         // What a crashed worker has is lost, and each answer that it does not give takes a while.
-        let (mut pairs, mut is_whole, mut silent) = (Vec::new(), true, BTreeSet::new());
+        let (mut pairs, mut is_whole, mut silent) = (Vec::new(), true, Set::new());
         for (nth, output) in (0..).zip(outputs) {
             let Some((number, worker)) = output else {
                 is_whole = false;

@@ -1,10 +1,9 @@
 //! A server's replicated state: the data, and the table of answered requests that filters out duplicates.
 
-use std::collections::BTreeMap;
-
 use kit::session::{Replies, RequestId, Seen};
 use serde::{Deserialize, Serialize};
 use sim::codec;
+use sim::collections::Map;
 use sim::models::{KvOp, KvRet};
 use twox_hash::XxHash3_64;
 
@@ -20,7 +19,7 @@ pub struct Request {
 /// The replicated state.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Store {
-    data: BTreeMap<String, String>,
+    data: Map<String, String>,
     /// The latest request of each session, and its answer.
     replies: Replies<KvRet>,
     /// The number of applied operations.

@@ -1,10 +1,10 @@
 //! Views, and the view service's decisions as a pure state machine without clock, disk or network.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use sim::collections::Map;
 use sim::{NodeId, planted, reachable, sometimes};
 
 /// The interval between a server's pings.
@@ -78,7 +78,7 @@ pub struct Core {
     acked: bool,
     /// Whether the backup has the primary's whole state. Only a ready backup may take over.
     ready: bool,
-    liveness: BTreeMap<NodeId, Liveness>,
+    liveness: Map<NodeId, Liveness>,
     /// The start of this incarnation of the view service. Silence before this time does not count as failure.
     started_at: Duration,
 }
@@ -87,7 +87,7 @@ impl Core {
     /// Starts from the durable state.
     pub fn new(view: View, acked: bool, ready: bool, now: Duration) -> Core {
         let started_at = if planted!("pb.downtime-is-silence") { Duration::ZERO } else { now };
-        Core { view, acked, ready, liveness: BTreeMap::new(), started_at }
+        Core { view, acked, ready, liveness: Map::new(), started_at }
     }
 
     /// The present view.

@@ -1,12 +1,12 @@
 //! The client library: it reads through any node, and writes through an owner of the key.
 
-use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::rc::Rc;
 use std::time::Duration;
 
 use kit::retry::{Backoff, Pause, Route, retry};
 use kit::session::Requests;
+use sim::collections::Map;
 use sim::time::Instant;
 use sim::{GroupId, NodeId, OpError, group, planted, rand, rpc, time};
 
@@ -39,11 +39,11 @@ pub struct Clerk {
     backoff: Backoff,
     route: Route,
     requests: Requests,
-    known: BTreeMap<String, Known>,
+    known: Map<String, Known>,
     /// The owners of each key that were up when a node last named them.
-    owners: BTreeMap<String, Vec<NodeId>>,
+    owners: Map<String, Vec<NodeId>>,
     /// The nodes that have not answered, and until when they are avoided.
-    silent: BTreeMap<NodeId, Instant>,
+    silent: Map<NodeId, Instant>,
 }
 
 /// For how long a node is avoided that has not answered.
@@ -58,9 +58,9 @@ impl Clerk {
             backoff: Backoff::new(Duration::from_millis(params.client_ms), nodes.len()),
             route: Route::from_any(nodes),
             requests: Requests::begin(),
-            known: BTreeMap::new(),
-            owners: BTreeMap::new(),
-            silent: BTreeMap::new(),
+            known: Map::new(),
+            owners: Map::new(),
+            silent: Map::new(),
         }
     }
 

@@ -4,10 +4,9 @@
 //! it over later (a *sloppy quorum* with *hinted handoff*: Dynamo, section 4.6). While nodes join or leave, a write
 //! goes to the owners before and after, and needs a quorum of each.
 
-use std::collections::BTreeMap;
-
 use kit::session::RequestId;
 use kit::tasks::Tasks;
+use sim::collections::Map;
 use sim::{NodeId, buggify, observe, planted, reachable, sometimes, task};
 
 use crate::events::{ReadRepaired, Written};
@@ -108,14 +107,14 @@ impl Node {
         versions: &Versions,
         owners: &[NodeId],
         others: Vec<NodeId>,
-    ) -> BTreeMap<NodeId, bool> {
+    ) -> Map<NodeId, bool> {
         let merge = Request::Merge(Entries::from([(key.to_owned(), versions.clone())]));
         let mut tasks = Tasks::default();
         for owner in self.reachable(owners).into_iter().filter(|owner| *owner != self.me) {
             let (node, merge) = (self.clone(), merge.clone());
             tasks.spawn(async move { matches!(node.ask(owner, &merge).await, Some(Reply::Ok)).then_some(owner) });
         }
-        let mut all = BTreeMap::from([(self.me, !owners.contains(&self.me))]);
+        let mut all = Map::from([(self.me, !owners.contains(&self.me))]);
         all.extend(tasks.join().await.into_iter().flatten().map(|owner| (owner, false)));
         let lacks = owners.iter().filter(|owner| !all.contains_key(*owner)).count();
         if self.params.sloppy || planted!("ring.strict-quorum-counts-others") {

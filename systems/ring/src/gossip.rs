@@ -5,10 +5,10 @@
 //! be at fault. A suspicion that is not refuted in time makes it dead. Tables of members travel with these questions,
 //! whenever they differ.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kit::tasks::Tasks;
+use sim::collections::Map;
 use sim::time::Instant;
 use sim::{NodeId, observe, planted, rand, reachable, time};
 
@@ -23,7 +23,7 @@ const HELPERS: usize = 2;
 impl Node {
     /// Asks one node after another whether it is up.
     pub(super) async fn gossip(self) {
-        let (mut round, mut suspects): (Vec<NodeId>, BTreeMap<NodeId, (u64, Instant)>) = Default::default();
+        let (mut round, mut suspects): (Vec<NodeId>, Map<NodeId, (u64, Instant)>) = Default::default();
         loop {
             let pause = Duration::from_millis(self.params.probe_ms);
             // What it does not know, it must hear soon.
@@ -72,7 +72,7 @@ impl Node {
     }
 
     /// Takes those for dead that have been suspected for long.
-    fn bury(&self, suspects: &mut BTreeMap<NodeId, (u64, Instant)>) {
+    fn bury(&self, suspects: &mut Map<NodeId, (u64, Instant)>) {
         let all: Vec<(NodeId, Member)> = self.view.members(|all| all.iter().collect());
         for (node, member) in all {
             if member.health != Health::Suspect {

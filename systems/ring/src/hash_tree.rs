@@ -4,10 +4,10 @@
 //! The hash of a span is the exclusive or of the hashes of its keys. So a change costs a few steps, and a tree that is
 //! made anew equals one that was kept. Keys and versions are not secrets here: nobody makes them collide.
 
-use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
+use sim::collections::Map;
 
 /// The positions that begin with the same bits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -57,14 +57,14 @@ pub struct Digest {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HashTree {
     top: u8,
-    digests: BTreeMap<Span, Digest>,
+    digests: Map<Span, Digest>,
 }
 
 impl HashTree {
     /// An empty tree whose largest spans have so many bits: at most 16.
     pub fn new(top: u8) -> HashTree {
         assert!(top <= 16, "{top} bits");
-        HashTree { top, digests: BTreeMap::new() }
+        HashTree { top, digests: Map::new() }
     }
 
     /// A key at this position comes, goes, or changes: its hash before and after.
@@ -116,7 +116,7 @@ mod tests {
         #[test]
         fn it_is_what_its_keys_are(changes in prop::collection::vec((any::<u8>(), prop::option::of(1..4_u64)), 1..60)) {
             let position = |key: u8| u64::from(key).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-            let (mut kept, mut keys) = (HashTree::new(3), BTreeMap::new());
+            let (mut kept, mut keys) = (HashTree::new(3), Map::new());
             for (key, hash) in changes {
                 let before = match hash { Some(hash) => keys.insert(key, hash), None => keys.remove(&key) };
                 kept.change(position(key), before, hash);

@@ -150,9 +150,8 @@ impl Loads {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use proptest::prelude::*;
+    use sim::collections::Set;
 
     use super::*;
 
@@ -182,7 +181,7 @@ mod tests {
             let (before, after) = (HashRing::new(&others, LAYOUT), HashRing::new(&nodes(0..11), LAYOUT));
             let mut gained = 0;
             for partition in 0..LAYOUT.partitions {
-                let of = |ring: &HashRing| ring.owners(partition).iter().copied().collect::<BTreeSet<_>>();
+                let of = |ring: &HashRing| ring.owners(partition).iter().copied().collect::<Set<_>>();
                 let come: Vec<NodeId> = of(&after).difference(&of(&before)).copied().collect();
                 assert!(come.is_empty() || come == [new], "partition {partition} moves to {come:?}");
                 gained += come.len();
@@ -230,11 +229,11 @@ mod tests {
             in_run(move || {
                 let nodes = nodes(members);
                 let ring = HashRing::new(&nodes, layout);
-                let zones_of = |of: &[NodeId]| of.iter().map(|node| layout.zone(*node)).collect::<BTreeSet<_>>().len();
+                let zones_of = |of: &[NodeId]| of.iter().map(|node| layout.zone(*node)).collect::<Set<_>>().len();
                 for partition in 0..16 {
                     let (owners, others) = (ring.owners(partition), ring.others(partition));
                     assert_eq!(owners.len(), replicas.min(nodes.len()));
-                    let all: BTreeSet<NodeId> = owners.iter().chain(&others).copied().collect();
+                    let all: Set<NodeId> = owners.iter().chain(&others).copied().collect();
                     assert_eq!((all.len(), owners.len() + others.len()), (nodes.len(), nodes.len()));
                     if !is_bounded {
                         assert_eq!(zones_of(owners), replicas.min(zones_of(&nodes)));

@@ -4,9 +4,8 @@
 //! (SWIM: Das, Gupta, Motivala, DSN 2002, section 4.2). What is said later wins: a node that hears a suspicion of
 //! itself takes a new *incarnation*, and so refutes it. Tables that are merged in any order come to be the same.
 
-use std::collections::BTreeMap;
-
 use serde::{Deserialize, Serialize};
+use sim::collections::Map;
 use sim::{NodeId, codec};
 use twox_hash::XxHash3_64;
 
@@ -56,7 +55,7 @@ impl Member {
 
 /// What a node knows of all.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Members(BTreeMap<NodeId, Member>);
+pub struct Members(Map<NodeId, Member>);
 
 impl Members {
     /// The first nodes form the ring, and the others may join.
@@ -141,7 +140,8 @@ mod tests {
         let health = prop::sample::select(vec![Health::Alive, Health::Suspect, Health::Dead]);
         let member =
             (1..4_u64, status, health).prop_map(|(incarnation, status, health)| Member { incarnation, status, health });
-        prop::collection::btree_map((0..5_u16).prop_map(NodeId::new), member, 0..5).prop_map(Members)
+        prop::collection::btree_map((0..5_u16).prop_map(NodeId::new), member, 0..5)
+            .prop_map(|all| Members(Map::from_iter(all)))
     }
 
     proptest! {

@@ -1,9 +1,9 @@
 //! Nodes that join and leave. Each moves what changes owners, and only that; what it has moved when it crashes stays
 //! moved.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use sim::collections::Map;
 use sim::{NodeId, observe, planted, rpc, sometimes, time};
 
 use crate::events::{Moved, StatusChanged};
@@ -82,9 +82,9 @@ impl Node {
     /// of them has.
     async fn exchange_changing(&self, gains: bool) -> bool {
         let rings = self.view.rings();
-        let mut by_node: BTreeMap<NodeId, Vec<u32>> = BTreeMap::new();
+        let mut by_node: Map<NodeId, Vec<u32>> = Map::new();
         // Of each partition: how many of the others may be silent, and how many are.
-        let mut silent: BTreeMap<u32, (usize, usize)> = BTreeMap::new();
+        let mut silent: Map<u32, (usize, usize)> = Map::new();
         for partition in 0..self.params.partitions {
             let [now, next] = rings.owners(partition);
             let (with, without) = if gains { (next, now) } else { (now, next) };

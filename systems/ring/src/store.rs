@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use kit::session::{Replies, RequestId, Seen};
 use serde::{Deserialize, Serialize};
+use sim::collections::Map;
 use sim::sync::Mutex;
 use sim::time::{Instant, SystemTime};
 use sim::{always, codec, observe, planted, rand};
@@ -20,7 +21,7 @@ use crate::members::Members;
 use crate::version::{Actor, Conflicts, Versions, Write};
 
 /// Some keys with their versions.
-pub type Entries = BTreeMap<String, Versions>;
+pub type Entries = Map<String, Versions>;
 
 /// A key after its position, so that the keys of a span are neighbours.
 type Place = (u64, String);

@@ -8,10 +8,9 @@
 //! An actor is one node's copy of one key, from its creation to its removal. So its dots are counted without a gap, and
 //! a copy that was removed and comes back never uses a dot again.
 
-use std::collections::BTreeMap;
-
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use sim::collections::Map;
 use sim::{codec, planted};
 use twox_hash::XxHash3_64;
 
@@ -35,7 +34,7 @@ pub enum Conflicts {
 
 /// The dots that somebody has seen: of each actor, all up to a count.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Context(BTreeMap<Actor, u64>);
+pub struct Context(Map<Actor, u64>);
 
 impl Context {
     fn has(&self, Dot(actor, count): Dot) -> bool {
@@ -79,7 +78,7 @@ pub struct Write {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Versions {
     seen: Context,
-    siblings: BTreeMap<Dot, Sibling>,
+    siblings: Map<Dot, Sibling>,
 }
 
 impl Versions {
@@ -129,7 +128,7 @@ impl Versions {
             self.siblings = mine.into_iter().filter(|(dot, _)| is_left(dot)).collect();
             self.siblings.extend(new);
         } else {
-            self.siblings.extend(&other.siblings);
+            self.siblings.extend(other.siblings.clone());
         }
         self.seen.merge(&other.seen);
         self.resolve(conflicts);

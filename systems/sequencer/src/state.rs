@@ -1,11 +1,11 @@
 //! The replicated state: the number that each request got.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::rc::{Rc, Weak};
 
 use rsm::{At, StateMachine};
 use serde::{Deserialize, Serialize};
+use sim::collections::Map;
 use sim::{always, event};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,7 +24,7 @@ pub struct Ticket {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Numbers {
-    by_request: BTreeMap<u64, i64>,
+    by_request: Map<u64, i64>,
     /// The initial state has none, since a replica may keep copies of that state.
     only: Option<OnlyCopy>,
 }

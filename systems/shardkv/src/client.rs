@@ -1,12 +1,12 @@
 //! The client library: finds the group of a key, numbers its commands, and tries again until the deadline.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::rc::Rc;
 use std::time::Duration;
 
 use kit::retry::{Pause, retry};
 use kv::store;
+use sim::collections::{Map, Set};
 use sim::event::note;
 use sim::models::{StoreOp, StoreRet};
 use sim::time::{Instant, SystemTime};
@@ -28,8 +28,8 @@ pub struct Clerk {
     config: Config,
     /// The shards whose owner refused a request or was silent. The next attempt on such a shard asks the controller
     /// first.
-    in_doubt: BTreeSet<ShardId>,
-    groups: BTreeMap<Gid, rsm::Client<Group>>,
+    in_doubt: Set<ShardId>,
+    groups: Map<Gid, rsm::Client<Group>>,
     id: ClientId,
     numbers: Numbers,
 }
@@ -49,8 +49,8 @@ impl Clerk {
             params,
             controller,
             config,
-            in_doubt: BTreeSet::new(),
-            groups: BTreeMap::new(),
+            in_doubt: Set::new(),
+            groups: Map::new(),
             id: new_client_id(),
             numbers: Numbers::new(),
         };

@@ -1,8 +1,7 @@
 //! Configurations: which group owns which shard, and how the shards of groups that come and go are balanced.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use serde::{Deserialize, Serialize};
+use sim::collections::{Map, Set};
 use sim::planted;
 
 use crate::{Gid, ShardId};
@@ -41,18 +40,18 @@ pub struct Config {
     pub cause: Cause,
     /// The groups, each with its weight, which is at least 1: a group of weight 2 owns twice as many shards as one of
     /// weight 1.
-    pub groups: BTreeMap<Gid, u32>,
+    pub groups: Map<Gid, u32>,
     /// The owner of each shard.
     pub owners: Vec<Option<Gid>>,
     /// Shards that an operator moved since groups or weights last changed: load does not move them away.
-    pub pinned: BTreeSet<ShardId>,
+    pub pinned: Set<ShardId>,
 }
 
 impl Config {
     /// The configuration before the first: nobody owns anything.
     pub fn none(shards: ShardId) -> Config {
         let owners = vec![None; usize::from(shards)];
-        Config { number: 0, cause: Cause::First, groups: BTreeMap::new(), owners, pinned: BTreeSet::new() }
+        Config { number: 0, cause: Cause::First, groups: Map::new(), owners, pinned: Set::new() }
     }
 
     /// The owner of a shard, if it has one.
@@ -72,9 +71,9 @@ impl Config {
     }
 
     /// The configuration after this one, in which these groups own the shards, balanced by number.
-    pub fn rebalanced(&self, cause: Cause, groups: BTreeMap<Gid, u32>) -> Config {
+    pub fn rebalanced(&self, cause: Cause, groups: Map<Gid, u32>) -> Config {
         let owners = balance(&self.owners, &groups);
-        let pinned = if planted!("shardkv.pins-outlive-join") { self.pinned.clone() } else { BTreeSet::new() };
+        let pinned = if planted!("shardkv.pins-outlive-join") { self.pinned.clone() } else { Set::new() };
         Config { number: self.number + 1, cause, groups, owners, pinned }
     }
 
@@ -98,12 +97,12 @@ pub fn share(shards: usize, weight: u32, total: u64) -> (usize, bool) {
 
 /// Gives each shard to one of the groups, such that each group owns its share by weight, rounded up or down, and as few
 /// shards as possible change their owner. Depends on nothing but its arguments.
-fn balance(owners: &[Option<Gid>], groups: &BTreeMap<Gid, u32>) -> Vec<Option<Gid>> {
+fn balance(owners: &[Option<Gid>], groups: &Map<Gid, u32>) -> Vec<Option<Gid>> {
     let total: u64 = groups.values().map(|weight| u64::from(*weight)).sum();
     if total == 0 {
         return vec![None; owners.len()];
     }
-    let mut owned: BTreeMap<Gid, usize> = groups.keys().map(|gid| (*gid, 0)).collect();
+    let mut owned: Map<Gid, usize> = groups.keys().map(|gid| (*gid, 0)).collect();
     for gid in owners.iter().flatten() {
         if let Some(count) = owned.get_mut(gid) {
             *count += 1;
@@ -111,7 +110,7 @@ fn balance(owners: &[Option<Gid>], groups: &BTreeMap<Gid, u32>) -> Vec<Option<Gi
     }
     // Where shares are no whole numbers, some groups own one shard more: first those that own it already, since nothing
     // moves then.
-    let mut quota: BTreeMap<Gid, usize> = BTreeMap::new();
+    let mut quota: Map<Gid, usize> = Map::new();
     let mut may_own_more: Vec<(bool, std::cmp::Reverse<u64>, Gid)> = Vec::new();
     let equal = planted!("shardkv.weights-ignored").then_some((1, groups.len() as u64));
     for (&gid, &weight) in groups {
@@ -149,7 +148,7 @@ fn balance(owners: &[Option<Gid>], groups: &BTreeMap<Gid, u32>) -> Vec<Option<Gi
 
 /// The fewest shards that must change their owner for a balanced configuration of these groups: the measure of
 /// [`Config::rebalanced`], counted in another way.
-pub fn fewest_moves(owners: &[Option<Gid>], groups: &BTreeMap<Gid, u32>) -> usize {
+pub fn fewest_moves(owners: &[Option<Gid>], groups: &Map<Gid, u32>) -> usize {
     let total: u64 = groups.values().map(|weight| u64::from(*weight)).sum();
     let (mut stay, mut rounded_up, mut sum_of_least) = (0, 0, 0);
     for (&gid, &weight) in groups {
@@ -168,7 +167,7 @@ mod tests {
 
     use super::*;
 
-    fn weights(all: &[(Gid, u32)]) -> BTreeMap<Gid, u32> {
+    fn weights(all: &[(Gid, u32)]) -> Map<Gid, u32> {
         all.iter().copied().collect()
     }
 
@@ -205,11 +204,11 @@ mod tests {
     #[test]
     fn without_groups_nobody_owns_anything() {
         let first = Config::none(4).rebalanced(Cause::First, weights(&[(1, 1)]));
-        assert_eq!(balance(&first.owners, &BTreeMap::new()), [None; 4]);
+        assert_eq!(balance(&first.owners, &Map::new()), [None; 4]);
     }
 
     /// The fewest moves by trying all assignments.
-    fn brute_force(owners: &[Option<Gid>], groups: &BTreeMap<Gid, u32>) -> usize {
+    fn brute_force(owners: &[Option<Gid>], groups: &Map<Gid, u32>) -> usize {
         let gids: Vec<Gid> = groups.keys().copied().collect();
         let total: u64 = groups.values().map(|weight| u64::from(*weight)).sum();
         let all = (0..gids.len().pow(owners.len() as u32)).filter_map(|mut code| {
@@ -234,7 +233,7 @@ mod tests {
         #[test]
         fn balanced_with_the_fewest_moves(
             owners in prop::collection::vec(prop::option::of(1..5_u16), 1..7),
-            groups in prop::collection::btree_map(1..5_u16, 1..4_u32, 1..4),
+            groups in prop::collection::btree_map(1..5_u16, 1..4_u32, 1..4).prop_map(Map::from_iter),
         ) {
             let next = balance(&owners, &groups);
             let total: u64 = groups.values().map(|weight| u64::from(*weight)).sum();

@@ -1,10 +1,10 @@
 //! The shard controller's replicated state: all configurations, and the load that groups report.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rsm::{At, StateMachine};
 use serde::{Deserialize, Serialize};
+use sim::collections::{Map, Set};
 use sim::event::note;
 use sim::{node, observe, planted, reachable};
 use twox_hash::XxHash3_64;
@@ -19,9 +19,9 @@ use crate::{Gid, ShardId, audit};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Change {
     /// These groups join, each with its weight. Shards are balanced.
-    Join(BTreeMap<Gid, u32>),
+    Join(Map<Gid, u32>),
     /// These groups leave. Shards are balanced.
-    Leave(BTreeSet<Gid>),
+    Leave(Set<Gid>),
     /// This group owns the shard, until groups or weights change.
     Move(ShardId, Gid),
     /// The group has another weight. Shards are balanced.

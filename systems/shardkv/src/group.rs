@@ -1,12 +1,12 @@
 //! A replica group's replicated state: the configuration that it has adopted, and the shards that it holds.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kv::store;
 use rsm::{At, StateMachine};
 use serde::{Deserialize, Serialize, Serializer};
+use sim::collections::Map;
 use sim::event::note;
 use sim::{always, observe, planted, reachable};
 
@@ -19,7 +19,7 @@ use crate::{ClientId, Gid, ShardId, audit, shard_of};
 
 sim::node_local! {
     /// The operations that this server executed or answered, by shard, since they were last reported.
-    pub(super) static LOAD: RefCell<BTreeMap<ShardId, u64>> = RefCell::default();
+    pub(super) static LOAD: RefCell<Map<ShardId, u64>> = RefCell::default();
 }
 
 /// What a group does.
@@ -115,7 +115,7 @@ pub enum Answer {
     /// How far a shard has arrived.
     Progress(Progress),
     /// The configuration, all shards that are held, and whether each of them is served.
-    Held(u64, BTreeMap<ShardId, bool>),
+    Held(u64, Map<ShardId, bool>),
 }
 
 /// A shard that a group holds.
@@ -130,7 +130,7 @@ enum Held {
 }
 
 /// Writes the shards into a snapshot.
-fn save<S: Serializer>(held: &BTreeMap<ShardId, Held>, to: S) -> Result<S::Ok, S::Error> {
+fn save<S: Serializer>(held: &Map<ShardId, Held>, to: S) -> Result<S::Ok, S::Error> {
     let is_arriving = |held: &Held| matches!(held, Held::Arriving(..));
     if !held.values().any(is_arriving) || !planted!("shardkv.snapshot-without-migration") {
         return held.serialize(to);
@@ -151,13 +151,13 @@ pub struct Group {
     limits: Limits,
     config: Config,
     #[serde(serialize_with = "save")]
-    held: BTreeMap<ShardId, Held>,
+    held: Map<ShardId, Held>,
 }
 
 impl Group {
     /// A group that has adopted no configuration yet.
     pub fn new(gid: Gid, shards: ShardId, limits: Limits) -> Group {
-        Group { gid, limits, config: Config::none(shards), held: BTreeMap::new() }
+        Group { gid, limits, config: Config::none(shards), held: Map::new() }
     }
 
     /// The configuration that it has adopted.

@@ -8,10 +8,11 @@
 //! moves that help a little. It leaves the load far from every threshold that begins the next round.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use sim::collections::Map;
 use sim::planted;
 
 use crate::config::Config;
@@ -67,15 +68,15 @@ pub struct Report {
     /// Over how long, in milliseconds.
     pub millis: u64,
     /// Operations by shard.
-    pub ops: BTreeMap<ShardId, u64>,
+    pub ops: Map<ShardId, u64>,
 }
 
 /// The load of each shard, as it was reported, and the moves that were made for it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Loads {
-    rates: BTreeMap<ShardId, Rate>,
+    rates: Map<ShardId, Rate>,
     /// The configuration in which each group last reported, if nothing was on its way then.
-    settled: BTreeMap<Gid, Option<u64>>,
+    settled: Map<Gid, Option<u64>>,
     /// When shards were moved for their load, within the last minute, in the log's time.
     moved: VecDeque<Duration>,
     /// The end of the latest round, in the log's time.
@@ -105,7 +106,7 @@ impl Loads {
     }
 
     /// The load of each group by weight: operations in a thousand seconds.
-    fn by_group(&self, config: &Config) -> BTreeMap<Gid, u64> {
+    fn by_group(&self, config: &Config) -> Map<Gid, u64> {
         let load = |(gid, weight): (&Gid, &u32)| {
             let sum: u64 = config.owned_by(*gid).map(|shard| self.rate(shard)).sum();
             (*gid, sum / u64::from(*weight))
@@ -271,7 +272,7 @@ mod tests {
     fn a_rate_follows_its_reports_slowly() {
         let config = config(&[(1, 1)], 1);
         let mut loads = loads_after(100, &config, &[100]);
-        let report = Report { gid: 1, config: Some(1), millis: 1_000, ops: BTreeMap::from([(0, 260)]) };
+        let report = Report { gid: 1, config: Some(1), millis: 1_000, ops: Map::from([(0, 260)]) };
         loads.report(&report, &config);
         assert_eq!(loads.rate(0), 110_000);
     }
@@ -281,7 +282,7 @@ mod tests {
         let config = config(&[(1, 1), (2, 1)], 4);
         let mut loads = loads(&config, &[50, 60, 10, 10]);
         assert!(loads.best_move(&config, POLICY, Duration::ZERO).is_some());
-        loads.report(&Report { gid: 2, config: None, millis: 1_000, ops: BTreeMap::new() }, &config);
+        loads.report(&Report { gid: 2, config: None, millis: 1_000, ops: Map::new() }, &config);
         assert_eq!(loads.best_move(&config, POLICY, Duration::ZERO), None);
     }
 

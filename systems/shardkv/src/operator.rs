@@ -11,11 +11,11 @@
 //! A change that is only without sense in the configuration of that moment, such as a join of a member, is refused by
 //! the controller.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use sim::collections::{Map, Set};
 use sim::event::note;
 use sim::{Client, always, rand, time};
 
@@ -61,7 +61,7 @@ pub async fn join(cx: Client<Params>, args: Groups) {
     change(&cx, |config| {
         let can = (1..=existing).filter(|gid| !config.groups.contains_key(gid)).collect();
         let joining = args.groups.clone().unwrap_or_else(|| some(can));
-        Change::Join(joining.into_iter().map(|gid| (gid, 1)).collect::<BTreeMap<_, _>>())
+        Change::Join(joining.into_iter().map(|gid| (gid, 1)).collect::<Map<_, _>>())
     })
     .await;
 }
@@ -73,7 +73,7 @@ pub async fn leave(cx: Client<Params>, args: Groups) {
     change(&cx, |config| {
         let mut can: Vec<Gid> = config.groups.keys().copied().collect();
         can.remove(rand::below(can.len() as u64) as usize);
-        Change::Leave(args.groups.clone().unwrap_or_else(|| some(can)).into_iter().collect::<BTreeSet<_>>())
+        Change::Leave(args.groups.clone().unwrap_or_else(|| some(can)).into_iter().collect::<Set<_>>())
     })
     .await;
 }

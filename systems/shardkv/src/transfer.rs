@@ -4,12 +4,12 @@
 //! Nothing here decides anything: each step is a command, which is judged where it is applied. So a leader may stop
 //! anywhere, two may act at once, and a step may be repeated.
 
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
 use kit::tasks::Tasks;
 use rsm::{Outcome, Replica, Request};
+use sim::collections::Map;
 use sim::event::note;
 use sim::{buggify, planted, rand, time};
 
@@ -84,7 +84,7 @@ const LANES: usize = 4;
 /// Hands all these shards over: to several groups at once, and to each group a few shards at once.
 async fn hand_over_all(params: &Rc<Params>, replica: &Replica<Group>, leaving: Vec<(ShardId, Gid)>) {
     let config = replica.peek(|state| state.state().config().number);
-    let mut lanes: BTreeMap<(Gid, usize), Vec<ShardId>> = BTreeMap::new();
+    let mut lanes: Map<(Gid, usize), Vec<ShardId>> = Map::new();
     for (nth, (shard, to)) in leaving.into_iter().enumerate() {
         lanes.entry((to, nth % LANES)).or_default().push(shard);
     }

@@ -1,12 +1,12 @@
 //! The client library: transactions that are tried again until they are committed or the time is over.
 
-use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::rc::Rc;
 use std::time::Duration;
 
 use kit::retry::{Pause, retry};
 use sim::check::transactions::{Access, Key};
+use sim::collections::Map;
 use sim::time::Instant;
 use sim::{OpError, always, buggify, planted, rand, time};
 
@@ -23,7 +23,7 @@ pub struct Clerk {
     params: Rc<Params>,
     clock: Clock,
     coordinator: Coordinators,
-    participants: BTreeMap<ShardId, rsm::Client<Participant>>,
+    participants: Map<ShardId, rsm::Client<Participant>>,
     /// The last attempt, if it may not be committed: its locks are to be freed.
     given_up: Option<(TxnId, Vec<ShardId>)>,
 }
@@ -39,7 +39,7 @@ const PAUSE: Duration = Duration::from_millis(10);
 /// How a transaction accesses its keys.
 enum Mode {
     /// With the locks or the snapshot of this transaction, and so many accesses at each participant as yet.
-    Writes(Txn, BTreeMap<ShardId, u64>),
+    Writes(Txn, Map<ShardId, u64>),
     /// At this timestamp, without locks.
     Reads(Ts),
 }
@@ -55,7 +55,7 @@ impl Clerk {
     /// A client that knows no leader yet.
     pub fn new(params: Rc<Params>) -> Clerk {
         let (clock, coordinator) = (Clock::of(&params), Coordinators::new(&params));
-        Clerk { params, clock, coordinator, participants: BTreeMap::new(), given_up: None }
+        Clerk { params, clock, coordinator, participants: Map::new(), given_up: None }
     }
 
     /// Executes a transaction, again and again until it is committed. `only_reads` promises that it writes nothing:
@@ -119,7 +119,7 @@ impl Clerk {
                 let snapshot = (self.params.concurrency == Concurrency::Snapshot).then_some(ts);
                 // Who tries again keeps its age, and is the oldest in the end.
                 let age = *age.get_or_insert(id);
-                Some(Mode::Writes(Txn { id, age, snapshot }, BTreeMap::new()))
+                Some(Mode::Writes(Txn { id, age, snapshot }, Map::new()))
             }
             other => {
                 always!(false, "txn.reply-fits", "{other:?} is no reply to {request:?}");

@@ -6,12 +6,12 @@
 //! a record that it is aborted.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
 use kit::tasks::Tasks;
 use rsm::{PORT, Replica, service};
+use sim::collections::Map;
 use sim::rpc::{Incoming, Server};
 use sim::time::Instant;
 use sim::{buggify, observe, planted, reachable, sometimes, task, time};
@@ -95,9 +95,9 @@ struct Leader {
     replica: Replica<Decisions>,
     incarnation: u64,
     number: Cell<u64>,
-    open: RefCell<BTreeMap<TxnId, Open>>,
+    open: RefCell<Map<TxnId, Open>>,
     /// The outcomes of the latest transactions, for clients that ask again.
-    recent: RefCell<BTreeMap<TxnId, Outcome>>,
+    recent: RefCell<Map<TxnId, Outcome>>,
     /// The greatest timestamp some time ago, and some more time ago.
     earlier: Cell<[Ts; 2]>,
 }

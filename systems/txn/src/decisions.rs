@@ -1,10 +1,9 @@
 //! The replicated state of the coordinator: its decisions to commit. What it has no record of is aborted (presumed
 //! abort: Mohan, Lindsay and Obermarck, 1986).
 
-use std::collections::BTreeMap;
-
 use rsm::{At, StateMachine};
 use serde::{Deserialize, Serialize};
+use sim::collections::Map;
 use sim::{always, observe, planted, reachable};
 
 use crate::events::{Begun, Committed, Ended};
@@ -69,14 +68,14 @@ pub struct Commit {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Decisions {
     incarnation: u64,
-    commits: BTreeMap<TxnId, Commit>,
+    commits: Map<TxnId, Commit>,
     /// The greatest timestamp of all commits.
     last: Ts,
 }
 
 impl Decisions {
     /// The commits that some participant may not know.
-    pub fn commits(&self) -> &BTreeMap<TxnId, Commit> {
+    pub fn commits(&self) -> &Map<TxnId, Commit> {
         &self.commits
     }
 

@@ -12,12 +12,12 @@
 //!   network is partitioned.
 
 use std::cell::Cell;
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
 use kit::tasks::Tasks;
 use rsm::{PORT, Replica, service};
+use sim::collections::Map;
 use sim::time::Instant;
 use sim::{buggify, group, observe, planted, reachable, sometimes, time};
 
@@ -79,7 +79,7 @@ struct Leader {
 impl Leader {
     async fn work(self) {
         // Since when each transaction waits for its decision.
-        let mut since: BTreeMap<TxnId, Instant> = BTreeMap::new();
+        let mut since: Map<TxnId, Instant> = Map::new();
         let (mut expired, idle) = (time::now(), Duration::from_millis(self.params.idle_ms));
         loop {
             time::sleep(self.params.doubt() / 3).await;

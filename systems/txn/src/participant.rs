@@ -1,7 +1,6 @@
 //! The replicated state of a participant: its keys, the transactions that use them, and what it has promised to the
 //! coordinator.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -9,6 +8,7 @@ use kit::session::{Latest, Seen};
 use rsm::{At, StateMachine};
 use serde::{Deserialize, Serialize};
 use sim::check::transactions::{Access, Key};
+use sim::collections::Map;
 use sim::{always, observe, planted, reachable};
 
 use crate::events::{Collected, Decided, GaveWay, PreCommitted, Prepared, Recovering, Refused, Released};
@@ -175,7 +175,7 @@ pub struct Participant {
     deadlock: Deadlock,
     idle: Duration,
     versions: Versions,
-    txns: BTreeMap<TxnId, Local>,
+    txns: Map<TxnId, Local>,
     marks: Marks,
     /// The greatest timestamp of all commits.
     newest: Ts,
@@ -198,7 +198,7 @@ impl Participant {
             deadlock,
             idle,
             versions: Versions::default(),
-            txns: BTreeMap::new(),
+            txns: Map::new(),
             marks: Marks::default(),
             newest: 0,
         }

@@ -1,9 +1,8 @@
 //! The committed values, in several versions: a reader sees those of its timestamp.
 
-use std::collections::BTreeMap;
-
 use serde::{Deserialize, Serialize};
 use sim::check::transactions::{Access, Key, Value};
+use sim::collections::Map;
 use sim::planted;
 
 use crate::Ts;
@@ -35,11 +34,11 @@ impl Change {
 }
 
 /// What a transaction does to each key.
-pub type Changes = BTreeMap<Key, Change>;
+pub type Changes = Map<Key, Change>;
 
 /// All keys, each with its versions in the order of their timestamps.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Versions(BTreeMap<Key, Vec<(Ts, Vec<Value>)>>);
+pub struct Versions(Map<Key, Vec<(Ts, Vec<Value>)>>);
 
 impl Versions {
     /// The values of a key at a timestamp; none if it has none.
@@ -66,7 +65,7 @@ impl Versions {
                 let range = *from..*to.max(from);
                 let committed = self.0.range(range.clone()).map(|(key, _)| *key);
                 let keys = committed.chain(own.range(range).map(|(key, _)| *key));
-                let found: BTreeMap<Key, Vec<Value>> =
+                let found: Map<Key, Vec<Value>> =
                     keys.map(|key| (key, values(key))).filter(|(_, list)| !list.is_empty()).collect();
                 Access::Scan { from: *from, to: *to, found: Some(found.into_iter().collect()) }
             }

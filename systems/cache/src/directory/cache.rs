@@ -1,11 +1,11 @@
 //! The cache of a client.
 
 use std::cell::{OnceCell, RefCell};
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
 use kit::session::Requests;
+use sim::collections::Map;
 use sim::rpc::{Incoming, Server};
 use sim::sync::Notify;
 use sim::time::Instant;
@@ -49,7 +49,7 @@ impl Copy {
 pub struct Cache {
     params: Rc<Params>,
     directory: NodeId,
-    copies: RefCell<BTreeMap<LineId, Copy>>,
+    copies: RefCell<Map<LineId, Copy>>,
     /// Some copy has another state.
     changed: Notify,
 }

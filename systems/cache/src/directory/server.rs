@@ -8,11 +8,11 @@
 //! have greater numbers than those before the crash, so late messages do no harm.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use kit::session::{Replies, RequestId, Seen};
 use kit::tasks::Tasks;
+use sim::collections::Map;
 use sim::rpc::{Incoming, Server};
 use sim::sync::Mutex;
 use sim::time::Instant;
@@ -32,7 +32,7 @@ struct Line {
     /// The cache that may write, the number of its grant, and the end of its lease.
     owner: Option<(NodeId, Epoch, Instant)>,
     /// The caches that may read, and the ends of their leases.
-    sharers: BTreeMap<NodeId, Instant>,
+    sharers: Map<NodeId, Instant>,
     granted: Replies<Grant>,
 }
 
@@ -43,12 +43,12 @@ struct Entry {
 }
 
 /// The last incarnation of each cache that the directory has heard of.
-type Incarnations = Rc<RefCell<BTreeMap<NodeId, u32>>>;
+type Incarnations = Rc<RefCell<Map<NodeId, u32>>>;
 
 /// Runs the directory.
 pub async fn boot(params: Rc<Params>) {
     let mut server = Server::<Directory>::bind(DIRECTORY_PORT).expect("the port is free");
-    let mut lines: BTreeMap<LineId, Rc<Entry>> = BTreeMap::new();
+    let mut lines: Map<LineId, Rc<Entry>> = Map::new();
     let has_crashed = node::incarnation() > 1;
     if has_crashed && !planted!("cache.restarts-at-once") {
         reachable!("cache: a restarted directory waits for its leases");

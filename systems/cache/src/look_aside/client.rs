@@ -1,12 +1,12 @@
 //! A client: it asks the cache first, and the database if there is nothing.
 
 use std::cell::{Cell, OnceCell, RefCell};
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
 use raft::Index;
 use rsm::Clients;
+use sim::collections::Map;
 use sim::time::Instant;
 use sim::{Addr, GroupId, OpError, always, group, observe, rand, rpc, time};
 use twox_hash::XxHash3_64;
@@ -31,7 +31,7 @@ pub struct Client {
     /// The entry of the last write.
     written: Cell<Index>,
     /// Servers that have not answered, and until when they are left alone.
-    silent: RefCell<BTreeMap<Addr, Instant>>,
+    silent: RefCell<Map<Addr, Instant>>,
 }
 
 sim::node_local! {

@@ -1,10 +1,9 @@
 //! The database: a replicated state machine, which can say what has changed since a moment.
 
-use std::collections::BTreeMap;
-
 use raft::Index;
 use rsm::{At, StateMachine};
 use serde::{Deserialize, Serialize};
+use sim::collections::Map;
 use sim::observe;
 
 use super::events::RowChanged;
@@ -12,7 +11,7 @@ use crate::LineId;
 
 /// The rows: the value of each line, and the entry that has changed it last.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Database(BTreeMap<LineId, (u64, Index)>);
+pub struct Database(Map<LineId, (u64, Index)>);
 
 impl Database {
     /// The lines that have changed after an entry, each with its last change.

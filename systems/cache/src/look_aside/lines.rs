@@ -1,9 +1,9 @@
 //! What a cache server has.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use raft::Index;
+use sim::collections::Map;
 use sim::time::Instant;
 use sim::{observe, planted, rand};
 
@@ -36,7 +36,7 @@ struct Line {
 /// The lines of a cache server.
 pub struct Lines {
     limits: Limits,
-    lines: BTreeMap<LineId, Line>,
+    lines: Map<LineId, Line>,
     /// All changes up to this entry are invalidated.
     position: Index,
     last_token: u64,
@@ -45,7 +45,7 @@ pub struct Lines {
 impl Lines {
     /// Without values. Tokens are greater than the given number.
     pub fn new(limits: Limits, token: u64) -> Lines {
-        Lines { limits, lines: BTreeMap::new(), position: 0, last_token: token }
+        Lines { limits, lines: Map::new(), position: 0, last_token: token }
     }
 
     /// The value of a line, if there is one.

@@ -1,9 +1,8 @@
 //! What must hold, judged from what the caches do.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use raft::Index;
 use sim::check::{Invariant, Violation};
+use sim::collections::{Map, Set};
 use sim::event::{Crashed, Moment, On};
 use sim::{NodeId, ensure};
 
@@ -23,9 +22,9 @@ fn end(moment: &Moment, left_ns: u64) -> u64 {
 /// not heard of for a lease: then the value that the directory has is the latest again.
 #[derive(Default)]
 pub struct LatestValue {
-    latest: BTreeMap<LineId, u64>,
+    latest: Map<LineId, u64>,
     /// The ends of leases, also of copies that are gone.
-    leases: BTreeMap<(LineId, NodeId), u64>,
+    leases: Map<(LineId, NodeId), u64>,
 }
 
 impl Invariant for LatestValue {
@@ -66,7 +65,7 @@ impl Invariant for LatestValue {
 
 /// While a node writes a line, no other one counts on a copy.
 #[derive(Default)]
-pub struct SingleWriter(BTreeMap<LineId, BTreeMap<NodeId, u64>>);
+pub struct SingleWriter(Map<LineId, Map<NodeId, u64>>);
 
 impl Invariant for SingleWriter {
     const NAME: &'static str = "single-writer";
@@ -108,7 +107,7 @@ impl SingleWriter {
 
 /// Write-back: the log of a session is replayed once, and its locks are freed once.
 #[derive(Default)]
-pub struct ReplayedOnce(BTreeSet<SessionId>);
+pub struct ReplayedOnce(Set<SessionId>);
 
 impl Invariant for ReplayedOnce {
     const NAME: &'static str = "replayed-once";
@@ -126,9 +125,9 @@ impl Invariant for ReplayedOnce {
 #[derive(Default)]
 pub struct BoundedStaleness {
     /// The changes of each line in order: the entry, the value, and when it was replaced.
-    changes: BTreeMap<LineId, Vec<Change>>,
+    changes: Map<LineId, Vec<Change>>,
     /// The last change of each line that a server has heard of.
-    heard: BTreeMap<(NodeId, LineId), Index>,
+    heard: Map<(NodeId, LineId), Index>,
 }
 
 struct Change {

@@ -3,9 +3,8 @@
 //! With a directory, and with write-back caches, that is when it is done: the copies of others were recalled before.
 //! Look-aside caches hear of it later: a write is visible when the last one has dropped what it had.
 
-use std::collections::BTreeMap;
-
 use raft::Index;
+use sim::collections::Map;
 use sim::metric::{Consistency, Watch};
 
 use crate::directory::events::Wrote;
@@ -22,7 +21,7 @@ pub(crate) fn begun(value: u64) {
 
 /// See the module. Holds the values that are not invalidated yet.
 #[derive(Default)]
-pub struct Coherent(BTreeMap<Index, u64>);
+pub struct Coherent(Map<Index, u64>);
 
 impl Consistency for Coherent {
     fn subscribe(on: &mut Watch<Self>) {

@@ -1,10 +1,10 @@
 //! A client with its copies of lines.
 
 use std::cell::{Cell, OnceCell, RefCell};
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use sim::collections::Map;
 use sim::rpc::{Incoming, Server};
 use sim::sync::Mutex;
 use sim::time::Instant;
@@ -46,7 +46,7 @@ struct Line {
 pub struct Cache {
     params: Rc<Params>,
     sessions: Rc<Sessions>,
-    lines: RefCell<BTreeMap<LineId, Rc<Line>>>,
+    lines: RefCell<Map<LineId, Rc<Line>>>,
     /// Whether the log is being made shorter.
     trims: Cell<bool>,
 }

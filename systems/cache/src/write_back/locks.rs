@@ -7,11 +7,11 @@
 //! but not at once. A session that is over keeps its locks until another client has replayed its log, since the log may
 //! have changes that the storage has not.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rsm::{At, StateMachine};
 use serde::{Deserialize, Serialize};
+use sim::collections::Map;
 use sim::{NodeId, planted};
 
 use crate::{Epoch, LineId};
@@ -87,14 +87,14 @@ struct Session {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Locks {
     lease: Duration,
-    sessions: BTreeMap<SessionId, Session>,
-    lines: BTreeMap<LineId, BTreeMap<SessionId, (Mode, Epoch)>>,
+    sessions: Map<SessionId, Session>,
+    lines: Map<LineId, Map<SessionId, (Mode, Epoch)>>,
 }
 
 impl Locks {
     /// Without sessions. Each will have leases of that length.
     pub fn new(lease: Duration) -> Locks {
-        Locks { lease, sessions: BTreeMap::new(), lines: BTreeMap::new() }
+        Locks { lease, sessions: Map::new(), lines: Map::new() }
     }
 
     fn is_live(&self, session: SessionId, now: Duration) -> bool {

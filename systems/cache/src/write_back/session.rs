@@ -1,10 +1,10 @@
 //! The session of a client: its lease, which is renewed, and the logs of others that it replays.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use rsm::Clients;
+use sim::collections::Set;
 use sim::sync::Mutex;
 use sim::time::Instant;
 use sim::{group, node, observe, planted, sometimes, task, time};
@@ -35,7 +35,7 @@ pub struct Sessions {
     /// Held while a session begins.
     begins: Mutex<()>,
     /// Sessions whose logs are being replayed.
-    replays: RefCell<BTreeSet<SessionId>>,
+    replays: RefCell<Set<SessionId>>,
 }
 
 impl Sessions {

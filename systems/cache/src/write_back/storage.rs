@@ -3,10 +3,9 @@
 //! No clock protects what is here. A log is closed before it is replayed, and takes no records from then on. A line
 //! only takes versions that are greater than its own, and a version begins with the number of the lock.
 
-use std::collections::BTreeMap;
-
 use rsm::{At, StateMachine};
 use serde::{Deserialize, Serialize};
+use sim::collections::Map;
 use sim::{observe, planted};
 
 use super::events::Logged;
@@ -62,14 +61,14 @@ struct Log {
     is_closed: bool,
     /// The number of the last record that was ever added.
     last: u64,
-    records: BTreeMap<u64, Record>,
+    records: Map<u64, Record>,
 }
 
 /// See the module.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Storage {
-    lines: BTreeMap<LineId, (Version, u64)>,
-    logs: BTreeMap<SessionId, Log>,
+    lines: Map<LineId, (Version, u64)>,
+    logs: Map<SessionId, Log>,
     /// The greatest session that ever had a log, or was to be replayed.
     newest: SessionId,
 }

@@ -6,12 +6,12 @@
 
 mod commands;
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 pub use commands::{Answer, Claimed, Command, Found, Listed, Located, Orders, Policy, Query, Reply, Report};
 use rsm::{At, StateMachine};
 use serde::{Deserialize, Serialize};
+use sim::collections::Map;
 use sim::{NodeId, observe, planted};
 
 use crate::chunk::{Chunk, Lease, Origin};
@@ -25,7 +25,7 @@ use crate::{FILES, FileId, Handle, Version};
 pub struct Master {
     policy: Policy,
     names: Namespace,
-    chunks: BTreeMap<Handle, Chunk>,
+    chunks: Map<Handle, Chunk>,
     servers: Servers,
     /// The time of the last entry.
     now: Duration,
@@ -273,7 +273,8 @@ impl Master {
             return Claimed::Later;
         }
         // Silent members miss what comes now.
-        chunk.silent = chunk.members.extract_if(.., |member, _| !live.contains(member)).collect();
+        (chunk.members, chunk.silent) =
+            std::mem::take(&mut chunk.members).into_iter().partition(|(member, _)| live.contains(member));
         chunk.damaged.retain(|member| live.contains(member));
         chunk.leaving.clear();
         chunk.version += 1;
@@ -356,7 +357,7 @@ impl Master {
     }
 
     /// The parts that a report is about: see [`super::orders`].
-    pub(super) fn parts(&mut self) -> (&Policy, &mut BTreeMap<Handle, Chunk>, &mut Servers) {
+    pub(super) fn parts(&mut self) -> (&Policy, &mut Map<Handle, Chunk>, &mut Servers) {
         (&self.policy, &mut self.chunks, &mut self.servers)
     }
 }

@@ -7,7 +7,7 @@ pub struct Desk {
     master: Master,
     at: At,
     /// Those that are alive.
-    pub servers: BTreeMap<NodeId, Server>,
+    pub servers: Map<NodeId, Server>,
 }
 
 /// What a chunkserver has.
@@ -16,7 +16,7 @@ pub struct Server {
     reports: u64,
     since: u64,
     /// Its replicas.
-    pub replicas: BTreeMap<Handle, Listed>,
+    pub replicas: Map<Handle, Listed>,
 }
 
 const MS: Duration = Duration::from_millis(1);

@@ -1,11 +1,11 @@
 //! What the master learns from a report, and what it orders then: stale replicas are dropped, missing ones are made,
 //! damaged ones are made anew, and servers with much give to those with little (sections 4.3 to 4.5 of the paper).
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kit::session::{Latest, Seen};
 use rsm::At;
+use sim::collections::Map;
 use sim::{NodeId, observe, planted, reachable};
 
 use crate::Handle;
@@ -36,7 +36,7 @@ impl Master {
         server.used = report.replicas.iter().map(|listed| u64::from(listed.len)).sum();
 
         let mut orders = Orders { index: at.index, ..Orders::default() };
-        let listed: BTreeMap<Handle, &Listed> = report.replicas.iter().map(|listed| (listed.handle, listed)).collect();
+        let listed: Map<Handle, &Listed> = report.replicas.iter().map(|listed| (listed.handle, listed)).collect();
         orders.drop.extend(listed.keys().filter(|handle| !chunks.contains_key(handle)));
         let mut reporting = Reporting { at, me, since: report.since, incarnation, is_reborn, policy, servers, orders };
         for (handle, chunk) in chunks.iter_mut() {
@@ -160,7 +160,7 @@ impl Reporting<'_> {
     }
 
     /// Has this server copy chunks.
-    fn copy(&mut self, chunks: &mut BTreeMap<Handle, Chunk>) {
+    fn copy(&mut self, chunks: &mut Map<Handle, Chunk>) {
         let (me, now, still) = (self.me, self.at.now, self.policy.still);
         let mut copies = 0;
         for (handle, chunk) in chunks.iter_mut() {
@@ -204,7 +204,7 @@ impl Reporting<'_> {
     }
 
     /// The chunk with the fewest replicas for which this server is the best place.
-    fn neediest(&self, chunks: &BTreeMap<Handle, Chunk>) -> Option<Handle> {
+    fn neediest(&self, chunks: &Map<Handle, Chunk>) -> Option<Handle> {
         let needy = |(handle, chunk): (&Handle, &Chunk)| {
             let good = self.may_copy(chunk).then(|| self.count_good(chunk))?;
             (good < self.policy.replicas).then_some((good, *handle))
@@ -220,7 +220,7 @@ impl Reporting<'_> {
     }
 
     /// A chunk of a server that has much more than this one, if this one keeps it then.
-    fn spare_of_the_fullest(&self, chunks: &BTreeMap<Handle, Chunk>) -> Option<Handle> {
+    fn spare_of_the_fullest(&self, chunks: &Map<Handle, Chunk>) -> Option<Handle> {
         let (me, now) = (self.servers.0.get(&self.me)?, self.at.now);
         let live = self.servers.0.iter().filter(|(_, server)| now < server.until);
         let (fullest, most) = live.max_by_key(|(id, server)| (server.used, **id))?;

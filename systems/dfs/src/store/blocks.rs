@@ -1,8 +1,7 @@
 //! The blocks of a replica's file and their checksums (GFS, section 5.2).
 
-use std::collections::BTreeSet;
-
 use bytes::Bytes;
+use sim::collections::Set;
 use sim::fs::File;
 use sim::planted;
 
@@ -26,7 +25,7 @@ impl Store {
         let begin = first * block;
         let mut blocks = vec![0; ((last * block).min(len) - begin) as usize];
         // The blocks in between are replaced as a whole.
-        for at in BTreeSet::from([first, last - 1]) {
+        for at in Set::from([first, last - 1]) {
             let (from, to) = (at * block, ((at + 1) * block).min(replica.len));
             let is_replaced = offset <= from && end >= to;
             if from < to && !is_replaced {

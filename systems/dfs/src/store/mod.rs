@@ -13,12 +13,12 @@ mod blocks;
 mod recovery;
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use blocks::checksum;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use sim::collections::Map;
 use sim::fs::{self, File, OpenOptions};
 use sim::sync::Mutex;
 use sim::{codec, observe, planted, time};
@@ -122,7 +122,7 @@ pub struct Store {
     /// After so many bytes in the log a snapshot is made.
     log_bytes: usize,
     logged: Cell<usize>,
-    replicas: RefCell<BTreeMap<Handle, Replica>>,
+    replicas: RefCell<Map<Handle, Replica>>,
     /// Changes come one after another.
     changing: Mutex<()>,
     /// Whether a logged change is only partly in its file. The list fits the files again after the next opening.

@@ -1,10 +1,10 @@
 //! Opening a store after a crash, and the snapshots that limit the work of opening.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::io;
 
 use bytes::Bytes;
+use sim::collections::Map;
 use sim::fs::{self, OpenOptions};
 use sim::sync::Mutex;
 use sim::{codec, observe, planted, reachable, sometimes};
@@ -34,14 +34,14 @@ impl Store {
             marking: Marking::AfterBatch,
         };
         let Opened { store: disk, snapshot, skipped, .. } = Checkpointed::open("chunk-lists", log).await?;
-        let (mut replicas, mut last) = (BTreeMap::new(), 0);
+        let (mut replicas, mut last) = (Map::new(), 0);
         if let Some(mut snapshot) = snapshot {
             let next: u64;
             ((replicas, next), last) = (snapshot.get().await?, snapshot.index());
             after(next);
         }
         let mut is_lost = disk.wal().first() > last + 1;
-        let mut changes: BTreeMap<u64, Vec<(u32, Bytes)>> = BTreeMap::new();
+        let mut changes: Map<u64, Vec<(u32, Bytes)>> = Map::new();
         // A server that crashes often must get to its next snapshot, too.
         let mut logged = 0;
         let mut reader = disk.wal().read(last + 1);
@@ -128,7 +128,7 @@ impl Store {
 }
 
 /// Applies a record to the list of replicas, and notes what is to be written to files.
-fn replay(replicas: &mut BTreeMap<Handle, Replica>, changes: &mut BTreeMap<u64, Vec<(u32, Bytes)>>, record: Record) {
+fn replay(replicas: &mut Map<Handle, Replica>, changes: &mut Map<u64, Vec<(u32, Bytes)>>, record: Record) {
     match record {
         Record::Insert(handle, replica) => drop(replicas.insert(handle, replica)),
         Record::Adopt(handle, version) => {

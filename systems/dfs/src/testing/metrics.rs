@@ -1,8 +1,7 @@
 //! When a write is visible everywhere it must be: when it is acknowledged, since all members have it by then. And for
 //! how long a chunk has too few replicas.
 
-use std::collections::BTreeMap;
-
+use sim::collections::Map;
 use sim::metric::{Consistency, Watch};
 
 use crate::Handle;
@@ -37,7 +36,7 @@ impl Consistency for Acknowledged {
 
 /// From the moment at which the master learns that a chunk has too few good replicas until it has enough.
 #[derive(Default)]
-pub struct TooFewReplicas(BTreeMap<Handle, u64>);
+pub struct TooFewReplicas(Map<Handle, u64>);
 
 impl Consistency for TooFewReplicas {
     fn subscribe(on: &mut Watch<Self>) {

@@ -10,9 +10,9 @@
 //! thesis, section 6.3): see [`session_table`](super::session_table).
 
 use std::cell::Cell;
-use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use sim::collections::Map;
 use sim::{NodeId, node};
 
 sim::node_local! {
@@ -118,11 +118,11 @@ impl<R> Latest<R> {
 
 /// The server's side of all sessions: the latest request of each, and its reply.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Replies<R>(BTreeMap<Session, Latest<R>>);
+pub struct Replies<R>(Map<Session, Latest<R>>);
 
 impl<R> Default for Replies<R> {
     fn default() -> Self {
-        Replies(BTreeMap::new())
+        Replies(Map::new())
     }
 }
 

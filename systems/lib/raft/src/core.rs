@@ -6,9 +6,10 @@
 //! write as durable ([`Core::wrote`]). The leader sends new entries in parallel with its own disk write (thesis,
 //! section 10.2.1).
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use bytes::Bytes;
+use sim::collections::Map;
 use sim::{buggify, planted, reachable};
 
 use crate::config::Config;
@@ -25,9 +26,9 @@ pub enum Role {
     /// Answers requests of candidates and leaders.
     Follower,
     /// Collects pre-votes: the replies so far, by voter.
-    PreCandidate(BTreeMap<Id, bool>),
+    PreCandidate(Map<Id, bool>),
     /// Collects votes: the replies so far, by voter.
-    Candidate(BTreeMap<Id, bool>),
+    Candidate(Map<Id, bool>),
     /// Replicates its log to the other members.
     Leader(Box<Leader>),
 }

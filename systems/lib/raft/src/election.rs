@@ -1,8 +1,7 @@
 //! Leader election (sections 5.2 and 5.4.1), pre-vote (thesis, section 9.6) and disruptive servers (thesis, section
 //! 4.2.3).
 
-use std::collections::BTreeMap;
-
+use sim::collections::Map;
 use sim::{buggify, planted, reachable, sometimes};
 
 use crate::core::{Core, Role};
@@ -23,7 +22,7 @@ impl Core {
     fn start_pre_vote(&mut self) {
         self.reset_election_timer();
         self.leader = None;
-        self.role = Role::PreCandidate(BTreeMap::new());
+        self.role = Role::PreCandidate(Map::new());
         let last = self.log.last();
         for to in self.other_voters() {
             self.send_in(self.term + 1, to, Body::PreVote { last });
@@ -38,7 +37,7 @@ impl Core {
         self.term += 1;
         self.voted_for = Some(self.id);
         self.leader = None;
-        self.role = Role::Candidate(BTreeMap::new());
+        self.role = Role::Candidate(Map::new());
         let last = self.log.last();
         for to in self.other_voters() {
             let request = Body::RequestVote { last, transfer };

@@ -5,8 +5,7 @@
 //! would make the leader send the whole window again. If the missing append does not come within a tick or two, it is
 //! lost, and the follower refuses.
 
-use std::collections::BTreeMap;
-
+use sim::collections::Map;
 use sim::{planted, reachable};
 
 use crate::core::{Core, Role};
@@ -35,7 +34,7 @@ pub(super) struct Pipeline {
     /// The log agrees with the leader's up to this index. 0 until the first append of the term is accepted.
     matched: Index,
     /// The appends that arrived before the one that they follow, by `prevLogIndex`. Each is above `matched`.
-    early: BTreeMap<Index, Append>,
+    early: Map<Index, Append>,
     /// The tick since which the same append is missing.
     missing_since: u64,
 }
@@ -61,9 +60,9 @@ impl Pipeline {
 
     /// Takes the first of the held appends, if the log has the entry before it by now.
     fn next(&mut self, now: u64) -> Option<Append> {
-        let first = self.early.first_entry().filter(|first| *first.key() <= self.matched)?;
+        let first = *self.early.keys().next().filter(|first| **first <= self.matched)?;
         self.missing_since = now;
-        Some(first.remove())
+        self.early.remove(&first)
     }
 }
 

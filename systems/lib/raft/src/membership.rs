@@ -1,8 +1,7 @@
 //! Cluster membership and its changes by joint consensus (section 6; thesis, section 4.3).
 
-use std::collections::BTreeSet;
-
 use serde::{Deserialize, Serialize};
+use sim::collections::Set;
 use sim::planted;
 
 use crate::messages::Id;
@@ -14,9 +13,9 @@ pub struct Membership {
     /// The voters.
     pub voters: Joint,
     /// Servers that receive the log but have no vote (thesis, section 4.2.1). Disjoint from the voters.
-    pub learners: BTreeSet<Id>,
+    pub learners: Set<Id>,
     /// Outgoing voters that become learners when the joint membership is left (etcd's `LearnersNext`).
-    pub demoted: BTreeSet<Id>,
+    pub demoted: Set<Id>,
 }
 
 /// The reason why a membership change was rejected.
@@ -80,7 +79,7 @@ impl Membership {
         if target.voters.is_empty() {
             return Err(ChangeError::NoVoters);
         }
-        let learners: BTreeSet<Id> = target.learners.difference(&target.voters).copied().collect();
+        let learners: Set<Id> = target.learners.difference(&target.voters).copied().collect();
         if target.voters.iter().eq(self.voters.incoming.voters()) && learners == self.learners {
             return Err(ChangeError::NoChange);
         }
@@ -97,7 +96,7 @@ impl Membership {
         Membership {
             voters: Joint { incoming: self.voters.incoming.clone(), outgoing: Majority::default() },
             learners: self.learners.union(&self.demoted).copied().collect(),
-            demoted: BTreeSet::new(),
+            demoted: Set::new(),
         }
     }
 }
@@ -106,16 +105,16 @@ impl Membership {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Target {
     /// The new voters; not empty.
-    pub voters: BTreeSet<Id>,
+    pub voters: Set<Id>,
     /// The new learners. Ids that are voters too are ignored.
-    pub learners: BTreeSet<Id>,
+    pub learners: Set<Id>,
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn ids(ids: &[u64]) -> BTreeSet<Id> {
+    fn ids(ids: &[u64]) -> Set<Id> {
         ids.iter().copied().map(Id).collect()
     }
 
@@ -128,7 +127,7 @@ mod tests {
         let old = Membership::of(ids(&[1, 2, 3]));
         let joint = old.enter_joint(&target(&[2, 3, 4], &[])).unwrap();
         assert!(joint.is_joint());
-        assert_eq!(joint.members().collect::<BTreeSet<_>>(), ids(&[1, 2, 3, 4]));
+        assert_eq!(joint.members().collect::<Set<_>>(), ids(&[1, 2, 3, 4]));
         assert_eq!(joint.enter_joint(&target(&[1], &[])), Err(ChangeError::UnderWay));
         assert_eq!(joint.leave_joint(), Membership::of(ids(&[2, 3, 4])));
     }

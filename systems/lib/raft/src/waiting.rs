@@ -4,17 +4,17 @@
 //! that index; it fails if an entry of another term is. A snapshot from the leader can skip over the index, and then
 //! the outcome is unknown.
 
-use std::collections::BTreeMap;
+use sim::collections::Map;
 
 use crate::messages::{Index, Term};
 
 /// The requests that wait, by the index of their entries. At most one waits for each index.
 #[derive(Debug)]
-pub struct Waiting<T>(BTreeMap<Index, (Term, T)>);
+pub struct Waiting<T>(Map<Index, (Term, T)>);
 
 impl<T> Default for Waiting<T> {
     fn default() -> Self {
-        Waiting(BTreeMap::new())
+        Waiting(Map::new())
     }
 }
 
@@ -53,8 +53,8 @@ impl<T> Waiting<T> {
             }
         }
         // Terms never decrease along a log: no entry of an earlier term is committed behind this one.
-        while let Some(last) = self.0.last_entry().filter(|last| last.get().0 < term && !is_same(last.get().0, term)) {
-            decided.overwritten.push(last.remove().1);
+        while self.0.values().next_back().is_some_and(|&(last, _)| last < term && !is_same(last, term)) {
+            decided.overwritten.extend(self.0.pop_last().map(|(_, (_, request))| request));
         }
         decided
     }

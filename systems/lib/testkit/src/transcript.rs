@@ -7,11 +7,10 @@ use std::fmt::Write;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use sim::SimulationBuilder;
 use sim::fs::DiskConfig;
 use sim::net::LinkConfig;
 use sim::trace::{Kind as Of, Record, Recorder};
-use sim::{Latency, Policy, Simulation, Time};
+use sim::{Latency, Policy, Simulation, SimulationBuilder, Time};
 
 /// A network and disks of which nothing is drawn: a message takes a millisecond, and so does a write.
 pub fn fixed_1ms() -> SimulationBuilder {

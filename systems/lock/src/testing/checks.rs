@@ -1,8 +1,7 @@
 //! What must hold, judged from what clients believe.
 
-use std::collections::BTreeMap;
-
 use sim::check::Invariant;
+use sim::collections::Map;
 use sim::event::{Crashed, On};
 use sim::{NodeId, ensure};
 
@@ -11,7 +10,7 @@ use crate::table::{CLOCK_DRIFT, Token};
 
 /// At most one client counts on a lock, and tokens ascend.
 #[derive(Default)]
-pub struct MutualExclusion(BTreeMap<String, Grant>);
+pub struct MutualExclusion(Map<String, Grant>);
 
 /// The last grant of a lock: its holder, and the latest moment at which that counts on it.
 struct Grant {

@@ -1,10 +1,10 @@
 //! What the scheduler is asked, and what it answers.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use sim::NodeId;
+use sim::collections::Set;
 
 use crate::JobId;
 use crate::job::Counters;
@@ -128,7 +128,7 @@ pub enum Orders {
     /// To stop: somebody else has done the task.
     Stop,
     /// A map task: the split, and the records to skip.
-    Map(Attempt, Work, Split, BTreeSet<u64>),
+    Map(Attempt, Work, Split, Set<u64>),
     /// A reduce task: see [`Query::Outputs`].
     Reduce(Attempt, Work),
 }

@@ -4,13 +4,13 @@
 
 mod commands;
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 pub use commands::{Answer, Attempt, Command, Orders, Policy, Query, Reason, Reply, Spec, Split, Status, TaskId, Work};
 use kit::session::{Latest, Seen};
 use rsm::{At, StateMachine};
 use serde::{Deserialize, Serialize};
+use sim::collections::{Map, Set};
 use sim::{NodeId, always, observe, planted, reachable, sometimes};
 
 use crate::JobId;
@@ -28,14 +28,14 @@ struct Task {
     /// What the last attempt that has done it has counted.
     counters: Counters,
     /// The attempts that have failed on each record.
-    failures: BTreeMap<u64, BTreeSet<u32>>,
+    failures: Map<u64, Set<u32>>,
     is_renamed: bool,
 }
 
 impl Task {
     /// Whether it must be done, or done again: what a failed worker has mapped is lost. What it has reduced is in the
     /// file system.
-    fn is_open(&self, is_map: bool, live: &BTreeSet<NodeId>) -> bool {
+    fn is_open(&self, is_map: bool, live: &Set<NodeId>) -> bool {
         self.done.as_ref().is_none_or(|done| is_map && !live.contains(&done.worker))
     }
 }
@@ -69,8 +69,8 @@ struct Worker {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Scheduler {
     policy: Policy,
-    jobs: BTreeMap<JobId, JobState>,
-    workers: BTreeMap<NodeId, Worker>,
+    jobs: Map<JobId, JobState>,
+    workers: Map<NodeId, Worker>,
 }
 
 /// A job of which so many attempts in a row have failed comes after others.
@@ -188,7 +188,7 @@ impl JobState {
 impl Scheduler {
     /// A scheduler without jobs.
     pub fn new(policy: Policy) -> Scheduler {
-        Scheduler { policy, jobs: BTreeMap::new(), workers: BTreeMap::new() }
+        Scheduler { policy, jobs: Map::new(), workers: Map::new() }
     }
 
     /// Whether all of a job's output is there.
@@ -214,7 +214,7 @@ impl Scheduler {
             Seen::Stale => return Orders::Stale,
             Seen::New => known.until = at.now + self.policy.silence,
         }
-        let live: BTreeSet<NodeId> =
+        let live: Set<NodeId> =
             self.workers.iter().filter(|(_, worker)| at.now < worker.until).map(|(id, _)| *id).collect();
         for (id, job) in self.jobs.iter_mut().filter(|(_, job)| job.finished.is_none()) {
             for (is_map, tasks) in [(true, &mut job.maps), (false, &mut job.reduces)] {
@@ -250,7 +250,7 @@ impl Scheduler {
     }
 
     /// Finds a task for a worker that has none.
-    fn assign(&mut self, at: &At, worker: NodeId, live: &BTreeSet<NodeId>) -> Orders {
+    fn assign(&mut self, at: &At, worker: NodeId, live: &Set<NodeId>) -> Orders {
         let mut jobs: Vec<_> = self.jobs.iter_mut().filter(|(_, job)| job.finished.is_none()).collect();
         // One without a chance does not keep the others waiting.
         jobs.sort_by_key(|(_, job)| job.failures / PATIENCE);
@@ -300,7 +300,7 @@ impl Scheduler {
 
     fn complete(&mut self, at: &At, worker: NodeId, Attempt { task: id, number }: Attempt, counters: Counters) {
         let is_live = |worker: &NodeId| self.workers.get(worker).is_some_and(|worker| at.now < worker.until);
-        let live: BTreeSet<NodeId> = self.workers.keys().copied().filter(is_live).collect();
+        let live: Set<NodeId> = self.workers.keys().copied().filter(is_live).collect();
         let Some(task) = self.task(id) else { return };
         let since = task.running.iter().find(|(running, ..)| *running == number).map(|(.., since)| *since);
         task.running.retain(|(running, ..)| *running != number);
@@ -354,13 +354,7 @@ impl Scheduler {
 
 impl JobState {
     /// A task whose only attempt takes much longer than others did.
-    fn straggler(
-        &self,
-        now: Duration,
-        worker: NodeId,
-        policy: &Policy,
-        live: &BTreeSet<NodeId>,
-    ) -> Option<(bool, usize)> {
+    fn straggler(&self, now: Duration, worker: NodeId, policy: &Policy, live: &Set<NodeId>) -> Option<(bool, usize)> {
         let (done, took) = self.took;
         if policy.straggler_percent == 0 || done == 0 {
             return None;

@@ -12,7 +12,7 @@ impl Log {
     }
 
     /// A worker that has no task reports, and is given a map task.
-    fn assigned(&mut self) -> (Attempt, BTreeSet<u64>) {
+    fn assigned(&mut self) -> (Attempt, Set<u64>) {
         let report = Command::Report { worker: NodeId::new(7), number: self.1, attempt: None };
         match self.apply(report) {
             Reply::Orders(Orders::Map(attempt, _, _, skipped)) => (attempt, skipped),
@@ -45,9 +45,9 @@ fn a_record_is_skipped_after_two_attempts_not_two_messages() {
         log.apply(Command::Fail(first, Some(5)));
         log.apply(Command::Fail(first, Some(5)));
         let (second, skipped) = log.assigned();
-        assert_eq!(skipped, BTreeSet::new());
+        assert_eq!(skipped, Set::new());
         log.apply(Command::Fail(second, Some(5)));
-        assert_eq!(log.assigned().1, BTreeSet::from([5]));
+        assert_eq!(log.assigned().1, Set::from([5]));
     });
 }
 

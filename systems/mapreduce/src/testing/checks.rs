@@ -1,10 +1,9 @@
 //! What must hold, judged from what clients get, and from what servers report.
 
-use std::collections::BTreeMap;
-
 use serde::Serialize;
 use sim::check::linearizable::{Operation, Outcome};
 use sim::check::{Check, Finished, Invariant, Verdict, Violation};
+use sim::collections::Map;
 use sim::ensure;
 use sim::event::On;
 use sim::history::Op;
@@ -76,8 +75,8 @@ type Task = (JobId, bool, u32);
 #[derive(Default)]
 pub struct CommittedOnce {
     /// The attempts that were committed, with the entry. A map task may be done again.
-    committed: BTreeMap<(Task, u32), u64>,
-    renamed: BTreeMap<Task, u32>,
+    committed: Map<(Task, u32), u64>,
+    renamed: Map<Task, u32>,
 }
 
 impl Invariant for CommittedOnce {

@@ -1,11 +1,10 @@
 //! What must hold, judged from what clients did and saw.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use serde::Serialize;
 use sim::check::linearizable::{Operation, Outcome};
 use sim::check::sessions::{self, Access, Write};
 use sim::check::{Check, Finished, Verdict, Violation};
+use sim::collections::{Map, Set};
 use sim::history::Op;
 
 /// An operation of a client.
@@ -58,7 +57,7 @@ impl Op for RingOp {
 /// What a run has written, and what was there in the end.
 #[derive(Default)]
 struct Written {
-    writes: BTreeMap<u64, Put>,
+    writes: Map<u64, Put>,
     /// What each delete has replaced, and whether it was acknowledged.
     deletes: Vec<(Vec<u64>, bool)>,
     reads: Vec<(u64, Vec<u64>)>,
@@ -98,8 +97,8 @@ impl Written {
     }
 
     /// These values, and those that their writes have replaced, directly or through others.
-    fn past(&self, of: impl IntoIterator<Item = u64>) -> BTreeSet<u64> {
-        let (mut known, mut next) = (BTreeSet::new(), of.into_iter().collect::<Vec<u64>>());
+    fn past(&self, of: impl IntoIterator<Item = u64>) -> Set<u64> {
+        let (mut known, mut next) = (Set::new(), of.into_iter().collect::<Vec<u64>>());
         while let Some(value) = next.pop() {
             if known.insert(value) {
                 next.extend(self.writes.get(&value).into_iter().flat_map(|put| &put.replaces));
@@ -205,7 +204,7 @@ impl Check for FreshReads {
 }
 
 /// The keys that somebody has deleted.
-fn deleted(history: &[Operation<RingOp, Vec<u64>>]) -> BTreeSet<&str> {
+fn deleted(history: &[Operation<RingOp, Vec<u64>>]) -> Set<&str> {
     let deletes = history.iter().filter(|operation| matches!(operation.op, RingOp::Delete { .. }));
     deletes.filter_map(|operation| key_of(&operation.op)).collect()
 }

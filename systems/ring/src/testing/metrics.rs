@@ -1,8 +1,7 @@
 //! When a write is visible everywhere it must be: all owners of its key have it, or something that has replaced it.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use sim::NodeId;
+use sim::collections::{Map, Set};
 use sim::metric::{Consistency, Watch};
 
 use crate::events::{Stored, Written};
@@ -18,7 +17,7 @@ pub(crate) fn begun(value: u64) {
 /// See the module. A value that was replaced before an owner had it counts as never visible.
 #[derive(Default)]
 pub struct OnOwners {
-    left: BTreeMap<u64, BTreeSet<NodeId>>,
+    left: Map<u64, Set<NodeId>>,
 }
 
 impl Consistency for OnOwners {

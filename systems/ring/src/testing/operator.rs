@@ -9,13 +9,13 @@
 //! join of a member, is refused.
 
 use std::cell::Cell;
-use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::time::Duration;
 
 use kit::retry::{Pause, retry};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use sim::collections::Set;
 use sim::{Client, NodeId, rand, rpc, time};
 
 use super::workload;
@@ -97,7 +97,7 @@ async fn is_whole(params: &Params) -> bool {
     let (known, keys) = workload::statuses(params).await;
     let Some(members) = known.first().filter(|members| members.is_settled()) else { return false };
     let rings = View::new(members.clone(), params.layout()).rings();
-    let has_its_own = |(node, has): (NodeId, &BTreeSet<String>)| {
+    let has_its_own = |(node, has): (NodeId, &Set<String>)| {
         let owns = |key: &&String| rings.now.owners(rings.layout.partition_of(key)).contains(&node);
         keys.values().flatten().filter(owns).all(|key| has.contains(key))
     };

@@ -1,9 +1,9 @@
 //! What clients do.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use kit::workload::{Pace, Registers};
+use sim::collections::{Map, Set};
 use sim::{Client, NodeId, OpError, rand, rpc, time};
 
 use super::checks::RingOp;
@@ -81,7 +81,7 @@ pub async fn settle(cx: Client<Params>, args: Settle) {
         return;
     }
     // A network that loses messages makes nodes suspect each other again and again, so each has its moment.
-    let mut alive: BTreeSet<NodeId> = BTreeSet::new();
+    let mut alive: Set<NodeId> = Set::new();
     let values = loop {
         let (known, keys) = statuses(&cx.params).await;
         if let Some(members) = agreed(&known, &mut alive)
@@ -100,8 +100,8 @@ async fn ask(params: &Params, node: NodeId, request: Request) -> Option<Reply> {
 }
 
 /// What the nodes know of the members, if all answer and none holds anything for others. And the keys that each has.
-pub(super) async fn statuses(params: &Params) -> (Vec<Members>, BTreeMap<NodeId, BTreeSet<String>>) {
-    let (mut known, mut all): (Vec<Members>, BTreeMap<_, _>) = Default::default();
+pub(super) async fn statuses(params: &Params) -> (Vec<Members>, Map<NodeId, Set<String>>) {
+    let (mut known, mut all): (Vec<Members>, Map<_, _>) = Default::default();
     for node in nodes().nodes() {
         match ask(params, node, Request::Status).await {
             Some(Reply::Status { members, keys, holds_others: false }) => {
@@ -115,7 +115,7 @@ pub(super) async fn statuses(params: &Params) -> (Vec<Members>, BTreeMap<NodeId,
 }
 
 /// The members, if all nodes know the same, and each member was taken for alive by all at some time.
-fn agreed<'k>(known: &'k [Members], alive: &mut BTreeSet<NodeId>) -> Option<&'k Members> {
+fn agreed<'k>(known: &'k [Members], alive: &mut Set<NodeId>) -> Option<&'k Members> {
     let members = known.first()?;
     if known.iter().any(|other| other.statuses() != members.statuses()) {
         return None;
@@ -127,7 +127,7 @@ fn agreed<'k>(known: &'k [Members], alive: &mut BTreeSet<NodeId>) -> Option<&'k 
 }
 
 /// The values of all keys, if the owners of each have the same.
-async fn agreed_values(params: &Params, members: &Members, keys: BTreeSet<String>) -> Option<Vec<u64>> {
+async fn agreed_values(params: &Params, members: &Members, keys: Set<String>) -> Option<Vec<u64>> {
     let rings = View::new(members.clone(), params.layout()).rings();
     let mut values = Vec::new();
     for key in keys {

@@ -4,10 +4,9 @@
 //! And for how long a shard is not served that moves: by the groups ([`NotServed`]), and as its clients see it
 //! ([`NotSeen`]).
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use raft::testing::metrics::{ByMembers, Groups};
 use sim::GroupId;
+use sim::collections::{Map, Set};
 use sim::event::Moment;
 use sim::metric::{Consistency, Spans, Watch};
 use twox_hash::XxHash3_64;
@@ -39,7 +38,7 @@ pub(crate) fn executed(client: ClientId, number: u64) {
 /// See the module.
 #[derive(Default)]
 pub struct ExecutedByOwners {
-    groups: BTreeMap<GroupId, ByMembers>,
+    groups: Map<GroupId, ByMembers>,
     executing: Option<u64>,
 }
 
@@ -66,7 +65,7 @@ impl Consistency for ExecutedByOwners {
 #[derive(Default)]
 pub struct NotServed {
     /// By configuration and shard.
-    moved: BTreeSet<(u64, ShardId)>,
+    moved: Set<(u64, ShardId)>,
 }
 
 /// A shard that moves by a configuration.
@@ -92,10 +91,10 @@ impl Consistency for NotServed {
 #[derive(Default)]
 pub struct NotSeen {
     /// The last operation on each shard, and the configuration by which it was served.
-    served: BTreeMap<ShardId, (u64, Moment)>,
+    served: Map<ShardId, (u64, Moment)>,
     /// The shards that have been given up since, and by which configuration.
-    given_up: BTreeMap<ShardId, u64>,
-    moved: BTreeSet<(u64, ShardId)>,
+    given_up: Map<ShardId, u64>,
+    moved: Set<(u64, ShardId)>,
 }
 
 impl NotSeen {

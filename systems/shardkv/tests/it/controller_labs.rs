@@ -1,10 +1,9 @@
 //! The behaviours of the classic lab "shard controller", by their names there.
 
-use std::collections::BTreeMap;
-
 use shardkv::Gid;
 use shardkv::config::Config;
 use shardkv::controller::{Change, Query, Reply};
+use sim::collections::Map;
 use sim::net::LinkConfig;
 
 use super::lab::*;
@@ -151,7 +150,7 @@ fn multi_leave_join() {
 
 /// The leader crashes, and the next one answers with the same configurations.
 fn agree_config(lab: &mut Lab) -> Option<bool> {
-    let weights: BTreeMap<Gid, u32> = (10..17).map(|gid| (gid, u32::from(gid) % 3 + 1)).collect();
+    let weights: Map<Gid, u32> = (10..17).map(|gid| (gid, u32::from(gid) % 3 + 1)).collect();
     lab.change(Change::Join(weights))?;
     lab.leave(&[1, 12])?;
     same_without_any_one(lab, 3)

@@ -1,7 +1,6 @@
 //! A controller and groups, started one by one, for experiments from outside.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::rc::Rc;
 use std::time::Duration;
@@ -13,6 +12,7 @@ use shardkv::controller::{Answer, Change, Command, Query, Reply};
 use shardkv::group::Group;
 use shardkv::testing::workload;
 use shardkv::{Gid, Params, groups, server, shard_of};
+use sim::collections::Map;
 use sim::models::{StoreOp, StoreRet};
 use sim::net::LinkConfig;
 use sim::{Job, NodeId, Sim, Simulated, fs, time};
@@ -35,15 +35,15 @@ pub struct Lab<'a> {
     pub sim: &'a Sim,
     pub params: Params,
     pub controller: Vec<NodeId>,
-    groups: BTreeMap<Gid, Vec<NodeId>>,
+    groups: Map<Gid, Vec<NodeId>>,
     /// The replica that each server of a group started last.
-    pub replicas: Rc<RefCell<BTreeMap<NodeId, Replica<Group>>>>,
+    pub replicas: Rc<RefCell<Map<NodeId, Replica<Group>>>>,
     clients: Clients<'a>,
 }
 
 impl<'a> Lab<'a> {
     fn new(sim: &'a Sim, params: Params) -> Lab<'a> {
-        let replicas: Rc<RefCell<BTreeMap<NodeId, Replica<Group>>>> = Rc::default();
+        let replicas: Rc<RefCell<Map<NodeId, Replica<Group>>>> = Rc::default();
         let shared = Rc::new(params.clone());
         let controller = (0..params.servers).map(|i| {
             let params = shared.clone();

@@ -1,7 +1,6 @@
 //! The behaviours of the classic lab "sharded key/value service", by their names there: data and sessions follow the
 //! shards.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kv::store;
@@ -10,6 +9,7 @@ use shardkv::controller::Change;
 use shardkv::group::{Command, NotServed, Reply};
 use shardkv::{Gid, Params, groups, shard_of};
 use sim::check::linearizable::{Operation, Outcome, Verdict, check};
+use sim::collections::Map;
 use sim::models::{Store, StoreOp};
 use sim::net::LinkConfig;
 use sim::{Job, OpError, rand, time};
@@ -156,8 +156,8 @@ async fn append_all(clerk: &mut Clerk, client: usize, keys: usize, until: time::
 }
 
 /// Whether a value has each append of each client once, and each client's in their order.
-fn in_order(value: &str, appended: &BTreeMap<usize, usize>) -> bool {
-    let mut next: BTreeMap<usize, usize> = BTreeMap::new();
+fn in_order(value: &str, appended: &Map<usize, usize>) -> bool {
+    let mut next: Map<usize, usize> = Map::new();
     for part in value.split_terminator(';') {
         let Some((client, number)) = part.split_once('.') else { return false };
         let (Ok(client), Ok(number)) = (client.parse(), number.parse::<usize>()) else { return false };
@@ -184,7 +184,7 @@ fn appends_during(lab: &mut Lab, seconds: u64, mut changes: impl FnMut(&Lab) -> 
     while Duration::from_nanos(lab.sim.now_ns()) < until {
         changes(lab)?;
     }
-    let mut appended: Vec<BTreeMap<usize, usize>> = vec![BTreeMap::new(); KEYS];
+    let mut appended: Vec<Map<usize, usize>> = vec![Map::new(); KEYS];
     for (client, job) in jobs.into_iter().enumerate() {
         for (i, count) in lab.wait(job, PATIENCE)??.into_iter().enumerate() {
             appended[i].insert(client, count);

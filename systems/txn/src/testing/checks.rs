@@ -1,12 +1,11 @@
 //! What must hold, judged from what the servers apply and what clients saw.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use rsm::First;
 use serde::Serialize;
 use sim::check::linearizable::Outcome;
 use sim::check::transactions::Key;
 use sim::check::{Check, Finished, Invariant, Verdict, Violation};
+use sim::collections::{Map, Set};
 use sim::event::{Crashed, Moment, On};
 use sim::history::Op;
 use sim::{NodeId, ensure};
@@ -23,16 +22,16 @@ use crate::{ShardId, Ts, TxnId};
 #[derive(Default)]
 pub struct AtomicCommit {
     /// The participants that have voted yes.
-    prepared: BTreeMap<TxnId, BTreeMap<ShardId, Ts>>,
-    committed: BTreeMap<TxnId, Ts>,
+    prepared: Map<TxnId, Map<ShardId, Ts>>,
+    committed: Map<TxnId, Ts>,
     /// The transactions that somebody had a right to abort: the coordinator, or a participant that had not voted yes.
-    aborted: BTreeSet<TxnId>,
+    aborted: Set<TxnId>,
     /// The incarnations of the coordinator: each is the index of its entry in the log.
-    incarnations: BTreeSet<u64>,
+    incarnations: Set<u64>,
     /// The transactions that participants decide on without the coordinator.
-    taken_over: BTreeSet<TxnId>,
-    decided: BTreeMap<TxnId, (ShardId, Option<Ts>)>,
-    informed: BTreeSet<(TxnId, ShardId)>,
+    taken_over: Set<TxnId>,
+    decided: Map<TxnId, (ShardId, Option<Ts>)>,
+    informed: Set<(TxnId, ShardId)>,
 }
 
 impl Invariant for AtomicCommit {
@@ -144,7 +143,7 @@ pub(crate) struct Accessed {
 #[derive(Default)]
 pub struct TwoPhaseLocking {
     /// The entry by which each transaction gave way.
-    released: BTreeMap<TxnId, u64>,
+    released: Map<TxnId, u64>,
 }
 
 impl Invariant for TwoPhaseLocking {
@@ -176,10 +175,10 @@ struct Voter {
 #[derive(Default)]
 pub struct NonBlocking {
     first: First,
-    voters: BTreeMap<(TxnId, ShardId), Voter>,
+    voters: Map<(TxnId, ShardId), Voter>,
     /// The new coordinators that have heard of a vote that all voted yes, by somebody that has not crashed since its
     /// own.
-    informed: BTreeSet<(TxnId, u64)>,
+    informed: Set<(TxnId, u64)>,
 }
 
 impl Invariant for NonBlocking {
@@ -256,7 +255,7 @@ impl Invariant for NonBlocking {
 #[derive(Default)]
 pub struct LocksHeld {
     first: First,
-    prepared: BTreeMap<ShardId, Vec<Prepared>>,
+    prepared: Map<ShardId, Vec<Prepared>>,
 }
 
 impl LocksHeld {

@@ -1,8 +1,7 @@
 //! When a transaction is visible everywhere it must be: all participants have installed its writes ([`Installed`]). And
 //! for how long a participant waits for a decision that it had to ask for ([`Blocked`]).
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use sim::collections::{Map, Set};
 use sim::event::Moment;
 use sim::metric::{Consistency, Watch};
 
@@ -18,11 +17,11 @@ pub(crate) fn asked(txn: TxnId) {
 }
 
 /// One number for each value that comes.
-struct Numbers<T>(BTreeMap<T, u64>);
+struct Numbers<T>(Map<T, u64>);
 
 impl<T> Default for Numbers<T> {
     fn default() -> Self {
-        Numbers(BTreeMap::new())
+        Numbers(Map::new())
     }
 }
 
@@ -37,9 +36,9 @@ impl<T: Ord> Numbers<T> {
 #[derive(Default)]
 pub struct Installed {
     numbers: Numbers<TxnId>,
-    asked: BTreeMap<TxnId, Moment>,
+    asked: Map<TxnId, Moment>,
     /// The participants that have voted on writes, and do not have them yet.
-    left: BTreeMap<TxnId, BTreeSet<ShardId>>,
+    left: Map<TxnId, Set<ShardId>>,
 }
 
 impl Consistency for Installed {
@@ -73,7 +72,7 @@ impl Consistency for Installed {
 #[derive(Default)]
 pub struct Blocked {
     numbers: Numbers<(ShardId, TxnId)>,
-    voted: BTreeMap<(ShardId, TxnId), Moment>,
+    voted: Map<(ShardId, TxnId), Moment>,
 }
 
 impl Consistency for Blocked {

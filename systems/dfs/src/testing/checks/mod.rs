@@ -3,13 +3,12 @@
 mod names;
 mod protocol;
 
-use std::collections::{BTreeMap, BTreeSet};
-
 pub use names::{NameOp, NameRet, Names};
 pub use protocol::{DamageHasACause, NothingStaleServed, OnAllMembers, OneOfEach, OnePrimary};
 use serde::Serialize;
 use sim::check::linearizable::{Operation, Outcome};
 use sim::check::{Check, Finished, Verdict, Violation};
+use sim::collections::{Map, Set};
 use sim::history::Op;
 
 /// An operation on the content of a file.
@@ -111,7 +110,7 @@ impl Span {
 pub struct RegularReads;
 
 /// The writes of a part of a file, by value.
-type Writes = BTreeMap<(String, u32), BTreeMap<u64, Span>>;
+type Writes = Map<(String, u32), Map<u64, Span>>;
 
 impl Check for RegularReads {
     const NAME: &'static str = "regular-reads";
@@ -122,7 +121,7 @@ impl Check for RegularReads {
 }
 
 fn regular_reads(history: &[Operation<FileOp, FileRet>]) -> Result<(), Violation> {
-    let (mut writes, mut snapshots): (Writes, BTreeMap<&str, (&str, Span)>) = Default::default();
+    let (mut writes, mut snapshots): (Writes, Map<&str, (&str, Span)>) = Default::default();
     for operation in history {
         let Some(span) = Span::of(operation) else { continue };
         match &operation.op {
@@ -145,7 +144,7 @@ fn regular_reads(history: &[Operation<FileOp, FileRet>]) -> Result<(), Violation
         while let Some((from, made)) = source_of(&snapshots, &source) {
             (source, read) = (from, made);
         }
-        let none = BTreeMap::new();
+        let none = Map::new();
         let all = writes.get(&(source, *slot)).unwrap_or(&none);
         for value in values {
             let begin = Span { invoked: 0, ended: Some(0) };
@@ -169,7 +168,7 @@ fn regular_reads(history: &[Operation<FileOp, FileRet>]) -> Result<(), Violation
 
 /// The file of which this one is a copy, if it is one, and when that was made. The copy may be in a directory that was
 /// copied.
-fn source_of(snapshots: &BTreeMap<&str, (&str, Span)>, file: &str) -> Option<(String, Span)> {
+fn source_of(snapshots: &Map<&str, (&str, Span)>, file: &str) -> Option<(String, Span)> {
     let ends = file.match_indices('/').map(|(at, _)| at).chain([file.len()]);
     ends.map(|end| file.split_at(end)).find_map(|(path, rest)| {
         let (from, made) = snapshots.get(path)?;
@@ -190,7 +189,7 @@ impl Check for RecordsStay {
 }
 
 fn records_stay(history: &[Operation<FileOp, FileRet>]) -> Result<(), Violation> {
-    let mut appended: BTreeMap<&str, BTreeMap<u64, (Span, Option<u64>)>> = BTreeMap::new();
+    let mut appended: Map<&str, Map<u64, (Span, Option<u64>)>> = Map::new();
     for operation in history {
         let (FileOp::Append { file, value }, Some(span)) = (&operation.op, Span::of(operation)) else { continue };
         let at = match &operation.outcome {
@@ -206,20 +205,20 @@ fn records_stay(history: &[Operation<FileOp, FileRet>]) -> Result<(), Violation>
             continue;
         };
         let read = Span { invoked: operation.invoked, ended: Some(*at) };
-        let none = BTreeMap::new();
+        let none = Map::new();
         let all = appended.get(file.as_str()).unwrap_or(&none);
         if let Some((offset, value, _)) = found.iter().find(|(_, value, _)| !all.contains_key(value)) {
             let text = format!("{file} has the record {value} at {offset}, which nobody appended");
             return Err(Violation::about("unwritten", text).at(*at));
         }
-        let mut ids = BTreeMap::new();
+        let mut ids = Map::new();
         if let Some((_, value, _)) =
             found.iter().find(|(_, value, id)| ids.insert(value, id).is_some_and(|of| of != id))
         {
             let text = format!("{file} has the record {value} twice, and a reader cannot know that they are one");
             return Err(Violation::about("ids", text).at(*at));
         }
-        let places: BTreeSet<(u64, u64)> = found.iter().map(|(offset, value, _)| (*offset, *value)).collect();
+        let places: Set<(u64, u64)> = found.iter().map(|(offset, value, _)| (*offset, *value)).collect();
         for (value, (append, offset)) in all {
             if let Some(offset) = offset
                 && append.is_before(read)

@@ -1,9 +1,8 @@
 //! The specification of names, for the check of linearizability: a set of paths.
 
-use std::collections::BTreeSet;
-
 use serde::Serialize;
 use sim::check::linearizable::{Keys, Model};
+use sim::collections::Set;
 use sim::history::Op;
 
 use crate::namespace::NameError;
@@ -53,7 +52,7 @@ fn is_in(path: &str, of: &str) -> bool {
 }
 
 /// Whether nothing has that name, and nothing above it is a file.
-fn is_free(files: &BTreeSet<String>, path: &str) -> Result<(), NameError> {
+fn is_free(files: &Set<String>, path: &str) -> Result<(), NameError> {
     match () {
         () if files.iter().any(|file| is_in(file, path)) => Err(NameError::Exists),
         () if files.iter().any(|file| is_in(path, file)) => Err(NameError::NotADirectory),
@@ -64,7 +63,7 @@ fn is_free(files: &BTreeSet<String>, path: &str) -> Result<(), NameError> {
 impl Model for Names {
     type Op = NameOp;
     type Ret = NameRet;
-    type State = BTreeSet<String>;
+    type State = Set<String>;
     type Key = String;
     const NAME: &'static str = "names";
     const KEY: &'static str = "directory";
@@ -74,11 +73,11 @@ impl Model for Names {
         Keys::One(path.split('/').next().unwrap_or_default().to_owned())
     }
 
-    fn init() -> BTreeSet<String> {
-        BTreeSet::new()
+    fn init() -> Set<String> {
+        Set::new()
     }
 
-    fn step(files: &BTreeSet<String>, op: &NameOp, ret: Option<&NameRet>) -> Option<BTreeSet<String>> {
+    fn step(files: &Set<String>, op: &NameOp, ret: Option<&NameRet>) -> Option<Set<String>> {
         let mut files = files.clone();
         let returned = match op {
             NameOp::Create(path) => NameRet::Done(is_free(&files, path).map(|()| files.extend([path.clone()]))),

@@ -1,8 +1,7 @@
 //! What must hold between the servers.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use sim::check::Invariant;
+use sim::collections::{Map, Set};
 use sim::event::{Crashed, On};
 use sim::system::Protect;
 use sim::{NodeId, ensure, fs};
@@ -13,13 +12,13 @@ use crate::{CLOCK_DRIFT, Handle, Version};
 /// A change is acknowledged when each member of its lease has it on its disk: the same bytes at the same place.
 #[derive(Default)]
 pub struct OnAllMembers {
-    members: BTreeMap<(Handle, Version), Vec<NodeId>>,
+    members: Map<(Handle, Version), Vec<NodeId>>,
     /// The last change of each lease.
-    applied: BTreeMap<(Handle, Version), (u64, OnDisks)>,
+    applied: Map<(Handle, Version), (u64, OnDisks)>,
 }
 
 /// Where each server has a change, and a hash of its bytes.
-type OnDisks = BTreeMap<NodeId, (u32, u64)>;
+type OnDisks = Map<NodeId, (u32, u64)>;
 
 impl Invariant for OnAllMembers {
     const NAME: &'static str = "on-all-members";
@@ -31,19 +30,19 @@ impl Invariant for OnAllMembers {
         on.fold::<Applied>(|this, moment, event| {
             let (serial, applied) = this.applied.entry((event.handle, event.version)).or_default();
             if event.serial > *serial {
-                (*serial, *applied) = (event.serial, BTreeMap::new());
+                (*serial, *applied) = (event.serial, Map::new());
             }
             if event.serial == *serial {
                 applied.insert(moment.node, (event.offset, event.hash));
             }
         });
         on.event::<Acked>(|this, _, Acked { handle, version, serial }| {
-            let none = (0, BTreeMap::new());
+            let none = (0, Map::new());
             let (last, applied) = this.applied.get(&(*handle, *version)).unwrap_or(&none);
             let members = this.members.get(&(*handle, *version)).map_or(&[][..], Vec::as_slice);
             ensure!(!members.is_empty(), about = "lease", "acknowledges a change of chunk {handle} without a lease");
             let missing = members.iter().find(|member| last != serial || !applied.contains_key(member));
-            let is_same = applied.values().collect::<BTreeSet<_>>().len() <= 1;
+            let is_same = applied.values().collect::<Set<_>>().len() <= 1;
             ensure!(missing.is_none(), about = "missing", "{} does not have it", missing.unwrap().name());
             ensure!(is_same, about = "differs", "the servers of chunk {handle} have different bytes: {applied:?}");
             Ok(())
@@ -53,7 +52,7 @@ impl Invariant for OnAllMembers {
 
 /// At most one server counts on the lease of a chunk, and only that one acknowledges changes.
 #[derive(Default)]
-pub struct OnePrimary(BTreeMap<Handle, BTreeMap<NodeId, u64>>);
+pub struct OnePrimary(Map<Handle, Map<NodeId, u64>>);
 
 impl Invariant for OnePrimary {
     const NAME: &'static str = "one-primary";
@@ -92,9 +91,9 @@ impl Invariant for OnePrimary {
 #[derive(Default)]
 pub struct NothingStaleServed {
     /// The version of the last lease of each chunk, and its members.
-    members: BTreeMap<Handle, (Version, Vec<NodeId>)>,
+    members: Map<Handle, (Version, Vec<NodeId>)>,
     /// What each server serves, and until when at least.
-    serves: BTreeMap<NodeId, (u64, BTreeSet<Handle>)>,
+    serves: Map<NodeId, (u64, Set<Handle>)>,
 }
 
 impl Invariant for NothingStaleServed {
@@ -122,7 +121,7 @@ impl Invariant for NothingStaleServed {
             let Some((_, members)) = this.members.get(handle).filter(|(last, _)| last == version) else {
                 return Ok(());
             };
-            let is_stale = |(server, (until, handles)): &(&NodeId, &(u64, BTreeSet<Handle>))| {
+            let is_stale = |(server, (until, handles)): &(&NodeId, &(u64, Set<Handle>))| {
                 *until > moment.at_ns && !members.contains(server) && handles.contains(handle)
             };
             let stale = this.serves.iter().find(is_stale).map(|(server, _)| server.name());
@@ -142,7 +141,7 @@ impl Invariant for NothingStaleServed {
 #[derive(Default)]
 pub struct DamageHasACause {
     is_verified: bool,
-    finished: BTreeSet<Handle>,
+    finished: Set<Handle>,
 }
 
 impl Invariant for DamageHasACause {
@@ -168,9 +167,9 @@ impl Invariant for DamageHasACause {
 #[derive(Default)]
 pub struct OneOfEach {
     /// By chunk: the entry that made it so, and the members.
-    members: BTreeMap<Handle, (u64, Vec<NodeId>)>,
+    members: Map<Handle, (u64, Vec<NodeId>)>,
     /// Servers whose disks were wiped, as long as the master takes them for members.
-    wiped: BTreeSet<(Handle, NodeId)>,
+    wiped: Set<(Handle, NodeId)>,
 }
 
 impl Protect for OneOfEach {
@@ -198,7 +197,7 @@ impl Protect for OneOfEach {
         let whole = |(handle, (_, members)): (&Handle, &(u64, Vec<NodeId>))| -> Vec<NodeId> {
             members.iter().copied().filter(|member| !self.wiped.contains(&(*handle, *member))).collect()
         };
-        let sets: BTreeSet<Vec<NodeId>> = self.members.iter().map(whole).filter(|set| !set.is_empty()).collect();
+        let sets: Set<Vec<NodeId>> = self.members.iter().map(whole).filter(|set| !set.is_empty()).collect();
         sets.into_iter().collect()
     }
 }

@@ -1,10 +1,10 @@
 //! The invariant that the journal is as available as its disk.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kit::session::Session;
 use sim::check::{Invariant, Violation};
+use sim::collections::Map;
 use sim::event::On;
 use sim::time::{self, Instant};
 use sim::{NodeId, ensure, fs};
@@ -33,7 +33,7 @@ pub struct Answers {
     /// The copies without an answer.
     waiting: Vec<Received>,
     /// The highest request of each session that has arrived, in any incarnation.
-    latest: BTreeMap<Session, u64>,
+    latest: Map<Session, u64>,
 }
 
 impl Answers {

@@ -1,8 +1,7 @@
 //! The invariant that a recovery tells the truth about damage.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use sim::check::{Invariant, Violation};
+use sim::collections::{Map, Set};
 use sim::event::On;
 use sim::fs::{self, CrashImage};
 use sim::{NodeId, ensure};
@@ -28,9 +27,9 @@ pub struct Findings {
     /// The last record that was acknowledged or recovered.
     promised: u64,
     /// The records that may become ambiguous although the marks are sound, each with `promised` at its append.
-    exposed: BTreeMap<u64, u64>,
+    exposed: Map<u64, u64>,
     /// The lost records of all findings so far, and whether each was ambiguous.
-    lost: BTreeSet<(u64, bool)>,
+    lost: Set<(u64, bool)>,
     /// The findings of the present recovery.
     present: Vec<Finding>,
     /// Whether a recovery has met a damaged segment, which may have had notes of ambiguous records.

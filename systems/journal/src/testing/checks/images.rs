@@ -1,9 +1,9 @@
 //! The check of crash images: a power loss after each operation of the disk, which no dose of crashes reaches.
 
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use sim::check::{ImageCheck, Violation};
+use sim::collections::Map;
 use sim::ensure;
 use sim::event::On;
 use storage::StorageError;
@@ -16,7 +16,7 @@ use crate::{Params, recovery};
 /// The journal opens with all records that it has promised, and finds nothing corrupt. For scenarios without damage to
 /// the disk.
 #[derive(Clone, Default)]
-pub struct Reopens(Rc<BTreeMap<u64, u64>>);
+pub struct Reopens(Rc<Map<u64, u64>>);
 
 impl ImageCheck<Params> for Reopens {
     const NAME: &'static str = "reopens";

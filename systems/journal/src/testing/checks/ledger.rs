@@ -1,10 +1,10 @@
 //! What the oracles know: which record must be where, what is on the disk, and what a fault has destroyed.
 
 use std::cell::OnceCell;
-use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use sim::NodeId;
+use sim::collections::{Map, Set};
 use sim::fs::{self, CrashImage, Loss};
 use storage::wal::HEADER;
 use storage::{snapshot, wal};
@@ -63,8 +63,8 @@ pub struct Kept {
 /// The records that must not get lost, by number.
 #[derive(Clone, Debug, Default)]
 pub struct Ledger {
-    kept: BTreeMap<u64, Kept>,
-    destroyed: BTreeSet<u64>,
+    kept: Map<u64, Kept>,
+    destroyed: Set<u64>,
     order: u64,
 }
 

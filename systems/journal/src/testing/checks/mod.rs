@@ -17,9 +17,8 @@ pub mod ordered;
 pub mod redundant;
 pub mod tidy;
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use sim::check::{Invariant, Violation};
+use sim::collections::{Map, Set};
 use sim::event::{Crashed, Moment, On};
 use sim::system::Protect;
 use sim::{NodeId, node};
@@ -32,7 +31,7 @@ use crate::notes::Served;
 /// fault destroys the sectors that it is in. A record that a recovery or a read returns counts as acknowledged.
 #[derive(Default)]
 pub struct Durable {
-    asked: BTreeSet<u64>,
+    asked: Set<u64>,
     ledger: Ledger,
     journal: Option<NodeId>,
 }
@@ -134,7 +133,7 @@ pub struct ReadBack {
     ledger: Ledger,
     journal: Option<NodeId>,
     /// What was known when each client's present read began.
-    reading: BTreeMap<NodeId, u64>,
+    reading: Map<NodeId, u64>,
 }
 
 impl ReadBack {

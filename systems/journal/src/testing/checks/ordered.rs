@@ -3,11 +3,10 @@
 //! Nothing can excuse a violation of these, so they are judged from the history alone, disk faults or not. That nothing
 //! is *missing* is another matter: see [`super::ReadBack`].
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use sim::check::linearizable::{Operation, Outcome};
 use sim::check::ordered::{self, Access};
 use sim::check::{Check, Finished, Verdict, Violation};
+use sim::collections::{Map, Set};
 
 use crate::events::Contents;
 use crate::testing::workload::{JournalOp, JournalRet};
@@ -34,15 +33,15 @@ struct Sent {
     acked: Option<(u64, u64)>,
     /// All numbers that it ever had. More than one, if the record was lost before its client was told the number, and
     /// sent again.
-    places: BTreeSet<u64>,
+    places: Set<u64>,
 }
 
 fn judge(history: &[Operated]) -> Result<(), Violation> {
-    let mut sent: BTreeMap<u64, Sent> = BTreeMap::new();
+    let mut sent: Map<u64, Sent> = Map::new();
     for operation in history {
         let JournalOp::Append { record } = operation.op else { continue };
         let refused = matches!(operation.outcome, Outcome::Failed { .. });
-        let mut entry = Sent { invoked: operation.invoked, refused, acked: None, places: BTreeSet::new() };
+        let mut entry = Sent { invoked: operation.invoked, refused, acked: None, places: Set::new() };
         match &operation.outcome {
             Outcome::Ok { at, ret: JournalRet::Appended(index) } => {
                 entry.acked = Some((*at, *index));
@@ -70,7 +69,7 @@ fn judge(history: &[Operated]) -> Result<(), Violation> {
             }
         }
     }
-    let mut numbers = BTreeMap::new();
+    let mut numbers = Map::new();
     for (invoked, at, contents) in reads() {
         read(contents, (invoked, at), &sent, &mut numbers)?;
     }
@@ -81,8 +80,8 @@ fn judge(history: &[Operated]) -> Result<(), Violation> {
 fn read(
     contents: &Contents,
     (invoked, at): (u64, u64),
-    sent: &BTreeMap<u64, Sent>,
-    numbers: &mut BTreeMap<u64, u64>,
+    sent: &Map<u64, Sent>,
+    numbers: &mut Map<u64, u64>,
 ) -> Result<(), Violation> {
     let mut last = 0;
     for &(index, record) in &contents.records {

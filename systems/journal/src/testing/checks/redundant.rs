@@ -1,8 +1,7 @@
 //! The invariant that one rotten snapshot costs nothing.
 
-use std::collections::BTreeSet;
-
 use sim::check::{Invariant, Violation};
+use sim::collections::Set;
 use sim::event::{Crashed, On};
 use sim::{NodeId, ensure, fs};
 use storage::wal::Recovery;
@@ -18,7 +17,7 @@ pub struct Redundant {
     /// The last record that the log has given up.
     cut: u64,
     /// The snapshots that the journal relies on.
-    kept: BTreeSet<u64>,
+    kept: Set<u64>,
 }
 
 /// The snapshots that every crash leaves, and those that a fault has damaged.

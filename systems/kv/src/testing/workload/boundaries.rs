@@ -4,8 +4,7 @@
 //! To linearizability a refusal is only an operation without effect. Whether the refusal was due depends on all keys,
 //! so this client must be the only writer.
 
-use std::collections::BTreeMap;
-
+use sim::collections::Map;
 use sim::models::{StoreOp, StoreRet};
 use sim::{Client, OpError, always, rand, sometimes, time};
 
@@ -23,7 +22,7 @@ const KEYS: [&str; 10] = ["", "K0", "k", "k0", "k0\0", "k0 ", "k1", "k10", "k2",
 
 /// The expected contents of the store.
 struct Model {
-    map: BTreeMap<String, String>,
+    map: Map<String, String>,
     max_value: usize,
     max_bytes: usize,
 }
@@ -102,7 +101,7 @@ fn text(bytes: usize) -> String {
 /// Performs drawn operations, and expects the model's results until an outcome is unknown.
 pub async fn boundaries(cx: Client<Params>, args: Boundaries) {
     let (mut clerk, pace) = (Clerk::new(&cx.params), args.pace());
-    let mut model = Model { map: BTreeMap::new(), max_value: cx.params.max_value, max_bytes: cx.params.max_bytes };
+    let mut model = Model { map: Map::new(), max_value: cx.params.max_value, max_bytes: cx.params.max_bytes };
     assert_eq!(cx.count, 1, "`boundaries` must be the only writer: run it on one client");
     let mut is_exact = true;
     let one = async |_| {

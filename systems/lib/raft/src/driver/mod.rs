@@ -16,7 +16,6 @@ mod ticks;
 mod watch;
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use bytes::Bytes;
@@ -25,6 +24,7 @@ pub(super) use disk::entry_of;
 use disk::{Disk, Found};
 use jobs::Job;
 pub use queue::Queue;
+use sim::collections::Map;
 use sim::net::UdpSocket;
 use sim::sync::watch::{Receiver, Sender, channel};
 use sim::sync::{Notify, oneshot};
@@ -155,7 +155,7 @@ struct State {
     /// The snapshot that is being received.
     incoming: Option<NewSnapshot>,
     wanted: Wanted,
-    reads: BTreeMap<u64, oneshot::Sender<Option<Index>>>,
+    reads: Map<u64, oneshot::Sender<Option<Index>>>,
     next_read: u64,
     unconfirmed_reads: u64,
     traffic: Traffic,
@@ -194,7 +194,7 @@ impl Raft {
             kept,
             incoming: None,
             wanted: Wanted::new(),
-            reads: BTreeMap::new(),
+            reads: Map::new(),
             // A reply to a request of an earlier incarnation may still arrive. It must not match a request of this one.
             next_read: if planted!("raft.read-numbers-reused") { 0 } else { rand::below(u64::MAX) },
             unconfirmed_reads: 0,

@@ -8,8 +8,7 @@
 //! Every read verifies the checksum ([`storage::snapshot`]). A server that finds damage in its own snapshot or
 //! in a received one stops, and restarts from the previous snapshot and its log.
 
-use std::collections::BTreeMap;
-
+use sim::collections::Map;
 use sim::{always, buggify, observe, planted};
 use storage::StorageError;
 use storage::snapshot::{Snapshot, Writer};
@@ -57,7 +56,7 @@ impl NewSnapshot {
 pub(super) const TINY: usize = 8;
 
 /// The parts that followers need next: at most one for each follower.
-pub(super) type Wanted = BTreeMap<Id, ChunkWanted>;
+pub(super) type Wanted = Map<Id, ChunkWanted>;
 
 impl Raft {
     /// Begins a snapshot of the state after the entry at `index`, which must be applied. `None` if a snapshot includes

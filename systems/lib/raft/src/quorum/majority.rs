@@ -1,8 +1,7 @@
 //! A majority: more than half of a set of voters.
 
-use std::collections::BTreeSet;
-
 use serde::{Deserialize, Serialize};
+use sim::collections::Set;
 use sim::planted;
 
 use super::VoteResult;
@@ -10,7 +9,7 @@ use crate::Id;
 
 /// A set of voters, of which more than half decide.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(from = "BTreeSet<Id>")]
+#[serde(from = "Set<Id>")]
 pub struct Majority(Vec<Id>);
 
 impl Majority {
@@ -69,15 +68,15 @@ impl Majority {
     }
 }
 
-impl From<BTreeSet<Id>> for Majority {
-    fn from(ids: BTreeSet<Id>) -> Self {
+impl From<Set<Id>> for Majority {
+    fn from(ids: Set<Id>) -> Self {
         Majority(ids.into_iter().collect())
     }
 }
 
 impl FromIterator<Id> for Majority {
     fn from_iter<T: IntoIterator<Item = Id>>(ids: T) -> Self {
-        BTreeSet::from_iter(ids).into()
+        Set::from_iter(ids).into()
     }
 }
 

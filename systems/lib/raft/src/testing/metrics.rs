@@ -5,8 +5,7 @@
 //! must apply the entry after its restart. A member that applied the entry and then crashed counts, unless it lost its
 //! disk.
 
-use std::collections::BTreeSet;
-
+use sim::collections::Set;
 use sim::event::{Crashed, Moment};
 use sim::metric::{Consistency, InOrder, Spans, Watch};
 use sim::{GroupId, NodeId};
@@ -69,7 +68,7 @@ impl ByMembers {
             return;
         }
         self.membership = Some(index);
-        let members: BTreeSet<u64> = all.into_iter().flatten().copied().collect();
+        let members: Set<u64> = all.into_iter().flatten().copied().collect();
         self.log.require(spans, moment, members.into_iter().map(|id| node_of(Id(id))));
     }
 }

@@ -4,11 +4,11 @@
 //! An action concerns one group of servers: the group that its arguments name, or a random one. The arguments name a
 //! server by its position in the group, from 0: server 2 of the group `shard-1` is the node `shard-1-2`.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use sim::collections::{Map, Set};
 use sim::{GroupId, group, rand, time};
 
 use crate::Index;
@@ -114,7 +114,7 @@ pub enum Progress {
 pub async fn converged(group: GroupId, goal: Option<Index>, mut ask: impl AsyncFnMut(u64) -> Option<Progress>) {
     // Kept from round to round: on a bad network the servers hardly ever answer all at once, and applied indexes never
     // decrease.
-    let mut applied: BTreeMap<u64, Index> = BTreeMap::new();
+    let mut applied: Map<u64, Index> = Map::new();
     let mut newest = (0, Vec::new());
     let (enough, mut goal) = (goal.unwrap_or(Index::MAX), goal.unwrap_or(0));
     loop {
@@ -152,7 +152,7 @@ const ATTEMPTS: u32 = 10;
 /// was named. Ten draws alone may all hit spares, which know no leader.
 pub async fn insist(group: GroupId, ask: impl AsyncFn(u64) -> Result<(), Option<u64>>) {
     let servers = servers(group);
-    let (mut at, mut leader, mut asked) = (any(&servers), None, BTreeSet::new());
+    let (mut at, mut leader, mut asked) = (any(&servers), None, Set::new());
     for attempt in 1.. {
         asked.insert(at);
         let Err(named) = ask(at).await else { return };
@@ -208,6 +208,6 @@ mod tests {
     #[test]
     fn an_operator_gives_up_when_the_leader_refuses_or_nobody_knows_one() {
         assert_eq!(asked(1, |_| Err(Some(3))).len(), ATTEMPTS as usize);
-        assert_eq!(BTreeSet::from_iter(asked(1, |_| Err(None))).len(), 20);
+        assert_eq!(Set::from_iter(asked(1, |_| Err(None))).len(), 20);
     }
 }

@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use raft::events::Applied;
-use raft::testing::checks::{CertainOutcomes, LogMap};
+use raft::testing::checks::CertainOutcomes;
 use raft::{Index, Term};
 use sim::check::Invariant;
+use sim::collections::Map;
 use sim::event::On;
 use sim::time::{self, Instant};
 use sim::{Manifest, NodeId, System, ensure};
@@ -124,7 +125,7 @@ pub struct SessionRules {
     /// As [`Loaded::table`].
     table: u64,
     /// The model's results and tables, by ascending index.
-    results: LogMap<Index, (After, u64)>,
+    results: Map<Index, (After, u64)>,
 }
 
 impl SessionRules {
@@ -176,16 +177,16 @@ impl Invariant for SessionRules {
     fn subscribe(on: &mut On<Self>) {
         on.note::<Step>(|this, _, step| {
             let Step { index, asked, after, .. } = *step;
-            if this.results.last().is_none_or(|(last, _)| *last < index) {
+            if this.results.last_key_value().is_none_or(|(last, _)| *last < index) {
                 let result = this.apply(step);
                 this.results.insert(index, (result, this.table));
             }
-            let (_, (expected, _)) = this.results.from(index)[0];
+            let (_, &(expected, _)) = this.results.range(index..).next().expect("there is this entry or a later one");
             ensure!(after == expected, "entry {index}, {asked:?}, leaves {after:?} instead of {expected:?}");
             Ok(())
         });
         on.note::<Loaded>(|this, _, &Loaded { index, now, table }| {
-            let last = this.results.from(0).iter().rfind(|(at, _)| *at <= index);
+            let last = this.results.range(..=index).next_back();
             let expected = last.map(|(_, (after, table))| (after.now, *table)).unwrap_or_default();
             ensure!(
                 (now, table) == expected,
@@ -206,7 +207,7 @@ pub struct LogTime {
     applied: Duration,
     given: Option<At>,
     /// The last proposal of each term: its time, and the reading of the leader's clock.
-    last: BTreeMap<Term, (Duration, Instant)>,
+    last: Map<Term, (Duration, Instant)>,
 }
 
 impl Invariant for LogTime {
@@ -255,7 +256,7 @@ pub(crate) enum Queried {
 #[derive(Default)]
 pub struct FreshQueries {
     applied: Index,
-    due: BTreeMap<(NodeId, Instant), Index>,
+    due: Map<(NodeId, Instant), Index>,
 }
 
 impl Invariant for FreshQueries {

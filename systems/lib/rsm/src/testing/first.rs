@@ -1,13 +1,12 @@
 //! For checks over what replicas apply: each entry is applied by every replica of a group, and again after a restart.
 
-use std::collections::BTreeMap;
-
+use sim::collections::Map;
 use sim::event::Moment;
 use sim::{GroupId, NodeId};
 
 /// Tells what the first replica of a group applies from what others apply again.
 #[derive(Default)]
-pub struct First(BTreeMap<GroupId, (u64, NodeId, u64)>);
+pub struct First(Map<GroupId, (u64, NodeId, u64)>);
 
 impl First {
     /// Whether the entry at `index` is now applied for the first time in the group. All events of an entry have one

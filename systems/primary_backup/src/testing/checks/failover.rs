@@ -1,10 +1,10 @@
 //! The invariant that views change when they must, and only then. Safety needs neither, and every run heals before it
 //! must make progress, so no other check notices a view service that is hasty or slow.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use sim::check::{Invariant, Violation};
+use sim::collections::Map;
 use sim::event::On;
 use sim::{NodeId, ensure, time};
 
@@ -28,7 +28,7 @@ pub struct Failover {
     view: View,
     started: Duration,
     /// The latest incarnation of each server, and its latest sign of life.
-    heard: BTreeMap<NodeId, (u32, Option<Duration>)>,
+    heard: Map<NodeId, (u32, Option<Duration>)>,
     /// Whether the present step is a ping of an earlier incarnation, which leaves decisions to the next tick.
     is_outdated: bool,
 }

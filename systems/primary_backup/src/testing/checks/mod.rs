@@ -2,9 +2,8 @@
 
 pub mod failover;
 
-use std::collections::BTreeMap;
-
 use sim::check::{Invariant, Violation};
+use sim::collections::Map;
 use sim::event::{Crashed, On};
 use sim::system::{Protect, Selector};
 use sim::{NodeId, time};
@@ -14,7 +13,7 @@ use crate::view::{ALIVE_WINDOW, FAILURE_TIMEOUT};
 
 /// In each view at most one incarnation of one server answers clients.
 #[derive(Default)]
-pub struct OneServerPerView(BTreeMap<u64, (NodeId, u32)>);
+pub struct OneServerPerView(Map<u64, (NodeId, u32)>);
 
 impl Invariant for OneServerPerView {
     const NAME: &'static str = "one-server-per-view";
@@ -94,8 +93,8 @@ impl Invariant for PrimaryHasState {
 /// primary is deposed, the next primary may put another operation at that index.
 #[derive(Default)]
 pub struct ReplicasAgree {
-    confirmed: BTreeMap<u64, u64>,
-    in_view: BTreeMap<(u64, u64), u64>,
+    confirmed: Map<u64, u64>,
+    in_view: Map<(u64, u64), u64>,
 }
 
 impl Invariant for ReplicasAgree {
@@ -167,8 +166,8 @@ pub struct Holders {
     /// The primary of the proposed view, which is not durable yet.
     proposed: Option<(NodeId, u32)>,
     /// The last crashed incarnation of each node.
-    lost: BTreeMap<NodeId, u32>,
-    alive_ns: BTreeMap<NodeId, u64>,
+    lost: Map<NodeId, u32>,
+    alive_ns: Map<NodeId, u64>,
 }
 
 impl Protect for Holders {

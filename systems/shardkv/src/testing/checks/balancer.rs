@@ -1,10 +1,10 @@
 //! The specification of balancing by load, in real numbers. It allows for the rounding of
 //! [`load`](crate::load).
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use sim::check::Violation;
+use sim::collections::Map;
 use sim::ensure;
 
 use crate::config::Config;
@@ -18,8 +18,8 @@ const WINDOW: f64 = 16.0;
 #[derive(Default)]
 pub(super) struct Balancer {
     /// For each shard: operations in a thousand seconds, and the number of reports.
-    rates: BTreeMap<ShardId, (f64, u32)>,
-    settled: BTreeMap<Gid, Option<u64>>,
+    rates: Map<ShardId, (f64, u32)>,
+    settled: Map<Gid, Option<u64>>,
     moves: Vec<Duration>,
     round_began: Option<Duration>,
 }
@@ -87,7 +87,7 @@ impl Balancer {
         }
         let burden = |shard, gid: Gid| self.rate(shard) / f64::from(config.groups[&gid]);
         let movable = |shard| config.owner(shard).filter(|_| !config.pinned.contains(&shard));
-        let mut loads: BTreeMap<Gid, f64> = config.groups.keys().map(|gid| (*gid, 0.0)).collect();
+        let mut loads: Map<Gid, f64> = config.groups.keys().map(|gid| (*gid, 0.0)).collect();
         for (gid, shard) in config.owners.iter().flatten().zip(0..) {
             *loads.entry(*gid).or_default() += burden(shard, *gid);
         }

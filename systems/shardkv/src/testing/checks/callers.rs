@@ -1,9 +1,8 @@
 //! What clients, operators and reporting leaders send and conclude, compared with the logs.
 
-use std::collections::BTreeMap;
-
 use rsm::First;
 use sim::check::{Invariant, Violation};
+use sim::collections::Map;
 use sim::event::{Moment, On};
 use sim::models::StoreRet;
 use sim::time::Instant;
@@ -19,7 +18,7 @@ use crate::{ClientId, Gid, ShardId, group};
 /// of the log, and does not give up before its deadline without such a reply. It gives a configuration up only for a
 /// later one.
 #[derive(Default)]
-pub struct Clerks(BTreeMap<ClientId, Clerk>);
+pub struct Clerks(Map<ClientId, Clerk>);
 
 #[derive(Default)]
 struct Clerk {
@@ -125,7 +124,7 @@ pub struct ChangedOnce {
     pending: Vec<Command>,
     /// The last command of each running action, and the replies to equal commands since then: the log does not name the
     /// sender.
-    actions: BTreeMap<u64, (Command, Vec<Reply>)>,
+    actions: Map<u64, (Command, Vec<Reply>)>,
 }
 
 impl Invariant for ChangedOnce {
@@ -183,9 +182,9 @@ fn take<T: PartialEq>(pending: &mut Vec<T>, applied: &T) -> bool {
 pub struct LoadCountedOnce {
     first: First,
     /// What each server has served, and since when.
-    served: BTreeMap<NodeId, (BTreeMap<ShardId, u64>, Instant)>,
+    served: Map<NodeId, (Map<ShardId, u64>, Instant)>,
     /// The reports that were sent and not applied.
-    pending: BTreeMap<Gid, Vec<Report>>,
+    pending: Map<Gid, Vec<Report>>,
 }
 
 impl LoadCountedOnce {
@@ -203,13 +202,12 @@ impl Invariant for LoadCountedOnce {
         on.fold::<Served>(|this, moment, event| this.count(moment, event.shard));
         on.fold::<ReadServed>(|this, moment, event| this.count(moment, event.shard));
         on.note::<Counting>(|this, moment, since| {
-            this.served.insert(moment.node, (BTreeMap::new(), since.0));
+            this.served.insert(moment.node, (Map::new(), since.0));
             Ok(())
         });
         on.note::<Reporting>(|this, moment, Reporting { report, now, leads, .. }| {
             ensure!(*leads, about = "follower", "reports, and does not lead");
-            let (ops, since) =
-                this.served.insert(moment.node, (BTreeMap::new(), *now)).unwrap_or((BTreeMap::new(), *now));
+            let (ops, since) = this.served.insert(moment.node, (Map::new(), *now)).unwrap_or((Map::new(), *now));
             let millis = (*now - since).as_millis() as u64;
             let is_true = report.ops == ops && report.millis.abs_diff(millis) <= 1;
             ensure!(is_true, about = "report", "sends {report:?}, and served {ops:?} in {millis} ms");

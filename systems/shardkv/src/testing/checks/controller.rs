@@ -1,10 +1,10 @@
 //! The reference model of the controller.
 
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use raft::events::BecameLeader;
 use sim::check::{Invariant, Violation};
+use sim::collections::Map;
 use sim::event::On;
 use sim::{GroupId, ensure};
 
@@ -25,7 +25,7 @@ pub struct ControllerModel {
     applied: u64,
     configs: Vec<Config>,
     /// By the latest configuration.
-    owned: BTreeMap<Gid, Vec<ShardId>>,
+    owned: Map<Gid, Vec<ShardId>>,
     balancer: Balancer,
     /// The periods in which the log has grown since the leader last balanced or saw no need. Outages therefore do not
     /// count.
@@ -59,7 +59,7 @@ fn changed(latest: &Config, change: &Change, after: Option<u64>) -> Result<Confi
         Change::Move(shard, to) => {
             need(next.groups.contains_key(to), Refusal::NoSuch)?;
             *next.owners.get_mut(usize::from(*shard)).ok_or(Refusal::NoSuch)? = Some(*to);
-            next.pinned = &latest.pinned | &[*shard].into();
+            next.pinned = latest.pinned.iter().chain([shard]).copied().collect();
             Cause::Move
         }
     };

@@ -8,13 +8,12 @@ mod callers;
 mod controller;
 mod shards;
 
-use std::collections::{BTreeMap, BTreeSet};
-
 pub use callers::{ChangedOnce, Clerks, LoadCountedOnce};
 pub use controller::ControllerModel;
 use rsm::First;
 pub use shards::ShardModel;
 use sim::check::{Invariant, Violation};
+use sim::collections::{Map, Set};
 use sim::event::On;
 use sim::{GroupId, ensure};
 
@@ -28,7 +27,7 @@ use crate::{ClientId, Gid, ShardId};
 pub struct OneOwner {
     first: First,
     /// The last group that executed a command on the shard, and by which configuration.
-    served: BTreeMap<ShardId, (u64, GroupId)>,
+    served: Map<ShardId, (u64, GroupId)>,
 }
 
 impl Invariant for OneOwner {
@@ -60,7 +59,7 @@ impl Invariant for OneOwner {
 #[derive(Default)]
 pub struct ServedByOwner {
     /// For each group and shard: the configurations by which the shard has arrived (`true`) or was given up.
-    changes: BTreeMap<(GroupId, ShardId, u64), bool>,
+    changes: Map<(GroupId, ShardId, u64), bool>,
 }
 
 impl ServedByOwner {
@@ -104,7 +103,7 @@ impl Invariant for ServedByOwner {
 #[derive(Default)]
 pub struct ExecutedOnce {
     first: First,
-    numbers: BTreeMap<(ShardId, ClientId), u64>,
+    numbers: Map<(ShardId, ClientId), u64>,
 }
 
 impl Invariant for ExecutedOnce {
@@ -125,8 +124,8 @@ impl Invariant for ExecutedOnce {
 #[derive(Default)]
 pub struct Handover {
     /// What was given up: the hash of its contents, by configuration and shard.
-    given_up: BTreeMap<(u64, ShardId), u64>,
-    installed: BTreeSet<(u64, ShardId)>,
+    given_up: Map<(u64, ShardId), u64>,
+    installed: Set<(u64, ShardId)>,
 }
 
 impl Invariant for Handover {
@@ -164,7 +163,7 @@ impl Invariant for Handover {
 #[derive(Default)]
 pub struct InOrder {
     first: First,
-    adopted: BTreeMap<GroupId, u64>,
+    adopted: Map<GroupId, u64>,
 }
 
 impl Invariant for InOrder {
@@ -186,7 +185,7 @@ impl Invariant for InOrder {
 /// weights change.
 #[derive(Default)]
 pub struct Balanced {
-    configs: BTreeMap<u64, Configured>,
+    configs: Map<u64, Configured>,
 }
 
 impl Invariant for Balanced {
@@ -260,7 +259,7 @@ pub struct MovesBounded {
     /// The owners by the latest configuration, and its number.
     latest: (Vec<Gid>, u64),
     /// The shards that have not arrived yet, by configuration.
-    moving: BTreeSet<(u64, ShardId)>,
+    moving: Set<(u64, ShardId)>,
 }
 
 const MINUTE_NS: u64 = 60_000_000_000;
@@ -297,7 +296,7 @@ impl Invariant for MovesBounded {
 /// When all has come to rest, each group holds the shards that it owns, and nothing else.
 #[derive(Default)]
 pub struct HeldOnce {
-    owners: BTreeMap<u64, Vec<Gid>>,
+    owners: Map<u64, Vec<Gid>>,
 }
 
 impl Invariant for HeldOnce {

@@ -1,6 +1,5 @@
 //! The reference model of the groups: each shard exists once, is never copied, and only changes its owner.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -8,6 +7,7 @@ use kv::store;
 use kv::store::Store;
 use rsm::{At, StateMachine};
 use sim::check::{Invariant, Violation};
+use sim::collections::{Map, Set};
 use sim::event::On;
 use sim::{GroupId, ensure};
 
@@ -22,21 +22,21 @@ use crate::{ClientId, Gid, Params, ShardId, shard_of};
 #[derive(Default)]
 pub struct ShardModel {
     params: Rc<Params>,
-    groups: BTreeMap<Gid, Owner>,
-    shards: BTreeMap<ShardId, Contents>,
+    groups: Map<Gid, Owner>,
+    shards: Map<ShardId, Contents>,
     /// The log's time of each group when it last sent a part.
-    times: BTreeMap<GroupId, Duration>,
+    times: Map<GroupId, Duration>,
     /// The group that gave each shard up last, and its log's time then.
-    senders: BTreeMap<ShardId, (GroupId, Duration)>,
+    senders: Map<ShardId, (GroupId, Duration)>,
 }
 
 #[derive(Default)]
 struct Owner {
     applied: u64,
     config: u64,
-    owned: BTreeSet<ShardId>,
-    arriving: BTreeMap<ShardId, Cursor>,
-    leaving: BTreeSet<ShardId>,
+    owned: Set<ShardId>,
+    arriving: Map<ShardId, Cursor>,
+    leaving: Set<ShardId>,
 }
 
 impl Owner {
@@ -45,8 +45,8 @@ impl Owner {
     }
 
     fn adopt(&mut self, gid: Gid, next: &Config) {
-        let owned: BTreeSet<ShardId> = next.owned_by(gid).collect();
-        self.leaving = &self.owned - &owned;
+        let owned: Set<ShardId> = next.owned_by(gid).collect();
+        self.leaving = self.owned.difference(&owned).copied().collect();
         if self.config > 0 {
             self.arriving = owned.difference(&self.owned).map(|shard| (*shard, Cursor::START)).collect();
         }
@@ -65,8 +65,8 @@ impl Owner {
 struct Contents {
     store: Store,
     /// For each client: the time, the number and the reply of its last command.
-    sessions: BTreeMap<ClientId, (Duration, u64, store::Reply)>,
-    by_use: BTreeSet<(Duration, ClientId)>,
+    sessions: Map<ClientId, (Duration, u64, store::Reply)>,
+    by_use: Set<(Duration, ClientId)>,
     floor: u64,
     highest: u64,
 }
@@ -74,7 +74,7 @@ struct Contents {
 impl Contents {
     fn new(params: &Params) -> Contents {
         let store = Store::new(store::Limits { value: params.max_value, total: params.max_bytes });
-        Contents { store, sessions: BTreeMap::new(), by_use: BTreeSet::new(), floor: 0, highest: 0 }
+        Contents { store, sessions: Map::new(), by_use: Set::new(), floor: 0, highest: 0 }
     }
 
     fn record(&mut self, client: ClientId, used: Duration, number: u64, reply: store::Reply) {

@@ -2,11 +2,11 @@
 
 pub mod skewed;
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kit::workload::Zipf;
 use rsm::testing::operator;
+use sim::collections::Map;
 use sim::event::note;
 use sim::models::{StoreOp, StoreRet};
 use sim::{Client, OpError, always, observe, rand, time};
@@ -214,13 +214,13 @@ pub async fn settled(params: &Params) {
     let mut controller = groups::controller_client(params);
     let step = Duration::from_secs(1);
     // What is kept from round to round: on a bad network they hardly ever answer all at once.
-    let mut held: BTreeMap<Gid, Vec<_>> = BTreeMap::new();
+    let mut held: Map<Gid, Vec<_>> = Map::new();
     let mut of = 0;
     loop {
         let latest = controller.query(controller::Query::Latest, time::now() + step).await;
         if let Ok(controller::Answer::Config(Some(latest))) = latest {
             if latest.number != of {
-                (held, of) = (BTreeMap::new(), latest.number);
+                (held, of) = (Map::new(), latest.number);
             }
             for gid in 1..=params.groups {
                 if held.contains_key(&gid) {

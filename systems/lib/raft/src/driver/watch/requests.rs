@@ -37,8 +37,8 @@ pub fn change_membership(core: &mut Core, target: &Target) -> Result<Index, Chan
     let mut promoted = target.voters.iter().filter(|&&id| !old.voters.has(id) && id != core.id());
     let are_caught_up = promoted
         .all(|&id| core.progress(id).is_some_and(|of| log.last().index - of.match_index <= core.config.catch_up));
-    let is_new =
-        target.voters.iter().ne(old.voters.incoming.voters()) || old.learners != &target.learners - &target.voters;
+    let is_new = target.voters.iter().ne(old.voters.incoming.voters())
+        || old.learners.iter().ne(target.learners.difference(&target.voters));
     let is_due =
         core.is_leader() && is_new && is_settled && are_caught_up && !old.is_joint() && !target.voters.is_empty();
     let result = core.change_membership(target);
@@ -47,8 +47,8 @@ pub fn change_membership(core: &mut Core, target: &Target) -> Result<Index, Chan
     always!(is_settled, "raft.one-change-at-a-time");
     always!(are_caught_up, "raft.new-voters-are-caught-up");
     let new = core.membership().leave_joint();
-    let is_as_asked =
-        target.voters.iter().eq(new.voters.incoming.voters()) && new.learners == &target.learners - &target.voters;
+    let is_as_asked = target.voters.iter().eq(new.voters.incoming.voters())
+        && new.learners.iter().eq(target.learners.difference(&target.voters));
     always!(is_as_asked && !target.voters.is_empty(), "raft.membership-as-asked", "turns {target:?} into {new:?}");
     Ok(index)
 }

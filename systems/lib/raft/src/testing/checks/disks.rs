@@ -1,13 +1,12 @@
 //! Committed entries are on the disks of a quorum.
 
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use sim::check::{Invariant, Violation};
+use sim::collections::Map;
 use sim::event::On;
 use sim::{NodeId, fs};
 
-use super::log_map::LogMap;
 use super::memberships::{Memberships, Voters};
 use crate::driver::entry_of;
 use crate::events::{Appended, Committed, Compacted, Installed, Members, Wrote};
@@ -29,16 +28,16 @@ struct Place {
 #[derive(Default)]
 pub struct CommittedOnDisks {
     /// The places on each server's disk, by index.
-    places: BTreeMap<NodeId, LogMap<u64, Place>>,
+    places: Map<NodeId, Map<u64, Place>>,
     /// The last entry that each server's snapshot includes.
-    snapshots: BTreeMap<NodeId, u64>,
+    snapshots: Map<NodeId, u64>,
     memberships: Memberships,
 }
 
 impl CommittedOnDisks {
     fn has_snapshot(&mut self, node: NodeId, index: u64) {
         self.snapshots.insert(node, index);
-        self.places.entry(node).or_default().compact(index.saturating_add(1));
+        self.places.entry(node).or_default().retain(|at, _| *at > index);
     }
 
     fn wrote(&mut self, node: NodeId, &Wrote { index, term, ref path, offset, len }: &Wrote) {
@@ -46,7 +45,7 @@ impl CommittedOnDisks {
     }
 
     fn place(&self, node: NodeId, index: u64) -> Option<&Place> {
-        self.places.get(&node)?.get(index)
+        self.places.get(&node)?.get(&index)
     }
 
     fn is_on_disk(&self, node: NodeId, index: u64, term: u64) -> bool {

@@ -1,18 +1,16 @@
 //! Election Safety and Leader Completeness, and the selector `leader`.
 
-use std::collections::BTreeMap;
-
 use sim::NodeId;
 use sim::check::{Invariant, Violation};
+use sim::collections::Map;
 use sim::event::{Crashed, On};
 use sim::system::Selector;
 
-use super::log_map::LogMap;
 use crate::events::{Appended, BecameLeader, Committed, Installed, Restored};
 
 /// Election Safety: at most one leader can be elected in a given term (section 5.2).
 #[derive(Default)]
-pub struct ElectionSafety(BTreeMap<u64, NodeId>);
+pub struct ElectionSafety(Map<u64, NodeId>);
 
 impl Invariant for ElectionSafety {
     const NAME: &'static str = "election-safety";
@@ -32,9 +30,9 @@ impl Invariant for ElectionSafety {
 #[derive(Default)]
 pub struct LeaderCompleteness {
     /// By index: the term of each committed entry, and the term in which it was committed.
-    committed: LogMap<u64, (u64, u64)>,
+    committed: Map<u64, (u64, u64)>,
     /// By server: the terms of the entries in its log, and the last entry that its snapshot includes.
-    logs: BTreeMap<NodeId, (LogMap<u64, u64>, u64)>,
+    logs: Map<NodeId, (Map<u64, u64>, u64)>,
 }
 
 impl Invariant for LeaderCompleteness {
@@ -43,31 +41,31 @@ impl Invariant for LeaderCompleteness {
     fn subscribe(on: &mut On<Self>) {
         on.fold::<Appended>(|this, moment, event| {
             let log = &mut this.logs.entry(moment.node).or_default().0;
-            log.truncate(event.index);
+            log.split_off(&event.index);
             log.insert(event.index, event.term);
         });
         on.fold::<Restored>(|this, moment, event| {
             // `Appended` events for the restored entries follow.
-            this.logs.insert(moment.node, (LogMap::default(), event.snapshot));
+            this.logs.insert(moment.node, (Map::default(), event.snapshot));
         });
         on.fold::<Installed>(|this, moment, event| {
             let (log, snapshot) = this.logs.entry(moment.node).or_default();
-            if log.get(event.index) != Some(&event.term) {
-                log.truncate(event.index);
+            if log.get(&event.index) != Some(&event.term) {
+                log.split_off(&event.index);
             }
             *snapshot = event.index.max(*snapshot);
         });
         on.fold::<Committed>(|this, moment, event| {
             let Some((log, _)) = this.logs.get(&moment.node) else { return };
-            let from = this.committed.last().map_or(1, |(last, _)| last + 1);
-            for &(index, term) in log.from(from).iter().take_while(|(index, _)| *index <= event.index) {
+            let from = this.committed.last_key_value().map_or(1, |(last, _)| last + 1);
+            for (&index, &term) in log.range(from..=event.index) {
                 this.committed.insert(index, (term, event.term));
             }
         });
         on.event::<BecameLeader>(|this, moment, event| {
             let (log, snapshot) = this.logs.entry(moment.node).or_default();
-            for &(index, (term, by)) in this.committed.from(*snapshot + 1) {
-                if by < event.term && log.get(index) != Some(&term) {
+            for (&index, &(term, by)) in this.committed.range(*snapshot + 1..) {
+                if by < event.term && log.get(&index) != Some(&term) {
                     return Err(Violation::new(format!(
                         "leads term {} without entry {index}, which was committed in term {by}",
                         event.term

@@ -1,9 +1,8 @@
 //! A leader and a single follower: fast backup of `nextIndex`, and the target of a leadership transfer.
 
-use std::collections::BTreeMap;
-
 use sim::NodeId;
 use sim::check::{Invariant, Violation};
+use sim::collections::Map;
 use sim::event::On;
 
 use crate::events::{Installed, NextIndexDecreased, Restored, TimeoutNowSent, Wrote};
@@ -13,7 +12,7 @@ use crate::events::{Installed, NextIndexDecreased, Restored, TimeoutNowSent, Wro
 #[derive(Default)]
 pub struct FastBackup {
     /// By leader's term and follower: the conflicting term of the last refusal in a row.
-    last: BTreeMap<(u64, u64), Option<u64>>,
+    last: Map<(u64, u64), Option<u64>>,
 }
 
 impl Invariant for FastBackup {
@@ -39,7 +38,7 @@ impl Invariant for FastBackup {
 #[derive(Default)]
 pub struct TransferTargetUpToDate {
     /// The last entry that is on each server's disk.
-    durable: BTreeMap<NodeId, u64>,
+    durable: Map<NodeId, u64>,
 }
 
 impl Invariant for TransferTargetUpToDate {

@@ -1,17 +1,15 @@
 //! Leader Append-Only, Log Matching and State Machine Safety (Figure 3).
 
-use std::collections::BTreeMap;
-
 use sim::NodeId;
 use sim::check::{Invariant, Violation};
+use sim::collections::Map;
 use sim::event::{Booted, On};
 
-use super::log_map::LogMap;
 use crate::events::{Appended, Applied, Installed, Restored};
 
 /// Leader Append-Only: a leader never overwrites or deletes entries in its log (section 5.3).
 #[derive(Default)]
-pub struct LeaderAppendOnly(BTreeMap<NodeId, (u64, u64)>);
+pub struct LeaderAppendOnly(Map<NodeId, (u64, u64)>);
 
 impl Invariant for LeaderAppendOnly {
     const NAME: &'static str = "leader-append-only";
@@ -36,7 +34,7 @@ impl Invariant for LeaderAppendOnly {
 /// Log Matching: two logs with an entry of the same index and term agree up to that entry (section 5.3). It suffices,
 /// by induction, that entries of the same index and term have the same content and follow an entry of the same term.
 #[derive(Default)]
-pub struct LogMatching(LogMap<(u64, u64), (u64, u64)>);
+pub struct LogMatching(Map<(u64, u64), (u64, u64)>);
 
 impl Invariant for LogMatching {
     const NAME: &'static str = "log-matching";
@@ -44,7 +42,7 @@ impl Invariant for LogMatching {
     fn subscribe(on: &mut On<Self>) {
         on.event::<Appended>(|this, _, event| {
             let Appended { index, term, prev_term, hash, .. } = *event;
-            let first = *this.0.get_or_insert((index, term), (prev_term, hash));
+            let first = *this.0.entry((index, term)).or_insert((prev_term, hash));
             if first.0 != prev_term {
                 let text = format!(
                     "entry {index} of term {term} follows one of term {prev_term}, and one of {} elsewhere",
@@ -64,8 +62,8 @@ impl Invariant for LogMatching {
 /// a server applies every entry once, in order (`order`), and never installs a snapshot older than its state (`back`).
 #[derive(Default)]
 pub struct StateMachineSafety {
-    entries: LogMap<u64, (u64, u64)>,
-    applied: BTreeMap<NodeId, u64>,
+    entries: Map<u64, (u64, u64)>,
+    applied: Map<NodeId, u64>,
 }
 
 impl Invariant for StateMachineSafety {
@@ -92,7 +90,7 @@ impl Invariant for StateMachineSafety {
                 return Err(Violation::about("order", text));
             }
             *applied = index;
-            let first = *this.entries.get_or_insert(index, (term, hash));
+            let first = *this.entries.entry(index).or_insert((term, hash));
             if first == (term, hash) {
                 return Ok(());
             }

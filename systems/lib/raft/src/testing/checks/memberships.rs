@@ -1,10 +1,7 @@
 //! The memberships in each server's log, rebuilt from its entries, independently of the server's own view.
 
-use std::collections::BTreeMap;
-
 use sim::NodeId;
-
-use super::log_map::LogMap;
+use sim::collections::Map;
 
 /// A membership.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -38,7 +35,7 @@ impl Voters {
 /// The memberships in each server's log, by index.
 #[derive(Default)]
 pub struct Memberships {
-    logs: BTreeMap<NodeId, LogMap<u64, Voters>>,
+    logs: Map<NodeId, Map<u64, Voters>>,
     /// The highest index in `logs` so far. Nearly all appends are behind it.
     highest: u64,
 }
@@ -49,7 +46,7 @@ impl Memberships {
         if index <= self.highest
             && let Some(log) = self.logs.get_mut(&node)
         {
-            log.truncate(index);
+            log.split_off(&index);
         }
     }
 
@@ -58,7 +55,7 @@ impl Memberships {
     pub fn has(&mut self, node: NodeId, index: u64, base: bool, voters: Voters) {
         let log = self.logs.entry(node).or_default();
         if base {
-            *log = LogMap::default();
+            *log = Map::default();
         }
         log.insert(index, voters);
         self.highest = self.highest.max(index);
@@ -66,7 +63,7 @@ impl Memberships {
 
     /// The latest membership in a server's log.
     pub fn in_force(&self, node: NodeId) -> Option<&Voters> {
-        self.logs.get(&node)?.last().map(|(_, voters)| voters)
+        self.logs.get(&node)?.last_key_value().map(|(_, voters)| voters)
     }
 }
 

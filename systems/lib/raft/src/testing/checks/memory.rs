@@ -1,9 +1,8 @@
 //! The state of each server: votes, terms, indexes and durable entries must survive crashes and never go back.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use sim::NodeId;
 use sim::check::{Invariant, Violation};
+use sim::collections::{Map, Set};
 use sim::event::{Booted, Crashed, On};
 use sim::fs::{self, Loss};
 use storage::snapshot;
@@ -15,7 +14,7 @@ use crate::events::{
 /// A server votes for at most one candidate in a term, across all its incarnations (Figure 2, RequestVote RPC), and
 /// restarts with its last vote.
 #[derive(Default)]
-pub struct DurableVote(BTreeMap<(NodeId, u64), u64>);
+pub struct DurableVote(Map<(NodeId, u64), u64>);
 
 impl Invariant for DurableVote {
     const NAME: &'static str = "durable-vote";
@@ -45,8 +44,8 @@ impl Invariant for DurableVote {
 #[derive(Default)]
 pub struct Monotonic {
     /// The highest term that each server has acted in.
-    terms: BTreeMap<NodeId, u64>,
-    committed: BTreeMap<NodeId, u64>,
+    terms: Map<NodeId, u64>,
+    committed: Map<NodeId, u64>,
 }
 
 impl Monotonic {
@@ -126,18 +125,18 @@ impl Invariant for Ordering {
 #[derive(Default)]
 pub struct Durability {
     /// Index and term of the last durable entry.
-    durable: BTreeMap<NodeId, (u64, u64)>,
+    durable: Map<NodeId, (u64, u64)>,
     /// Whether the server's disk was ever wiped.
-    wiped: BTreeMap<NodeId, bool>,
+    wiped: Map<NodeId, bool>,
     /// Servers that have started at least once. Other servers cannot have promised anything.
-    started: BTreeSet<NodeId>,
+    started: Set<NodeId>,
     /// The snapshots that servers have made from their own logs.
-    own: BTreeSet<(NodeId, u64)>,
+    own: Set<(NodeId, u64)>,
 }
 
 impl Durability {
     fn is_excused(&self, node: NodeId) -> bool {
-        let mut snapshots = BTreeMap::new();
+        let mut snapshots = Map::new();
         for path in fs::crash_image(node, Loss::Nothing).paths() {
             let is_damaged = fs::damaged_file(node, path);
             if is_damaged && path.contains("/log/") {

@@ -14,7 +14,6 @@ mod disks;
 mod histories;
 mod leaders;
 mod leading;
-mod log_map;
 mod logs;
 mod memberships;
 mod memory;
@@ -27,8 +26,6 @@ mod states;
 pub use disks::CommittedOnDisks;
 pub use leaders::{ElectionSafety, Leader, LeaderCompleteness};
 pub use leading::{FastBackup, TransferTargetUpToDate};
-#[doc(hidden)]
-pub use log_map::LogMap;
 pub use logs::{LeaderAppendOnly, LogMatching, StateMachineSafety};
 pub use memory::{Durability, DurableVote, Monotonic, Ordering};
 pub use outcomes::{CertainOutcomes, Settled};

@@ -1,7 +1,6 @@
 //! Protection from faults: see [`MajorityOfDisks`].
 
-use std::collections::BTreeSet;
-
+use sim::collections::Set;
 use sim::event::On;
 use sim::system::Protect;
 use sim::{GroupId, NodeId};
@@ -18,10 +17,10 @@ pub struct MajorityOfDisks {
     /// The group of the disks.
     group: Option<GroupId>,
     /// Every server that was ever a member.
-    members: BTreeSet<u64>,
-    voters: BTreeSet<u64>,
+    members: Set<u64>,
+    voters: Set<u64>,
     changed: bool,
-    lost: BTreeSet<NodeId>,
+    lost: Set<NodeId>,
 }
 
 impl Protect for MajorityOfDisks {
@@ -46,7 +45,7 @@ impl Protect for MajorityOfDisks {
 
     fn disks(&self) -> Vec<Vec<NodeId>> {
         if self.changed {
-            let mut all: BTreeSet<NodeId> = self.members.iter().map(|&id| NodeId::new(id as u16)).collect();
+            let mut all: Set<NodeId> = self.members.iter().map(|&id| NodeId::new(id as u16)).collect();
             all.extend(self.group.map(GroupId::nodes).unwrap_or_default());
             return all.into_iter().map(|server| vec![server]).collect();
         }

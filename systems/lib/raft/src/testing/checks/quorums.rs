@@ -1,8 +1,7 @@
 //! Quorums: leaders have one, and successive memberships have no disjoint ones.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use sim::check::{Invariant, Violation};
+use sim::collections::{Map, Set};
 use sim::event::On;
 
 use super::memberships::{Memberships, Voters};
@@ -15,9 +14,9 @@ use crate::events::{Appended, BecameLeader, Members, MembersApplied, Voted};
 #[derive(Default)]
 pub struct Quorums {
     memberships: Memberships,
-    votes: BTreeMap<(u64, u64), BTreeSet<u64>>,
+    votes: Map<(u64, u64), Set<u64>>,
     /// The committed memberships by index. The initial membership has index 0.
-    committed: BTreeMap<u64, Voters>,
+    committed: Map<u64, Voters>,
 }
 
 impl Invariant for Quorums {
@@ -62,7 +61,7 @@ impl Invariant for Quorums {
         });
         on.event::<BecameLeader>(|this, moment, event| {
             let me = moment.node.index() as u64;
-            let none = BTreeSet::new();
+            let none = Set::new();
             let votes = this.votes.get(&(event.term, me)).unwrap_or(&none);
             match this.memberships.in_force(moment.node) {
                 Some(voters) if !voters.decided(|id| id == me || votes.contains(&id)) => Err(Violation::about(

@@ -1,9 +1,8 @@
 //! Read indexes: see [`FreshReads`].
 
-use std::collections::BTreeMap;
-
 use sim::NodeId;
 use sim::check::{Invariant, Violation};
+use sim::collections::Map;
 use sim::event::On;
 
 use crate::events::{Committed, ReadIndexReceived, ReadIndexRequested};
@@ -14,7 +13,7 @@ use crate::events::{Committed, ReadIndexReceived, ReadIndexRequested};
 pub struct FreshReads {
     committed: u64,
     /// The highest commit index when each read was requested.
-    asked: BTreeMap<(NodeId, u64), u64>,
+    asked: Map<(NodeId, u64), u64>,
 }
 
 impl Invariant for FreshReads {

@@ -1,9 +1,9 @@
 //! Replicated states and acknowledged commands.
 
 use sim::check::{Invariant, Violation};
+use sim::collections::Map;
 use sim::event::On;
 
-use super::log_map::LogMap;
 use crate::events::{Applied, State};
 
 sim::event! {
@@ -18,7 +18,7 @@ sim::event! {
 
 /// State machines at the same index have executed the same commands, also those restored from a snapshot.
 #[derive(Default)]
-pub struct SameState(LogMap<u64, (u64, u64)>);
+pub struct SameState(Map<u64, (u64, u64)>);
 
 impl Invariant for SameState {
     const NAME: &'static str = "same-state";
@@ -26,7 +26,7 @@ impl Invariant for SameState {
     fn subscribe(on: &mut On<Self>) {
         on.event::<State>(|this, _, event| {
             let State { index, count, hash } = *event;
-            let first = *this.0.get_or_insert(index, (count, hash));
+            let first = *this.0.entry(index).or_insert((count, hash));
             if first == (count, hash) {
                 return Ok(());
             }
@@ -40,16 +40,16 @@ impl Invariant for SameState {
 
 /// An acknowledged command is the command applied at its index.
 #[derive(Default)]
-pub struct AckedIsApplied(LogMap<u64, u64>);
+pub struct AckedIsApplied(Map<u64, u64>);
 
 impl Invariant for AckedIsApplied {
     const NAME: &'static str = "acked-is-applied";
 
     fn subscribe(on: &mut On<Self>) {
         on.fold::<Applied>(|this, _, event| {
-            this.0.get_or_insert(event.index, event.hash);
+            this.0.entry(event.index).or_insert(event.hash);
         });
-        on.event::<Acked>(|this, _, event| match this.0.get(event.index) {
+        on.event::<Acked>(|this, _, event| match this.0.get(&event.index) {
             Some(hash) if *hash == event.hash => Ok(()),
             Some(_) => {
                 Err(Violation::new(format!("acknowledged another command than the one applied at {}", event.index)))

@@ -1,12 +1,13 @@
 //! A cluster of cores with disks and a network of plain data: what the core does without any simulator, step by step.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 
 use bytes::Bytes;
 use raft::core::{Core, Output, Persist, Restored};
 use raft::membership::Membership;
 use raft::messages::{Entry, HardState, Message, Payload, Position, SnapshotMeta};
 use raft::{Config, Id, Index, Term};
+use sim::collections::{Map, Set};
 use sim::seed::{Seed, Sequence};
 
 /// The random choices of one run, from its seed alone.
@@ -54,15 +55,15 @@ pub struct Server {
     /// All that was applied: what a snapshot would hold.
     pub applied: Vec<(Index, Bytes)>,
     incoming: Vec<u8>,
-    pub reads: BTreeMap<u64, Option<Index>>,
+    pub reads: Map<u64, Option<Index>>,
 }
 
 pub struct Cluster {
     pub config: Config,
-    pub servers: BTreeMap<Id, Server>,
+    pub servers: Map<Id, Server>,
     pub network: Vec<Message>,
     pub rng: Rng,
-    pub cut: BTreeSet<(Id, Id)>,
+    pub cut: Set<(Id, Id)>,
     /// Percent of messages.
     pub lost: u64,
     pub duplicated: u64,
@@ -71,8 +72,8 @@ pub struct Cluster {
     /// Percent of writes that are finished in a step.
     pub written: u64,
     pub compact_every: u64,
-    pub leaders: BTreeMap<Term, Id>,
-    pub committed: BTreeMap<Index, (Term, Payload)>,
+    pub leaders: Map<Term, Id>,
+    pub committed: Map<Index, (Term, Payload)>,
     pub sent: u64,
 }
 
@@ -82,17 +83,17 @@ impl Cluster {
         let snapshot = SnapshotMeta { last: Position::default(), membership: Membership::of(ids.iter().copied()) };
         let mut cluster = Cluster {
             config,
-            servers: BTreeMap::new(),
+            servers: Map::new(),
             network: Vec::new(),
             rng: Rng::new(seed),
-            cut: BTreeSet::new(),
+            cut: Set::new(),
             lost: 0,
             duplicated: 0,
             delivered: 100,
             written: 100,
             compact_every: u64::MAX,
-            leaders: BTreeMap::new(),
-            committed: BTreeMap::new(),
+            leaders: Map::new(),
+            committed: Map::new(),
             sent: 0,
         };
         for id in ids {
@@ -109,7 +110,7 @@ impl Cluster {
             writing: VecDeque::new(),
             applied: Vec::new(),
             incoming: Vec::new(),
-            reads: BTreeMap::new(),
+            reads: Map::new(),
         };
         self.servers.insert(id, server);
         self.boot(id);

@@ -1,10 +1,10 @@
 //! Power that is lost between a promise and the write that it needs. A sync takes so long here that a server which
 //! answers before it is caught.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use raft::Term;
+use sim::collections::Map;
 use sim::fs::DiskConfig;
 use sim::{Latency, Time};
 
@@ -45,7 +45,7 @@ fn what_was_applied_survives_the_loss_of_power() {
 
 /// Who led in which term.
 #[derive(Default)]
-struct Leaders(BTreeMap<Term, usize>);
+struct Leaders(Map<Term, usize>);
 
 impl Leaders {
     /// Looks at all servers, cut off or not. Who leads among those that are connected.

@@ -1,8 +1,7 @@
 //! What the servers applied, and whether they agree about it.
 
-use std::collections::BTreeSet;
-
 use raft::Index;
+use sim::collections::Set;
 
 /// What an entry says: a command, or nothing.
 pub type Content = Option<Vec<u8>>;
@@ -93,7 +92,7 @@ impl Record {
 
     /// How many different commands were applied. One that was given again may be there twice.
     pub fn different_commands(&self) -> u64 {
-        self.agreed.iter().flatten().collect::<BTreeSet<_>>().len() as u64
+        self.agreed.iter().flatten().collect::<Set<_>>().len() as u64
     }
 
     /// How many of the entries up to there are commands: a leader may begin its term with an entry of its own.

@@ -1,11 +1,11 @@
 //! What a tester does inside the world: a machine of its own that asks servers and looks at what they applied.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
 use raft::{Index, Term};
+use sim::collections::Map;
 use sim::{NodeId, rand, rpc, task, time};
 pub use testkit::experiments::{Result, ensure, ms};
 
@@ -102,7 +102,7 @@ impl Servers {
     pub async fn leader(&self) -> Result<usize> {
         for _ in 0..10 {
             time::sleep(rand::duration(ms(450), ms(550))).await;
-            let mut leaders: BTreeMap<Term, Vec<usize>> = BTreeMap::new();
+            let mut leaders: Map<Term, Vec<usize>> = Map::new();
             for server in self.connected() {
                 if let Some(status) = self.status(server).await.filter(|status| status.leads) {
                     leaders.entry(status.term).or_default().push(server);
