@@ -34,7 +34,7 @@ impl Change {
         let mut groups = before.groups.clone();
         let is_placed = match self {
             Change::Join(joining) => {
-                groups.extend(joining);
+                groups.extend(joining.clone());
                 true
             }
             Change::Leave(leaving) => {
@@ -171,7 +171,7 @@ impl Controller {
                 if joining.values().any(|weight| *weight == 0) {
                     return Err(Refusal::NoSuch);
                 }
-                groups.extend(joining);
+                groups.extend(joining.clone());
                 Cause::Join
             }
             Change::Leave(leaving) => {
