@@ -10,8 +10,10 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use sim::{Stream, Time};
 
 use crate::commands::console::Console;
-use crate::report::sweep::Files;
+use crate::report::sweep::{Files, screen};
 use crate::runner::batch::Batch;
+use crate::runner::registry::Registry;
+use crate::runner::sweep::summary::Summary;
 use crate::runner::worker::Workers;
 use crate::runner::worker::limits::{Limits, Memory};
 
@@ -67,6 +69,12 @@ impl Parallel {
 /// The reports of a sweep.
 #[derive(Debug, Args)]
 pub(crate) struct Reports {
+    /// Print JSON, one object per line; the last is the summary
+    #[arg(long)]
+    pub json: bool,
+    /// Print all scenarios, counters, percentiles, coverage and probes
+    #[arg(short, long, conflicts_with = "json")]
+    verbose: bool,
     /// Write a JUnit report, with a test suite per system and a test case per scenario
     #[arg(long, value_name = "FILE")]
     junit: Option<PathBuf>,
@@ -76,6 +84,19 @@ pub(crate) struct Reports {
 }
 
 impl Reports {
+    /// Prints the summary as these flags ask.
+    ///
+    /// # Errors
+    ///
+    /// If the output cannot be written.
+    pub(crate) fn print(&self, summary: &Summary, registry: &Registry<'_>, console: &Console) -> anyhow::Result<()> {
+        if self.json {
+            console.json(summary)
+        } else {
+            console.print(&screen::text(summary, registry, console.width(), self.verbose))
+        }
+    }
+
     /// The files that these flags ask for.
     ///
     /// # Errors

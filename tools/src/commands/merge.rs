@@ -15,7 +15,6 @@ use crate::base::exit::{BadInput, Exit};
 use crate::base::text;
 use crate::commands::console::Console;
 use crate::commands::flags::Reports;
-use crate::report::sweep::screen;
 use crate::runner::pool::shard::Shard;
 use crate::runner::registry::Registry;
 use crate::runner::sweep::summary::Summary;
@@ -27,9 +26,6 @@ pub(crate) struct MergeArgs {
     /// The outputs of `cargo dst sweep --seeds N --shard slice:I/N --json`, one file per shard
     #[arg(value_name = "FILE", required = true)]
     pub files: Vec<PathBuf>,
-    /// Print the summary as JSON
-    #[arg(long)]
-    pub json: bool,
     /// Exit with 0 if every planted bug of the sweep was found, and with 1 if one was not
     #[arg(long)]
     pub expect_found: bool,
@@ -54,7 +50,7 @@ The files must cover all shards, from the same build, with the same seeds, scena
 ///
 /// If the files are not the shards of one sweep, or the output cannot be written.
 pub(crate) fn run(args: &MergeArgs, registry: &Registry<'_>, console: &Console) -> Result<Exit> {
-    let pages = args.reports.files()?;
+    let files = args.reports.files()?;
     let mut parts = Vec::new();
     for file in &args.files {
         parts.push(Part::read(file)?);
@@ -68,13 +64,9 @@ pub(crate) fn run(args: &MergeArgs, registry: &Registry<'_>, console: &Console) 
         return Err(BadInput::error("these shards searched for no planted bug", help));
     }
     // A write error must not hide the summary.
-    let paged = pages.write(&summary);
-    if args.json {
-        console.json(&summary)?;
-    } else {
-        console.print(&screen::text(&summary, registry, console.width()))?;
-    }
-    paged?;
+    let filed = files.write(&summary);
+    args.reports.print(&summary, registry, console)?;
+    filed?;
     for line in &unfinished {
         console.say(&format!("not complete: {line}\n"));
     }

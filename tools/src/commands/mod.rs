@@ -33,7 +33,7 @@ use std::ffi::OsString;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use anyhow::{Result, anyhow};
-use clap::{CommandFactory, Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use sim::DynSystem;
 
 use crate::base::exit::Exit;
@@ -60,7 +60,7 @@ enum Command {
     List(list::ListArgs),
     /// Run scenarios with many seeds, and report the bugs found
     Sweep(sweep::SweepArgs),
-    /// Repeat the run of one seed, and explain it
+    /// Repeat the run of one seed, with its faults and its trace
     Replay(replay::ReplayArgs),
     /// Find the smallest scenario that still fails as a seed does
     Shrink(shrink::ShrinkArgs),
@@ -74,19 +74,19 @@ enum Command {
     Export(export::ExportArgs),
     /// Measure how soon the planted bugs are found
     Bugs(bugs::BugsArgs),
-    /// Weaken the world, and see whether a scenario notices
+    /// Mutate the environment, and see whether a scenario notices
     Mutate(mutate::MutateArgs),
     /// Run a scenario with two systems, and show what their clients saw
     Compare(compare::CompareArgs),
     /// Validate scenarios without running them
     Check(check::CheckArgs),
-    /// Judge a history that another program has recorded
+    /// Check a Jepsen history for linearizability or isolation
     CheckHistory(check_history::CheckHistoryArgs),
     /// Write a scenario or a system to start from
     New(new::NewArgs),
     /// Merge the shards of a sweep
     Merge(merge::MergeArgs),
-    /// Keep runs for regression tests, and run them again
+    /// Keep runs as regression tests, and run them again
     #[command(subcommand)]
     Corpus(corpus::Command),
     /// Print the scenario format as a JSON schema, for editors
@@ -99,14 +99,36 @@ enum Command {
     Worker,
 }
 
+/// The commands, as the help groups them.
+const GROUPS: [(&str, &[&str]); 4] = [
+    ("Find bugs", &["sweep", "merge", "compare", "check-history"]),
+    ("Understand a failure", &["replay", "shrink", "explain", "diff", "likelihood", "export"]),
+    ("Write scenarios and systems", &["list", "new", "check", "schema", "completions"]),
+    ("Keep the tests effective", &["corpus", "bugs", "mutate"]),
+];
+
+/// Parses the arguments. clap has no groups of commands, so the help gets them from a template.
+fn parse(args: Vec<OsString>) -> Result<Cli, clap::Error> {
+    let cli = Cli::command();
+    let (header, literal) = (cli.get_styles().get_header(), cli.get_styles().get_literal());
+    let mut template = "{about-with-newline}\n{usage-heading} {usage}\n".to_owned();
+    for (title, names) in GROUPS {
+        template += &format!("\n{header}{title}:{header:#}\n");
+        for name in names {
+            let about = cli.find_subcommand(name).and_then(clap::Command::get_about).expect("a command with help");
+            template += &format!("  {literal}{name:<13}{literal:#}  {about}\n");
+        }
+    }
+    template += &format!("\n{header}Options:{header:#}\n{{options}}{{after-help}}");
+    Cli::from_arg_matches(&cli.help_template(template).try_get_matches_from(args)?)
+}
+
 const EXAMPLES: &str = "\
 Examples:
-  cargo dst list                                 list systems, scenarios and faults
   cargo dst sweep                                run all scenarios for a minute
-  cargo dst replay scenarios/kv/crash.toml 17    explain the run of seed 17
+  cargo dst replay scenarios/kv/crash.toml 17    repeat the run of seed 17
   cargo dst new scenario kv slow-leader          write a scenario to start from
-  cargo dst check                                validate all scenarios
-  cargo dst corpus run                           repeat the kept runs, search for known bugs
+  cargo dst sweep --help                         show the flags and examples of a command
 
 Exit codes:
   0  no bug found
@@ -131,7 +153,7 @@ pub(crate) fn main(systems: &[Box<dyn DynSystem>]) -> Exit {
 
 /// Parses the arguments, runs the command, and prints its error.
 pub(crate) fn run(args: Vec<OsString>, systems: &[Box<dyn DynSystem>], console: &Console, workers: Workers) -> Exit {
-    let done = match Cli::try_parse_from(args) {
+    let done = match parse(args) {
         // clap reports help and version as errors and knows their output stream.
         Err(error) if error.use_stderr() => Err(error::Usage(error).into()),
         Err(help) => console
@@ -176,5 +198,16 @@ mod tests {
     #[test]
     fn the_flags_go_together() {
         Cli::command().debug_assert();
+    }
+
+    #[test]
+    fn each_command_is_in_one_group() {
+        let cli = Cli::command();
+        let shown = cli.get_subcommands().filter(|command| !command.is_hide_set());
+        let mut all: Vec<&str> = shown.map(clap::Command::get_name).collect();
+        let mut grouped = GROUPS.map(|(_, names)| names).concat();
+        all.sort_unstable();
+        grouped.sort_unstable();
+        assert_eq!(grouped, all);
     }
 }

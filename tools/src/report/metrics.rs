@@ -29,7 +29,18 @@ pub(crate) struct Line {
 /// The number of fault kinds shown: the kinds with the longest recovery.
 const SLOWEST: usize = 3;
 
+/// The legend of [`Figures::headlines`].
+pub(crate) const HEADLINES: &str = "consistency latency, recovery time: p99; load balance: median of max/mean";
+
 impl Figures {
+    /// One number for each of consistency, recovery and balance; `-` where nothing was measured.
+    pub(crate) fn headlines(&self) -> [String; 3] {
+        let p99 = |ns: &Percentiles<u64>| (ns.count > 0).then(|| short(ns.p99));
+        let consistency = self.consistency.as_ref().and_then(|consistency| p99(&consistency.latency_ns));
+        let balance = self.balance.as_ref().map(|balance| format!("{:.2}", balance.max_over_mean.p50));
+        [consistency, p99(&self.recovery_of_all.time_ns), balance].map(|cell| cell.unwrap_or_else(|| "-".to_owned()))
+    }
+
     /// A line for each measured metric.
     pub(crate) fn lines(&self) -> Vec<Line> {
         let mut lines: Vec<Line> = self.consistency_line().into_iter().collect();
@@ -161,6 +172,7 @@ mod tests {
     fn a_reader_gets_a_few_lines() {
         let figures = Figures::from(&metrics());
         insta::assert_snapshot!(format!("{}\n{}", head("metrics"), table([("kv", figures.lines())])));
+        assert_eq!(figures.headlines(), ["99.1ms", "69.7ms", "1.50"]);
         let names: Vec<String> = figures.all_lines().into_iter().map(|line| line.name).collect();
         let expected = [
             "consistency",
@@ -191,6 +203,7 @@ mod tests {
     #[test]
     fn what_was_not_measured_has_no_line() {
         let figures = Figures::from(&Metrics::default());
+        assert_eq!(figures.headlines(), ["-"; 3]);
         assert!(figures.lines().is_empty() && figures.all_lines().is_empty());
         assert_eq!(table([("kv", figures.lines())]), "");
     }

@@ -3,6 +3,7 @@
 mod out;
 mod progress;
 
+use std::collections::BTreeSet;
 use std::num::NonZeroU64;
 use std::ops::{ControlFlow, Range};
 use std::path::PathBuf;
@@ -20,7 +21,6 @@ use crate::base::{cpu, text};
 use crate::commands::console::Console;
 use crate::commands::error;
 use crate::commands::flags::{Known, Parallel, Planted, Reports, duration};
-use crate::report::sweep::screen;
 use crate::runner::batch::Batch;
 use crate::runner::pool::lane::Lane;
 use crate::runner::pool::plan::Plan;
@@ -76,9 +76,6 @@ pub(crate) struct SweepArgs {
     /// Stop after N runs that did not pass
     #[arg(long, value_name = "N")]
     pub max_failures: Option<NonZeroU64>,
-    /// Print JSON, one object per line; the last is the summary
-    #[arg(long)]
-    pub json: bool,
     #[command(flatten)]
     pub reports: Reports,
     /// Write a folder in DIR for each distinct bug, with the scenario, trace and history of its shortest run
@@ -101,6 +98,8 @@ Examples:
   cargo dst sweep scenarios/kv --planted rsm.executes-again --fail-fast
   # in CI: fail unless it is found within 200 seeds
   cargo dst sweep scenarios/kv --planted rsm.executes-again --seeds 200 --expect-found
+  # with every scenario, counter, percentile and probe
+  cargo dst sweep scenarios/kv --seeds 200 --verbose
   # look behind a failure that ends most runs
   cargo dst sweep scenarios/kv/crash.toml --seeds 100 --known liveness:final
   # a system with long runs that need much memory
@@ -154,7 +153,7 @@ pub(crate) fn run(args: &SweepArgs, registry: &Registry<'_>, console: &Console, 
     planted.dedup();
     registry.check_planted(&planted)?;
     let targets = targets(args, &planted, registry, console)?;
-    let pages = args.reports.files()?;
+    let files = args.reports.files()?;
     let out = args.out.as_deref().map(Out::check).transpose()?;
     let batch = args.parallel.batch(workers, console).interruptible()?;
     let (jobs, stop) = (batch.jobs, &batch.stop);
@@ -162,13 +161,14 @@ pub(crate) fn run(args: &SweepArgs, registry: &Registry<'_>, console: &Console, 
     let runners = batch.runners(&tasks)?;
     let frozen = targets.iter().map(|target| target.loaded.frozen.as_ref().map(|frozen| frozen.seed));
     let plan = Plan::new(args.seeds.clone(), args.lasts, args.shard, frozen.collect());
+    console.say(&announcement(args, &targets, &plan));
     let cpu_before = cpu::used();
     let mut sweep = Sweep {
         tally: Tally::new(&plan, &targets, &planted, stop_after(args)),
         progress: Progress::new(console, &plan),
         targets: &targets,
         console,
-        json: args.json,
+        json: args.reports.json,
         written: Ok(()),
     };
     let lane = || match args.verify {
@@ -190,14 +190,27 @@ pub(crate) fn run(args: &SweepArgs, registry: &Registry<'_>, console: &Console, 
     let batch = Batch { stop: stop.renewed(), ..batch };
     let shrinks = !args.no_shrink && !summary.interrupted;
     let bundles = out.map_or(Ok(Vec::new()), |out| out.write(&mut summary, &targets, &batch, shrinks));
-    let paged = pages.write(&summary);
-    if args.json {
-        console.json(&summary)?;
-    } else {
-        console.print(&screen::text(&summary, registry, console.width()))?;
-    }
-    paged?;
+    let filed = files.write(&summary);
+    args.reports.print(&summary, registry, console)?;
+    filed?;
     Ok(conclude(args, &summary, &bundles?, bad_scenario, console))
+}
+
+/// What the sweep is about to run, in one line.
+fn announcement(args: &SweepArgs, targets: &[Target<'_>], plan: &Plan) -> String {
+    let systems: BTreeSet<&str> = targets.iter().map(|target| target.loaded.scenario.system()).collect();
+    let systems = match systems.first() {
+        Some(only) if systems.len() == 1 => (*only).to_owned(),
+        _ => text::count(systems.len() as u64, "system"),
+    };
+    let extent = [
+        plan.seeds().map(|_| text::count(plan.total(), "run")),
+        plan.budget().map(|budget| format!("for {}", humantime::format_duration(budget))),
+        plan.shard().map(|shard| shard.to_string()),
+        args.verify.then(|| "each run twice".to_owned()),
+    ];
+    let extent: Vec<String> = extent.into_iter().flatten().collect();
+    format!("sweeping {} of {systems}: {}\n", text::count(targets.len() as u64, "scenario"), extent.join(", "))
 }
 
 fn stop_after(args: &SweepArgs) -> StopAfter {

@@ -8,8 +8,10 @@ use crate::commands::console::Console;
 use crate::runner::pool::plan::Plan;
 use crate::runner::sweep::tally::Counts;
 
-/// How often a line is written to a log.
-const LINE_EVERY: Duration = Duration::from_secs(5);
+/// The time until the first line of a log. The intervals then double, so that a short sweep writes few lines.
+const FIRST_INTERVAL: Duration = Duration::from_secs(5);
+/// The longest time between two lines of a log.
+const MAX_INTERVAL: Duration = Duration::from_secs(60);
 
 /// After how long without a result the run that is waited for is named.
 const SLOW: Duration = Duration::from_secs(2);
@@ -20,6 +22,7 @@ pub(crate) struct Progress<'a> {
     plan: &'a Plan,
     bar: Option<ProgressBar>,
     last_line: Instant,
+    interval: Duration,
     /// How many runs there were when their number last changed, and when that was.
     moved: (u64, Instant),
 }
@@ -34,7 +37,7 @@ impl<'a> Progress<'a> {
             ProgressBar::with_draw_target(Some(length), ProgressDrawTarget::stderr_with_hz(5)).with_style(style)
         });
         console.show(bar.clone());
-        Progress { console, plan, bar, last_line: Instant::now(), moved: (0, Instant::now()) }
+        Progress { console, plan, bar, last_line: Instant::now(), interval: FIRST_INTERVAL, moved: (0, Instant::now()) }
     }
 
     /// Shows the progress. `waited_for` names the next run to be counted; a slow run delays the counting of later runs.
@@ -62,7 +65,8 @@ impl<'a> Progress<'a> {
                     bar.set_message(format!("{} of {}{slow}", counts.line(), self.plan.total()));
                 }
             }
-        } else if self.last_line.elapsed() >= LINE_EVERY {
+        } else if self.last_line.elapsed() >= self.interval {
+            self.interval = (self.interval * 2).min(MAX_INTERVAL);
             self.last_line = Instant::now();
             self.console.say(&format!("{:>4}s  {}{slow}\n", elapsed.as_secs(), counts.line()));
         }

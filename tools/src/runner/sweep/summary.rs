@@ -354,11 +354,6 @@ impl Summary {
 }
 
 impl ScenarioRow {
-    /// Whether there were runs, and all passed.
-    pub(crate) fn held(&self) -> bool {
-        self.counts.passed == self.counts.runs && self.counts.runs > 0 && self.harness_failures == 0
-    }
-
     /// The runs that passed in spite of a declared or known failure.
     pub(crate) fn declared(&self) -> Option<String> {
         let runs = text::count(self.dose.get(DECLARED).copied().unwrap_or(0), "run");

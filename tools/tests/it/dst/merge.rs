@@ -71,11 +71,14 @@ fn the_screen_of_the_sum_is_the_screen_of_one_sweep() {
         let lines = ended.out.lines().filter(|line| !line.contains(" runs/s, "));
         lines.map(str::to_owned).collect::<Vec<_>>()
     };
-    let whole = dst("sweep tests/scenarios tests/others/unmet.toml --seeds 20").expect(Exit::BugFound);
-    let (_folder, files) = shards("tests/scenarios tests/others/unmet.toml --seeds 20", 3);
-    let sum = merge(&files, "").expect(Exit::BugFound);
-    assert_eq!(without_speed(&sum), without_speed(&whole));
-    assert_eq!(sum.err, "");
+    let flags = "tests/scenarios tests/others/unmet.toml --seeds 20";
+    let (_folder, files) = shards(flags, 3);
+    for verbose in ["", "--verbose"] {
+        let whole = dst(&format!("sweep {flags} {verbose}")).expect(Exit::BugFound);
+        let sum = merge(&files, verbose).expect(Exit::BugFound);
+        assert_eq!(without_speed(&sum), without_speed(&whole));
+        assert_eq!(sum.err, "");
+    }
 }
 
 #[test]

@@ -12,6 +12,7 @@ mod list;
 mod merge;
 mod pages;
 mod replay;
+mod screen;
 mod shrink;
 mod sweep;
 mod system;

@@ -9,12 +9,6 @@ use tools::Exit;
 use super::system::Misdeclared;
 use super::{Ended, dst, dst_of};
 
-/// The sweep without what depends on the machine.
-fn redacted(ended: &Ended) -> String {
-    let lines = ended.out.lines().map(|line| if line.contains(" runs/s, ") { "[throughput]" } else { line });
-    lines.collect::<Vec<_>>().join("\n")
-}
-
 /// The summary without what depends on the machine.
 pub fn lasting(ended: &Ended) -> Value {
     let mut summary = ended.last();
@@ -25,12 +19,6 @@ pub fn lasting(ended: &Ended) -> Value {
         assert!(row.as_object_mut().unwrap().remove("run_seconds").is_some());
     }
     summary
-}
-
-#[test]
-fn the_screen_says_what_broke_and_how_to_replay_it() {
-    let ended = dst("sweep tests/scenarios --seeds 20").expect(Exit::BugFound);
-    insta::assert_snapshot!(redacted(&ended));
 }
 
 #[test]
@@ -323,8 +311,9 @@ fn what_only_worker_processes_can_do_is_not_ignored_without_them() {
 
 #[test]
 fn a_sweep_says_when_more_seeds_reach_nothing_new() {
-    let out = dst("sweep tests/scenarios/calm.toml --seeds 130").expect(Exit::Passed).out;
+    let out = dst("sweep tests/scenarios/calm.toml --seeds 130 --verbose").expect(Exit::Passed).out;
     assert!(out.contains("new ones in 0 of the last 100 seeds: saturated"), "{out}");
+    assert!(out.contains("1 scenario saturated"), "{out}");
     let summary = dst("sweep tests/scenarios/calm.toml tests/scenarios/crash.toml --seeds 101 --json").last();
     let situations = |row: usize| summary["scenarios"][row]["saturation"]["situations"].as_u64().unwrap();
     assert!(0 < situations(0) && situations(0) < situations(1), "crashes are situations");

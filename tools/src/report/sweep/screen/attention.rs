@@ -1,0 +1,65 @@
+//! Findings that do not fail a sweep.
+
+use owo_colors::OwoColorize;
+
+use crate::base::text::count;
+use crate::runner::sweep::summary::{Later, Summary, Unmet};
+use crate::runner::sweep::tally::MAX_HANGS;
+
+/// Without `--verbose`, a longer list is only counted.
+const MAX_ITEMS: usize = 2;
+
+/// Findings of one kind.
+struct Topic {
+    /// What the number of items counts, in the singular.
+    noun: &'static str,
+    /// What follows the number and the noun.
+    what: &'static str,
+    /// One line for each finding, complete without the title.
+    items: Vec<String>,
+    /// The most items that are listed without `--verbose`.
+    most: usize,
+}
+
+/// At most [`MAX_ITEMS`] lines for each kind of finding, or with `is_verbose` all.
+pub(super) fn text(summary: &Summary, is_verbose: bool) -> String {
+    let (mut text, mut is_shortened) = (String::new(), false);
+    for Topic { noun, what, items, most } in topics(summary).into_iter().filter(|topic| !topic.items.is_empty()) {
+        if items.len() <= most {
+            text.extend(items.iter().map(|item| format!("  {item}\n")));
+            continue;
+        }
+        text += &format!("  {} {what}\n", count(items.len() as u64, noun));
+        text.extend(items.iter().filter(|_| is_verbose).map(|item| format!("    {item}\n")));
+        is_shortened = !is_verbose;
+    }
+    let hint = if is_shortened { " (--verbose has the lists)" } else { "" };
+    if text.is_empty() { text } else { format!("{}{hint}\n{text}", "needs attention".yellow().bold()) }
+}
+
+fn topics(summary: &Summary) -> [Topic; 7] {
+    let topic = |noun, what, items| Topic { noun, what, items, most: MAX_ITEMS };
+    let rows = || summary.scenarios.iter();
+    let abandoned = rows().filter(|row| row.abandoned);
+    let abandoned = abandoned.map(|row| format!("{}: abandoned after {MAX_HANGS} runs that hung", row.path));
+    let warnings = summary.warnings.iter().map(|warning| format!("warning: {}: {}", warning.system, warning.text));
+    let later = summary.only_later.iter().map(|Later { system, signature, count: runs }| {
+        format!("{system}: {signature} in {}, each time after another violation", count(*runs, "run"))
+    });
+    let declared = rows().filter_map(|row| Some(format!("{}: {} (counted as passed)", row.path, row.declared()?)));
+    let unmet = summary.not_yet.iter().map(|Unmet { scenario, name, expected, found }| {
+        format!("{scenario}: {name} expected {expected}, found {found} so far")
+    });
+    let never = summary.never.iter().map(|never| format!("{}! {}  {}", never.kind, never.name, never.at));
+    let saturated = rows().filter(|row| row.saturation.is_some_and(|saturation| saturation.new_seeds == 0));
+    let saturated = saturated.map(|row| row.path.clone());
+    [
+        topic("scenario", "abandoned, because runs hung", abandoned.collect()),
+        topic("warning", "about the systems", warnings.collect()),
+        topic("violation", "seen only after another one in the same run", later.collect()),
+        topic("scenario", "with declared or known failures, which count as passed", declared.collect()),
+        topic("expectation", "of [expect.sweep] not met so far; more seeds may meet them", unmet.collect()),
+        Topic { most: 0, ..topic("probe", "never held in any run", never.collect()) },
+        Topic { most: 0, ..topic("scenario", "saturated: more seeds reach nothing new", saturated.collect()) },
+    ]
+}

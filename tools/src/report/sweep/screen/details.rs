@@ -1,0 +1,93 @@
+//! What `--verbose` adds: the scenarios, the counters, the percentiles of the metrics, and the coverage.
+
+use std::collections::BTreeSet;
+
+use comfy_table::{Cell, Color};
+use owo_colors::OwoColorize;
+use sim::fault::Fault as Kind;
+use sim::scenario::{DECLARED, KNOWN};
+
+use super::{OPERATIONS, colored, numbers};
+use crate::base::text;
+use crate::report::metrics;
+use crate::runner::registry::Registry;
+use crate::runner::sweep::saturation::{Saturation, WINDOW};
+use crate::runner::sweep::summary::{ScenarioRow, Summary};
+
+/// The column in which the lists of counters begin.
+const COLUMN: usize = 14;
+
+/// The sections, of which some may be empty.
+pub(super) fn sections(summary: &Summary, registry: &Registry<'_>, width: usize) -> [String; 4] {
+    [
+        scenarios(&summary.scenarios, width),
+        counters(summary, registry, width),
+        percentiles(summary),
+        coverage(&summary.scenarios),
+    ]
+}
+
+fn scenarios(rows: &[ScenarioRow], width: usize) -> String {
+    let rows = rows.iter().map(|ScenarioRow { path, counts, .. }| {
+        vec![
+            Cell::new(path),
+            Cell::new(counts.runs),
+            colored(counts.passed, Color::Green),
+            colored(counts.failed, Color::Red),
+            colored(counts.unknown, Color::Yellow),
+        ]
+    });
+    numbers(&["scenario", "runs", "pass", "fail", "unknown"], rows, width)
+}
+
+fn counters(summary: &Summary, registry: &Registry<'_>, width: usize) -> String {
+    let descriptions = registry.entries().iter().map(|entry| &entry.description);
+    let events: BTreeSet<&str> =
+        descriptions.flat_map(|description| &description.events).map(|event| event.name.as_str()).collect();
+    let mut groups = [("faults", vec![]), ("effects", vec![]), ("operations", vec![]), ("events", vec![])];
+    for (name, times) in &summary.dose {
+        let group = match name.as_str() {
+            name if Kind::<()>::NAMES.contains(&name) => 0,
+            name if events.contains(name) => 3,
+            name if OPERATIONS.contains(&name) => 2,
+            // Already among the faults and in `ops_ok`; `--json` has them apart.
+            name if name.starts_with("op.") || name.starts_with("rule.") => continue,
+            name if summary.sometimes.contains_key(name) => continue,
+            // Declared and known failures have their own section.
+            name if name == DECLARED || name.starts_with(KNOWN) => continue,
+            _ => 1,
+        };
+        groups[group].1.push(format!("{name} {times}"));
+    }
+    let mut text = format!("{}\n", "counters".bold());
+    if groups[0].1.is_empty() {
+        groups[0].1.push("none".to_owned());
+    }
+    for (title, words) in groups.into_iter().filter(|(_, words)| !words.is_empty()) {
+        text += &text::list(width, title, COLUMN, words, ", ");
+    }
+    text
+}
+
+/// The table of metrics.
+fn percentiles(summary: &Summary) -> String {
+    let groups = summary.systems.iter().map(|(name, row)| (name.as_str(), row.metrics.lines()));
+    let table = metrics::table(groups);
+    if table.is_empty() { table } else { format!("{}\n{table}", metrics::head("metrics").bold()) }
+}
+
+/// The scenarios with the most new situations first.
+fn coverage(rows: &[ScenarioRow]) -> String {
+    let mut rows: Vec<_> = rows.iter().filter_map(|row| Some((&row.path, row.saturation?))).collect();
+    if rows.is_empty() {
+        return String::new();
+    }
+    rows.sort_by_key(|(_, saturation)| std::cmp::Reverse(saturation.new_seeds));
+    let mut text = format!("{}\n", "coverage".bold());
+    for (path, Saturation { situations, new_seeds }) in rows {
+        let advice = if new_seeds == 0 { ": saturated, vary the scenario" } else { "" };
+        text +=
+            &format!("  {path}: {situations} situations, new ones in {new_seeds} of the last {WINDOW} seeds{advice}\n");
+    }
+    text
+}

@@ -1,0 +1,125 @@
+//! What went wrong in a sweep: bugs, planted bugs, and failures of the harness.
+
+use owo_colors::OwoColorize;
+use sim::Stamp;
+
+use crate::base::text::{self, count};
+use crate::runner::sweep::failure::Failure;
+use crate::runner::sweep::planted::Search;
+use crate::runner::sweep::summary::{Harness, Summary};
+use crate::runner::sweep::tally::Fault;
+
+/// Without `--verbose`, this many bugs are shown in full.
+const FULL_BUGS: usize = 2;
+/// Without `--verbose`, this many bugs are shown at all.
+const MAX_BUGS: usize = 6;
+/// Without `--verbose`, this many failures of the harness are shown.
+const MAX_HARNESS_FAILURES: usize = 2;
+
+/// The sections, of which some may be empty.
+pub(super) fn sections(summary: &Summary, width: usize, is_verbose: bool) -> Vec<String> {
+    let limit = |limit| if is_verbose { usize::MAX } else { limit };
+    vec![
+        bugs(&summary.failures, width, limit(FULL_BUGS), limit(MAX_BUGS)),
+        planted(&summary.planted),
+        harness(summary, limit(MAX_HARNESS_FAILURES)),
+    ]
+}
+
+/// The first `full` bugs in full, and the others up to `most` with their replay lines alone.
+fn bugs(failures: &[Failure], width: usize, full: usize, most: usize) -> String {
+    if failures.is_empty() {
+        return String::new();
+    }
+    let mut text = format!("{}\n", count(failures.len() as u64, "distinct bug").red().bold());
+    text.extend(failures.iter().take(full).map(|failure| bug(failure, width)));
+    if failures.len() > full {
+        text += "\n";
+        for failure in failures.iter().take(most).skip(full) {
+            text += &format!("{}    {}\n", title(failure), failure.how_to_repeat().cyan());
+        }
+        let more = if failures.len() > most { format!("and {} more; ", failures.len() - most) } else { String::new() };
+        text += &format!("  {more}--verbose shows all in full\n");
+    }
+    text
+}
+
+fn title(failure: &Failure) -> String {
+    let how_often = match (failure.seed, failure.scenarios.len()) {
+        (None, _) => "the sweep as a whole".to_owned(),
+        (Some(_), 1) => count(failure.count, "run"),
+        (Some(_), n) => format!("{} of {n} scenarios", count(failure.count, "run")),
+    };
+    format!("  {}  {}, {how_often}\n", failure.signature.red().bold(), failure.system)
+}
+
+fn bug(failure: &Failure, width: usize) -> String {
+    let Failure { signature, scenario, .. } = failure;
+    let place = failure.seed.map_or(scenario.clone(), |seed| {
+        let at = failure.at_ns.map_or(String::new(), |at_ns| format!(" at {}", Stamp(at_ns)));
+        format!("{}{scenario} seed {seed}{at}", if failure.count > 1 { "cheapest: " } else { "" })
+    });
+    // The reason for an unmet expectation is at the end, so the text is not truncated.
+    let explanation = match signature.starts_with("dose:") {
+        true => text::list(width, "", 4, failure.explanation.split(' ').map(str::to_owned), " "),
+        false => format!("    {}\n", text::one_line(width - 4, &failure.explanation)),
+    };
+    let mut text = format!("\n{}    {place}\n{explanation}", title(failure));
+    text += &format!("    {}\n", failure.how_to_repeat().cyan());
+    for next in failure.next_steps() {
+        text += &format!("    {}\n", next.cyan());
+    }
+    if let Some(bundle) = &failure.bundle {
+        text += &format!("    everything about it: {bundle}\n");
+    }
+    text
+}
+
+fn planted(searches: &[Search]) -> String {
+    if searches.is_empty() {
+        return String::new();
+    }
+    let width = searches.iter().map(|search| search.name.chars().count()).max().unwrap_or(0);
+    let mut text = format!("{}\n", "planted bugs".bold());
+    for search in searches {
+        let name = format!("{:<width$}", search.name);
+        text += &match (search.after_seeds, &search.first) {
+            (Some(seeds), Some(hit)) => {
+                let after = count(seeds, "seed");
+                let by = format!("by {} in {} seed {}", hit.signature, hit.scenario, hit.seed);
+                format!("  {name}  {} after {after}, {by}\n", "FOUND".green().bold())
+            }
+            (_, Some(hit)) => {
+                let why = format!("only {} in {} seed {}", hit.signature, hit.scenario, hit.seed);
+                format!("  {name}  {} as itself, {why}\n", "NOT FOUND".red().bold())
+            }
+            (_, None) => format!("  {name}  {}: no run failed\n", "NOT FOUND".red().bold()),
+        };
+    }
+    text
+}
+
+fn harness(summary: &Summary, most: usize) -> String {
+    let mut text = String::new();
+    if let Some(Fault { scenario, seed, replay, .. }) = &summary.bad_scenario {
+        let title = format!("{scenario} is wrong with seed {seed}, and the sweep ended there");
+        text += &format!("{}\n  {}\n", title.red().bold(), replay.cyan());
+    }
+    for (n, what) in
+        [(summary.nondeterministic, "ran differently the second time"), (summary.harness_failures, "could not be run")]
+    {
+        if n > 0 {
+            let title = format!("the harness failed: {} {what}", count(n, "seed"));
+            text += &format!("{}\n", title.red().bold());
+        }
+    }
+    for Harness { fault, .. } in summary.harness.iter().take(most) {
+        let place = format!("{} seed {}", fault.scenario, fault.seed);
+        let what = fault.what.replace('\n', "\n    ");
+        text += &format!("\n  {place}\n    {what}\n    {}\n", fault.replay.cyan());
+    }
+    if summary.harness.len() > most {
+        text += "  --verbose shows more\n";
+    }
+    text
+}

@@ -1,0 +1,97 @@
+//! The summary of a sweep for a terminal: the `failures`, a row for each system, what needs `attention`, the verdict.
+//! That is one screen, however many scenarios there are. `--verbose` adds the `details`, and shortens no list.
+
+mod attention;
+mod details;
+mod failures;
+
+use comfy_table::{Attribute, Cell, CellAlignment, Color, Table, presets};
+use owo_colors::OwoColorize;
+use sim::fault::Fault as Kind;
+
+use crate::base::exit::Exit;
+use crate::base::text::count;
+use crate::report::{metrics, table};
+use crate::runner::registry::Registry;
+use crate::runner::sweep::summary::{ScenarioRow, Summary};
+
+/// The summary in `width` columns.
+pub(crate) fn text(summary: &Summary, registry: &Registry<'_>, width: usize, is_verbose: bool) -> String {
+    let mut sections = failures::sections(summary, width, is_verbose);
+    sections.push(systems(summary, width));
+    if is_verbose {
+        sections.extend(details::sections(summary, registry, width));
+    }
+    sections.push(attention::text(summary, is_verbose));
+    sections.push(verdict(summary));
+    sections.retain(|section| !section.is_empty());
+    sections.join("\n")
+}
+
+/// A row for each system. The column of failed runs is there only if there are any.
+fn systems(summary: &Summary, width: usize) -> String {
+    let has_failed = summary.counts.passed < summary.counts.runs;
+    let mut titles = vec!["system", "runs"];
+    titles.extend(has_failed.then_some("failed"));
+    titles.extend(["faults", "operations", "consistency", "recovery", "balance"]);
+    let rows = summary.systems.iter().map(|(name, system)| {
+        let rows = || summary.scenarios.iter().filter(|row| row.system == *name);
+        let sum = |of: fn(&ScenarioRow) -> u64| rows().map(of).sum::<u64>();
+        let mut cells = vec![Cell::new(name), Cell::new(sum(|row| row.counts.runs))];
+        cells.extend(has_failed.then(|| colored(sum(|row| row.counts.runs - row.counts.passed), Color::Red)));
+        cells.extend([sum(faults), sum(operations)].map(Cell::new));
+        cells.extend(system.metrics.headlines().map(Cell::new));
+        cells
+    });
+    numbers(&titles, rows, width) + &format!("{}\n", metrics::HEADLINES.dimmed())
+}
+
+/// The injected faults. A restart only ends a fault.
+fn faults(row: &ScenarioRow) -> u64 {
+    Kind::<()>::NAMES.iter().filter(|name| **name != "restart").filter_map(|name| row.dose.get(*name)).sum()
+}
+
+/// The counters of client operations, by outcome.
+const OPERATIONS: [&str; 3] = ["ops_ok", "ops_failed", "ops_unknown"];
+
+fn operations(row: &ScenarioRow) -> u64 {
+    OPERATIONS.iter().filter_map(|name| row.dose.get(*name)).sum()
+}
+
+/// A count that has a colour unless it is zero.
+fn colored(n: u64, color: Color) -> Cell {
+    if n > 0 { Cell::new(n).fg(color) } else { Cell::new(n) }
+}
+
+/// A table with a name and some numbers in each row.
+fn numbers(titles: &[&str], rows: impl Iterator<Item = Vec<Cell>>, width: usize) -> String {
+    let mut table = Table::new();
+    table.load_style(presets::NOTHING).enforce_styling().style_text_only();
+    table.set_delimiter('/');
+    table.set_header(titles.iter().map(|title| Cell::new(title).add_attribute(Attribute::Bold))).add_rows(rows);
+    for (i, column) in table.column_iter_mut().enumerate() {
+        column.set_padding((if i == 0 { 0 } else { 2 }, 0));
+        column.set_cell_alignment(if i == 0 { CellAlignment::Left } else { CellAlignment::Right });
+    }
+    table::lines(table, width)
+}
+
+fn verdict(summary: &Summary) -> String {
+    let mut text = String::new();
+    if let Some(shard) = summary.shard {
+        let title = format!("{shard}: `cargo dst merge` checks the expectations on the whole sweep");
+        text += &format!("{}\n", title.yellow());
+    }
+    let Summary { counts, virtual_seconds, wall_seconds: wall, cpu_seconds: cpu, jobs, .. } = summary;
+    let runs = counts.runs as f64;
+    let jobs_text = count(*jobs as u64, "job");
+    let speed = format!("{wall:.1}s with {jobs_text}: {:.0} runs/s", runs / wall);
+    let virtual_time = format!("{:.0} virtual seconds per CPU-second", virtual_seconds / cpu.max(f64::MIN_POSITIVE));
+    let (word, ran) = summary.verdict();
+    let verdict = format!("{word}: {ran}");
+    let verdict = match summary.exit() {
+        Exit::Passed => verdict.green().bold().to_string(),
+        _ => verdict.red().bold().to_string(),
+    };
+    text + &format!("{speed}, {virtual_time}\n{verdict}\n")
+}

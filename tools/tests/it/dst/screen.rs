@@ -1,0 +1,80 @@
+//! What `dst sweep` and `dst merge` print for a reader, and the overview of `--help`.
+
+use std::fs;
+
+use tempfile::TempDir;
+use tools::Exit;
+
+use super::{Ended, dst};
+
+/// The sweep without what depends on the machine.
+fn redacted(ended: &Ended) -> String {
+    let lines = ended.out.lines().map(|line| if line.contains(" runs/s, ") { "[throughput]" } else { line });
+    lines.collect::<Vec<_>>().join("\n")
+}
+
+/// A folder with `count` scenarios.
+fn many(count: usize, expect: &str) -> TempDir {
+    let folder = tempfile::tempdir().unwrap();
+    for n in 0..count {
+        let text = format!("[system]\nname = 'forgetful'\nclients = 1\n[run]\nmain = '200ms'\n{expect}");
+        fs::write(folder.path().join(format!("{n}.toml")), text).unwrap();
+    }
+    folder
+}
+
+#[test]
+fn a_passing_sweep() {
+    let ended = dst("sweep tests/scenarios/calm.toml tests/scenarios/plain.toml --seeds 20").expect(Exit::Passed);
+    insta::assert_snapshot!(redacted(&ended));
+}
+
+#[test]
+fn a_failing_sweep_leads_with_its_bugs() {
+    let ended = dst("sweep tests/scenarios --seeds 20").expect(Exit::BugFound);
+    insta::assert_snapshot!(redacted(&ended));
+}
+
+#[test]
+fn a_verbose_sweep() {
+    let ended = dst("sweep tests/scenarios --seeds 20 --verbose").expect(Exit::BugFound);
+    insta::assert_snapshot!(redacted(&ended));
+}
+
+#[test]
+fn many_scenarios_and_unmet_expectations_fit_one_screen() {
+    let folder = many(40, "[expect.sweep]\ncrash = 1");
+    let sweep = |flags| dst(&format!("sweep {} --for 0s {flags}", folder.path().display())).expect(Exit::Passed).out;
+    let short = sweep("");
+    assert!(short.lines().count() <= 10 && short.contains("40 expectations of [expect.sweep] not met"), "{short}");
+    assert_eq!(sweep("--verbose").matches("crash expected at least 1 time, found 0").count(), 40);
+}
+
+#[test]
+fn many_bugs_fit_one_screen() {
+    let folder = many(40, "[expect.sweep]\ncrash = 1");
+    let sweep = |flags| dst(&format!("sweep {} --seeds 1 {flags}", folder.path().display())).expect(Exit::BugFound).out;
+    let short = sweep("");
+    assert!(short.starts_with("40 distinct bugs\n") && short.contains("and 34 more"), "{short}");
+    assert!(short.lines().count() <= 32 && short.matches("cargo dst sweep").count() == 6, "{short}");
+    assert_eq!(sweep("--verbose").matches("cargo dst sweep").count(), 40);
+}
+
+#[test]
+fn the_first_line_says_what_will_run() {
+    for (flags, line) in [
+        ("tests/scenarios --for 0s", "sweeping 3 scenarios of 2 systems: for 0s"),
+        ("tests/scenarios/plain.toml --seeds 2 --json", "sweeping 1 scenario of plain: 2 runs"),
+        (
+            "tests/scenarios --seeds 2 --shard slice:1/2 --verify",
+            "sweeping 3 scenarios of 2 systems: 3 runs, shard 1 of 2, each run twice",
+        ),
+    ] {
+        assert_eq!(dst(&format!("sweep {flags}")).err.lines().next(), Some(line));
+    }
+}
+
+#[test]
+fn help_groups_the_commands() {
+    insta::assert_snapshot!(dst("--help").expect(Exit::Passed).out);
+}
