@@ -32,9 +32,6 @@ use crate::{StorageError, directory};
 /// The longest time between write and sync of a batch, if a fault point delays it.
 const LATE: Duration = Duration::from_millis(5);
 
-/// The most bytes of one batch whose memory is kept for the next.
-const RETAINED: usize = 4096;
-
 /// An entry of the queue. Each entry has a ticket, which ascends in the order of the queue.
 #[derive(Debug)]
 enum Entry {
@@ -169,30 +166,23 @@ impl Shared {
 }
 
 /// The records of one write.
-struct Batch<'a> {
+struct Batch {
     segment: Segment,
     /// Whether the segment is new, so that its name must be synced as well.
     unnamed: bool,
-    records: &'a Records,
-    mark: Mark,
-}
-
-/// Encoded records and their places. The committer uses the memory for one batch after another.
-#[derive(Default)]
-struct Records {
     bytes: Vec<u8>,
     places: Vec<Place>,
+    mark: Mark,
 }
 
 /// Runs the committer. `lock` excludes other writers.
 pub async fn run(shared: Rc<Shared>, lock: Lock) {
-    let mut records = Records::default();
     while !shared.closed.get() {
         if shared.wanted.get() <= shared.done.get() {
             shared.idle().await;
             continue;
         }
-        if let Err(error) = step(&shared, &mut records).await {
+        if let Err(error) = step(&shared).await {
             sim::sometimes!(error.is_full(), "wal: a full disk poisons the log");
             *shared.failed.borrow_mut() = Some(error);
             break;
@@ -204,12 +194,12 @@ pub async fn run(shared: Rc<Shared>, lock: Lock) {
 }
 
 /// Writes one batch, or performs one truncation.
-async fn step(shared: &Shared, records: &mut Records) -> Result<(), StorageError> {
+async fn step(shared: &Shared) -> Result<(), StorageError> {
     let before = match shared.queue.borrow().front().expect("somebody waits for an entry") {
         Entry::Record(_) => None,
         Entry::Prefix(before) => Some(*before),
     };
-    let Some(before) = before else { return write(shared, records).await };
+    let Some(before) = before else { return write(shared).await };
     drop_before(shared, before).await?;
     shared.queue.borrow_mut().pop_front();
     shared.finish(shared.done.get() + 1);
@@ -217,13 +207,13 @@ async fn step(shared: &Shared, records: &mut Records) -> Result<(), StorageError
 }
 
 /// Writes a batch and makes it durable.
-async fn write(shared: &Shared, records: &mut Records) -> Result<(), StorageError> {
+async fn write(shared: &Shared) -> Result<(), StorageError> {
     rotate(shared).await?;
-    let batch = gather(shared, records);
+    let batch = gather(shared);
     let marks = shared.log.borrow().marks.clone();
     let marking = shared.log.borrow().options.marking;
     let segment = &batch.segment;
-    segment.file.write_all_at(&batch.records.bytes, segment.end).await.context("write", &segment.path)?;
+    segment.file.write_all_at(&batch.bytes, segment.end).await.context("write", &segment.path)?;
     let beside = marking == Marking::WithBatch;
     if beside {
         marks.write(&batch.mark).await?;
@@ -285,14 +275,11 @@ async fn rotate(shared: &Shared) -> Result<(), StorageError> {
 }
 
 /// Takes records from the queue: as many as fit into the segment, and at least one.
-fn gather<'a>(shared: &Shared, records: &'a mut Records) -> Batch<'a> {
+fn gather(shared: &Shared) -> Batch {
     let log = shared.log.borrow();
     let mut queue = shared.queue.borrow_mut();
     let segment = log.active();
-    let Records { bytes, places } = records;
-    bytes.clear();
-    bytes.shrink_to(RETAINED);
-    places.clear();
+    let (mut bytes, mut places) = (Vec::new(), Vec::new());
     while let Some(Entry::Record(record)) = queue.front() {
         let end = segment.end + bytes.len() as u64;
         let fits = end + format::size(record.len()) <= log.options.segment;
@@ -300,7 +287,7 @@ fn gather<'a>(shared: &Shared, records: &'a mut Records) -> Batch<'a> {
             break;
         }
         let index = log.last + 1 + places.len() as u64;
-        let offset = format::put(bytes, &segment.name, segment.end, Kind::Data, index, log.last, record);
+        let offset = format::put(&mut bytes, &segment.name, segment.end, Kind::Data, index, log.last, record);
         places.push(Place { offset, len: record.len() as u32 });
         queue.pop_front();
     }
@@ -318,20 +305,20 @@ fn gather<'a>(shared: &Shared, records: &'a mut Records) -> Batch<'a> {
         file: segment.file.clone(),
         ..*segment
     };
-    Batch { segment, unnamed: log.unnamed, records, mark }
+    Batch { segment, unnamed: log.unnamed, bytes, places, mark }
 }
 
 /// Adds a durable batch to the log.
-fn apply(shared: &Shared, batch: &Batch<'_>) {
+fn apply(shared: &Shared, batch: &Batch) {
     let mut log = shared.log.borrow_mut();
     let segment = log.segments.last_mut().expect("an open log has a segment");
-    segment.places.extend(&batch.records.places);
+    segment.places.extend(&batch.places);
     segment.end = batch.mark.end;
     log.last = batch.mark.written;
     log.mark = batch.mark;
     log.unnamed = false;
     drop(log);
-    shared.finish(shared.done.get() + batch.records.places.len() as u64);
+    shared.finish(shared.done.get() + batch.places.len() as u64);
 }
 
 /// Removes the segments whose records are all below `before`. First the mark gets the new first record. Otherwise

@@ -47,24 +47,14 @@ impl Name {
 
     /// The file name.
     pub fn file_name(&self) -> String {
-        // The formatter would pad the numbers zero by zero.
-        let mut name = b"segment-0123456789abcdef-0123456789abcdef-0123456789abcdef".to_vec();
-        for (field, number) in name["segment".len()..].chunks_mut(17).zip([self.sequence, self.first, self.salt]) {
-            for (digit, nth) in field[1..].iter_mut().rev().zip(0..) {
-                *digit = b"0123456789abcdef"[(number >> (4 * nth) & 15) as usize];
-            }
-        }
-        String::from_utf8(name).expect("the name is ASCII")
+        format!("segment-{:016x}-{:016x}-{:016x}", self.sequence, self.first, self.salt)
     }
 
     /// The name in a file name.
     pub fn parse(file_name: &str) -> Option<Name> {
-        let ([sequence, first, salt], []) = file_name.strip_prefix("segment")?.as_bytes().as_chunks::<17>() else {
-            return None;
-        };
-        let number = |field: &[u8]| hex(field.strip_prefix(b"-")?);
-        Some(Name { sequence: number(sequence)?, first: number(first)?, salt: number(salt)? })
-            .filter(|name| name.first > 0)
+        let mut numbers = file_name.strip_prefix("segment-")?.split('-').map(hex);
+        let name = Name { sequence: numbers.next()??, first: numbers.next()??, salt: numbers.next()?? };
+        (numbers.next().is_none() && name.first > 0).then_some(name)
     }
 
     fn seal(&self, offset: u64, header: &[u8]) -> u32 {
@@ -73,12 +63,8 @@ impl Name {
 }
 
 /// A number in a file name.
-pub fn hex(digits: impl AsRef<[u8]>) -> Option<u64> {
-    let digits: [u8; 16] = digits.as_ref().try_into().ok()?;
-    // Checks parse a name for each record, so this decodes without a branch for each digit.
-    let is_valid = digits.iter().fold(true, |all, digit| all & digit.is_ascii_hexdigit());
-    let values = digits.map(|digit| (digit & 15) + 9 * (digit >> 6));
-    is_valid.then(|| values.iter().fold(0, |number, &value| number << 4 | u64::from(value)))
+pub fn hex(digits: &str) -> Option<u64> {
+    u64::from_str_radix(digits, 16).ok().filter(|_| digits.len() == 16)
 }
 
 /// The kind of a record.

@@ -82,7 +82,7 @@ impl Segment {
     /// durable before the segment has its name. Otherwise the name would prove that those records had been durable.
     pub async fn begin(dir: &str, name: Name, ambiguous: &[(u64, u64)]) -> Result<Segment, StorageError> {
         let path = join(dir, &name.file_name());
-        let draft = [&path, DRAFT].concat();
+        let draft = format!("{path}{DRAFT}");
         let begun = if ambiguous.is_empty() { &path } else { &draft };
         let file = OpenOptions::new().read(true).write(true).create_new(true).open(begun).await;
         let file = file.context("create", begun)?;
