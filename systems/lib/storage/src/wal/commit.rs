@@ -14,7 +14,7 @@ use std::collections::VecDeque;
 use std::future::{Future, poll_fn};
 use std::pin::pin;
 use std::rc::Rc;
-use std::task::{Poll, Waker};
+use std::task::Poll;
 use std::time::Duration;
 
 use sim::sync::Notify;
@@ -56,8 +56,7 @@ pub struct Shared {
     failed: RefCell<Option<StorageError>>,
     closed: Cell<bool>,
     ended: Cell<bool>,
-    /// The committer, while it is idle.
-    work: RefCell<Option<Waker>>,
+    work: Notify,
     progress: Notify,
 }
 
@@ -74,7 +73,7 @@ impl Shared {
             failed: RefCell::default(),
             closed: Cell::new(false),
             ended: Cell::new(false),
-            work: RefCell::default(),
+            work: Notify::new(),
             progress: Notify::new(),
         })
     }
@@ -113,7 +112,7 @@ impl Shared {
     /// Waits until a ticket is done.
     pub async fn wait_for(&self, ticket: u64) -> Result<(), StorageError> {
         self.wanted.set(self.wanted.get().max(ticket));
-        self.wake_committer();
+        self.work.notify_one();
         loop {
             let progress = self.progress.notified();
             if self.done.get() >= ticket {
@@ -129,7 +128,7 @@ impl Shared {
     /// All handles were dropped.
     pub fn close(&self) {
         self.closed.set(true);
-        self.wake_committer();
+        self.work.notify_one();
     }
 
     /// Whether the committer has only to finish.
@@ -142,21 +141,6 @@ impl Shared {
         while !self.ended.get() {
             self.progress.notified().await;
         }
-    }
-
-    fn wake_committer(&self) {
-        self.work.take().into_iter().for_each(Waker::wake);
-    }
-
-    /// Waits until somebody waits for an entry, or closes the log.
-    fn idle(&self) -> impl Future<Output = ()> {
-        poll_fn(|cx| {
-            if self.closed.get() || self.wanted.get() > self.done.get() {
-                return Poll::Ready(());
-            }
-            self.work.replace(Some(cx.waker().clone()));
-            Poll::Pending
-        })
     }
 
     fn finish(&self, ticket: u64) {
@@ -179,7 +163,7 @@ struct Batch {
 pub async fn run(shared: Rc<Shared>, lock: Lock) {
     while !shared.closed.get() {
         if shared.wanted.get() <= shared.done.get() {
-            shared.idle().await;
+            shared.work.notified().await;
             continue;
         }
         if let Err(error) = step(&shared).await {
