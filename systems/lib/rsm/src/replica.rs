@@ -329,7 +329,7 @@ impl<S: StateMachine> Replica<S> {
         while let Some(apply) = applies.recv().await {
             let older = planted!("rsm.snapshot-older-than-it-says").then(|| self.0.state.borrow().clone());
             self.apply(apply).await?;
-            while let Some(apply) = applies.try_recv() {
+            while let Ok(apply) = applies.try_recv() {
                 self.apply(apply).await?;
             }
             self.0.progress.notify_waiters();

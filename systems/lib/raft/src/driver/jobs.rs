@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use sim::sync::mpsc;
 use sim::{buggify, rand, time};
 use storage::StorageError;
 
+use super::Raft;
 use super::disk::Disk;
 use super::snapshots::NewSnapshot;
-use super::{Queue, Raft};
 use crate::core::{Persist, StoreChunk};
 use crate::messages::{Index, Term};
 
@@ -29,7 +30,7 @@ pub(super) enum Job {
 
 impl Raft {
     /// The only task that writes. All jobs that arrived while the disk was busy share one sync.
-    pub(super) async fn writes(self, mut todo: Queue<Job>) {
+    pub(super) async fn writes(self, mut todo: mpsc::UnboundedReceiver<Job>) {
         let mut written = Vec::new();
         while let Some(job) = todo.recv().await {
             if buggify!("raft.late-write") {
@@ -43,7 +44,7 @@ impl Raft {
                         let record = self.disk(|disk| disk.append(&persist)).and_then(|record| record);
                         batch = Some(Batch { number: persist.number, record });
                         written.extend(persist.entries.iter().map(|entry| (entry.index, entry.term)));
-                        next = if buggify!("raft.unshared-sync") { None } else { todo.try_recv() };
+                        next = if buggify!("raft.unshared-sync") { None } else { todo.try_recv().ok() };
                         continue;
                     }
                     other => {
@@ -54,7 +55,7 @@ impl Raft {
                         }
                     }
                 }
-                next = todo.try_recv();
+                next = todo.try_recv().ok();
             }
             if let Err(error) = self.finish(batch, &mut written).await {
                 return self.fail(error);

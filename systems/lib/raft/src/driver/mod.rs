@@ -9,7 +9,6 @@
 mod disk;
 mod jobs;
 mod pump;
-mod queue;
 mod report;
 mod snapshots;
 mod ticks;
@@ -23,11 +22,10 @@ pub use disk::StartError;
 pub(super) use disk::entry_of;
 use disk::{Disk, Found};
 use jobs::Job;
-pub use queue::Queue;
 use sim::collections::Map;
 use sim::net::UdpSocket;
 use sim::sync::watch::{Receiver, Sender, channel};
-use sim::sync::{Notify, oneshot};
+use sim::sync::{Notify, mpsc, oneshot};
 use sim::task::JoinHandle;
 use sim::{GroupId, observe, planted, rand, task, time};
 pub use snapshots::NewSnapshot;
@@ -110,7 +108,7 @@ pub enum Apply {
 }
 
 /// The steps of the state machine, in order.
-pub type Applies = Queue<Apply>;
+pub type Applies = mpsc::UnboundedReceiver<Apply>;
 
 /// The traffic of a server.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -133,8 +131,8 @@ pub struct Raft(Rc<Server>);
 struct Server {
     options: Options,
     state: RefCell<State>,
-    jobs: queue::Sender<Job>,
-    applies: queue::Sender<Apply>,
+    jobs: mpsc::UnboundedSender<Job>,
+    applies: mpsc::UnboundedSender<Apply>,
     /// The term that the server leads. `None` after the server has stopped.
     leads: RefCell<Option<Sender<Option<Term>>>>,
     stops: Notify,
@@ -180,8 +178,8 @@ impl Raft {
         for entry in core.log().entries_from(core.log().snapshot().last.index + 1) {
             disk.report(options.group, entry.index, entry.term);
         }
-        let (applies, applied) = queue::channel();
-        let (jobs, todo) = queue::channel();
+        let (applies, applied) = mpsc::unbounded_channel();
+        let (jobs, todo) = mpsc::unbounded_channel();
         let socket = Rc::new(UdpSocket::bind(options.port).expect("the port is the server's own"));
         let Position { index, term } = kept.meta.last;
         let _ = applies.send(Apply::Snapshot { index, term, state: state.map(Box::new) });
