@@ -15,8 +15,8 @@ use std::time::Duration;
 
 use kit::session;
 use kit::session::{Latest, Seen};
-use kit::session_table::{Session, SessionTable};
 use kv::store::Reply;
+use rsm::{Session, SessionTable};
 use serde::{Deserialize, Serialize};
 use sim::time::{self, Instant, SystemTime};
 use sim::{always, planted, reachable};

@@ -3,7 +3,6 @@
 //! | module | contents |
 //! |---|---|
 //! | [`session`] | numbered requests, and the table by which a server recognises a repeated request |
-//! | [`session_table`] | the sessions of a replicated state, which end when clients do not use them |
 //! | [`retry`] | retries until a deadline, and the choice of the next server |
 //! | [`tasks`] | tasks that end with their owner |
 //! | [`workload`] | the arguments of workloads, and their pace |
@@ -13,6 +12,5 @@
 
 pub mod retry;
 pub mod session;
-pub mod session_table;
 pub mod tasks;
 pub mod workload;

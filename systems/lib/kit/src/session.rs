@@ -6,8 +6,7 @@
 //! part of a server's state: it is replicated, transferred and recovered together with the state.
 //!
 //! These sessions begin without a server: [`Session::begin`] makes a unique name. They never end, which suits short
-//! runs with few clients. [`rsm`] opens sessions through its log and ends them by the log's time (Ongaro's
-//! thesis, section 6.3): see [`session_table`](super::session_table).
+//! runs with few clients. Sessions that expire need a replicated log and its time, and are in the library `rsm`.
 
 use std::cell::Cell;
 

@@ -84,6 +84,7 @@ mod options;
 mod replica;
 pub mod service;
 mod session;
+mod session_table;
 pub mod testing;
 mod watch;
 
@@ -100,6 +101,7 @@ pub use replica::{Replica, SubmitError};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 pub use session::{Limits, Outcome, Request, Sessions};
+pub use session_table::{Session, SessionTable};
 pub use testing::First;
 pub use testing::metrics::{Executed, ExecutedByAll};
 

@@ -6,7 +6,6 @@
 use std::time::Duration;
 
 use kit::session::{Latest, Seen};
-use kit::session_table::SessionTable;
 use raft::Index;
 use serde::{Deserialize, Serialize};
 use sim::{planted, reachable, time};
@@ -14,7 +13,7 @@ use storage::StorageError;
 use storage::snapshot::{Snapshot, Writer};
 use twox_hash::XxHash3_64;
 
-use crate::{At, StateMachine};
+use crate::{At, SessionTable, StateMachine};
 
 /// The limits of sessions. They must be the same at all replicas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

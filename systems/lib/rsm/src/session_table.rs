@@ -5,12 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kit::session::Latest;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use storage::StorageError;
 use storage::snapshot::{Snapshot, Writer};
-
-use crate::session::Latest;
 
 /// A session.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -76,12 +75,12 @@ impl<T: Copy + Ord, R> SessionTable<T, R> {
     }
 
     /// Begins a session.
-    pub fn open(&mut self, id: u64, now: T) {
+    pub(crate) fn open(&mut self, id: u64, now: T) {
         self.insert(id, Session { used: now, latest: None });
     }
 
     /// The session, which a command uses now. `None` if it has ended.
-    pub fn use_now(&mut self, id: u64, now: T) -> Option<&mut Session<T, R>> {
+    pub(crate) fn use_now(&mut self, id: u64, now: T) -> Option<&mut Session<T, R>> {
         let session = self.sessions.get_mut(&id)?;
         self.by_use.remove(&(session.used, id));
         self.by_use.insert((now, id));
@@ -107,7 +106,7 @@ impl<T: Copy + Ord, R> SessionTable<T, R> {
     }
 
     /// Forgets the replies, as a leader with a table of its own would.
-    pub fn forget_replies(&mut self) {
+    pub(crate) fn forget_replies(&mut self) {
         self.sessions.values_mut().for_each(|session| session.latest = None);
     }
 }
@@ -118,7 +117,7 @@ impl<T: Copy + Ord + Serialize + DeserializeOwned, R: Serialize + DeserializeOwn
     /// # Errors
     ///
     /// Those of the writer.
-    pub async fn save(&self, to: &mut Writer, batch: usize) -> Result<(), StorageError> {
+    pub(crate) async fn save(&self, to: &mut Writer, batch: usize) -> Result<(), StorageError> {
         let mut all = self.sessions.iter();
         loop {
             let batch: Vec<_> = all.by_ref().take(batch).collect();
@@ -134,7 +133,7 @@ impl<T: Copy + Ord + Serialize + DeserializeOwned, R: Serialize + DeserializeOwn
     /// # Errors
     ///
     /// Those of the snapshot.
-    pub async fn load(from: &mut Snapshot) -> Result<Self, StorageError> {
+    pub(crate) async fn load(from: &mut Snapshot) -> Result<Self, StorageError> {
         let mut sessions = BTreeMap::new();
         loop {
             let batch: Vec<(u64, Session<T, R>)> = from.get().await?;
