@@ -12,6 +12,7 @@
 //! sim::validate(&*raft_log::system(), &scenario).unwrap();
 //! ```
 
+pub mod events;
 pub mod server;
 pub mod testing;
 

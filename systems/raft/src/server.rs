@@ -9,7 +9,7 @@ use std::rc::Rc;
 use raft::driver::{Applies, Apply, EmptyDisk, Options, Raft, StartError};
 use raft::leader::ProposeError;
 use raft::membership::{Membership, Target};
-use raft::testing::checks::{Acked, Settled};
+use raft::notes::Settled;
 use raft::waiting::{Decided, Waiting};
 use raft::{Id, Index, Term, events};
 use serde::{Deserialize, Serialize};
@@ -19,6 +19,7 @@ use sim::{always, buggify, group, node, observe, planted, select, sometimes, tas
 use storage::StorageError;
 
 use crate::Params;
+use crate::events::Acked;
 
 /// The port for messages of Raft, and the port for clients.
 pub const PORTS: [u16; 2] = [1, 2];

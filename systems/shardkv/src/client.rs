@@ -12,13 +12,12 @@ use sim::models::{StoreOp, StoreRet};
 use sim::time::{Instant, SystemTime};
 use sim::{OpError, always, buggify, planted, sometimes, time};
 
-use crate::audit::ClientStep;
 use crate::config::Config;
 use crate::controller::Controller;
 use crate::group::{Answer, Group, NotServed, Query, Reply};
+use crate::notes::ClientStep;
 use crate::session::{Numbers, new_client_id};
-use crate::testing::metrics;
-use crate::{ClientId, Gid, Params, ShardId, controller, group, groups, shard_of};
+use crate::{ClientId, Gid, Params, ShardId, controller, group, groups, notes, shard_of};
 
 /// A client of the sharded store. One operation at a time.
 pub struct Clerk {
@@ -102,7 +101,7 @@ impl Clerk {
     async fn execute(&mut self, command: store::Command, deadline: Instant) -> Result<StoreRet, OpError> {
         let shard = shard_of(command.key(), self.params.shards);
         let mut number = self.numbers.next();
-        metrics::begun(self.id, number);
+        notes::begun(self.id, number);
         let wall_us = i128::from(SystemTime::now().as_nanos() / 1_000);
         note(ClientStep::Numbered { client: self.id, number, wall_us, now: time::now() });
         let mut error = OpError::Failed;

@@ -9,11 +9,11 @@ use sim::event::note;
 use sim::{node, observe, planted, reachable};
 use twox_hash::XxHash3_64;
 
-use crate::audit::{ControllerStep, Looked};
 use crate::config::{Cause, Config};
 use crate::events::{Configured, LoadMoved, LoadReported};
 use crate::load::{Loads, Policy, Report};
-use crate::{Gid, ShardId, audit};
+use crate::notes::{ControllerStep, Looked};
+use crate::{Gid, ShardId, notes};
 
 /// A change of the configuration.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -141,7 +141,7 @@ impl Controller {
 
     /// Shows the state after the entry `applied` to the checks, with the leader's verdict on a move.
     pub(super) fn audit(&self, applied: u64, now: Duration, is_worth: bool) {
-        audit::survives_snapshot(self);
+        notes::survives_snapshot(self);
         let latest = self.latest();
         let rates = (0..latest.shards()).map(|shard| self.loads.rate(shard)).collect();
         let moments = [0, 28, 58].map(|later| now + Duration::from_secs(later));

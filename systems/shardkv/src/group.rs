@@ -10,12 +10,11 @@ use sim::collections::Map;
 use sim::event::note;
 use sim::{always, observe, planted, reachable};
 
-use crate::audit::GroupStep;
 use crate::config::Config;
 use crate::events::{Adopted, ChunkInstalled, Forgot, GaveUp, Installed, ReadServed, Refused, Served};
+use crate::notes::GroupStep;
 use crate::shard::{Chunk, Cursor, Limits, Outcome, Shard};
-use crate::testing::metrics;
-use crate::{ClientId, Gid, ShardId, audit, shard_of};
+use crate::{ClientId, Gid, ShardId, notes, shard_of};
 
 sim::node_local! {
     /// The operations that this server executed or answered, by shard, since they were last reported.
@@ -241,7 +240,7 @@ impl Group {
             Outcome::Executed(reply) => {
                 observe!(Served { index: at.index, config, shard: id, client, number });
                 count(id);
-                metrics::executed(client, number);
+                notes::executed(client, number);
                 Reply::Executed(reply)
             }
             Outcome::Repeated(reply) => Reply::Executed(reply),
@@ -347,7 +346,7 @@ impl Group {
                 sessions = Some(shard.sessions());
             }
         } else if at.index.is_multiple_of(AUDIT_EVERY) && self.bytes() <= AUDIT_BYTES {
-            audit::survives_snapshot(self);
+            notes::survives_snapshot(self);
         }
         note(GroupStep { at: *at, gid: self.gid, command, reply, sessions });
     }

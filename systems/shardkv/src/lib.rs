@@ -66,7 +66,6 @@
 //! The MIT 6.824 labs "sharded key/value service"; Adya et al., "Slicer: Auto-Sharding for Datacenter Applications",
 //! OSDI 2016.
 
-mod audit;
 pub mod client;
 pub mod config;
 pub mod controller;
@@ -74,7 +73,7 @@ pub mod events;
 pub mod group;
 pub mod groups;
 pub mod load;
-pub mod operator;
+mod notes;
 pub mod server;
 pub mod session;
 pub mod shard;

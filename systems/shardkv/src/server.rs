@@ -6,11 +6,11 @@ use rsm::{Limits, Options, PORT, Replica, service};
 use sim::event::note;
 use sim::{group, node, observe, task, time};
 
-use crate::audit::Booted;
 use crate::controller::Controller;
 use crate::events::Configured;
 use crate::group::Group;
 use crate::groups::SHARD;
+use crate::notes::Booted;
 use crate::{Gid, Params, controller, transfer};
 
 /// The options of this node's replica. `session_idle_ms` and `max_sessions` are limits of shards, not of the log's own

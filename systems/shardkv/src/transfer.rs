@@ -13,10 +13,10 @@ use sim::collections::Map;
 use sim::event::note;
 use sim::{buggify, planted, rand, time};
 
-use crate::audit::{Counting, Reporting, Sending};
 use crate::controller::Controller;
 use crate::group::{Answer, Group, LOAD, Progress, Query, Reply};
 use crate::load::Report;
+use crate::notes::{Counting, Reporting, Sending};
 use crate::shard::Cursor;
 use crate::{Gid, Params, ShardId, controller, group, groups};
 

@@ -28,7 +28,7 @@ impl System for Kv {
             .suggest(Phase::Main, "mixed")
             .suggest(Phase::Final, "read-all");
         operator::declare(m, "kv", &[rsm::SERVER]);
-        rsm::declare(m, server::replica);
+        rsm::testing::declare(m, server::replica);
         m.check::<Linearizable<models::Store>>();
         bugs::declare(m);
     }

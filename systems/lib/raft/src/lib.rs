@@ -76,6 +76,7 @@ pub mod leader;
 pub mod log;
 pub mod membership;
 pub mod messages;
+pub mod notes;
 pub mod progress;
 pub mod quorum;
 pub mod read;
@@ -85,4 +86,3 @@ pub mod waiting;
 
 pub use config::Config;
 pub use messages::{Id, Index, Term};
-pub use testing::declare;

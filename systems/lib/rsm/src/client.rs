@@ -7,12 +7,11 @@ use kit::retry::{Backoff, Pause, Route, retry};
 use sim::time::Instant;
 use sim::{Addr, GroupId, OpError, buggify, planted, rpc, sometimes, time};
 
+use crate::notes::{Asked, Got};
 use crate::service::{Reply, Service};
 use crate::session::{Outcome, Request};
-use crate::testing::checks::{Asked, Got};
-use crate::testing::metrics;
 use crate::watch::{ClientWatch, Heard};
-use crate::{PORT, StateMachine, service};
+use crate::{PORT, StateMachine, notes, service};
 
 /// The timeouts of a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -94,7 +93,7 @@ impl<S: StateMachine> Client<S> {
         }
         let Some(session) = &mut self.session else { return self.end(Err(OpError::Failed)) };
         session.number += 1;
-        metrics::begun(self.group, session.id, session.number);
+        notes::begun(self.group, session.id, session.number);
         let request = Request::Execute { session: session.id, number: session.number, command };
         let mut request = service::Request::Client(request);
         // From now on a delayed duplicate of the request may be executed, whatever the servers reply to another one.

@@ -1,11 +1,6 @@
-//! A system whose servers are one group of replicas: its parameters, and its declarations.
+//! A system whose servers are one group of replicas: its role, its ports and its parameters.
 
-use std::rc::Rc;
-
-use sim::{GroupId, Manifest, System, group};
-
-use crate::testing::checks;
-use crate::{ExecutedByAll, Options, StateMachine, service};
+use sim::{GroupId, group};
 
 /// The role of the servers, and their group.
 pub const SERVER: &str = "server";
@@ -21,25 +16,6 @@ pub(super) const RAFT_PORT: u16 = 1;
 /// If the cluster has no servers.
 pub fn servers() -> GroupId {
     group::lookup(SERVER).expect("the system has servers")
-}
-
-/// Declares servers that run `replica`, clients, and what every system on Raft declares. `replica` is called on each
-/// server at each boot; it returns the options of the replica and the state before the first command.
-pub fn declare<Sys: System, S: StateMachine>(
-    m: &mut Manifest<Sys>,
-    replica: impl Fn(&Sys::Params) -> (Options, S) + 'static,
-) {
-    let replica = Rc::new(replica);
-    let boot = move |params: Rc<Sys::Params>| {
-        let replica = replica.clone();
-        async move {
-            let (options, initial) = replica(&params);
-            service::run(options, initial, PORT, |_| ()).await;
-        }
-    };
-    m.role(SERVER, boot).client_role("client");
-    checks::declare(m);
-    m.per_group().consistency::<ExecutedByAll>();
 }
 
 /// Declares the parameters of a system: those of replicas and their clients, and the system's own with their defaults.

@@ -80,6 +80,7 @@ mod client;
 mod clients;
 mod cluster;
 mod leadership;
+mod notes;
 mod options;
 mod replica;
 pub mod service;
@@ -93,8 +94,9 @@ use std::time::Duration;
 
 pub use client::{Client, Timeouts};
 pub use clients::Clients;
-pub use cluster::{PORT, Params, SERVER, declare, servers};
+pub use cluster::{PORT, Params, SERVER, servers};
 pub use leadership::{Leadership, Stopped};
+pub use notes::Executed;
 pub use options::{Options, Reads, raft_config};
 use raft::Index;
 pub use replica::{Replica, SubmitError};
@@ -102,8 +104,6 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 pub use session::{Limits, Outcome, Request, Sessions};
 pub use session_table::{Session, SessionTable};
-pub use testing::First;
-pub use testing::metrics::{Executed, ExecutedByAll};
 
 /// For [`params!`]; not part of the interface.
 #[doc(hidden)]

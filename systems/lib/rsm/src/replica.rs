@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use raft::driver::{Applies, Apply, Raft, StartError};
 use raft::leader::ProposeError;
-use raft::testing::checks::Settled;
+use raft::notes::Settled;
 use raft::waiting::{Decided, Waiting};
 use raft::{Id, Index, Term, events};
 use sim::event::note_of;
@@ -17,11 +17,10 @@ use sim::{always, buggify, codec, observe, planted, reachable, sometimes, time};
 use storage::StorageError;
 use storage::snapshot::Snapshot;
 
+use crate::notes::{After, Asked, Got, Loaded, Proposed, Step};
 use crate::session::{Limits, Outcome, Request, Sessions, Stamped};
-use crate::testing::checks::{After, Asked, Got, Loaded, Proposed, Step};
-use crate::testing::metrics;
 use crate::watch::SnapshotWatch;
-use crate::{Leadership, Options, Reads, StateMachine};
+use crate::{Leadership, Options, Reads, StateMachine, notes};
 
 /// The greatest length of an entry in bytes.
 const LARGEST: usize = 1 << 20;
@@ -375,7 +374,7 @@ impl<S: StateMachine> Replica<S> {
         always!(index > before || index == 0, "rsm.applied-in-order", "{index} after {before}");
         let (count, hash) = inner.state.borrow().digest();
         observe!(group: inner.raft.group(), events::State { index, count, hash });
-        metrics::executed(inner.raft.group(), index, command_of);
+        notes::executed(inner.raft.group(), index, command_of);
         inner.applied_term.set(term);
         self.complete(index, term, outcome);
         inner.waiting.borrow().check_decided(index);

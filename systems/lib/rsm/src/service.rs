@@ -12,9 +12,9 @@ use sim::rpc::{Incoming, Server};
 use sim::{buggify, observe, select, task, time};
 use storage::StorageError;
 
+use crate::notes::Queried;
 use crate::replica::{Replica, SubmitError};
 use crate::session::Outcome;
-use crate::testing::checks::Queried;
 use crate::{Options, StateMachine, session, watch};
 
 /// The service of a replicated state machine.

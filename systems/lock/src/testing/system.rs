@@ -27,7 +27,7 @@ impl System for Lock {
         m.workload("mixed", workload::mixed).suggest(Phase::Main, "mixed");
         m.workload("each", workload::each).suggest(Phase::Final, "each");
         operator::declare(m, "lock", &[rsm::SERVER]);
-        rsm::declare(m, |params| (params.options("lock"), Table::default()));
+        rsm::testing::declare(m, |params| (params.options("lock"), Table::default()));
         m.invariant::<MutualExclusion>();
         bugs::declare(m);
     }

@@ -1,13 +1,38 @@
-//! The check of the clients' history: the operations on the log are linearizable.
+//! The checks of what clients are told: acknowledged commands are applied, and the history is linearizable.
 //!
 //! An append returns the index of its command, a read returns the last applied index: see [`sim::check::ordered`].
 
 use raft::Index;
+use raft::events::Applied;
 use sim::check::linearizable::Operation;
 use sim::check::ordered::{self, Access};
-use sim::check::{Check, Finished, Verdict, Violation};
+use sim::check::{Check, Finished, Invariant, Verdict, Violation};
+use sim::collections::Map;
+use sim::event::On;
 
 use super::workload::LogOp;
+use crate::events::Acked;
+
+/// An acknowledged command is the command applied at its index.
+#[derive(Default)]
+pub struct AckedIsApplied(Map<u64, u64>);
+
+impl Invariant for AckedIsApplied {
+    const NAME: &'static str = "acked-is-applied";
+
+    fn subscribe(on: &mut On<Self>) {
+        on.fold::<Applied>(|this, _, event| {
+            this.0.entry(event.index).or_insert(event.hash);
+        });
+        on.event::<Acked>(|this, _, event| match this.0.get(&event.index) {
+            Some(hash) if *hash == event.hash => Ok(()),
+            Some(_) => {
+                Err(Violation::new(format!("acknowledged another command than the one applied at {}", event.index)))
+            }
+            None => Err(Violation::new(format!("acknowledged a command at {}, where none is applied", event.index))),
+        });
+    }
+}
 
 /// Whether the clients' history is linearizable.
 pub struct Ordered;
@@ -32,6 +57,8 @@ fn judge(history: &[Operation<LogOp, Index>]) -> Result<(), Violation> {
 #[cfg(test)]
 mod tests {
     use sim::check::linearizable::Outcome;
+    use sim::observe;
+    use testkit::invariants::{History, at, violations_of};
 
     use super::*;
 
@@ -51,5 +78,18 @@ mod tests {
         assert_eq!(about(LogOp::Append(2), 6), None);
         assert_eq!(about(LogOp::Append(2), 4).as_deref(), Some("order"));
         assert_eq!(about(LogOp::Append(2), 5).as_deref(), Some("index"));
+    }
+
+    #[test]
+    fn an_acknowledged_command_is_the_one_applied() {
+        let history = |index, hash| -> History {
+            vec![
+                at(0, || observe!(Applied { index: 3, term: 1, hash: 9 })),
+                at(0, move || observe!(Acked { index, hash })),
+            ]
+        };
+        assert!(violations_of::<AckedIsApplied>(history(3, 9)).is_empty());
+        assert_eq!(violations_of::<AckedIsApplied>(history(3, 8)), ["acked-is-applied"]);
+        assert_eq!(violations_of::<AckedIsApplied>(history(4, 9)), ["acked-is-applied"]);
     }
 }

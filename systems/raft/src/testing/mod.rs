@@ -4,7 +4,7 @@ mod bugs;
 pub mod checks;
 mod params;
 mod system;
-pub mod workload;
+mod workload;
 
 pub use params::Params;
 pub use system::system;

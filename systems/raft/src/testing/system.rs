@@ -1,13 +1,14 @@
 //! The system as `sim` sees it.
 
-use raft::testing::checks::{Acked, AckedIsApplied, CertainOutcomes};
+use raft::testing::checks::CertainOutcomes;
 use raft::testing::metrics::AppliedByAll;
 use raft::testing::operator::{MembersAre, TransferTo};
 use sim::{Cluster, DynSystem, Manifest, Phase, System};
 
-use super::checks::Ordered;
+use super::checks::{AckedIsApplied, Ordered};
 use super::workload;
 use super::workload::{GROUP, LogOp};
+use crate::events::Acked;
 use crate::{Params, server};
 
 /// A replicated log.

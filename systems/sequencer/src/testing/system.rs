@@ -1,7 +1,6 @@
 //! The system as `sim` sees it.
 
-use rsm::ExecutedByAll;
-use rsm::testing::operator;
+use rsm::testing::{ExecutedByAll, operator};
 use sim::check::Linearizable;
 use sim::models::{Counter, CounterOp};
 use sim::{Cluster, DynSystem, Manifest, Phase, System};

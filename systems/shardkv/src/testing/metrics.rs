@@ -9,31 +9,10 @@ use sim::GroupId;
 use sim::collections::{Map, Set};
 use sim::event::Moment;
 use sim::metric::{Consistency, Spans, Watch};
-use twox_hash::XxHash3_64;
 
+use crate::ShardId;
 use crate::events::{GaveUp, Installed, ReadServed, Served};
-use crate::{ClientId, ShardId};
-
-/// A client begins a command.
-struct Begun(u64);
-
-/// A replica executes a command, in the entry that it reports next as applied.
-struct Executes(u64);
-
-/// Which command: a hash, since the id of a client and the number of its command do not fit into one number.
-fn key(client: ClientId, number: u64) -> u64 {
-    XxHash3_64::oneshot_with_seed(number, &client.to_le_bytes())
-}
-
-/// Says that a client begins a command.
-pub(crate) fn begun(client: ClientId, number: u64) {
-    sim::event::note(Begun(key(client, number)));
-}
-
-/// Says that a replica executes a command.
-pub(crate) fn executed(client: ClientId, number: u64) {
-    sim::event::note(Executes(key(client, number)));
-}
+use crate::notes::{Begun, Executes};
 
 /// See the module.
 #[derive(Default)]

@@ -2,7 +2,8 @@
 
 mod bugs;
 pub mod checks;
-pub mod metrics;
+mod metrics;
+mod operator;
 mod params;
 mod system;
 pub mod workload;

@@ -10,9 +10,9 @@ use super::checks::{
 };
 use super::metrics::{ExecutedByOwners, NotSeen, NotServed};
 use super::workload::skewed;
-use super::{bugs, workload};
+use super::{bugs, operator, workload};
 use crate::events::{ReadServed, Served};
-use crate::{Params, groups, operator, server};
+use crate::{Params, groups, server};
 
 /// A sharded key/value store.
 pub fn system() -> Box<dyn DynSystem> {

@@ -1,6 +1,6 @@
 //! What must hold, judged from what the servers apply and what clients saw.
 
-use rsm::First;
+use rsm::testing::First;
 use serde::Serialize;
 use sim::check::linearizable::Outcome;
 use sim::check::transactions::Key;

@@ -11,106 +11,18 @@ use sim::collections::Map;
 use sim::event::On;
 use sim::time::{self, Instant};
 use sim::{Manifest, NodeId, System, ensure};
-use twox_hash::XxHash3_64;
 
-use crate::{At, Limits, Outcome, Request, Sessions, StateMachine};
+use crate::At;
+use crate::notes::{After, Asked, Got, Loaded, Proposed, Queried, Step, fingerprint};
 
-/// Declares these invariants, and all that [`raft::declare`] does.
+/// Declares these invariants, and all that [`raft::testing::declare`] does.
 pub fn declare<S: System>(m: &mut Manifest<S>) {
-    raft::declare(m);
+    raft::testing::declare(m);
     m.per_group()
         .invariant::<SessionRules>()
         .invariant::<LogTime>()
         .invariant::<CertainOutcomes>()
         .invariant::<FreshQueries>();
-}
-
-/// A request without its contents.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) enum Asked {
-    Open,
-    Execute { session: u64, number: u64 },
-    Query,
-    Command,
-}
-
-impl Asked {
-    pub fn of<S: StateMachine>(request: &Request<S>) -> Asked {
-        match *request {
-            Request::Open => Asked::Open,
-            Request::Execute { session, number, .. } => Asked::Execute { session, number },
-            Request::Query(_) => Asked::Query,
-            Request::Command(_) => Asked::Command,
-        }
-    }
-}
-
-/// An outcome without its contents.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) enum Got {
-    Opened(u64),
-    Reply,
-    Expired,
-    Superseded,
-}
-
-impl Got {
-    pub fn of<S: StateMachine>(outcome: &Outcome<S>) -> Got {
-        match *outcome {
-            Outcome::Opened(id) => Got::Opened(id),
-            Outcome::Executed(_) | Outcome::Answered(_) => Got::Reply,
-            Outcome::Expired => Got::Expired,
-            Outcome::Superseded => Got::Superseded,
-        }
-    }
-}
-
-/// A replica has applied a request.
-#[derive(Clone, Copy)]
-pub(crate) struct Step {
-    pub index: Index,
-    /// The time in the entry.
-    pub stamp: Duration,
-    pub asked: Asked,
-    pub limits: Limits,
-    pub after: After,
-}
-
-/// The result of a [`Step`].
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) struct After {
-    pub got: Got,
-    pub now: Duration,
-    pub sessions: usize,
-    /// The number of executed commands.
-    pub executed: u64,
-}
-
-/// A leader has proposed an entry with this time.
-pub(crate) struct Proposed {
-    pub term: Term,
-    pub stamp: Duration,
-    /// The time of the leader's state.
-    pub applied: Duration,
-}
-
-/// A replica has replaced its state by the snapshot up to `index`.
-pub(crate) struct Loaded {
-    index: Index,
-    now: Duration,
-    /// The fingerprints of all sessions, combined.
-    table: u64,
-}
-
-impl Loaded {
-    pub fn new<S: StateMachine>(index: Index, state: &Sessions<S>) -> Loaded {
-        let table = state.sessions().fold(0, |all, (id, used, last)| all ^ fingerprint(id, (used, last)));
-        Loaded { index, now: state.now(), table }
-    }
-}
-
-fn fingerprint(id: u64, (used, last): (Duration, Option<u64>)) -> u64 {
-    XxHash3_64::oneshot_with_seed(id, &(used.as_nanos() << 64 | u128::from(last.unwrap_or(u64::MAX))).to_le_bytes())
 }
 
 /// Each replica treats each request as a reference model of sessions does (thesis, section 6.3). A command is executed
@@ -242,13 +154,6 @@ impl Invariant for LogTime {
             Ok(())
         });
     }
-}
-
-/// The steps of a query, which is known by the time of its arrival.
-pub(crate) enum Queried {
-    Arrived(Instant),
-    /// The state that answered had applied this entry.
-    Answered(Instant, Index),
 }
 
 /// A query is answered from a state with all entries that any replica had applied when the query arrived. A history

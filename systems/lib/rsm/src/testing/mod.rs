@@ -1,8 +1,11 @@
 //! What tests the library in every system that uses it: checks, metrics and the actions of operators.
 
 pub mod checks;
+mod declare;
 mod first;
-pub mod metrics;
+mod metrics;
 pub mod operator;
 
+pub use declare::declare;
 pub use first::First;
+pub use metrics::ExecutedByAll;

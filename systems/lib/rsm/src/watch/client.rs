@@ -8,7 +8,7 @@ use sim::time::{self, Instant};
 use sim::{Addr, OpError, always, sometimes};
 
 use crate::Timeouts;
-use crate::testing::checks::{Asked, Got};
+use crate::notes::{Asked, Got};
 
 /// So many random choices are never all alike.
 const STREAK: u32 = 64;

@@ -94,8 +94,8 @@ impl System for Counters {
             task::spawn(async { replica("one", 1).await });
             replica("two", 3).await;
         });
-        raft::declare(m);
-        m.per_group().consistency::<rsm::ExecutedByAll>();
+        raft::testing::declare(m);
+        m.per_group().consistency::<rsm::testing::ExecutedByAll>();
         m.planted("counters.one-too-many").breaks(["same-state"]);
     }
 

@@ -40,7 +40,7 @@ impl System for Counters {
     fn describe(m: &mut Manifest<Self>) {
         m.name("counters", "A counter on a replicated log.").role("server", server).client_role("client");
         m.ops::<CounterOp>().workload("count", counting);
-        m.per_group().consistency::<rsm::ExecutedByAll>();
+        m.per_group().consistency::<rsm::testing::ExecutedByAll>();
     }
     fn build(&self, _: &Params, cluster: &mut Cluster) {
         cluster.nodes("server", 3).nodes("client", 2);

@@ -1,6 +1,6 @@
 //! What clients, operators and reporting leaders send and conclude, compared with the logs.
 
-use rsm::First;
+use rsm::testing::First;
 use sim::check::{Invariant, Violation};
 use sim::collections::Map;
 use sim::event::{Moment, On};
@@ -8,10 +8,10 @@ use sim::models::StoreRet;
 use sim::time::Instant;
 use sim::{NodeId, OpError, ensure};
 
-use crate::audit::{ClientStep, ControllerStep, Counting, GroupStep, OperatorStep, Reporting};
 use crate::controller::{Command, Refusal, Reply};
 use crate::events::{ReadServed, Served};
 use crate::load::Report;
+use crate::notes::{ClientStep, ControllerStep, Counting, GroupStep, OperatorStep, Reporting};
 use crate::{ClientId, Gid, ShardId, group};
 
 /// A clerk has an id of its own, numbers its commands as [`session`](crate::session) says, returns the reply

@@ -9,10 +9,10 @@ use sim::event::On;
 use sim::{GroupId, ensure};
 
 use super::balancer::Balancer;
-use crate::audit::{Booted, ControllerStep, Looked};
 use crate::config::{Cause, Config};
 use crate::controller::{Answer, Change, Command, Query, Refusal, Reply};
 use crate::events::Configured;
+use crate::notes::{Booted, ControllerStep, Looked};
 use crate::{Gid, Params, ShardId};
 
 /// The controller makes exactly the changes that are valid, remembers all configurations, and makes the best move by

@@ -10,7 +10,7 @@ mod shards;
 
 pub use callers::{ChangedOnce, Clerks, LoadCountedOnce};
 pub use controller::ControllerModel;
-use rsm::First;
+use rsm::testing::First;
 pub use shards::ShardModel;
 use sim::check::{Invariant, Violation};
 use sim::collections::{Map, Set};

@@ -11,9 +11,9 @@ use sim::collections::{Map, Set};
 use sim::event::On;
 use sim::{GroupId, ensure};
 
-use crate::audit::{Booted, GroupStep, Reporting, Sending};
 use crate::config::Config;
 use crate::group::{Command, NotServed, Progress, Reply};
+use crate::notes::{Booted, GroupStep, Reporting, Sending};
 use crate::shard::{Chunk, Cursor, SESSION_BYTES};
 use crate::{ClientId, Gid, Params, ShardId, shard_of};
 

@@ -9,11 +9,11 @@ use sim::event::note;
 use sim::{OpError, observe, time};
 
 use super::*;
-use crate::audit::*;
 use crate::config::Config;
 use crate::controller::{Change, Command, Refusal, Reply};
 use crate::groups::SHARD;
 use crate::load::Report;
+use crate::notes::*;
 use crate::session::Sessions;
 use crate::shard::{Chunk, Cursor};
 use crate::{Params, group};

@@ -11,11 +11,11 @@ use sim::event::note;
 use sim::models::{StoreOp, StoreRet};
 use sim::{Client, OpError, always, observe, rand, time};
 
-use crate::audit::ClientStep;
 use crate::client::Clerk;
 use crate::events::{Settled, Unaffected};
 use crate::group::{Answer, Query};
 use crate::groups::nodes_of;
+use crate::notes::ClientStep;
 use crate::{Gid, Params, ShardId, controller, groups, shard_of};
 
 kit::args! {
@@ -189,7 +189,7 @@ pub async fn settle(cx: Client<Params>, args: Settle) {
     }
     if cx.index == 0 {
         // This change moves nothing. It shows that the present leaders still follow the controller, and report to it.
-        crate::operator::change(&cx, |config| controller::Change::Move(0, config.owner(0).unwrap_or(0))).await;
+        super::operator::change(&cx, |config| controller::Change::Move(0, config.owner(0).unwrap_or(0))).await;
         reported(&cx.params).await;
         settled(&cx.params).await;
         for gid in 1..=cx.params.groups {

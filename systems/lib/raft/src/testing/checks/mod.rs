@@ -7,7 +7,7 @@
 //! | [`DurableVote`], [`Monotonic`], [`Ordering`], [`Durability`] | the state of each server, also across crashes |
 //! | [`CommittedOnDisks`] | committed entries are on the disks of a quorum |
 //! | [`FastBackup`], [`TransferTargetUpToDate`] | fast backup of diverged followers; the target of a leadership transfer is up to date |
-//! | [`FreshReads`], [`SameState`], [`AckedIsApplied`], [`CertainOutcomes`] | reads, replicated states, acknowledged and refused commands |
+//! | [`FreshReads`], [`SameState`], [`CertainOutcomes`] | reads, replicated states, replies to proposals |
 
 mod disks;
 #[cfg(test)]
@@ -28,8 +28,8 @@ pub use leaders::{ElectionSafety, Leader, LeaderCompleteness};
 pub use leading::{FastBackup, TransferTargetUpToDate};
 pub use logs::{LeaderAppendOnly, LogMatching, StateMachineSafety};
 pub use memory::{Durability, DurableVote, Monotonic, Ordering};
-pub use outcomes::{CertainOutcomes, Settled};
+pub use outcomes::CertainOutcomes;
 pub use protect::MajorityOfDisks;
 pub use quorums::Quorums;
 pub use reads::FreshReads;
-pub use states::{Acked, AckedIsApplied, SameState};
+pub use states::SameState;

@@ -4,18 +4,9 @@ use sim::check::Invariant;
 use sim::ensure;
 use sim::event::On;
 
+use crate::Term;
 use crate::events::Applied;
-use crate::{Index, Term};
-
-/// A server has told a client that its entry is applied, or that it never will be.
-pub struct Settled {
-    /// The index of the entry.
-    pub index: Index,
-    /// The term of the entry.
-    pub term: Term,
-    /// Whether the entry is applied.
-    pub is_applied: bool,
-}
+use crate::notes::Settled;
 
 /// A request that a server calls executed is in the log. A request that a server calls overwritten can never be
 /// committed.

@@ -5,9 +5,11 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use rsm::{At, Data};
+use sim::event::note;
 use sim::models::StoreRet;
 use sim::time::Instant;
 use sim::{OpError, always, codec};
+use twox_hash::XxHash3_64;
 
 use crate::config::Config;
 use crate::load::Report;
@@ -15,10 +17,10 @@ use crate::{ClientId, Gid, Params, ShardId, controller, group};
 
 /// A server of the controller boots. The models read limits and policy from the parameters, and do not trust the copies
 /// in the servers' states.
-pub(super) struct Booted(pub Rc<Params>);
+pub(crate) struct Booted(pub Rc<Params>);
 
 /// A replica of a group has applied a command.
-pub(super) struct GroupStep {
+pub(crate) struct GroupStep {
     pub at: At,
     pub gid: Gid,
     pub command: group::Command,
@@ -28,7 +30,7 @@ pub(super) struct GroupStep {
 }
 
 /// A replica of the controller has applied a command.
-pub(super) struct ControllerStep {
+pub(crate) struct ControllerStep {
     pub at: At,
     pub command: controller::Command,
     pub reply: controller::Reply,
@@ -38,7 +40,7 @@ pub(super) struct ControllerStep {
 
 /// The controller's leader looks whether a move by load is worth it.
 #[derive(Default)]
-pub(super) struct Looked {
+pub(crate) struct Looked {
     /// The last applied entry.
     pub applied: u64,
     pub is_worth: bool,
@@ -52,13 +54,13 @@ pub(super) struct Looked {
 }
 
 /// A leader sends a part of a shard, at this moment of its log's time.
-pub(super) struct Sending(pub Duration);
+pub(crate) struct Sending(pub Duration);
 
 /// A new leader begins to count its load, at this time of its clock.
-pub(super) struct Counting(pub Instant);
+pub(crate) struct Counting(pub Instant);
 
 /// A server sends a report.
-pub(super) struct Reporting {
+pub(crate) struct Reporting {
     pub report: Report,
     pub now: Instant,
     /// The last applied entry.
@@ -67,7 +69,7 @@ pub(super) struct Reporting {
 }
 
 /// A step of a client.
-pub(super) enum ClientStep {
+pub(crate) enum ClientStep {
     /// A clerk has taken this id.
     Created(ClientId),
     /// A clerk looks for an owner, and has the configuration of this number.
@@ -79,15 +81,36 @@ pub(super) enum ClientStep {
 }
 
 /// A step of an operator's action, which has a number of its own.
-pub(super) enum OperatorStep {
+pub(crate) enum OperatorStep {
     /// The action sends a command to the controller.
     Sends(u64, controller::Command),
     /// The action ends before its deadline.
     Finished(u64),
 }
 
+/// A client begins a command.
+pub(crate) struct Begun(pub u64);
+
+/// A replica executes a command, in the entry that it reports next as applied.
+pub(crate) struct Executes(pub u64);
+
+/// Which command: a hash, since the id of a client and the number of its command do not fit into one number.
+fn key(client: ClientId, number: u64) -> u64 {
+    XxHash3_64::oneshot_with_seed(number, &client.to_le_bytes())
+}
+
+/// Says that a client begins a command.
+pub(crate) fn begun(client: ClientId, number: u64) {
+    note(Begun(key(client, number)));
+}
+
+/// Says that a replica executes a command.
+pub(crate) fn executed(client: ClientId, number: u64) {
+    note(Executes(key(client, number)));
+}
+
 /// Asserts that a snapshot would restore this state. Real restarts meet few of the states.
-pub(super) fn survives_snapshot<S: Data>(state: &S) {
+pub(crate) fn survives_snapshot<S: Data>(state: &S) {
     let restored: Option<S> = codec::encode(state).ok().and_then(|bytes| codec::decode(&bytes).ok());
     always!(restored.as_ref() == Some(state), "shardkv.snapshot-is-whole", "{state:?} comes back as {restored:?}");
 }

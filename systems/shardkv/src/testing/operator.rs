@@ -19,9 +19,9 @@ use sim::collections::{Map, Set};
 use sim::event::note;
 use sim::{Client, always, rand, time};
 
-use crate::audit::OperatorStep;
 use crate::config::Config;
 use crate::controller::{Answer, Change, Command, Query, Refusal, Reply};
+use crate::notes::OperatorStep;
 use crate::session::new_client_id;
 use crate::{Gid, Params, ShardId, groups};
 

@@ -1,0 +1,134 @@
+//! What replicas and clients report to checks and metrics without a record in the trace: see [`sim::event::note`].
+
+use std::time::Duration;
+
+use raft::{Index, Term};
+use sim::GroupId;
+use sim::time::Instant;
+use twox_hash::XxHash3_64;
+
+use crate::{Limits, Outcome, Request, Sessions, StateMachine};
+
+/// A request without its contents.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Asked {
+    Open,
+    Execute { session: u64, number: u64 },
+    Query,
+    Command,
+}
+
+impl Asked {
+    pub fn of<S: StateMachine>(request: &Request<S>) -> Asked {
+        match *request {
+            Request::Open => Asked::Open,
+            Request::Execute { session, number, .. } => Asked::Execute { session, number },
+            Request::Query(_) => Asked::Query,
+            Request::Command(_) => Asked::Command,
+        }
+    }
+}
+
+/// An outcome without its contents.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Got {
+    Opened(u64),
+    Reply,
+    Expired,
+    Superseded,
+}
+
+impl Got {
+    pub fn of<S: StateMachine>(outcome: &Outcome<S>) -> Got {
+        match *outcome {
+            Outcome::Opened(id) => Got::Opened(id),
+            Outcome::Executed(_) | Outcome::Answered(_) => Got::Reply,
+            Outcome::Expired => Got::Expired,
+            Outcome::Superseded => Got::Superseded,
+        }
+    }
+}
+
+/// A replica has applied a request.
+#[derive(Clone, Copy)]
+pub(crate) struct Step {
+    pub index: Index,
+    /// The time in the entry.
+    pub stamp: Duration,
+    pub asked: Asked,
+    pub limits: Limits,
+    pub after: After,
+}
+
+/// The result of a [`Step`].
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) struct After {
+    pub got: Got,
+    pub now: Duration,
+    pub sessions: usize,
+    /// The number of executed commands.
+    pub executed: u64,
+}
+
+/// A leader has proposed an entry with this time.
+pub(crate) struct Proposed {
+    pub term: Term,
+    pub stamp: Duration,
+    /// The time of the leader's state.
+    pub applied: Duration,
+}
+
+/// A replica has replaced its state by the snapshot up to `index`.
+pub(crate) struct Loaded {
+    pub index: Index,
+    pub now: Duration,
+    /// The fingerprints of all sessions, combined.
+    pub table: u64,
+}
+
+impl Loaded {
+    pub fn new<S: StateMachine>(index: Index, state: &Sessions<S>) -> Loaded {
+        let table = state.sessions().fold(0, |all, (id, used, last)| all ^ fingerprint(id, (used, last)));
+        Loaded { index, now: state.now(), table }
+    }
+}
+
+/// A hash of a session: its id, its last use, and its last executed command.
+pub(crate) fn fingerprint(id: u64, (used, last): (Duration, Option<u64>)) -> u64 {
+    XxHash3_64::oneshot_with_seed(id, &(used.as_nanos() << 64 | u128::from(last.unwrap_or(u64::MAX))).to_le_bytes())
+}
+
+/// The steps of a query, which is known by the time of its arrival.
+pub(crate) enum Queried {
+    Arrived(Instant),
+    /// The state that answered had applied this entry.
+    Answered(Instant, Index),
+}
+
+/// A client begins a command.
+pub(crate) struct Begun {
+    pub key: u64,
+}
+
+/// A note for metrics: a replica has executed all entries up to an index.
+pub struct Executed {
+    /// The index in the log of the group.
+    pub index: Index,
+    /// The command at that index, if it belongs to a session.
+    pub key: Option<u64>,
+}
+
+/// The key of a command: the log numbers sessions, and a session numbers its commands.
+fn key(session: u64, number: u64) -> u64 {
+    session << 32 | number & 0xffff_ffff
+}
+
+/// Notes that a client begins a command of its session.
+pub(crate) fn begun(group: GroupId, session: u64, number: u64) {
+    sim::event::note_of(group, Begun { key: key(session, number) });
+}
+
+/// Notes that a replica has executed all entries up to an index, and which command of which session is there.
+pub(crate) fn executed(group: GroupId, index: Index, command: Option<(u64, u64)>) {
+    sim::event::note_of(group, Executed { index, key: command.map(|(session, number)| key(session, number)) });
+}
