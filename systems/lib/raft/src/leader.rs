@@ -368,15 +368,11 @@ impl Core {
     /// 5.4.2, Figure 8).
     pub(super) fn advance_commit_index(&mut self) {
         let Role::Leader(leader) = &self.role else { return };
-        let reached = self.membership().voters.reached(|id| {
-            let own = if planted!("raft.leader-counts-unsynced") { self.log.last().index } else { self.log.durable() };
-            if id == self.id { own } else { leader.progress.get(id).map_or(0, |of| of.match_index) }
-        });
+        let own = if planted!("raft.leader-counts-unsynced") { self.log.last().index } else { self.log.durable() };
+        let matched = |id| if id == self.id { own } else { leader.progress.get(id).map_or(0, |of| of.match_index) };
         let reached = match planted!("raft.learners-count") {
-            true => self.membership().members().collect::<Majority>().reached(|id| {
-                if id == self.id { self.log.durable() } else { leader.progress.get(id).map_or(0, |of| of.match_index) }
-            }),
-            false => reached,
+            true => self.membership().members().collect::<Majority>().reached(matched),
+            false => self.membership().voters.reached(matched),
         };
         let before = self.log.commit_index();
         let own_term = self.log.term(reached) == Some(self.term);

@@ -243,15 +243,12 @@ impl Log {
 
     /// The metadata for a snapshot of the state after the entry at `index`.
     pub fn snapshot_at(&self, index: Index) -> SnapshotMeta {
-        let last = self.position(index).expect("an entry of this log");
-        if planted!("raft.snapshot-forgets-members") {
-            return SnapshotMeta { last, membership: self.snapshot.membership.clone() };
-        }
+        let mut last = self.position(index).expect("an entry of this log");
         if planted!("raft.snapshot-forgets-term") {
-            let last = Position { term: self.snapshot.last.term, index };
-            return SnapshotMeta { last, membership: self.membership_at(index).clone() };
+            last.term = self.snapshot.last.term;
         }
-        SnapshotMeta { last, membership: self.membership_at(index).clone() }
+        let as_of = if planted!("raft.snapshot-forgets-members") { 0 } else { index };
+        SnapshotMeta { last, membership: self.membership_at(as_of).clone() }
     }
 
     /// Installs a leader's snapshot. Later entries stay if the log has the snapshot's last entry; otherwise all entries

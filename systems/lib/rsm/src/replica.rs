@@ -197,7 +197,10 @@ impl<S: StateMachine> Replica<S> {
         {
             return Ok(Outcome::Executed(reply));
         }
-        let speculated = self.speculate(&request);
+        // The outcome if no other entry came first. The id of a session is known only after its entry is in the log.
+        let speculated = (planted!("rsm.reply-before-commit") && !matches!(request, Request::Open)).then(|| {
+            self.peek(Sessions::clone).apply(self.applied() + 1, Stamped { at: 0, request: request.clone() }, &[])
+        });
         let entry = Stamped { at: self.log_time(), request };
         let group = self.0.raft.group();
         note_of(
@@ -261,18 +264,6 @@ impl<S: StateMachine> Replica<S> {
         }
         inner.clock.set((term, now, applied));
         applied
-    }
-
-    /// The outcome of a request if no other entry comes before it. Known bugs reply with it.
-    fn speculate(&self, request: &Request<S>) -> Option<Outcome<S>> {
-        let leads = self.0.raft.status().1;
-        if !leads || !planted!("rsm.reply-before-commit") {
-            return None;
-        }
-        let entry = Stamped { at: 0, request: request.clone() };
-        let mut state = self.0.state.borrow().clone();
-        // The number of a session is known only after the entry is in the log.
-        (!matches!(request, Request::Open)).then(|| state.apply(self.applied() + 1, entry, &[]))
     }
 
     /// Answers a query from a state that includes everything that was executed before the call.
