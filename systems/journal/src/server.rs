@@ -214,7 +214,7 @@ impl Server {
         match open.save(index, &bytes).await {
             Ok(()) => {
                 observe!(Snapshotted { index });
-                match open.store.cut(before + 1).await {
+                match open.store.truncate_prefix(before + 1).await {
                     Ok(()) => observe!(Compacted { first: open.store.wal().first() }),
                     Err(error) => self.give_up(&open, &error),
                 }
@@ -223,7 +223,7 @@ impl Server {
                 tracing::warn!(%error, "no snapshot");
                 if !planted!("journal.draft-stays") {
                     // The draft would keep a full disk full.
-                    open.store.snapshots().tidy().await;
+                    open.store.snapshots().remove_temp_files().await;
                 }
                 note(Failed(error.clone()));
                 observe!(SnapshotFailed { full: error.is_full() });

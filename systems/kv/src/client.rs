@@ -10,12 +10,12 @@ use crate::Params;
 use crate::store::{Answer, Command, Query, Store};
 
 /// A client of the store.
-pub struct Clerk(rsm::Client<Store>);
+pub struct Client(rsm::Client<Store>);
 
-impl Clerk {
+impl Client {
     /// A client that knows nobody yet.
-    pub fn new(params: &Params) -> Clerk {
-        Clerk(rsm::Client::new(rsm::servers(), params.timeouts()))
+    pub fn new(params: &Params) -> Client {
+        Client(rsm::Client::new(rsm::servers(), params.timeouts()))
     }
 
     /// Performs an operation. A read `anywhere` is asked of any server.

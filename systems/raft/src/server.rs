@@ -129,7 +129,7 @@ pub async fn boot(params: Rc<Params>) {
     let start = async || match Raft::start(options.clone()).await {
         Ok((raft, applies)) => Err(serve(raft, applies, &mut server, params.clone()).await),
         Err(StartError::Storage(error)) => Err(error),
-        Err(StartError::Forgotten { first, last }) => Ok((first, last)),
+        Err(StartError::DataLoss { first, last }) => Ok((first, last)),
     };
     let (first, last) = storage::restart(start).await;
     observe!(events::Forgotten { first, last });
@@ -196,7 +196,7 @@ impl Host {
                 state.hash = twox_hash::XxHash3_64::oneshot_with_seed(state.hash, &command);
                 (index, Some(term))
             }
-            Apply::Nothing { index, term } => (index, Some(term)),
+            Apply::Noop { index, term } => (index, Some(term)),
         };
         always!(
             index > self.applied.get() || index == 0,

@@ -329,7 +329,7 @@ impl Store {
             writer.put(&contents).await?;
             self.disk.commit(writer).await?;
             if let Some(older) = self.disk.older() {
-                self.disk.cut(older + 1).await?;
+                self.disk.truncate_prefix(older + 1).await?;
             }
         }
         Ok(())

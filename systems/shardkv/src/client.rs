@@ -20,7 +20,7 @@ use crate::session::{Numbers, new_client_id};
 use crate::{ClientId, Gid, Params, ShardId, controller, group, groups, notes, shard_of};
 
 /// A client of the sharded store. One operation at a time.
-pub struct Clerk {
+pub struct Client {
     params: Rc<Params>,
     controller: rsm::Client<Controller>,
     /// The latest configuration that it knows.
@@ -39,12 +39,12 @@ const PAUSE: Pause = Pause::UpTo(Duration::from_millis(20));
 /// How often a client tries one group before it asks the controller again.
 const ATTEMPTS: u32 = 2;
 
-impl Clerk {
+impl Client {
     /// A client that knows no configuration yet.
-    pub fn new(params: Rc<Params>) -> Clerk {
+    pub fn new(params: Rc<Params>) -> Client {
         let controller = groups::controller_client(&params);
         let config = Config::none(params.shards);
-        let clerk = Clerk {
+        let client = Client {
             params,
             controller,
             config,
@@ -53,8 +53,8 @@ impl Clerk {
             id: new_client_id(),
             numbers: Numbers::new(),
         };
-        note(ClientStep::Created(clerk.id));
-        clerk
+        note(ClientStep::Created(client.id));
+        client
     }
 
     pub(super) fn id(&self) -> ClientId {
@@ -91,7 +91,7 @@ impl Clerk {
                 Ok(Answer::Value(value)) => return ControlFlow::Break(value),
                 Ok(Answer::NotServed(not_served)) => self.not_served(shard, not_served),
                 Ok(other) => always!(false, "shardkv.answer-fits", "{other:?} is no value"),
-                Err(_) => self.look_again(shard),
+                Err(_) => self.doubt_owner(shard),
             }
             ControlFlow::Continue(())
         });
@@ -124,7 +124,7 @@ impl Clerk {
                     }
                 }
                 Ok(other) => always!(false, "shardkv.reply-fits", "{other:?} is no reply to a command"),
-                Err(_) => self.look_again(shard),
+                Err(_) => self.doubt_owner(shard),
             }
             ControlFlow::Continue(())
         });
@@ -163,14 +163,14 @@ impl Clerk {
             NotServed::WrongGroup(_) if planted!("shardkv.refusal-empties-cache") => {
                 self.config = Config::none(self.params.shards)
             }
-            NotServed::WrongGroup(_) => self.look_again(shard),
+            NotServed::WrongGroup(_) => self.doubt_owner(shard),
             NotServed::Arriving => {}
         }
     }
 
     /// The shard may have another owner. The configuration stays, because the other shards must not depend on the
     /// controller.
-    fn look_again(&mut self, shard: ShardId) {
+    fn doubt_owner(&mut self, shard: ShardId) {
         self.in_doubt.insert(shard);
     }
 

@@ -12,7 +12,7 @@ use twox_hash::XxHash3_64;
 use crate::config::{Cause, Config};
 use crate::events::{Configured, LoadMoved, LoadReported};
 use crate::load::{Loads, Policy, Report};
-use crate::notes::{ControllerStep, Looked};
+use crate::notes::{BalanceChecked, ControllerStep};
 use crate::{Gid, ShardId, notes};
 
 /// A change of the configuration.
@@ -135,12 +135,12 @@ impl Controller {
     }
 
     /// Whether [`Command::Balance`] would move a shard at that moment of the log's time.
-    pub fn is_move_worth(&self, now: Duration) -> bool {
+    pub fn is_move_due(&self, now: Duration) -> bool {
         self.loads.best_move(self.latest(), self.policy, now).is_some()
     }
 
     /// Shows the state after the entry `applied` to the checks, with the leader's verdict on a move.
-    pub(super) fn audit(&self, applied: u64, now: Duration, is_worth: bool) {
+    pub(super) fn audit(&self, applied: u64, now: Duration, is_due: bool) {
         notes::survives_snapshot(self);
         let latest = self.latest();
         let rates = (0..latest.shards()).map(|shard| self.loads.rate(shard)).collect();
@@ -148,7 +148,7 @@ impl Controller {
         let moves = moments.map(|at| (at, self.loads.best_move(latest, self.policy, at))).into();
         let queries = [Query::Latest, Query::Numbered(1), Query::Numbered(applied % (latest.number + 2))];
         let answers = queries.map(|query| (query, self.query(&query))).into();
-        note(Looked { applied, is_worth, rates, moves, answers });
+        note(BalanceChecked { applied, is_due, rates, moves, answers });
     }
 
     fn numbered(&self, number: u64) -> Option<&Config> {

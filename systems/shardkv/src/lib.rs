@@ -35,7 +35,7 @@
 //! | A group adopts each configuration, in order | [`checks::InOrder`](testing::checks::InOrder) | `long-outage` |
 //! | A command is executed at most once, by whichever groups own its shard | [`checks::ExecutedOnce`](testing::checks::ExecutedOnce) | `lost-replies`, `clocks` |
 //! | A shard keeps a bounded number of [`session`]s, and its next command ends the idle ones; the idle time moves with the shard | [`checks::ShardModel`](testing::checks::ShardModel) | `sessions`, `ping-pong` |
-//! | A client tries until its deadline and no longer, and hears "unknown" earlier only for a stale command | [`checks::Clerks`](testing::checks::Clerks), [`workload::mixed`](testing::workload::mixed) | `lost-replies`, `clocks` |
+//! | A client tries until its deadline and no longer, and hears "unknown" earlier only for a stale command | [`checks::ClientRules`](testing::checks::ClientRules), [`workload::mixed`](testing::workload::mixed) | `lost-replies`, `clocks` |
 //! | The controller makes exactly the valid changes, and keeps all configurations | [`checks::ControllerModel`](testing::checks::ControllerModel) | `blind-changes`, `mistakes` |
 //! | An operator's action makes at most one change, and is not lost when another operator is faster | [`checks::ChangedOnce`](testing::checks::ChangedOnce) | `operators` |
 //! | Groups that join and leave own equal shares by weight, and as few shards move as can be | [`checks::Balanced`](testing::checks::Balanced) | `weights`, `blind-changes` |
@@ -44,7 +44,7 @@
 //! | The controller moves at most so many shards by load within a minute, and none while a shard is on its way | [`checks::MovesBounded`](testing::checks::MovesBounded) | `restless-load`, `stuck-leaver` |
 //! | Each move by load is the best by the reports, and no move that is due is left out | [`checks::ControllerModel`](testing::checks::ControllerModel) | `restless-load`, `hot-shard` (large) |
 //! | The moves improve the balance of the clients' real load, and a steady load comes to rest | [`skewed`] | `shifting-load`, `rebalancing` (both large) |
-//! | Clients need the controller only for shards that have moved, and need no group that has left | [`checks::Clerks`](testing::checks::Clerks), `[expect]` | `controller-down`, `stale-cache`, `retired-group` |
+//! | Clients need the controller only for shards that have moved, and need no group that has left | [`checks::ClientRules`](testing::checks::ClientRules), `[expect]` | `controller-down`, `stale-cache`, `retired-group` |
 //! | A move is prompt, and needs only majorities of its two groups once both have adopted it | `[expect]` | `prompt-move`, `partial-handover`, `move-without-controller` |
 //! | Shards that do not move are served as before while another one moves | [`workload::steady`](testing::workload::steady) | `large-shard` (large) |
 //! | Waiting fills neither the network nor the logs | `[expect]` | `idle` |

@@ -40,10 +40,10 @@ pub(crate) struct ControllerStep {
 
 /// The controller's leader looks whether a move by load is worth it.
 #[derive(Default)]
-pub(crate) struct Looked {
+pub(crate) struct BalanceChecked {
     /// The last applied entry.
     pub applied: u64,
-    pub is_worth: bool,
+    pub is_due: bool,
     /// The rate of each shard.
     pub rates: Vec<u64>,
     /// The move that this state would make, now and at later moments of the log's time. So a short run tests rounds and

@@ -35,10 +35,10 @@ async fn balance(replica: Replica<Controller>) {
     let work = async || {
         loop {
             time::sleep(controller::BALANCE).await;
-            let is_worth = replica.peek(|state| state.state().is_move_worth(state.now()));
-            replica.peek(|state| state.state().audit(replica.applied(), state.now(), is_worth));
+            let is_due = replica.peek(|state| state.state().is_move_due(state.now()));
+            replica.peek(|state| state.state().audit(replica.applied(), state.now(), is_due));
             // An entry without need would only make the log longer.
-            if is_worth {
+            if is_due {
                 let _ = replica.submit(rsm::Request::Command(controller::Command::Balance)).await;
             }
         }

@@ -44,7 +44,7 @@ async fn follow(params: &Rc<Params>, replica: &Replica<Group>) {
                 time::sleep(params.poll()).await;
             }
         } else {
-            hand_over_all(params, replica, leaving).await;
+            migrate_all(params, replica, leaving).await;
             if !replica.peek(|state| state.state().leaving()).is_empty() {
                 time::sleep(params.poll()).await;
             }
@@ -82,7 +82,7 @@ async fn submit(replica: &Replica<Group>, command: group::Command) -> Option<Rep
 const LANES: usize = 4;
 
 /// Hands all these shards over: to several groups at once, and to each group a few shards at once.
-async fn hand_over_all(params: &Rc<Params>, replica: &Replica<Group>, leaving: Vec<(ShardId, Gid)>) {
+async fn migrate_all(params: &Rc<Params>, replica: &Replica<Group>, leaving: Vec<(ShardId, Gid)>) {
     let config = replica.peek(|state| state.state().config().number);
     let mut lanes: Map<(Gid, usize), Vec<ShardId>> = Map::new();
     for (nth, (shard, to)) in leaving.into_iter().enumerate() {
@@ -93,7 +93,7 @@ async fn hand_over_all(params: &Rc<Params>, replica: &Replica<Group>, leaving: V
         let (params, replica) = (params.clone(), replica.clone());
         tasks.spawn(async move {
             for shard in shards {
-                hand_over(&params, &replica, config, shard, to).await;
+                migrate(&params, &replica, config, shard, to).await;
             }
         });
     }
@@ -102,7 +102,7 @@ async fn hand_over_all(params: &Rc<Params>, replica: &Replica<Group>, leaving: V
 
 /// Sends a shard to its new owner until that has all of it, and then deletes it here. Begins where the new owner is,
 /// which may have parts of it from an earlier leader.
-async fn hand_over(params: &Params, replica: &Replica<Group>, config: u64, shard: ShardId, to: Gid) {
+async fn migrate(params: &Params, replica: &Replica<Group>, config: u64, shard: ShardId, to: Gid) {
     let Some(mut client) = groups::group_client(params, to) else { return };
     let mut progress = None;
     loop {

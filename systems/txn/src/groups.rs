@@ -61,7 +61,7 @@ impl Coordinators {
         let pause = Pause::UpTo(Duration::from_millis(20));
         let reply = retry(deadline, pause, async || {
             let reply = self.backoff.call::<Coordination>(self.route.next(), request, deadline).await;
-            self.backoff.judge(!matches!(reply, None | Some(Reply::Elsewhere(_))));
+            self.backoff.record(!matches!(reply, None | Some(Reply::Elsewhere(_))));
             match reply {
                 Some(Reply::Elsewhere(leader)) => self.route.redirect(leader),
                 Some(reply) => return ControlFlow::Break(reply),

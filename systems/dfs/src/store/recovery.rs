@@ -120,7 +120,7 @@ impl Store {
         writer.put(&list).await?;
         self.disk.commit(writer).await?;
         if let Some(older) = self.disk.older() {
-            self.disk.cut(older + 1).await?;
+            self.disk.truncate_prefix(older + 1).await?;
         }
         self.logged.set(0);
         Ok(())

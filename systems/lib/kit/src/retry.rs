@@ -70,7 +70,7 @@ pub async fn retry<T>(deadline: Instant, pause: Pause, mut attempt: impl AsyncFn
 /// service that takes a little longer.
 ///
 /// A slow leader may also hide among followers that refuse at once. So the time doubles as well with every 16th refusal
-/// that follows a silence, until a request is served: see [`Backoff::judge`].
+/// that follows a silence, until a request is served: see [`Backoff::record`].
 #[derive(Clone, Debug)]
 pub struct Backoff {
     first: Duration,
@@ -102,7 +102,7 @@ impl Backoff {
     }
 
     /// Says whether the last call was served. This is for services whose servers may refuse a request.
-    pub fn judge(&mut self, is_served: bool) {
+    pub fn record(&mut self, is_served: bool) {
         self.interruptions = if is_served { 0 } else { self.interruptions + u32::from(self.ended_silence) };
     }
 
@@ -221,9 +221,9 @@ mod tests {
     #[test]
     fn a_client_waits_longer_when_refusals_interrupt_the_silences() {
         let mut backoff = Backoff { ended_silence: true, ..Backoff::new(Duration::from_millis(10), 3) };
-        (0..16).for_each(|_| backoff.judge(false));
+        (0..16).for_each(|_| backoff.record(false));
         assert_eq!(backoff.timeout().as_millis(), 20);
-        backoff.judge(true);
+        backoff.record(true);
         assert_eq!(backoff.timeout().as_millis(), 10);
     }
 

@@ -87,7 +87,7 @@ impl Core {
     pub fn change_membership(&mut self, target: &Target) -> Result<Index, ChangeError> {
         let Role::Leader(leader) = &self.role else { return Err(ChangeError::NotLeader) };
         if self.log.membership_index() > self.log.commit_index() {
-            return Err(ChangeError::UnderWay);
+            return Err(ChangeError::InProgress);
         }
         if self.log.term(self.log.commit_index()) != Some(self.term) {
             return Err(ChangeError::NotYetCommitted);
@@ -276,9 +276,9 @@ impl Core {
             }
             return false;
         }
-        let has_room = of.has_room(&self.config);
-        if of.next_index > last && !matches!(of.state, ReplicationState::Probe { awaiting_reply: false }) || !has_room {
-            let is_full = !has_room && of.state == ReplicationState::Replicate;
+        let can_send = of.can_send(&self.config);
+        if of.next_index > last && !matches!(of.state, ReplicationState::Probe { awaiting_reply: false }) || !can_send {
+            let is_full = !can_send && of.state == ReplicationState::Replicate;
             sometimes!(is_full, "raft: the window of appends in flight is full");
             return false;
         }

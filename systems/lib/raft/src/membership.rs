@@ -23,7 +23,7 @@ pub struct Membership {
 pub enum ChangeError {
     /// Another membership change is in progress.
     #[error("another membership change is in progress")]
-    UnderWay,
+    InProgress,
     /// The leader has not committed an entry of its own term yet (Ongaro's correction of 2015).
     #[error("the leader has not committed an entry of its own term yet")]
     NotYetCommitted,
@@ -74,7 +74,7 @@ impl Membership {
     /// learners alone takes one step.
     pub fn enter_joint(&self, target: &Target) -> Result<Membership, ChangeError> {
         if self.is_joint() {
-            return Err(ChangeError::UnderWay);
+            return Err(ChangeError::InProgress);
         }
         if target.voters.is_empty() {
             return Err(ChangeError::NoVoters);
@@ -128,7 +128,7 @@ mod tests {
         let joint = old.enter_joint(&target(&[2, 3, 4], &[])).unwrap();
         assert!(joint.is_joint());
         assert_eq!(joint.members().collect::<Set<_>>(), ids(&[1, 2, 3, 4]));
-        assert_eq!(joint.enter_joint(&target(&[1], &[])), Err(ChangeError::UnderWay));
+        assert_eq!(joint.enter_joint(&target(&[1], &[])), Err(ChangeError::InProgress));
         assert_eq!(joint.leave_joint(), Membership::of(ids(&[2, 3, 4])));
     }
 

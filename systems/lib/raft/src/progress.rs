@@ -90,7 +90,7 @@ impl Progress {
     }
 
     /// Whether the leader may send another append now.
-    pub fn has_room(&self, config: &Config) -> bool {
+    pub fn can_send(&self, config: &Config) -> bool {
         match self.state {
             ReplicationState::Probe { awaiting_reply } => !awaiting_reply,
             ReplicationState::Replicate => {
@@ -213,15 +213,15 @@ mod tests {
     fn a_probe_is_one_message_and_its_acceptance_opens_the_window() {
         let config = Config { max_inflight: 2, ..Config::default() };
         let mut progress = Progress::new(5, 0);
-        assert!(progress.has_room(&config));
+        assert!(progress.can_send(&config));
         progress.sent_entries(4, 0);
-        assert!(!progress.has_room(&config));
+        assert!(!progress.can_send(&config));
         assert!(progress.accepted(4));
         progress.sent_entries(5, 10);
         progress.sent_entries(6, 10);
-        assert!(!progress.has_room(&config), "two appends are in flight");
+        assert!(!progress.can_send(&config), "two appends are in flight");
         progress.accepted(5);
-        assert!(progress.has_room(&config));
+        assert!(progress.can_send(&config));
         assert_eq!((progress.match_index, progress.next_index), (5, 7));
     }
 
@@ -231,7 +231,7 @@ mod tests {
         let mut progress = Progress::new(1, 0);
         progress.accepted(0);
         progress.sent_entries(1, 100);
-        assert!(!progress.has_room(&config));
+        assert!(!progress.can_send(&config));
     }
 
     #[test]

@@ -13,7 +13,7 @@ use crate::messages::{Body, Id, Index};
 
 /// The origin of a read-index request, with the origin's request number.
 #[derive(Clone, Copy, Debug)]
-enum Asker {
+enum Requester {
     Local(u64),
     Remote(Id, u64),
 }
@@ -22,9 +22,9 @@ enum Asker {
 #[derive(Clone, Debug, Default)]
 pub struct Reads {
     /// Requests for which no round has been sent.
-    new: Vec<Asker>,
+    new: Vec<Requester>,
     /// The round that confirms each request, and the commit index when the round was sent.
-    waiting: VecDeque<(u64, Index, Asker)>,
+    waiting: VecDeque<(u64, Index, Requester)>,
 }
 
 impl Reads {
@@ -36,8 +36,8 @@ impl Reads {
     /// Answers every pending request with `None`.
     pub fn abandon(self, core: &mut Core) {
         sometimes!(!self.waiting.is_empty(), "raft: a read is abandoned because the leader steps down");
-        for asker in self.new.into_iter().chain(self.waiting.into_iter().map(|(_, _, asker)| asker)) {
-            core.answer(asker, None);
+        for requester in self.new.into_iter().chain(self.waiting.into_iter().map(|(_, _, requester)| requester)) {
+            core.answer(requester, None);
         }
     }
 }
@@ -48,9 +48,9 @@ impl Core {
     /// needs a timeout.
     pub fn read(&mut self, request: u64) {
         match (&mut self.role, self.leader) {
-            (Role::Leader(leader), _) => leader.reads.new.push(Asker::Local(request)),
+            (Role::Leader(leader), _) => leader.reads.new.push(Requester::Local(request)),
             (_, Some(leader)) => self.send(leader, Body::ReadIndex { request }),
-            (_, None) => self.answer(Asker::Local(request), None),
+            (_, None) => self.answer(Requester::Local(request), None),
         }
     }
 
@@ -60,16 +60,16 @@ impl Core {
             // As if the request were lost: the follower's request times out.
             Role::Leader(_) if buggify!("raft.read-request-dropped") => {}
             Role::Leader(leader) if leader.progress.get(from).is_some() => {
-                leader.reads.new.push(Asker::Remote(from, request));
+                leader.reads.new.push(Requester::Remote(from, request));
             }
-            _ => self.answer(Asker::Remote(from, request), None),
+            _ => self.answer(Requester::Remote(from, request), None),
         }
     }
 
-    fn answer(&mut self, asker: Asker, index: Option<Index>) {
-        match asker {
-            Asker::Local(request) => self.output.reads.push(ReadReady { request, index }),
-            Asker::Remote(to, request) => self.send(to, Body::ReadIndexReply { request, index }),
+    fn answer(&mut self, requester: Requester, index: Option<Index>) {
+        match requester {
+            Requester::Local(request) => self.output.reads.push(ReadReady { request, index }),
+            Requester::Remote(to, request) => self.send(to, Body::ReadIndexReply { request, index }),
         }
     }
 
@@ -89,10 +89,10 @@ impl Core {
             reachable!("raft: a read is answered within the leader lease");
         }
         if leased || planted!("raft.read-without-quorum") {
-            return new.into_iter().for_each(|asker| self.answer(asker, Some(committed)));
+            return new.into_iter().for_each(|requester| self.answer(requester, Some(committed)));
         }
         let round = leader.round + u64::from(!planted!("raft.read-joins-an-earlier-round"));
-        leader.reads.waiting.extend(new.into_iter().map(|asker| (round, committed, asker)));
+        leader.reads.waiting.extend(new.into_iter().map(|requester| (round, committed, requester)));
         self.heartbeat();
         self.answer_reads();
     }
@@ -108,10 +108,11 @@ impl Core {
         });
         loop {
             let Role::Leader(leader) = &mut self.role else { return };
-            let Some((_, index, asker)) = leader.reads.waiting.pop_front_if(|(round, ..)| *round <= confirmed) else {
+            let Some((_, index, requester)) = leader.reads.waiting.pop_front_if(|(round, ..)| *round <= confirmed)
+            else {
                 return;
             };
-            self.answer(asker, Some(index));
+            self.answer(requester, Some(index));
         }
     }
 

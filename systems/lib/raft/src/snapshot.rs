@@ -102,12 +102,12 @@ impl Core {
             let (to, round) = (receiving.from, receiving.round(self.term));
             self.send_after_sync(to, Body::InstallSnapshotReply { last, received: Received::Installed, round });
         }
-        let is_news = last.index > self.log.commit_index() || planted!("raft.stale-snapshot-taken");
-        sometimes!(!is_news, "raft: the log has overtaken a snapshot that was received");
-        if is_news {
+        let is_newer = last.index > self.log.commit_index() || planted!("raft.stale-snapshot-taken");
+        sometimes!(!is_newer, "raft: the log has overtaken a snapshot that was received");
+        if is_newer {
             self.log.install(meta);
         }
-        is_news
+        is_newer
     }
 
     pub(super) fn on_install_snapshot_reply(&mut self, from: Id, last: Position, received: Received, round: u64) {

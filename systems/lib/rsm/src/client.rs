@@ -7,10 +7,10 @@ use kit::retry::{Backoff, Pause, Route, retry};
 use sim::time::Instant;
 use sim::{Addr, GroupId, OpError, buggify, planted, rpc, sometimes, time};
 
-use crate::notes::{Asked, Got};
+use crate::monitor::{ClientMonitor, Response};
+use crate::notes::{OutcomeKind, RequestKind};
 use crate::service::{Reply, Service};
 use crate::session::{Outcome, Request};
-use crate::watch::{ClientWatch, Heard};
 use crate::{PORT, StateMachine, notes, service};
 
 /// The timeouts of a client.
@@ -43,7 +43,7 @@ pub struct Client<S: StateMachine> {
     /// The addresses of the servers, and the leader as far as the client knows.
     route: Route,
     session: Option<Session>,
-    watch: ClientWatch,
+    monitor: ClientMonitor,
     state: std::marker::PhantomData<S>,
 }
 
@@ -62,9 +62,9 @@ impl<S: StateMachine> Client<S> {
 
     /// As [`Client::new`], for replicas that answer clients at other addresses.
     pub fn at(group: GroupId, servers: Vec<Addr>, timeouts: Timeouts) -> Self {
-        let watch = ClientWatch::new(timeouts, servers.len());
+        let monitor = ClientMonitor::new(timeouts, servers.len());
         let (backoff, route) = (Backoff::new(timeouts.attempt, servers.len()), Route::from_any(servers));
-        Client { group, timeouts, backoff, route, session: None, watch, state: std::marker::PhantomData }
+        Client { group, timeouts, backoff, route, session: None, monitor, state: std::marker::PhantomData }
     }
 
     /// After a request without a reply, the client looks for the leader at the following server: see
@@ -81,7 +81,7 @@ impl<S: StateMachine> Client<S> {
     /// or the command is too large. [`OpError::Unknown`] if the command may have been executed, or may be executed
     /// later.
     pub async fn execute(&mut self, command: S::Command, deadline: Instant) -> Result<S::Reply, OpError> {
-        self.watch.begins(deadline);
+        self.monitor.begins(deadline);
         if self.session.as_ref().is_some_and(|session| time::now() > session.used + self.timeouts.session) {
             self.session = None;
         }
@@ -137,7 +137,7 @@ impl<S: StateMachine> Client<S> {
     /// [`OpError::Failed`] if the command is too large, so it was not executed. [`OpError::Unknown`] after the
     /// deadline.
     pub async fn command(&mut self, command: S::Command, deadline: Instant) -> Result<S::Reply, OpError> {
-        self.watch.begins(deadline);
+        self.monitor.begins(deadline);
         let request = service::Request::Client(Request::Command(command));
         let result = retry(deadline, self.pause(), async || {
             match self.attempt(self.route.next(), &request, deadline).await {
@@ -163,7 +163,7 @@ impl<S: StateMachine> Client<S> {
     ///
     /// [`OpError::Failed`] after the deadline, or if the query is too large for the log.
     pub async fn query(&mut self, query: S::Query, deadline: Instant) -> Result<S::Answer, OpError> {
-        self.watch.begins(deadline);
+        self.monitor.begins(deadline);
         let request = service::Request::Client(Request::Query(query));
         let answer = self.ask_leader(&request, deadline, answer_of).await;
         self.end(answer.ok_or(OpError::Failed))
@@ -176,7 +176,7 @@ impl<S: StateMachine> Client<S> {
     ///
     /// As [`Client::query`].
     pub async fn query_anywhere(&mut self, query: S::Query, deadline: Instant) -> Result<S::Answer, OpError> {
-        self.watch.begins(deadline);
+        self.monitor.begins(deadline);
         let request = service::Request::Client(Request::Query(query));
         let answer =
             retry(deadline, self.pause(), async || match self.attempt(self.route.any(), &request, deadline).await {
@@ -224,22 +224,22 @@ impl<S: StateMachine> Client<S> {
             let _ = rpc::send::<Service<S>>(server, request);
         }
         if let service::Request::Client(request) = request {
-            self.watch.sends(server, Asked::of(request));
+            self.monitor.sends(server, RequestKind::of(request));
         }
         let reply = self.backoff.call::<Service<S>>(server, request, deadline).await;
-        self.backoff.judge(matches!(reply, Some(Reply::Done(_) | Reply::TooLarge)));
-        self.watch.hears(match &reply {
-            Some(Reply::Done(outcome)) => Heard::Done(Got::of(outcome)),
-            Some(Reply::TooLarge) => Heard::TooLarge,
-            Some(_) => Heard::Other,
-            None => Heard::Nothing,
+        self.backoff.record(matches!(reply, Some(Reply::Done(_) | Reply::TooLarge)));
+        self.monitor.receives(match &reply {
+            Some(Reply::Done(outcome)) => Response::Done(OutcomeKind::of(outcome)),
+            Some(Reply::TooLarge) => Response::TooLarge,
+            Some(_) => Response::Other,
+            None => Response::Nothing,
         });
         sometimes!(reply.is_none(), "rsm: a request has no reply");
         reply
     }
 
     fn end<T>(&self, result: Result<T, OpError>) -> Result<T, OpError> {
-        self.watch.ends(result.as_ref().err().copied());
+        self.monitor.ends(result.as_ref().err().copied());
         result
     }
 

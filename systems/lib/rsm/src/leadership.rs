@@ -8,7 +8,7 @@ use raft::Term;
 use sim::planted;
 use sim::sync::watch::Receiver;
 
-use crate::{Replica, StateMachine, watch};
+use crate::{Replica, StateMachine, monitor};
 
 /// Watches whether a replica leads. Most work of leaders needs only [`Replica::while_leading`]; this is for a server
 /// that also has to do something when a term is over.
@@ -53,7 +53,7 @@ impl<S: StateMachine> Replica<S> {
     pub async fn while_leading(&self, mut work: impl AsyncFnMut()) {
         let mut leadership = self.leadership();
         while let Ok(term) = leadership.gained().await {
-            leadership.hold(term, watch::leading(self.raft(), term, self.applied_term(), work())).await;
+            leadership.hold(term, monitor::leading(self.raft(), term, self.applied_term(), work())).await;
         }
     }
 }

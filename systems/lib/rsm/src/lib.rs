@@ -80,6 +80,7 @@ mod client;
 mod clients;
 mod cluster;
 mod leadership;
+mod monitor;
 mod notes;
 mod options;
 mod replica;
@@ -87,7 +88,6 @@ pub mod service;
 mod session;
 mod session_table;
 pub mod testing;
-mod watch;
 
 use std::fmt::Debug;
 use std::time::Duration;

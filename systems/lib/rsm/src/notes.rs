@@ -11,40 +11,40 @@ use crate::{Limits, Outcome, Request, Sessions, StateMachine};
 
 /// A request without its contents.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) enum Asked {
+pub(crate) enum RequestKind {
     Open,
     Execute { session: u64, number: u64 },
     Query,
     Command,
 }
 
-impl Asked {
-    pub fn of<S: StateMachine>(request: &Request<S>) -> Asked {
+impl RequestKind {
+    pub fn of<S: StateMachine>(request: &Request<S>) -> RequestKind {
         match *request {
-            Request::Open => Asked::Open,
-            Request::Execute { session, number, .. } => Asked::Execute { session, number },
-            Request::Query(_) => Asked::Query,
-            Request::Command(_) => Asked::Command,
+            Request::Open => RequestKind::Open,
+            Request::Execute { session, number, .. } => RequestKind::Execute { session, number },
+            Request::Query(_) => RequestKind::Query,
+            Request::Command(_) => RequestKind::Command,
         }
     }
 }
 
 /// An outcome without its contents.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(crate) enum Got {
+pub(crate) enum OutcomeKind {
     Opened(u64),
     Reply,
     Expired,
     Superseded,
 }
 
-impl Got {
-    pub fn of<S: StateMachine>(outcome: &Outcome<S>) -> Got {
+impl OutcomeKind {
+    pub fn of<S: StateMachine>(outcome: &Outcome<S>) -> OutcomeKind {
         match *outcome {
-            Outcome::Opened(id) => Got::Opened(id),
-            Outcome::Executed(_) | Outcome::Answered(_) => Got::Reply,
-            Outcome::Expired => Got::Expired,
-            Outcome::Superseded => Got::Superseded,
+            Outcome::Opened(id) => OutcomeKind::Opened(id),
+            Outcome::Executed(_) | Outcome::Answered(_) => OutcomeKind::Reply,
+            Outcome::Expired => OutcomeKind::Expired,
+            Outcome::Superseded => OutcomeKind::Superseded,
         }
     }
 }
@@ -55,7 +55,7 @@ pub(crate) struct Step {
     pub index: Index,
     /// The time in the entry.
     pub stamp: Duration,
-    pub asked: Asked,
+    pub asked: RequestKind,
     pub limits: Limits,
     pub after: After,
 }
@@ -63,7 +63,7 @@ pub(crate) struct Step {
 /// The result of a [`Step`].
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct After {
-    pub got: Got,
+    pub got: OutcomeKind,
     pub now: Duration,
     pub sessions: usize,
     /// The number of executed commands.

@@ -17,20 +17,20 @@ use sim::{always, buggify, codec, observe, planted, reachable, sometimes, time};
 use storage::StorageError;
 use storage::snapshot::Snapshot;
 
-use crate::notes::{After, Asked, Got, Loaded, Proposed, Step};
+use crate::monitor::SnapshotMonitor;
+use crate::notes::{After, Loaded, OutcomeKind, Proposed, RequestKind, Step};
 use crate::session::{Limits, Outcome, Request, Sessions, Stamped};
-use crate::watch::SnapshotWatch;
 use crate::{Leadership, Options, Reads, StateMachine, notes};
 
 /// The greatest length of an entry in bytes.
-const LARGEST: usize = 1 << 20;
+const MAX_ENTRY_BYTES: usize = 1 << 20;
 
 /// The longest time that a request waits for its entry, or a query for the log. The client has then tried another
 /// server.
-pub(super) const GIVE_UP: Duration = Duration::from_secs(10);
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The pause before a leader proposes a command again that was not executed.
-const AGAIN: Duration = Duration::from_millis(5);
+const RETRY_PAUSE: Duration = Duration::from_millis(5);
 
 /// Why a request has no outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -42,7 +42,7 @@ pub enum SubmitError {
         leader: Option<Id>,
     },
     /// The request is not executed, and no server would accept it.
-    #[error("the request is larger than {LARGEST} bytes")]
+    #[error("the request is larger than {MAX_ENTRY_BYTES} bytes")]
     TooLarge,
     /// An entry of another leader replaced the entry of the request. The request is not executed.
     #[error("entry overwritten by another leader")]
@@ -79,7 +79,7 @@ struct Inner<S: StateMachine> {
     loading: Cell<bool>,
     /// The last entry of the newest snapshot, including one that is being written.
     compacting: Cell<Index>,
-    watch: SnapshotWatch,
+    monitor: SnapshotMonitor,
     waiting: RefCell<Waiting<Answer<S>>>,
     progress: Notify,
     applies: RefCell<Option<JoinHandle<()>>>,
@@ -96,7 +96,7 @@ impl<S: StateMachine> Replica<S> {
     pub async fn start(mut options: Options, initial: S) -> Result<Self, StartError> {
         options.raft.config.forward = false;
         options.raft.config.lease_reads |= options.reads == Reads::Lease;
-        let watch = SnapshotWatch::new(&options);
+        let monitor = SnapshotMonitor::new(&options);
         let (raft, applies) = Raft::start(options.raft).await?;
         let replica = Replica(Rc::new(Inner {
             raft,
@@ -110,7 +110,7 @@ impl<S: StateMachine> Replica<S> {
             applied_term: Cell::new(0),
             loading: Cell::new(false),
             compacting: Cell::new(0),
-            watch,
+            monitor,
             waiting: RefCell::default(),
             progress: Notify::new(),
             applies: RefCell::default(),
@@ -211,7 +211,8 @@ impl<S: StateMachine> Replica<S> {
                 applied: self.peek(Sessions::now),
             },
         );
-        let bytes = codec::encode(&entry).ok().filter(|bytes| bytes.len() <= LARGEST).ok_or(SubmitError::TooLarge)?;
+        let bytes =
+            codec::encode(&entry).ok().filter(|bytes| bytes.len() <= MAX_ENTRY_BYTES).ok_or(SubmitError::TooLarge)?;
         let (index, term) = self.0.raft.propose(bytes.into()).map_err(|error| match error {
             ProposeError::NotLeader { leader } => SubmitError::NotLeader { leader },
             ProposeError::Transferring | ProposeError::Full => SubmitError::NotLeader { leader: None },
@@ -225,7 +226,7 @@ impl<S: StateMachine> Replica<S> {
             reachable!("rsm: a request takes the index of a waiting request");
             let _ = before.send(Err(SubmitError::Unknown));
         }
-        let result = match time::timeout(GIVE_UP, answered).await {
+        let result = match time::timeout(REQUEST_TIMEOUT, answered).await {
             Ok(answer) => answer.unwrap_or(Err(SubmitError::Unknown)),
             Err(_) => {
                 self.0.waiting.borrow_mut().remove(index, term);
@@ -246,7 +247,7 @@ impl<S: StateMachine> Replica<S> {
                 Ok(Outcome::Executed(reply)) => return Some(reply),
                 Err(SubmitError::TooLarge) => return None,
                 Err(SubmitError::NotLeader { .. }) if planted!("rsm.leader-gives-up-when-busy") => return None,
-                _ => time::sleep(AGAIN).await,
+                _ => time::sleep(RETRY_PAUSE).await,
             }
         }
         None
@@ -293,7 +294,7 @@ impl<S: StateMachine> Replica<S> {
             if self.0.raft.stopped().is_some() {
                 return Err(SubmitError::NotLeader { leader: None });
             }
-            if time::timeout(GIVE_UP, self.0.progress.notified()).await.is_err() {
+            if time::timeout(REQUEST_TIMEOUT, self.0.progress.notified()).await.is_err() {
                 return Err(SubmitError::Unknown);
             }
         }
@@ -323,7 +324,7 @@ impl<S: StateMachine> Replica<S> {
                 self.apply(apply).await?;
             }
             self.0.progress.notify_waiters();
-            self.0.watch.applied(&self.0.raft, self.applied());
+            self.0.monitor.applied(&self.0.raft, self.applied());
             if self.is_snapshot_due() {
                 self.make_snapshot(older).await?;
             }
@@ -354,7 +355,7 @@ impl<S: StateMachine> Replica<S> {
                 command_of = of.filter(|_| matches!(outcome, Outcome::Executed(_)));
                 (index, term, Some(outcome))
             }
-            Apply::Nothing { index, term } => {
+            Apply::Noop { index, term } => {
                 if planted!("rsm.new-leader-forgets-replies") {
                     inner.state.borrow_mut().forget_replies();
                 }
@@ -373,11 +374,15 @@ impl<S: StateMachine> Replica<S> {
     }
 
     fn apply_request(&self, index: Index, entry: Stamped<S>, encoded: &[u8]) -> Outcome<S> {
-        let (stamp, asked) = (Duration::from_nanos(entry.at), Asked::of(&entry.request));
+        let (stamp, asked) = (Duration::from_nanos(entry.at), RequestKind::of(&entry.request));
         let mut state = self.0.state.borrow_mut();
         let outcome = state.apply(index, entry, encoded);
-        let after =
-            After { got: Got::of(&outcome), now: state.now(), sessions: state.len(), executed: state.executed() };
+        let after = After {
+            got: OutcomeKind::of(&outcome),
+            now: state.now(),
+            sessions: state.len(),
+            executed: state.executed(),
+        };
         note_of(self.0.raft.group(), Step { index, stamp, asked, limits: self.0.limits, after });
         outcome
     }
@@ -414,11 +419,11 @@ impl<S: StateMachine> Replica<S> {
     fn is_snapshot_due(&self) -> bool {
         let inner = &*self.0;
         let (log, snapshot) = inner.raft.size();
-        let under_way = inner.compacting.get() > inner.raft.snapshot_index()
+        let in_progress = inner.compacting.get() > inner.raft.snapshot_index()
             || inner.compacting.get() < inner.raft.snapshot_index() && planted!("rsm.loaded-snapshot-is-under-way");
         let due = inner.snapshot_bytes.max(snapshot * inner.expansion_percent / 100);
         inner.snapshot_bytes > 0
-            && !under_way
+            && !in_progress
             && inner.applied.get() > inner.raft.snapshot_index()
             && (log > due || log > due / 4 && buggify!("rsm.early-snapshot"))
     }
@@ -438,7 +443,7 @@ impl<S: StateMachine> Replica<S> {
             Some(wrong) => wrong.save(&mut new.state).await?,
             None => inner.state.borrow().save(&mut new.state).await?,
         }
-        inner.watch.wrote(inner.applied.get());
+        inner.monitor.wrote(inner.applied.get());
         inner.raft.compact(new);
         Ok(())
     }

@@ -15,7 +15,7 @@ use storage::StorageError;
 use crate::notes::Queried;
 use crate::replica::{Replica, SubmitError};
 use crate::session::Outcome;
-use crate::{Options, StateMachine, session, watch};
+use crate::{Options, StateMachine, monitor, session};
 
 /// The service of a replicated state machine.
 pub struct Service<S>(PhantomData<S>);
@@ -89,7 +89,7 @@ pub async fn run<S: StateMachine>(options: Options, initial: S, port: u16, start
             Err(error)
         }
         Err(StartError::Storage(error)) => Err(error),
-        Err(StartError::Forgotten { first, last }) => Ok((first, last)),
+        Err(StartError::DataLoss { first, last }) => Ok((first, last)),
     };
     let (first, last) = storage::restart(start).await;
     observe!(group: options.raft.group, events::Forgotten { first, last });
@@ -118,10 +118,10 @@ async fn answer<S: StateMachine>(replica: Replica<S>, incoming: Incoming<Service
         Request::Client(session::Request::Query(query)) => {
             let arrived = time::now();
             note_of(raft.group(), Queried::Arrived(arrived));
-            let answer = watch::query(&replica, query).await.map(Outcome::Answered);
+            let answer = monitor::query(&replica, query).await.map(Outcome::Answered);
             answer.inspect(|_| note_of(raft.group(), Queried::Answered(arrived, replica.applied())))
         }
-        Request::Client(request) => watch::submit(&replica, request).await,
+        Request::Client(request) => monitor::submit(&replica, request).await,
         Request::Admin(Admin::Transfer(to)) => {
             return responder.send(&begun(raft, raft.transfer_leadership(Id(to))));
         }

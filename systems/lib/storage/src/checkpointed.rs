@@ -2,7 +2,7 @@
 //!
 //! At the start the system loads the snapshot ([`Opened::snapshot`]) and applies the later records of the log. Then it
 //! appends records. From time to time it writes a snapshot ([`Checkpointed::begin`], [`Checkpointed::commit`]) and
-//! truncates the log ([`Checkpointed::cut`]). The log keeps all records after the *older* of the two snapshots on disk,
+//! truncates the log ([`Checkpointed::truncate_prefix`]). The log keeps all records after the *older* of the two snapshots on disk,
 //! so either snapshot may rot.
 //!
 //! The system chooses the meaning of a snapshot's index: the number of the last record in the snapshot, or an index of
@@ -121,7 +121,7 @@ impl Checkpointed {
     /// # Errors
     ///
     /// As [`Wal::truncate_prefix`].
-    pub async fn cut(&self, first: u64) -> Result<(), StorageError> {
+    pub async fn truncate_prefix(&self, first: u64) -> Result<(), StorageError> {
         self.wal.truncate_prefix(first).await
     }
 }
@@ -155,7 +155,7 @@ mod tests {
         writer.put(&(last * (last + 1) / 2)).await.unwrap();
         store.commit(writer).await.unwrap();
         if let Some(older) = store.older() {
-            store.cut(older + 1).await.unwrap();
+            store.truncate_prefix(older + 1).await.unwrap();
         }
     }
 

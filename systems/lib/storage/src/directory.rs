@@ -8,7 +8,7 @@ use crate::error::Context;
 
 /// The ending of a file name until the file is complete. Such files are removed at the start, since nothing refers to
 /// them.
-pub(super) const DRAFT: &str = ".tmp";
+pub(super) const TEMP_SUFFIX: &str = ".tmp";
 
 /// Creates a directory, and makes its name and those of its parents durable. This also applies to a directory that
 /// exists: after a crash of the process alone, its name may be only in the page cache.
@@ -32,9 +32,9 @@ pub(super) async fn sync(dir: &str) -> Result<(), StorageError> {
 }
 
 /// The names in a directory. Removes the drafts of a crashed process.
-pub(super) async fn tidy(dir: &str) -> Result<Vec<String>, StorageError> {
+pub(super) async fn list_and_clean(dir: &str) -> Result<Vec<String>, StorageError> {
     let mut names = fs::read_dir(dir).await.context("list", dir)?;
-    for name in names.extract_if(.., |name| name.ends_with(DRAFT)) {
+    for name in names.extract_if(.., |name| name.ends_with(TEMP_SUFFIX)) {
         sim::reachable!("storage: a draft is removed");
         remove(&join(dir, &name)).await?;
     }
@@ -63,9 +63,9 @@ pub(super) async fn remove(path: &str) -> Result<(), StorageError> {
 /// # Errors
 ///
 /// Errors of the file system. `path` may then be the old file or the new file, with or without a crash.
-pub async fn replace(file: &File, draft: &str, path: &str) -> Result<(), StorageError> {
-    file.sync_all().await.context("sync", draft)?;
-    fs::rename(draft, path).await.context("rename", draft)?;
+pub async fn replace(file: &File, temp: &str, path: &str) -> Result<(), StorageError> {
+    file.sync_all().await.context("sync", temp)?;
+    fs::rename(temp, path).await.context("rename", temp)?;
     if planted!("snapshot.no-dir-sync") {
         return Ok(());
     }

@@ -26,7 +26,7 @@
 //! | A failed sync is never repeated: the log is opened again | a failed sync marks lost pages as clean, and the next sync succeeds | `commit` |
 //! | Opening a log writes and syncs again what is not known to be durable | bytes that are only in the page cache | `recover` |
 //! | Checksums cover the identity of the file and the offset in it | old blocks, misdirected writes | `format`, `mark`, [`snapshot`] |
-//! | Each batch has a mark: what was durable before the batch, and what will be durable after it | rot that looks like a torn tail | `mark`, `judge` |
+//! | Each batch has a mark: what was durable before the batch, and what will be durable after it | rot that looks like a torn tail | `mark`, `classify` |
 //! | A mark may wait until its batch is durable; then no record is ambiguous after a crash | a crash in the middle of the last batch | `commit`, [`wal::Marking`] |
 //! | There are two marks with two copies each, and one mark stays untouched while the other is written | a crash during the write of a mark, rot | `mark` |
 //! | A corrupt record does not end the log | one rotten sector that hides all later records | `scan` |

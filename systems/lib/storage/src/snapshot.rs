@@ -33,7 +33,7 @@ use sim::codec::{self, Chunks};
 use sim::fs::{self, File, OpenOptions};
 use sim::planted;
 
-use crate::directory::{DRAFT, join};
+use crate::directory::{TEMP_SUFFIX, join};
 use crate::error::Context;
 use crate::window::{TRIES, WINDOW, Window};
 use crate::{StorageError, checksum, directory};
@@ -64,7 +64,7 @@ pub(super) const KEPT: usize = 2;
 pub struct Snapshots {
     dir: String,
     /// The number of drafts so far. Two snapshots of the same index may be written at the same time.
-    drafts: Rc<Cell<u64>>,
+    temp_files: Rc<Cell<u64>>,
 }
 
 /// A snapshot that is being written. [`Writer::commit`] makes it exist. The draft of a dropped writer is removed by the
@@ -74,7 +74,7 @@ pub struct Writer {
     snapshots: Snapshots,
     index: u64,
     file: File,
-    draft: String,
+    temp: String,
     path: String,
     /// Data that are not written yet.
     buffer: Vec<u8>,
@@ -117,31 +117,31 @@ impl Snapshots {
     /// crash of the process alone, their names may be only in the page cache.
     pub async fn open(dir: &str) -> Result<Snapshots, StorageError> {
         directory::create_dir(dir).await?;
-        directory::tidy(dir).await?;
+        directory::list_and_clean(dir).await?;
         directory::sync(dir).await?;
-        Ok(Snapshots { dir: dir.to_owned(), drafts: Rc::default() })
+        Ok(Snapshots { dir: dir.to_owned(), temp_files: Rc::default() })
     }
 
     /// Begins a snapshot of the state after record `index`.
     pub async fn create(&self, index: u64) -> Result<Writer, StorageError> {
         let path = self.path(index);
-        let mut draft = format!("{path}.{}{DRAFT}", self.drafts.replace(self.drafts.get() + 1));
+        let mut temp = format!("{path}.{}{TEMP_SUFFIX}", self.temp_files.replace(self.temp_files.get() + 1));
         if planted!("snapshot.in-place") {
             // The capacity for one frame is enough.
             for old in self.list().await? {
                 directory::remove(&self.path(old)).await?;
             }
-            draft.clone_from(&path);
+            temp.clone_from(&path);
         }
         let file =
-            OpenOptions::new().write(true).create(true).truncate(true).open(&draft).await.context("create", &draft)?;
+            OpenOptions::new().write(true).create(true).truncate(true).open(&temp).await.context("create", &temp)?;
         let snapshots = self.clone();
-        file.write_all_at(&index.to_le_bytes(), 0).await.context("write", &draft)?;
+        file.write_all_at(&index.to_le_bytes(), 0).await.context("write", &temp)?;
         Ok(Writer {
             snapshots,
             index,
             file,
-            draft,
+            temp,
             path,
             buffer: Vec::new(),
             count: 0,
@@ -192,8 +192,8 @@ impl Snapshots {
 
     /// Removes the drafts of snapshots that failed. No snapshot may be in progress. After a failure the next opening
     /// removes them.
-    pub async fn tidy(&self) {
-        let _ = directory::tidy(&self.dir).await;
+    pub async fn remove_temp_files(&self) {
+        let _ = directory::list_and_clean(&self.dir).await;
     }
 
     /// Removes the file of a corrupt snapshot, if it exists. A failure has no consequences.
@@ -278,12 +278,12 @@ impl Writer {
 
     /// Reads what is written so far, up to the last complete frame.
     pub async fn reader(&self) -> Result<Snapshot, StorageError> {
-        Snapshot::open(&self.draft, self.index).await
+        Snapshot::open(&self.temp, self.index).await
     }
 
     /// Abandons the snapshot and removes its draft. A failure has no consequences: the next opening removes the draft.
     pub async fn discard(self) {
-        let _ = directory::remove(&self.draft).await;
+        let _ = directory::remove(&self.temp).await;
     }
 
     /// Makes the snapshot durable. Then removes all snapshots but the newest two.
@@ -294,7 +294,7 @@ impl Writer {
     /// Another attempt begins with [`Snapshots::create`].
     pub async fn commit(mut self) -> Result<(), StorageError> {
         self.finish().await?;
-        directory::replace(&self.file, &self.draft, &self.path).await?;
+        directory::replace(&self.file, &self.temp, &self.path).await?;
         let snapshots = &self.snapshots;
         let list = snapshots.list().await?;
         let older = list.into_iter().filter(|index| *index < self.index).rev();
@@ -320,7 +320,7 @@ impl Writer {
         frame.extend_from_slice(&self.buffer);
         let crc = crc32c::crc32c_append(checksum([self.index, self.end], &[]), &frame[4..]);
         frame[..4].copy_from_slice(&crc.to_le_bytes());
-        self.file.write_all_at(&frame, self.end).await.context("write", &self.draft)?;
+        self.file.write_all_at(&frame, self.end).await.context("write", &self.temp)?;
         self.end += frame.len() as u64;
         Ok(())
     }
@@ -485,7 +485,7 @@ impl Snapshot {
                 }
                 Err(wrong) => why = wrong,
             }
-            self.window.forget();
+            self.window.invalidate();
         }
         Err(self.corrupt(why))
     }
@@ -498,7 +498,7 @@ impl Snapshot {
             if named || planted!("snapshot.no-checksum") {
                 break;
             }
-            self.window.forget();
+            self.window.invalidate();
         }
         if !named && !planted!("snapshot.no-checksum") {
             return Err(StorageError::Corrupt { path: self.path.clone(), offset: 0, why: "the index is wrong" });

@@ -46,8 +46,8 @@ impl Window {
     }
 
     /// Turns to another file. The buffer stays, since opening a log reads many short files.
-    pub fn turn_to(&mut self, file: &File, path: &str) {
-        self.forget();
+    pub fn switch_to(&mut self, file: &File, path: &str) {
+        self.invalidate();
         let buffer = std::mem::take(&mut self.buffer);
         *self = Window { buffer, ..Window::new(file.clone(), path) };
     }
@@ -58,7 +58,7 @@ impl Window {
     }
 
     /// Empties the buffer, so that the next access reads the disk.
-    pub fn forget(&mut self) {
+    pub fn invalidate(&mut self) {
         self.buffer.clear();
     }
 

@@ -2,7 +2,7 @@
 
 use raft::testing::checks::CertainOutcomes;
 use raft::testing::metrics::AppliedByAll;
-use raft::testing::operator::{MembersAre, TransferTo};
+use raft::testing::operator::{MembershipArgs, TransferArgs};
 use sim::{Cluster, DynSystem, Manifest, Phase, System};
 
 use super::checks::{AckedIsApplied, Ordered};
@@ -29,9 +29,9 @@ impl System for RaftLog {
         m.workload("mixed", workload::mixed)
             .workload("read-all", workload::read_all)
             .group_action("raft.transfer", &[GROUP], workload::transfer)
-            .positions("raft.transfer", TransferTo::POSITIONS)
+            .positions("raft.transfer", TransferArgs::POSITIONS)
             .group_action("raft.members", &[GROUP], workload::members)
-            .positions("raft.members", MembersAre::POSITIONS)
+            .positions("raft.members", MembershipArgs::POSITIONS)
             .suggest(Phase::Main, "mixed")
             .suggest(Phase::Final, "read-all");
         raft::testing::declare(m);

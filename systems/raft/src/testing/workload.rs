@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use kit::retry::{Pause, Route, retry};
-use raft::testing::operator::{MembersAre, Progress, TransferTo};
+use raft::testing::operator::{MembershipArgs, Progress, TransferArgs};
 use raft::testing::{metrics, operator};
 use raft::{Index, events};
 use serde::Serialize;
@@ -151,20 +151,20 @@ async fn ask(server: u64, request: &Request, timeout: Duration) -> Option<Reply>
 }
 
 /// Has the leader hand leadership over.
-pub async fn transfer(_: Client<Params>, args: TransferTo) {
+pub async fn transfer(_: Client<Params>, args: TransferArgs) {
     let group = operator::group_of(&args.group, &[GROUP]);
-    insist(group, Request::Transfer(args.drawn(group))).await;
+    send_to_leader(group, Request::Transfer(args.drawn(group))).await;
 }
 
 /// Has the leader change the membership.
-pub async fn members(_: Client<Params>, args: MembersAre) {
+pub async fn members(_: Client<Params>, args: MembershipArgs) {
     let group = operator::group_of(&args.group, &[GROUP]);
     let (voters, learners) = args.drawn(group);
-    insist(group, Request::Members(voters, learners)).await;
+    send_to_leader(group, Request::Members(voters, learners)).await;
 }
 
-async fn insist(group: GroupId, request: Request) {
-    operator::insist(group, async |server| match ask(server, &request, OPERATOR_ATTEMPT).await {
+async fn send_to_leader(group: GroupId, request: Request) {
+    operator::send_to_leader(group, async |server| match ask(server, &request, OPERATOR_ATTEMPT).await {
         Some(Reply::Accepted) => Ok(()),
         Some(Reply::Refused(other)) => Err(other),
         _ => Err(None),

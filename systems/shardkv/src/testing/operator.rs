@@ -120,7 +120,7 @@ pub async fn blind(cx: Client<Params>, _: Blind) {
     };
     let command = Command::Change { change, after: rand::chance(0.2).then(|| rand::below(20)) };
     note(OperatorStep::Sends(new_client_id(), command.clone()));
-    let _ = groups::controller_client(&cx.params).execute(command, time::now() + PATIENCE).await;
+    let _ = groups::controller_client(&cx.params).execute(command, time::now() + TIMEOUT).await;
 }
 
 fn must_exist<'a>(cx: &Client<Params>, named: impl IntoIterator<Item = &'a Gid>) {
@@ -143,20 +143,20 @@ fn one(config: &Config) -> Gid {
 }
 
 /// How long an operator tries.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Has a change made that is decided by the latest configuration. Decides anew if another operator was faster.
 pub(super) async fn change(cx: &Client<Params>, decide: impl Fn(&Config) -> Change) {
     let (action, began) = (new_client_id(), time::now());
     try_change(cx, action, decide).await;
-    if began.elapsed() < PATIENCE {
+    if began.elapsed() < TIMEOUT {
         note(OperatorStep::Finished(action));
     }
 }
 
 async fn try_change(cx: &Client<Params>, action: u64, decide: impl Fn(&Config) -> Change) {
     let mut controller = groups::controller_client(&cx.params);
-    let deadline = time::now() + PATIENCE;
+    let deadline = time::now() + TIMEOUT;
     while let Ok(Answer::Config(Some(latest))) = controller.query(Query::Latest, deadline).await {
         let change = decide(&latest);
         let command = Command::Change { change: change.clone(), after: Some(latest.number) };

@@ -5,7 +5,7 @@ use sim::models::{self, StoreOp};
 use sim::{Cluster, DynSystem, Manifest, Phase, System};
 
 use super::checks::{
-    Balanced, ChangedOnce, Clerks, ControllerModel, ExecutedOnce, Handover, HeldOnce, InOrder, LoadCountedOnce,
+    Balanced, ChangedOnce, ClientRules, ControllerModel, ExecutedOnce, Handover, HeldOnce, InOrder, LoadCountedOnce,
     MovesBounded, OneOwner, ServedByOwner, ShardModel,
 };
 use super::metrics::{ExecutedByOwners, NotSeen, NotServed};
@@ -55,7 +55,7 @@ impl System for ShardKv {
             .invariant::<MovesBounded>()
             .invariant::<ShardModel>()
             .invariant::<ControllerModel>()
-            .invariant::<Clerks>()
+            .invariant::<ClientRules>()
             .invariant::<ChangedOnce>()
             .invariant::<HeldOnce>()
             .consistency::<ExecutedByOwners>()

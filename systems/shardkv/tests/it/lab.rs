@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use rsm::Replica;
-use shardkv::client::Clerk;
+use shardkv::client::Client;
 use shardkv::config::Config;
 use shardkv::controller::{Answer, Change, Command, Query, Reply};
 use shardkv::group::Group;
@@ -94,8 +94,8 @@ impl<'a> Lab<'a> {
     }
 
     /// Starts a client's script.
-    pub fn client<T: 'static>(&self, script: impl AsyncFnOnce(&mut Clerk) -> T + 'static) -> Job<T> {
-        self.start(async move |params| script(&mut Clerk::new(params)).await)
+    pub fn client<T: 'static>(&self, script: impl AsyncFnOnce(&mut Client) -> T + 'static) -> Job<T> {
+        self.start(async move |params| script(&mut Client::new(params)).await)
     }
 
     pub fn wait<T>(&self, job: Job<T>, most: Duration) -> Option<T> {
@@ -132,9 +132,9 @@ impl<'a> Lab<'a> {
 
     /// Gives each of so many keys its number as its value.
     pub fn put_all(&self, keys: usize) -> Option<()> {
-        let script = async move |clerk: &mut Clerk| {
+        let script = async move |client: &mut Client| {
             for i in 0..keys {
-                put(clerk, &key(i), &i.to_string()).await?;
+                put(client, &key(i), &i.to_string()).await?;
             }
             Some(())
         };
@@ -143,10 +143,10 @@ impl<'a> Lab<'a> {
 
     /// The keys that do not have their number as their value.
     pub fn wrong(&self, keys: usize) -> Option<Vec<usize>> {
-        let script = async move |clerk: &mut Clerk| {
+        let script = async move |client: &mut Client| {
             let mut wrong = Vec::new();
             for i in 0..keys {
-                if get(clerk, &key(i)).await? != i.to_string() {
+                if get(client, &key(i)).await? != i.to_string() {
                     wrong.push(i);
                 }
             }
@@ -213,21 +213,21 @@ pub async fn ask(params: &Params, query: Query) -> Option<Config> {
 }
 
 /// The value of a key; the empty one if the key is not there.
-pub async fn get(clerk: &mut Clerk, key: &str) -> Option<String> {
-    match clerk.perform(StoreOp::Get { key: key.to_owned() }, false, PATIENCE).await {
+pub async fn get(client: &mut Client, key: &str) -> Option<String> {
+    match client.perform(StoreOp::Get { key: key.to_owned() }, false, PATIENCE).await {
         Ok(StoreRet::Value(value)) => Some(value.unwrap_or_default()),
         _ => None,
     }
 }
 
-pub async fn put(clerk: &mut Clerk, key: &str, value: &str) -> Option<()> {
+pub async fn put(client: &mut Client, key: &str, value: &str) -> Option<()> {
     let op = StoreOp::Put { key: key.to_owned(), value: value.to_owned() };
-    clerk.perform(op, false, PATIENCE).await.ok().map(drop)
+    client.perform(op, false, PATIENCE).await.ok().map(drop)
 }
 
-pub async fn append(clerk: &mut Clerk, key: &str, value: &str) -> Option<()> {
+pub async fn append(client: &mut Client, key: &str, value: &str) -> Option<()> {
     let op = StoreOp::Append { key: key.to_owned(), value: value.to_owned() };
-    clerk.perform(op, false, PATIENCE).await.ok().map(drop)
+    client.perform(op, false, PATIENCE).await.ok().map(drop)
 }
 
 /// Runs an experiment, with a known bug or without.

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use kv::store;
-use shardkv::client::Clerk;
+use shardkv::client::Client;
 use shardkv::controller::Change;
 use shardkv::group::{Command, NotServed, Reply};
 use shardkv::{Gid, Params, groups, shard_of};
@@ -26,7 +26,7 @@ fn with_snapshots(groups: Gid, snapshot_bytes: usize) -> Params {
 /// How many of these keys are answered within two seconds.
 fn answered(lab: &Lab, keys: usize) -> usize {
     let jobs: Vec<Job<Option<String>>> =
-        (0..keys).map(|i| lab.client(async move |clerk| get(clerk, &key(i)).await)).collect();
+        (0..keys).map(|i| lab.client(async move |client| get(client, &key(i)).await)).collect();
     lab.sim.run_for(ms(2_000));
     jobs.iter().filter(|job| job.peek(|value| *value == Some(String::new())) == Some(false)).count()
 }
@@ -143,11 +143,11 @@ fn a_server_that_missed_changes_adopts_them_one_by_one() {
 }
 
 /// Appends to each key in turn until it is told to stop. How often it appended to each.
-async fn append_all(clerk: &mut Clerk, client: usize, keys: usize, until: time::Instant) -> Option<Vec<usize>> {
+async fn append_all(client: &mut Client, writer: usize, keys: usize, until: time::Instant) -> Option<Vec<usize>> {
     let mut appended = vec![0; keys];
     while time::now() < until {
         for (i, count) in appended.iter_mut().enumerate() {
-            append(clerk, &key(i), &format!("{client}.{count};")).await?;
+            append(client, &key(i), &format!("{writer}.{count};")).await?;
             *count += 1;
         }
         time::sleep(ms(10)).await;
@@ -174,10 +174,10 @@ fn appends_during(lab: &mut Lab, seconds: u64, mut changes: impl FnMut(&Lab) -> 
     const CLIENTS: usize = 3;
     let until = Duration::from_nanos(lab.sim.now_ns()) + Duration::from_secs(seconds);
     let jobs: Vec<_> = (0..CLIENTS)
-        .map(|client| {
-            lab.client(async move |clerk| {
+        .map(|writer| {
+            lab.client(async move |client| {
                 let left = until.saturating_sub(Duration::from_nanos(time::now().as_nanos()));
-                append_all(clerk, client, KEYS, time::now() + left).await
+                append_all(client, writer, KEYS, time::now() + left).await
             })
         })
         .collect();
@@ -190,10 +190,10 @@ fn appends_during(lab: &mut Lab, seconds: u64, mut changes: impl FnMut(&Lab) -> 
             appended[i].insert(client, count);
         }
     }
-    let values = lab.client(async |clerk| {
+    let values = lab.client(async |client| {
         let mut values = Vec::new();
         for i in 0..KEYS {
-            values.push(get(clerk, &key(i)).await?);
+            values.push(get(client, &key(i)).await?);
         }
         Some(values)
     });
@@ -240,7 +240,7 @@ fn an_append_that_was_executed_before_a_move_is_not_executed_after_it() {
 /// Unreliable3 and ManyConcurrentClerk.
 #[test]
 fn ten_clients_on_random_keys_are_linearizable() {
-    let operate = async |clerk: &mut Clerk, process: u32| {
+    let operate = async |client: &mut Client, process: u32| {
         let mut history = Vec::new();
         for number in 0..30 {
             let (key, value) = (key(rand::below(KEYS as u64) as usize), format!("{process}.{number};"));
@@ -250,14 +250,14 @@ fn ten_clients_on_random_keys_are_linearizable() {
                 _ => StoreOp::Get { key },
             };
             let invoked = time::now().as_nanos();
-            let ret = clerk.perform(op.clone(), false, PATIENCE).await.ok()?;
+            let ret = client.perform(op.clone(), false, PATIENCE).await.ok()?;
             history.push(Operation { process, op, invoked, outcome: Outcome::Ok { at: time::now().as_nanos(), ret } });
         }
         Some(history)
     };
     let experiment = |lab: &mut Lab| {
         let jobs: Vec<_> =
-            (0..10).map(|process| lab.client(async move |clerk| operate(clerk, process).await)).collect();
+            (0..10).map(|process| lab.client(async move |client| operate(client, process).await)).collect();
         comings_and_goings(lab, 300)?;
         let histories: Option<Vec<_>> = jobs.into_iter().map(|job| lab.wait(job, PATIENCE)?).collect();
         Some(matches!(check::<Store>(&histories?.concat(), 1_000_000), Verdict::Linearizable { .. }))
@@ -275,9 +275,9 @@ fn challenge_1_what_is_handed_over_is_deleted() {
     fn stored(lab: &mut Lab) -> Option<(usize, u64)> {
         const N: usize = 30;
         let put_all = |lab: &Lab| {
-            let script = async |clerk: &mut Clerk| {
+            let script = async |client: &mut Client| {
                 for i in 0..N {
-                    put(clerk, &key(i), &"v".repeat(VALUE)).await?;
+                    put(client, &key(i), &"v".repeat(VALUE)).await?;
                 }
                 Some(())
             };
@@ -380,10 +380,10 @@ fn progress_during_joins_and_leaves() {
     for seed in SEEDS {
         let run = run(seed, None, LinkConfig::default(), &params(3), |lab| {
             lab.put_all(KEYS)?;
-            let reader = lab.client(async |clerk| {
+            let reader = lab.client(async |client| {
                 let (mut gets, until) = (0, time::now() + Duration::from_secs(4));
                 while time::now() < until {
-                    get(clerk, &key(0)).await?;
+                    get(client, &key(0)).await?;
                     gets += 1;
                     time::sleep(ms(10)).await;
                 }
@@ -420,10 +420,10 @@ fn a_join_waits_for_a_group_that_is_down() {
         lab.sim.run_for(ms(1_000));
         lab.boot_group(1);
         lab.sim.run_for(ms(2_000));
-        let done = lab.client(async |clerk| {
+        let done = lab.client(async |client| {
             let mut wrong = Vec::new();
             for i in 0..KEYS {
-                if get(clerk, &key(i)).await? != i.to_string() {
+                if get(client, &key(i)).await? != i.to_string() {
                     wrong.push(i);
                 }
             }
@@ -444,7 +444,7 @@ fn send(lab: &Lab, gid: Gid, number: u64) -> Option<Reply> {
 }
 
 fn value(lab: &Lab) -> Option<String> {
-    lab.wait(lab.client(async |clerk| get(clerk, "a").await), PATIENCE)?
+    lab.wait(lab.client(async |client| get(client, "a").await), PATIENCE)?
 }
 
 /// A command is sent to the old owner, again after 300 ms, and then to the new owner. The replies to the repetitions,
@@ -483,13 +483,13 @@ fn a_client_that_is_behind_an_ended_session_hears_unknown_once() {
     assert_holds(LinkConfig::default(), &short_sessions(), &expected, |lab| {
         send(lab, 1, u64::MAX / 2)?;
         lab.sim.run_for(ms(300));
-        let job = lab.client(async |clerk| {
+        let job = lab.client(async |client| {
             let op = StoreOp::Append { key: "a".to_owned(), value: "1".to_owned() };
-            let first = clerk.perform(op, false, PATIENCE).await;
-            append(clerk, "a", "2").await?;
+            let first = client.perform(op, false, PATIENCE).await;
+            append(client, "a", "2").await?;
             // The end of its own session does not concern a new command.
             time::sleep(ms(300)).await;
-            append(clerk, "a", "3").await?;
+            append(client, "a", "3").await?;
             Some(first)
         });
         Some((lab.wait(job, PATIENCE)??, value(lab)?))

@@ -1,6 +1,6 @@
 //! What must hold, judged from what the servers apply and what clients saw.
 
-use rsm::testing::First;
+use rsm::testing::FirstApply;
 use serde::Serialize;
 use sim::check::linearizable::Outcome;
 use sim::check::transactions::Key;
@@ -174,7 +174,7 @@ struct Voter {
 /// Skeen 1981; Bernstein, Hadzilacos, Goodman 1987, section 7.5.
 #[derive(Default)]
 pub struct NonBlocking {
-    first: First,
+    first: FirstApply,
     voters: Map<(TxnId, ShardId), Voter>,
     /// The new coordinators that have heard of a vote that all voted yes, by somebody that has not crashed since its
     /// own.
@@ -254,7 +254,7 @@ impl Invariant for NonBlocking {
 /// none writes what the other has used.
 #[derive(Default)]
 pub struct LocksHeld {
-    first: First,
+    first: FirstApply,
     prepared: Map<ShardId, Vec<Prepared>>,
 }
 

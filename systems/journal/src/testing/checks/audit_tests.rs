@@ -75,7 +75,7 @@ async fn snapshot(open: &Open, index: u64) {
 async fn compact(open: &Open, first: u64) {
     for (index, first) in [(3, 1), (5, first)] {
         snapshot(open, index).await;
-        open.store.cut(first).await.unwrap();
+        open.store.truncate_prefix(first).await.unwrap();
         observe!(Compacted { first });
         append(open, 2).await;
     }

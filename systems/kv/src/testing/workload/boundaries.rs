@@ -6,10 +6,10 @@
 
 use sim::collections::Map;
 use sim::models::{StoreOp, StoreRet};
-use sim::{Client, OpError, always, rand, sometimes, time};
+use sim::{OpError, always, rand, sometimes, time};
 
 use crate::Params;
-use crate::client::Clerk;
+use crate::client::Client;
 use crate::store::PAIR;
 
 kit::args! {
@@ -99,14 +99,14 @@ fn text(bytes: usize) -> String {
 }
 
 /// Performs drawn operations, and expects the model's results until an outcome is unknown.
-pub async fn boundaries(cx: Client<Params>, args: Boundaries) {
-    let (mut clerk, pace) = (Clerk::new(&cx.params), args.pace());
+pub async fn boundaries(cx: sim::Client<Params>, args: Boundaries) {
+    let (mut client, pace) = (Client::new(&cx.params), args.pace());
     let mut model = Model { map: Map::new(), max_value: cx.params.max_value, max_bytes: cx.params.max_bytes };
     assert_eq!(cx.count, 1, "`boundaries` must be the only writer: run it on one client");
     let mut is_exact = true;
     let one = async |_| {
         let (op, began) = (model.draw(), time::now());
-        let found = cx.record(op.clone(), clerk.perform(op.clone(), rand::chance(0.2), pace.deadline())).await;
+        let found = cx.record(op.clone(), client.perform(op.clone(), rand::chance(0.2), pace.deadline())).await;
         is_exact &= found != Err(OpError::Unknown) && began.elapsed() < pace.deadline();
         let expected = model.perform(op.clone());
         always!(!is_exact || found == expected, "kv.as-the-model", "{op:?} gives {found:?} instead of {expected:?}");

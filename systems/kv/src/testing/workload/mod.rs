@@ -7,10 +7,10 @@ use std::time::Duration;
 use kit::workload::{ReadAll, Registers};
 use rsm::testing::operator;
 use sim::models::{StoreOp, StoreRet};
-use sim::{Client, rand};
+use sim::rand;
 
 use crate::Params;
-use crate::client::Clerk;
+use crate::client::Client;
 
 kit::args! {
     /// Arguments of `mixed`.
@@ -39,8 +39,8 @@ kit::args! {
 const END: &str = "l";
 
 /// All operations, on a few keys; what is written is written once.
-pub async fn mixed(cx: Client<Params>, args: Mixed) {
-    let (mut clerk, pace) = (Clerk::new(&cx.params), args.pace());
+pub async fn mixed(cx: sim::Client<Params>, args: Mixed) {
+    let (mut client, pace) = (Client::new(&cx.params), args.pace());
     // What was last read, for compare-and-swaps that succeed now and then.
     let mut seen: Option<String> = None;
     let one = async |number| {
@@ -57,7 +57,7 @@ pub async fn mixed(cx: Client<Params>, args: Mixed) {
             () => StoreOp::Put { key, value },
         };
         let anywhere = rand::chance(args.anywhere);
-        let done = cx.record(op.clone(), clerk.perform(op, anywhere, pace.deadline())).await;
+        let done = cx.record(op.clone(), client.perform(op, anywhere, pace.deadline())).await;
         if let Ok(StoreRet::Value(value)) = done {
             seen = value;
         }
@@ -66,28 +66,28 @@ pub async fn mixed(cx: Client<Params>, args: Mixed) {
 }
 
 /// Gets and puts.
-pub async fn registers(cx: Client<Params>, args: Registers) {
-    let (mut clerk, pace) = (Clerk::new(&cx.params), args.pace());
+pub async fn registers(cx: sim::Client<Params>, args: Registers) {
+    let (mut client, pace) = (Client::new(&cx.params), args.pace());
     let once = async |number| {
         let key = key(rand::below(args.keys));
         let op = match rand::chance(args.reads) {
             true => StoreOp::Get { key },
             false => StoreOp::Put { key, value: format!("{}.{number}", cx.index) },
         };
-        let _ = cx.record(op.clone(), clerk.perform(op, false, pace.deadline())).await;
+        let _ = cx.record(op.clone(), client.perform(op, false, pace.deadline())).await;
     };
     pace.run(&cx, once).await;
 }
 
 /// Writes and reads every key once, and the first client then waits until all members have applied the same. It does
 /// not give up: when all is healed, a cluster that does not come to agree is a failure.
-pub async fn read_all(cx: Client<Params>, args: ReadAll) {
-    let mut clerk = Clerk::new(&cx.params);
+pub async fn read_all(cx: sim::Client<Params>, args: ReadAll) {
+    let mut client = Client::new(&cx.params);
     for at in 0..args.keys {
         let append = StoreOp::Append { key: key(at), value: format!("{}.last;", cx.index) };
         for op in [append, StoreOp::Get { key: key(at) }] {
             let within = Duration::from_millis(args.deadline_ms);
-            let _ = cx.record(op.clone(), clerk.perform(op, false, within)).await;
+            let _ = cx.record(op.clone(), client.perform(op, false, within)).await;
         }
     }
     if cx.index == 0 {

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use kv::client::Clerk;
+use kv::client::Client;
 use sim::check::linearizable::{Model, Operation, Outcome};
 use sim::models::{self, StoreOp, StoreRet};
 use sim::{OpError, time};
@@ -19,15 +19,15 @@ const PATIENCE: Duration = Duration::from_secs(60);
 pub type History = Rc<RefCell<Vec<Operation<StoreOp, StoreRet>>>>;
 
 pub struct ClientHandle {
-    clerk: Clerk,
+    client: Client,
     process: u32,
     history: History,
     transcript: Option<Transcript>,
 }
 
 impl ClientHandle {
-    pub fn new(clerk: Clerk, process: u32, history: History, transcript: Option<Transcript>) -> ClientHandle {
-        ClientHandle { clerk, process, history, transcript }
+    pub fn new(client: Client, process: u32, history: History, transcript: Option<Transcript>) -> ClientHandle {
+        ClientHandle { client, process, history, transcript }
     }
 
     fn say(&self, what: &str) {
@@ -44,7 +44,7 @@ impl ClientHandle {
         let entry = Operation { process: self.process, op: op.clone(), invoked, outcome: Outcome::Unknown };
         let at = self.history.borrow().len();
         self.history.borrow_mut().push(entry);
-        let done = self.clerk.perform(op, false, within).await;
+        let done = self.client.perform(op, false, within).await;
         self.say(&match &done {
             Ok(StoreRet::Value(value)) => format!("{call} has returned {value:?}"),
             Ok(_) => format!("{call} is done"),

@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
-use kv::client::Clerk;
+use kv::client::Client;
 use kv::store::Store;
 use kv::{Params, server};
 use raft::testing::checks::SameState;
@@ -145,7 +145,7 @@ impl<'a> Lab<'a> {
         let number = self.clients.replace(self.clients.get() + 1);
         let (history, transcript) = (self.history.clone(), self.transcript.borrow().clone());
         self.sim.client(&format!("client-{number}"), async move {
-            script(&mut ClientHandle::new(Clerk::new(&with), number, history, transcript)).await
+            script(&mut ClientHandle::new(Client::new(&with), number, history, transcript)).await
         })
     }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use raft::Id;
 use raft::membership::Membership;
-use raft::testing::operator::{MembersAre, TransferTo};
+use raft::testing::operator::{MembershipArgs, TransferArgs};
 use rsm::testing::operator;
 use sim::Job;
 use sim::check::linearizable::Outcome;
@@ -57,7 +57,7 @@ fn transfers(lab: &Lab) -> Result<(u64, Duration)> {
             continue;
         }
         let term = lab.term();
-        let args = TransferTo { to: Some(to as u64), group: None };
+        let args = TransferArgs { to: Some(to as u64), group: None };
         lab.wait(lab.client(async move |_| operator::transfer(args, &[rsm::SERVER]).await))?;
         lab.until(ms(200), || lab.latest_leader() == Some(to))
             .map_err(|error| format!("server {to} leads: {error}"))?;
@@ -84,7 +84,7 @@ fn change(lab: &Lab, voters: &[u64], learners: &[u64]) -> Result {
     let mut wanted = Membership::of(voters.iter().copied().map(Id));
     wanted.learners = learners.iter().copied().map(Id).collect();
     for _ in 0..10 {
-        let args = MembersAre { voters: Some(voters.to_vec()), learners: Some(learners.to_vec()), group: None };
+        let args = MembershipArgs { voters: Some(voters.to_vec()), learners: Some(learners.to_vec()), group: None };
         lab.wait(lab.client(async move |_| operator::members(args, &[rsm::SERVER]).await))?;
         let is_wanted = || {
             let leader = lab.latest_leader().and_then(|leader| lab.replica(leader).ok());

@@ -15,7 +15,7 @@ use storage::wal::{Finding, Location, Marking, Read};
 use storage::{StorageError, wal};
 
 use super::EmptyDisk;
-use super::snapshots::Kept;
+use super::snapshots::SnapshotFile;
 use crate::core::{Persist, Restored};
 use crate::events;
 use crate::messages::{Entry, HardState, Index, Position, SnapshotMeta, Term};
@@ -47,7 +47,7 @@ pub enum StartError {
     Storage(#[from] StorageError),
     /// Votes or entries are lost that other servers rely on. The server must not take part with its old id.
     #[error("records {first} to {last} of the log are lost")]
-    Forgotten {
+    DataLoss {
         /// The first lost record.
         first: u64,
         /// The last lost record.
@@ -60,7 +60,7 @@ pub(super) struct Found {
     pub disk: Disk,
     pub restored: Restored,
     /// The newest snapshot.
-    pub kept: Kept,
+    pub kept: SnapshotFile,
     /// The snapshot's state, if there is a snapshot.
     pub state: Option<Snapshot>,
 }
@@ -89,13 +89,13 @@ impl Disk {
                     matches!(finding, Finding::Ambiguous { .. }),
                     "raft: a server may have lost acknowledged records"
                 );
-                return Err(StartError::Forgotten { first, last });
+                return Err(StartError::DataLoss { first, last });
             }
         }
         let has_snapshot = snapshot.is_some();
         let (kept, state) = match snapshot {
-            None => (Kept { meta: first, start: 0, len: 0 }, None),
-            Some(mut snapshot) => (Kept::read(&mut snapshot).await?, Some(snapshot)),
+            None => (SnapshotFile { meta: first, start: 0, len: 0 }, None),
+            Some(mut snapshot) => (SnapshotFile::read(&mut snapshot).await?, Some(snapshot)),
         };
         let mut disk = Disk { store, entries: VecDeque::new(), hard_state: HardState::default(), encoded: Vec::new() };
         let wal = disk.store.wal().clone();
@@ -106,7 +106,7 @@ impl Disk {
                     let mark = wal.append(&encode(&Record::State(HardState::default())))?;
                     wal.sync(mark).await?;
                 }
-                EmptyDisk::Lost => return Err(StartError::Forgotten { first: 0, last: 0 }),
+                EmptyDisk::Lost => return Err(StartError::DataLoss { first: 0, last: 0 }),
             }
         }
         let entries = disk.replay(kept.meta.last, &skipped).await?;
@@ -127,9 +127,9 @@ impl Disk {
         while let Some(read) = reader.next().await? {
             let (at, payload) = match read {
                 Read::Record { index, payload } => (index, payload),
-                Read::Lost { first, last } => return Err(StartError::Forgotten { first, last }),
+                Read::Lost { first, last } => return Err(StartError::DataLoss { first, last }),
             };
-            match codec::decode(&payload).map_err(|_| StartError::Forgotten { first: at, last: at })? {
+            match codec::decode(&payload).map_err(|_| StartError::DataLoss { first: at, last: at })? {
                 Record::State(state) => self.hard_state = state,
                 // The entry was appended while the snapshot that includes it was written.
                 Record::Entry(entry) if entry.index <= only => {}
@@ -166,7 +166,7 @@ impl Disk {
         let is_irreplaceable = damaged.iter().any(|&Skipped { index, .. }| index > highest && (end < index || !agrees));
         if gap || snapshot.index < only || end < highest || is_irreplaceable {
             reachable!("raft: a server has lost the snapshot that its log continues");
-            return Err(StartError::Forgotten { first: wal.first(), last: wal.last() });
+            return Err(StartError::DataLoss { first: wal.first(), last: wal.last() });
         }
         Ok(entries)
     }
@@ -227,7 +227,7 @@ fn has(entries: &[Entry], last: Position) -> bool {
 }
 
 /// The entry in a record.
-pub(crate) fn entry_of(record: &[u8]) -> Option<Position> {
+pub(crate) fn position_in(record: &[u8]) -> Option<Position> {
     match codec::decode(record).ok()? {
         Record::Entry(entry) => Some(Position { term: entry.term, index: entry.index }),
         _ => None,

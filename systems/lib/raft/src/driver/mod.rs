@@ -8,20 +8,21 @@
 
 mod disk;
 mod jobs;
+mod monitor;
 mod pump;
 mod report;
 mod snapshots;
 mod ticks;
-mod watch;
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use bytes::Bytes;
 pub use disk::StartError;
-pub(super) use disk::entry_of;
+pub(super) use disk::position_in;
 use disk::{Disk, Found};
 use jobs::Job;
+use monitor::{Monitor, requests};
 use sim::collections::Map;
 use sim::net::UdpSocket;
 use sim::sync::watch::{Receiver, Sender, channel};
@@ -29,11 +30,10 @@ use sim::sync::{Notify, mpsc, oneshot};
 use sim::task::JoinHandle;
 use sim::{GroupId, observe, planted, rand, task, time};
 pub use snapshots::NewSnapshot;
-use snapshots::{Kept, Wanted};
+use snapshots::{SnapshotFile, Wanted};
 use storage::StorageError;
 use storage::snapshot::Snapshot;
 use ticks::Clock;
-use watch::{Watch, requests};
 
 use crate::config::Config;
 use crate::core::{Core, Output};
@@ -99,7 +99,7 @@ pub enum Apply {
         command: Bytes,
     },
     /// Do nothing: the entry has no command. Everything up to `index` is applied.
-    Nothing {
+    Noop {
         /// The index of the entry.
         index: Index,
         /// The term of the entry.
@@ -144,12 +144,12 @@ struct Server {
 
 struct State {
     core: Core,
-    watch: Watch,
+    monitor: Monitor,
     /// `None` after the server was closed, so that another one can bind the port.
     disk: Option<Disk>,
     socket: Option<Rc<UdpSocket>>,
     tasks: Vec<JoinHandle<()>>,
-    kept: Kept,
+    kept: SnapshotFile,
     /// The snapshot that is being received.
     incoming: Option<NewSnapshot>,
     wanted: Wanted,
@@ -185,7 +185,7 @@ impl Raft {
         let _ = applies.send(Apply::Snapshot { index, term, state: state.map(Box::new) });
         let state = State {
             core,
-            watch: Watch::new(options.group),
+            monitor: Monitor::new(options.group),
             disk: Some(disk),
             socket: Some(socket.clone()),
             tasks: Vec::new(),
@@ -255,7 +255,7 @@ impl Raft {
             state.next_read
         };
         observe!(group: self.group(), events::ReadIndexRequested { request });
-        self.watched(|watch, core| watch.read(core, request));
+        self.monitored(|monitor, core| monitor.read(core, request));
         // The request of a follower, or the reply, may be lost.
         let election = self.0.options.config.tick() * self.0.options.config.election_ticks as u32;
         let answer = time::timeout(election, answered).await;
@@ -365,15 +365,15 @@ impl Raft {
 
     /// Calls the core, and performs its output.
     fn with<R>(&self, f: impl FnOnce(&mut Core) -> R) -> R {
-        self.watched(|_, core| f(core))
+        self.monitored(|_, core| f(core))
     }
 
     /// As [`Raft::with`], for inputs that go through the watch.
-    fn watched<R>(&self, f: impl FnOnce(&mut Watch, &mut Core) -> R) -> R {
+    fn monitored<R>(&self, f: impl FnOnce(&mut Monitor, &mut Core) -> R) -> R {
         self.catch_up();
         let result = {
-            let State { core, watch, .. } = &mut *self.0.state.borrow_mut();
-            f(watch, core)
+            let State { core, monitor, .. } = &mut *self.0.state.borrow_mut();
+            f(monitor, core)
         };
         self.pump();
         self.advance_alarm();

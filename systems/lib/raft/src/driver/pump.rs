@@ -34,7 +34,7 @@ impl Raft {
                 state.core.output_into(&mut output);
             }
             let clock = || state.clock.ticks();
-            state.watch.output(&state.core, &output, clock);
+            state.monitor.output(&state.core, &output, clock);
             drop(borrowed);
             self.report(&output);
             is_reported = true;
@@ -69,7 +69,7 @@ impl Raft {
             }
             let _ = server.applies.send(match entry.payload {
                 Payload::Command(command) => Apply::Command { index, term, command },
-                Payload::Noop | Payload::Membership(_) => Apply::Nothing { index, term },
+                Payload::Noop | Payload::Membership(_) => Apply::Noop { index, term },
             });
         }
         if !output.store.is_empty() {
@@ -105,7 +105,7 @@ impl Raft {
                     buffers.push(bytes);
                 }
             }
-            self.watched(|watch, core| watch.step(core, message));
+            self.monitored(|monitor, core| monitor.step(core, message));
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use sim::observe;
 
-use super::{Raft, watch};
+use super::{Raft, monitor};
 use crate::core::Output;
 use crate::events;
 use crate::messages::{Body, Entry, Payload};
@@ -38,7 +38,7 @@ impl Raft {
                 Body::RequestVote { .. } => {
                     observe!(group: group, events::Voted { term: message.term, candidate: message.from.0 })
                 }
-                Body::TimeoutNow => watch::timeout_now_sent(group, core, output, message.to),
+                Body::TimeoutNow => monitor::timeout_now_sent(group, core, output, message.to),
                 _ => {}
             }
         }

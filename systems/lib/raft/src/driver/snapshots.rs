@@ -13,7 +13,7 @@ use sim::{always, buggify, observe, planted};
 use storage::StorageError;
 use storage::snapshot::{Snapshot, Writer};
 
-use super::watch::following;
+use super::monitor::following;
 use super::{Apply, Raft};
 use crate::core::{ChunkWanted, StoreChunk};
 use crate::events;
@@ -22,18 +22,18 @@ use crate::messages::{Id, Index, Position, SnapshotMeta};
 /// The newest snapshot on the disk: its last entry, the offset of the state in its data, and the number of bytes of the
 /// state.
 #[derive(Clone, Debug)]
-pub(super) struct Kept {
+pub(super) struct SnapshotFile {
     pub meta: SnapshotMeta,
     pub start: u64,
     pub len: u64,
 }
 
-impl Kept {
+impl SnapshotFile {
     /// Reads the metadata of a verified snapshot. The next read returns the state.
-    pub async fn read(snapshot: &mut Snapshot) -> Result<Kept, StorageError> {
+    pub async fn read(snapshot: &mut Snapshot) -> Result<SnapshotFile, StorageError> {
         let meta = snapshot.get().await?;
         let start = snapshot.position();
-        Ok(Kept { meta, start, len: snapshot.len() - start })
+        Ok(SnapshotFile { meta, start, len: snapshot.len() - start })
     }
 }
 
@@ -47,8 +47,8 @@ pub struct NewSnapshot {
 }
 
 impl NewSnapshot {
-    fn kept(&self) -> Kept {
-        Kept { meta: self.meta.clone(), start: self.start, len: self.state.len() - self.start }
+    fn kept(&self) -> SnapshotFile {
+        SnapshotFile { meta: self.meta.clone(), start: self.start, len: self.state.len() - self.start }
     }
 }
 
@@ -99,7 +99,7 @@ impl Raft {
             return Ok(());
         }
         if planted!("raft.log-cut-before-snapshot") {
-            self.cut_log(last, Some(last.index)).await?;
+            self.truncate_log(last, Some(last.index)).await?;
         }
         let store = self.disk(|disk| disk.store())?;
         store.commit(new.state).await?;
@@ -113,7 +113,7 @@ impl Raft {
             log.last_applied()
         };
         observe!(group: self.group(), events::Compacted { index: last.index, applied });
-        self.cut_log(last, store.older()).await
+        self.truncate_log(last, store.older()).await
     }
 
     /// Stores a part of the leader's snapshot.
@@ -163,21 +163,21 @@ impl Raft {
             let snapshot = store.snapshots().open_verified(meta.last.index).await?;
             self.install(kept, snapshot).await?;
         }
-        self.cut_log(meta.last, store.older()).await
+        self.truncate_log(meta.last, store.older()).await
     }
 
     /// Replaces the state by the leader's snapshot, if the snapshot is newer.
-    async fn install(&self, kept: Kept, mut snapshot: Snapshot) -> Result<(), StorageError> {
+    async fn install(&self, kept: SnapshotFile, mut snapshot: Snapshot) -> Result<(), StorageError> {
         snapshot.seek(kept.start).await?;
         let meta = kept.meta.clone();
         let Position { term, index } = meta.last;
         self.catch_up();
-        let is_news = {
+        let is_newer = {
             let state = &mut *self.0.state.borrow_mut();
             state.kept = kept;
             following::installed(&mut state.core, meta)
         };
-        if is_news {
+        if is_newer {
             let core = &self.0.state.borrow().core;
             observe!(group: self.group(), events::Installed { index, term, last: core.log().last().index });
             events::memberships(self.group(), core);
@@ -188,19 +188,19 @@ impl Raft {
     }
 
     /// Compacts the log after a snapshot with the last entry `last`. Entries before `oldest` are not needed any more.
-    async fn cut_log(&self, last: Position, oldest: Option<Index>) -> Result<(), StorageError> {
+    async fn truncate_log(&self, last: Position, oldest: Option<Index>) -> Result<(), StorageError> {
         let (store, needed) = self.disk(|disk| (disk.store(), disk.has_snapshot(last, oldest)))?;
         let (first, all) = needed?;
         store.wal().sync(all).await?;
         match first {
-            Some(first) => store.cut(first).await,
+            Some(first) => store.truncate_prefix(first).await,
             None => Ok(()),
         }
     }
 
     /// The task that reads the parts that followers need.
     pub(super) async fn sends_snapshots(self) {
-        let mut open: Option<(Kept, Snapshot)> = None;
+        let mut open: Option<(SnapshotFile, Snapshot)> = None;
         loop {
             let next = self.0.state.borrow_mut().wanted.pop_first();
             let Some((_, wanted)) = next else {
@@ -210,7 +210,7 @@ impl Raft {
                 continue;
             };
             let kept = self.0.state.borrow().kept.clone();
-            if let Err(error) = self.send_piece(&mut open, kept.clone(), wanted).await {
+            if let Err(error) = self.read_and_send_chunk(&mut open, kept.clone(), wanted).await {
                 // A newer snapshot may have replaced the file.
                 if self.0.state.borrow().kept.meta.last == kept.meta.last {
                     return self.fail(error);
@@ -221,10 +221,10 @@ impl Raft {
         }
     }
 
-    async fn send_piece(
+    async fn read_and_send_chunk(
         &self,
-        open: &mut Option<(Kept, Snapshot)>,
-        kept: Kept,
+        open: &mut Option<(SnapshotFile, Snapshot)>,
+        kept: SnapshotFile,
         wanted: ChunkWanted,
     ) -> Result<(), StorageError> {
         let offset = if kept.meta.last == wanted.last { wanted.offset.min(kept.len) } else { 0 };

@@ -16,14 +16,14 @@ use crate::Index;
 /// Arguments of a leadership transfer.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
-pub struct TransferTo {
+pub struct TransferArgs {
     /// The target, by its position in the group, from 0; drawn by default.
     pub to: Option<u64>,
     /// The group of servers; drawn by default.
     pub group: Option<String>,
 }
 
-impl TransferTo {
+impl TransferArgs {
     /// The arguments for [`Manifest::positions`](sim::Manifest::positions).
     pub const POSITIONS: &[&str] = &["to"];
 
@@ -41,7 +41,7 @@ impl TransferTo {
 /// Arguments of a membership change.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
-pub struct MembersAre {
+pub struct MembershipArgs {
     /// The voters, by their positions in the group, from 0; drawn by default.
     pub voters: Option<Vec<u64>>,
     /// The learners, by their positions in the group, from 0; drawn by default.
@@ -50,7 +50,7 @@ pub struct MembersAre {
     pub group: Option<String>,
 }
 
-impl MembersAre {
+impl MembershipArgs {
     /// The arguments for [`Manifest::positions`](sim::Manifest::positions).
     pub const POSITIONS: &[&str] = &["voters", "learners"];
 
@@ -150,7 +150,7 @@ const ATTEMPTS: u32 = 10;
 ///
 /// The operator gives up after ten attempts, but not before it has asked the last named leader, or each server if none
 /// was named. Ten draws alone may all hit spares, which know no leader.
-pub async fn insist(group: GroupId, ask: impl AsyncFn(u64) -> Result<(), Option<u64>>) {
+pub async fn send_to_leader(group: GroupId, ask: impl AsyncFn(u64) -> Result<(), Option<u64>>) {
     let servers = servers(group);
     let (mut at, mut leader, mut asked) = (any(&servers), None, Set::new());
     for attempt in 1.. {
@@ -185,7 +185,7 @@ mod tests {
                     asked.borrow_mut().push(server);
                     answer(server)
                 };
-                insist(group::lookup("server").unwrap(), ask).await;
+                send_to_leader(group::lookup("server").unwrap(), ask).await;
                 asked.into_inner()
             });
             sim.wait(operator, Duration::from_secs(10))

@@ -13,7 +13,7 @@ use sim::time::{self, Instant};
 use sim::{Manifest, NodeId, System, ensure};
 
 use crate::At;
-use crate::notes::{After, Asked, Got, Loaded, Proposed, Queried, Step, fingerprint};
+use crate::notes::{After, Loaded, OutcomeKind, Proposed, Queried, RequestKind, Step, fingerprint};
 
 /// Declares these invariants, and all that [`raft::testing::declare`] does.
 pub fn declare<S: System>(m: &mut Manifest<S>) {
@@ -45,20 +45,23 @@ impl SessionRules {
         self.now = self.now.max(step.stamp);
         self.end_while(|this, used| this.now - used > step.limits.idle);
         let (got, executes) = match step.asked {
-            Asked::Open => {
+            RequestKind::Open => {
                 self.touch(step.index, None);
                 self.end_while(|this, _| this.sessions.len() > step.limits.sessions.max(1));
-                (Got::Opened(step.index), false)
+                (OutcomeKind::Opened(step.index), false)
             }
-            Asked::Execute { session, number } => match self.sessions.get(&session) {
-                None => (Got::Expired, false),
+            RequestKind::Execute { session, number } => match self.sessions.get(&session) {
+                None => (OutcomeKind::Expired, false),
                 Some(&(_, last)) => {
                     self.touch(session, last.max(Some(number)));
-                    (if Some(number) < last { Got::Superseded } else { Got::Reply }, Some(number) > last)
+                    (
+                        if Some(number) < last { OutcomeKind::Superseded } else { OutcomeKind::Reply },
+                        Some(number) > last,
+                    )
                 }
             },
-            Asked::Query => (Got::Reply, false),
-            Asked::Command => (Got::Reply, true),
+            RequestKind::Query => (OutcomeKind::Reply, false),
+            RequestKind::Command => (OutcomeKind::Reply, true),
         };
         self.executed += u64::from(executes);
         After { got, now: self.now, sessions: self.sessions.len(), executed: self.executed }
@@ -202,8 +205,8 @@ mod tests {
         };
         for (time, sessions, violations) in [(5, 1, 0), (5, 0, 1), (6, 0, 0), (6, 1, 1)] {
             let history = vec![
-                step(1, ms(0), Asked::Open, Got::Opened(1), 1),
-                step(2, ms(time), Asked::Query, Got::Reply, sessions),
+                step(1, ms(0), RequestKind::Open, OutcomeKind::Opened(1), 1),
+                step(2, ms(time), RequestKind::Query, OutcomeKind::Reply, sessions),
             ];
             assert_eq!(violations_of::<SessionRules>(history).len(), violations);
         }

@@ -6,9 +6,9 @@ use sim::{GroupId, NodeId};
 
 /// Tells what the first replica of a group applies from what others apply again.
 #[derive(Default)]
-pub struct First(Map<GroupId, (u64, NodeId, u64)>);
+pub struct FirstApply(Map<GroupId, (u64, NodeId, u64)>);
 
-impl First {
+impl FirstApply {
     /// Whether the entry at `index` is now applied for the first time in the group. All events of an entry have one
     /// moment.
     pub fn is_first(&mut self, moment: &Moment, index: u64) -> bool {

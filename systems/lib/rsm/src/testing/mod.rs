@@ -7,5 +7,5 @@ mod metrics;
 pub mod operator;
 
 pub use declare::declare;
-pub use first::First;
+pub use first::FirstApply;
 pub use metrics::ExecutedByAll;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kit::retry::Backoff;
 use raft::testing::operator;
-use raft::testing::operator::{MembersAre, Progress, TransferTo, group_of};
+use raft::testing::operator::{MembershipArgs, Progress, TransferArgs, group_of};
 use serde::{Deserialize, Serialize};
 use sim::{Addr, Client, GroupId, Manifest, NodeId, System, rpc, time};
 
@@ -20,22 +20,22 @@ const ATTEMPT: Duration = Duration::from_millis(200);
 pub fn declare<S: System>(m: &mut Manifest<S>, system: &str, roles: &'static [&'static str]) {
     let (transfers, changes) = (format!("{system}.transfer"), format!("{system}.members"));
     m.group_action(&transfers, roles, move |_: Client<S::Params>, args| transfer(args, roles))
-        .positions(&transfers, TransferTo::POSITIONS)
+        .positions(&transfers, TransferArgs::POSITIONS)
         .group_action(&changes, roles, move |_: Client<S::Params>, args| members(args, roles))
-        .positions(&changes, MembersAre::POSITIONS);
+        .positions(&changes, MembershipArgs::POSITIONS);
 }
 
 /// Transfers leadership of the group that the arguments name, or of a random one of these roles.
-pub async fn transfer(args: TransferTo, roles: &[&str]) {
+pub async fn transfer(args: TransferArgs, roles: &[&str]) {
     let group = group_of(&args.group, roles);
-    insist(group, Admin::Transfer(args.drawn(group))).await;
+    send_to_leader(group, Admin::Transfer(args.drawn(group))).await;
 }
 
 /// Changes the membership of the group that the arguments name, or of a random one of these roles.
-pub async fn members(args: MembersAre, roles: &[&str]) {
+pub async fn members(args: MembershipArgs, roles: &[&str]) {
     let group = group_of(&args.group, roles);
     let (voters, learners) = args.drawn(group);
-    insist(group, Admin::Members { voters, learners }).await;
+    send_to_leader(group, Admin::Members { voters, learners }).await;
 }
 
 /// Waits until all members have applied what a server had applied at the beginning: see [`operator::converged`].
@@ -54,9 +54,9 @@ fn address(server: u64) -> Addr {
     NodeId::new(server as u16).port(PORT)
 }
 
-async fn insist(group: GroupId, request: Admin) {
+async fn send_to_leader(group: GroupId, request: Admin) {
     let request = Request::Admin(request);
-    operator::insist(group, async |server| {
+    operator::send_to_leader(group, async |server| {
         match rpc::call::<Service<Any>>(address(server), &request, ATTEMPT).await.ok() {
             Some(Reply::Begun) => Ok(()),
             Some(Reply::Elsewhere(other)) => Err(other),

@@ -57,7 +57,7 @@ impl Name {
         (numbers.next().is_none() && name.first > 0).then_some(name)
     }
 
-    fn seal(&self, offset: u64, header: &[u8]) -> u32 {
+    fn crc_of(&self, offset: u64, header: &[u8]) -> u32 {
         checksum([self.sequence, self.first, self.salt, offset], header)
     }
 }
@@ -105,19 +105,19 @@ impl Header {
         bytes[12..16].copy_from_slice(&self.payload.to_le_bytes());
         bytes[16..24].copy_from_slice(&self.index.to_le_bytes());
         bytes[24..32].copy_from_slice(&self.synced.to_le_bytes());
-        let crc = name.seal(offset, &bytes[4..]);
+        let crc = name.crc_of(offset, &bytes[4..]);
         bytes[..4].copy_from_slice(&crc.to_le_bytes());
         bytes
     }
 
     /// Decodes the header at this offset, if it is valid there.
     pub fn decode(bytes: &[u8], name: &Name, offset: u64) -> Option<Header> {
-        let header = Header::believe(bytes)?;
-        (bytes[..4] == name.seal(offset, &bytes[4..HEADER]).to_le_bytes()).then_some(header)
+        let header = Header::decode_unchecked(bytes)?;
+        (bytes[..4] == name.crc_of(offset, &bytes[4..HEADER]).to_le_bytes()).then_some(header)
     }
 
     /// Decodes a header without verifying it.
-    pub fn believe(bytes: &[u8]) -> Option<Header> {
+    pub fn decode_unchecked(bytes: &[u8]) -> Option<Header> {
         let bytes = bytes.first_chunk::<HEADER>()?;
         let u32_at = |at: usize| u32::from_le_bytes(bytes[at..at + 4].try_into().expect("four bytes"));
         let u64_at = |at: usize| u64::from_le_bytes(bytes[at..at + 8].try_into().expect("eight bytes"));

@@ -70,7 +70,7 @@ impl Log {
     }
 
     /// Marks a record as lost until the log is opened again.
-    pub fn give_up(&mut self, index: u64) {
+    pub fn mark_lost(&mut self, index: u64) {
         let after = self.segments.partition_point(|segment| segment.name.first <= index);
         if let Some(segment) = self.segments[..after].last_mut() {
             let first = segment.name.first;

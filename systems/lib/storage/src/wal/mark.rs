@@ -25,7 +25,7 @@ use sim::fs::{File, OpenOptions};
 use sim::{event, planted, rand, sometimes};
 
 use super::format::hex;
-use crate::directory::{DRAFT, join};
+use crate::directory::{TEMP_SUFFIX, join};
 use crate::error::Context;
 use crate::window::{TRIES, Window};
 use crate::{StorageError, checksum, directory};
@@ -70,7 +70,7 @@ impl Mark {
         for (bytes, number) in sector.chunks_mut(8).zip(self.numbers()) {
             bytes.copy_from_slice(&number.to_le_bytes());
         }
-        let crc = seal(&sector[..48], salt, place);
+        let crc = crc_of(&sector[..48], salt, place);
         sector[48..52].copy_from_slice(&crc.to_le_bytes());
         sector
     }
@@ -78,7 +78,7 @@ impl Mark {
     fn decode(sector: &[u8], salt: u64, place: u64) -> Option<Mark> {
         let bytes = sector.first_chunk::<52>()?;
         let crc = u32::from_le_bytes(bytes[48..].try_into().expect("four bytes"));
-        if crc != seal(&bytes[..48], salt, place) {
+        if crc != crc_of(&bytes[..48], salt, place) {
             return None;
         }
         let number = |i: usize| u64::from_le_bytes(bytes[8 * i..8 * i + 8].try_into().expect("eight bytes"));
@@ -94,7 +94,7 @@ impl Mark {
 }
 
 /// Covers the place of the mark, like the checksum of a record.
-fn seal(bytes: &[u8], salt: u64, place: u64) -> u32 {
+fn crc_of(bytes: &[u8], salt: u64, place: u64) -> u32 {
     checksum([salt, place], bytes)
 }
 
@@ -145,13 +145,13 @@ impl MarkFile {
     async fn create(dir: &str) -> Result<MarkFile, StorageError> {
         let salt = rand::draw().0;
         let path = join(dir, &format!("{PREFIX}{salt:016x}"));
-        let draft = format!("{path}{DRAFT}");
-        let file = OpenOptions::new().read(true).write(true).create_new(true).open(&draft).await;
-        let file = MarkFile { file: file.context("create", &draft)?, path: path.into(), salt };
+        let temp = format!("{path}{TEMP_SUFFIX}");
+        let file = OpenOptions::new().read(true).write(true).create_new(true).open(&temp).await;
+        let file = MarkFile { file: file.context("create", &temp)?, path: path.into(), salt };
         for place in PLACES.concat() {
             file.put(&Mark::START, place).await?;
         }
-        directory::replace(&file.file, &draft, &file.path).await?;
+        directory::replace(&file.file, &temp, &file.path).await?;
         Ok(file)
     }
 
@@ -211,7 +211,7 @@ async fn copy(window: &mut Window, salt: u64, place: u64) -> Result<Option<Mark>
         if mark.is_some() {
             return Ok(mark);
         }
-        window.forget();
+        window.invalidate();
     }
     Ok(None)
 }

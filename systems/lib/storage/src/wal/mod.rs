@@ -8,12 +8,12 @@
 //! ```
 //!
 //! To read the code, begin with `format` (the bytes) and `segment` (the two rules on which the log rests). `mark`
-//! records the progress of the log, `commit` writes, `scan` reads segments, `judge` classifies missing records, and
+//! records the progress of the log, `commit` writes, `scan` reads segments, `classify` classifies missing records, and
 //! `recover` opens a log.
 
+mod classify;
 mod commit;
 mod format;
-mod judge;
 mod lock;
 mod log;
 mod mark;

@@ -48,7 +48,7 @@ impl Reader {
             let mut log = self.shared.log.borrow_mut();
             if log.find(index).is_some_and(|(now, at)| now.name == segment.name && at == place) {
                 sim::reachable!("wal: a record is damaged after the log was opened");
-                log.give_up(index);
+                log.mark_lost(index);
             }
         }
     }
@@ -66,7 +66,7 @@ impl Reader {
                 Some((_, window)) => window,
                 None => Window::new(segment.file.clone(), &segment.path),
             };
-            window.turn_to(&segment.file, &segment.path);
+            window.switch_to(&segment.file, &segment.path);
             let segment = Segment { places: Vec::new(), notes: Vec::new(), ..segment.clone() };
             self.at = Some((segment, window));
         }

@@ -18,8 +18,8 @@
 
 use sim::{event, planted, reachable, sometimes};
 
+use super::classify::{Facts, classify};
 use super::format::Name;
-use super::judge::{Facts, judge};
 use super::log::{Log, unlink};
 use super::mark::{Mark, MarkFile};
 use super::scan::{Scan, fetch, scan};
@@ -42,7 +42,7 @@ struct Listed {
 pub async fn open(options: Options) -> Result<(Log, Recovery), StorageError> {
     let dir = &options.dir;
     directory::create_dir(dir).await?;
-    let files = directory::tidy(dir).await?;
+    let files = directory::list_and_clean(dir).await?;
     let mut names: Vec<Name> = files.iter().filter_map(|file| Name::parse(file)).collect();
     names.sort_by_key(|name| (name.sequence, name.salt));
     let (marks, found, mut window) = MarkFile::open(dir, &files, names.is_empty()).await?;
@@ -69,22 +69,22 @@ pub async fn open(options: Options) -> Result<(Log, Recovery), StorageError> {
     }
     let noted = merge(segments.iter().flat_map(|segment| segment.notes.clone()), mark.first);
     for segment in &mut segments {
-        give_up(segment, &noted);
+        mark_lost(segment, &noted);
     }
 
     let facts = facts(&segments, &scans, &mark, newest, found.sound, &noted);
-    let judgement = judge(&facts);
+    let classification = classify(&facts);
     let first = segments.first().map_or(mark.first, |segment| segment.name.first.max(mark.first));
-    let mut recovery = judgement.report(first, &noted);
+    let mut recovery = classification.report(first, &noted);
     recovery.read = scans.iter().map(|scan| scan.read).sum();
     recovery.buffer = scans.iter().map(|scan| scan.buffer).max().unwrap_or(0);
     event::note(recovery.clone());
-    sometimes!(judgement.torn.is_some(), "wal: a torn tail is truncated");
-    sometimes!(!judgement.corrupt.is_empty(), "wal: records are corrupt");
-    sometimes!(!judgement.ambiguous.is_empty(), "wal: records are ambiguous");
+    sometimes!(classification.torn.is_some(), "wal: a torn tail is truncated");
+    sometimes!(!classification.corrupt.is_empty(), "wal: records are corrupt");
+    sometimes!(!classification.ambiguous.is_empty(), "wal: records are ambiguous");
 
     // Step 1.
-    let last = judgement.last;
+    let last = classification.last;
     if let Some(segment) = segments.last() {
         rewrite(&mut window, segment, facts.synced, last).await?;
         directory::sync(dir).await?;
@@ -95,14 +95,14 @@ pub async fn open(options: Options) -> Result<(Log, Recovery), StorageError> {
     let dir = log.options.dir.clone();
     let mut notes = log.to_note(last + 1);
     sometimes!(!notes.is_empty(), "wal: a note of ambiguous records moves to a new segment");
-    notes.extend(judgement.ambiguous);
+    notes.extend(classification.ambiguous);
     let begun = Segment::cut(&dir, Name::new(sequence, last + 1), &notes).await?;
 
     let overruled = log.forget_from(last + 1).into_iter().map(|segment| segment.name);
     let dead = dead.into_iter().chain(overruled).map(|name| join(&dir, &name.file_name()));
     if let Some(segment) = log.segments.last_mut() {
         segment.places.resize((last + 1 - segment.name.first) as usize, LOST);
-        if judgement.torn.is_some() {
+        if classification.torn.is_some() {
             segment.shrink().await;
         }
     }
@@ -150,7 +150,7 @@ fn merge(ranges: impl IntoIterator<Item = (u64, u64)>, first: u64) -> Vec<(u64, 
 }
 
 /// A record that was given up stays lost, even if it is readable this time.
-fn give_up(segment: &mut Segment, noted: &[(u64, u64)]) {
+fn mark_lost(segment: &mut Segment, noted: &[(u64, u64)]) {
     let first = segment.name.first;
     for &(a, b) in noted {
         for index in a.max(first)..=b.min(segment.last()) {
@@ -196,7 +196,7 @@ async fn rewrite(window: &mut Window, segment: &Segment, synced: u64, last: u64)
     if planted!("wal.trust-cache") {
         return Ok(());
     }
-    window.turn_to(&segment.file, &segment.path);
+    window.switch_to(&segment.file, &segment.path);
     for index in synced + 1..=last {
         let place = segment.place(index);
         if place == LOST {

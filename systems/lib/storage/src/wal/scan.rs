@@ -18,13 +18,13 @@ const SEARCHES: usize = 3;
 
 /// The state of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Look {
+pub enum Validity {
     /// Header and payload are valid.
-    Sound(Header),
+    Valid(Header),
     /// The header is valid, and the payload is corrupt.
-    Hollow(Header),
+    CorruptPayload(Header),
     /// There is no valid header.
-    None,
+    NoHeader,
 }
 
 /// The result of a scan, without the places of the records.
@@ -47,7 +47,7 @@ pub struct Scan {
 }
 
 fn decode(bytes: &[u8], name: &Name, offset: u64) -> Option<Header> {
-    if planted!("wal.trust-length") { Header::believe(bytes) } else { Header::decode(bytes, name, offset) }
+    if planted!("wal.trust-length") { Header::decode_unchecked(bytes) } else { Header::decode(bytes, name, offset) }
 }
 
 /// Whether a writer could have put this header at `at`, behind the records found so far. Even a header with a matching
@@ -58,20 +58,20 @@ fn fits(header: &Header, at: u64, segment: &Segment, scan: &Scan) -> bool {
 }
 
 /// Reads the record at `offset`, several times if it is corrupt.
-pub async fn look(window: &mut Window, segment: &Segment, offset: u64) -> Result<Look, StorageError> {
-    let mut best = Look::None;
+pub async fn validate(window: &mut Window, segment: &Segment, offset: u64) -> Result<Validity, StorageError> {
+    let mut best = Validity::NoHeader;
     for _ in 0..TRIES {
         if let Some(header) = decode(window.at(offset, HEADER).await?, &segment.name, offset) {
             let mut crc = 0;
             let add = |piece: &[u8]| crc = crc32c::crc32c_append(crc, piece);
             let whole = window.pieces(offset + HEADER as u64, header.len as usize, add).await?;
             if whole && (crc == header.payload || planted!("wal.trust-length")) {
-                sometimes!(best != Look::None, "wal: a payload is valid when it is read again");
-                return Ok(Look::Sound(header));
+                sometimes!(best != Validity::NoHeader, "wal: a payload is valid when it is read again");
+                return Ok(Validity::Valid(header));
             }
-            best = Look::Hollow(header);
+            best = Validity::CorruptPayload(header);
         }
-        window.forget();
+        window.invalidate();
     }
     Ok(best)
 }
@@ -84,14 +84,14 @@ pub async fn fetch(
     offset: u64,
 ) -> Result<Option<(Header, Vec<u8>)>, StorageError> {
     for _ in 0..TRIES {
-        let Look::Sound(header) = look(window, segment, offset).await? else { return Ok(None) };
+        let Validity::Valid(header) = validate(window, segment, offset).await? else { return Ok(None) };
         let mut payload = Vec::with_capacity(header.len as usize);
         let add = |piece: &[u8]| payload.extend_from_slice(piece);
         window.pieces(offset + HEADER as u64, header.len as usize, add).await?;
         if crc32c::crc32c(&payload) == header.payload || planted!("wal.trust-length") {
             return Ok(Some((header, payload)));
         }
-        window.forget();
+        window.invalidate();
     }
     Ok(None)
 }
@@ -99,15 +99,15 @@ pub async fn fetch(
 /// Finds the places of the records of a segment below `bound`, the first record of a later segment.
 pub async fn scan(window: &mut Window, segment: &mut Segment, bound: u64) -> Result<Scan, StorageError> {
     let length = segment.file.metadata().await.context("examine", &segment.path)?.len();
-    window.turn_to(&segment.file, &segment.path);
+    window.switch_to(&segment.file, &segment.path);
     let before = segment.name.first - 1;
     let mut scan = Scan { last: before, seen: before, length, ..Scan::default() };
     let mut at = 0;
     while at < length && scan.seen + 1 < bound {
-        let (header, sound) = match look(window, segment, at).await? {
-            Look::Sound(header) => (header, true),
-            Look::Hollow(header) => (header, false),
-            Look::None => match search(window, segment, at + ALIGN, &scan, length).await? {
+        let (header, sound) = match validate(window, segment, at).await? {
+            Validity::Valid(header) => (header, true),
+            Validity::CorruptPayload(header) => (header, false),
+            Validity::NoHeader => match search(window, segment, at + ALIGN, &scan, length).await? {
                 Some(found) => {
                     reachable!("wal: a scan goes on behind a corrupt header");
                     at = found;
@@ -154,7 +154,7 @@ async fn search(
 ) -> Result<Option<u64>, StorageError> {
     let mut found = None;
     for _ in 0..SEARCHES {
-        window.forget();
+        window.invalidate();
         let mut at = from;
         while at < found.unwrap_or(length) {
             let piece = window.at(at, HEADER).await?;

@@ -18,7 +18,7 @@ use sim::planted;
 
 use super::format::{HEADER, Kind, Name};
 use super::{Location, format};
-use crate::directory::{DRAFT, join};
+use crate::directory::{TEMP_SUFFIX, join};
 use crate::error::Context;
 use crate::{StorageError, directory};
 
@@ -82,8 +82,8 @@ impl Segment {
     /// durable before the segment has its name. Otherwise the name would prove that those records had been durable.
     pub async fn begin(dir: &str, name: Name, ambiguous: &[(u64, u64)]) -> Result<Segment, StorageError> {
         let path = join(dir, &name.file_name());
-        let draft = format!("{path}{DRAFT}");
-        let begun = if ambiguous.is_empty() { &path } else { &draft };
+        let temp = format!("{path}{TEMP_SUFFIX}");
+        let begun = if ambiguous.is_empty() { &path } else { &temp };
         let file = OpenOptions::new().read(true).write(true).create_new(true).open(begun).await;
         let file = file.context("create", begun)?;
         let mut notes = Vec::new();
@@ -91,9 +91,9 @@ impl Segment {
             format::put(&mut notes, &name, 0, Kind::Lost, name.first, name.first - 1, &format::note(first, last));
         }
         if !notes.is_empty() {
-            file.write_all_at(&notes, 0).await.context("write", &draft)?;
-            file.sync_data().await.context("sync", &draft)?;
-            fs::rename(&draft, &path).await.context("rename", &draft)?;
+            file.write_all_at(&notes, 0).await.context("write", &temp)?;
+            file.sync_data().await.context("sync", &temp)?;
+            fs::rename(&temp, &path).await.context("rename", &temp)?;
         }
         Ok(Segment {
             name,

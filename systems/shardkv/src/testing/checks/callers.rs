@@ -1,6 +1,6 @@
 //! What clients, operators and reporting leaders send and conclude, compared with the logs.
 
-use rsm::testing::First;
+use rsm::testing::FirstApply;
 use sim::check::{Invariant, Violation};
 use sim::collections::Map;
 use sim::event::{Moment, On};
@@ -18,10 +18,10 @@ use crate::{ClientId, Gid, ShardId, group};
 /// of the log, and does not give up before its deadline without such a reply. It gives a configuration up only for a
 /// later one.
 #[derive(Default)]
-pub struct Clerks(Map<ClientId, Clerk>);
+pub struct ClientRules(Map<ClientId, ClientState>);
 
 #[derive(Default)]
-struct Clerk {
+struct ClientState {
     config: u64,
     /// The number of the last command, and the time of its beginning.
     last: Option<(u64, Instant)>,
@@ -36,7 +36,7 @@ struct Clerk {
     failed: Vec<u64>,
 }
 
-impl Clerk {
+impl ClientState {
     fn numbered(&mut self, number: u64, wall_us: i128, now: Instant) -> Result<(), Violation> {
         // Each of two readings of the clock may round a microsecond away.
         let ticked = self.last.map_or(0, |(last, at)| (last + (now - at).as_micros() as u64).saturating_sub(2));
@@ -69,14 +69,14 @@ impl Clerk {
     }
 }
 
-impl Invariant for Clerks {
+impl Invariant for ClientRules {
     const NAME: &'static str = "clerks";
 
     fn subscribe(on: &mut On<Self>) {
         on.note::<ClientStep>(|this, _, step| match *step {
             ClientStep::Created(client) => {
                 ensure!(
-                    this.0.insert(client, Clerk::default()).is_none(),
+                    this.0.insert(client, ClientState::default()).is_none(),
                     about = "id",
                     "two clerks have the id {client}"
                 );
@@ -96,18 +96,18 @@ impl Invariant for Clerks {
         });
         on.note::<GroupStep>(|this, _, step| {
             let group::Command::Execute { client, number, .. } = step.command else { return Ok(()) };
-            let clerk = this.0.entry(client).or_default();
-            let last = clerk.last.map_or(0, |(last, _)| last);
+            let state = this.0.entry(client).or_default();
+            let last = state.last.map_or(0, |(last, _)| last);
             ensure!(
                 number <= last,
                 about = "number",
                 "client {client} sent command {number}, and began none after {last}"
             );
-            ensure!(!clerk.failed.contains(&number), about = "result", "command {number} has failed, and is in a log");
+            ensure!(!state.failed.contains(&number), about = "result", "command {number} has failed, and is in a log");
             match step.reply {
-                _ if !clerk.is_writing || number < last => {}
-                group::Reply::Executed(reply) => clerk.executed = Some(reply.result()),
-                group::Reply::Stale(highest) => clerk.stale = clerk.stale.or(Some(highest)),
+                _ if !state.is_writing || number < last => {}
+                group::Reply::Executed(reply) => state.executed = Some(reply.result()),
+                group::Reply::Stale(highest) => state.stale = state.stale.or(Some(highest)),
                 _ => {}
             }
             Ok(())
@@ -119,7 +119,7 @@ impl Invariant for Clerks {
 /// was overtaken. It does not end before its deadline without a final reply.
 #[derive(Default)]
 pub struct ChangedOnce {
-    first: First,
+    first: FirstApply,
     /// The commands that were sent and not applied.
     pending: Vec<Command>,
     /// The last command of each running action, and the replies to equal commands since then: the log does not name the
@@ -180,7 +180,7 @@ fn take<T: PartialEq>(pending: &mut Vec<T>, applied: &T) -> bool {
 /// at most once.
 #[derive(Default)]
 pub struct LoadCountedOnce {
-    first: First,
+    first: FirstApply,
     /// What each server has served, and since when.
     served: Map<NodeId, (Map<ShardId, u64>, Instant)>,
     /// The reports that were sent and not applied.

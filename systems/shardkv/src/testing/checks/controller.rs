@@ -12,7 +12,7 @@ use super::balancer::Balancer;
 use crate::config::{Cause, Config};
 use crate::controller::{Answer, Change, Command, Query, Refusal, Reply};
 use crate::events::Configured;
-use crate::notes::{Booted, ControllerStep, Looked};
+use crate::notes::{BalanceChecked, Booted, ControllerStep};
 use crate::{Gid, Params, ShardId};
 
 /// The controller makes exactly the changes that are valid, remembers all configurations, and makes the best move by
@@ -117,20 +117,20 @@ impl ControllerModel {
         Ok(())
     }
 
-    fn look(&mut self, looked: &Looked) -> Result<(), Violation> {
-        if !looked.is_worth {
+    fn look(&mut self, checked: &BalanceChecked) -> Result<(), Violation> {
+        if !checked.is_due {
             self.neglected = 0;
         }
-        let Some(latest) = self.configs.last().filter(|_| looked.applied >= self.applied) else { return Ok(()) };
-        for (query, answer) in &looked.answers {
+        let Some(latest) = self.configs.last().filter(|_| checked.applied >= self.applied) else { return Ok(()) };
+        for (query, answer) in &checked.answers {
             let number = if let Query::Numbered(number) = query { *number } else { latest.number };
             let config = number.checked_sub(1).and_then(|at| self.configs.get(at as usize));
             ensure!(*answer == Answer::Config(config.cloned()), about = "answer", "{query:?} gets {answer:?}");
         }
-        self.balancer.judge_rates(&looked.rates)?;
-        let due = looked.moves.first().and_then(|(_, chosen)| *chosen);
-        ensure!(looked.is_worth == due.is_some(), about = "look", "the leader does not act on the best move, {due:?}");
-        looked.moves.iter().try_for_each(|(now, chosen)| self.balancer.judge(&self.params, latest, *now, *chosen))
+        self.balancer.judge_rates(&checked.rates)?;
+        let due = checked.moves.first().and_then(|(_, chosen)| *chosen);
+        ensure!(checked.is_due == due.is_some(), about = "look", "the leader does not act on the best move, {due:?}");
+        checked.moves.iter().try_for_each(|(now, chosen)| self.balancer.judge(&self.params, latest, *now, *chosen))
     }
 }
 
@@ -154,7 +154,7 @@ impl Invariant for ControllerModel {
                 this.neglected = 0;
             }
         });
-        on.note::<Looked>(|this, _, looked| this.look(looked));
+        on.note::<BalanceChecked>(|this, _, checked| this.look(checked));
         on.note::<ControllerStep>(|this, moment, step| {
             if step.at.index <= this.applied {
                 return Ok(());

@@ -8,9 +8,9 @@ mod callers;
 mod controller;
 mod shards;
 
-pub use callers::{ChangedOnce, Clerks, LoadCountedOnce};
+pub use callers::{ChangedOnce, ClientRules, LoadCountedOnce};
 pub use controller::ControllerModel;
-use rsm::testing::First;
+use rsm::testing::FirstApply;
 pub use shards::ShardModel;
 use sim::check::{Invariant, Violation};
 use sim::collections::{Map, Set};
@@ -25,7 +25,7 @@ use crate::{ClientId, Gid, ShardId};
 /// executed its last command before the new one executes its first.
 #[derive(Default)]
 pub struct OneOwner {
-    first: First,
+    first: FirstApply,
     /// The last group that executed a command on the shard, and by which configuration.
     served: Map<ShardId, (u64, GroupId)>,
 }
@@ -102,7 +102,7 @@ impl Invariant for ServedByOwner {
 /// Clients seldom notice a second execution of a put, or of a command without effect.
 #[derive(Default)]
 pub struct ExecutedOnce {
-    first: First,
+    first: FirstApply,
     numbers: Map<(ShardId, ClientId), u64>,
 }
 
@@ -162,7 +162,7 @@ impl Invariant for Handover {
 /// Each group adopts one configuration after another.
 #[derive(Default)]
 pub struct InOrder {
-    first: First,
+    first: FirstApply,
     adopted: Map<GroupId, u64>,
 }
 
@@ -254,7 +254,7 @@ fn judge(before: Option<&Configured>, now: &Configured) -> Result<(), Violation>
 /// on its way.
 #[derive(Default)]
 pub struct MovesBounded {
-    first: First,
+    first: FirstApply,
     moved_ns: Vec<u64>,
     /// The owners by the latest configuration, and its number.
     latest: (Vec<Gid>, u64),

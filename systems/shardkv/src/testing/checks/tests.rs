@@ -197,14 +197,14 @@ fn any_move_by_load_but_the_best_is_rejected() {
             let report = Report { gid: 1 + index as Gid % 2, config: Some(1), millis: 1_000, ops };
             decided(index, Command::Report(report), Reply::Noted)
         };
-        let looked = Looked {
+        let checked = BalanceChecked {
             applied: 99,
-            is_worth: chosen.is_some(),
+            is_due: chosen.is_some(),
             moves: vec![(entry(99).now, chosen)],
-            ..Looked::default()
+            ..BalanceChecked::default()
         };
         rejects::<ControllerModel>(
-            [booted(4), first()].into_iter().chain((1..=reports).map(report)).chain([noted(1, looked)]).collect(),
+            [booted(4), first()].into_iter().chain((1..=reports).map(report)).chain([noted(1, checked)]).collect(),
         )
     };
     assert_eq!(
@@ -215,17 +215,17 @@ fn any_move_by_load_but_the_best_is_rejected() {
 }
 
 #[test]
-fn a_clerk_that_denies_its_command_or_gives_up_early_is_rejected() {
+fn a_client_that_denies_its_command_or_gives_up_early_is_rejected() {
     let returns = |error, is_early| {
         let numbered = || note(ClientStep::Numbered { client: 7, number: 5, wall_us: 5, now: time::now() });
         let returned = noted(1, ClientStep::Returned { client: 7, result: Err(error), is_early });
-        rejects::<Clerks>(vec![(1, Box::new(numbered)), put(1, 1, DONE), returned])
+        rejects::<ClientRules>(vec![(1, Box::new(numbered)), put(1, 1, DONE), returned])
     };
     assert_eq!(
         [returns(OpError::Unknown, false), returns(OpError::Unknown, true), returns(OpError::Failed, false)],
         [false, true, true]
     );
-    assert!(rejects::<Clerks>(vec![noted(1, ClientStep::Created(7)), noted(2, ClientStep::Created(7))]));
+    assert!(rejects::<ClientRules>(vec![noted(1, ClientStep::Created(7)), noted(2, ClientStep::Created(7))]));
 }
 
 #[test]
@@ -253,7 +253,7 @@ fn a_false_or_repeated_report_is_rejected() {
 }
 
 #[test]
-fn a_clerk_that_loses_its_configuration_is_rejected() {
+fn a_client_that_loses_its_configuration_is_rejected() {
     let routes = |config| noted(1, ClientStep::Routes { client: 7, config });
-    assert_eq!([0, 2, 3].map(|next| rejects::<Clerks>(vec![routes(2), routes(next)])), [true, false, false]);
+    assert_eq!([0, 2, 3].map(|next| rejects::<ClientRules>(vec![routes(2), routes(next)])), [true, false, false]);
 }

@@ -9,9 +9,9 @@ use rsm::testing::operator;
 use sim::collections::Map;
 use sim::event::note;
 use sim::models::{StoreOp, StoreRet};
-use sim::{Client, OpError, always, observe, rand, time};
+use sim::{OpError, always, observe, rand, time};
 
-use crate::client::Clerk;
+use crate::client::Client;
 use crate::events::{Settled, Unaffected};
 use crate::group::{Answer, Query};
 use crate::groups::nodes_of;
@@ -50,8 +50,8 @@ kit::args! {
 const GRACE: Duration = Duration::from_millis(61);
 
 /// All operations; each value but the empty one is written once.
-pub async fn mixed(cx: Client<Params>, args: Mixed) {
-    let (mut clerk, pace) = (Clerk::new(cx.params.clone()), args.pace());
+pub async fn mixed(cx: sim::Client<Params>, args: Mixed) {
+    let (mut client, pace) = (Client::new(cx.params.clone()), args.pace());
     let keys = Zipf::new(args.keys, args.zipf);
     let filler = ".".repeat(args.value_bytes);
     // What was last read, for compare-and-swaps that succeed now and then.
@@ -75,7 +75,7 @@ pub async fn mixed(cx: Client<Params>, args: Mixed) {
         };
         let anywhere = rand::chance(args.anywhere);
         let began = time::now();
-        let done = perform(&cx, &mut clerk, op.clone(), anywhere, pace.deadline()).await;
+        let done = perform(&cx, &mut client, op.clone(), anywhere, pace.deadline()).await;
         let late = began.elapsed().saturating_sub(pace.deadline());
         always!(!args.punctual || late <= GRACE, "shardkv.deadline-is-kept", "{op:?} returns {late:?} late");
         if let (StoreOp::Get { key }, Ok(StoreRet::Value(value))) = (op, done) {
@@ -84,26 +84,26 @@ pub async fn mixed(cx: Client<Params>, args: Mixed) {
     };
     pace.run(&cx, one).await;
     // The final workload has new clerks, so only this read shows that a clerk with an old configuration recovers.
-    insist(&cx, &mut clerk, pace.deadline(), StoreOp::Get { key: key(keys.draw()) }).await;
+    until_done(&cx, &mut client, pace.deadline(), StoreOp::Get { key: key(keys.draw()) }).await;
 }
 
 /// Performs an operation, and records it for the checks.
 pub(super) async fn perform(
-    cx: &Client<Params>,
-    clerk: &mut Clerk,
+    cx: &sim::Client<Params>,
+    client: &mut Client,
     op: StoreOp,
     anywhere: bool,
     within: Duration,
 ) -> Result<StoreRet, OpError> {
-    let (client, began) = (clerk.id(), time::now());
-    let result = cx.record(op.clone(), clerk.perform(op, anywhere, within)).await;
-    note(ClientStep::Returned { client, result: result.clone(), is_early: began.elapsed() < within });
+    let (id, began) = (client.id(), time::now());
+    let result = cx.record(op.clone(), client.perform(op, anywhere, within)).await;
+    note(ClientStep::Returned { client: id, result: result.clone(), is_early: began.elapsed() < within });
     result
 }
 
 /// Performs an operation again and again until it completes.
-async fn insist(cx: &Client<Params>, clerk: &mut Clerk, within: Duration, op: StoreOp) {
-    while perform(cx, clerk, op.clone(), false, within).await.is_err() {
+async fn until_done(cx: &sim::Client<Params>, client: &mut Client, within: Duration, op: StoreOp) {
+    while perform(cx, client, op.clone(), false, within).await.is_err() {
         time::sleep(Duration::from_millis(50)).await;
     }
 }
@@ -129,8 +129,8 @@ kit::args! {
 /// # Panics
 ///
 /// If no key is in another shard than the one that moves. The run then fails.
-pub async fn steady(cx: Client<Params>, args: Steady) {
-    let (mut clerk, pace) = (Clerk::new(cx.params.clone()), args.pace());
+pub async fn steady(cx: sim::Client<Params>, args: Steady) {
+    let (mut client, pace) = (Client::new(cx.params.clone()), args.pace());
     let moves = time::now() + Duration::from_millis(args.moves_ms);
     let keys: Vec<String> =
         (0..args.keys).map(key).filter(|key| shard_of(key, cx.params.shards) != args.without).collect();
@@ -148,7 +148,7 @@ pub async fn steady(cx: Client<Params>, args: Steady) {
             false => StoreOp::Put { key, value: format!("{}.{number};", cx.index) },
         };
         let began = time::now();
-        let _ = perform(&cx, &mut clerk, op, false, pace.deadline()).await;
+        let _ = perform(&cx, &mut client, op, false, pace.deadline()).await;
         let took = time::now().duration_since(began).as_nanos() as u64;
         if began < moves { before.push(took) } else { during.push(took) }
     };
@@ -179,13 +179,13 @@ kit::args! {
 /// Reads and deletes every key, and the first client then waits until all groups have come to the latest configuration
 /// and hold what they own and nothing else. It does not give up: when all is healed, groups that do not settle are a
 /// failure.
-pub async fn settle(cx: Client<Params>, args: Settle) {
-    let mut clerk = Clerk::new(cx.params.clone());
+pub async fn settle(cx: sim::Client<Params>, args: Settle) {
+    let mut client = Client::new(cx.params.clone());
     for at in 0..args.keys {
         let within = Duration::from_millis(args.deadline_ms);
-        insist(&cx, &mut clerk, within, StoreOp::Get { key: key(at) }).await;
+        until_done(&cx, &mut client, within, StoreOp::Get { key: key(at) }).await;
         // A full shard refuses other writes.
-        insist(&cx, &mut clerk, within, StoreOp::Delete { key: key(at) }).await;
+        until_done(&cx, &mut client, within, StoreOp::Delete { key: key(at) }).await;
     }
     if cx.index == 0 {
         // This change moves nothing. It shows that the present leaders still follow the controller, and report to it.

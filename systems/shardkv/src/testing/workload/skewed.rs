@@ -9,10 +9,10 @@ use std::time::Duration;
 use kit::workload::Zipf;
 use sim::models::StoreOp;
 use sim::time::Instant;
-use sim::{Client, always, observe, rand, time};
+use sim::{always, observe, rand, time};
 
 use super::{key, perform};
-use crate::client::Clerk;
+use crate::client::Client;
 use crate::config::{Cause, Config};
 use crate::controller::{Answer, Query};
 use crate::events::{Balance, Improved, Rested};
@@ -43,11 +43,11 @@ impl Skewed {
 }
 
 /// Gets and puts of keys by Zipf's law. The first client makes no operations: it judges the controller's moves.
-pub async fn skewed(cx: Client<Params>, args: Skewed) {
+pub async fn skewed(cx: sim::Client<Params>, args: Skewed) {
     if cx.index == 0 {
         return watch(&cx, &args).await;
     }
-    let (mut clerk, pace, began) = (Clerk::new(cx.params.clone()), args.pace(), time::now());
+    let (mut client, pace, began) = (Client::new(cx.params.clone()), args.pace(), time::now());
     let ranks = Zipf::new(args.keys, 1);
     let one = async |number| {
         let key = key(args.hottest(began) + ranks.draw());
@@ -55,7 +55,7 @@ pub async fn skewed(cx: Client<Params>, args: Skewed) {
             true => StoreOp::Get { key },
             false => StoreOp::Put { key, value: format!("{}.{number};", cx.index) },
         };
-        let _ = perform(&cx, &mut clerk, op, false, pace.deadline()).await;
+        let _ = perform(&cx, &mut client, op, false, pace.deadline()).await;
     };
     pace.run(&cx, one).await;
 }
@@ -142,7 +142,7 @@ impl Offered {
 }
 
 /// Follows the configurations until the phase is over, judges them, and observes the balance of each.
-async fn watch(cx: &Client<Params>, args: &Skewed) {
+async fn watch(cx: &sim::Client<Params>, args: &Skewed) {
     let (mut controller, began) = (groups::controller_client(&cx.params), time::now());
     let (report, busy) = (Duration::from_millis(cx.params.report_ms), cx.params.hysteresis_percent as f64 / 100.0);
     let mut hottest = args.hottest(began);

@@ -8,7 +8,7 @@ use sim::event::On;
 use sim::{NodeId, fs};
 
 use super::memberships::{Memberships, Voters};
-use crate::driver::entry_of;
+use crate::driver::position_in;
 use crate::events::{Appended, Committed, Compacted, Installed, Members, Wrote};
 use crate::messages::Position;
 
@@ -55,7 +55,7 @@ impl CommittedOnDisks {
         let Some(place) = self.place(node, index).filter(|place| place.term == term) else { return false };
         let (path, from, to) = (&place.path, place.offset, place.offset + place.len);
         let durable = fs::durable_bytes(node, path, from, to);
-        durable.is_some_and(|bytes| entry_of(&bytes) == Some(Position { term, index }))
+        durable.is_some_and(|bytes| position_in(&bytes) == Some(Position { term, index }))
             || fs::damaged(node, path, from, to)
     }
 }

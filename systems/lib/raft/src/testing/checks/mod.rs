@@ -10,13 +10,13 @@
 //! | [`FreshReads`], [`SameState`], [`CertainOutcomes`] | reads, replicated states, replies to proposals |
 
 mod disks;
+mod durability;
 #[cfg(test)]
 mod histories;
 mod leaders;
 mod leading;
 mod logs;
 mod memberships;
-mod memory;
 mod outcomes;
 mod protect;
 mod quorums;
@@ -24,10 +24,10 @@ mod reads;
 mod states;
 
 pub use disks::CommittedOnDisks;
+pub use durability::{Durability, DurableVote, Monotonic, Ordering};
 pub use leaders::{ElectionSafety, Leader, LeaderCompleteness};
 pub use leading::{FastBackup, TransferTargetUpToDate};
 pub use logs::{LeaderAppendOnly, LogMatching, StateMachineSafety};
-pub use memory::{Durability, DurableVote, Monotonic, Ordering};
 pub use outcomes::CertainOutcomes;
 pub use protect::MajorityOfDisks;
 pub use quorums::Quorums;

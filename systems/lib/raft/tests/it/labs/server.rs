@@ -135,7 +135,7 @@ async fn take(me: usize, record: &RefCell<Record>, apply: Apply) -> Index {
             record.borrow_mut().applied(me, index, Some(command.to_vec()));
             index
         }
-        Apply::Nothing { index, .. } => {
+        Apply::Noop { index, .. } => {
             record.borrow_mut().applied(me, index, None);
             index
         }

@@ -39,7 +39,7 @@ pub struct Facts {
 
 /// The judgement.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Judgement {
+pub struct Classification {
     /// The last record of the log, including lost records.
     pub last: u64,
     /// The first torn record, at which the log is truncated.
@@ -51,7 +51,7 @@ pub struct Judgement {
 }
 
 /// Judges the missing records.
-pub fn judge(facts: &Facts) -> Judgement {
+pub fn classify(facts: &Facts) -> Classification {
     let synced = facts.synced;
     let written = if facts.unfinished { synced } else { facts.written.max(synced) };
     // No batch follows an unfinished one. So the mark of that batch is the newest, even if a slot is unreadable.
@@ -84,10 +84,10 @@ pub fn judge(facts: &Facts) -> Judgement {
         let clipped = lost.iter().map(move |&(a, b)| (a.max(low), b.min(high)));
         clipped.filter(|(a, b)| a <= b).collect::<Vec<_>>()
     };
-    Judgement { last, torn, corrupt: clip(1, synced.min(last)), ambiguous: clip(synced + 1, last) }
+    Classification { last, torn, corrupt: clip(1, synced.min(last)), ambiguous: clip(synced + 1, last) }
 }
 
-impl Judgement {
+impl Classification {
     /// The judgement as findings for the caller of [`Wal::open`](super::Wal::open).
     pub fn report(&self, first: u64, noted: &[(u64, u64)]) -> Recovery {
         let corrupt = self.corrupt.iter().map(|&(first, last)| Finding::Corrupt { first, last });
@@ -110,77 +110,77 @@ mod tests {
         Facts { missing: vec![], seen: 20, junk: 0, synced: 15, written: 20, unfinished: false, sound: true }
     }
 
-    fn whole(last: u64) -> Judgement {
-        Judgement { last, ..Judgement::default() }
+    fn whole(last: u64) -> Classification {
+        Classification { last, ..Classification::default() }
     }
 
     #[test]
     fn nothing_is_wrong_with_a_whole_log() {
-        assert_eq!(judge(&facts()), whole(20));
+        assert_eq!(classify(&facts()), whole(20));
         // Also if the newest mark is unknown.
-        assert_eq!(judge(&Facts { sound: false, ..facts() }), whole(20));
+        assert_eq!(classify(&Facts { sound: false, ..facts() }), whole(20));
         // A batch with all its records counts as acknowledged.
-        assert_eq!(judge(&Facts { seen: 25, ..facts() }), whole(25));
+        assert_eq!(classify(&Facts { seen: 25, ..facts() }), whole(25));
     }
 
     #[test]
     fn what_was_acknowledged_is_corrupt_wherever_it_is() {
         let missing = vec![(2, 4), (15, 15)];
-        let judged = judge(&Facts { missing: missing.clone(), ..facts() });
-        assert_eq!(judged, Judgement { corrupt: missing, ..whole(20) });
+        let judged = classify(&Facts { missing: missing.clone(), ..facts() });
+        assert_eq!(judged, Classification { corrupt: missing, ..whole(20) });
     }
 
     #[test]
     fn the_last_batch_is_ambiguous() {
-        let judged = judge(&Facts { missing: vec![(14, 17)], seen: 18, ..facts() });
+        let judged = classify(&Facts { missing: vec![(14, 17)], seen: 18, ..facts() });
         let (corrupt, ambiguous) = (vec![(14, 15)], vec![(16, 17), (19, 20)]);
-        assert_eq!(judged, Judgement { corrupt, ambiguous, ..whole(20) });
+        assert_eq!(judged, Classification { corrupt, ambiguous, ..whole(20) });
     }
 
     #[test]
     fn what_has_no_mark_is_torn() {
         // The first two records of a batch, and then other bytes.
-        assert_eq!(judge(&Facts { seen: 22, junk: 99, ..facts() }), Judgement { torn: Some(23), ..whole(22) });
+        assert_eq!(classify(&Facts { seen: 22, junk: 99, ..facts() }), Classification { torn: Some(23), ..whole(22) });
         // A hole in a batch: the later records are truncated, too.
-        let judged = judge(&Facts { missing: vec![(22, 22)], seen: 25, ..facts() });
-        assert_eq!(judged, Judgement { torn: Some(22), ..whole(21) });
+        let judged = classify(&Facts { missing: vec![(22, 22)], seen: 25, ..facts() });
+        assert_eq!(judged, Classification { torn: Some(22), ..whole(21) });
         // A hole that begins in the previous batch.
-        let judged = judge(&Facts { missing: vec![(20, 22)], seen: 25, ..facts() });
-        assert_eq!(judged, Judgement { torn: Some(21), ambiguous: vec![(20, 20)], ..whole(20) });
+        let judged = classify(&Facts { missing: vec![(20, 22)], seen: 25, ..facts() });
+        assert_eq!(judged, Classification { torn: Some(21), ambiguous: vec![(20, 20)], ..whole(20) });
     }
 
     #[test]
     fn nothing_is_ambiguous_if_the_mark_waited_for_its_batch() {
         let facts = Facts { synced: 20, ..facts() };
-        let judged = judge(&Facts { missing: vec![(19, 19)], ..facts.clone() });
-        assert_eq!(judged, Judgement { corrupt: vec![(19, 19)], ..whole(20) });
-        let judged = judge(&Facts { seen: 18, junk: 70, ..facts.clone() });
-        assert_eq!(judged, Judgement { corrupt: vec![(19, 20)], ..whole(20) });
+        let judged = classify(&Facts { missing: vec![(19, 19)], ..facts.clone() });
+        assert_eq!(judged, Classification { corrupt: vec![(19, 19)], ..whole(20) });
+        let judged = classify(&Facts { seen: 18, junk: 70, ..facts.clone() });
+        assert_eq!(judged, Classification { corrupt: vec![(19, 20)], ..whole(20) });
         // The next batch, without its mark.
-        let judged = judge(&Facts { missing: vec![(20, 21)], seen: 22, junk: 9, ..facts });
-        assert_eq!(judged, Judgement { torn: Some(21), corrupt: vec![(20, 20)], ..whole(20) });
+        let judged = classify(&Facts { missing: vec![(20, 21)], seen: 22, junk: 9, ..facts });
+        assert_eq!(judged, Classification { torn: Some(21), corrupt: vec![(20, 20)], ..whole(20) });
     }
 
     #[test]
     fn a_batch_that_is_longer_than_its_file_was_never_acknowledged() {
-        let judged = judge(&Facts { missing: vec![(17, 17)], seen: 18, unfinished: true, ..facts() });
-        assert_eq!(judged, Judgement { torn: Some(17), ..whole(16) });
-        let judged = judge(&Facts { seen: 18, unfinished: true, sound: false, ..facts() });
-        assert_eq!(judged, Judgement { torn: Some(19), ..whole(18) });
+        let judged = classify(&Facts { missing: vec![(17, 17)], seen: 18, unfinished: true, ..facts() });
+        assert_eq!(judged, Classification { torn: Some(17), ..whole(16) });
+        let judged = classify(&Facts { seen: 18, unfinished: true, sound: false, ..facts() });
+        assert_eq!(judged, Classification { torn: Some(19), ..whole(18) });
     }
 
     #[test]
     fn bytes_behind_lost_records_are_those_records() {
-        let judged = judge(&Facts { seen: 18, junk: 70, ..facts() });
-        assert_eq!(judged, Judgement { ambiguous: vec![(19, 20)], ..whole(20) });
+        let judged = classify(&Facts { seen: 18, junk: 70, ..facts() });
+        assert_eq!(judged, Classification { ambiguous: vec![(19, 20)], ..whole(20) });
     }
 
     #[test]
     fn without_the_newest_mark_it_is_ambiguous() {
         // 70 bytes are enough for the headers of three records.
-        let judged = judge(&Facts { sound: false, junk: 70, ..facts() });
-        assert_eq!(judged, Judgement { ambiguous: vec![(21, 23)], ..whole(23) });
-        let judged = judge(&Facts { sound: false, missing: vec![(21, 21)], seen: 22, ..facts() });
-        assert_eq!(judged, Judgement { ambiguous: vec![(21, 21)], ..whole(22) });
+        let judged = classify(&Facts { sound: false, junk: 70, ..facts() });
+        assert_eq!(judged, Classification { ambiguous: vec![(21, 23)], ..whole(23) });
+        let judged = classify(&Facts { sound: false, missing: vec![(21, 21)], seen: 22, ..facts() });
+        assert_eq!(judged, Classification { ambiguous: vec![(21, 21)], ..whole(22) });
     }
 }

@@ -32,7 +32,7 @@ use crate::progress::ReplicationState;
 use crate::{Id, Term, events};
 
 /// The state of the watch. Times are in ticks.
-pub(super) struct Watch {
+pub(super) struct Monitor {
     group: GroupId,
     /// The last time at which the server heard from the leader of its term or granted its vote; 0 if it did neither,
     /// since a starting server waits as well.
@@ -48,9 +48,9 @@ pub(super) struct Watch {
     round: (Term, u64),
 }
 
-impl Watch {
-    pub fn new(group: GroupId) -> Watch {
-        Watch {
+impl Monitor {
+    pub fn new(group: GroupId) -> Monitor {
+        Monitor {
             group,
             timer_reset_at: 0,
             idle_since: 0,

@@ -8,7 +8,7 @@ use sim::time::{self, Instant};
 use sim::{Addr, OpError, always, sometimes};
 
 use crate::Timeouts;
-use crate::notes::{Asked, Got};
+use crate::notes::{OutcomeKind, RequestKind};
 
 /// So many random choices are never all alike.
 const STREAK: u32 = 64;
@@ -17,22 +17,22 @@ const SLACK: Duration = Duration::from_millis(1);
 
 /// The end of an attempt.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Heard {
-    Done(Got),
+pub enum Response {
+    Done(OutcomeKind),
     TooLarge,
     /// The reply is a reason to try again.
     Other,
     Nothing,
 }
 
-pub struct ClientWatch {
+pub struct ClientMonitor {
     timeouts: Timeouts,
     servers: u32,
     /// The session that may be used: its id, the last number of an earlier operation, and the time of the last success.
     session: Option<(u64, u64, Instant)>,
     deadline: Instant,
     /// The last request of this operation, and its result.
-    last: Option<(Asked, Heard)>,
+    last: Option<(RequestKind, Response)>,
     /// The time of the last request or result.
     at: Instant,
     server: Option<Addr>,
@@ -44,10 +44,10 @@ pub struct ClientWatch {
     interruptions: u32,
 }
 
-impl ClientWatch {
-    pub fn new(timeouts: Timeouts, servers: usize) -> ClientWatch {
+impl ClientMonitor {
+    pub fn new(timeouts: Timeouts, servers: usize) -> ClientMonitor {
         let (servers, at) = (servers as u32, time::now());
-        ClientWatch {
+        ClientMonitor {
             timeouts,
             servers,
             session: None,
@@ -64,65 +64,71 @@ impl ClientWatch {
 
     pub fn begins(&mut self, deadline: Instant) {
         self.deadline = deadline;
-        if let (Some((Asked::Execute { number, .. }, _)), Some((_, last, _))) = (self.last.take(), &mut self.session) {
+        if let (Some((RequestKind::Execute { number, .. }, _)), Some((_, last, _))) =
+            (self.last.take(), &mut self.session)
+        {
             *last = number;
         }
         self.session.take_if(|(.., used)| used.elapsed() > self.timeouts.session);
     }
 
-    pub fn sends(&mut self, server: Addr, asked: Asked) {
+    pub fn sends(&mut self, server: Addr, asked: RequestKind) {
         let now = time::now();
         always!(now < self.deadline, "rsm.no-attempt-after-the-deadline");
-        if let Some((before, heard)) = self.last.filter(|(_, heard)| !matches!(heard, Heard::Done(Got::Opened(_)))) {
-            let is_open = matches!(heard, Heard::Other | Heard::Nothing);
+        if let Some((before, response)) =
+            self.last.filter(|(_, response)| !matches!(response, Response::Done(OutcomeKind::Opened(_))))
+        {
+            let is_open = matches!(response, Response::Other | Response::Nothing);
             always!(
                 is_open && before == asked,
                 "rsm.retries-are-repetitions",
-                "sends {asked:?} after {before:?}: {heard:?}"
+                "sends {asked:?} after {before:?}: {response:?}"
             );
             self.hasty = if now == self.at && !self.timeouts.pause.is_zero() { self.hasty + 1 } else { 0 };
             always!(self.hasty < 8, "rsm.retries-pause");
             sometimes!(now - self.at > self.timeouts.pause + SLACK, "rsm: a client pauses for longer than it should");
         }
-        if let Asked::Execute { session, number } = asked {
+        if let RequestKind::Execute { session, number } = asked {
             let is_fresh = self.session.is_some_and(|(id, last, _)| id == session && last < number);
             always!(is_fresh, "rsm.uses-a-live-session", "sends {asked:?} with the session {:?}", self.session);
         }
         self.stuck = if self.server.replace(server) == Some(server) && self.servers > 1 { self.stuck + 1 } else { 0 };
         always!(self.stuck < STREAK, "rsm.tries-other-servers");
-        (self.last, self.at) = (Some((asked, Heard::Nothing)), now);
+        (self.last, self.at) = (Some((asked, Response::Nothing)), now);
     }
 
-    pub fn hears(&mut self, heard: Heard) {
+    pub fn receives(&mut self, response: Response) {
         let Some((asked, _)) = self.last else { return };
         let now = time::now();
-        if heard == Heard::Nothing {
+        if response == Response::Nothing {
             let doublings = (self.silent / self.servers).max(self.interruptions / 16).min(3);
             let due = self.deadline.min(self.at + self.timeouts.attempt * 2_u32.pow(doublings));
             sometimes!(now + SLACK < due || now > due + SLACK, "rsm: an attempt does not end at its timeout");
         }
-        self.interruptions += u32::from(heard == Heard::Other && self.silent > 0);
-        self.silent = if heard == Heard::Nothing { self.silent + 1 } else { 0 };
-        if matches!(heard, Heard::Done(_) | Heard::TooLarge) {
+        self.interruptions += u32::from(response == Response::Other && self.silent > 0);
+        self.silent = if response == Response::Nothing { self.silent + 1 } else { 0 };
+        if matches!(response, Response::Done(_) | Response::TooLarge) {
             (self.stuck, self.interruptions) = (0, 0);
         }
-        match (asked, heard, &mut self.session) {
-            (_, Heard::Done(Got::Opened(id)), session) => *session = Some((id, 0, now)),
-            (_, Heard::Done(Got::Expired | Got::Superseded), session) => *session = None,
-            (Asked::Execute { .. }, Heard::Done(Got::Reply), Some((.., used))) => *used = now,
+        match (asked, response, &mut self.session) {
+            (_, Response::Done(OutcomeKind::Opened(id)), session) => *session = Some((id, 0, now)),
+            (_, Response::Done(OutcomeKind::Expired | OutcomeKind::Superseded), session) => *session = None,
+            (RequestKind::Execute { .. }, Response::Done(OutcomeKind::Reply), Some((.., used))) => *used = now,
             _ => {}
         }
-        (self.last, self.at) = (Some((asked, heard)), now);
+        (self.last, self.at) = (Some((asked, response)), now);
     }
 
     /// The operation has ended, with this error or with success.
     pub fn ends(&self, error: Option<OpError>) {
         let is_over = time::now() >= self.deadline;
         let is_due = match self.last {
-            Some((_, Heard::Done(Got::Reply))) => error.is_none(),
-            Some((_, Heard::Done(Got::Expired | Got::Superseded))) => error == Some(OpError::Unknown),
-            Some((_, Heard::TooLarge)) => error == Some(OpError::Failed),
-            Some((Asked::Execute { .. } | Asked::Command, _)) => is_over && error == Some(OpError::Unknown),
+            Some((_, Response::Done(OutcomeKind::Reply))) => error.is_none(),
+            Some((_, Response::Done(OutcomeKind::Expired | OutcomeKind::Superseded))) => {
+                error == Some(OpError::Unknown)
+            }
+            Some((_, Response::TooLarge)) => error == Some(OpError::Failed),
+            Some((RequestKind::Execute { .. } | RequestKind::Command, _)) => is_over && error == Some(OpError::Unknown),
             _ => is_over && error.is_some(),
         };
         always!(is_due, "rsm.results-follow-replies", "ends with {error:?} after {:?}", self.last);
@@ -135,27 +141,27 @@ mod tests {
 
     use super::*;
 
-    const FIRST: Asked = Asked::Execute { session: 7, number: 1 };
-    const SECOND: Asked = Asked::Execute { session: 7, number: 2 };
+    const FIRST: RequestKind = RequestKind::Execute { session: 7, number: 1 };
+    const SECOND: RequestKind = RequestKind::Execute { session: 7, number: 2 };
 
-    fn attempt(watch: &mut ClientWatch, asked: Asked, heard: Heard) {
-        watch.sends(NodeId::new(0).port(1), asked);
-        watch.hears(heard);
+    fn attempt(monitor: &mut ClientMonitor, asked: RequestKind, response: Response) {
+        monitor.sends(NodeId::new(0).port(1), asked);
+        monitor.receives(response);
     }
 
-    fn next(watch: &mut ClientWatch) -> &mut ClientWatch {
-        watch.begins(time::now() + Duration::from_secs(1));
-        watch
+    fn next(monitor: &mut ClientMonitor) -> &mut ClientMonitor {
+        monitor.begins(time::now() + Duration::from_secs(1));
+        monitor
     }
 
     /// The rule that a client breaks by `then`, after its first command has had that result.
-    fn broken(heard: Heard, then: fn(&mut ClientWatch)) -> String {
+    fn broken(response: Response, then: fn(&mut ClientMonitor)) -> String {
         let run = sim::simulate(1, move |sim| {
             sim.node("client", move || async move {
-                let watch = &mut ClientWatch::new(Timeouts::default(), 3);
-                attempt(next(watch), Asked::Open, Heard::Done(Got::Opened(7)));
-                attempt(watch, FIRST, heard);
-                then(watch);
+                let monitor = &mut ClientMonitor::new(Timeouts::default(), 3);
+                attempt(next(monitor), RequestKind::Open, Response::Done(OutcomeKind::Opened(7)));
+                attempt(monitor, FIRST, response);
+                then(monitor);
             });
             sim.run_for(Duration::from_secs(1));
         });
@@ -164,25 +170,32 @@ mod tests {
 
     #[test]
     fn each_rule_rejects_a_client() {
-        assert_eq!(broken(Heard::Nothing, |watch| attempt(watch, FIRST, Heard::Other)), "");
-        assert_eq!(broken(Heard::Nothing, |watch| attempt(watch, SECOND, Heard::Other)), "retries-are-repetitions");
-        assert_eq!(broken(Heard::Nothing, |watch| watch.ends(Some(OpError::Unknown))), "results-follow-replies");
-        assert_eq!(broken(Heard::Nothing, |watch| attempt(next(watch), FIRST, Heard::Other)), "uses-a-live-session");
+        assert_eq!(broken(Response::Nothing, |monitor| attempt(monitor, FIRST, Response::Other)), "");
         assert_eq!(
-            broken(Heard::Done(Got::Expired), |watch| attempt(next(watch), SECOND, Heard::Other)),
+            broken(Response::Nothing, |monitor| attempt(monitor, SECOND, Response::Other)),
+            "retries-are-repetitions"
+        );
+        assert_eq!(broken(Response::Nothing, |monitor| monitor.ends(Some(OpError::Unknown))), "results-follow-replies");
+        assert_eq!(
+            broken(Response::Nothing, |monitor| attempt(next(monitor), FIRST, Response::Other)),
             "uses-a-live-session"
         );
         assert_eq!(
-            broken(Heard::Other, |watch| (0..8).for_each(|_| attempt(watch, FIRST, Heard::Other))),
+            broken(Response::Done(OutcomeKind::Expired), |monitor| attempt(next(monitor), SECOND, Response::Other)),
+            "uses-a-live-session"
+        );
+        assert_eq!(
+            broken(Response::Other, |monitor| (0..8).for_each(|_| attempt(monitor, FIRST, Response::Other))),
             "retries-pause"
         );
-        let stays =
-            |watch: &mut ClientWatch| (0..STREAK).for_each(|_| attempt(next(watch), Asked::Query, Heard::Other));
-        assert_eq!(broken(Heard::Other, stays), "tries-other-servers");
-        let is_late = |watch: &mut ClientWatch| {
-            watch.begins(time::now());
-            attempt(watch, Asked::Query, Heard::Other);
+        let stays = |monitor: &mut ClientMonitor| {
+            (0..STREAK).for_each(|_| attempt(next(monitor), RequestKind::Query, Response::Other))
         };
-        assert_eq!(broken(Heard::Other, is_late), "no-attempt-after-the-deadline");
+        assert_eq!(broken(Response::Other, stays), "tries-other-servers");
+        let is_late = |monitor: &mut ClientMonitor| {
+            monitor.begins(time::now());
+            attempt(monitor, RequestKind::Query, Response::Other);
+        };
+        assert_eq!(broken(Response::Other, is_late), "no-attempt-after-the-deadline");
     }
 }

@@ -119,8 +119,8 @@ impl Leading {
         sometimes!(has_contact, "raft: a leader with a quorum steps down");
     }
 
-    pub fn asked(&mut self, asker: Id, request: u64) {
-        self.reads.push(((asker, request), self.round));
+    pub fn asked(&mut self, requester: Id, request: u64) {
+        self.reads.push(((requester, request), self.round));
     }
 
     pub fn receives(&mut self, core: &Core, message: &Message) {

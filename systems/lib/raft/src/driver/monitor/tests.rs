@@ -23,63 +23,63 @@ fn heartbeat() -> Message {
 
 #[test]
 fn an_election_between_one_timeout_and_two_is_in_time() {
-    let (mut core, mut watch) = (server(), Watch::new(GroupId::new(0)));
+    let (mut core, mut monitor) = (server(), Monitor::new(GroupId::new(0)));
     for tick in 0..6 * ELECTION {
         if tick == ELECTION {
-            watch.step(&mut core, heartbeat());
+            monitor.step(&mut core, heartbeat());
         }
-        watch.tick(&mut core);
+        monitor.tick(&mut core);
         core.output();
     }
     assert!(matches!(core.role(), Role::Candidate(_)) && core.term() > 2);
 }
 
 /// A leader whose followers never answer.
-fn leader(change: fn(&mut Config)) -> (Core, Watch) {
+fn leader(change: fn(&mut Config)) -> (Core, Monitor) {
     let mut core = server();
     change(&mut core.config);
     core.start_election(false);
     core.become_leader();
-    let mut watch = Watch::new(GroupId::new(0));
+    let mut monitor = Monitor::new(GroupId::new(0));
     let output = core.output();
-    watch.output(&core, &output, || 0);
-    (core, watch)
+    monitor.output(&core, &output, || 0);
+    (core, monitor)
 }
 
 #[test]
 #[should_panic(expected = "steps-down-without-quorum")]
 fn a_leader_that_stays_without_a_quorum_is_noticed() {
-    let (mut core, mut watch) = leader(|_| {});
+    let (mut core, mut monitor) = leader(|_| {});
     for _ in 0..3 * ELECTION {
         core.timer_reset_at = core.now();
-        watch.tick(&mut core);
+        monitor.tick(&mut core);
     }
 }
 
 #[test]
 #[should_panic(expected = "heartbeats-in-time")]
 fn a_missing_heartbeat_is_noticed() {
-    let (mut core, mut watch) = leader(|config| config.heartbeat_ticks = 1);
-    watch.tick(&mut core);
-    watch.output(&core, &Output::default(), || 1);
+    let (mut core, mut monitor) = leader(|config| config.heartbeat_ticks = 1);
+    monitor.tick(&mut core);
+    monitor.output(&core, &Output::default(), || 1);
 }
 
 #[test]
 #[should_panic(expected = "no-early-election")]
 fn an_election_sooner_after_a_heartbeat_is_too_early() {
-    let (mut core, mut watch) = (server(), Watch::new(GroupId::new(0)));
-    (1..2 * ELECTION - 1).for_each(|_| watch.tick(&mut core));
+    let (mut core, mut monitor) = (server(), Monitor::new(GroupId::new(0)));
+    (1..2 * ELECTION - 1).for_each(|_| monitor.tick(&mut core));
     // The server heard from a leader, and its timer was not reset.
-    watch.timer_reset_at = core.now();
-    watch.tick(&mut core);
+    monitor.timer_reset_at = core.now();
+    monitor.tick(&mut core);
 }
 
 #[test]
 #[should_panic(expected = "election-in-time")]
 fn an_election_after_more_than_two_timeouts_is_too_late() {
-    let (mut core, mut watch) = (server(), Watch::new(GroupId::new(0)));
+    let (mut core, mut monitor) = (server(), Monitor::new(GroupId::new(0)));
     for _ in 0..3 * ELECTION {
-        watch.tick(&mut core);
+        monitor.tick(&mut core);
         // The timer was reset, and the watch saw no reason.
         core.reset_election_timer();
     }
@@ -113,12 +113,12 @@ fn follower_does(message: Message, instead: fn(&mut Core)) {
 }
 
 /// Lets the watch judge a leader at the tick after `mistake`.
-fn leader_does(mistake: impl FnOnce(&mut Core, &mut Watch)) {
-    let (mut core, mut watch) = leader(|_| {});
-    mistake(&mut core, &mut watch);
-    watch.tick(&mut core);
+fn leader_does(mistake: impl FnOnce(&mut Core, &mut Monitor)) {
+    let (mut core, mut monitor) = leader(|_| {});
+    mistake(&mut core, &mut monitor);
+    monitor.tick(&mut core);
     let output = core.output();
-    watch.output(&core, &output, || 1);
+    monitor.output(&core, &output, || 1);
 }
 
 fn change(core: &mut Core, membership: Membership) -> u64 {
@@ -145,9 +145,9 @@ breaks! {
         core.step(append(2));
         core.log.wrote(core.log.last());
     });
-    an_invented_round: "replies-echo-rounds", leader_does(|core, watch| watch.step(core, ack(0, 9)));
-    a_quorum_without_a_commit: "commits-in-time", leader_does(|core, watch| {
-        watch.step(core, ack(1, 1));
+    an_invented_round: "replies-echo-rounds", leader_does(|core, monitor| monitor.step(core, ack(0, 9)));
+    a_quorum_without_a_commit: "commits-in-time", leader_does(|core, monitor| {
+        monitor.step(core, ack(1, 1));
         core.log.wrote(core.log.last());
     });
     an_oversized_append: "appends-are-limited", leader_does(|core, _| {
@@ -178,7 +178,7 @@ breaks! {
     an_election_before_the_deadline: "acts-at-deadlines", {
         let mut core = server();
         core.election_timeout = 1;
-        Watch::new(GroupId::new(0)).tick(&mut core)
+        Monitor::new(GroupId::new(0)).tick(&mut core)
     };
     a_leader_that_was_never_heard: "follows-the-leader", {
         let mut core = server();

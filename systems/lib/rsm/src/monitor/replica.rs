@@ -8,11 +8,11 @@ use raft::driver::Raft;
 use raft::{Index, Term};
 use sim::{always, sometimes, time};
 
-use crate::replica::GIVE_UP;
+use crate::replica::REQUEST_TIMEOUT;
 use crate::{Options, Outcome, Reads, Replica, Request, StateMachine, SubmitError};
 
 /// A snapshot is made when the log has outgrown its bound, and not long before (thesis, section 5.1.3).
-pub struct SnapshotWatch {
+pub struct SnapshotMonitor {
     snapshot_bytes: usize,
     expansion_percent: usize,
     /// The last entry of the last snapshot that Raft got.
@@ -22,10 +22,10 @@ pub struct SnapshotWatch {
     must: Cell<Option<Index>>,
 }
 
-impl SnapshotWatch {
-    pub fn new(options: &Options) -> SnapshotWatch {
+impl SnapshotMonitor {
+    pub fn new(options: &Options) -> SnapshotMonitor {
         let Options { snapshot_bytes, expansion_percent, .. } = *options;
-        SnapshotWatch {
+        SnapshotMonitor {
             snapshot_bytes,
             expansion_percent,
             written: Cell::new(0),
@@ -76,7 +76,7 @@ pub async fn submit<S: StateMachine>(replica: &Replica<S>, request: Request<S>) 
     let has_reason = match error {
         Some(SubmitError::NotLeader { .. } | SubmitError::TooLarge) => began.elapsed().is_zero(),
         Some(SubmitError::Overwritten) => replica.applied_term() > status.0,
-        Some(SubmitError::Unknown) => !is_undisturbed || began.elapsed() >= GIVE_UP,
+        Some(SubmitError::Unknown) => !is_undisturbed || began.elapsed() >= REQUEST_TIMEOUT,
         None => true,
     };
     always!(has_reason, "rsm.errors-have-reasons", "{error:?} after {:?}", began.elapsed());
@@ -86,7 +86,7 @@ pub async fn submit<S: StateMachine>(replica: &Replica<S>, request: Request<S>) 
         "rsm: a leader refuses a request"
     );
     sometimes!(error == Some(&SubmitError::TooLarge), "rsm: a request is too large");
-    sometimes!(error.is_some() && began.elapsed() == GIVE_UP, "rsm: a replica gives a request up");
+    sometimes!(error.is_some() && began.elapsed() == REQUEST_TIMEOUT, "rsm: a replica gives a request up");
     result
 }
 
@@ -99,7 +99,7 @@ pub async fn query<S: StateMachine>(replica: &Replica<S>, query: S::Query) -> Re
         && replica.reads() != Reads::Log
     {
         let has_reason =
-            raft.unconfirmed_reads() > unconfirmed || raft.stopped().is_some() || began.elapsed() >= GIVE_UP;
+            raft.unconfirmed_reads() > unconfirmed || raft.stopped().is_some() || began.elapsed() >= REQUEST_TIMEOUT;
         always!(has_reason, "rsm.errors-have-reasons", "a query ends with {error:?} after {:?}", began.elapsed());
     }
     result

@@ -5,5 +5,5 @@
 mod client;
 mod replica;
 
-pub(super) use client::{ClientWatch, Heard};
-pub(super) use replica::{SnapshotWatch, leading, query, submit};
+pub(super) use client::{ClientMonitor, Response};
+pub(super) use replica::{SnapshotMonitor, leading, query, submit};

@@ -61,11 +61,15 @@ pub fn installed(core: &mut Core, meta: SnapshotMeta) -> bool {
         true => (log.last(), log.durable().max(meta.last.index)),
         false => (meta.last, meta.last.index),
     };
-    let is_news = core.installed(meta);
+    let is_newer = core.installed(meta);
     let found = (core.log().last(), core.log().durable());
-    always!(!is_news || found == expected, "raft.installs-by-the-rules", "ends with {found:?} instead of {expected:?}");
+    always!(
+        !is_newer || found == expected,
+        "raft.installs-by-the-rules",
+        "ends with {found:?} instead of {expected:?}"
+    );
     audit(core.log());
-    is_news
+    is_newer
 }
 
 /// Compares the log's size and its list of memberships with its entries.
