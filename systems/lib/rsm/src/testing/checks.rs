@@ -192,6 +192,7 @@ mod tests {
     use testkit::invariants::{at, violations_of};
 
     use super::*;
+    use crate::Limits;
 
     const fn ms(n: u64) -> Duration {
         Duration::from_millis(n)
