@@ -13,7 +13,7 @@ use crate::state::{Command, Numbers};
 const SOON: Duration = Duration::from_millis(20);
 
 /// Executes the same command as each time before.
-pub async fn execute(replica: &Replica<Numbers>) {
+pub(crate) async fn execute(replica: &Replica<Numbers>) {
     let (leads, began, applied) = (replica.raft().leads(), time::now(), replica.applied());
     let reply = replica.execute(Command::Echo(String::new())).await;
     always!(reply.is_some() || replica.raft().leads().is_none(), "sequencer.leader-executes");
@@ -23,7 +23,7 @@ pub async fn execute(replica: &Replica<Numbers>) {
 }
 
 /// Sends commands and queries until the replica stops.
-pub async fn call(replica: Replica<Numbers>, pause: Duration) {
+pub(crate) async fn call(replica: Replica<Numbers>, pause: Duration) {
     while rest(&replica, pause).await {
         if replica.raft().leads().is_some() && rand::chance(0.01) {
             let oversized = replica.execute(Command::Echo("x".repeat(1 << 20)));
@@ -47,7 +47,7 @@ pub async fn call(replica: Replica<Numbers>, pause: Duration) {
 }
 
 /// Watches the leadership, and often looks too late.
-pub async fn watch(replica: Replica<Numbers>, pause: Duration) {
+pub(crate) async fn watch(replica: Replica<Numbers>, pause: Duration) {
     rest(&replica, pause).await;
     let (mut leadership, raft, mut last) = (replica.leadership(), replica.raft(), 0);
     let is_ready = |term: Term| raft.leads() == Some(term) && replica.applied_term() == term;

@@ -17,7 +17,7 @@ const PERIOD: Duration = Duration::from_millis(50);
 /// A replica with a sound disk starts within this time.
 const RESTART: Duration = Duration::from_secs(1);
 
-pub async fn boot(params: Rc<Params>) {
+pub(crate) async fn boot(params: Rc<Params>) {
     let options = Options { expansion_percent: params.expansion_percent, ..params.options("sequencer") };
     let starts = Rc::new(Cell::new(0));
     let started = |replica: &Replica<Numbers>| {

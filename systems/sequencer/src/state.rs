@@ -9,7 +9,7 @@ use sim::collections::Map;
 use sim::{always, event};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Command {
+pub(crate) enum Command {
     /// Asks for the next number. Only a request without a session may reach the state twice.
     Next { request: u64, has_session: bool, echo: String },
     /// Changes nothing. The number of the reply is the index of the entry, so each execution has its own.
@@ -17,13 +17,13 @@ pub enum Command {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Ticket {
+pub(crate) struct Ticket {
     pub number: i64,
     pub echo: String,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Numbers {
+pub(crate) struct Numbers {
     by_request: Map<u64, i64>,
     /// The initial state has none, since a replica may keep copies of that state.
     only: Option<OnlyCopy>,
@@ -70,7 +70,7 @@ sim::node_local! {
 
 /// Counts from zero for a new replica. Unfinished requests may keep the state of a closed replica for a while. Returns
 /// the reference of the last replica's states.
-pub fn count_copies_anew() -> Weak<()> {
+pub(crate) fn count_copies_anew() -> Weak<()> {
     Rc::downgrade(&COPIES.with(RefCell::take))
 }
 

@@ -41,7 +41,7 @@ pub(super) struct Pipeline {
 
 impl Pipeline {
     /// The tick at which the early appends are refused.
-    pub fn deadline(&self) -> u64 {
+    pub(crate) fn deadline(&self) -> u64 {
         if self.early.is_empty() { u64::MAX } else { self.missing_since + GAP_TICKS + 1 }
     }
 

@@ -174,33 +174,33 @@ impl Progress {
 pub(super) struct ProgressMap(Vec<(Id, Progress)>);
 
 impl ProgressMap {
-    pub fn get(&self, id: Id) -> Option<&Progress> {
+    pub(crate) fn get(&self, id: Id) -> Option<&Progress> {
         self.0.iter().find(|(of, _)| *of == id).map(|(_, progress)| progress)
     }
 
-    pub fn get_mut(&mut self, id: Id) -> Option<&mut Progress> {
+    pub(crate) fn get_mut(&mut self, id: Id) -> Option<&mut Progress> {
         self.0.iter_mut().find(|(of, _)| *of == id).map(|(_, progress)| progress)
     }
 
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.0.len()
     }
 
     /// The id of the n-th member.
-    pub fn id(&self, nth: usize) -> Id {
+    pub(crate) fn id(&self, nth: usize) -> Id {
         self.0[nth].0
     }
 
-    pub fn values(&self) -> impl Iterator<Item = &Progress> {
+    pub(crate) fn values(&self) -> impl Iterator<Item = &Progress> {
         self.0.iter().map(|(_, progress)| progress)
     }
 
-    pub fn values_mut(&mut self) -> impl Iterator<Item = &mut Progress> {
+    pub(crate) fn values_mut(&mut self) -> impl Iterator<Item = &mut Progress> {
         self.0.iter_mut().map(|(_, progress)| progress)
     }
 
     /// Keeps the records of these members, whose ids ascend. New members get the record `new`.
-    pub fn set_members(&mut self, members: impl Iterator<Item = Id>, new: &Progress) {
+    pub(crate) fn set_members(&mut self, members: impl Iterator<Item = Id>, new: &Progress) {
         self.0 = members.map(|id| (id, self.get(id).unwrap_or(new).clone())).collect();
     }
 }

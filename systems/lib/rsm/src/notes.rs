@@ -19,7 +19,7 @@ pub(crate) enum RequestKind {
 }
 
 impl RequestKind {
-    pub fn of<S: StateMachine>(request: &Request<S>) -> RequestKind {
+    pub(crate) fn of<S: StateMachine>(request: &Request<S>) -> RequestKind {
         match *request {
             Request::Open => RequestKind::Open,
             Request::Execute { session, number, .. } => RequestKind::Execute { session, number },
@@ -39,7 +39,7 @@ pub(crate) enum OutcomeKind {
 }
 
 impl OutcomeKind {
-    pub fn of<S: StateMachine>(outcome: &Outcome<S>) -> OutcomeKind {
+    pub(crate) fn of<S: StateMachine>(outcome: &Outcome<S>) -> OutcomeKind {
         match *outcome {
             Outcome::Opened(id) => OutcomeKind::Opened(id),
             Outcome::Executed(_) | Outcome::Answered(_) => OutcomeKind::Reply,
@@ -87,7 +87,7 @@ pub(crate) struct Loaded {
 }
 
 impl Loaded {
-    pub fn new<S: StateMachine>(index: Index, state: &Sessions<S>) -> Loaded {
+    pub(crate) fn new<S: StateMachine>(index: Index, state: &Sessions<S>) -> Loaded {
         let table = state.sessions().fold(0, |all, (id, used, last)| all ^ fingerprint(id, (used, last)));
         Loaded { index, now: state.now(), table }
     }

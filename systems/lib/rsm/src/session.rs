@@ -41,7 +41,7 @@ pub(super) struct Stamped<S: StateMachine> {
 
 impl<S: StateMachine> Stamped<S> {
     /// The number of the session, and the number of the command in it, if the entry has a command of a session.
-    pub fn command_of(&self) -> Option<(u64, u64)> {
+    pub(crate) fn command_of(&self) -> Option<(u64, u64)> {
         match self.request {
             Request::Execute { session, number, .. } => Some((session, number)),
             Request::Open | Request::Query(_) | Request::Command(_) => None,

@@ -41,30 +41,30 @@ pub(super) struct Window {
 }
 
 impl Window {
-    pub fn new(file: File, path: &str) -> Window {
+    pub(crate) fn new(file: File, path: &str) -> Window {
         Window { file, path: path.to_owned(), start: 0, buffer: Vec::new(), bad: BTreeSet::new(), read: 0 }
     }
 
     /// Turns to another file. The buffer stays, since opening a log reads many short files.
-    pub fn switch_to(&mut self, file: &File, path: &str) {
+    pub(crate) fn switch_to(&mut self, file: &File, path: &str) {
         self.invalidate();
         let buffer = std::mem::take(&mut self.buffer);
         *self = Window { buffer, ..Window::new(file.clone(), path) };
     }
 
     /// The size of the buffer in memory.
-    pub fn size(&self) -> usize {
+    pub(crate) fn size(&self) -> usize {
         self.buffer.capacity()
     }
 
     /// Empties the buffer, so that the next access reads the disk.
-    pub fn invalidate(&mut self) {
+    pub(crate) fn invalidate(&mut self) {
         self.buffer.clear();
     }
 
     /// Returns the buffered bytes from `offset` on: at least `len` bytes, except at the end of the file. `len` is at
     /// most [`WINDOW`] less a sector.
-    pub async fn at(&mut self, offset: u64, len: usize) -> Result<&[u8], StorageError> {
+    pub(crate) async fn at(&mut self, offset: u64, len: usize) -> Result<&[u8], StorageError> {
         let held = self.start..self.start + self.buffer.len() as u64;
         if !held.contains(&offset) || offset + len as u64 > held.end {
             self.load(offset).await?;
@@ -74,7 +74,12 @@ impl Window {
     }
 
     /// Calls `f` with the bytes `offset..offset + len`, piece by piece. Returns `false` if the file is shorter.
-    pub async fn pieces(&mut self, offset: u64, len: usize, mut f: impl FnMut(&[u8])) -> Result<bool, StorageError> {
+    pub(crate) async fn pieces(
+        &mut self,
+        offset: u64,
+        len: usize,
+        mut f: impl FnMut(&[u8]),
+    ) -> Result<bool, StorageError> {
         let mut done = 0;
         while done < len {
             let wanted = (len - done).min(WINDOW - SECTOR);

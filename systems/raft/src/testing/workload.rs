@@ -23,7 +23,7 @@ const PAUSE: Pause = Pause::Millis(1, 20);
 
 /// A client operation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
-pub enum LogOp {
+pub(super) enum LogOp {
     /// Append a command that nobody else appends.
     Append(u64),
     /// How far the log has come.
@@ -58,7 +58,7 @@ kit::args! {
 }
 
 /// Appends and reads.
-pub async fn mixed(cx: Client<Params>, args: Mixed) {
+pub(super) async fn mixed(cx: Client<Params>, args: Mixed) {
     let (mut route, pace) = (Route::new(servers().addrs(PORTS[1])), args.pace());
     let one = async |number| {
         let op = if rand::chance(args.reads) { LogOp::Read } else { LogOp::Append((cx.index as u64) << 32 | number) };
@@ -77,7 +77,7 @@ pub async fn mixed(cx: Client<Params>, args: Mixed) {
 
 /// Appends, and reads what there is, and the first client then waits until all members have applied what it read.
 /// Nobody gives up: when all is healed, a cluster that does not do it is a failure.
-pub async fn read_all(cx: Client<Params>, _: NoArgs) {
+pub(super) async fn read_all(cx: Client<Params>, _: NoArgs) {
     let mut route = Route::new(servers().addrs(PORTS[1]));
     let within = Duration::from_secs(2);
     let last = (cx.index as u64) << 32 | u64::from(u32::MAX);
@@ -151,13 +151,13 @@ async fn ask(server: u64, request: &Request, timeout: Duration) -> Option<Reply>
 }
 
 /// Has the leader hand leadership over.
-pub async fn transfer(_: Client<Params>, args: TransferArgs) {
+pub(super) async fn transfer(_: Client<Params>, args: TransferArgs) {
     let group = operator::group_of(&args.group, &[GROUP]);
     send_to_leader(group, Request::Transfer(args.drawn(group))).await;
 }
 
 /// Has the leader change the membership.
-pub async fn members(_: Client<Params>, args: MembershipArgs) {
+pub(super) async fn members(_: Client<Params>, args: MembershipArgs) {
     let group = operator::group_of(&args.group, &[GROUP]);
     let (voters, learners) = args.drawn(group);
     send_to_leader(group, Request::Members(voters, learners)).await;

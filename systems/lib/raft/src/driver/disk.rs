@@ -67,7 +67,7 @@ pub(super) struct Found {
 
 impl Disk {
     /// Reads the disk. `first` is the snapshot of a server that has none yet: it has the initial members.
-    pub async fn open(
+    pub(super) async fn open(
         dir: &str,
         segment: u64,
         first: SnapshotMeta,
@@ -177,7 +177,7 @@ impl Disk {
     }
 
     /// Appends a write to the log's buffer and returns the record to wait for.
-    pub fn append(&mut self, persist: &Persist) -> Result<u64, StorageError> {
+    pub(super) fn append(&mut self, persist: &Persist) -> Result<u64, StorageError> {
         if let Some(state) = persist.hard_state {
             self.hard_state = state;
             self.store.wal().append(&encode(&Record::State(state)))?;
@@ -192,12 +192,12 @@ impl Disk {
     }
 
     /// The log and the snapshots.
-    pub fn store(&self) -> Checkpointed {
+    pub(super) fn store(&self) -> Checkpointed {
         self.store.clone()
     }
 
     /// Reports the place of a durable entry on the disk.
-    pub fn report(&self, group: GroupId, index: Index, term: Term) {
+    pub(super) fn report(&self, group: GroupId, index: Index, term: Term) {
         let at = self.entries.partition_point(|(of, _)| *of < index);
         let record = self.entries.get(at).filter(|(of, _)| *of == index);
         if let Some(Location { path, offset, len }) = record.and_then(|(_, record)| self.store.wal().locate(*record)) {
@@ -207,7 +207,11 @@ impl Disk {
 
     /// Records that a snapshot is durable, and that entries before `oldest` are not needed any more. Returns the first
     /// record that is still needed, and the record that must be durable before earlier ones are removed.
-    pub fn has_snapshot(&mut self, last: Position, oldest: Option<Index>) -> Result<(Option<u64>, u64), StorageError> {
+    pub(super) fn has_snapshot(
+        &mut self,
+        last: Position,
+        oldest: Option<Index>,
+    ) -> Result<(Option<u64>, u64), StorageError> {
         let wal = self.store.wal();
         // The newest term and vote must not be removed with the other records.
         wal.append(&encode(&Record::State(self.hard_state)))?;

@@ -30,7 +30,7 @@ pub(super) struct SnapshotFile {
 
 impl SnapshotFile {
     /// Reads the metadata of a verified snapshot. The next read returns the state.
-    pub async fn read(snapshot: &mut Snapshot) -> Result<SnapshotFile, StorageError> {
+    pub(super) async fn read(snapshot: &mut Snapshot) -> Result<SnapshotFile, StorageError> {
         let meta = snapshot.get().await?;
         let start = snapshot.position();
         Ok(SnapshotFile { meta, start, len: snapshot.len() - start })

@@ -20,12 +20,12 @@ pub(super) struct Clock {
 }
 
 impl Clock {
-    pub fn new(tick: Duration) -> Clock {
+    pub(super) fn new(tick: Duration) -> Clock {
         Clock { tick, started: time::now(), next_tick: time::now() + tick, alarm: None }
     }
 
     /// The number of ticks that have passed, whether the core has got them or not.
-    pub fn ticks(&self) -> u64 {
+    pub(super) fn ticks(&self) -> u64 {
         (self.started.elapsed().as_nanos() / self.tick.as_nanos()) as u64
     }
 }

@@ -17,7 +17,7 @@ const SLACK: Duration = Duration::from_millis(1);
 
 /// The end of an attempt.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Response {
+pub(crate) enum Response {
     Done(OutcomeKind),
     TooLarge,
     /// The reply is a reason to try again.
@@ -25,7 +25,7 @@ pub enum Response {
     Nothing,
 }
 
-pub struct ClientMonitor {
+pub(crate) struct ClientMonitor {
     timeouts: Timeouts,
     servers: u32,
     /// The session that may be used: its id, the last number of an earlier operation, and the time of the last success.
@@ -45,7 +45,7 @@ pub struct ClientMonitor {
 }
 
 impl ClientMonitor {
-    pub fn new(timeouts: Timeouts, servers: usize) -> ClientMonitor {
+    pub(crate) fn new(timeouts: Timeouts, servers: usize) -> ClientMonitor {
         let (servers, at) = (servers as u32, time::now());
         ClientMonitor {
             timeouts,
@@ -62,7 +62,7 @@ impl ClientMonitor {
         }
     }
 
-    pub fn begins(&mut self, deadline: Instant) {
+    pub(crate) fn begins(&mut self, deadline: Instant) {
         self.deadline = deadline;
         if let (Some((RequestKind::Execute { number, .. }, _)), Some((_, last, _))) =
             (self.last.take(), &mut self.session)
@@ -72,7 +72,7 @@ impl ClientMonitor {
         self.session.take_if(|(.., used)| used.elapsed() > self.timeouts.session);
     }
 
-    pub fn sends(&mut self, server: Addr, asked: RequestKind) {
+    pub(crate) fn sends(&mut self, server: Addr, asked: RequestKind) {
         let now = time::now();
         always!(now < self.deadline, "rsm.no-attempt-after-the-deadline");
         if let Some((before, response)) =
@@ -97,7 +97,7 @@ impl ClientMonitor {
         (self.last, self.at) = (Some((asked, Response::Nothing)), now);
     }
 
-    pub fn receives(&mut self, response: Response) {
+    pub(crate) fn receives(&mut self, response: Response) {
         let Some((asked, _)) = self.last else { return };
         let now = time::now();
         if response == Response::Nothing {
@@ -120,7 +120,7 @@ impl ClientMonitor {
     }
 
     /// The operation has ended, with this error or with success.
-    pub fn ends(&self, error: Option<OpError>) {
+    pub(crate) fn ends(&self, error: Option<OpError>) {
         let is_over = time::now() >= self.deadline;
         let is_due = match self.last {
             Some((_, Response::Done(OutcomeKind::Reply))) => error.is_none(),

@@ -12,7 +12,7 @@ use crate::replica::REQUEST_TIMEOUT;
 use crate::{Options, Outcome, Reads, Replica, Request, StateMachine, SubmitError};
 
 /// A snapshot is made when the log has outgrown its bound, and not long before (thesis, section 5.1.3).
-pub struct SnapshotMonitor {
+pub(crate) struct SnapshotMonitor {
     snapshot_bytes: usize,
     expansion_percent: usize,
     /// The last entry of the last snapshot that Raft got.
@@ -23,7 +23,7 @@ pub struct SnapshotMonitor {
 }
 
 impl SnapshotMonitor {
-    pub fn new(options: &Options) -> SnapshotMonitor {
+    pub(crate) fn new(options: &Options) -> SnapshotMonitor {
         let Options { snapshot_bytes, expansion_percent, .. } = *options;
         SnapshotMonitor {
             snapshot_bytes,
@@ -35,7 +35,7 @@ impl SnapshotMonitor {
     }
 
     /// The replica has applied a batch of entries.
-    pub fn applied(&self, raft: &Raft, applied: Index) {
+    pub(crate) fn applied(&self, raft: &Raft, applied: Index) {
         let ((log, snapshot), durable) = (raft.size(), raft.snapshot_index());
         let is_settled = self.must.get().is_none_or(|index| index <= durable.max(self.written.get()));
         always!(is_settled, "rsm.log-is-bounded", "has {log} bytes of entries, and makes no snapshot");
@@ -47,14 +47,14 @@ impl SnapshotMonitor {
     }
 
     /// The replica has written the state after that entry.
-    pub fn wrote(&self, index: Index) {
+    pub(crate) fn wrote(&self, index: Index) {
         always!(self.may.get(), "rsm.snapshots-are-due");
         self.written.set(index);
     }
 }
 
 /// Runs the work of a leader. Each step must be within the term, and the state must have all entries of earlier terms.
-pub async fn leading(raft: &Raft, term: Term, applied_term: Term, work: impl Future<Output = ()>) {
+pub(crate) async fn leading(raft: &Raft, term: Term, applied_term: Term, work: impl Future<Output = ()>) {
     let mut work = pin!(work);
     poll_fn(|cx| {
         always!(raft.leads() == Some(term) && applied_term == term, "rsm.works-only-as-leader");
@@ -64,7 +64,10 @@ pub async fn leading(raft: &Raft, term: Term, applied_term: Term, work: impl Fut
 }
 
 /// [`Replica::submit`]: only the log decides about sessions, and a server that does not lead sends the client elsewhere.
-pub async fn submit<S: StateMachine>(replica: &Replica<S>, request: Request<S>) -> Result<Outcome<S>, SubmitError> {
+pub(crate) async fn submit<S: StateMachine>(
+    replica: &Replica<S>,
+    request: Request<S>,
+) -> Result<Outcome<S>, SubmitError> {
     let leads = replica.raft().status().1 && replica.raft().stopped().is_none();
     let (began, applied, is_command) = (time::now(), replica.applied(), matches!(request, Request::Command(_)));
     let status = replica.raft().status();
@@ -91,7 +94,7 @@ pub async fn submit<S: StateMachine>(replica: &Replica<S>, request: Request<S>) 
 }
 
 /// [`Replica::query`]: a running replica answers each query that Raft confirms, unless its log stands still.
-pub async fn query<S: StateMachine>(replica: &Replica<S>, query: S::Query) -> Result<S::Answer, SubmitError> {
+pub(crate) async fn query<S: StateMachine>(replica: &Replica<S>, query: S::Query) -> Result<S::Answer, SubmitError> {
     let (raft, began) = (replica.raft(), time::now());
     let unconfirmed = raft.unconfirmed_reads();
     let result = replica.query(query).await;

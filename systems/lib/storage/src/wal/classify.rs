@@ -20,7 +20,7 @@ use super::{Finding, Recovery};
 
 /// The facts for the judgement.
 #[derive(Clone, Debug, Default)]
-pub struct Facts {
+pub(super) struct Facts {
     /// Ranges without a valid record, up to `seen`, ascending.
     pub missing: Vec<(u64, u64)>,
     /// The last record with a valid header.
@@ -39,7 +39,7 @@ pub struct Facts {
 
 /// The judgement.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Classification {
+pub(super) struct Classification {
     /// The last record of the log, including lost records.
     pub last: u64,
     /// The first torn record, at which the log is truncated.
@@ -51,7 +51,7 @@ pub struct Classification {
 }
 
 /// Judges the missing records.
-pub fn classify(facts: &Facts) -> Classification {
+pub(super) fn classify(facts: &Facts) -> Classification {
     let synced = facts.synced;
     let written = if facts.unfinished { synced } else { facts.written.max(synced) };
     // No batch follows an unfinished one. So the mark of that batch is the newest, even if a slot is unreadable.
@@ -89,7 +89,7 @@ pub fn classify(facts: &Facts) -> Classification {
 
 impl Classification {
     /// The judgement as findings for the caller of [`Wal::open`](super::Wal::open).
-    pub fn report(&self, first: u64, noted: &[(u64, u64)]) -> Recovery {
+    pub(super) fn report(&self, first: u64, noted: &[(u64, u64)]) -> Recovery {
         let corrupt = self.corrupt.iter().map(|&(first, last)| Finding::Corrupt { first, last });
         let ambiguous = noted.iter().chain(&self.ambiguous).map(|&(first, last)| Finding::Ambiguous { first, last });
         let mut findings: Vec<Finding> = corrupt.chain(ambiguous).collect();

@@ -42,7 +42,7 @@ enum Entry {
 
 /// The state that the handles of a log share with its committer.
 #[derive(Debug)]
-pub struct Shared {
+pub(super) struct Shared {
     pub log: RefCell<Log>,
     queue: RefCell<VecDeque<Entry>>,
     /// The number of the next record.
@@ -61,7 +61,7 @@ pub struct Shared {
 }
 
 impl Shared {
-    pub fn new(log: Log) -> Rc<Shared> {
+    pub(super) fn new(log: Log) -> Rc<Shared> {
         let last = log.last;
         Rc::new(Shared {
             log: RefCell::new(log),
@@ -79,17 +79,17 @@ impl Shared {
     }
 
     /// Returns the last record that was appended.
-    pub fn last(&self) -> u64 {
+    pub(super) fn last(&self) -> u64 {
         self.next.get() - 1
     }
 
     /// Whether the log accepts requests.
-    pub fn usable(&self) -> Result<(), StorageError> {
+    pub(super) fn usable(&self) -> Result<(), StorageError> {
         if self.failed.borrow().is_some() { Err(StorageError::Poisoned) } else { Ok(()) }
     }
 
     /// Appends a record to the queue and returns its number.
-    pub fn append(&self, record: &[u8]) -> u64 {
+    pub(super) fn append(&self, record: &[u8]) -> u64 {
         self.queue.borrow_mut().push_back(Entry::Record(record.to_vec()));
         let index = self.next.get();
         self.next.set(index + 1);
@@ -97,7 +97,7 @@ impl Shared {
     }
 
     /// Queues the removal of the records below `before`, and returns its ticket.
-    pub fn remove_below(&self, before: u64) -> u64 {
+    pub(super) fn remove_below(&self, before: u64) -> u64 {
         self.queue.borrow_mut().push_back(Entry::Prefix(before));
         let ticket = self.ticket(self.next.get());
         self.shift.set(self.shift.get() + 1);
@@ -105,12 +105,12 @@ impl Shared {
     }
 
     /// Returns the ticket of a record.
-    pub fn ticket(&self, index: u64) -> u64 {
+    pub(super) fn ticket(&self, index: u64) -> u64 {
         index + self.shift.get()
     }
 
     /// Waits until a ticket is done.
-    pub async fn wait_for(&self, ticket: u64) -> Result<(), StorageError> {
+    pub(super) async fn wait_for(&self, ticket: u64) -> Result<(), StorageError> {
         self.wanted.set(self.wanted.get().max(ticket));
         self.work.notify_one();
         loop {
@@ -126,18 +126,18 @@ impl Shared {
     }
 
     /// All handles were dropped.
-    pub fn close(&self) {
+    pub(super) fn close(&self) {
         self.closed.set(true);
         self.work.notify_one();
     }
 
     /// Whether the committer has only to finish.
-    pub fn is_ending(&self) -> bool {
+    pub(super) fn is_ending(&self) -> bool {
         self.closed.get() || self.failed.borrow().is_some() || self.ended.get()
     }
 
     /// Waits until the committer has ended.
-    pub async fn wait_for_end(&self) {
+    pub(super) async fn wait_for_end(&self) {
         while !self.ended.get() {
             self.progress.notified().await;
         }
@@ -160,7 +160,7 @@ struct Batch {
 }
 
 /// Runs the committer. `lock` excludes other writers.
-pub async fn run(shared: Rc<Shared>, lock: Lock) {
+pub(super) async fn run(shared: Rc<Shared>, lock: Lock) {
     while !shared.closed.get() {
         if shared.wanted.get() <= shared.done.get() {
             shared.work.notified().await;

@@ -26,11 +26,11 @@ use crate::checksum;
 pub const HEADER: usize = 32;
 
 /// The alignment of records.
-pub const ALIGN: u64 = 8;
+pub(super) const ALIGN: u64 = 8;
 
 /// The identity of a segment. No two segments have the same name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Name {
+pub(super) struct Name {
     /// The sequence number of the segment, in the order of creation.
     pub sequence: u64,
     /// The number of its first record.
@@ -41,17 +41,17 @@ pub struct Name {
 
 impl Name {
     /// A name that no segment has.
-    pub fn new(sequence: u64, first: u64) -> Name {
+    pub(super) fn new(sequence: u64, first: u64) -> Name {
         Name { sequence, first, salt: rand::draw().0 }
     }
 
     /// The file name.
-    pub fn file_name(&self) -> String {
+    pub(super) fn file_name(&self) -> String {
         format!("segment-{:016x}-{:016x}-{:016x}", self.sequence, self.first, self.salt)
     }
 
     /// The name in a file name.
-    pub fn parse(file_name: &str) -> Option<Name> {
+    pub(super) fn parse(file_name: &str) -> Option<Name> {
         let mut numbers = file_name.strip_prefix("segment-")?.split('-').map(hex);
         let name = Name { sequence: numbers.next()??, first: numbers.next()??, salt: numbers.next()?? };
         (numbers.next().is_none() && name.first > 0).then_some(name)
@@ -63,13 +63,13 @@ impl Name {
 }
 
 /// A number in a file name.
-pub fn hex(digits: &str) -> Option<u64> {
+pub(super) fn hex(digits: &str) -> Option<u64> {
     u64::from_str_radix(digits, 16).ok().filter(|_| digits.len() == 16)
 }
 
 /// The kind of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub(super) enum Kind {
     /// An appended record.
     Data = 1,
     /// A range of records that were given up as ambiguous: see [`note`]. Such a note has no number of its own.
@@ -78,7 +78,7 @@ pub enum Kind {
 
 /// The header of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Header {
+pub(super) struct Header {
     /// The kind of the record.
     pub kind: Kind,
     /// The length of the payload.
@@ -93,12 +93,12 @@ pub struct Header {
 
 impl Header {
     /// The length of the whole record in bytes.
-    pub fn size(&self) -> u64 {
+    pub(super) fn size(&self) -> u64 {
         size(self.len as usize)
     }
 
     /// Encodes the header for this offset.
-    pub fn encode(&self, name: &Name, offset: u64) -> [u8; HEADER] {
+    pub(super) fn encode(&self, name: &Name, offset: u64) -> [u8; HEADER] {
         let mut bytes = [0; HEADER];
         bytes[4..8].copy_from_slice(&(self.kind as u32).to_le_bytes());
         bytes[8..12].copy_from_slice(&self.len.to_le_bytes());
@@ -111,13 +111,13 @@ impl Header {
     }
 
     /// Decodes the header at this offset, if it is valid there.
-    pub fn decode(bytes: &[u8], name: &Name, offset: u64) -> Option<Header> {
+    pub(super) fn decode(bytes: &[u8], name: &Name, offset: u64) -> Option<Header> {
         let header = Header::decode_unchecked(bytes)?;
         (bytes[..4] == name.crc_of(offset, &bytes[4..HEADER]).to_le_bytes()).then_some(header)
     }
 
     /// Decodes a header without verifying it.
-    pub fn decode_unchecked(bytes: &[u8]) -> Option<Header> {
+    pub(super) fn decode_unchecked(bytes: &[u8]) -> Option<Header> {
         let bytes = bytes.first_chunk::<HEADER>()?;
         let u32_at = |at: usize| u32::from_le_bytes(bytes[at..at + 4].try_into().expect("four bytes"));
         let u64_at = |at: usize| u64::from_le_bytes(bytes[at..at + 8].try_into().expect("eight bytes"));
@@ -131,12 +131,20 @@ impl Header {
 }
 
 /// The length of a record with a payload of this length.
-pub fn size(payload: usize) -> u64 {
+pub(super) fn size(payload: usize) -> u64 {
     (HEADER as u64 + payload as u64).next_multiple_of(ALIGN)
 }
 
 /// Appends a record to `out`, which begins at the offset `start` of the segment. Returns the offset of the record.
-pub fn put(out: &mut Vec<u8>, name: &Name, start: u64, kind: Kind, index: u64, synced: u64, payload: &[u8]) -> u64 {
+pub(super) fn put(
+    out: &mut Vec<u8>,
+    name: &Name,
+    start: u64,
+    kind: Kind,
+    index: u64,
+    synced: u64,
+    payload: &[u8],
+) -> u64 {
     let offset = start + out.len() as u64;
     let len = u32::try_from(payload.len()).expect("the log's options limit the length");
     let header = Header { kind, len, payload: crc32c::crc32c(payload), index, synced };
@@ -148,7 +156,7 @@ pub fn put(out: &mut Vec<u8>, name: &Name, start: u64, kind: Kind, index: u64, s
 }
 
 /// The payload of a note that the records `first..=last` are lost.
-pub fn note(first: u64, last: u64) -> [u8; 16] {
+pub(super) fn note(first: u64, last: u64) -> [u8; 16] {
     let mut bytes = [0; 16];
     bytes[..8].copy_from_slice(&first.to_le_bytes());
     bytes[8..].copy_from_slice(&last.to_le_bytes());
@@ -156,7 +164,7 @@ pub fn note(first: u64, last: u64) -> [u8; 16] {
 }
 
 /// Decodes the payload of [`note`].
-pub fn parse_note(payload: &[u8]) -> Option<(u64, u64)> {
+pub(super) fn parse_note(payload: &[u8]) -> Option<(u64, u64)> {
     let (first, last) = payload.split_first_chunk::<8>()?;
     Some((u64::from_le_bytes(*first), u64::from_le_bytes(last.try_into().ok()?)))
 }

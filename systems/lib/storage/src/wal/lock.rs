@@ -24,14 +24,14 @@ enum Holder {
 
 /// The exclusive right to write to a directory, until it is dropped.
 #[derive(Debug)]
-pub struct Lock {
+pub(super) struct Lock {
     dir: String,
 }
 
 impl Lock {
     /// Locks a directory. Waits for a log that has failed or was dropped, because its last operation may still be in
     /// progress.
-    pub async fn take(dir: &str) -> Result<Lock, StorageError> {
+    pub(super) async fn take(dir: &str) -> Result<Lock, StorageError> {
         loop {
             let holder = OPEN.with(|open| open.borrow().get(dir).cloned());
             match holder {
@@ -45,7 +45,7 @@ impl Lock {
     }
 
     /// Names the log that owns the directory.
-    pub fn held_by(&self, log: &Rc<Shared>) {
+    pub(super) fn held_by(&self, log: &Rc<Shared>) {
         OPEN.with(|open| open.borrow_mut().insert(self.dir.clone(), Holder::Log(log.clone())));
     }
 }

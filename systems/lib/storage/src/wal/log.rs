@@ -8,7 +8,7 @@ use crate::{StorageError, directory};
 
 /// The durable part of a log.
 #[derive(Debug)]
-pub struct Log {
+pub(super) struct Log {
     /// The options that opened it.
     pub options: Options,
     /// The first record.
@@ -27,17 +27,17 @@ pub struct Log {
 
 impl Log {
     /// The segment that the committer writes to.
-    pub fn active(&self) -> &Segment {
+    pub(super) fn active(&self) -> &Segment {
         self.segments.last().expect("an open log has a segment")
     }
 
     /// The name of a segment that begins with `first` and supersedes all others from there on.
-    pub fn next_name(&self, first: u64) -> Name {
+    pub(super) fn next_name(&self, first: u64) -> Name {
         Name::new(self.active().name.sequence + 1, first)
     }
 
     /// The next mark, when everything is durable.
-    pub fn settled(&self) -> Mark {
+    pub(super) fn settled(&self) -> Mark {
         let active = self.active();
         Mark {
             sequence: self.mark.sequence + 1,
@@ -50,27 +50,27 @@ impl Log {
     }
 
     /// The segment of a record, and the index of its place; [`LOST`] if the record is lost.
-    pub fn find(&self, index: u64) -> Option<(&Segment, Place)> {
+    pub(super) fn find(&self, index: u64) -> Option<(&Segment, Place)> {
         let after = self.segments.partition_point(|segment| segment.name.first <= index);
         let segment = self.segments[..after].last()?;
         (self.first <= index && index <= self.last).then(|| (segment, segment.place(index)))
     }
 
     /// The place of a record's payload.
-    pub fn locate(&self, index: u64) -> Option<Location> {
+    pub(super) fn locate(&self, index: u64) -> Option<Location> {
         let (segment, place) = self.find(index)?;
         (place != LOST).then(|| segment.location(place))
     }
 
     /// The range of lost records that begins with `index`.
-    pub fn lost_from(&self, index: u64) -> (u64, u64) {
+    pub(super) fn lost_from(&self, index: u64) -> (u64, u64) {
         let is_lost = |index: &u64| self.find(*index).is_some_and(|(_, place)| place == LOST);
         let lost = (index..=self.last).take_while(is_lost).count() as u64;
         (index, index + lost.max(1) - 1)
     }
 
     /// Marks a record as lost until the log is opened again.
-    pub fn mark_lost(&mut self, index: u64) {
+    pub(super) fn mark_lost(&mut self, index: u64) {
         let after = self.segments.partition_point(|segment| segment.name.first <= index);
         if let Some(segment) = self.segments[..after].last_mut() {
             let first = segment.name.first;
@@ -80,7 +80,7 @@ impl Log {
 
     /// The notes for a segment that truncates the log at `from`: ranges that were given up, and whose notes are in
     /// superseded segments.
-    pub fn to_note(&self, from: u64) -> Vec<(u64, u64)> {
+    pub(super) fn to_note(&self, from: u64) -> Vec<(u64, u64)> {
         let (kept, dead) = self.segments.split_at(self.segments.partition_point(|segment| segment.name.first < from));
         let noted = |range: &(u64, u64)| {
             kept.iter().flat_map(|segment| &segment.notes).any(|note| note.0 <= range.0 && range.1 <= note.1)
@@ -91,7 +91,7 @@ impl Log {
     }
 
     /// Removes the records from `from` on from memory, and returns the segments that have no records left.
-    pub fn forget_from(&mut self, from: u64) -> Vec<Segment> {
+    pub(super) fn forget_from(&mut self, from: u64) -> Vec<Segment> {
         let kept = self.segments.partition_point(|segment| segment.name.first < from);
         let dead = self.segments.split_off(kept);
         if let Some(segment) = self.segments.last_mut() {
@@ -103,7 +103,7 @@ impl Log {
 }
 
 /// Removes files durably. Otherwise a file could reappear after a later change and be taken for a newer one.
-pub async fn unlink(dir: &str, dead: impl IntoIterator<Item = String>) -> Result<(), StorageError> {
+pub(super) async fn unlink(dir: &str, dead: impl IntoIterator<Item = String>) -> Result<(), StorageError> {
     let mut any = false;
     for path in dead {
         directory::remove(&path).await?;

@@ -109,7 +109,7 @@ pub struct MarkWritten;
 
 /// The contents of the file of marks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Marks {
+pub(super) struct Marks {
     /// The newest readable mark, if there is one.
     pub newest: Option<Mark>,
     /// Whether no newer mark was lost.
@@ -118,7 +118,7 @@ pub struct Marks {
 
 /// The file of marks.
 #[derive(Clone, Debug)]
-pub struct MarkFile {
+pub(super) struct MarkFile {
     file: File,
     path: Rc<str>,
     salt: u64,
@@ -127,7 +127,11 @@ pub struct MarkFile {
 impl MarkFile {
     /// Reads the marks in a directory with these files. Creates the file if it does not exist; unless `fresh`, it
     /// should exist. Returns also the window that it read through, for the files that are read next.
-    pub async fn open(dir: &str, names: &[String], fresh: bool) -> Result<(MarkFile, Marks, Window), StorageError> {
+    pub(super) async fn open(
+        dir: &str,
+        names: &[String],
+        fresh: bool,
+    ) -> Result<(MarkFile, Marks, Window), StorageError> {
         let Some(salt) = names.iter().find_map(|name| hex(name.strip_prefix(PREFIX)?)) else {
             let marks = Marks { newest: fresh.then_some(Mark::START), sound: fresh };
             let file = MarkFile::create(dir).await?;
@@ -156,7 +160,7 @@ impl MarkFile {
     }
 
     /// Writes a mark to its slot. The mark is durable after [`MarkFile::sync`].
-    pub async fn write(&self, mark: &Mark) -> Result<(), StorageError> {
+    pub(super) async fn write(&self, mark: &Mark) -> Result<(), StorageError> {
         for place in PLACES[(mark.sequence % 2) as usize] {
             self.put(mark, place).await?;
         }
@@ -170,13 +174,13 @@ impl MarkFile {
     }
 
     /// Makes the written marks durable.
-    pub async fn sync(&self) -> Result<(), StorageError> {
+    pub(super) async fn sync(&self) -> Result<(), StorageError> {
         self.file.sync_data().await.context("sync", &self.path)
     }
 
     /// Writes a mark to both slots, one after the other, durably, so that no slot has an older mark. Returns the second
     /// mark, which is the newest.
-    pub async fn settle(&self, mark: Mark) -> Result<Mark, StorageError> {
+    pub(super) async fn settle(&self, mark: Mark) -> Result<Mark, StorageError> {
         for sequence in [mark.sequence, mark.sequence + 1] {
             self.write(&Mark { sequence, ..mark }).await?;
             self.sync().await?;

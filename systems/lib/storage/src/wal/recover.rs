@@ -39,7 +39,7 @@ struct Listed {
 }
 
 /// Opens the log in a directory, and repairs it.
-pub async fn open(options: Options) -> Result<(Log, Recovery), StorageError> {
+pub(super) async fn open(options: Options) -> Result<(Log, Recovery), StorageError> {
     let dir = &options.dir;
     directory::create_dir(dir).await?;
     let files = directory::list_and_clean(dir).await?;

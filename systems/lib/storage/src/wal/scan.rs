@@ -18,7 +18,7 @@ const SEARCHES: usize = 3;
 
 /// The state of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Validity {
+pub(super) enum Validity {
     /// Header and payload are valid.
     Valid(Header),
     /// The header is valid, and the payload is corrupt.
@@ -29,7 +29,7 @@ pub enum Validity {
 
 /// The result of a scan, without the places of the records.
 #[derive(Clone, Debug, Default)]
-pub struct Scan {
+pub(super) struct Scan {
     /// The last valid record; one less than the first if there is none.
     pub last: u64,
     /// The last record with a valid header.
@@ -58,7 +58,7 @@ fn fits(header: &Header, at: u64, segment: &Segment, scan: &Scan) -> bool {
 }
 
 /// Reads the record at `offset`, several times if it is corrupt.
-pub async fn validate(window: &mut Window, segment: &Segment, offset: u64) -> Result<Validity, StorageError> {
+pub(super) async fn validate(window: &mut Window, segment: &Segment, offset: u64) -> Result<Validity, StorageError> {
     let mut best = Validity::NoHeader;
     for _ in 0..TRIES {
         if let Some(header) = decode(window.at(offset, HEADER).await?, &segment.name, offset) {
@@ -78,7 +78,7 @@ pub async fn validate(window: &mut Window, segment: &Segment, offset: u64) -> Re
 
 /// The record at `offset`; `None` if it is not valid. The returned bytes themselves were verified: the next read of the
 /// same place might return others.
-pub async fn fetch(
+pub(super) async fn fetch(
     window: &mut Window,
     segment: &Segment,
     offset: u64,
@@ -97,7 +97,7 @@ pub async fn fetch(
 }
 
 /// Finds the places of the records of a segment below `bound`, the first record of a later segment.
-pub async fn scan(window: &mut Window, segment: &mut Segment, bound: u64) -> Result<Scan, StorageError> {
+pub(super) async fn scan(window: &mut Window, segment: &mut Segment, bound: u64) -> Result<Scan, StorageError> {
     let length = segment.file.metadata().await.context("examine", &segment.path)?.len();
     window.switch_to(&segment.file, &segment.path);
     let before = segment.name.first - 1;

@@ -24,7 +24,7 @@ use crate::{StorageError, directory};
 
 /// The place of a record in its segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Place {
+pub(super) struct Place {
     /// The offset of its header.
     pub offset: u64,
     /// The length of its payload.
@@ -32,11 +32,11 @@ pub struct Place {
 }
 
 /// The place of a lost record.
-pub const LOST: Place = Place { offset: u64::MAX, len: 0 };
+pub(super) const LOST: Place = Place { offset: u64::MAX, len: 0 };
 
 /// A segment with the places of its records, which take sixteen bytes of memory each.
 #[derive(Clone, Debug)]
-pub struct Segment {
+pub(super) struct Segment {
     /// The name of the segment.
     pub name: Name,
     /// The path of its file.
@@ -53,23 +53,23 @@ pub struct Segment {
 
 impl Segment {
     /// The last record; one less than the first if there is none.
-    pub fn last(&self) -> u64 {
+    pub(super) fn last(&self) -> u64 {
         self.name.first + self.places.len() as u64 - 1
     }
 
     /// The place of a record, or [`LOST`].
-    pub fn place(&self, index: u64) -> Place {
+    pub(super) fn place(&self, index: u64) -> Place {
         let at = index.checked_sub(self.name.first).and_then(|at| self.places.get(at as usize));
         at.copied().unwrap_or(LOST)
     }
 
     /// The place of a record's payload.
-    pub fn location(&self, place: Place) -> Location {
+    pub(super) fn location(&self, place: Place) -> Location {
         Location { path: self.path.clone(), offset: place.offset + HEADER as u64, len: u64::from(place.len) }
     }
 
     /// Opens the file of a segment without reading it.
-    pub async fn open(dir: &str, name: Name) -> Result<Segment, StorageError> {
+    pub(super) async fn open(dir: &str, name: Name) -> Result<Segment, StorageError> {
         let path = join(dir, &name.file_name());
         let file = OpenOptions::new().read(true).write(true).open(&path).await.context("open", &path)?;
         Ok(Segment { name, path: path.into(), file, places: Vec::new(), notes: Vec::new(), end: 0 })
@@ -80,7 +80,7 @@ impl Segment {
     ///
     /// `ambiguous` are ranges of records that were given up. They are noted at the beginning of the segment, and are
     /// durable before the segment has its name. Otherwise the name would prove that those records had been durable.
-    pub async fn begin(dir: &str, name: Name, ambiguous: &[(u64, u64)]) -> Result<Segment, StorageError> {
+    pub(super) async fn begin(dir: &str, name: Name, ambiguous: &[(u64, u64)]) -> Result<Segment, StorageError> {
         let path = join(dir, &name.file_name());
         let temp = format!("{path}{TEMP_SUFFIX}");
         let begun = if ambiguous.is_empty() { &path } else { &temp };
@@ -106,7 +106,7 @@ impl Segment {
     }
 
     /// Begins a segment that truncates the log at its first record. The truncation is durable when this returns.
-    pub async fn cut(dir: &str, name: Name, ambiguous: &[(u64, u64)]) -> Result<Segment, StorageError> {
+    pub(super) async fn cut(dir: &str, name: Name, ambiguous: &[(u64, u64)]) -> Result<Segment, StorageError> {
         let segment = Segment::begin(dir, name, ambiguous).await?;
         if !planted!("wal.cut-without-sync") {
             directory::sync(dir).await?;
@@ -115,7 +115,7 @@ impl Segment {
     }
 
     /// Frees the space behind the last record, if possible. No rule depends on it, since those bytes are superseded.
-    pub async fn shrink(&mut self) {
+    pub(super) async fn shrink(&mut self) {
         let end = match self.places.last() {
             // The bytes behind it may be the remains of the record.
             Some(&LOST) => return,

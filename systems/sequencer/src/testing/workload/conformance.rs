@@ -26,7 +26,7 @@ macro_rules! expect {
     }};
 }
 
-pub async fn run(cx: Client<Params>, _: NoArgs) {
+pub(crate) async fn run(cx: Client<Params>, _: NoArgs) {
     let all = servers(rsm::servers());
     for &leader in all.iter().cycle().take_while(|_| cx.running()) {
         time::sleep(SETTLE).await;

@@ -35,7 +35,7 @@ kit::args! {
     } paced { think_ms: (5, 100), deadline_ms: 4_000 }
 }
 
-pub async fn mixed(cx: Client<Params>, args: Mixed) {
+pub(super) async fn mixed(cx: Client<Params>, args: Mixed) {
     let (mut client, pace) = (rsm::Client::<Numbers>::new(rsm::servers(), cx.params.timeouts()), args.pace());
     if args.round_robin {
         client = client.round_robin();
@@ -84,7 +84,7 @@ kit::args! {
 }
 
 /// Sends many requests at once through one pool of clients. They take no numbers, so the history does without them.
-pub async fn bursts(cx: Client<Params>, args: Bursts) {
+pub(super) async fn bursts(cx: Client<Params>, args: Bursts) {
     let pool = Rc::new(rsm::Clients::<Numbers>::new(rsm::servers(), cx.params.timeouts()));
     let burst = async |number: u64| {
         let (deadline, kind) = (time::now() + args.pace().deadline(), rand::below(3));
@@ -123,7 +123,7 @@ kit::args! {
 }
 
 /// Sends each request once, and believes a reply that says "not executed". The network must not duplicate messages.
-pub async fn single_attempts(cx: Client<Params>, args: SingleAttempts) {
+pub(super) async fn single_attempts(cx: Client<Params>, args: SingleAttempts) {
     let mut route = Route::from_any(rsm::servers().addrs(rsm::PORT));
     let one = async |number: u64| {
         let command =
@@ -148,7 +148,7 @@ pub async fn single_attempts(cx: Client<Params>, args: SingleAttempts) {
 }
 
 /// Reads the next number, and waits until all members agree. It does not give up.
-pub async fn read_all(cx: Client<Params>, _: NoArgs) {
+pub(super) async fn read_all(cx: Client<Params>, _: NoArgs) {
     let mut client = rsm::Client::<Numbers>::new(rsm::servers(), cx.params.timeouts());
     let mut read = async || client.query((), time::now() + Duration::from_secs(5)).await.map(CounterRet::Value);
     while cx.record(CounterOp::Read, read()).await.is_err() {}

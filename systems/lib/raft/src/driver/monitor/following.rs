@@ -8,7 +8,7 @@ use crate::log::Log;
 use crate::messages::{Body, Entry, Message, Payload, Position, SnapshotMeta};
 
 /// A log before a step.
-pub struct LogBefore {
+pub(crate) struct LogBefore {
     last: Position,
     commit: Index,
     /// If the step's `AppendEntries` continues the log: its last entry, and the leader's commit index.
@@ -17,7 +17,7 @@ pub struct LogBefore {
 }
 
 impl LogBefore {
-    pub fn new(core: &Core, message: &Message) -> LogBefore {
+    pub(crate) fn new(core: &Core, message: &Message) -> LogBefore {
         let log = core.log();
         let append = match &message.body {
             Body::AppendEntries { prev, entries, commit, .. } if message.term >= core.term() && has(log, *prev) => {
@@ -30,7 +30,7 @@ impl LogBefore {
     }
 
     /// Figure 2, AppendEntries, steps 2 to 5.
-    pub fn check(self, core: &Core) {
+    pub(crate) fn check(self, core: &Core) {
         let (log, last) = (core.log(), self.last);
         let commit = self.append.map_or(0, |(new, commit)| commit.min(new.index)).max(self.commit);
         if log.last() != last {
@@ -55,7 +55,7 @@ fn has(log: &Log, position: Position) -> bool {
 }
 
 /// [`Core::installed`]: the entries after a snapshot stay exactly if the log has its last entry (Figure 13, steps 6 and 7).
-pub fn installed(core: &mut Core, meta: SnapshotMeta) -> bool {
+pub(crate) fn installed(core: &mut Core, meta: SnapshotMeta) -> bool {
     let log = core.log();
     let expected = match has(log, meta.last) {
         true => (log.last(), log.durable().max(meta.last.index)),
@@ -73,7 +73,7 @@ pub fn installed(core: &mut Core, meta: SnapshotMeta) -> bool {
 }
 
 /// Compares the log's size and its list of memberships with its entries.
-pub fn audit(log: &Log) {
+pub(crate) fn audit(log: &Log) {
     let entries = log.entries_from(log.snapshot().last.index + 1);
     always!(entries.iter().map(Entry::size).sum::<usize>() == log.bytes(), "raft.log-size-is-exact");
     let changes = entries.iter().filter(|entry| matches!(entry.payload, Payload::Membership(_)));

@@ -11,7 +11,7 @@ use crate::messages::{Body, Entry, Message, Received};
 use crate::{Id, Index, Term};
 
 /// The records of one leadership. Times are in ticks.
-pub struct Leading {
+pub(super) struct Leading {
     pub term: Term,
     peers: Vec<Peer>,
     /// The index of the membership that `peers` follows.
@@ -43,7 +43,7 @@ struct Peer {
 }
 
 impl Leading {
-    pub fn new(core: &Core) -> Leading {
+    pub(super) fn new(core: &Core) -> Leading {
         let mut leading = Leading {
             term: core.term(),
             peers: Vec::new(),
@@ -96,7 +96,7 @@ impl Leading {
         is_quorum(core, |id| self.peers.iter().any(|peer| peer.id == id && holds(peer)))
     }
 
-    pub fn ticked(&mut self, core: &Core, sent: &[Message]) {
+    pub(super) fn ticked(&mut self, core: &Core, sent: &[Message]) {
         // After a pause the rounds of many ticks leave together, but each counts from its own tick.
         for message in sent {
             if let Body::AppendEntries { round, .. } = message.body {
@@ -114,16 +114,16 @@ impl Leading {
 
     /// The leader has stepped down at a tick. With a quorum only a fault point does that: scenarios without fault
     /// points forbid it.
-    pub fn resigned(&self, core: &Core) {
+    pub(super) fn resigned(&self, core: &Core) {
         let has_contact = self.has_quorum(core, |peer| core.now() - peer.lease_from < core.election_ticks());
         sometimes!(has_contact, "raft: a leader with a quorum steps down");
     }
 
-    pub fn asked(&mut self, requester: Id, request: u64) {
+    pub(super) fn asked(&mut self, requester: Id, request: u64) {
         self.reads.push(((requester, request), self.round));
     }
 
-    pub fn receives(&mut self, core: &Core, message: &Message) {
+    pub(super) fn receives(&mut self, core: &Core, message: &Message) {
         let (matched, round) = match message.body {
             _ if message.term != self.term => return,
             Body::ReadIndex { request } => return self.asked(message.from, request),
@@ -144,7 +144,7 @@ impl Leading {
         }
     }
 
-    pub fn sends(&mut self, core: &Core, output: &Output, clock: &dyn Fn() -> u64) {
+    pub(super) fn sends(&mut self, core: &Core, output: &Output, clock: &dyn Fn() -> u64) {
         self.follow_membership(core);
         for read in output.reads.iter().filter(|read| read.index.is_some()) {
             self.answers(core, (core.id(), read.request), clock);

@@ -49,7 +49,7 @@ pub(super) struct Monitor {
 }
 
 impl Monitor {
-    pub fn new(group: GroupId) -> Monitor {
+    pub(super) fn new(group: GroupId) -> Monitor {
         Monitor {
             group,
             timer_reset_at: 0,
@@ -65,7 +65,7 @@ impl Monitor {
     ///
     /// Figure 2, Followers: if election timeout elapses without receiving AppendEntries RPC from current leader or
     /// granting vote to candidate, convert to candidate. The timeout is drawn between one election timeout and two.
-    pub fn tick(&mut self, core: &mut Core) {
+    pub(super) fn tick(&mut self, core: &mut Core) {
         let before = (core.term(), discriminant(core.role()));
         let (sent, deadline) = (core.output.messages.len(), core.next_deadline());
         core.tick();
@@ -106,7 +106,7 @@ impl Monitor {
     }
 
     /// Passes a message to the core.
-    pub fn step(&mut self, core: &mut Core, message: Message) {
+    pub(super) fn step(&mut self, core: &mut Core, message: Message) {
         let (from, term, now) = (message.from, message.term, core.now());
         let vote = (core.term(), core.voted_for());
         let heard =
@@ -151,7 +151,7 @@ impl Monitor {
     }
 
     /// Passes a local request for a read index to the core.
-    pub fn read(&mut self, core: &mut Core, request: u64) {
+    pub(super) fn read(&mut self, core: &mut Core, request: u64) {
         if let Some(leading) = self.leading(core) {
             leading.asked(core.id(), request);
         }
@@ -159,7 +159,7 @@ impl Monitor {
     }
 
     /// Judges the output of the core. `clock` gives the number of ticks that have passed on the server's clock.
-    pub fn output(&mut self, core: &Core, output: &Output, clock: impl Fn() -> u64) {
+    pub(super) fn output(&mut self, core: &Core, output: &Output, clock: impl Fn() -> u64) {
         if let Some(leading) = self.leading(core) {
             leading.sends(core, output, &clock);
             self.idle_since = core.now();

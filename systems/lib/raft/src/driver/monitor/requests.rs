@@ -11,7 +11,7 @@ use crate::{Id, Index, Term};
 
 /// [`Core::propose`]: a leader refuses a command during a transfer, and exactly if its uncommitted commands would exceed the limit. The
 /// first entry of a term is exempt.
-pub fn propose(core: &mut Core, command: Bytes) -> Result<(Index, Term), ProposeError> {
+pub(crate) fn propose(core: &mut Core, command: Bytes) -> Result<(Index, Term), ProposeError> {
     let (log, limit) = (core.log(), core.config.max_uncommitted_bytes);
     let size = |entry: &Entry| if let Payload::Command(bytes) = &entry.payload { bytes.len() } else { 0 };
     // The size of the whole log usually spares the sum.
@@ -31,7 +31,7 @@ pub fn propose(core: &mut Core, command: Bytes) -> Result<(Index, Term), Propose
 }
 
 /// [`Core::change_membership`]: an accepted change is the only one, promotes no laggard, and leads to the requested membership.
-pub fn change_membership(core: &mut Core, target: &Target) -> Result<Index, ChangeError> {
+pub(crate) fn change_membership(core: &mut Core, target: &Target) -> Result<Index, ChangeError> {
     let (log, old) = (core.log(), core.membership());
     let is_settled = log.membership_index() <= log.commit_index() && log.term(log.commit_index()) == Some(core.term());
     let mut promoted = target.voters.iter().filter(|&&id| !old.voters.has(id) && id != core.id());
@@ -54,7 +54,7 @@ pub fn change_membership(core: &mut Core, target: &Target) -> Result<Index, Chan
 }
 
 /// [`Core::transfer_leadership`]: a leader accepts one transfer at a time, to another voter.
-pub fn transfer_leadership(core: &mut Core, to: Id) -> bool {
+pub(crate) fn transfer_leadership(core: &mut Core, to: Id) -> bool {
     let is_due = core.is_leader() && !core.is_transferring() && to != core.id() && core.membership().voters.has(to);
     let is_accepted = core.transfer_leadership(to);
     always!(is_accepted == is_due, "raft.accepts-due-requests", "answers {is_accepted} to a transfer to {to:?}");

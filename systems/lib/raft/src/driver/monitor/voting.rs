@@ -9,7 +9,7 @@ use crate::messages::{Body, Message, Position};
 use crate::{Id, Term};
 
 /// A message, and the state of its receiver before the step.
-pub struct Before {
+pub(super) struct Before {
     from: Id,
     term: Term,
     kind: Kind,
@@ -29,7 +29,7 @@ enum Kind {
 }
 
 impl Before {
-    pub fn new(core: &Core, message: &Message) -> Before {
+    pub(super) fn new(core: &Core, message: &Message) -> Before {
         let kind = match message.body {
             Body::PreVote { last } => Kind::PreVote(last),
             Body::PreVoteReply { granted: true } => Kind::PreVoteGranted,
@@ -50,7 +50,7 @@ impl Before {
 }
 
 #[derive(Default)]
-pub struct Voting {
+pub(super) struct Voting {
     /// The tick and the term of the last message of a leader. A server may have heard a leader just before it started.
     heard_at: u64,
     heard_in: Option<Term>,
@@ -59,7 +59,7 @@ pub struct Voting {
 }
 
 impl Voting {
-    pub fn ticked(&self, core: &Core, term_before: Term) {
+    pub(super) fn ticked(&self, core: &Core, term_before: Term) {
         if core.term() > term_before {
             self.check_candidacy(core);
         }
@@ -67,7 +67,7 @@ impl Voting {
         always!(has_heard || core.leader().is_none(), "raft.follows-the-leader", "names the leader of an earlier term");
     }
 
-    pub fn stepped(&mut self, core: &Core, before: &Before) {
+    pub(super) fn stepped(&mut self, core: &Core, before: &Before) {
         let Before { from, term, kind, own_term, .. } = *before;
         let is_up_to_date =
             |last: Position| (last.term, last.index) >= (core.log().last().term, core.log().last().index);

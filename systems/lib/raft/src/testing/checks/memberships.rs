@@ -5,7 +5,7 @@ use sim::collections::Map;
 
 /// A membership.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Voters {
+pub(super) struct Voters {
     /// The voters; in a joint membership the new ones.
     pub incoming: Vec<u64>,
     /// The old voters of a joint membership; otherwise empty.
@@ -16,13 +16,13 @@ pub struct Voters {
 
 impl Voters {
     /// Whether the servers for which `yes` is true are a majority of both sets.
-    pub fn decided(&self, yes: impl Fn(u64) -> bool) -> bool {
+    pub(super) fn decided(&self, yes: impl Fn(u64) -> bool) -> bool {
         let majority = |of: &[u64]| of.is_empty() || of.iter().filter(|&&id| yes(id)).nth(of.len() / 2).is_some();
         majority(&self.incoming) && majority(&self.outgoing)
     }
 
     /// Whether every quorum of this membership shares a server with every quorum of `other`.
-    pub fn overlaps(&self, other: &Voters) -> bool {
+    pub(super) fn overlaps(&self, other: &Voters) -> bool {
         let mut all: Vec<u64> =
             [&self.incoming, &self.outgoing, &other.incoming, &other.outgoing].into_iter().flatten().copied().collect();
         all.sort_unstable();
@@ -34,7 +34,7 @@ impl Voters {
 
 /// The memberships in each server's log, by index.
 #[derive(Default)]
-pub struct Memberships {
+pub(super) struct Memberships {
     logs: Map<NodeId, Map<u64, Voters>>,
     /// The highest index in `logs` so far. Nearly all appends are behind it.
     highest: u64,
@@ -42,7 +42,7 @@ pub struct Memberships {
 
 impl Memberships {
     /// Records that an entry was appended at `index`: earlier entries from `index` on are gone.
-    pub fn appended(&mut self, node: NodeId, index: u64) {
+    pub(super) fn appended(&mut self, node: NodeId, index: u64) {
         if index <= self.highest
             && let Some(log) = self.logs.get_mut(&node)
         {
@@ -52,7 +52,7 @@ impl Memberships {
 
     /// Records a membership in a server's log. `base` marks the membership of the snapshot, which replaces all earlier
     /// ones.
-    pub fn has(&mut self, node: NodeId, index: u64, base: bool, voters: Voters) {
+    pub(super) fn has(&mut self, node: NodeId, index: u64, base: bool, voters: Voters) {
         let log = self.logs.entry(node).or_default();
         if base {
             *log = Map::default();
@@ -62,7 +62,7 @@ impl Memberships {
     }
 
     /// The latest membership in a server's log.
-    pub fn in_force(&self, node: NodeId) -> Option<&Voters> {
+    pub(super) fn in_force(&self, node: NodeId) -> Option<&Voters> {
         self.logs.get(&node)?.last_key_value().map(|(_, voters)| voters)
     }
 }
