@@ -39,18 +39,18 @@ pub(super) struct Numbers {
 }
 
 impl Numbers {
-    pub fn new() -> Numbers {
+    pub(crate) fn new() -> Numbers {
         Numbers { last: 0, at: time::now() }
     }
 
     /// A number above all earlier ones.
-    pub fn next(&mut self) -> u64 {
+    pub(crate) fn next(&mut self) -> u64 {
         self.advance_to(u64::try_from(SystemTime::now().as_nanos() / 1_000).unwrap_or(0));
         self.last
     }
 
     /// Sets the clock forward if it is behind `number`.
-    pub fn advance_to(&mut self, number: u64) {
+    pub(crate) fn advance_to(&mut self, number: u64) {
         let passed = self.at.elapsed().as_micros() as u64;
         *self = Numbers { last: number.max(self.last + passed.max(1)), at: time::now() };
     }
@@ -79,7 +79,7 @@ fn number_of(latest: Option<&Latest<Reply>>) -> u64 {
 
 impl Sessions {
     /// Classifies a command. A stale command may have been executed, and must not be executed now.
-    pub fn seen(&self, client: ClientId, number: u64) -> Seen<Reply> {
+    pub(crate) fn seen(&self, client: ClientId, number: u64) -> Seen<Reply> {
         match self.table.get(client) {
             Some(session) => Latest::seen(session.latest.as_ref(), number).copied(),
             None if number > self.floor || planted!("shardkv.ended-session-comes-back") => Seen::New,
@@ -92,7 +92,7 @@ impl Sessions {
 
     /// Records the latest command of a client. If there are more than `most` sessions then, the least recently used one
     /// ends.
-    pub fn record(&mut self, client: ClientId, latest: Latest<Reply>, now: Duration, most: usize) {
+    pub(crate) fn record(&mut self, client: ClientId, latest: Latest<Reply>, now: Duration, most: usize) {
         let expected = (self.table.len() + usize::from(!self.table.contains(client))).min(most);
         self.table.insert(client, Session { used: now, latest: Some(latest) });
         if self.table.len() > most {
@@ -104,33 +104,33 @@ impl Sessions {
     }
 
     /// The client of the least recently used session, and the idle time of that session.
-    pub fn oldest(&self, now: Duration) -> Option<(ClientId, Duration)> {
+    pub(crate) fn oldest(&self, now: Duration) -> Option<(ClientId, Duration)> {
         self.table.oldest().map(|(used, client)| (client, now.saturating_sub(used)))
     }
 
     /// Ends the least recently used session.
-    pub fn end_oldest(&mut self) {
+    pub(crate) fn end_oldest(&mut self) {
         let Some(session) = self.table.oldest().and_then(|(_, client)| self.table.get(client)) else { return };
         let number = number_of(session.latest.as_ref());
         self.floor = if planted!("shardkv.floor-goes-back") { number } else { self.floor.max(number) };
         self.table.end_oldest();
     }
 
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.table.len()
     }
 
-    pub fn floor(&self) -> u64 {
+    pub(crate) fn floor(&self) -> u64 {
         self.floor
     }
 
     /// The highest executed number of any client.
-    pub fn highest(&self) -> u64 {
+    pub(crate) fn highest(&self) -> u64 {
         self.table.from(0).map(|(_, session)| number_of(session.latest.as_ref())).fold(self.floor, u64::max)
     }
 
     /// The sessions from this client on, in ascending order.
-    pub fn moving(&self, first: ClientId, now: Duration) -> impl Iterator<Item = Moved> {
+    pub(crate) fn moving(&self, first: ClientId, now: Duration) -> impl Iterator<Item = Moved> {
         self.table.from(first).map(move |(client, session)| Moved {
             client,
             idle: now.saturating_sub(session.used),
@@ -139,7 +139,7 @@ impl Sessions {
     }
 
     /// Merges the sessions and the floor of another group into these, each by maximum.
-    pub fn merge(&mut self, sessions: Vec<Moved>, floor: u64, now: Duration) {
+    pub(crate) fn merge(&mut self, sessions: Vec<Moved>, floor: u64, now: Duration) {
         if !planted!("shardkv.floor-not-moved") {
             self.floor = self.floor.max(floor);
         }
@@ -152,12 +152,12 @@ impl Sessions {
     }
 
     /// A hash that is cheap enough for each entry of the log.
-    pub fn digest(&self) -> u64 {
+    pub(crate) fn digest(&self) -> u64 {
         self.floor ^ self.table.len() as u64
     }
 
     /// A hash of everything but the times, which each group counts anew.
-    pub fn hash(&self) -> u64 {
+    pub(crate) fn hash(&self) -> u64 {
         let of = |(client, session): (ClientId, &Session<_, _>)| {
             XxHash3_64::oneshot_with_seed(client, format!("{:?}", session.latest).as_bytes())
         };

@@ -16,7 +16,7 @@ use crate::notes::{Begun, Executes};
 
 /// See the module.
 #[derive(Default)]
-pub struct ExecutedByOwners {
+pub(super) struct ExecutedByOwners {
     groups: Map<GroupId, ByMembers>,
     executing: Option<u64>,
 }
@@ -42,7 +42,7 @@ impl Consistency for ExecutedByOwners {
 /// From the entry by which a group gives a shard up to the entry by which the next group has all of it, each where it
 /// is applied first.
 #[derive(Default)]
-pub struct NotServed {
+pub(super) struct NotServed {
     /// By configuration and shard.
     moved: Set<(u64, ShardId)>,
 }
@@ -68,7 +68,7 @@ impl Consistency for NotServed {
 
 /// From the last operation on a shard before it is given up to the first one after, whatever clients do in between.
 #[derive(Default)]
-pub struct NotSeen {
+pub(super) struct NotSeen {
     /// The last operation on each shard, and the configuration by which it was served.
     served: Map<ShardId, (u64, Moment)>,
     /// The shards that have been given up since, and by which configuration.

@@ -28,7 +28,7 @@ use crate::{Gid, Params, ShardId, groups};
 /// Arguments of `shardkv.join` and `shardkv.leave`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
-pub struct Groups {
+pub(super) struct Groups {
     /// The groups, by their numbers; drawn by default: one or two that can.
     pub groups: Option<Vec<Gid>>,
 }
@@ -36,7 +36,7 @@ pub struct Groups {
 /// Arguments of `shardkv.move`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
-pub struct Move {
+pub(super) struct Move {
     /// The shard; drawn by default.
     pub shard: Option<ShardId>,
     /// The new owner; drawn by default.
@@ -46,7 +46,7 @@ pub struct Move {
 /// Arguments of `shardkv.weigh`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
-pub struct Weight {
+pub(super) struct Weight {
     /// The group; drawn by default.
     pub group: Option<Gid>,
     /// Its weight; drawn by default, 1 to 3.
@@ -54,7 +54,7 @@ pub struct Weight {
 }
 
 /// Groups join.
-pub async fn join(cx: Client<Params>, args: Groups) {
+pub(super) async fn join(cx: Client<Params>, args: Groups) {
     let existing = cx.params.groups;
     must_exist(&cx, args.groups.iter().flatten());
     assert!(args.groups != Some(Vec::new()), "a join of no groups");
@@ -67,7 +67,7 @@ pub async fn join(cx: Client<Params>, args: Groups) {
 }
 
 /// Groups leave. By default at least one stays.
-pub async fn leave(cx: Client<Params>, args: Groups) {
+pub(super) async fn leave(cx: Client<Params>, args: Groups) {
     must_exist(&cx, args.groups.iter().flatten());
     assert!(args.groups != Some(Vec::new()), "a leave of no groups");
     change(&cx, |config| {
@@ -79,7 +79,7 @@ pub async fn leave(cx: Client<Params>, args: Groups) {
 }
 
 /// A shard moves.
-pub async fn move_shard(cx: Client<Params>, args: Move) {
+pub(super) async fn move_shard(cx: Client<Params>, args: Move) {
     must_exist(&cx, &args.to);
     let shards = cx.params.shards;
     if let Some(shard) = args.shard {
@@ -93,7 +93,7 @@ pub async fn move_shard(cx: Client<Params>, args: Move) {
 }
 
 /// A group gets another weight.
-pub async fn weigh(cx: Client<Params>, args: Weight) {
+pub(super) async fn weigh(cx: Client<Params>, args: Weight) {
     must_exist(&cx, &args.group);
     assert!(args.weight != Some(0), "a group of weight 0: it would own nothing, and leaves instead");
     change(&cx, |config| {
@@ -106,10 +106,10 @@ pub async fn weigh(cx: Client<Params>, args: Weight) {
 /// Arguments of `shardkv.blind`: there are none.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Blind {}
+pub(super) struct Blind {}
 
 /// Sends any change without a look at the configuration: also with no groups, a shard too many, or an extreme weight.
-pub async fn blind(cx: Client<Params>, _: Blind) {
+pub(super) async fn blind(cx: Client<Params>, _: Blind) {
     let gid = || rand::between(1, cx.params.groups.into()) as Gid;
     let weight = || [0, 1, 1, 2, 3, 7, 1_000, u32::MAX][rand::below(8) as usize];
     let change = match rand::below(4) {

@@ -25,7 +25,7 @@ pub(super) struct Balancer {
 }
 
 impl Balancer {
-    pub fn report(&mut self, report: &Report, owned: &[ShardId]) {
+    pub(super) fn report(&mut self, report: &Report, owned: &[ShardId]) {
         self.settled.insert(report.gid, report.config);
         for shard in owned {
             let (rate, reports) = self.rates.entry(*shard).or_default();
@@ -35,7 +35,7 @@ impl Balancer {
         }
     }
 
-    pub fn moved(&mut self, now: Duration) {
+    pub(super) fn moved(&mut self, now: Duration) {
         self.moves.push(now);
         if !self.is_in_round(now) {
             self.round_began = Some(now);
@@ -50,7 +50,7 @@ impl Balancer {
         self.rates.get(&shard).map_or(0.0, |(rate, _)| *rate)
     }
 
-    pub fn judge_rates(&self, rates: &[u64]) -> Result<(), Violation> {
+    pub(super) fn judge_rates(&self, rates: &[u64]) -> Result<(), Violation> {
         for (rate, shard) in rates.iter().zip(0..) {
             let exact = self.rate(shard);
             let is_close = (*rate as f64 - exact).abs() <= WINDOW + 1.0;
@@ -74,7 +74,7 @@ impl Balancer {
     }
 
     /// The chosen move passes all thresholds, and no other move that passes them helps more.
-    pub fn judge(
+    pub(super) fn judge(
         &self,
         params: &Params,
         config: &Config,
