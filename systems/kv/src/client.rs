@@ -13,16 +13,16 @@ use crate::store::{Answer, Command, Query, Store};
 pub struct Client(rsm::Client<Store>);
 
 impl Client {
-    /// A client that knows nobody yet.
+    /// A client without a session, which does not know the leader yet.
     pub fn new(params: &Params) -> Client {
         Client(rsm::Client::new(rsm::servers(), params.timeouts()))
     }
 
-    /// Performs an operation. A read `anywhere` is asked of any server.
+    /// Performs an operation. With `anywhere`, a read goes to any server instead of the leader.
     ///
     /// # Errors
     ///
-    /// As it ended without a result: the store refused it or it never got that far, or nobody knows.
+    /// [`OpError::Failed`] if the operation certainly had no effect; [`OpError::Unknown`] if it may have one.
     pub async fn perform(&mut self, op: StoreOp, anywhere: bool, within: Duration) -> Result<StoreRet, OpError> {
         let deadline = time::now() + within;
         match op {
@@ -81,7 +81,7 @@ impl Client {
         }
     }
 
-    /// What a client does who is told by nobody that pages are read at different moments.
+    /// A planted bug: a scan in pages of one key, which are read at different moments.
     async fn scan_in_pages(
         &mut self,
         from: String,

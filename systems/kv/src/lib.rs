@@ -11,8 +11,8 @@
 //! | Get, put, append, compare-and-swap, delete and scan are linearizable; a scan shows all its keys at one moment | [`Linearizable`](sim::check::Linearizable) | `one-key`, `scans` |
 //! | A request takes effect at most once. After its session has expired, the outcome is unknown, and the request is not executed later | [`SessionRules`](rsm::testing::checks::SessionRules) | `lost-replies`, `sessions` |
 //! | Acknowledged writes survive the crash of all servers whose disks survive | [`raft::testing::checks`] | `power-loss` |
-//! | A command is refused, without effect, exactly if it would exceed the [limits](store::Limits) | the model of [`boundaries`] | `limits-swarm` |
-//! | The limits of the store and [of sessions](rsm::Limits) bound the memory, since snapshots replace the log | the test `kv_memory` | |
+//! | A command is refused, without effect, exactly if it would exceed the [limits](store::Limits) | the model of [`boundaries`](testing::workload::boundaries) | `limits-swarm` |
+//! | The limits of the store and [of sessions](rsm::Limits) bound the memory, since snapshots replace the log | `tests/memory.rs` | |
 //!
 //! A command of more than 1 MiB is rejected before it enters the log.
 //!
@@ -22,7 +22,7 @@
 //! |---|---|
 //! | Every server executes the committed commands, in the order of the log | [`rsm::Replica`] |
 //! | A command is executed once; its reply is part of the replicated state and of snapshots | [`rsm::Sessions`] |
-//! | Sessions expire by the log's time, at the same entry on every server | [`rsm::Sessions`] |
+//! | Sessions expire by the log time, at the same entry on every server | [`rsm::Sessions`] |
 //! | A read sees every write acknowledged before it: by a log entry, a read index, or a lease | [`rsm::Reads`] |
 //! | A client remembers the leader, tries another server if the leader does not answer, and gives up at a deadline | [`client`] |
 //!

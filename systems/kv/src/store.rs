@@ -1,4 +1,4 @@
-//! What is replicated: the map, and how much there may be of it.
+//! The replicated state machine: a map with size limits.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -9,28 +9,28 @@ use sim::models::{StoreOp, StoreRet};
 use sim::{OpError, reachable, sometimes};
 use twox_hash::XxHash3_64;
 
-/// How much a store may hold. All replicas must be given the same.
+/// The size limits of a store. They must be the same at all replicas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Limits {
     /// The most bytes of one value.
     pub value: usize,
-    /// The most bytes of all keys and values, each pair 16 bytes more: what a snapshot takes.
+    /// The most bytes of all keys and values, plus 16 for each pair: the size of a snapshot.
     pub total: usize,
 }
 
-/// What a pair takes beside its bytes: two lengths.
+/// The overhead of a pair in bytes: two lengths.
 pub const PAIR: usize = 16;
 
-/// What changes the map.
+/// A write.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// Gives a key a value.
+    /// Sets the value of a key.
     Put(String, String),
-    /// Extends a value at its end; a key without one gets this one.
+    /// Appends to the value of a key, or sets it if the key is absent.
     Append(String, String),
-    /// Gives a key another value if it has the expected one; none is that the key is not there.
+    /// Compare-and-swap: the key, the expected value (`None` if absent), and the new value.
     Cas(String, Option<String>, String),
-    /// Takes a key and its value away.
+    /// Deletes a key.
     Delete(String),
 }
 
@@ -46,7 +46,7 @@ impl Command {
         })
     }
 
-    /// Whether it may have that reply.
+    /// Whether `reply` is a possible reply to this command.
     pub fn is_answered_by(&self, reply: Reply) -> bool {
         match self {
             Command::Put(..) | Command::Append(..) => matches!(reply, Reply::Done | Reply::Refused),
@@ -55,7 +55,7 @@ impl Command {
         }
     }
 
-    /// The key that it is about.
+    /// The key of the command.
     pub fn key(&self) -> &str {
         match self {
             Command::Put(key, _) | Command::Append(key, _) | Command::Cas(key, ..) | Command::Delete(key) => key,
@@ -63,21 +63,21 @@ impl Command {
     }
 }
 
-/// What came of it.
+/// The reply to a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reply {
-    /// It is done.
+    /// A put or an append has succeeded.
     Done,
     /// A compare-and-swap: whether the key had the expected value.
     Swapped(bool),
     /// A delete: whether the key was there.
     Deleted(bool),
-    /// Nothing is done: the store would hold more than it may.
+    /// The command has no effect, because it would exceed the [`Limits`].
     Refused,
 }
 
 impl Reply {
-    /// What a client's operation came to.
+    /// The result of the client's operation.
     ///
     /// # Errors
     ///
@@ -92,16 +92,16 @@ impl Reply {
     }
 }
 
-/// What asks about the map.
+/// A read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Query {
     /// A key's value.
     Get(String),
-    /// The first so many keys from one on and before another, with their values.
+    /// A range scan: the first key, the end (exclusive), and the most pairs to return.
     Scan(String, String, usize),
 }
 
-/// The answer.
+/// The answer to a query.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Answer {
     /// The value, none if the key is not there.
@@ -115,14 +115,14 @@ pub enum Answer {
 pub struct Store {
     limits: Limits,
     map: BTreeMap<String, String>,
-    /// Of all pairs.
+    /// The size of all pairs.
     bytes: usize,
-    /// All pairs as a hash that does not depend on their order.
+    /// A hash of all pairs that does not depend on their order.
     hash: u64,
 }
 
 impl Store {
-    /// An empty one.
+    /// An empty store.
     pub fn new(limits: Limits) -> Store {
         Store { limits, map: BTreeMap::new(), bytes: 0, hash: 0 }
     }
@@ -132,13 +132,13 @@ impl Store {
         self.bytes
     }
 
-    /// The pairs with a key behind that one, in ascending order: all of them if it is none.
+    /// The pairs after `key` in ascending order; all pairs for `None`.
     pub fn pairs_after(&self, key: Option<&str>) -> impl Iterator<Item = (&str, &str)> {
         let after = key.map_or(Bound::Unbounded, Bound::Excluded);
         self.map.range::<str, _>((after, Bound::Unbounded)).map(|(key, value)| (&**key, &**value))
     }
 
-    /// Gives `key` the value `value`, if there is room for it.
+    /// Sets a value and returns `done`, or [`Reply::Refused`] if that would exceed the limits.
     pub fn set(&mut self, key: String, value: String, done: Reply) -> Reply {
         let before = self.map.get(&key).map_or(0, |value| PAIR + key.len() + value.len());
         let after = self.bytes - before + PAIR + key.len() + value.len();

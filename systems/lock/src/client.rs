@@ -1,4 +1,4 @@
-//! A client: acquires a lock, and knows how long it may count on it.
+//! A client: acquires a lock, and knows how long its lease lasts.
 
 use std::time::Duration;
 
@@ -8,14 +8,14 @@ use sim::{OpError, observe, planted, reachable, time};
 use crate::events::{Acquired, Released};
 use crate::table::{CLOCK_DRIFT, Command, Table, Token};
 
-/// A grant that the client counts on.
+/// A lock that the client holds.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Held {
     /// The name of the lock.
     pub name: String,
-    /// The fencing token, for what the lock protects.
+    /// The fencing token, for the protected resource.
     pub token: Token,
-    /// The client's own time at which it stops counting on the lock.
+    /// The end of the lease, by the client's clock.
     pub until: Instant,
 }
 
@@ -45,7 +45,7 @@ pub async fn acquire(
     Ok(Some(Held { name: name.to_owned(), token, until }))
 }
 
-/// Gives the lock back: the client does not count on it any more, whatever the outcome of the request.
+/// Releases the lock. The client no longer holds it, whatever the outcome of the request.
 ///
 /// # Errors
 ///

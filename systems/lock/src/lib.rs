@@ -1,12 +1,12 @@
-//! A lock service: leases in the log's time, with fencing tokens.
+//! A lock service: leases in the log time, with fencing tokens.
 //!
-//! A lock is granted for a *lease*. It is free again when its holder gives it back, or when the lease is over; so a
-//! holder that crashes does not block the lock for ever. Each grant has a *fencing token*, larger than all before it.
-//! What a lock protects must refuse a token that is smaller than one that it has seen: a holder that was paused may act
-//! on a lease that is over.
+//! A lock is granted for a *lease*. It is free again when its holder releases it or the lease expires, so a holder that
+//! crashes does not block the lock for ever. Each grant has a *fencing token*, larger than all before it. The protected
+//! resource must reject a token that is smaller than one that it has seen: a holder that was paused may act on an
+//! expired lease.
 //!
-//! This system is the template of a system on [`rsm`]: a state machine, a client, a workload, a check, known
-//! bugs, a swarm and a scenario.
+//! This system is the template of a system on [`rsm`]: a state machine, a client, a workload, a check, planted bugs, a
+//! swarm and a scenario.
 //!
 //! | promise | check | scenario |
 //! |---|---|---|

@@ -7,13 +7,13 @@ use serde::{Deserialize, Serialize};
 use sim::collections::Map;
 use sim::{planted, sometimes};
 
-/// By how much a clock may run fast or slow, as a fraction. A holder counts on less than the lease by as much.
+/// The bound on clock drift, as a fraction. A holder shortens its lease accordingly.
 pub const CLOCK_DRIFT: f64 = 0.05;
 
 /// Identifies a grant: the index of its entry in the log.
 pub type Token = u64;
 
-/// What changes the table.
+/// A command to the table.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
     /// Grant the lock of that name for that long, if it is free.
@@ -22,7 +22,7 @@ pub enum Command {
     Release(String, Token),
 }
 
-/// The locks that are held: the token of the grant, and when its lease is over, in the log's time.
+/// The locks that are held: the token of the grant, and when its lease expires, in the log time.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Table(Map<String, (Token, Duration)>);
 

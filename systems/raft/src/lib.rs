@@ -1,4 +1,4 @@
-//! A replicated log on the library [`raft`]: the system that tests Raft itself.
+//! A replicated log on the library [`raft`]: the conformance test of that library.
 //!
 //! Clients append commands and read the last applied index; operators transfer leadership and change the membership.
 //! The promises of Raft, with their checks and the scenarios of this system, are listed in [`raft`]. This system adds

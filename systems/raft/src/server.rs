@@ -1,7 +1,7 @@
 //! The server of the system `raft`: a replicated log to which clients append commands.
 //!
 //! The state machine counts and hashes the applied commands, so equal histories have equal states. Snapshots are padded
-//! to a size from the scenario, so that a transfer has many parts.
+//! to a size from the scenario, so that a transfer has many chunks.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -56,7 +56,7 @@ pub enum Reply {
     Unknown,
     /// All entries up to this index are applied here, and these are the members.
     Status(Index, Vec<u64>),
-    /// The server has lost its promises, and does not take part any more.
+    /// The server has lost its persistent state, and does not take part any more.
     Gone,
 }
 
@@ -75,7 +75,7 @@ struct State {
     hash: u64,
 }
 
-/// The rest of a snapshot. Its period is a prime, so that a part in the wrong place shows.
+/// The rest of a snapshot. Its period is a prime, so that a chunk in the wrong place shows.
 fn padding(bytes: usize) -> Vec<u8> {
     let mut padding = Vec::from_iter(0..251).repeat(bytes.div_ceil(251));
     padding.truncate(bytes);
@@ -139,7 +139,7 @@ pub async fn boot(params: Rc<Params>) {
     }
 }
 
-/// The starter of the servers knows which of them have run before.
+/// Whoever starts a server knows whether it has run before.
 fn marked(incarnation: u32) -> EmptyDisk {
     if incarnation == 1 { EmptyDisk::Marked } else { EmptyDisk::Lost }
 }

@@ -46,7 +46,7 @@ pub(crate) async fn call(replica: Replica<Numbers>, pause: Duration) {
     always!(matches!(result, Err(SubmitError::NotLeader { .. })), "sequencer.only-leaders-execute");
 }
 
-/// Watches the leadership, and often looks too late.
+/// Watches the leadership, and often polls it late.
 pub(crate) async fn watch(replica: Replica<Numbers>, pause: Duration) {
     rest(&replica, pause).await;
     let (mut leadership, raft, mut last) = (replica.leadership(), replica.raft(), 0);

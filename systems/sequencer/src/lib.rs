@@ -1,7 +1,8 @@
-//! A sequencer: it hands out consecutive numbers. The system proves [`rsm`], as `journal` proves `storage`.
+//! A sequencer: it hands out consecutive numbers. It is the conformance test of [`rsm`], as `journal` is that of
+//! `storage`.
 //!
 //! Every other system uses a part of that library, and often hides a mistake of the library by a retry of its own. The
-//! sequencer uses all of the library, and holds each call to its documentation.
+//! sequencer uses all of the library, and checks each call against its documentation.
 //!
 //! | promise | check | scenario |
 //! |---|---|---|
@@ -15,7 +16,7 @@
 //! | Each request has its documented reply | `sequencer.replies-conform` | `conformance` |
 //! | A reply "not executed" is certain | `linearizable`, `rsm.errors-have-reasons` | `single-attempts`, `deposed-leader` |
 //! | Queries are answered during a snapshot | `[expect]` | `stalled-snapshot` |
-//! | Neither hundreds of requests at once nor hours of the log's time make a difference | all | `bursts`, `hours` |
+//! | Neither hundreds of requests at once nor hours of the log time make a difference | all | `bursts`, `hours` |
 //! | A replica starts again soon after a disk error, with no client's help | `[expect]` | `disk-errors` |
 //!
 //! Balakrishnan et al., "CORFU: A Shared Log Design for Flash Clusters", 2012, has such a service, without replicas.

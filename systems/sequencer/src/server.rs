@@ -12,9 +12,9 @@ use sim::{always, sometimes, task, time};
 use crate::state::Numbers;
 use crate::{Params, callers, state};
 
-/// The least time between two looks of the monitor.
+/// The least time between two checks by the monitor.
 const PERIOD: Duration = Duration::from_millis(50);
-/// A replica with a sound disk starts within this time.
+/// A replica with a healthy disk starts within this time.
 const RESTART: Duration = Duration::from_secs(1);
 
 pub(crate) async fn boot(params: Rc<Params>) {

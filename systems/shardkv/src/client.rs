@@ -1,4 +1,4 @@
-//! The client library: finds the group of a key, numbers its commands, and tries again until the deadline.
+//! The client library: finds the group of a key, numbers its commands, and retries until the deadline.
 
 use std::ops::ControlFlow;
 use std::rc::Rc;
@@ -25,7 +25,7 @@ pub struct Client {
     controller: rsm::Client<Controller>,
     /// The latest configuration that it knows.
     config: Config,
-    /// The shards whose owner refused a request or was silent. The next attempt on such a shard asks the controller
+    /// The shards whose owner refused a request or timed out. The next attempt on such a shard asks the controller
     /// first.
     in_doubt: Set<ShardId>,
     groups: Map<Gid, rsm::Client<Group>>,
@@ -61,7 +61,7 @@ impl Client {
         self.id
     }
 
-    /// Performs an operation. A read `anywhere` is asked of any server of the group.
+    /// Performs an operation. With `anywhere`, a read goes to any server of the group instead of the leader.
     ///
     /// # Errors
     ///
@@ -108,7 +108,8 @@ impl Client {
         let result = retry(deadline, PAUSE, async || {
             let request = group::Command::Execute { client: self.id, number, command: command.clone() };
             let Some((group, until)) = self.owner(shard, deadline).await else { return ControlFlow::Continue(()) };
-            // From now on some duplicate of a message may have it executed, whatever the servers answer to another one.
+            // From now on a delayed duplicate of the request may be executed, whatever the servers answer to another
+            // one.
             error = OpError::Unknown;
             match group.command(request, until).await {
                 Ok(Reply::Executed(reply)) => return ControlFlow::Break(Some(reply)),
@@ -152,7 +153,7 @@ impl Client {
         if !self.groups.contains_key(&gid) {
             self.groups.insert(gid, groups::group_client(&self.params, gid)?);
         }
-        // Counted from now: a silent controller must not use up the time of the group.
+        // Counted from now: an unresponsive controller must not use up the time of the group.
         let until = self.until(deadline);
         Some((self.groups.get_mut(&gid)?, until))
     }
@@ -174,7 +175,7 @@ impl Client {
         self.in_doubt.insert(shard);
     }
 
-    /// How long one group is tried.
+    /// The deadline for the attempts on one group.
     fn until(&self, deadline: Instant) -> Instant {
         deadline.min(time::now() + ATTEMPTS * Duration::from_millis(self.params.attempt_ms))
     }

@@ -1,4 +1,4 @@
-//! Configurations: which group owns which shard, and how the shards of groups that come and go are balanced.
+//! Configurations: which group owns which shard, and how shards are rebalanced when groups join and leave.
 
 use serde::{Deserialize, Serialize};
 use sim::collections::{Map, Set};
@@ -6,7 +6,7 @@ use sim::planted;
 
 use crate::{Gid, ShardId};
 
-/// What a configuration was made for.
+/// The reason for a configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Cause {
@@ -20,7 +20,7 @@ pub enum Cause {
     Move,
     /// An operator changed the weight of a group.
     Weigh,
-    /// The controller moved a shard away from a group with too much load.
+    /// The controller moved a shard away from a group that is overloaded.
     Load,
 }
 
@@ -36,14 +36,14 @@ impl Cause {
 pub struct Config {
     /// Its number. The first is 1; 0 is that of a group that has adopted none yet.
     pub number: u64,
-    /// What it was made for.
+    /// The reason for it.
     pub cause: Cause,
     /// The groups, each with its weight, which is at least 1: a group of weight 2 owns twice as many shards as one of
     /// weight 1.
     pub groups: Map<Gid, u32>,
     /// The owner of each shard.
     pub owners: Vec<Option<Gid>>,
-    /// Shards that an operator moved since groups or weights last changed: load does not move them away.
+    /// Shards that an operator moved since groups or weights last changed: load balancing does not move them.
     pub pinned: Set<ShardId>,
 }
 
@@ -146,8 +146,8 @@ fn balance(owners: &[Option<Gid>], groups: &Map<Gid, u32>) -> Vec<Option<Gid>> {
     next
 }
 
-/// The fewest shards that must change their owner for a balanced configuration of these groups: the measure of
-/// [`Config::rebalanced`], counted in another way.
+/// The fewest shards that must change their owner for a balanced configuration of these groups: an independent oracle
+/// for [`Config::rebalanced`].
 pub fn fewest_moves(owners: &[Option<Gid>], groups: &Map<Gid, u32>) -> usize {
     let total: u64 = groups.values().map(|weight| u64::from(*weight)).sum();
     let (mut stay, mut rounded_up, mut sum_of_least) = (0, 0, 0);

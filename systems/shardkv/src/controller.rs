@@ -29,7 +29,7 @@ pub enum Change {
 }
 
 impl Change {
-    /// Whether the configuration `made` is `before` with this change: those who asked for it can tell.
+    /// Whether the configuration `made` is `before` with this change.
     pub fn is_made(&self, before: &Config, made: &Config) -> bool {
         let mut groups = before.groups.clone();
         let is_placed = match self {
@@ -54,8 +54,8 @@ impl Change {
 /// A command to the controller.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
-    /// Makes the next configuration. With `after`, only if the latest has that number: nobody's change is lost on an
-    /// operator that decided by an older one.
+    /// Makes the next configuration. With `after` it is a compare-and-swap on the configuration number, which prevents
+    /// lost updates.
     Change {
         /// The change.
         change: Change,
@@ -64,7 +64,7 @@ pub enum Command {
     },
     /// A group reports its load.
     Report(Report),
-    /// Moves a shard by load, if that is worth it.
+    /// Moves a shard to balance the load, if the [`Policy`] calls for it.
     Balance,
 }
 
@@ -134,12 +134,12 @@ impl Controller {
         self.configs.last().expect("the first is never removed")
     }
 
-    /// Whether [`Command::Balance`] would move a shard at that moment of the log's time.
+    /// Whether [`Command::Balance`] would move a shard at that moment of the log time.
     pub fn is_move_due(&self, now: Duration) -> bool {
         self.loads.best_move(self.latest(), self.policy, now).is_some()
     }
 
-    /// Shows the state after the entry `applied` to the checks, with the leader's verdict on a move.
+    /// Shows the state after the entry `applied` to the checks, with the leader's decision on a move.
     pub(super) fn audit(&self, applied: u64, now: Duration, is_due: bool) {
         notes::survives_snapshot(self);
         let latest = self.latest();
@@ -271,7 +271,7 @@ impl StateMachine for Controller {
     }
 }
 
-/// How long until the controller next looks whether a move by load is worth it.
+/// The interval at which the controller's leader checks the balance of the load.
 pub const BALANCE: Duration = Duration::from_millis(500);
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
 //! The events of the sharded store. Replicas observe what they apply, so each entry of a log is observed once by each
-//! replica, and again by one that applies it again after a restart: `index` tells the first time from the others.
+//! replica, and again by one that applies it again after a restart: checks deduplicate by `index`.
 
 use sim::event;
 
@@ -13,7 +13,7 @@ event! {
         pub index: u64,
         /// Its number.
         pub number: u64,
-        /// What it was made for.
+        /// The reason for it.
         pub cause: Cause,
         /// The groups.
         pub gids: Vec<Gid>,
@@ -21,7 +21,7 @@ event! {
         pub weights: Vec<u32>,
         /// The owner of each shard; 0 if there is none.
         pub owners: Vec<Gid>,
-        /// The shards that load does not move.
+        /// The shards that load balancing does not move.
         pub pinned: Vec<ShardId>,
     }
 
@@ -35,7 +35,7 @@ event! {
         pub ops: u64,
     }
 
-    /// The controller moves a shard away from a group with too much load.
+    /// The controller moves a shard away from an overloaded group.
     "shardkv.load_moved" => pub struct LoadMoved {
         /// The index of its entry in the controller's log.
         pub index: u64,
@@ -45,7 +45,7 @@ event! {
         pub to: Gid,
         /// How many such moves there may be within a minute.
         pub most: u64,
-        /// The log's time of the entry, in nanoseconds.
+        /// The log time of the entry, in nanoseconds.
         pub now_ns: u64,
     }
 
@@ -72,7 +72,7 @@ event! {
         pub hash: u64,
     }
 
-    /// A replica has received a part of a shard.
+    /// A replica has received a chunk of a shard.
     "shardkv.chunk" => pub struct ChunkInstalled {
         /// The index of the entry.
         pub index: u64,
@@ -120,7 +120,7 @@ event! {
         pub number: u64,
     }
 
-    /// A replica has ended a session of which no command came for too long.
+    /// A replica has expired an idle session.
     "shardkv.session_ended" => pub struct SessionEnded {
         /// The index of the entry.
         pub index: u64,
@@ -146,7 +146,7 @@ event! {
         pub shard: ShardId,
     }
 
-    /// While a shard was on its way, a client's operations on the others took at most twice as long as before, in the
+    /// While a shard was migrating, a client's operations on the others took at most twice as long as before, in the
     /// 99th percentile.
     "shardkv.unaffected" => pub struct Unaffected {
         /// The 99th percentile before, in nanoseconds.
@@ -159,27 +159,27 @@ event! {
     "shardkv.balance" => pub struct Balance {
         /// The number of the configuration.
         pub config: u64,
-        /// The load of the busiest group, in hundredths of the mean.
+        /// The load of the busiest group, in percent of the mean.
         pub max_over_mean: u64,
-        /// The coefficient of variation, in hundredths.
+        /// The coefficient of variation, in percent.
         pub variation: u64,
     }
 
     /// The load of the busiest group is closer to the mean than it was at the beginning.
     "shardkv.improved" => pub struct Improved {
-        /// Busiest by mean at the beginning, in hundredths.
+        /// The load of the busiest group at the beginning, in percent of the mean.
         pub before: u64,
-        /// Busiest by mean at the end.
+        /// The same at the end.
         pub after: u64,
     }
 
-    /// The configuration is the one that it was a while ago.
+    /// Load balancing has converged: the configuration has not changed for a while.
     "shardkv.rested" => pub struct Rested {
         /// Its number.
         pub config: u64,
     }
 
-    /// What a group holds after everything has come to rest, as one of its servers says.
+    /// What a group holds after all migrations have ended, as one of its servers reports.
     "shardkv.settled" => pub struct Settled {
         /// The group.
         pub gid: Gid,
@@ -191,7 +191,7 @@ event! {
 }
 
 impl Configured {
-    /// Of a configuration that the entry at `index` made.
+    /// The event for a configuration that the entry at `index` made.
     pub(super) fn of(index: u64, config: &Config) -> Configured {
         Configured {
             index,

@@ -21,7 +21,7 @@ sim::node_local! {
     pub(super) static LOAD: RefCell<Map<ShardId, u64>> = RefCell::default();
 }
 
-/// What a group does.
+/// A command to a group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
     /// Executes a client's command, once.
@@ -33,17 +33,17 @@ pub enum Command {
         /// The command.
         command: store::Command,
     },
-    /// Adopts the next configuration, if everything of the one before has been installed and handed over.
+    /// Adopts the next configuration, if all migrations of the previous one are complete.
     Adopt(Config),
-    /// Adds a part of a shard that another group gives up.
+    /// Adds a chunk of a shard that migrates from another group.
     Install {
         /// The number of the configuration by which it moves.
         config: u64,
         /// The shard.
         shard: ShardId,
-        /// Where this part begins.
+        /// Where this chunk begins.
         from: Cursor,
-        /// This part.
+        /// This chunk.
         chunk: Chunk,
     },
     /// Deletes a shard that its new owner has installed.
@@ -60,12 +60,12 @@ pub enum Command {
 pub enum Reply {
     /// The command is executed, now or earlier.
     Executed(store::Reply),
-    /// The command is not executed now, but may have been: its session has ended, or a later command of its client was
-    /// executed. The shard has executed no number above this one.
+    /// The command is not executed now, but may have been: its session has expired, or a later command of its client
+    /// was executed. The shard has executed no number above this one.
     Stale(u64),
     /// The command is not executed now: the group does not serve the shard.
     NotServed(NotServed),
-    /// How far a shard has arrived.
+    /// The progress of a migration.
     Progress(Progress),
     /// The configuration of that number is the one that the group has adopted.
     Adopted(u64),
@@ -82,14 +82,14 @@ pub enum NotServed {
     Arriving,
 }
 
-/// How far a shard has arrived at its new owner.
+/// The progress of a migration at the shard's new owner.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Progress {
     /// The new owner has not adopted the configuration yet.
     Behind,
-    /// So much of it.
+    /// The contents before this cursor have arrived.
     At(Cursor),
-    /// All of it: the old owner may delete it.
+    /// The whole shard has arrived: the old owner may delete it.
     Installed,
 }
 
@@ -98,7 +98,7 @@ pub enum Progress {
 pub enum Query {
     /// The value of a key.
     Get(String),
-    /// How far the shard has arrived that moves by the configuration of that number.
+    /// The progress of a migration, by configuration number and shard.
     Progress(u64, ShardId),
     /// What the group holds.
     Held,
@@ -111,7 +111,7 @@ pub enum Answer {
     Value(Option<String>),
     /// The group does not serve the shard of the key.
     NotServed(NotServed),
-    /// How far a shard has arrived.
+    /// The progress of a migration.
     Progress(Progress),
     /// The configuration, all shards that are held, and whether each of them is served.
     Held(u64, Map<ShardId, bool>),
@@ -124,7 +124,7 @@ enum Held {
     Serving(Shard),
     /// The group owns it by its configuration, and the former owner has sent what comes before the cursor.
     Arriving(Shard, Cursor),
-    /// By the group's configuration that other group owns it, and may not have all of it yet.
+    /// In the group's configuration this other group owns the shard, and may not have all of it yet.
     Leaving(Shard, Gid),
 }
 
@@ -164,12 +164,12 @@ impl Group {
         &self.config
     }
 
-    /// Whether all shards have been installed and handed over that its configuration moves.
+    /// Whether all migrations of its configuration are complete.
     pub fn is_settled(&self) -> bool {
         self.held.values().all(|held| matches!(held, Held::Serving(_)))
     }
 
-    /// The shards that it must hand over by its configuration, and to which groups.
+    /// The shards that it must migrate by its configuration, and to which groups.
     pub fn leaving(&self) -> Vec<(ShardId, Gid)> {
         let leaving = |(shard, held): (&ShardId, &Held)| match held {
             Held::Leaving(_, to) => Some((*shard, *to)),
@@ -178,7 +178,7 @@ impl Group {
         self.held.iter().filter_map(leaving).collect()
     }
 
-    /// A part of a shard that it must hand over by the configuration of that number.
+    /// A chunk of a shard that it must migrate by the configuration of that number.
     pub fn chunk(&self, config: u64, shard: ShardId, from: &Cursor, bytes: usize, now: Duration) -> Option<Chunk> {
         match self.held.get(&shard) {
             Some(Held::Leaving(shard, _)) if config == self.config.number => Some(shard.chunk(from, bytes, now)),
@@ -299,13 +299,13 @@ impl Group {
                         None => self.serve(at, config, shard),
                     }
                 } else {
-                    reachable!("shardkv: a part of a shard arrives twice");
+                    reachable!("shardkv: a chunk of a shard arrives twice");
                 }
             }
             Some(Held::Serving(contents)) if is_current && planted!("shardkv.late-part-installed") => {
                 contents.install(chunk, at.now);
             }
-            _ => reachable!("shardkv: a part of a shard arrives that is installed or not expected yet"),
+            _ => reachable!("shardkv: a chunk of a shard arrives that is installed or not expected yet"),
         }
         Reply::Progress(self.progress(config, shard))
     }
@@ -316,7 +316,7 @@ impl Group {
         self.held.insert(shard, Held::Serving(contents));
     }
 
-    /// Once it says that a shard is installed, it says so for ever, whatever becomes of the shard.
+    /// `Installed` is final, even if the shard moves on later.
     fn progress(&self, config: u64, shard: ShardId) -> Progress {
         if config > self.config.number {
             return match planted!("shardkv.behind-taken-for-installed") {

@@ -6,22 +6,22 @@
 //! operator moves a shard, and when a group has too much load. Each group is a replicated state machine
 //! ([`group::Group`]) of its own, and so is the controller ([`controller::Controller`]), both on [`rsm`].
 //!
-//! # How a shard moves
+//! # Shard migration
 //!
 //! ```text
 //! old owner                                            new owner
 //! adopts configuration n: stops serving the shard
 //!                                                      adopts configuration n: expects the shard
-//! sends a part  ───────────────────────────────────▶  has it in its log
+//! sends a chunk ───────────────────────────────────▶  has it in its log
 //!               ◀───────────────────────────────────  how far the shard has arrived
-//! ...                                                  has the last part: serves the shard
+//! ...                                                  has the last chunk: serves the shard
 //!               ◀───────────────────────────────────  installed
 //! deletes the shard
 //! ```
 //!
 //! A group adopts configurations in the order of their numbers, each through its own log, and the next one only when
-//! everything of the one before is installed and handed over. All decisions are made where an entry is applied, so all
-//! replicas make the same, and a leader that crashes in the middle is followed by one that goes on from there.
+//! all migrations of the previous one are complete. All decisions are made where an entry is applied, so all replicas
+//! agree on them. If a leader crashes during a migration, the next leader resumes it.
 //!
 //! # Promises
 //!
@@ -31,24 +31,24 @@
 //! | At any moment at most one group executes commands on a shard | [`checks::OneOwner`](testing::checks::OneOwner) | `partition` |
 //! | Only the owner answers commands and reads, and it never refuses a shard that does not move | [`checks::ServedByOwner`](testing::checks::ServedByOwner) | `reads`, `group-down` |
 //! | A shard arrives whole, with its sessions, and is deleted only after it has arrived | [`checks::Handover`](testing::checks::Handover) | `ping-pong`, `passed-on`, `power-loss` |
-//! | Shards and their parts keep their limits at each owner | [`checks::ShardModel`](testing::checks::ShardModel) | `limits` |
+//! | Shards and their chunks keep their limits at each owner | [`checks::ShardModel`](testing::checks::ShardModel) | `limits` |
 //! | A group adopts each configuration, in order | [`checks::InOrder`](testing::checks::InOrder) | `long-outage` |
 //! | A command is executed at most once, by whichever groups own its shard | [`checks::ExecutedOnce`](testing::checks::ExecutedOnce) | `lost-replies`, `clocks` |
 //! | A shard keeps a bounded number of [`session`]s, and its next command ends the idle ones; the idle time moves with the shard | [`checks::ShardModel`](testing::checks::ShardModel) | `sessions`, `ping-pong` |
-//! | A client tries until its deadline and no longer, and hears "unknown" earlier only for a stale command | [`checks::ClientRules`](testing::checks::ClientRules), [`workload::mixed`](testing::workload::mixed) | `lost-replies`, `clocks` |
+//! | A client tries until its deadline and no longer, and reports "unknown" earlier only for a stale command | [`checks::ClientRules`](testing::checks::ClientRules), [`workload::mixed`](testing::workload::mixed) | `lost-replies`, `clocks` |
 //! | The controller makes exactly the valid changes, and keeps all configurations | [`checks::ControllerModel`](testing::checks::ControllerModel) | `blind-changes`, `mistakes` |
 //! | An operator's action makes at most one change, and is not lost when another operator is faster | [`checks::ChangedOnce`](testing::checks::ChangedOnce) | `operators` |
-//! | Groups that join and leave own equal shares by weight, and as few shards move as can be | [`checks::Balanced`](testing::checks::Balanced) | `weights`, `blind-changes` |
+//! | Groups that join and leave own equal shares by weight, with the fewest possible moves | [`checks::Balanced`](testing::checks::Balanced) | `weights`, `blind-changes` |
 //! | A shard that an operator moved stays until groups join, leave or change their weight | [`checks::Balanced`](testing::checks::Balanced) | `restless-load` |
 //! | Operations count once as load, however often a report is sent | [`checks::LoadCountedOnce`](testing::checks::LoadCountedOnce) | `reports` |
-//! | The controller moves at most so many shards by load within a minute, and none while a shard is on its way | [`checks::MovesBounded`](testing::checks::MovesBounded) | `restless-load`, `stuck-leaver` |
+//! | The controller moves a bounded number of shards by load within a minute, and none while a shard is migrating | [`checks::MovesBounded`](testing::checks::MovesBounded) | `restless-load`, `stuck-leaver` |
 //! | Each move by load is the best by the reports, and no move that is due is left out | [`checks::ControllerModel`](testing::checks::ControllerModel) | `restless-load`, `hot-shard` (large) |
-//! | The moves improve the balance of the clients' real load, and a steady load comes to rest | [`skewed`] | `shifting-load`, `rebalancing` (both large) |
+//! | The moves improve the balance of the clients' real load, and a steady load converges | [`skewed`](testing::workload::skewed) | `shifting-load`, `rebalancing` (both large) |
 //! | Clients need the controller only for shards that have moved, and need no group that has left | [`checks::ClientRules`](testing::checks::ClientRules), `[expect]` | `controller-down`, `stale-cache`, `retired-group` |
 //! | A move is prompt, and needs only majorities of its two groups once both have adopted it | `[expect]` | `prompt-move`, `partial-handover`, `move-without-controller` |
 //! | Shards that do not move are served as before while another one moves | [`workload::steady`](testing::workload::steady) | `large-shard` (large) |
 //! | Waiting fills neither the network nor the logs | `[expect]` | `idle` |
-//! | When all is healed, each client completes operations, and each group comes to the latest configuration, reports in it, and holds only what it owns | [`workload::settle`](testing::workload::settle), [`checks::HeldOnce`](testing::checks::HeldOnce) | `disks`, `members`, `far-apart` |
+//! | After the faults have healed, each client completes operations, and each group reaches the latest configuration, reports in it, and holds only what it owns | [`workload::settle`](testing::workload::settle), [`checks::HeldOnce`](testing::checks::HeldOnce) | `disks`, `members`, `far-apart` |
 //! | The state of all replicas of a group is the same, and a snapshot has all of it | [`raft::testing::checks::SameState`], trial snapshots | `snapshots` |
 //!
 //! It is not promised that an operation on a shard succeeds while it moves: clients wait
@@ -56,10 +56,10 @@
 //!
 //! # Limits
 //!
-//! There are no operations on several keys. The controller keeps all configurations. If a group crashes for good, its
-//! shards stay with it. Only leaders report load, so reads that followers answer do not count. Load moves no shard that
-//! has less than 4% of the mean load of a group. A client whose wall clock is behind by more than the life of a session
-//! may hear "unknown" for a new command.
+//! There are no operations on several keys. The controller keeps all configurations. If a group crashes permanently,
+//! its shards stay with it. Only leaders report load, so reads that followers answer do not count. Load moves no shard
+//! that has less than 4% of the mean load of a group. A client whose wall clock is behind by more than the life of a
+//! session may get "unknown" for a new command.
 //!
 //! # Sources
 //!
@@ -89,10 +89,10 @@ pub type Gid = u16;
 /// The number of a shard, from 0.
 pub type ShardId = u16;
 
-/// The id of a client, unique over the run. A shard knows a [`session`] by this id.
+/// The id of a client, unique over the run. It identifies the client's [`session`] on a shard.
 pub type ClientId = u64;
 
-/// The shard of a key, of so many shards.
+/// The shard of a key, among `shards` shards.
 pub fn shard_of(key: &str, shards: ShardId) -> ShardId {
     (XxHash3_64::oneshot(key.as_bytes()) % u64::from(shards.max(1))) as ShardId
 }

@@ -1,9 +1,9 @@
-//! Balancing by load: which shard to move where, from what groups report.
+//! Load balancing: which shard to move to which group, based on the groups' reports.
 //!
 //! After the weighted-move algorithm of Adya et al., "Slicer: Auto-Sharding for Datacenter Applications", OSDI 2016,
 //! section 4.4.1: the move that helps most, within a budget of moves.
 //!
-//! Reports of a steady load vary by chance, so a load near a threshold crosses the threshold sooner or later. Shards
+//! Reports of a steady load are noisy, so a load near a threshold crosses the threshold sooner or later. Shards
 //! therefore move in *rounds*, with hysteresis: only a large imbalance begins a round, and the round also makes the
 //! moves that help a little. It leaves the load far from every threshold that begins the next round.
 
@@ -18,16 +18,16 @@ use sim::planted;
 use crate::config::Config;
 use crate::{Gid, ShardId};
 
-/// When the controller moves shards by load. All its replicas must be given the same.
+/// When the controller moves shards by load. It must be the same at all replicas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Policy {
-    /// The most moves within a minute of the log's time; 0 switches balancing by load off.
+    /// The most moves within a minute of the log time; 0 switches load balancing off.
     pub moves_per_minute: usize,
-    /// No round begins unless a group has so many hundredths of the mean load by weight.
+    /// No round begins unless a group's load reaches this percentage of the weighted mean.
     pub hysteresis_percent: u64,
 }
 
-/// The conditions of a move, each in hundredths of the mean load by weight.
+/// The conditions of a move, each in percent of the mean load by weight.
 #[derive(Clone, Copy)]
 struct Thresholds {
     /// The least load of the sender.
@@ -49,13 +49,14 @@ impl Policy {
     }
 }
 
-/// The length of a round, from its first move. Later moves do not prolong the round: each could follow from chance.
+/// The length of a round, from its first move. Later moves do not prolong the round: each could be due to noise.
 const ROUND: Duration = Duration::from_secs(30);
 
-/// A rate is the mean of about so many reports: fewer would make the controller follow chance, more would make it slow.
+/// A rate is a moving average over about this many reports: fewer would make the controller follow noise, more would
+/// make it slow.
 const REPORTS: u64 = 16;
 
-/// The reports of a shard before its rate is believed.
+/// The number of reports that the rate of a shard needs before it is used.
 const ENOUGH: u64 = 8;
 
 /// What a group reports: the operations that it served on each shard, and over which time.
@@ -63,7 +64,7 @@ const ENOUGH: u64 = 8;
 pub struct Report {
     /// The group.
     pub gid: Gid,
-    /// The configuration that the group had adopted, with all of its shards handed over and installed.
+    /// The configuration that the group had adopted, if all of its migrations were complete.
     pub config: Option<u64>,
     /// Over how long, in milliseconds.
     pub millis: u64,
@@ -75,11 +76,11 @@ pub struct Report {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Loads {
     rates: Map<ShardId, Rate>,
-    /// The configuration in which each group last reported, if nothing was on its way then.
+    /// The configuration in which each group last reported, if no shard was migrating then.
     settled: Map<Gid, Option<u64>>,
-    /// When shards were moved for their load, within the last minute, in the log's time.
+    /// When shards were moved for their load, within the last minute, in the log time.
     moved: VecDeque<Duration>,
-    /// The end of the latest round, in the log's time.
+    /// The end of the latest round, in the log time.
     round_ends: Duration,
 }
 
@@ -128,9 +129,9 @@ impl Loads {
         self.rates.get(&shard).map_or(0, |rate| rate.mean)
     }
 
-    /// The move that helps most, if one is worth it: all groups have settled in this configuration, the budget allows
-    /// it, one group has much more load than the mean, and the move makes the busier of the two groups less busy by
-    /// enough.
+    /// The move that helps most, if these conditions hold: all groups have settled in this configuration, the budget
+    /// allows it, one group has much more load than the mean, and the move makes the busier of the two groups less busy
+    /// by enough.
     pub fn best_move(&self, config: &Config, policy: Policy, now: Duration) -> Option<(ShardId, Gid)> {
         let recent = self.moved.iter().filter(|at| now.saturating_sub(**at) < Duration::from_secs(60)).count();
         if recent >= policy.moves_per_minute && !planted!("shardkv.moves-without-bound") {

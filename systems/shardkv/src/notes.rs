@@ -1,5 +1,5 @@
-//! What servers, clients and operators show to the reference models in [`checks`](super::testing::checks). These are
-//! [notes](sim::event::note), so they are in no trace.
+//! What servers, clients and operators report to the metrics and to the reference models in
+//! [`checks`](super::testing::checks). These are [notes](sim::event::note), so they are in no trace.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -38,7 +38,7 @@ pub(crate) struct ControllerStep {
     pub made: Option<Config>,
 }
 
-/// The controller's leader looks whether a move by load is worth it.
+/// The controller's leader has checked whether load balancing should move a shard.
 #[derive(Default)]
 pub(crate) struct BalanceChecked {
     /// The last applied entry.
@@ -46,14 +46,14 @@ pub(crate) struct BalanceChecked {
     pub is_due: bool,
     /// The rate of each shard.
     pub rates: Vec<u64>,
-    /// The move that this state would make, now and at later moments of the log's time. So a short run tests rounds and
+    /// The move that this state would make, now and at later moments of the log time. So a short run tests rounds and
     /// the budget.
     pub moves: Vec<(Duration, Option<(ShardId, Gid)>)>,
     /// The answers of this state to some queries.
     pub answers: Vec<(controller::Query, controller::Answer)>,
 }
 
-/// A leader sends a part of a shard, at this moment of its log's time.
+/// A leader sends a chunk of a shard, at this moment of its log time.
 pub(crate) struct Sending(pub Duration);
 
 /// A new leader begins to count its load, at this time of its clock.
@@ -70,11 +70,11 @@ pub(crate) struct Reporting {
 
 /// A step of a client.
 pub(crate) enum ClientStep {
-    /// A clerk has taken this id.
+    /// A client has taken this id.
     Created(ClientId),
-    /// A clerk looks for an owner, and has the configuration of this number.
+    /// A client looks for an owner, and has the configuration of this number.
     Routes { client: ClientId, config: u64 },
-    /// A clerk has numbered a command, at these times of its clocks.
+    /// A client has numbered a command, at these times of its clocks.
     Numbered { client: ClientId, number: u64, wall_us: i128, now: Instant },
     /// An operation has returned. `is_early`: before its deadline.
     Returned { client: ClientId, result: Result<StoreRet, OpError>, is_early: bool },
@@ -94,17 +94,17 @@ pub(crate) struct Begun(pub u64);
 /// A replica executes a command, in the entry that it reports next as applied.
 pub(crate) struct Executes(pub u64);
 
-/// Which command: a hash, since the id of a client and the number of its command do not fit into one number.
+/// The key of a command: a hash, since the id of a client and the number of its command do not fit into one number.
 fn key(client: ClientId, number: u64) -> u64 {
     XxHash3_64::oneshot_with_seed(number, &client.to_le_bytes())
 }
 
-/// Says that a client begins a command.
+/// Notes that a client begins a command.
 pub(crate) fn begun(client: ClientId, number: u64) {
     note(Begun(key(client, number)));
 }
 
-/// Says that a replica executes a command.
+/// Notes that a replica executes a command.
 pub(crate) fn executed(client: ClientId, number: u64) {
     note(Executes(key(client, number)));
 }

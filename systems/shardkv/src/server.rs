@@ -30,14 +30,14 @@ pub async fn boot_controller(params: Rc<Params>) {
     service::run(options(&params, "controller"), initial, PORT, started).await;
 }
 
-/// Whenever this replica leads, it looks again and again whether a move by load is worth it.
+/// Whenever this replica leads, it periodically checks whether load balancing should move a shard.
 async fn balance(replica: Replica<Controller>) {
     let work = async || {
         loop {
             time::sleep(controller::BALANCE).await;
             let is_due = replica.peek(|state| state.state().is_move_due(state.now()));
             replica.peek(|state| state.state().audit(replica.applied(), state.now(), is_due));
-            // An entry without need would only make the log longer.
+            // A needless entry would only make the log longer.
             if is_due {
                 let _ = replica.submit(rsm::Request::Command(controller::Command::Balance)).await;
             }
@@ -46,7 +46,7 @@ async fn balance(replica: Replica<Controller>) {
     replica.while_leading(work).await;
 }
 
-/// Runs a server of a group. The leader adopts configurations, hands shards over, and reports the group's load.
+/// Runs a server of a group. The leader adopts configurations, migrates shards, and reports the group's load.
 pub async fn boot_shard(params: Rc<Params>) {
     serve_shards(params, |_| ()).await;
 }

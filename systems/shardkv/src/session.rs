@@ -1,12 +1,12 @@
 //! Sessions: a command is executed at most once, whichever groups own its shard.
 //!
 //! A shard has one session for each client, with the highest executed number and its reply. A session begins with the
-//! client's first command on the shard, so it costs no entry of the log. A shard must then tell a first command from a
-//! late duplicate whose session has expired. It keeps a *floor*, the highest number of any ended session, and only a
-//! command above the floor begins a session.
+//! client's first command on the shard, so it costs no entry of the log. A shard must then distinguish a first command
+//! from a late duplicate whose session has expired. It keeps a low-water mark, the *floor*: the highest number of any
+//! expired session, and only a command above the floor begins a session.
 //!
 //! The floor is shared by all clients, so they number their commands by their wall clocks. Safety does not depend on
-//! clocks. A client whose clock is too far behind hears "unknown" for a command, and continues above the numbers of
+//! clocks. A client whose clock is too far behind gets "unknown" for a command, and continues above the numbers of
 //! that shard.
 //!
 //! Source: Liskov, Shrira and Wroclawski, "Efficient At-Most-Once Messages Based on Synchronized Clocks", TOCS 1991.
@@ -56,8 +56,8 @@ impl Numbers {
     }
 }
 
-/// A session on its way to another group. Each group has a time of its own, so the idle time replaces the time of the
-/// last use.
+/// A session that migrates to another group. Each group has a time of its own, so the idle time replaces the time of
+/// the last use.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Moved {
     pub client: ClientId,
@@ -65,7 +65,7 @@ pub(super) struct Moved {
     latest: Option<Latest<Reply>>,
 }
 
-/// The sessions of a shard. All times are the log's time of the group that holds the shard.
+/// The sessions of a shard. All times are the log time of the group that holds the shard.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Sessions {
     table: SessionTable<Duration, Reply>,
@@ -145,7 +145,7 @@ impl Sessions {
         }
         for Moved { client, idle, latest } in sessions {
             if self.table.get(client).is_none_or(|here| number_of(here.latest.as_ref()) < number_of(latest.as_ref())) {
-                // The time cannot go back beyond the beginning of this log: the session may end late, and never early.
+                // Log time is never negative, so the session may expire late, and never early.
                 self.table.insert(client, Session { used: now.saturating_sub(idle), latest });
             }
         }

@@ -13,26 +13,26 @@ use crate::events::SessionEnded;
 use crate::session::{Moved, Sessions};
 use crate::{ClientId, ShardId};
 
-/// How much a shard may hold. All replicas of all groups must be given the same.
+/// The limits of a shard. They must be the same at all replicas of all groups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Limits {
-    /// Of keys and values.
+    /// The limits of keys and values.
     pub store: store::Limits,
-    /// A session ends when no command of it came for so long, in the log's time of the groups that own the shard.
+    /// A session expires when it has been idle for this long, in the log time of the groups that own the shard.
     pub idle: Duration,
-    /// When a shard has more sessions than this, the one that was used least recently ends.
+    /// When a shard has more sessions than this, the least recently used one expires.
     pub sessions: usize,
 }
 
-/// What came of a command.
+/// The outcome of a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// It is executed, now for the first time.
     Executed(store::Reply),
     /// It was executed before, and this was the reply.
     Repeated(store::Reply),
-    /// It is not executed now, but may have been: its session has ended, or a later command of its client was executed.
-    /// The shard has executed no number above this one.
+    /// It is not executed now, but may have been: its session has expired, or a later command of its client was
+    /// executed. The shard has executed no number above this one.
     Stale(u64),
 }
 
@@ -53,18 +53,18 @@ pub enum Cursor {
 }
 
 impl Cursor {
-    /// Where nothing has been sent.
+    /// The start of a migration.
     pub const START: Cursor = Cursor::Session(None);
 }
 
-/// A part of a shard's contents.
+/// A chunk of a shard's contents.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Chunk {
     pub(super) sessions: Vec<Moved>,
     /// The floor of the sessions.
     floor: u64,
     pub(super) pairs: Vec<(String, String)>,
-    /// The log's time at the sender.
+    /// The log time at the sender.
     pub sent: Duration,
     /// Where the next one begins; `None` if this is the last.
     pub next: Option<Cursor>,
@@ -77,11 +77,11 @@ impl Chunk {
     }
 }
 
-/// What a session takes in a chunk, about.
+/// The approximate size of a session in a chunk, in bytes.
 pub(super) const SESSION_BYTES: usize = 32;
 
 impl Shard {
-    /// An empty one.
+    /// An empty shard.
     pub fn new(limits: Limits) -> Shard {
         Shard { store: Store::new(limits.store), sessions: Sessions::default() }
     }
@@ -130,7 +130,7 @@ impl Shard {
         outcome
     }
 
-    /// Ends the sessions of which no command came for too long. `shard` is the number of this shard.
+    /// Expires the idle sessions. `shard` is the number of this shard.
     pub fn end_idle(&mut self, at: &At, shard: ShardId, limits: Limits) {
         while let Some((client, idle)) = self.sessions.oldest(at.now)
             && idle > limits.idle
@@ -152,7 +152,7 @@ impl Shard {
         self.store.digest() ^ self.sessions.hash()
     }
 
-    /// The contents from `from` on, as many as fit into so many bytes, and at least one session or key if there are
+    /// The contents from `from` on, as many as fit into `bytes`, and at least one session or key if there are
     /// any.
     pub fn chunk(&self, from: &Cursor, bytes: usize, now: Duration) -> Chunk {
         let (mut chunk, mut left) = (Chunk { sent: now, floor: self.sessions.floor(), ..Chunk::default() }, bytes);
@@ -185,7 +185,7 @@ impl Shard {
         chunk
     }
 
-    /// Adds what another group sent.
+    /// Adds a chunk from another group.
     pub fn install(&mut self, chunk: Chunk, now: Duration) {
         self.sessions.merge(chunk.sessions, chunk.floor, now);
         for (key, value) in chunk.pairs {

@@ -1,8 +1,8 @@
-//! What the leader of a group does besides answering clients: it adopts configurations, hands over the shards that its
-//! group gives up, and reports the group's load.
+//! What the leader of a group does besides answering clients: it adopts configurations, migrates the shards that its
+//! group no longer owns, and reports the group's load.
 //!
-//! Nothing here decides anything: each step is a command, which is judged where it is applied. So a leader may stop
-//! anywhere, two may act at once, and a step may be repeated.
+//! Each step is an idempotent command, which is validated when it is applied. So a leader may stop at any point, two
+//! leaders may act at once, and a step may be repeated.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -20,10 +20,10 @@ use crate::notes::{Counting, Reporting, Sending};
 use crate::shard::Cursor;
 use crate::{Gid, Params, ShardId, controller, group, groups};
 
-/// How long one step may take before it is begun again.
+/// The timeout of one step, after which it is retried.
 const STEP: Duration = Duration::from_secs(2);
 
-/// Adopts configurations and hands shards over, whenever this replica leads.
+/// Adopts configurations and migrates shards, whenever this replica leads.
 pub(super) async fn move_shards(params: Rc<Params>, replica: Replica<Group>) {
     replica.while_leading(async || follow(&params, &replica).await).await;
 }
@@ -34,7 +34,7 @@ pub(super) async fn report_load(params: Rc<Params>, gid: Gid, replica: Replica<G
     replica.while_leading(async || report(&params, gid, &replica).await).await;
 }
 
-/// Adopts one configuration after another, and hands over what each takes away.
+/// Adopts one configuration after another, and migrates the shards that each takes away.
 async fn follow(params: &Rc<Params>, replica: &Replica<Group>) {
     let mut controller = groups::controller_client(params);
     loop {
@@ -78,10 +78,10 @@ async fn submit(replica: &Replica<Group>, command: group::Command) -> Option<Rep
     }
 }
 
-/// How many shards are handed over to one group at once.
+/// The number of concurrent migrations to one group.
 const LANES: usize = 4;
 
-/// Hands all these shards over: to several groups at once, and to each group a few shards at once.
+/// Migrates these shards: to several groups at once, and to each group a few shards at once.
 async fn migrate_all(params: &Rc<Params>, replica: &Replica<Group>, leaving: Vec<(ShardId, Gid)>) {
     let config = replica.peek(|state| state.state().config().number);
     let mut lanes: Map<(Gid, usize), Vec<ShardId>> = Map::new();
@@ -100,8 +100,8 @@ async fn migrate_all(params: &Rc<Params>, replica: &Replica<Group>, leaving: Vec
     tasks.join().await;
 }
 
-/// Sends a shard to its new owner until that has all of it, and then deletes it here. Begins where the new owner is,
-/// which may have parts of it from an earlier leader.
+/// Sends a shard to its new owner until that has all of it, and then deletes it here. Resumes at the cursor of the new
+/// owner, which may have chunks from an earlier leader.
 async fn migrate(params: &Params, replica: &Replica<Group>, config: u64, shard: ShardId, to: Gid) {
     let Some(mut client) = groups::group_client(params, to) else { return };
     let mut progress = None;
@@ -125,7 +125,7 @@ async fn migrate(params: &Params, replica: &Replica<Group>, config: u64, shard: 
     submit(replica, group::Command::Forget { config, shard }).await;
 }
 
-/// Sends the part that begins there. How far the new owner is then; none if it does not say.
+/// Sends the chunk that begins at `from`. Returns the new owner's progress; `None` without a reply.
 async fn send(
     params: &Params,
     replica: &Replica<Group>,
@@ -150,7 +150,7 @@ async fn send(
     }
 }
 
-/// How far the shard has arrived, by the state that its new owner has applied.
+/// The progress of a migration, by the state that its new owner has applied.
 async fn arrived(client: &mut rsm::Client<Group>, config: u64, shard: ShardId) -> Option<Progress> {
     match client.query(Query::Progress(config, shard), time::now() + STEP).await {
         Ok(Answer::Progress(progress)) => Some(progress),
@@ -158,7 +158,7 @@ async fn arrived(client: &mut rsm::Client<Group>, config: u64, shard: ShardId) -
     }
 }
 
-/// Reports to the controller, again and again, how many operations this server has served on each shard. A report whose
+/// Periodically reports to the controller how many operations this server has served on each shard. A report whose
 /// outcome is unknown is not repeated: its operations may have been counted.
 async fn report(params: &Params, gid: Gid, replica: &Replica<Group>) {
     let mut controller = groups::controller_client(params);
@@ -167,7 +167,7 @@ async fn report(params: &Params, gid: Gid, replica: &Replica<Group>) {
     note(Counting(time::now()));
     loop {
         let pause = Duration::from_millis(params.report_ms);
-        // Leaders that were elected together do not report together for ever.
+        // Jitter keeps leaders that were elected together from reporting together.
         time::sleep(pause + rand::duration(Duration::ZERO, pause / 10)).await;
         let ops = LOAD.with(|load| std::mem::take(&mut *load.borrow_mut()));
         let millis = (time::now().duration_since(since).as_millis() as u64).max(1);

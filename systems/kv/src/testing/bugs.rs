@@ -1,5 +1,5 @@
-//! The known bugs, the oracles that may report them, and the scenarios that find them: those of the store itself, and
-//! those of `rsm`, which is shown by this system.
+//! The planted bugs, the oracles that may report them, and the scenarios that find them: those of the store itself, and
+//! those of `rsm`, which this system tests.
 
 use sim::{Manifest, System};
 
@@ -11,7 +11,7 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
 }
 
 fn rsm<S: System>(m: &mut Manifest<S>) {
-    // Executed once.
+    // At-most-once execution.
     m.planted("rsm.executes-again")
         .breaks(["session-rules", "linearizable"])
         .found_by("one-key", 15)

@@ -1,8 +1,8 @@
-//! What every system needs for its clients, so that no system writes it again.
+//! Building blocks for the clients of every system.
 //!
 //! | module | contents |
 //! |---|---|
-//! | [`session`] | numbered requests, and the table by which a server recognises a repeated request |
+//! | [`session`] | request ids, and the client table by which a server detects duplicates |
 //! | [`retry`] | retries until a deadline, and the choice of the next server |
 //! | [`tasks`] | tasks that end with their owner |
 //! | [`workload`] | the arguments of workloads, and their pace |

@@ -11,7 +11,7 @@ use std::time::Duration;
 use sim::time::Instant;
 use sim::{Addr, rand, rpc, time};
 
-/// The pause between two attempts.
+/// The pause between two attempts, with or without jitter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pause {
     /// A fixed time.
@@ -65,25 +65,25 @@ pub async fn retry<T>(deadline: Instant, pause: Pause, mut attempt: impl AsyncFn
     None
 }
 
-/// How long a client waits for a reply. The time doubles, at most three times, whenever as many requests in a row had
-/// no reply as there are servers: then they are slow rather than down, and a fixed time would never get the reply of a
-/// service that takes a little longer.
+/// A request timeout with exponential backoff. The timeout doubles, at most three times, whenever as many requests in a
+/// row have timed out as there are servers. The servers are then slow rather than down, and a fixed timeout would never
+/// get a reply.
 ///
-/// A slow leader may also hide among followers that refuse at once. So the time doubles as well with every 16th refusal
-/// that follows a silence, until a request is served: see [`Backoff::record`].
+/// A slow leader may also hide among followers that refuse at once. So the timeout also doubles with every 16th refusal
+/// that follows a timeout, until a request is served: see [`Backoff::record`].
 #[derive(Clone, Debug)]
 pub struct Backoff {
     first: Duration,
     servers: u32,
-    /// How many requests had no reply since the last one that had.
+    /// The number of timeouts since the last reply.
     silent: u32,
-    /// Whether the last reply ended a silence, and how many refusals have done so since a request was served.
+    /// Whether the last reply followed a timeout, and how many refusals have done so since a request was served.
     ended_silence: bool,
     interruptions: u32,
 }
 
 impl Backoff {
-    /// Waits this long at first for so many servers, of which there is at least one.
+    /// Starts with the timeout `first`, for a group of at least one server.
     pub fn new(first: Duration, servers: usize) -> Backoff {
         Backoff { first, servers: servers as u32, silent: 0, ended_silence: false, interruptions: 0 }
     }
@@ -101,7 +101,7 @@ impl Backoff {
         reply
     }
 
-    /// Says whether the last call was served. This is for services whose servers may refuse a request.
+    /// Records whether the last call was served. This is for services whose servers may refuse a request.
     pub fn record(&mut self, is_served: bool) {
         self.interruptions = if is_served { 0 } else { self.interruptions + u32::from(self.ended_silence) };
     }
@@ -162,7 +162,7 @@ impl Route {
         self.next = named.filter(|named| *named != self.next).unwrap_or_else(|| self.random());
     }
 
-    /// Chooses a server after a request without a reply: by default a random one, since any server may know the leader.
+    /// Fails over after a timeout, to another server: by default a random one, since any server may know the leader.
     pub fn anywhere(&mut self) {
         self.next = if self.is_round_robin { (self.next + 1) % self.servers.len() } else { self.random() };
     }

@@ -1,11 +1,11 @@
-//! Client sessions: a request that is sent twice is executed once.
+//! Client sessions: at-most-once execution of requests that are retried or duplicated.
 //!
 //! A client has one request in progress, and numbers its requests. A server keeps the latest request of each session
-//! with its reply ([`Replies`]). So it distinguishes new requests, repeated ones, and those that a later request has
-//! overtaken (the client table of Liskov and Cowling, "Viewstamped Replication Revisited", section 4). The table is
-//! part of a server's state: it is replicated, transferred and recovered together with the state.
+//! with its reply ([`Replies`]). So it distinguishes new requests, duplicates and stale requests (the client table of
+//! Liskov and Cowling, "Viewstamped Replication Revisited", section 4). The table is part of a server's state: it is
+//! replicated, transferred and recovered together with the state.
 //!
-//! These sessions begin without a server: [`Session::begin`] makes a unique name. They never end, which suits short
+//! These sessions begin without a server: [`Session::begin`] makes a unique id. They never expire, which suits short
 //! runs with few clients. Sessions that expire need a replicated log and its time, and are in the library `rsm`.
 
 use std::cell::Cell;
@@ -19,7 +19,7 @@ sim::node_local! {
     static BEGUN: Cell<u32> = Cell::new(0);
 }
 
-/// The name of a session.
+/// The id of a session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Session {
     /// The client's node.
@@ -31,7 +31,7 @@ pub struct Session {
 }
 
 impl Session {
-    /// Begins a session of the running client. No other session has the same name, including those of earlier
+    /// Begins a session of the running client. No other session has the same id, including those of earlier
     /// incarnations.
     pub fn begin() -> Session {
         let nth = BEGUN.with(|begun| begun.replace(begun.get() + 1));
@@ -39,7 +39,7 @@ impl Session {
     }
 }
 
-/// The name of a request.
+/// The id of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct RequestId {
     /// The session of the request.
@@ -48,7 +48,7 @@ pub struct RequestId {
     pub number: u64,
 }
 
-/// The client's side of a session, which names its requests.
+/// The client's side of a session, which numbers its requests.
 #[derive(Debug)]
 pub struct Requests {
     last: RequestId,
@@ -60,7 +60,7 @@ impl Requests {
         Requests { last: RequestId { session: Session::begin(), number: 0 } }
     }
 
-    /// Returns the name of the next request. The previous request must have ended, since the server forgets its reply
+    /// Returns the id of the next request. The previous request must have ended, since the server forgets its reply
     /// when the next request arrives.
     pub fn next_id(&mut self) -> RequestId {
         self.last.number += 1;
@@ -73,7 +73,7 @@ impl Requests {
 pub enum Seen<R> {
     /// The request is later than all others of its session.
     New,
-    /// The request is the latest of its session. It was executed, with this reply.
+    /// A duplicate of the session's latest request, which was executed, with this reply.
     Answered(R),
     /// A later request of the session was executed. The request must not be executed, and no client waits for a reply.
     Stale,
@@ -115,7 +115,7 @@ impl<R> Latest<R> {
     }
 }
 
-/// The server's side of all sessions: the latest request of each, and its reply.
+/// The client table: the latest request of each session, and its reply.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Replies<R>(Map<Session, Latest<R>>);
 

@@ -7,9 +7,9 @@ use sim::{Client, node, rand, time};
 /// The pace of a client. Arguments of a workload include it as three of their keys: see [`args!`](crate::args).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pace {
-    /// The least and the most time between operations, in milliseconds.
+    /// The think time between operations: minimum and maximum, in milliseconds.
     pub think_ms: (u64, u64),
-    /// An operation is given up after this many milliseconds.
+    /// The timeout of an operation, in milliseconds.
     pub deadline_ms: u64,
     /// The number of operations of a client; 0 is unlimited.
     pub ops: u64,
@@ -52,12 +52,12 @@ crate::args! {
     pub struct ReadAll {
         /// How many keys there are.
         keys: u64 = 3,
-        /// After this many milliseconds a read is given up.
+        /// The timeout of a read, in milliseconds.
         deadline_ms: u64 = 10_000,
     }
 }
 
-/// Numbers that are drawn by Zipf's law.
+/// A Zipf distribution.
 ///
 /// ```
 /// use kit::workload::Zipf;
@@ -82,7 +82,7 @@ impl Zipf {
     /// The weight of the number 0.
     const HEAVIEST: u64 = 1_000_000;
 
-    /// Numbers below `count`, of which there is at least one. The exponent 0 makes all alike.
+    /// Numbers below `count`, of which there is at least one. The exponent 0 makes the distribution uniform.
     pub fn new(count: u64, exponent: u32) -> Zipf {
         let mut sum = 0;
         let weight = |rank: u64| (Zipf::HEAVIEST / (rank + 1).saturating_pow(exponent)).max(1);
@@ -135,9 +135,9 @@ macro_rules! args {
             $(#[$meta])*
             pub struct $name {
                 $($(#[$doc])* $field: $type = $default,)*
-                /// The least and the most time between operations, in milliseconds.
+                /// The think time between operations: minimum and maximum, in milliseconds.
                 think_ms: (u64, u64) = $think,
-                /// An operation is given up after this many milliseconds.
+                /// The timeout of an operation, in milliseconds.
                 deadline_ms: u64 = $deadline,
                 /// The number of operations of a client; 0 is unlimited.
                 ops: u64 = 0,

@@ -64,27 +64,27 @@ pub struct ReadReady {
     pub index: Option<Index>,
 }
 
-/// A request to the driver: read this part of a snapshot and pass it to [`Core::send_chunk`].
+/// A request to the driver: read this chunk of a snapshot and pass it to [`Core::send_chunk`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ChunkWanted {
     /// The receiver.
     pub to: Id,
     /// The last entry that the snapshot includes.
     pub last: Position,
-    /// The first byte of the part.
+    /// The first byte of the chunk.
     pub offset: u64,
 }
 
-/// A received part of a snapshot. The driver stores it, then calls [`Core::stored_chunk`].
+/// A received chunk of a snapshot. The driver stores it, then calls [`Core::stored_chunk`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoreChunk {
     /// The snapshot's metadata.
     pub meta: SnapshotMeta,
-    /// The first byte of the part.
+    /// The first byte of the chunk.
     pub offset: u64,
-    /// The bytes of the part.
+    /// The bytes of the chunk.
     pub data: Bytes,
-    /// True for the last part. The driver then makes the snapshot durable and calls [`Core::installed`].
+    /// True for the last chunk. The driver then makes the snapshot durable and calls [`Core::installed`].
     pub done: bool,
 }
 
@@ -99,9 +99,9 @@ pub struct Output {
     pub committed: Vec<Entry>,
     /// Results of read-index requests.
     pub reads: Vec<ReadReady>,
-    /// Parts of snapshots to read and send.
+    /// Chunks of snapshots to read and send.
     pub wanted: Vec<ChunkWanted>,
-    /// Parts of snapshots to store.
+    /// Chunks of snapshots to store.
     pub store: Vec<StoreChunk>,
 }
 
@@ -274,7 +274,7 @@ impl Core {
     pub fn step(&mut self, message: Message) {
         let Message { from, term, body, .. } = message;
         match body {
-            // A pre-vote and its granting name a term that the sender has not entered.
+            // A pre-vote and a granted reply to it carry a term that the sender has not entered.
             Body::PreVote { last } => return self.on_pre_vote(from, term, last),
             Body::PreVoteReply { granted: true } if term > self.term => {
                 return self.on_pre_vote_reply(from, term, true);
@@ -362,7 +362,7 @@ impl Core {
         self.timer_reset_at = self.now;
         let election = self.config.election_ticks;
         self.election_timeout = election + (self.draws)(election);
-        // Each bound of the election timeout is a value like any other.
+        // Both bounds are legal timeouts, and rarely drawn.
         if buggify!("raft.shortest-election-timeout") {
             self.election_timeout = election;
         }
@@ -412,7 +412,8 @@ impl Core {
         self.persisted_state != self.hard_state() || self.log.has_unwritten()
     }
 
-    /// Whether [`Core::output`] would certainly return nothing. Most ticks are such, and this is much cheaper.
+    /// Whether [`Core::output`] would certainly return nothing. This holds after most ticks, and is much cheaper to
+    /// test.
     pub fn is_idle(&self) -> bool {
         self.output.is_empty()
             && !self.is_unsaved()

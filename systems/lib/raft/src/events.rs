@@ -1,4 +1,4 @@
-//! The events that servers of every system on Raft report. [`super::testing::checks`] judges them.
+//! The events that servers of every system on Raft report. [`super::testing::checks`] checks them.
 
 use std::rc::Rc;
 

@@ -26,7 +26,7 @@ pub struct Leader {
     /// The index of the first entry of this leader's term. The leader knows the commit index once this entry is
     /// committed.
     pub(super) term_start: Index,
-    /// The target of a leadership transfer, and the tick at which the transfer is given up.
+    /// The target of a leadership transfer, and the tick at which the transfer is aborted.
     pub(super) transfer: Option<(Id, u64)>,
     /// Whether a `TimeoutNow` was sent in this term. The message may arrive at any later time, and the election that it
     /// causes ignores leader leases. So this leader has no lease for the rest of its term.
@@ -109,7 +109,7 @@ impl Core {
     }
 
     /// Starts a leadership transfer: sends `TimeoutNow` to the voter `to` once that server has the whole log (thesis,
-    /// section 3.10). During the transfer the leader rejects proposals and has no lease. The transfer is given up after
+    /// section 3.10). During the transfer the leader rejects proposals and has no lease. The transfer is aborted after
     /// [`election_ticks`](super::Config::election_ticks). Returns false if this server is not the leader, `to` is not
     /// another voter, or a transfer is in progress.
     pub fn transfer_leadership(&mut self, to: Id) -> bool {
@@ -234,7 +234,7 @@ impl Core {
         while leader.rounds.pop_front_if(|(_, at)| *at + keep < now).is_some() {}
         for of in leader.progress.values_mut() {
             of.resume();
-            // Takes the appends in flight for lost and sends the entries again.
+            // Treats the appends in flight as lost, and retransmits the entries.
             if of.state == ReplicationState::Replicate && buggify!("raft.needless-resend") {
                 of.become_probe(of.match_index + 1);
             }
@@ -260,8 +260,8 @@ impl Core {
         self.send(to, Body::AppendEntries { prev, entries: Vec::new(), commit, round });
     }
 
-    /// Sends the next entries, or requests the next part of the snapshot from the driver. Returns whether a message was
-    /// sent: there may be nothing to send, or the window of messages in flight may be full.
+    /// Sends the next entries, or requests the next chunk of the snapshot from the driver. Returns whether a message
+    /// was sent: there may be nothing to send, or the window of messages in flight may be full.
     fn send_append(&mut self, to: Id) -> bool {
         let last = self.log.last().index;
         let snapshot = self.log.snapshot().last;

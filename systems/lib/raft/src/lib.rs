@@ -6,7 +6,8 @@
 //!
 //! # Promises
 //!
-//! A check in lower case is an assertion `raft.NAME` of the driver's watch, which judges each step of each server.
+//! A check in lower case is an assertion `raft.NAME` of the driver's runtime monitor, which checks each step of each
+//! server.
 //!
 //! | promise | check | scenario |
 //! |---|---|---|
@@ -22,15 +23,16 @@
 //! | A transfer blocks proposals for one timeout at most | `transfer-ends`, `no-proposals-during-transfer` | `transfers` |
 //! | Appends and uncommitted commands keep their limits | `appends-are-limited`, `back-pressure-is-exact` | `swarm` |
 //!
-//! An empty disk looks the same on a new server and on a server that lost its disk, so the starter of the server must
+//! An empty disk looks the same on a new server and on a server that lost its disk, so whoever starts the server must
 //! tell the two apart ([`driver::EmptyDisk`]).
 //!
 //! # Modules
 //!
-//! [`message`] defines the RPCs, [`core`] the state machine of a server. The `impl Core` blocks are split by topic over
-//! `election`, `follower`, [`leader`], [`snapshot`] and [`read`]; they use [`log`], [`progress`], [`quorum`] and
-//! [`membership`]. [`driver`] adds a clock, a network and a disk. The other modules make a system under test of it:
-//! [`server`], [`workload`](testing::workload), the observed [`events`], and the [`checks`](testing::checks) and [`ordered`] that judge them.
+//! [`messages`] defines the RPCs, [`core`] the state machine of a server. The `impl Core` blocks are split by topic
+//! over `election`, `follower`, [`leader`], [`snapshot`] and [`read`]; they use [`log`], [`progress`], [`quorum`] and
+//! [`membership`]. [`driver`] adds a clock, a network and a disk. Servers report [`events`] and [`notes`], which the
+//! invariants in [`testing`] check. The system `raft` (in `systems/raft`) is the conformance test of this library, and
+//! has the scenarios that the table names.
 //!
 //! # From the paper to the code
 //!
@@ -45,7 +47,7 @@
 //! | section 5.4, safety | `election` (5.4.1); `Core::advance_commit_index` in [`leader`] (5.4.2) |
 //! | section 6, membership changes | [`membership`], [`quorum::Joint`], [`leader`] |
 //! | section 7 and Figure 13, InstallSnapshot RPC | [`snapshot`], [`log::Log::install`] |
-//! | section 8, client interaction | [`read`]; duplicates: [`rsm`] |
+//! | section 8, client interaction | [`read`]; duplicates: the library `rsm` |
 //! | thesis 3.10, leadership transfer | [`leader`] |
 //! | thesis 4.2.1, learners; 4.2.3, disruptive servers | [`membership`]; `Core::in_leader_lease` in `election` |
 //! | thesis 6.2, check-quorum; 6.4, ReadIndex and leases | [`leader`]; [`read`] |
@@ -60,9 +62,9 @@
 //! - The leader pipelines appends ([`progress`]), so a reply says up to which index the logs agree. A follower holds an
 //!   append that overtook another one for a moment, instead of refusing it (`follower`).
 //! - Memberships change by joint consensus (section 6), one change at a time, and only after the leader has committed
-//!   an entry of its own term (checked by [`Quorums`](testing::checks::Quorums)). The same change adds, promotes and demotes
-//!   learners.
-//! - The receiver acknowledges each part of a snapshot, so a transfer resumes after lost messages or a change of
+//!   an entry of its own term (checked by [`Quorums`](testing::checks::Quorums)). The same change adds, promotes and
+//!   demotes learners.
+//! - The receiver acknowledges each chunk of a snapshot, so a transfer resumes after lost messages or a change of
 //!   leader.
 //! - [`Config`] can switch off pre-vote, check-quorum, leader stickiness, the new leader's empty entry, forwarding and
 //!   leases.

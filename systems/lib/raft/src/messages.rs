@@ -99,14 +99,14 @@ pub struct Message {
     pub from: Id,
     /// The receiver.
     pub to: Id,
-    /// The sender's term. A `PreVote` and its granting reply carry the term of the election that would follow.
+    /// The sender's term. A `PreVote` and a granted reply to it carry the term of the election that would follow.
     pub term: Term,
     /// The content.
     pub body: Body,
 }
 
 impl Message {
-    /// Lets this acknowledgement of appends stand for a later one to the same leader, too. Returns whether it does:
+    /// Coalesces a later acknowledgement to the same leader into this one. Returns whether it did:
     /// both must be acknowledgements.
     pub(super) fn acknowledges_with(&mut self, later: &Message) -> bool {
         if (self.to, self.term) != (later.to, later.term) {
@@ -168,15 +168,15 @@ pub enum Body {
         /// The round of the request; 0 if the request was of an earlier term.
         round: u64,
     },
-    /// The InstallSnapshot RPC: a part of a snapshot (Figure 13).
+    /// The InstallSnapshot RPC: a chunk of a snapshot (Figure 13).
     InstallSnapshot {
         /// The snapshot's metadata.
         meta: Box<SnapshotMeta>,
-        /// The first byte of the part.
+        /// The first byte of the chunk.
         offset: u64,
-        /// The bytes of the part.
+        /// The bytes of the chunk.
         data: Bytes,
-        /// Whether this is the last part.
+        /// Whether this is the last chunk.
         done: bool,
         /// The leader's heartbeat round.
         round: u64,

@@ -2,7 +2,7 @@
 
 use crate::{Index, Term};
 
-/// A server has told a client that its entry is applied, or that it never will be.
+/// A server has replied to a client that its entry is applied, or that it never will be.
 pub struct Settled {
     /// The index of the entry.
     pub index: Index,

@@ -15,13 +15,13 @@ pub enum ReplicationState {
     },
     /// The match is known: the leader pipelines messages without waiting for replies.
     Replicate,
-    /// The leader's log no longer has the entries that the server lacks: the leader sends a snapshot in parts.
+    /// The leader's log no longer has the entries that the server lacks: the leader sends a snapshot in chunks.
     Snapshot {
         /// The last entry that the snapshot includes.
         last: Position,
         /// The number of bytes that the server has acknowledged.
         offset: u64,
-        /// A part is in flight.
+        /// A chunk is in flight.
         awaiting_reply: bool,
     },
 }
@@ -79,7 +79,7 @@ impl Progress {
         self.inflight.is_empty()
     }
 
-    /// Whether an entry up to `last`, or the next part of the snapshot, is not sent yet.
+    /// Whether an entry up to `last`, or the next chunk of the snapshot, is not sent yet.
     pub fn lacks_entries(&self, last: Index) -> bool {
         self.next_index <= last || matches!(self.state, ReplicationState::Snapshot { awaiting_reply: false, .. })
     }
@@ -100,7 +100,7 @@ impl Progress {
         }
     }
 
-    /// Whether the appends in flight are counted exactly, and each of them had room when it was sent.
+    /// Whether the appends in flight are counted exactly, and each of them fitted the window when it was sent.
     pub(super) fn is_within_window(&self, config: &Config) -> bool {
         let bytes: usize = self.inflight.iter().map(|(_, bytes)| bytes).sum();
         bytes == self.inflight_bytes

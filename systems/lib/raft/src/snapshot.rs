@@ -1,5 +1,5 @@
 //! `InstallSnapshot` (section 7, Figure 13): snapshots for servers that lag behind the leader's log. The receiver
-//! acknowledges each part, and after an interruption the sender resumes at the last acknowledged byte.
+//! acknowledges each chunk, and after an interruption the sender resumes at the last acknowledged byte.
 
 use bytes::Bytes;
 use sim::{planted, reachable, sometimes};
@@ -15,9 +15,9 @@ pub struct Receiving {
     meta: SnapshotMeta,
     /// The number of bytes stored, from the first on.
     stored: u64,
-    /// The driver is storing a part.
+    /// The driver is storing a chunk.
     storing: bool,
-    /// The term and the round of the last part.
+    /// The term and the round of the last chunk.
     sent_in: (Term, u64),
 }
 
@@ -26,7 +26,7 @@ impl Receiving {
     /// reads that the leader has yet to begin. No leader waits for round 0.
     fn round(&self, term: Term) -> u64 {
         let (of, round) = self.sent_in;
-        sometimes!(of < term, "raft: the term changes while a part of a snapshot is stored");
+        sometimes!(of < term, "raft: the term changes while a chunk of a snapshot is stored");
         if of == term || planted!("raft.snapshot-reply-echoes-old-round") { round } else { 0 }
     }
 }
@@ -37,7 +37,7 @@ impl Core {
         self.log.compact(index);
     }
 
-    /// Sends a requested part of a snapshot. If `meta` is another snapshot than the requested one, the transfer starts
+    /// Sends a requested chunk of a snapshot. If `meta` is another snapshot than the requested one, the transfer starts
     /// over with that snapshot.
     pub fn send_chunk(&mut self, to: Id, meta: SnapshotMeta, offset: u64, data: Bytes, done: bool) {
         let Role::Leader(leader) = &mut self.role else { return };
@@ -62,7 +62,7 @@ impl Core {
         self.accept_leader(from);
         // A delayed message: installing an older snapshot would take the server back.
         if last.index <= self.log.commit_index() && !planted!("raft.stale-snapshot-taken") {
-            reachable!("raft: a part of a snapshot that the receiver no longer needs is ignored");
+            reachable!("raft: a chunk of a snapshot that the receiver no longer needs is ignored");
             return self
                 .send_after_sync(from, Body::InstallSnapshotReply { last, received: Received::Installed, round });
         }
@@ -79,13 +79,13 @@ impl Core {
             receiving.storing = true;
             self.output.store.push(chunk);
         } else {
-            reachable!("raft: a part of a snapshot arrives out of order");
+            reachable!("raft: a chunk of a snapshot arrives out of order");
             let received = Received::Bytes(receiving.stored);
             self.send_after_sync(from, Body::InstallSnapshotReply { last, received, round });
         }
     }
 
-    /// Reports that the driver has stored a part, and has `total` bytes of the snapshot from the first on.
+    /// Reports that the driver has stored a chunk, and has `total` bytes of the snapshot from the first on.
     pub fn stored_chunk(&mut self, last: Position, total: u64) {
         let Some(receiving) = self.receiving.as_mut().filter(|receiving| receiving.meta.last == last) else { return };
         receiving.storing = false;
@@ -120,9 +120,9 @@ impl Core {
         }
         match received {
             Received::Bytes(stored) => {
-                // Only progress triggers the next part at once. If every reply did, duplicated replies would multiply:
-                // each would trigger a part, and each part a reply. A receiver with fewer bytes than before has started
-                // over; the next heartbeat serves it.
+                // Only progress triggers the next chunk at once. If every reply did, duplicated replies would multiply:
+                // each would trigger a chunk, and each chunk a reply. A receiver with fewer bytes than before has
+                // started over; the next heartbeat serves it.
                 *awaiting_reply &= stored <= *offset;
                 *offset = stored;
             }

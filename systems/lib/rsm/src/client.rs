@@ -16,7 +16,7 @@ use crate::{PORT, StateMachine, notes, service};
 /// The timeouts of a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timeouts {
-    /// How long the client waits for a reply before it tries another server, at first: see [`Backoff`].
+    /// The initial timeout of an attempt, after which the client tries another server: see [`Backoff`].
     pub attempt: Duration,
     /// The longest pause between two attempts.
     pub pause: Duration,
@@ -130,7 +130,7 @@ impl<S: StateMachine> Client<S> {
     }
 
     /// Executes a command without a session, at least once. The request may be executed again later, so the state
-    /// machine must recognise it.
+    /// machine must detect duplicates.
     ///
     /// # Errors
     ///
@@ -157,7 +157,7 @@ impl<S: StateMachine> Client<S> {
         let _ = rpc::send::<Service<S>>(self.route.next(), &service::Request::Client(Request::Command(command)));
     }
 
-    /// Asks the leader a query.
+    /// Sends a query to the leader.
     ///
     /// # Errors
     ///
@@ -169,8 +169,8 @@ impl<S: StateMachine> Client<S> {
         self.end(answer.ok_or(OpError::Failed))
     }
 
-    /// Asks any server a query. The answer is as fresh as the leader's. With [`Reads::Log`](super::Reads::Log) only the
-    /// leader answers.
+    /// Sends a query to any server (a follower read). The answer is as fresh as the leader's. With
+    /// [`Reads::Log`](super::Reads::Log) only the leader answers.
     ///
     /// # Errors
     ///

@@ -1,4 +1,4 @@
-//! Several clients of one group, for requests that are under way at the same time.
+//! A pool of clients of one group, for concurrent requests.
 
 use std::cell::RefCell;
 

@@ -41,7 +41,7 @@ pub struct Stopped;
 
 impl<S: StateMachine> Replica<S> {
     /// Does `work` whenever this replica leads, once in each of its terms. When the replica loses leadership, `work` is
-    /// dropped where it stands. Returns when the replica has stopped. [`Leadership`] says what this promises.
+    /// cancelled. Returns when the replica has stopped. [`Leadership`] says what this promises.
     ///
     /// ```
     /// # use rsm::{Replica, StateMachine};

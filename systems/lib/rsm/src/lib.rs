@@ -2,9 +2,10 @@
 //!
 //! A library, not a system. A system defines its state and its commands ([`StateMachine`]). The library adds replicas
 //! ([`Replica`]), a service for clients and operators ([`service`]), clients that find the leader and retry
-//! ([`Client`]), and a watch on leadership ([`Leadership`]). [`ExecutedByAll`] measures the time until a command is
-//! executed everywhere. A system with one group of replicas begins with [`Params`] and [`declare`]: see
-//! [`lock`]. [`operator::declare`] adds leadership transfers and membership changes to a system with any groups.
+//! ([`Client`]), and a watch on leadership ([`Leadership`]). [`testing::ExecutedByAll`] measures the time until a
+//! command is executed everywhere. A system with one group of replicas begins with [`Params`] and
+//! [`testing::declare()`]: see the system `lock`. [`testing::operator::declare`] adds leadership transfers and
+//! membership changes to a system with any groups.
 //!
 //! # Guarantees
 //!
@@ -16,12 +17,12 @@
 //!   client gets an error.
 //! - [`Client::execute`] has one of three results: executed (with the reply), not executed, or unknown.
 //! - A command without a session ([`Client::command`]) is executed as often as it arrives. This is for state machines
-//!   that know a repeated command by themselves, such as those whose sessions move from one group of replicas to
+//!   that detect duplicates themselves, such as those whose sessions move from one group of replicas to
 //!   another.
 //! - Queries are linearizable with each of the three [`Reads`].
 //! - A task on the leader ([`Leadership`]) sees each loss of leadership, and stops as soon as its server can know that
 //!   the term is over.
-//! - A state of any size is written to snapshots and sent to other replicas in pieces. A replica makes a snapshot when
+//! - A state of any size is written to snapshots and sent to other replicas in chunks. A replica makes a snapshot when
 //!   the log has outgrown the last one. So snapshots at most double the bytes that a replica writes, unless
 //!   [`Options::expansion_percent`] is changed. The entries of the log are in memory, and take about as much as the
 //!   state at most.
@@ -29,38 +30,38 @@
 //! | promise | check | scenario of `kv` |
 //! |---|---|---|
 //! | The same commands everywhere | [`SameState`](raft::testing::checks::SameState) | `snapshots` |
-//! | At most once; sessions end neither early nor late in the log's time | [`SessionRules`](testing::checks::SessionRules) | `sessions` |
+//! | At most once; sessions end neither early nor late in the log time | [`SessionRules`](testing::checks::SessionRules) | `sessions` |
 //! | "Executed" and "not executed" are certain | [`CertainOutcomes`](raft::testing::checks::CertainOutcomes), `linearizable` | `partitions` |
 //! | Queries are linearizable | [`FreshQueries`](testing::checks::FreshQueries), `rsm.reads-at-its-index`, `linearizable` | `reads` |
-//! | The log's time follows the leader's monotonic clock | [`LogTime`](testing::checks::LogTime) | `swarm` |
+//! | The log time follows the leader's monotonic clock | [`LogTime`](testing::checks::LogTime) | `swarm` |
 //! | A client retries the same request, at other servers, until its deadline and no longer | `rsm.retries-*`, `rsm.results-follow-replies`, `rsm.tries-other-servers` | `deadlines`, `failover` |
 //! | Without faults every request is answered at once | `[expect]` | `calm` |
 //! | A replica fails a request only for a documented reason | `rsm.errors-have-reasons`, `[expect]` | `swarm`, `deadlines` |
 //! | Snapshots bound the log and the writes | `rsm.log-is-bounded`, `rsm.snapshots-are-due` | `snapshots` |
 //! | A replica whose disk fails stops, and starts again if it has lost nothing | `rsm.applies-while-raft-runs`, `liveness` | `disks`, `bit-rot` |
-//! | Tasks stop with the leadership | `rsm.works-only-as-leader`, the test `rsm_leadership` | those of [`sequencer`](sequencer) |
-//! | No second copy of the state is in memory | `sequencer.one-copy`, the test `rsm_snapshots` | those of `sequencer` |
+//! | Tasks stop with the leadership | `rsm.works-only-as-leader`, `tests/it/leadership.rs` | those of `sequencer` |
+//! | No second copy of the state is in memory | `sequencer.one-copy`, `tests/snapshots` | those of `sequencer` |
 //!
-//! # The log's time
+//! # Log time
 //!
-//! Each entry has a time, which the leader computes when it proposes the entry. The state machine gets the time as
-//! [`At::now`], the same at every replica. Leases, timeouts and deadlock detection of replicated systems use this time,
-//! and never a clock.
+//! Each entry has a time, which the leader computes when it proposes the entry. The state machine gets this *log time*
+//! as [`At::now`], the same at every replica. Leases, timeouts and deadlock detection of replicated systems use this
+//! time, and never a clock.
 //!
-//! The log's time promises:
+//! The log time promises:
 //!
 //! - It begins at zero with the log and never goes back. Snapshots contain it, so it survives restarts and changes of
 //!   the leader.
 //! - It never runs faster than clocks. Between two entries of one leader it advances by the leader's monotonic clock;
 //!   between the last entry of one leader and the first entry of the next it does not advance. So a lease of ten
-//!   seconds of the log's time lasts *at least* ten seconds of real time, up to the drift of the leader's clock. Steps
+//!   seconds of the log time lasts *at least* ten seconds of real time, up to the drift of the leader's clock. Steps
 //!   of wall clocks have no effect.
 //!
 //! It does not promise:
 //!
-//! - That it advances by itself. It stands still while no entry is proposed. The next entry of the same leader makes up
-//!   for the pause; the first entry of a new leader does not. A lease ends with the first entry whose time is past its
-//!   end, so it may end late, and never early.
+//! - That it advances by itself. It does not advance while no entry is proposed. The next entry of the same leader
+//!   makes up for the pause; the first entry of a new leader does not. A lease ends with the first entry whose time is
+//!   past its end, so it may end late, and never early.
 //! - That all replicas see a time at the same moment. A replica that lags behind sees it later.
 //!
 //! A state machine sees the time only when a command is applied. If an action is due at a time without a client's
@@ -69,7 +70,7 @@
 //!
 //! # Sources
 //!
-//! Sessions, their expiry by the log's time, and queries without log entries: Ongaro, "Consensus: Bridging Theory and
+//! Sessions, their expiry by the log time, and queries without log entries: Ongaro, "Consensus: Bridging Theory and
 //! Practice", 2014, sections 6.3 and 6.4; the size of the log at which to make a snapshot: section 5.1.3. Stored
 //! replies to repeated requests: Liskov and Cowling, "Viewstamped Replication Revisited", 2012, section 4.
 

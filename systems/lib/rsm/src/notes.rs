@@ -98,7 +98,7 @@ pub(crate) fn fingerprint(id: u64, (used, last): (Duration, Option<u64>)) -> u64
     XxHash3_64::oneshot_with_seed(id, &(used.as_nanos() << 64 | u128::from(last.unwrap_or(u64::MAX))).to_le_bytes())
 }
 
-/// The steps of a query, which is known by the time of its arrival.
+/// The steps of a query, which is identified by the time of its arrival.
 pub(crate) enum Queried {
     Arrived(Instant),
     /// The state that answered had applied this entry.

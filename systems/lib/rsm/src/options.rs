@@ -47,7 +47,7 @@ pub struct Options {
     /// A snapshot replaces the entries of the log when they have more bytes than this, and more than the last snapshot
     /// times the expansion factor. 0 is never.
     pub snapshot_bytes: usize,
-    /// The expansion factor in hundredths (thesis, section 5.1.3). With 100, snapshots at most double the written
+    /// The expansion factor in percent (thesis, section 5.1.3). With 100, snapshots at most double the written
     /// bytes. With 25, the log is at most a quarter of the state, and each byte may be written five times.
     pub expansion_percent: usize,
     /// The limits of sessions.

@@ -83,7 +83,7 @@ struct Inner<S: StateMachine> {
     waiting: RefCell<Waiting<Answer<S>>>,
     progress: Notify,
     applies: RefCell<Option<JoinHandle<()>>>,
-    /// A term that this replica led, a moment of its own clock in that term, and the log's time at that moment.
+    /// A term that this replica led, a moment of its own clock in that term, and the log time at that moment.
     clock: Cell<(Term, Instant, u64)>,
 }
 
@@ -253,7 +253,7 @@ impl<S: StateMachine> Replica<S> {
         None
     }
 
-    /// The log's time for the next entry: the time at the leader's first proposal in its term, plus the time on its own
+    /// The log time for the next entry: the time at the leader's first proposal in its term, plus the time on its own
     /// clock since then.
     fn log_time(&self) -> u64 {
         let inner = &*self.0;

@@ -72,13 +72,13 @@ pub enum Reply<S: StateMachine> {
         /// The members: voters and learners.
         members: Vec<u64>,
     },
-    /// The server has lost promises that others rely on, and does not take part any more.
+    /// The server has lost persistent state that others rely on, and does not take part any more.
     Gone,
 }
 
 /// Runs a server. After a failure of its disk the replica is started again, and `started` is called with each new
-/// replica. If the disk has lost promises that others rely on, the server must never take part again: it answers every
-/// request with [`Reply::Gone`].
+/// replica. If the disk has lost persistent state that others rely on, the server must never take part again: it
+/// answers every request with [`Reply::Gone`].
 pub async fn run<S: StateMachine>(options: Options, initial: S, port: u16, started: impl Fn(&Replica<S>)) {
     let mut server = Server::<Service<S>>::bind(port).expect("the port is free");
     let start = async || match Replica::start(options.clone(), initial.clone()).await {

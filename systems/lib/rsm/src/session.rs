@@ -1,7 +1,7 @@
-//! Client sessions: a command that is sent twice is executed once.
+//! Client sessions: at-most-once execution of commands (thesis, section 6.3).
 //!
-//! Sessions are part of the replicated state and of its snapshots. They expire by the log's time (see the
-//! [module](super)), so all replicas end a session at the same entry.
+//! Sessions are part of the replicated state and of its snapshots. They expire by the log time (see the
+//! [crate](crate)), so all replicas end a session at the same entry.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use crate::{At, SessionTable, StateMachine};
 /// The limits of sessions. They must be the same at all replicas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Limits {
-    /// A session expires when the log has had no command of it for this long, in the log's time.
+    /// A session expires when the log has had no command of it for this long, in the log time.
     pub idle: Duration,
     /// When there are more sessions than this, the least recently used one expires.
     pub sessions: usize,
@@ -33,7 +33,7 @@ impl Default for Limits {
 /// An entry of the log.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Stamped<S: StateMachine> {
-    /// The log's time when the leader proposed it, in nanoseconds.
+    /// The log time when the leader proposed it, in nanoseconds.
     pub at: u64,
     #[serde(bound = "")]
     pub request: Request<S>,
@@ -66,8 +66,8 @@ pub enum Request<S: StateMachine> {
     },
     /// Answer a query.
     Query(S::Query),
-    /// Execute a command without a session, each time that the request arrives. The state machine recognises a repeated
-    /// command.
+    /// Execute a command without a session, each time that the request arrives. The state machine must detect
+    /// duplicates.
     Command(S::Command),
 }
 
@@ -92,7 +92,7 @@ pub enum Outcome<S: StateMachine> {
 pub struct Sessions<S: StateMachine> {
     state: S,
     head: Head,
-    /// By the log's time, in nanoseconds.
+    /// By the log time, in nanoseconds.
     sessions: SessionTable<u64, S::Reply>,
 }
 
@@ -100,7 +100,7 @@ pub struct Sessions<S: StateMachine> {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Head {
     limits: Limits,
-    /// The log's time, in nanoseconds.
+    /// The log time, in nanoseconds.
     now: u64,
     /// The number of commands executed.
     executed: u64,
@@ -112,7 +112,7 @@ struct Head {
 const BATCH: usize = 64;
 
 impl<S: StateMachine> Sessions<S> {
-    /// A state without sessions, at the beginning of the log's time.
+    /// A state without sessions, at the beginning of the log time.
     pub fn new(state: S, limits: Limits) -> Self {
         let head = Head { limits, now: 0, executed: 0, history_hash: 0 };
         Sessions { state, head, sessions: SessionTable::default() }
@@ -147,7 +147,7 @@ impl<S: StateMachine> Sessions<S> {
         self.sessions.is_empty()
     }
 
-    /// The log's time at the last applied entry: see the [module](super).
+    /// The log time at the last applied entry: see the [crate](crate).
     pub fn now(&self) -> Duration {
         Duration::from_nanos(self.head.now)
     }
@@ -169,7 +169,7 @@ impl<S: StateMachine> Sessions<S> {
         (self.head.executed, self.head.history_hash ^ self.state.digest())
     }
 
-    /// Forgets all replies, as if they were in the memory of the leader only.
+    /// For planted bugs: forgets all replies, as if they were in the memory of the leader only.
     pub(super) fn forget_replies(&mut self) {
         self.sessions.forget_replies();
     }

@@ -1,6 +1,7 @@
-//! The sessions of a replicated state, which end when clients do not use them.
+//! The session table of a replicated state, with expiry in LRU order. [`Sessions`](crate::Sessions) is built on it, and
+//! so are state machines with sessions of their own.
 //!
-//! Sessions are known by number and ordered by their last use, in the time of the replicated log: all replicas end a
+//! Sessions are known by number and ordered by their last use, in the time of the replicated log: all replicas expire a
 //! session at the same entry (Ongaro's thesis, section 6.3). `T` is that time.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,7 +27,7 @@ pub struct Session<T, R> {
 #[serde(bound(deserialize = "T: Deserialize<'de> + Copy + Ord, R: Deserialize<'de>"))]
 pub struct SessionTable<T, R> {
     sessions: BTreeMap<u64, Session<T, R>>,
-    /// Follows from the sessions.
+    /// An index of `sessions`.
     #[serde(skip)]
     by_use: BTreeSet<(T, u64)>,
 }
@@ -105,7 +106,7 @@ impl<T: Copy + Ord, R> SessionTable<T, R> {
         self.sessions.range(first..).map(|(id, session)| (*id, session))
     }
 
-    /// Forgets the replies, as a leader with a table of its own would.
+    /// For planted bugs: forgets the replies, as a leader with an unreplicated table would.
     pub(crate) fn forget_replies(&mut self) {
         self.sessions.values_mut().for_each(|session| session.latest = None);
     }

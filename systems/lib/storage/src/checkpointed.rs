@@ -2,8 +2,8 @@
 //!
 //! At the start the system loads the snapshot ([`Opened::snapshot`]) and applies the later records of the log. Then it
 //! appends records. From time to time it writes a snapshot ([`Checkpointed::begin`], [`Checkpointed::commit`]) and
-//! truncates the log ([`Checkpointed::truncate_prefix`]). The log keeps all records after the *older* of the two snapshots on disk,
-//! so either snapshot may rot.
+//! truncates the log ([`Checkpointed::truncate_prefix`]). The log keeps all records after the *older* of the two
+//! snapshots on disk, so either snapshot may rot.
 //!
 //! The system chooses the meaning of a snapshot's index: the number of the last record in the snapshot, or an index of
 //! its own.
@@ -34,7 +34,7 @@ pub struct Opened {
     pub snapshot: Option<Snapshot>,
     /// The newer snapshots, which are corrupt. See [`Checkpointed::discard`].
     pub skipped: Vec<Skipped>,
-    /// What was found in the log. The system judges what a lost record means for its state.
+    /// What was found in the log. The system decides what a lost record means for its state.
     pub recovery: Recovery,
 }
 

@@ -1,4 +1,4 @@
-//! Directories whose names are durable, and atomic replacement of files.
+//! Durable directory entries, and atomic replacement of files.
 
 use sim::fs::{self, File};
 use sim::planted;
@@ -6,7 +6,7 @@ use sim::planted;
 use crate::StorageError;
 use crate::error::Context;
 
-/// The ending of a file name until the file is complete. Such files are removed at the start, since nothing refers to
+/// The suffix of a temporary file. Such files are removed at the start, since nothing refers to
 /// them.
 pub(super) const TEMP_SUFFIX: &str = ".tmp";
 
@@ -31,11 +31,11 @@ pub(super) async fn sync(dir: &str) -> Result<(), StorageError> {
     fs::sync_dir(dir).await.context("sync the directory", dir)
 }
 
-/// The names in a directory. Removes the drafts of a crashed process.
+/// The names in a directory. Removes the temporary files of a crashed process.
 pub(super) async fn list_and_clean(dir: &str) -> Result<Vec<String>, StorageError> {
     let mut names = fs::read_dir(dir).await.context("list", dir)?;
     for name in names.extract_if(.., |name| name.ends_with(TEMP_SUFFIX)) {
-        sim::reachable!("storage: a draft is removed");
+        sim::reachable!("storage: a temporary file is removed");
         remove(&join(dir, &name)).await?;
     }
     Ok(names)
@@ -46,8 +46,8 @@ pub(super) async fn remove(path: &str) -> Result<(), StorageError> {
     fs::remove_file(path).await.context("remove", path)
 }
 
-/// Replaces the file `path` by the draft `file`, durably and atomically: syncs the bytes, renames the draft, syncs the
-/// directory. After a crash `path` is the whole old file or the whole new file.
+/// Replaces the file `path` by `file`, whose path is `temp`, durably and atomically: syncs the bytes, renames the
+/// temporary file, syncs the directory. After a crash `path` is the whole old file or the whole new file.
 ///
 /// ```
 /// # use storage;

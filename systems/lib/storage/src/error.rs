@@ -50,7 +50,7 @@ pub enum StorageError {
         path: String,
         /// The offset in the file.
         offset: u64,
-        /// The fault.
+        /// What is wrong.
         why: &'static str,
     },
 }

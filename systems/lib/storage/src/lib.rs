@@ -1,21 +1,24 @@
-//! Durable storage on disks that tear writes, rot, fail and fill up: a write-ahead log, snapshot files, and both
-//! together.
+//! Durable storage on disks with torn writes, bit rot, I/O errors and no space: a write-ahead log, snapshot files, and
+//! both together.
 //!
 //! A library, not a system. A large state is kept as a snapshot and a log ([`Checkpointed`]); a small state is one file
 //! that is replaced as a whole ([`replace`]). A server whose disk has failed starts again ([`restart()`]).
+//!
+//! A *mark* is the commit record of a batch. It is kept in a file of its own, so that recovery can distinguish a torn
+//! write from corruption. The system `journal` is the conformance test of this library.
 //!
 //! # Guarantees
 //!
 //! - An acknowledged record survives a crash at any moment, unless the disk destroys the sectors that hold the record.
 //! - Records that the disk destroys are reported as lost, one by one, and no other record is lost with them. If a
-//!   record may be torn or may be destroyed, it is reported as ambiguous. A single copy cannot tell more; a system with
-//!   replicas asks the replicas.
+//!   record may be torn or may be destroyed, it is reported as ambiguous. A single copy cannot decide this; a
+//!   replicated system can ask its other replicas.
 //! - A record that was not acknowledged may survive a crash or not. Of each batch a prefix survives. A record that a
 //!   recovery has returned stays, and a record that it has not returned never reappears; neither does a truncated one.
 //! - After a failed write or sync, nothing is acknowledged until the log is opened again.
 //!
 //! There is no guarantee on a disk that reports a sync which it did not do (`lying_sync`). And if a disk writes both
-//! copies of a mark to the wrong place, the newest mark is unknown without a trace: damage in its batch, before the
+//! copies of a mark to the wrong place, the newest mark is lost undetectably: damage in its batch, before the
 //! next batch is written, is then taken for a torn write.
 //!
 //! # Rules
@@ -26,13 +29,13 @@
 //! | A failed sync is never repeated: the log is opened again | a failed sync marks lost pages as clean, and the next sync succeeds | `commit` |
 //! | Opening a log writes and syncs again what is not known to be durable | bytes that are only in the page cache | `recover` |
 //! | Checksums cover the identity of the file and the offset in it | old blocks, misdirected writes | `format`, `mark`, [`snapshot`] |
-//! | Each batch has a mark: what was durable before the batch, and what will be durable after it | rot that looks like a torn tail | `mark`, `classify` |
+//! | Each batch has a mark: what was durable before the batch, and what will be durable after it | bit rot that looks like a torn tail | `mark`, `classify` |
 //! | A mark may wait until its batch is durable; then no record is ambiguous after a crash | a crash in the middle of the last batch | `commit`, [`wal::Marking`] |
 //! | There are two marks with two copies each, and one mark stays untouched while the other is written | a crash during the write of a mark, rot | `mark` |
 //! | A corrupt record does not end the log | one rotten sector that hides all later records | `scan` |
 //! | Corrupt bytes are read again, several times | a read that fails or flips a bit once | `window`, `scan` |
 //! | A segment begins only when all records before it are settled, and supersedes earlier segments from its first record on | truncations that a crash undoes | `segment` |
-//! | The bytes of a segment are written once, and each opening of the log begins a new segment | stale records behind a new tail | `segment` |
+//! | The bytes of a segment are written once, and each opening of the log begins a new segment | stale records after a new tail | `segment` |
 //! | The mark names the first record of the log before older files are removed, also during recovery | names that reappear after a crash, in any order | `commit`, `recover` |
 //! | Ambiguous records are noted durably before they are reported to a caller | a sector that becomes readable again | `segment`, `recover` |
 //! | A snapshot gets its name when all of it is synced, and the previous snapshot is kept until the name is durable | power loss, rot | [`snapshot`] |

@@ -1,8 +1,8 @@
 //! Snapshot files. After a crash a snapshot is complete, or does not exist.
 //!
-//! A snapshot is written to a draft, piece by piece, and gets its name by [`replace`](super::replace). Until then
+//! A snapshot is written to a temporary file, as a stream, and is renamed by [`replace`](super::replace). Until then
 //! nothing may rely on the snapshot, and nothing that it replaces may be removed. The previous snapshot is kept as
-//! well: if the newest one rots, the state is made of the previous one and the log behind it. So the log must keep all
+//! well: if the newest one rots, the state is made of the previous one and the log after it. So the log must keep all
 //! records after the *older* of the two.
 //!
 //! A snapshot is a sequence of bytes ([`Writer::write`], [`Snapshot::read`]), of values ([`Writer::put`],
@@ -63,12 +63,12 @@ pub(super) const KEPT: usize = 2;
 #[derive(Clone, Debug)]
 pub struct Snapshots {
     dir: String,
-    /// The number of drafts so far. Two snapshots of the same index may be written at the same time.
+    /// The number of temporary files so far. Two snapshots of the same index may be written at the same time.
     temp_files: Rc<Cell<u64>>,
 }
 
-/// A snapshot that is being written. [`Writer::commit`] makes it exist. The draft of a dropped writer is removed by the
-/// next [`Snapshots::open`], or by [`Writer::discard`].
+/// A snapshot that is being written. [`Writer::commit`] makes it exist. The temporary file of a dropped writer is
+/// removed by the next [`Snapshots::open`], or by [`Writer::discard`].
 #[derive(Debug)]
 pub struct Writer {
     snapshots: Snapshots,
@@ -108,13 +108,13 @@ pub struct Skipped {
     pub path: String,
     /// The index of the snapshot.
     pub index: u64,
-    /// The fault.
+    /// What is wrong with it.
     pub why: StorageError,
 }
 
 impl Snapshots {
-    /// Opens the directory, or creates it, and removes drafts. The snapshots in it are durable from now on: after a
-    /// crash of the process alone, their names may be only in the page cache.
+    /// Opens the directory, or creates it, and removes temporary files. The snapshots in it are durable from now on:
+    /// after a crash of the process alone, their names may be only in the page cache.
     pub async fn open(dir: &str) -> Result<Snapshots, StorageError> {
         directory::create_dir(dir).await?;
         directory::list_and_clean(dir).await?;
@@ -127,7 +127,7 @@ impl Snapshots {
         let path = self.path(index);
         let mut temp = format!("{path}.{}{TEMP_SUFFIX}", self.temp_files.replace(self.temp_files.get() + 1));
         if planted!("snapshot.in-place") {
-            // The capacity for one frame is enough.
+            // As if the disk had space for only one snapshot.
             for old in self.list().await? {
                 directory::remove(&self.path(old)).await?;
             }
@@ -190,8 +190,8 @@ impl Snapshots {
         Snapshot::open(&self.path(index), index).await
     }
 
-    /// Removes the drafts of snapshots that failed. No snapshot may be in progress. After a failure the next opening
-    /// removes them.
+    /// Removes the temporary files of snapshots that failed. No snapshot may be in progress. After a failure the next
+    /// opening removes them.
     pub async fn remove_temp_files(&self) {
         let _ = directory::list_and_clean(&self.dir).await;
     }
@@ -281,7 +281,8 @@ impl Writer {
         Snapshot::open(&self.temp, self.index).await
     }
 
-    /// Abandons the snapshot and removes its draft. A failure has no consequences: the next opening removes the draft.
+    /// Abandons the snapshot and removes its temporary file. A failure has no consequences: the next opening removes
+    /// the temporary file.
     pub async fn discard(self) {
         let _ = directory::remove(&self.temp).await;
     }

@@ -45,7 +45,7 @@ impl Window {
         Window { file, path: path.to_owned(), start: 0, buffer: Vec::new(), bad: BTreeSet::new(), read: 0 }
     }
 
-    /// Turns to another file. The buffer stays, since opening a log reads many short files.
+    /// Switches to another file. The buffer stays, since opening a log reads many short files.
     pub(crate) fn switch_to(&mut self, file: &File, path: &str) {
         self.invalidate();
         let buffer = std::mem::take(&mut self.buffer);

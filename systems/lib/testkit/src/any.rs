@@ -1,4 +1,4 @@
-//! Any value of a type, from random numbers: a deserializer that makes up what it reads.
+//! Arbitrary values of any type, from a deserializer that generates random input.
 
 use serde::Deserializer;
 use serde::de::value::{Error, U32Deserializer};

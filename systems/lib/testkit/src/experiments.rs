@@ -1,5 +1,5 @@
-//! What experiments have in common. An experiment acts from outside: it starts servers and clients, crashes and cuts
-//! off whom it wants, and looks at what clients were answered.
+//! Helpers for experiments: black-box tests that start servers and clients, inject crashes and partitions, and check
+//! the replies to clients.
 
 use std::cell::Cell;
 use std::fmt::Debug;
@@ -17,7 +17,7 @@ pub fn ms(n: u64) -> Duration {
     Duration::from_millis(n)
 }
 
-/// Why a step is wrong, unless it is right.
+/// Fails with the message of `otherwise` unless `right` holds.
 pub fn ensure(right: bool, otherwise: impl FnOnce() -> String) -> Result {
     if right { Ok(()) } else { Err(otherwise()) }
 }
@@ -34,7 +34,7 @@ pub struct Clients<'a> {
 }
 
 impl<'a> Clients<'a> {
-    /// None is started yet.
+    /// No clients yet.
     pub fn new(sim: &'a Sim) -> Clients<'a> {
         Clients { sim, started: Cell::new(0) }
     }
@@ -62,7 +62,7 @@ pub fn run<R: Send>(
     simulation.run(experiment).unwrap_or_else(|error| panic!("{error}"))
 }
 
-/// Asserts that an experiment ends as it should, with every seed.
+/// Asserts that an experiment has the expected result and no failure, with every seed.
 pub fn assert_holds<R: PartialEq + Debug>(seeds: Range<u64>, expected: &R, run: impl Fn(u64) -> Simulated<R>) {
     for seed in seeds {
         let run = run(seed);
@@ -71,8 +71,7 @@ pub fn assert_holds<R: PartialEq + Debug>(seeds: Range<u64>, expected: &R, run: 
     }
 }
 
-/// Asserts that an experiment detects a planted bug, with which `run` runs it: with some seed it does not end as it
-/// should.
+/// Asserts that an experiment detects a planted bug: with some seed it fails, or has another result than `expected`.
 pub fn assert_detects<R: PartialEq + Debug>(
     bug: &str,
     seeds: Range<u64>,

@@ -14,7 +14,7 @@ pub(crate) fn root() -> PathBuf {
 pub struct Scenarios(pub(crate) fn() -> Box<dyn DynSystem>);
 
 impl Scenarios {
-    /// Those in `scenarios/NAME` of the system with that name.
+    /// The scenarios of a system, in `scenarios/NAME`.
     pub const fn of(system: fn() -> Box<dyn DynSystem>) -> Scenarios {
         Scenarios(system)
     }

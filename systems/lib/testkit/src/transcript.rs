@@ -1,5 +1,5 @@
-//! The transcript of a run of Raft servers, line by line: what clients and experiments do, and what servers say of
-//! themselves.
+//! The transcript of a run of Raft servers, line by line: what clients and experiments do, and the events of the
+//! servers.
 //!
 //! What servers do at the same time is one line, with their numbers.
 
@@ -12,7 +12,7 @@ use sim::net::LinkConfig;
 use sim::trace::{Kind as Of, Record, Recorder};
 use sim::{Latency, Policy, Simulation, SimulationBuilder, Time};
 
-/// A network and disks of which nothing is drawn: a message takes a millisecond, and so does a write.
+/// A simulation with fixed latencies and FIFO scheduling: a message takes a millisecond, and so does a write.
 pub fn fixed_1ms() -> SimulationBuilder {
     let a_ms = Latency::Constant(Time::new(Duration::from_millis(1)));
     Simulation::builder()
@@ -31,9 +31,9 @@ enum What {
     Restores(String),
     /// Entries of one term, from one index to another.
     Appends { term: u64, from: u64, to: u64 },
-    /// It knows entries to be committed, up to one.
+    /// The commit index of a server advances.
     Commits(u64),
-    /// Its state machine has executed so many commands, up to an entry.
+    /// A server has executed this many commands, up to an entry.
     Executes { commands: u64, index: u64 },
     /// Anything else.
     Does(String),
@@ -52,17 +52,17 @@ struct Line {
 pub struct Transcript(Arc<Mutex<Vec<Line>>>);
 
 impl Transcript {
-    /// Writes down what the experiment does.
+    /// Records what the experiment does.
     pub fn note(&self, at_ns: u64, what: &str) {
         let mut lines = self.0.lock().expect("one thread at a time");
-        // Of several changes at once, how it is in the end.
+        // Of simultaneous changes of the network, only the last is shown.
         let is_network = |of: &What| matches!(of, What::Says(what) if what.starts_with("network"));
         let what = What::Says(what.to_owned());
         lines.pop_if(|last| last.at_ns == at_ns && is_network(&last.what) && is_network(&what));
         lines.push(Line { at_ns, who: Vec::new(), what });
     }
 
-    /// A recorder that writes down what servers do.
+    /// A recorder for the events of the servers.
     pub fn recorder(&self) -> Recorder {
         let heard = self.clone();
         Recorder::new(Box::new(move |record| heard.hear(record))).only([Of::Node, Of::Event])
@@ -78,14 +78,14 @@ impl Transcript {
         }
     }
 
-    /// It in full. Few lines: entries that follow each other are one, and so is what servers do at the same time.
+    /// The transcript as text. Consecutive entries share a line, and so do simultaneous steps of several servers.
     pub fn text(&self) -> String {
         let mut told: Vec<Line> = Vec::new();
         for line in &*self.0.lock().expect("one thread at a time") {
             let at_once = told.iter_mut().rev().take_while(|of| of.at_ns == line.at_ns);
             let before = at_once.into_iter().find(|of| of.who == line.who);
             match (before.map(|of| &mut of.what), &line.what) {
-                // What it starts with has been said.
+                // The restored entries were reported with the start.
                 (Some(What::Restores(_)), What::Appends { .. }) => {}
                 (Some(What::Appends { term, to, .. }), What::Appends { term: next_term, from, to: next })
                     if term == next_term && *to + 1 == *from =>
@@ -138,7 +138,7 @@ fn field<'a>(text: &'a str, name: &str) -> &'a str {
     &rest[..end.unwrap_or(rest.len())]
 }
 
-/// An event of a server in words. What only repeats another, or belongs to the disk, is left out.
+/// An event of a server in words. Redundant events and those of the disk are omitted.
 fn event(text: &str) -> Option<What> {
     let name = text.split(' ').next().unwrap_or(text);
     let of = |name: &str| field(text, name);

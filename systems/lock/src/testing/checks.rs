@@ -1,4 +1,4 @@
-//! What must hold, judged from what clients believe.
+//! The invariant, checked against the leases as the clients see them.
 
 use sim::check::Invariant;
 use sim::collections::Map;
@@ -8,11 +8,11 @@ use sim::{NodeId, ensure};
 use crate::events::{Acquired, Released};
 use crate::table::{CLOCK_DRIFT, Token};
 
-/// At most one client counts on a lock, and tokens ascend.
+/// At most one client holds a lock, and fencing tokens increase.
 #[derive(Default)]
 pub struct MutualExclusion(Map<String, Grant>);
 
-/// The last grant of a lock: its holder, and the latest moment at which that counts on it.
+/// The last grant of a lock: its holder, and the latest moment at which the holder may rely on it.
 struct Grant {
     token: Token,
     holder: NodeId,
@@ -30,7 +30,7 @@ impl Invariant for MutualExclusion {
             let Some(before) = this.0.insert(event.name.clone(), now) else { return Ok(()) };
             let (Acquired { name, token, .. }, is_over) = (event, before.until_ns <= moment.at_ns);
             ensure!(*token > before.token, about = "token", "the token {token} of `{name}` follows {}", before.token);
-            ensure!(is_over, about = "holder", "holds `{name}`, which {} still counts on", before.holder.name());
+            ensure!(is_over, about = "holder", "holds `{name}`, which {} still holds", before.holder.name());
             Ok(())
         });
         on.fold::<Released>(|this, _, event| {

@@ -1,4 +1,4 @@
-//! What clients do: they acquire locks, hold them for a while, and give them back or let their leases end.
+//! What clients do: they acquire locks, hold them for a while, and release them or let their leases expire.
 
 use std::time::Duration;
 
@@ -26,12 +26,12 @@ kit::args! {
         locks: u64 = 2,
         /// The least and the most milliseconds of a lease.
         lease_ms: (u64, u64) = (200, 2_000),
-        /// Share of locks that are not given back.
+        /// Share of locks that are not released.
         kept: f64 = 0.3,
     } paced { think_ms: (1, 50), deadline_ms: 2_000 }
 }
 
-/// Acquires locks, holds each for at most its lease, and gives most of them back.
+/// Acquires locks, holds each for at most its lease, and releases most of them.
 pub async fn mixed(cx: Client<Params>, args: Args) {
     let (mut client, pace) = (rsm::Client::new(rsm::servers(), cx.params.timeouts()), args.pace());
     let once = async |_| {
@@ -47,7 +47,7 @@ pub async fn mixed(cx: Client<Params>, args: Args) {
     pace.run(&cx, once).await;
 }
 
-/// Acquires each lock, and tries until it has it: a lock that is never granted again is a failure.
+/// Acquires each lock, retrying without a deadline: a lock that is never granted again is a liveness failure.
 pub async fn each(cx: Client<Params>, args: Args) {
     let (mut client, within) = (rsm::Client::new(rsm::servers(), cx.params.timeouts()), args.pace().deadline());
     for name in (0..args.locks).map(|lock| format!("l{lock}")) {

@@ -1,4 +1,4 @@
-//! The known bugs, each one line where it would be made: the oracles that may report it, and the scenarios that find
+//! The planted bugs, the oracles that may report it, and the scenarios that find
 //! it.
 
 use sim::{Manifest, System};

@@ -18,15 +18,15 @@ use crate::server::{LogService, PORTS, Reply, Request};
 const ATTEMPT: Duration = Duration::from_millis(500);
 /// How long an operator waits for one answer.
 const OPERATOR_ATTEMPT: Duration = Duration::from_millis(200);
-/// How long it pauses before it tries again.
+/// The pause before a retry.
 const PAUSE: Pause = Pause::Millis(1, 20);
 
 /// A client operation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
 pub(super) enum LogOp {
-    /// Append a command that nobody else appends.
+    /// Append a unique command.
     Append(u64),
-    /// How far the log has come.
+    /// Read the last applied index.
     Read,
 }
 
@@ -75,16 +75,16 @@ pub(super) async fn mixed(cx: Client<Params>, args: Mixed) {
     pace.run(&cx, one).await;
 }
 
-/// Appends, and reads what there is, and the first client then waits until all members have applied what it read.
-/// Nobody gives up: when all is healed, a cluster that does not do it is a failure.
+/// Appends and reads once. The first client then waits until all members have applied what it read. There is no
+/// deadline: a cluster that does not converge after the faults have healed is a liveness failure.
 pub(super) async fn read_all(cx: Client<Params>, _: NoArgs) {
     let mut route = Route::new(servers().addrs(PORTS[1]));
     let within = Duration::from_secs(2);
     let last = (cx.index as u64) << 32 | u64::from(u32::MAX);
     let mut tries = 0;
     let read = loop {
-        // Each try appends a command of its own: the one before may yet be done. A new leader that commits no entry by
-        // itself answers no reads before somebody appends.
+        // Each try appends a command of its own: the previous one may still commit. A new leader that commits no entry
+        // by itself answers no reads before somebody appends.
         let id = last - tries;
         tries += 1;
         let append = Request::Append(command(id, 8));
@@ -105,7 +105,7 @@ pub(super) async fn read_all(cx: Client<Params>, _: NoArgs) {
     }
 }
 
-/// A command that nobody else appends, of that many bytes at least.
+/// A unique command of at least that many bytes.
 fn command(id: u64, bytes: u64) -> Vec<u8> {
     let mut command = id.to_le_bytes().to_vec();
     command.resize(bytes.max(8) as usize, 0);
@@ -119,7 +119,7 @@ fn servers() -> GroupId {
     group::lookup(GROUP).expect("the system has servers")
 }
 
-/// Asks until a server does it, or may have done it: the index.
+/// Retries until a server has executed the request, or may have. Returns the index.
 async fn perform(route: &mut Route, request: &Request, within: Duration) -> Result<Index, OpError> {
     let is_append = match request {
         Request::Append(command) => {
@@ -131,10 +131,10 @@ async fn perform(route: &mut Route, request: &Request, within: Duration) -> Resu
     let done = retry(time::now() + within, PAUSE, async || {
         match ask(route.next_id(), request, ATTEMPT).await {
             Some(Reply::Appended(index) | Reply::Read(index)) => return ControlFlow::Break(Ok(index)),
-            // It leads, and cannot answer yet.
+            // The server is the leader, but cannot answer yet.
             Some(Reply::Refused(Some(leader))) if leader == route.next_id() => {}
             Some(Reply::Refused(leader)) => route.redirect(leader),
-            // An append whose answer did not come may be done.
+            // An append without a reply may have been committed.
             Some(Reply::Unknown) | None if is_append => {
                 route.anywhere();
                 return ControlFlow::Break(Err(OpError::Unknown));
@@ -150,13 +150,13 @@ async fn ask(server: u64, request: &Request, timeout: Duration) -> Option<Reply>
     rpc::call::<LogService>(NodeId::new(server as u16).port(PORTS[1]), request, timeout).await.ok()
 }
 
-/// Has the leader hand leadership over.
+/// Transfers leadership.
 pub(super) async fn transfer(_: Client<Params>, args: TransferArgs) {
     let group = operator::group_of(&args.group, &[GROUP]);
     send_to_leader(group, Request::Transfer(args.drawn(group))).await;
 }
 
-/// Has the leader change the membership.
+/// Changes the membership.
 pub(super) async fn members(_: Client<Params>, args: MembershipArgs) {
     let group = operator::group_of(&args.group, &[GROUP]);
     let (voters, learners) = args.drawn(group);

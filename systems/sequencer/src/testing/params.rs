@@ -3,7 +3,7 @@
 rsm::params! {
     /// The keys of `[system]`.
     pub struct Params {
-        /// The size of the log at which a snapshot is due, in hundredths of the last snapshot.
+        /// The size of the log at which a snapshot is due, in percent of the last snapshot.
         #[schemars(range(max = 10_000))]
         expansion_percent: usize = 100,
         /// The pause between two commands of the leader's own task. With 0 the task ends after one command.

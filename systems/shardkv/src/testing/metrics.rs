@@ -1,7 +1,7 @@
-//! When a command is visible everywhere it must be: each replica of the group that executed it has it, or a snapshot
-//! that stands for it. The replicas of a group are known as in [`raft::testing::metrics`].
+//! Consistency latency: a command is visible once each replica of the group that executed it has applied it, or has a
+//! snapshot that includes it. The replicas of a group are known as in [`raft::testing::metrics`].
 //!
-//! And for how long a shard is not served that moves: by the groups ([`NotServed`]), and as its clients see it
+//! Unavailability of a migrating shard: as the groups see it ([`NotServed`]), and as its clients see it
 //! ([`NotSeen`]).
 
 use raft::testing::metrics::{ByMembers, Groups};
@@ -14,7 +14,7 @@ use crate::ShardId;
 use crate::events::{GaveUp, Installed, ReadServed, Served};
 use crate::notes::{Begun, Executes};
 
-/// See the module.
+/// The consistency latency of commands.
 #[derive(Default)]
 pub(super) struct ExecutedByOwners {
     groups: Map<GroupId, ByMembers>,

@@ -1,15 +1,14 @@
 //! What operators do: groups join and leave, shards are moved, groups get another weight. What the arguments leave open
 //! is drawn.
 //!
-//! An operator decides by the latest configuration, and its change is made only if that is still the latest then
-//! ([`Command::Change`]): otherwise it looks again and decides anew. A change is one command, so an operator that is
-//! cut off leaves either nothing behind, or a configuration that the groups carry out without an operator.
+//! An operator decides by the latest configuration, and its change is a compare-and-swap ([`Command::Change`]): after a
+//! conflict it reads the configuration again and retries. A change is one command, so an operator that is cut off
+//! leaves either nothing behind, or a configuration that the groups carry out without an operator.
 //!
 //! # Panics
 //!
-//! An action that names a group, a shard or a weight that cannot be fails its run, as a scenario that asks for nothing.
-//! A change that is only without sense in the configuration of that moment, such as a join of a member, is refused by
-//! the controller.
+//! An action that names a nonexistent group or shard, or the weight 0, is an error of the scenario and fails the run. A
+//! change that is only invalid in the present configuration, such as a join of a member, is refused by the controller.
 
 use std::time::Duration;
 
@@ -108,7 +107,8 @@ pub(super) async fn weigh(cx: Client<Params>, args: Weight) {
 #[serde(deny_unknown_fields)]
 pub(super) struct Blind {}
 
-/// Sends any change without a look at the configuration: also with no groups, a shard too many, or an extreme weight.
+/// Sends a random change without reading the configuration: also with no groups, a shard too many, or an extreme
+/// weight.
 pub(super) async fn blind(cx: Client<Params>, _: Blind) {
     let gid = || rand::between(1, cx.params.groups.into()) as Gid;
     let weight = || [0, 1, 1, 2, 3, 7, 1_000, u32::MAX][rand::below(8) as usize];
@@ -142,10 +142,11 @@ fn one(config: &Config) -> Gid {
     *config.groups.keys().nth(nth).expect("a configuration has a group")
 }
 
-/// How long an operator tries.
+/// The timeout of an action.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Has a change made that is decided by the latest configuration. Decides anew if another operator was faster.
+/// Makes the change that `decide` derives from the latest configuration. Retries after a conflict with another
+/// operator.
 pub(super) async fn change(cx: &Client<Params>, decide: impl Fn(&Config) -> Change) {
     let (action, began) = (new_client_id(), time::now());
     try_change(cx, action, decide).await;
@@ -167,7 +168,7 @@ async fn try_change(cx: &Client<Params>, action: u64, decide: impl Fn(&Config) -
             Ok(Reply::Configured(number)) => {
                 let expected = latest.number + 1;
                 always!(number == expected, "shardkv.change-of-latest", "made {number}, decided by {}", latest.number);
-                // What came out is what was asked for.
+                // The new configuration must have the requested change.
                 if let Ok(Answer::Config(Some(made))) = controller.query(Query::Numbered(number), deadline).await {
                     let is_made = change.is_made(&latest, &made);
                     always!(is_made, "shardkv.change-is-made", "{change:?} of {latest:?} made {made:?}");

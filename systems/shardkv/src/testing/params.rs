@@ -25,7 +25,7 @@ rsm::params! {
         /// The number of operators, which act at the same time: 1 to 100.
         #[schemars(range(min = 1, max = 100))]
         operators: usize = 1,
-        /// The expansion factor of snapshots in hundredths: see
+        /// The expansion factor of snapshots in percent: see
         /// [`Options::expansion_percent`](rsm::Options::expansion_percent).
         #[schemars(range(max = 1_000_000))]
         expansion_percent: usize = 100,
@@ -49,7 +49,7 @@ rsm::params! {
         report_ms: u64 = 500,
         /// The most shards that the controller moves by load within a minute; 0 is none.
         moves_per_minute: usize = 0,
-        /// The controller begins to move shards by load only when a group has at least this load, in hundredths of the
+        /// The controller begins to move shards by load only when a group has at least this load, in percent of the
         /// mean load.
         #[schemars(range(max = 1_000_000))]
         hysteresis_percent: u64 = 130,

@@ -230,7 +230,7 @@ pub async fn append(client: &mut Client, key: &str, value: &str) -> Option<()> {
     client.perform(op, false, PATIENCE).await.ok().map(drop)
 }
 
-/// Runs an experiment, with a known bug or without.
+/// Runs an experiment, with a planted bug or without.
 pub fn run<R: Send>(
     seed: u64,
     bug: Option<&str>,

@@ -50,7 +50,7 @@ fn static_shards() {
     });
 }
 
-/// The command of that number of a client without a clerk: it appends an `x`.
+/// The command of that number of a client without a client: it appends an `x`.
 fn appending(key: &str, number: u64) -> Command {
     Command::Execute { client: 1_000, number, command: store::Command::Append(key.to_owned(), "x".to_owned()) }
 }

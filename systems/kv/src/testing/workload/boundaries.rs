@@ -1,8 +1,8 @@
 //! The workload `boundaries`: operations at the edges of keys, values and limits, each compared with a model that knows
 //! the limits.
 //!
-//! To linearizability a refusal is only an operation without effect. Whether the refusal was due depends on all keys,
-//! so this client must be the only writer.
+//! To linearizability a refusal is only an operation without effect. Whether the refusal was correct depends on all
+//! keys, so this client must be the only writer.
 
 use sim::collections::Map;
 use sim::models::{StoreOp, StoreRet};
@@ -98,7 +98,7 @@ fn text(bytes: usize) -> String {
     letter.repeat(bytes / letter.len()) + &"z".repeat(bytes % letter.len())
 }
 
-/// Performs drawn operations, and expects the model's results until an outcome is unknown.
+/// Performs random operations, and expects the model's results until an outcome is unknown.
 pub async fn boundaries(cx: sim::Client<Params>, args: Boundaries) {
     let (mut client, pace) = (Client::new(&cx.params), args.pace());
     let mut model = Model { map: Map::new(), max_value: cx.params.max_value, max_bytes: cx.params.max_bytes };

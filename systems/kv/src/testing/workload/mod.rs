@@ -35,10 +35,10 @@ kit::args! {
     } paced { think_ms: (5, 100), deadline_ms: 4_000 }
 }
 
-/// The first string behind all keys.
+/// An upper bound of all keys.
 const END: &str = "l";
 
-/// All operations, on a few keys; what is written is written once.
+/// All operations, on a few keys; each written value is unique.
 pub async fn mixed(cx: sim::Client<Params>, args: Mixed) {
     let (mut client, pace) = (Client::new(&cx.params), args.pace());
     // What was last read, for compare-and-swaps that succeed now and then.
@@ -79,8 +79,8 @@ pub async fn registers(cx: sim::Client<Params>, args: Registers) {
     pace.run(&cx, once).await;
 }
 
-/// Writes and reads every key once, and the first client then waits until all members have applied the same. It does
-/// not give up: when all is healed, a cluster that does not come to agree is a failure.
+/// Writes and reads every key once. The first client then waits, without a deadline, until all members have converged:
+/// a cluster that does not converge after the faults have healed is a liveness failure.
 pub async fn read_all(cx: sim::Client<Params>, args: ReadAll) {
     let mut client = Client::new(&cx.params);
     for at in 0..args.keys {

@@ -1,5 +1,5 @@
 //! The lab's generic test: three times five seconds in which clients write and read what they please while servers are
-//! cut off from each other, and all of them crash at the end.
+//! partitioned from each other, and all of them crash at the end.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -30,7 +30,7 @@ pub struct Seen {
     pub least: u64,
     /// How often servers were divided such that the leader was in a minority.
     pub minorities: u64,
-    /// Operations that were under way when all servers crashed.
+    /// Operations that were in progress when all servers crashed.
     pub in_flight: usize,
     /// Servers that had a snapshot when they crashed.
     pub with_snapshot: usize,

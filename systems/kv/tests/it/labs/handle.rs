@@ -1,4 +1,4 @@
-//! A client's handle: each of its operations, written down with what came of it.
+//! A client's handle: it records each operation with its result.
 
 use std::cell::RefCell;
 use std::rc::Rc;

@@ -2,9 +2,9 @@
 //! seen.
 //!
 //! The programs here act from outside: they start servers and clients, crash and cut where they please. What they look
-//! at is what clients see. Whatever the experiment, all that clients did must have been done by one store ([`lab`]),
-//! and all servers must come through the same states. Each behaviour is shown with every way to read. Where a limit
-//! could be missed by a known bug, the same experiment detects it.
+//! at is what clients see. Whatever the experiment, the clients' history must be linearizable ([`lab`]),
+//! and all replicas must pass through the same states. Each behaviour is shown with every way to read. Where a limit
+//! could be missed by a planted bug, the same experiment detects it.
 //!
 //! | file | what |
 //! |---|---|
@@ -16,7 +16,7 @@
 //! | [`once`], [`lock`] | each command is executed once; so compare-and-swap makes a lock |
 //! | [`sessions`] | when sessions end, and what comes too late |
 //! | [`operators`] | leadership and membership change under load |
-//! | [`transcripts`] | a short run, told line by line |
+//! | [`transcripts`] | a golden transcript |
 
 mod generic;
 mod handle;

@@ -1,4 +1,4 @@
-//! The leader on the side of the few: nothing is completed there, and who waits for it hears of its end.
+//! A leader in a minority partition completes nothing, and waiting clients get a result after the partition heals.
 
 use std::cell::Cell;
 use std::rc::Rc;

@@ -85,7 +85,7 @@ async fn try_append(handle: &mut ClientHandle, value: &str) -> Result<StoreRet, 
 }
 
 /// A client that goes on uses one session for longer than sessions may idle, whoever leads; when it then does nothing
-/// while others go on, the session ends, whoever leads. Whoever starts anew agrees about that.
+/// while others go on, the session ends, whoever leads. Whoever restarts agrees about that.
 fn leaders_come_and_go(lab: &Lab, idle: u64) -> Result<u64> {
     let busy = lab.client(async move |handle| {
         let until = time::now() + ms(3 * idle);

@@ -1,4 +1,4 @@
-//! Snapshots: logs stay short, snapshots are small, and who was away too long gets one.
+//! Snapshots: logs stay short, snapshots are small, and a lagging server gets one.
 
 use super::lab::{ELECTION, Lab, Result, assert_detects, assert_holds, ensure, ms, servers};
 

@@ -1,4 +1,4 @@
-//! A run that is told line by line: an append is executed, its client does not hear of it, and sends it again.
+//! A golden transcript: an append is executed, the reply is lost, and the client retries.
 //!
 //! Messages take a millisecond, and so does a write. What a change of the protocol does to it shows in the snapshot's
 //! diff.

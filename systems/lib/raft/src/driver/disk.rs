@@ -2,7 +2,7 @@
 //!
 //! Records are only appended. An entry supersedes all earlier records of entries with the same or a higher index. When
 //! a snapshot is durable, the records that it replaces are removed from the front. The previous snapshot and the
-//! records behind it are kept, so that a rotten snapshot loses nothing.
+//! records after it are kept, so that a rotten snapshot loses nothing.
 
 use std::borrow::Cow;
 use std::collections::VecDeque;
@@ -35,7 +35,7 @@ pub(super) struct Disk {
     /// The index of the entry in each record, oldest first.
     entries: VecDeque<(Index, u64)>,
     hard_state: HardState,
-    /// The encoding of the last entry, kept for its memory.
+    /// A reusable buffer for encoding entries.
     encoded: Vec<u8>,
 }
 
@@ -115,7 +115,7 @@ impl Disk {
         Ok(Found { disk, restored, kept, state })
     }
 
-    /// The entries behind the snapshot. `damaged` are newer snapshots that cannot be read.
+    /// Replays the log, and returns the entries after the snapshot. `damaged` are newer snapshots that cannot be read.
     async fn replay(&mut self, snapshot: Position, damaged: &[Skipped]) -> Result<Vec<Entry>, StartError> {
         let mut entries: Vec<Entry> = Vec::new();
         // Without a snapshot up to this index, the log has no meaning.
@@ -196,7 +196,7 @@ impl Disk {
         self.store.clone()
     }
 
-    /// Reports the place of a durable entry on the disk.
+    /// Reports the location of a durable entry on the disk.
     pub(super) fn report(&self, group: GroupId, index: Index, term: Term) {
         let at = self.entries.partition_point(|(of, _)| *of < index);
         let record = self.entries.get(at).filter(|(of, _)| *of == index);
@@ -225,12 +225,12 @@ impl Disk {
 
 /// Whether the entries continue the log of a snapshot whose last entry is `last` (Figure 13, steps 6 and 7).
 fn has(entries: &[Entry], last: Position) -> bool {
-    // A log that begins behind `last` was compacted there, and committed entries are the same everywhere.
+    // A log that begins after `last` was compacted there, and committed entries are the same everywhere.
     entries.first().is_some_and(|first| first.index > last.index)
         || entries.iter().any(|entry| entry.index == last.index && entry.term == last.term)
 }
 
-/// The entry in a record.
+/// The position of the entry in a record, if it has one.
 pub(crate) fn position_in(record: &[u8]) -> Option<Position> {
     match codec::decode(record).ok()? {
         Record::Entry(entry) => Some(Position { term: entry.term, index: entry.index }),

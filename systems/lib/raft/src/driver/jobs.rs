@@ -1,4 +1,5 @@
-//! The jobs of the disk, one after another: writes, complete snapshots of the server, and parts of a leader's snapshot.
+//! The jobs of the disk, one after another: writes, complete snapshots of the server, and chunks of a leader's
+//! snapshot.
 
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use super::snapshots::NewSnapshot;
 use crate::core::{Persist, StoreChunk};
 use crate::messages::{Index, Term};
 
-/// The longest delay of a write by a fault point.
+/// The longest delay of a write by a failpoint.
 const LATE: Duration = Duration::from_millis(20);
 
 /// Writes that share a sync: the number of the last write, and the record to wait for.

@@ -63,7 +63,7 @@ pub struct Options {
 }
 
 /// The meaning of an empty disk when a server starts. The disk itself cannot tell a new server from one that lost its
-/// disk, but the starter of the server knows.
+/// disk, but whoever starts the server knows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum EmptyDisk {
     /// The server is new.
@@ -72,7 +72,7 @@ pub enum EmptyDisk {
     /// The server is new, and writes a mark to its disk before it does anything else. If the disk is empty again later,
     /// it was lost.
     Marked,
-    /// The server has run before, and has lost its promises. It cannot start.
+    /// The server has run before, and has lost its persistent state. It cannot start.
     Lost,
 }
 
@@ -136,9 +136,9 @@ struct Server {
     /// The term that the server leads. `None` after the server has stopped.
     leads: RefCell<Option<Sender<Option<Term>>>>,
     stops: Notify,
-    /// Signals that a follower needs a part of a snapshot.
+    /// Signals that a follower needs a chunk of a snapshot.
     wants: Notify,
-    /// An empty output, kept for its memory.
+    /// An empty output whose buffers are reused.
     output: Cell<Option<Box<Output>>>,
 }
 
@@ -302,8 +302,8 @@ impl Raft {
         self.with(|core| core.is_leader().then(|| core.term())).filter(|_| self.stopped().is_none())
     }
 
-    /// Watches the term that the server leads. The channel closes when the server stops. See
-    /// [`rsm::Leadership`].
+    /// Watches the term that the server leads. The channel closes when the server stops. `rsm::Leadership` builds on
+    /// this.
     pub fn leadership(&self) -> Receiver<Option<Term>> {
         match &*self.0.leads.borrow() {
             Some(leads) => leads.subscribe(),
@@ -368,7 +368,7 @@ impl Raft {
         self.monitored(|_, core| f(core))
     }
 
-    /// As [`Raft::with`], for inputs that go through the watch.
+    /// As [`Raft::with`], for inputs that go through the monitor.
     fn monitored<R>(&self, f: impl FnOnce(&mut Monitor, &mut Core) -> R) -> R {
         self.catch_up();
         let result = {

@@ -1,4 +1,4 @@
-//! The way from the core to the world and back: outputs become messages, jobs and applied entries, and messages become
+//! The I/O loop around the core: outputs become messages, jobs and applied entries, and messages become
 //! inputs.
 
 use std::rc::Rc;

@@ -1,9 +1,9 @@
 //! Snapshots on the disk: those of the state machine, those received from a leader, and those sent to followers.
 //!
-//! No snapshot is in memory as a whole. The state machine writes its state in pieces ([`Raft::begin_snapshot`]). A
-//! leader reads each part that it sends from the file, and a follower writes the parts to a draft. The draft becomes a
-//! snapshot when it is complete, durable and verified. If the follower crashes before that, its state is unchanged and
-//! the transfer starts again. If the leader crashes, the next leader sends its own snapshot.
+//! No snapshot is in memory as a whole. The state machine streams its state ([`Raft::begin_snapshot`]). A leader reads
+//! each chunk that it sends from the file, and a follower writes the chunks to a temporary file. The temporary file
+//! becomes a snapshot when it is complete, durable and verified. If the follower crashes before that, its state is
+//! unchanged and the transfer starts again. If the leader crashes, the next leader sends its own snapshot.
 //!
 //! Every read verifies the checksum ([`storage::snapshot`]). A server that finds damage in its own snapshot or
 //! in a received one stops, and restarts from the previous snapshot and its log.
@@ -52,10 +52,10 @@ impl NewSnapshot {
     }
 }
 
-/// The length of a part that a fault point shortens, in bytes.
+/// The length of a chunk that a failpoint shortens, in bytes.
 pub(super) const TINY: usize = 8;
 
-/// The parts that followers need next: at most one for each follower.
+/// The chunks that followers need next: at most one for each follower.
 pub(super) type Wanted = Map<Id, ChunkWanted>;
 
 impl Raft {
@@ -116,7 +116,7 @@ impl Raft {
         self.truncate_log(last, store.older()).await
     }
 
-    /// Stores a part of the leader's snapshot.
+    /// Stores a chunk of the leader's snapshot.
     pub(super) async fn store_chunk(&self, chunk: StoreChunk) -> Result<(), StorageError> {
         let StoreChunk { meta, offset, data, done } = chunk;
         let before = self.0.state.borrow_mut().incoming.take();
@@ -143,7 +143,7 @@ impl Raft {
         Ok(())
     }
 
-    /// Installs the leader's snapshot after its last part: makes it durable, verifies it, and replaces the state.
+    /// Installs the leader's snapshot after its last chunk: makes it durable, verifies it, and replaces the state.
     async fn store_received(&self, mut new: NewSnapshot) -> Result<(), StorageError> {
         let (kept, meta) = (new.kept(), new.meta.clone());
         let is_old = meta.last.index <= self.0.state.borrow().kept.meta.last.index;
@@ -198,7 +198,7 @@ impl Raft {
         }
     }
 
-    /// The task that reads the parts that followers need.
+    /// The task that reads the chunks that followers need.
     pub(super) async fn sends_snapshots(self) {
         let mut open: Option<(SnapshotFile, Snapshot)> = None;
         loop {

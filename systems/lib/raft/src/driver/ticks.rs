@@ -15,7 +15,7 @@ pub(super) struct Clock {
     tick: Duration,
     started: Instant,
     next_tick: Instant,
-    /// The tick until which the task of the ticks sleeps, and its waker.
+    /// The tick until which the tick task sleeps, and its waker.
     alarm: Option<(u64, Waker)>,
 }
 
@@ -41,7 +41,7 @@ impl Raft {
         }
     }
 
-    /// Wakes the task of the ticks if an input has brought the deadline forward.
+    /// Wakes the tick task if an input has brought the deadline forward.
     pub(super) fn advance_alarm(&self) {
         let State { clock, core, .. } = &mut *self.0.state.borrow_mut();
         if let Some((_, waker)) = clock.alarm.take_if(|(at, _)| core.next_deadline() < *at) {

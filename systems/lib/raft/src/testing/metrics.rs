@@ -77,7 +77,7 @@ fn node_of(id: Id) -> NodeId {
     NodeId::new(id.0 as u16)
 }
 
-/// The log's own: a command is known by its hash.
+/// The consistency latency of a plain log, in which a command is identified by its hash.
 #[derive(Default)]
 pub struct AppliedByAll(ByMembers);
 

@@ -104,7 +104,7 @@ pub fn any(servers: &[u64]) -> u64 {
 pub enum Progress {
     /// The last applied entry, and the members as far as the server knows.
     Applied(Index, Vec<u64>),
-    /// The server has lost its promises, and does not count any more.
+    /// The server has lost its persistent state, and does not count any more.
     Gone,
 }
 

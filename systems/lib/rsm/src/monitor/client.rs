@@ -1,6 +1,6 @@
-//! The rules for a client, judged from its requests and their replies.
+//! The rules for a client, checked against its requests and their replies.
 //!
-//! A paused client is late without a fault of its own. So lateness is a probe, which scenarios without pauses forbid.
+//! A paused client is late without having a bug. So lateness is a probe, which scenarios without pauses forbid.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use sim::{Addr, OpError, always, sometimes};
 use crate::Timeouts;
 use crate::notes::{OutcomeKind, RequestKind};
 
-/// So many random choices are never all alike.
+/// This many random choices are practically never all the same.
 const STREAK: u32 = 64;
 /// Covers the rounding of drifting clocks.
 const SLACK: Duration = Duration::from_millis(1);
@@ -40,7 +40,7 @@ pub(crate) struct ClientMonitor {
     silent: u32,
     stuck: u32,
     hasty: u32,
-    /// The number of refusals after a silence, since the last success.
+    /// The number of refusals after a timeout, since the last success.
     interruptions: u32,
 }
 

@@ -1,5 +1,5 @@
-//! Independent checks of one client and of one replica, for the promises that a history does not show: deadlines,
-//! retries, the size of the log. As the watch of a Raft server does, each keeps its own records and fails the run at
+//! Runtime monitors of one client and of one replica, for the promises that a history does not show: deadlines,
+//! retries, the size of the log. Like the monitor of a Raft server, each keeps its own records and fails the run at
 //! the step that breaks a rule.
 
 mod client;

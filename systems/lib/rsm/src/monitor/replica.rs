@@ -41,7 +41,7 @@ impl SnapshotMonitor {
         always!(is_settled, "rsm.log-is-bounded", "has {log} bytes of entries, and makes no snapshot");
         let is_free = self.snapshot_bytes > 0 && self.written.get() <= durable;
         let exceeds = |log| is_free && log > self.snapshot_bytes && log > snapshot * self.expansion_percent / 100;
-        // A fault point makes snapshots from a quarter of the bound on.
+        // A failpoint makes snapshots from a quarter of the bound on.
         self.may.set(exceeds(4 * log));
         self.must.set(exceeds(log).then_some(applied));
     }
@@ -63,7 +63,7 @@ pub(crate) async fn leading(raft: &Raft, term: Term, applied_term: Term, work: i
     .await;
 }
 
-/// [`Replica::submit`]: only the log decides about sessions, and a server that does not lead sends the client elsewhere.
+/// [`Replica::submit`]: only the log decides about sessions, and a server that does not lead redirects the client.
 pub(crate) async fn submit<S: StateMachine>(
     replica: &Replica<S>,
     request: Request<S>,
@@ -83,7 +83,7 @@ pub(crate) async fn submit<S: StateMachine>(
         None => true,
     };
     always!(has_reason, "rsm.errors-have-reasons", "{error:?} after {:?}", began.elapsed());
-    // Transfers, a full log and a fault point are reasons: scenarios without them forbid this.
+    // Transfers, a full log and a failpoint are reasons: scenarios without them forbid this.
     sometimes!(
         is_undisturbed && matches!(error, Some(SubmitError::NotLeader { .. })),
         "rsm: a leader refuses a request"
@@ -93,7 +93,7 @@ pub(crate) async fn submit<S: StateMachine>(
     result
 }
 
-/// [`Replica::query`]: a running replica answers each query that Raft confirms, unless its log stands still.
+/// [`Replica::query`]: a running replica answers each query that Raft confirms, unless its log is stalled.
 pub(crate) async fn query<S: StateMachine>(replica: &Replica<S>, query: S::Query) -> Result<S::Answer, SubmitError> {
     let (raft, began) = (replica.raft(), time::now());
     let unconfirmed = raft.unconfirmed_reads();

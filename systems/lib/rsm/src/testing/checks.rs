@@ -113,7 +113,7 @@ impl Invariant for SessionRules {
     }
 }
 
-/// The log's time follows the monotonic clock of each leader. Otherwise it only catches up with the entries of earlier
+/// The log time follows the monotonic clock of each leader. Otherwise it only catches up with the entries of earlier
 /// leaders.
 ///
 /// A state machine may [`note`](sim::event::note) the [`At`] of a command, which is then compared with the entry.

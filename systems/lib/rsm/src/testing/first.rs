@@ -1,10 +1,10 @@
-//! For checks over what replicas apply: each entry is applied by every replica of a group, and again after a restart.
+//! Deduplication for checks. Each entry is applied by every replica of a group, and again after a restart.
 
 use sim::collections::Map;
 use sim::event::Moment;
 use sim::{GroupId, NodeId};
 
-/// Tells what the first replica of a group applies from what others apply again.
+/// Distinguishes the first application of an entry in a group from later ones.
 #[derive(Default)]
 pub struct FirstApply(Map<GroupId, (u64, NodeId, u64)>);
 

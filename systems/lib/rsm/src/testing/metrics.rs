@@ -3,8 +3,8 @@
 //!
 //! [`declare`](super::declare()) declares it. Any other system needs one line in its manifest:
 //! `m.per_group().consistency::<rsm::testing::ExecutedByAll>()`. The members are those of the Raft group, as in
-//! [`raft::testing::metrics`]. Each group numbers its sessions, so a command is known by its group, its session and its
-//! number.
+//! [`raft::testing::metrics`]. Each group numbers its sessions, so a command is identified by its group, its session
+//! and its number.
 
 use raft::testing::metrics::{ByMembers, Groups};
 use sim::GroupId;
@@ -12,7 +12,7 @@ use sim::metric::{Consistency, Watch};
 
 use crate::notes::{Begun, Executed};
 
-/// See the module.
+/// The consistency latency of a group: from the start of a command until every member has executed it.
 #[derive(Default)]
 pub struct ExecutedByAll(ByMembers);
 

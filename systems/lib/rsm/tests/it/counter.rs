@@ -1,4 +1,4 @@
-//! The least state machine: a number that commands add to.
+//! A minimal state machine: a number that commands add to.
 
 use rsm::{At, StateMachine};
 use serde::{Deserialize, Serialize};

@@ -14,7 +14,7 @@ use sim::{
     rand, run, task, time,
 };
 
-/// Counts. A known bug of one replica of the group `two`: it adds one too many.
+/// Counts. A planted bug of one replica of the group `two`: it adds one too many.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Counter(u64);
 

@@ -1,5 +1,5 @@
-//! What a watch on leadership promises: no loss is missed, terms are told apart, and a leader that was paused acts no
-//! more.
+//! What a watch on leadership promises: no loss is missed, terms are distinguished, and a leader that was paused acts
+//! no more.
 
 use std::cell::RefCell;
 use std::rc::Rc;

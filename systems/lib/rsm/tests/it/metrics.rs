@@ -83,7 +83,7 @@ async fn counting(cx: Client<Params>, _: Params) {
 fn commands_on_rsm_are_visible_when_all_replicas_have_executed_them() {
     let of = |rules: &str| measured(|| Box::new(Counters), rules);
     let calm = of("");
-    // What was under way when the run ended may not be visible.
+    // What was in progress when the run ended may not be visible.
     assert!(calm.latency_ns.count() > 200 && calm.never <= 4, "{calm:?}");
     assert!(p50_ms(&calm.latency_ns) < 40, "{calm:?}");
     let with_slow = of(&[slow("server-1", "server"), slow("server", "server-1")].join("\n"));

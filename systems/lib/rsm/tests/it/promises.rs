@@ -1,5 +1,5 @@
-//! What replicated state machines promise, from outside: a counter on three servers that crash, are cut off, and start
-//! anew.
+//! What replicated state machines promise, from outside: a counter on three servers that crash, are cut off, and
+//! restart.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -228,7 +228,7 @@ fn everything_is_there_after_a_restart_of_all() {
     });
 }
 
-/// A client whose command was under way gets its reply from those who restarted, and it was executed once.
+/// A client whose command was in progress gets its reply from those who restarted, and it was executed once.
 #[test]
 fn what_was_under_way_when_all_crashed_is_executed_once() {
     assert_holds(LinkConfig::default(), &Some(Counter { sum: 200, commands: 200 }), |lab| {
@@ -315,7 +315,7 @@ fn queries_are_not_stale() {
     });
 }
 
-/// The log's time goes on with entries: by what has passed since the last one, if the same leader took both, and not at
+/// The log time goes on with entries: by what has passed since the last one, if the same leader took both, and not at
 /// all from one leader to the next.
 #[test]
 fn the_logs_time_never_goes_faster_than_clocks() {

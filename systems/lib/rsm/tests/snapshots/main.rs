@@ -323,7 +323,7 @@ fn a_crash_of_either_side_while_a_snapshot_is_sent_is_survived() {
     }
 }
 
-/// The leader finds the damage when it reads the piece that is to be sent, starts anew, and does without that snapshot.
+/// The leader finds the damage when it reads the piece that is to be sent, restarts, and does without that snapshot.
 #[test]
 fn a_damaged_piece_is_found_and_not_sent() {
     for seed in 0..4 {

@@ -1,6 +1,6 @@
-//! The judgement of missing records: torn, corrupt, or ambiguous.
+//! The classification of missing records: torn, corrupt, or ambiguous.
 //!
-//! | the missing record is | judgement | reason |
+//! | the missing record is | class | reason |
 //! |---|---|---|
 //! | at most `synced` | it was acknowledged, and damaged later: **corrupt** | a mark, a later record or a later segment proves that it was durable |
 //! | above `written` | it was never acknowledged: **torn** | the mark of its batch is synced before the acknowledgement, and is missing |
@@ -18,14 +18,14 @@ use sim::{planted, sometimes};
 use super::format::HEADER;
 use super::{Finding, Recovery};
 
-/// The facts for the judgement.
+/// The input of the classification.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Facts {
     /// Ranges without a valid record, up to `seen`, ascending.
     pub missing: Vec<(u64, u64)>,
     /// The last record with a valid header.
     pub seen: u64,
-    /// The number of bytes behind that record.
+    /// The number of bytes after that record.
     pub junk: u64,
     /// The last record that is known to have been durable.
     pub synced: u64,
@@ -37,7 +37,7 @@ pub(super) struct Facts {
     pub sound: bool,
 }
 
-/// The judgement.
+/// The result of the classification.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Classification {
     /// The last record of the log, including lost records.
@@ -50,7 +50,7 @@ pub(super) struct Classification {
     pub ambiguous: Vec<(u64, u64)>,
 }
 
-/// Judges the missing records.
+/// Classifies the missing records.
 pub(super) fn classify(facts: &Facts) -> Classification {
     let synced = facts.synced;
     let written = if facts.unfinished { synced } else { facts.written.max(synced) };
@@ -70,7 +70,7 @@ pub(super) fn classify(facts: &Facts) -> Classification {
     let mut torn = match sound {
         true => above(written).or_else(|| {
             let cut_short = facts.unfinished && facts.written > facts.seen || facts.junk > 0;
-            // Behind lost records, bytes without a header are the remains of records.
+            // After lost records, bytes without a header are fragments of those records.
             (cut_short && facts.seen == end).then_some(end + 1)
         }),
         false => None,
@@ -88,7 +88,7 @@ pub(super) fn classify(facts: &Facts) -> Classification {
 }
 
 impl Classification {
-    /// The judgement as findings for the caller of [`Wal::open`](super::Wal::open).
+    /// The classification as findings for the caller of [`Wal::open`](super::Wal::open).
     pub(super) fn report(&self, first: u64, noted: &[(u64, u64)]) -> Recovery {
         let corrupt = self.corrupt.iter().map(|&(first, last)| Finding::Corrupt { first, last });
         let ambiguous = noted.iter().chain(&self.ambiguous).map(|&(first, last)| Finding::Ambiguous { first, last });

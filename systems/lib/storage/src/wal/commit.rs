@@ -1,4 +1,4 @@
-//! The committer: the only task that writes to an open log.
+//! Group commit. The committer is the only task that writes to an open log.
 //!
 //! Appends and truncations wait in one queue, in the order of the calls. While a caller waits for an entry of the
 //! queue, the committer takes as many records as possible, writes them with one write and one mark, and syncs both, in
@@ -29,7 +29,7 @@ use super::{Marking, format};
 use crate::error::Context;
 use crate::{StorageError, directory};
 
-/// The longest time between write and sync of a batch, if a fault point delays it.
+/// The longest time between write and sync of a batch, if a failpoint delays it.
 const LATE: Duration = Duration::from_millis(5);
 
 /// An entry of the queue. Each entry has a ticket, which ascends in the order of the queue.
@@ -131,7 +131,7 @@ impl Shared {
         self.work.notify_one();
     }
 
-    /// Whether the committer has only to finish.
+    /// Whether the log is closed or has failed, so that the committer ends.
     pub(super) fn is_ending(&self) -> bool {
         self.closed.get() || self.failed.borrow().is_some() || self.ended.get()
     }
@@ -152,7 +152,7 @@ impl Shared {
 /// The records of one write.
 struct Batch {
     segment: Segment,
-    /// Whether the segment is new, so that its name must be synced as well.
+    /// Whether the segment is new, so that its directory entry must be synced as well.
     unnamed: bool,
     bytes: Vec<u8>,
     places: Vec<Place>,

@@ -72,7 +72,7 @@ pub(super) fn hex(digits: &str) -> Option<u64> {
 pub(super) enum Kind {
     /// An appended record.
     Data = 1,
-    /// A range of records that were given up as ambiguous: see [`note`]. Such a note has no number of its own.
+    /// A range of records that were declared lost as ambiguous: see [`note`]. Such a note has no number of its own.
     Lost = 2,
 }
 

@@ -78,7 +78,7 @@ impl Log {
         }
     }
 
-    /// The notes for a segment that truncates the log at `from`: ranges that were given up, and whose notes are in
+    /// The notes for a segment that truncates the log at `from`: ranges that were declared lost, and whose notes are in
     /// superseded segments.
     pub(super) fn to_note(&self, from: u64) -> Vec<(u64, u64)> {
         let (kept, dead) = self.segments.split_at(self.segments.partition_point(|segment| segment.name.first < from));

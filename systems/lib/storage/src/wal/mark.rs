@@ -1,10 +1,10 @@
-//! The mark: a record of the log's progress in a file of its own.
+//! The mark: the commit record of a batch, which is kept in a file apart from the log.
 //!
 //! A log alone cannot distinguish a record that a crash has torn from a record that rotted after its acknowledgement.
 //! Both are bytes with a wrong checksum near the end. The first must be truncated, and the second must never be
 //! (Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018, section 3.3). So each batch is
 //! written together with a mark of two numbers: the last record that was durable before the batch (`synced`: if a
-//! record up to it is missing, it is damaged), and the last record of the batch (`written`: a missing record behind it
+//! record up to it is missing, it is damaged), and the last record of the batch (`written`: a missing record after it
 //! was never acknowledged).
 //!
 //! The records of the batch itself remain ambiguous. If that is not acceptable, the mark is written after the batch is
@@ -93,7 +93,7 @@ impl Mark {
     }
 }
 
-/// Covers the place of the mark, like the checksum of a record.
+/// Covers the offset of the mark, like the checksum of a record.
 fn crc_of(bytes: &[u8], salt: u64, place: u64) -> u32 {
     checksum([salt, place], bytes)
 }

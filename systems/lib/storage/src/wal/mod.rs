@@ -1,7 +1,7 @@
 //! The write-ahead log: records with consecutive numbers, in segments, in a directory of its own.
 //!
 //! ```text
-//! wal/mark-6b0f..                               how far the log is
+//! wal/mark-6b0f..                               the commit record of the last batches
 //! wal/segment-0000..0001-0000..0001-9c41..      records 1 to 40
 //! wal/segment-0000..0002-0000..0029-07d2..      records 41 and later
 //!                   sequence  first     salt
@@ -57,7 +57,7 @@ pub enum Marking {
     /// unknown whether the last batch was torn, or rotted after its acknowledgement: [`Finding::Ambiguous`].
     #[default]
     WithBatch,
-    /// After the batch is durable, and before the acknowledgement, which takes two syncs. Records behind the newest
+    /// After the batch is durable, and before the acknowledgement, which takes two syncs. Records after the newest
     /// mark were not acknowledged, and records up to it were durable, so a crash alone never makes a record
     /// `Ambiguous`.
     AfterBatch,
@@ -103,7 +103,7 @@ pub enum Finding {
     },
 }
 
-/// The place of a record's payload.
+/// The location of a record's payload.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Location {
     /// The file.
@@ -230,7 +230,7 @@ impl Wal {
         Reader::new(self.0.shared.clone(), from)
     }
 
-    /// The place of a record's payload on disk. `None` if the record is lost, does not exist, or is not durable yet.
+    /// The location of a record's payload on disk. `None` if the record is lost, does not exist, or is not durable yet.
     pub fn locate(&self, index: u64) -> Option<Location> {
         self.shared().log.borrow().locate(index)
     }

@@ -9,7 +9,7 @@
 //! with the same meaning, so the order of the steps matters:
 //!
 //! 1. Write and sync the tail again, and sync the names. All remaining records are then durable.
-//! 2. Begin a new segment at the first torn record, or behind the last record. Its name is durable before the next
+//! 2. Begin a new segment at the first torn record, or after the last record. Its name is durable before the next
 //!    step, and says that all earlier records are settled, which is true since step 1.
 //! 3. Write the marks. Until then the old marks are valid.
 //! 4. Remove superseded files, and files before the first record. If a crash brings them back, they are still
@@ -149,7 +149,7 @@ fn merge(ranges: impl IntoIterator<Item = (u64, u64)>, first: u64) -> Vec<(u64, 
     merged
 }
 
-/// A record that was given up stays lost, even if it is readable this time.
+/// A record that was declared lost stays lost, even if it is readable this time.
 fn mark_lost(segment: &mut Segment, noted: &[(u64, u64)]) {
     let first = segment.name.first;
     for &(a, b) in noted {
@@ -190,7 +190,7 @@ fn within(ranges: &[(u64, u64)], index: u64) -> bool {
     after > 0 && ranges[after - 1].1 >= index
 }
 
-/// Writes and syncs the records behind `synced` again, since they may be in the page cache only. They are all in the
+/// Writes and syncs the records after `synced` again, since they may be in the page cache only. They are all in the
 /// last segment, which began when all earlier records were durable.
 async fn rewrite(window: &mut Window, segment: &Segment, synced: u64, last: u64) -> Result<(), StorageError> {
     if planted!("wal.trust-cache") {

@@ -36,7 +36,7 @@ pub(super) struct Scan {
     pub seen: u64,
     /// The last record that was durable according to the valid headers.
     pub proved: u64,
-    /// The number of bytes behind the record with the last valid header.
+    /// The number of bytes after the record with the last valid header.
     pub junk: u64,
     /// The length of the file.
     pub length: u64,
@@ -50,7 +50,7 @@ fn decode(bytes: &[u8], name: &Name, offset: u64) -> Option<Header> {
     if planted!("wal.trust-length") { Header::decode_unchecked(bytes) } else { Header::decode(bytes, name, offset) }
 }
 
-/// Whether a writer could have put this header at `at`, behind the records found so far. Even a header with a matching
+/// Whether a writer could have put this header at `at`, after the records found so far. Even a header with a matching
 /// checksum cannot claim more records than the file has room for.
 fn fits(header: &Header, at: u64, segment: &Segment, scan: &Scan) -> bool {
     let between = (at - segment.end) / HEADER as u64;
@@ -117,7 +117,7 @@ pub(super) async fn scan(window: &mut Window, segment: &mut Segment, bound: u64)
             },
         };
         if header.index >= bound || !fits(&header, at, segment, &scan) {
-            // Behind a truncation by a later segment, or bytes that no writer wrote.
+            // Beyond a truncation by a later segment, or bytes that no writer wrote.
             break;
         }
         scan.proved = scan.proved.max(header.synced);

@@ -2,10 +2,10 @@
 //!
 //! The whole log rests on two rules:
 //!
-//! - **A segment begins only when all earlier records are settled**: each is durable, or was given up. So the existence
-//!   of a segment is proof: a corrupt record before it is damaged, not torn.
+//! - **A segment begins only when all earlier records are settled**: each is durable, or was declared lost. So the
+//!   existence of a segment is proof: a corrupt record before it is damaged, not torn.
 //! - **A later segment supersedes earlier ones** from its first record on. To truncate the log is to begin a segment at
-//!   that record: one name, which exists after a crash or does not. From that moment the bytes behind the truncation do
+//!   that record: one name, which exists after a crash or does not. From that moment the bytes after the truncation do
 //!   not count, even if a crash restores a truncated length or a removed file.
 //!
 //! Each opening of a log begins a segment. So the bytes of a segment are written once: each place has the bytes that
@@ -45,7 +45,7 @@ pub(super) struct Segment {
     pub file: File,
     /// The places of its records, from the first on; [`LOST`] for lost records.
     pub places: Vec<Place>,
-    /// The ranges of earlier records that were given up as ambiguous, as noted in this segment.
+    /// The ranges of earlier records that were declared lost as ambiguous, as noted in this segment.
     pub notes: Vec<(u64, u64)>,
     /// The offset at which the last record ends.
     pub end: u64,
@@ -78,8 +78,8 @@ impl Segment {
     /// Begins an empty segment. Its name is durable after a sync of the directory. Until then no record in it may be
     /// acknowledged.
     ///
-    /// `ambiguous` are ranges of records that were given up. They are noted at the beginning of the segment, and are
-    /// durable before the segment has its name. Otherwise the name would prove that those records had been durable.
+    /// `ambiguous` are ranges of records that were declared lost. They are noted at the beginning of the segment, and
+    /// are durable before the segment has its name. Otherwise the name would prove that those records had been durable.
     pub(super) async fn begin(dir: &str, name: Name, ambiguous: &[(u64, u64)]) -> Result<Segment, StorageError> {
         let path = join(dir, &name.file_name());
         let temp = format!("{path}{TEMP_SUFFIX}");
@@ -114,10 +114,10 @@ impl Segment {
         Ok(segment)
     }
 
-    /// Frees the space behind the last record, if possible. No rule depends on it, since those bytes are superseded.
+    /// Frees the space after the last record, if possible. No rule depends on it, since those bytes are superseded.
     pub(super) async fn shrink(&mut self) {
         let end = match self.places.last() {
-            // The bytes behind it may be the remains of the record.
+            // The bytes after it may be fragments of the record.
             Some(&LOST) => return,
             Some(place) => place.offset + format::size(place.len as usize),
             None => 0,

@@ -1,4 +1,4 @@
-//! Snapshot files: whole or not there, whatever happens to the machine.
+//! Snapshot files: atomic under any crash.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -165,7 +165,7 @@ fn any_part_is_found_by_its_offset() {
 }
 
 #[test]
-fn a_draft_that_is_given_up_leaves_nothing() {
+fn a_discarded_snapshot_leaves_no_temporary_file() {
     one_life(async || {
         let snapshots = Snapshots::open("snapshots").await.unwrap();
         // Two of one index at a time: one of one's own, and one from elsewhere.

@@ -1,5 +1,5 @@
-//! The write-ahead log against a model, while everything goes wrong: crashes and kills at any moment, operations that
-//! fail, reads that lie, disks that are full, sectors that rot.
+//! The write-ahead log against a model, while everything goes wrong: crashes and kills at any moment, I/O errors,
+//! corrupt reads, full disks and bit rot.
 //!
 //! The model knows, for each moment, which logs a recovery may show: all that was acknowledged, and of what was only
 //! tried as much as survived. What a recovery has shown is a promise like an acknowledgement, and the model from then
@@ -432,7 +432,7 @@ fn writes_that_land_elsewhere_cost_what_they_hit_and_it_is_said() {
     assert!(seen.corrupt > 10 && seen.lost > 10, "{seen:?}");
 }
 
-/// Each known bug is found by these runs; so they can fail.
+/// Each planted bug is found by these runs; so they can fail.
 #[test]
 fn known_bugs_are_found() {
     let failing = DiskConfig { sync_error: 0.05, ..DiskConfig::default() };

@@ -439,7 +439,7 @@ fn a_log_of_any_length_is_opened_through_a_small_buffer() {
     });
 }
 
-/// Also a log with a known bug must not take the process down: other runs share it.
+/// Also a log with a planted bug must not take the process down: other runs share it.
 #[test]
 fn a_rotten_number_that_is_believed_makes_no_log_longer_than_its_file() {
     // The highest byte of the length, of the index, and of what was durable.

@@ -29,7 +29,7 @@ kit::args! {
         sessions: f64 = 0.6,
         /// Whether a client tries the servers in turn instead of at random.
         round_robin: bool = false,
-        /// Share of operations that the client drops within 10 ms, wherever they stand.
+        /// Share of operations that the client cancels within 10 ms.
         #[schemars(range(min = 0, max = 1))]
         cancelled: f64 = 0.0,
     } paced { think_ms: (5, 100), deadline_ms: 4_000 }

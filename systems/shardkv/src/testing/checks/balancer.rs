@@ -1,4 +1,4 @@
-//! The specification of balancing by load, in real numbers. It allows for the rounding of
+//! The specification of load balancing, in real numbers. It allows for the rounding of
 //! [`load`](crate::load).
 
 use std::time::Duration;

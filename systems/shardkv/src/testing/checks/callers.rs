@@ -14,8 +14,8 @@ use crate::load::Report;
 use crate::notes::{ClientStep, ControllerStep, Counting, GroupStep, OperatorStep, Reporting};
 use crate::{ClientId, Gid, ShardId, group};
 
-/// A clerk has an id of its own, numbers its commands as [`session`](crate::session) says, returns the reply
-/// of the log, and does not give up before its deadline without such a reply. It gives a configuration up only for a
+/// A client has an id of its own, numbers its commands as [`session`](crate::session) says, returns the reply of the
+/// log, and does not give up before its deadline without such a reply. It replaces its cached configuration only by a
 /// later one.
 #[derive(Default)]
 pub struct ClientRules(Map<ClientId, ClientState>);
@@ -32,7 +32,7 @@ struct ClientState {
     is_writing: bool,
     /// The next command must have a higher number.
     above: u64,
-    /// The commands that the clerk has called failed, without a reply.
+    /// The commands that the client has reported as failed, without a reply.
     failed: Vec<u64>,
 }
 
@@ -78,7 +78,7 @@ impl Invariant for ClientRules {
                 ensure!(
                     this.0.insert(client, ClientState::default()).is_none(),
                     about = "id",
-                    "two clerks have the id {client}"
+                    "two clients have the id {client}"
                 );
                 Ok(())
             }
@@ -115,8 +115,8 @@ impl Invariant for ClientRules {
     }
 }
 
-/// An action makes at most one change: each of its commands is applied at most once, and it decides anew only after it
-/// was overtaken. It does not end before its deadline without a final reply.
+/// An action makes at most one change: each of its commands is applied at most once, and it retries only after a
+/// conflict. It does not end before its deadline without a final reply.
 #[derive(Default)]
 pub struct ChangedOnce {
     first: FirstApply,
@@ -140,7 +140,7 @@ impl Invariant for ChangedOnce {
                         ensure!(
                             replies.iter().any(is_overtaken),
                             about = "anew",
-                            "decides anew after {last:?} got {replies:?}"
+                            "retries after {last:?} got {replies:?}"
                         );
                     }
                 }

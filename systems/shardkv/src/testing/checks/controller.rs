@@ -34,7 +34,8 @@ pub struct ControllerModel {
 }
 
 const PERIOD_NS: u64 = 500_000_000;
-/// A leader looks once in a period. Its clock may be slow, and it may refuse its own proposal several times.
+/// A leader checks the balance once in a period. Its clock may be slow, and it may refuse its own proposal several
+/// times.
 const MOST_NEGLECTED: u32 = 12;
 
 /// The configuration that a change must make, with the old owners if shards are balanced anew.

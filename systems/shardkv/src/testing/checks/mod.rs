@@ -1,7 +1,7 @@
-//! What must hold, judged from what replicas apply.
+//! The invariants, checked against what replicas apply.
 //!
-//! An entry of a group's log is applied by each replica, and decided when the first of them applies it. The checks of
-//! one moment look at the first replica alone: what others apply later is about the past.
+//! An entry of a group's log is applied by each replica, and decided when the first of them applies it. Checks of
+//! real-time order look at the first replica alone, since the others only replay the past.
 
 mod balancer;
 mod callers;
@@ -143,10 +143,11 @@ impl Invariant for Handover {
             match this.given_up.get(&(config, shard)) {
                 // The first configuration: nobody had it.
                 None if hash == 0 && config == 1 => Ok(()),
-                None => Err(Violation::about("nowhere", format!("shard {shard} arrived, and nobody gave it up"))),
+                None => Err(Violation::about("nowhere", format!("shard {shard} is installed, but no group sent it"))),
                 Some(given_up) if *given_up == hash => Ok(()),
                 Some(_) => {
-                    let text = format!("shard {shard} arrived by configuration {config} other than it was given up");
+                    let text =
+                        format!("shard {shard} arrived by configuration {config} with other contents than were sent");
                     Err(Violation::about("contents", text))
                 }
             }
@@ -181,8 +182,8 @@ impl Invariant for InOrder {
     }
 }
 
-/// Configurations are balanced, and move as few shards as can be. A shard that an operator moved stays until groups or
-/// weights change.
+/// Configurations are balanced, and move as few shards as possible. A shard that an operator moved stays until groups
+/// or weights change.
 #[derive(Default)]
 pub struct Balanced {
     configs: Map<u64, Configured>,
@@ -250,8 +251,8 @@ fn judge(before: Option<&Configured>, now: &Configured) -> Result<(), Violation>
     judge_pins(before, now)
 }
 
-/// The controller moves no more shards by load within a minute of the log's time than it may, and none while a shard is
-/// on its way.
+/// The controller moves no more shards by load within a minute of the log time than it may, and none while a shard is
+/// migrating.
 #[derive(Default)]
 pub struct MovesBounded {
     first: FirstApply,
@@ -283,7 +284,7 @@ impl Invariant for MovesBounded {
                 return Ok(());
             }
             let moving = this.moving.len();
-            ensure!(moving == 0, about = "unsettled", "moves a shard by load while {moving} are on their way");
+            ensure!(moving == 0, about = "unsettled", "moves a shard by load while {moving} are migrating");
             this.moved_ns.retain(|at| event.now_ns - at < MINUTE_NS);
             this.moved_ns.push(event.now_ns);
             let moved = this.moved_ns.len() as u64;
@@ -293,7 +294,7 @@ impl Invariant for MovesBounded {
     }
 }
 
-/// When all has come to rest, each group holds the shards that it owns, and nothing else.
+/// After all migrations have ended, each group holds the shards that it owns, and nothing else.
 #[derive(Default)]
 pub struct HeldOnce {
     owners: Map<u64, Vec<Gid>>,

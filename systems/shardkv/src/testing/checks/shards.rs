@@ -18,15 +18,15 @@ use crate::shard::{Chunk, Cursor, SESSION_BYTES};
 use crate::{ClientId, Gid, Params, ShardId, shard_of};
 
 /// Each command to a group gets the reply of the model. This covers the limits of a shard, the life of its sessions
-/// across moves, the order and the size of its parts, and the moment from which a group is settled.
+/// across moves, the order and the size of its chunks, and the moment from which a group is settled.
 #[derive(Default)]
 pub struct ShardModel {
     params: Rc<Params>,
     groups: Map<Gid, Owner>,
     shards: Map<ShardId, Contents>,
-    /// The log's time of each group when it last sent a part.
+    /// The log time of each group when it last sent a chunk.
     times: Map<GroupId, Duration>,
-    /// The group that gave each shard up last, and its log's time then.
+    /// The group that gave each shard up last, and its log time then.
     senders: Map<ShardId, (GroupId, Duration)>,
 }
 
@@ -155,14 +155,18 @@ impl ShardModel {
         Ok(())
     }
 
-    /// The sessions of a part keep their idle time, in the log's time of the receiver.
+    /// The sessions of a chunk keep their idle time, in the log time of the receiver.
     fn receive(&mut self, shard: ShardId, chunk: &Chunk, now: Duration) -> Result<(), Violation> {
         let pairs: usize = chunk.pairs.iter().map(|(key, value)| store::PAIR + key.len() + value.len()).sum();
         let (items, bytes) = (chunk.sessions.len() + chunk.pairs.len(), chunk.sessions.len() * SESSION_BYTES + pairs);
-        ensure!(items <= 1 || bytes <= self.params.chunk_bytes, about = "part", "a part has {bytes} bytes");
+        ensure!(items <= 1 || bytes <= self.params.chunk_bytes, about = "part", "a chunk has {bytes} bytes");
         if let Some(&(sender, gave_up)) = self.senders.get(&shard) {
             let (sent, possible) = (chunk.sent, gave_up..=self.times.get(&sender).copied().unwrap_or(gave_up));
-            ensure!(possible.contains(&sent), about = "part", "a part is dated {sent:?}, and was sent in {possible:?}");
+            ensure!(
+                possible.contains(&sent),
+                about = "part",
+                "a chunk is dated {sent:?}, and was sent in {possible:?}"
+            );
         }
         let Some(contents) = self.shards.get_mut(&shard) else { return Ok(()) };
         for moved in &chunk.sessions {

@@ -23,7 +23,7 @@ kit::args! {
     pub struct Mixed {
         /// How many keys there are.
         keys: u64 = 8,
-        /// The exponent of Zipf's law, by which keys are drawn: 0 (all alike), 1 or 2.
+        /// The exponent of Zipf's law, by which keys are drawn: 0 (uniform), 1 or 2.
         zipf: u32 = 0,
         /// Share of gets among all operations, 0 to 1.
         reads: f64 = 0.4,
@@ -83,7 +83,7 @@ pub async fn mixed(cx: sim::Client<Params>, args: Mixed) {
         }
     };
     pace.run(&cx, one).await;
-    // The final workload has new clerks, so only this read shows that a clerk with an old configuration recovers.
+    // The final workload has new clients, so only this read shows that a client with an old configuration recovers.
     until_done(&cx, &mut client, pace.deadline(), StoreOp::Get { key: key(keys.draw()) }).await;
 }
 
@@ -101,7 +101,7 @@ pub(super) async fn perform(
     result
 }
 
-/// Performs an operation again and again until it completes.
+/// Retries an operation until it completes.
 async fn until_done(cx: &sim::Client<Params>, client: &mut Client, within: Duration, op: StoreOp) {
     while perform(cx, client, op.clone(), false, within).await.is_err() {
         time::sleep(Duration::from_millis(50)).await;
@@ -119,7 +119,7 @@ kit::args! {
         keys: u64 = Mixed::default().keys,
         /// The shard that moves: its keys are left out.
         without: ShardId = 0,
-        /// So long after its begin the shard moves, in milliseconds.
+        /// The time from the start of the workload to the migration, in milliseconds.
         moves_ms: u64 = 4_000,
     } paced { think_ms: (1, 20), deadline_ms: 4_000 }
 }
@@ -171,14 +171,14 @@ kit::args! {
     pub struct Settle {
         /// How many keys there are.
         keys: u64 = Mixed::default().keys,
-        /// After this many milliseconds an operation is given up.
+        /// The timeout of an operation, in milliseconds.
         deadline_ms: u64 = 10_000,
     }
 }
 
-/// Reads and deletes every key, and the first client then waits until all groups have come to the latest configuration
-/// and hold what they own and nothing else. It does not give up: when all is healed, groups that do not settle are a
-/// failure.
+/// Reads and deletes every key. The first client then waits until all groups have adopted the latest configuration and
+/// hold exactly the shards that they own. There is no deadline: groups that do not converge after the faults have
+/// healed are a liveness failure.
 pub async fn settle(cx: sim::Client<Params>, args: Settle) {
     let mut client = Client::new(cx.params.clone());
     for at in 0..args.keys {
@@ -213,7 +213,7 @@ async fn reported(params: &Params) {
 pub async fn settled(params: &Params) {
     let mut controller = groups::controller_client(params);
     let step = Duration::from_secs(1);
-    // What is kept from round to round: on a bad network they hardly ever answer all at once.
+    // Kept from round to round: on a bad network the groups hardly ever answer all at once.
     let mut held: Map<Gid, Vec<_>> = Map::new();
     let mut of = 0;
     loop {

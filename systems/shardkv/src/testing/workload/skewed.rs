@@ -1,4 +1,4 @@
-//! A skewed load, and the oracle of balancing by load.
+//! A skewed load, and the oracle of load balancing.
 //!
 //! The oracle computes the load of each shard from the distribution of the clients' keys. It uses no count of the
 //! servers and no rate of the controller, so it notices a mistake anywhere between an operation and a move. It needs a

@@ -21,7 +21,7 @@ pub(super) struct Leading {
     /// The last rounds that were begun and sent.
     begun: u64,
     round: u64,
-    /// The unanswered requests for a read index: asker and number, and the last round before the request.
+    /// The unanswered requests for a read index: requester and number, and the last round before the request.
     reads: Vec<((Id, u64), u64)>,
     commit: Index,
     /// The last times without a transfer, and with all periodic rules checked.
@@ -112,8 +112,8 @@ impl Leading {
         always!(now - self.untransferred_at <= election, "raft.transfer-ends");
     }
 
-    /// The leader has stepped down at a tick. With a quorum only a fault point does that: scenarios without fault
-    /// points forbid it.
+    /// The leader has stepped down at a tick. With a quorum only a failpoint does that: scenarios without failpoints
+    /// forbid it.
     pub(super) fn resigned(&self, core: &Core) {
         let has_contact = self.has_quorum(core, |peer| core.now() - peer.lease_from < core.election_ticks());
         sometimes!(has_contact, "raft: a leader with a quorum steps down");

@@ -1,7 +1,8 @@
-//! An independent check of one server: the rules of the protocol, judged from the server's ticks, inputs and outputs.
+//! The runtime monitor of one server: it checks the rules of the protocol against the server's ticks, inputs and
+//! outputs.
 //!
 //! A broken rule seldom does harm at once. A lease that is too long needs a partition, a fast election and a write
-//! before a read is stale, and a broken rule of availability heals with the faults. The watch keeps its own records,
+//! before a read is stale, and a liveness violation vanishes when the faults heal. The monitor keeps its own records,
 //! and fails the run at the step that breaks the rule.
 //!
 //! | file | rules |
@@ -31,7 +32,7 @@ use crate::messages::{Body, Message, Position};
 use crate::progress::ReplicationState;
 use crate::{Id, Term, events};
 
-/// The state of the watch. Times are in ticks.
+/// The state of the monitor. Times are in ticks.
 pub(super) struct Monitor {
     group: GroupId,
     /// The last time at which the server heard from the leader of its term or granted its vote; 0 if it did neither,
@@ -158,7 +159,7 @@ impl Monitor {
         core.read(request);
     }
 
-    /// Judges the output of the core. `clock` gives the number of ticks that have passed on the server's clock.
+    /// Checks the output of the core. `clock` gives the number of ticks that have passed on the server's clock.
     pub(super) fn output(&mut self, core: &Core, output: &Output, clock: impl Fn() -> u64) {
         if let Some(leading) = self.leading(core) {
             leading.sends(core, output, &clock);
@@ -202,7 +203,7 @@ fn may_campaign(core: &Core) -> bool {
     })
 }
 
-/// Whether `holds` is true of a majority of each set of voters, counting the server itself. The watch does not trust
+/// Whether `holds` is true of a majority of each set of voters, counting the server itself. The monitor does not trust
 /// the quorums of the core.
 fn is_quorum(core: &Core, holds: impl Fn(Id) -> bool) -> bool {
     let voters = &core.membership().voters;

@@ -30,7 +30,7 @@ pub(crate) fn propose(core: &mut Core, command: Bytes) -> Result<(Index, Term), 
     result
 }
 
-/// [`Core::change_membership`]: an accepted change is the only one, promotes no laggard, and leads to the requested membership.
+/// [`Core::change_membership`]: an accepted change is the only one, promotes no lagging server, and leads to the requested membership.
 pub(crate) fn change_membership(core: &mut Core, target: &Target) -> Result<Index, ChangeError> {
     let (log, old) = (core.log(), core.membership());
     let is_settled = log.membership_index() <= log.commit_index() && log.term(log.commit_index()) == Some(core.term());

@@ -1,4 +1,4 @@
-//! Each test breaks one rule behind the back of the watch.
+//! Each test breaks one rule behind the back of the monitor.
 
 use super::*;
 use crate::Config;
@@ -80,7 +80,7 @@ fn an_election_after_more_than_two_timeouts_is_too_late() {
     let (mut core, mut monitor) = (server(), Monitor::new(GroupId::new(0)));
     for _ in 0..3 * ELECTION {
         monitor.tick(&mut core);
-        // The timer was reset, and the watch saw no reason.
+        // The timer was reset, and the monitor saw no reason.
         core.reset_election_timer();
     }
 }
@@ -103,7 +103,7 @@ fn append(entries: u64) -> Message {
     Message { body, ..heartbeat() }
 }
 
-/// Lets the watch judge a follower with one entry that gets `message`, and does `instead`.
+/// Lets the monitor judge a follower with one entry that gets `message`, and does `instead`.
 fn follower_does(message: Message, instead: fn(&mut Core)) {
     let mut core = server();
     core.step(append(1));
@@ -112,7 +112,7 @@ fn follower_does(message: Message, instead: fn(&mut Core)) {
     before.check(&core);
 }
 
-/// Lets the watch judge a leader at the tick after `mistake`.
+/// Lets the monitor judge a leader at the tick after `mistake`.
 fn leader_does(mistake: impl FnOnce(&mut Core, &mut Monitor)) {
     let (mut core, mut monitor) = leader(|_| {});
     mistake(&mut core, &mut monitor);

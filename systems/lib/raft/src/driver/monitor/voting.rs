@@ -90,7 +90,7 @@ impl Voting {
                 );
                 always!(!granted || !self.is_leased(core, before), "raft.respects-the-lease", "grants a pre-vote");
                 let is_due = term > own_term && is_up_to_date(last) && !self.is_leased(core, before);
-                // A fault point does this. Scenarios without fault points forbid it.
+                // A failpoint does this. Scenarios without failpoints forbid it.
                 sometimes!(is_due && !granted, "raft: a pre-vote is refused without a reason");
             }
             Kind::PreVoteGranted => {

@@ -12,7 +12,7 @@ use crate::driver::position_in;
 use crate::events::{Appended, Committed, Compacted, Installed, Members, Wrote};
 use crate::messages::Position;
 
-/// The place of an entry on a disk.
+/// The location of an entry on a disk.
 struct Place {
     term: u64,
     path: Rc<str>,
@@ -27,7 +27,7 @@ struct Place {
 /// [`super::DurableVote`] and [`super::Durability`] check that a damaged server takes no part.
 #[derive(Default)]
 pub struct CommittedOnDisks {
-    /// The places on each server's disk, by index.
+    /// The locations on each server's disk, by index.
     places: Map<NodeId, Map<u64, Place>>,
     /// The last entry that each server's snapshot includes.
     snapshots: Map<NodeId, u64>,

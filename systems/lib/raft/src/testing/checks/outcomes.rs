@@ -8,8 +8,8 @@ use crate::Term;
 use crate::events::Applied;
 use crate::notes::Settled;
 
-/// A request that a server calls executed is in the log. A request that a server calls overwritten can never be
-/// committed.
+/// A request that a server reports as executed is in the log. A request that a server reports as overwritten can never
+/// be committed.
 #[derive(Default)]
 pub struct CertainOutcomes {
     /// The terms of the committed entries, from index 1.
@@ -32,7 +32,10 @@ impl Invariant for CertainOutcomes {
                 None => !is_applied && this.terms.last().is_some_and(|&last| last > term),
             };
             let said = if is_applied { "applied" } else { "overwritten" };
-            ensure!(is_certain, "calls entry {index} of term {term} {said}, which the committed log does not show");
+            ensure!(
+                is_certain,
+                "reports entry {index} of term {term} as {said}, which the committed log does not show"
+            );
             Ok(())
         });
     }

@@ -7,8 +7,8 @@ use sim::{GroupId, NodeId};
 
 use crate::events::{Forgotten, Members};
 
-/// Keeps faults from damaging a majority of the disks. A server with a damaged disk may be lost for good, and without a
-/// majority the cluster cannot make progress.
+/// Keeps faults from damaging a majority of the disks. A server with a damaged disk may be lost permanently, and
+/// without a majority the cluster cannot make progress.
 ///
 /// After the first membership change all disks are protected, because the next change may put any server into the
 /// majority.
@@ -50,7 +50,8 @@ impl Protect for MajorityOfDisks {
             return all.into_iter().map(|server| vec![server]).collect();
         }
         let voters: Vec<NodeId> = self.voters.iter().map(|&id| NodeId::new(id as u16)).collect();
-        // Of each so many, one must be whole; those that are lost are damaged whatever the simulator sees.
+        // Each subset of `spare + 1` disks must keep an intact one. Lost servers count as damaged, whatever their disks
+        // show.
         let spare = (voters.len().saturating_sub(1) / 2).saturating_sub(self.lost.len());
         let left: Vec<NodeId> = voters.into_iter().filter(|voter| !self.lost.contains(voter)).collect();
         subsets(&left, spare + 1)

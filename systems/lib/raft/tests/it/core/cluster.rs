@@ -155,7 +155,7 @@ impl Cluster {
         }
     }
 
-    /// A tick on every server, and some of what is under way.
+    /// A tick on every server, and some of what is in progress.
     pub fn step(&mut self) {
         let ids: Vec<Id> = self.servers.keys().copied().collect();
         for &id in &ids {

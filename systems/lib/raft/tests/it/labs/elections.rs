@@ -1,4 +1,4 @@
-//! Who leads: one server, a new one when it is gone, and nobody without a quorum.
+//! Leader election: one leader, a new one after it fails, and none without a quorum.
 
 use super::lab::{Lab, assert_detects, assert_holds, servers};
 use super::tester::{ELECTION, Result, ensure, ms};

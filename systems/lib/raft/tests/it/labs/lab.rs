@@ -364,7 +364,7 @@ fn run<R: Send>(
     run
 }
 
-/// One run, with the first seed, by one kind of server, with a known bug or without.
+/// One run, with the first seed, by one kind of server, with a planted bug or without.
 pub fn run_kind<R: Send>(
     kind: Kind,
     bug: Option<&str>,

@@ -5,7 +5,7 @@
 //! checked in all of them, at each entry ([`record`]).
 //!
 //! Every behaviour is shown by two kinds of servers ([`lab::Kind`]): those of Figure 2 and nothing else, and those with
-//! everything that the thesis adds to them. Where a limit could be missed by a known bug, the same experiment detects
+//! everything that the thesis adds to them. Where a limit could be missed by a planted bug, the same experiment detects
 //! it.
 //!
 //! | file | what |
@@ -14,7 +14,7 @@
 //! | [`tester`], [`lab`] | what an experiment can do, inside the world and outside of it |
 //! | [`elections`], [`agreement`], [`traffic`], [`persistence`], [`snapshots`], [`churn`] | the lab's experiments |
 //! | [`figure_8`], [`power`] | two more, for what those leave to chance |
-//! | [`transcripts`] | four short runs, told line by line |
+//! | [`transcripts`] | four golden transcripts |
 
 mod agreement;
 mod churn;

@@ -1,5 +1,5 @@
-//! Power that is lost between a promise and the write that it needs. A sync takes so long here that a server which
-//! answers before it is caught.
+//! Power loss between a reply and the write that it depends on. Syncs are slow here, so a server that replies before
+//! its sync is caught.
 
 use std::time::Duration;
 

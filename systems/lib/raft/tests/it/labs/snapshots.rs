@@ -1,4 +1,4 @@
-//! Snapshots: logs stay short, and whoever needs what is gone gets a snapshot.
+//! Snapshots: logs stay short, and a follower that needs compacted entries gets a snapshot.
 
 use raft::Index;
 

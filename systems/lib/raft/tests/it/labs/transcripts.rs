@@ -1,4 +1,4 @@
-//! Four short runs, told line by line. What a change of the protocol does to them shows in the diff of the snapshots.
+//! Four golden transcripts. What a change of the protocol does to them shows in the diff of the snapshots.
 //!
 //! Messages take a millisecond, and so does a write.
 
