@@ -2,7 +2,7 @@
 //!
 //! The store follows the MIT 6.824 lab "fault-tolerant key/value service", and adds compare-and-swap, delete, range
 //! scans, reads without log entries, expiring sessions and membership changes. The map itself is a state machine
-//! ([`store`]). Replication and the filtering of duplicate requests are in [`rsm`] and [`raft`].
+//! ([`store`]). Replication and the filtering of duplicate requests are in [`rsm`] and `raft`.
 //!
 //! # Promises
 //!
@@ -10,7 +10,7 @@
 //! |---|---|---|
 //! | Get, put, append, compare-and-swap, delete and scan are linearizable; a scan shows all its keys at one moment | [`Linearizable`](sim::check::Linearizable) | `one-key`, `scans` |
 //! | A request takes effect at most once. After its session has expired, the outcome is unknown, and the request is not executed later | [`SessionRules`](rsm::testing::checks::SessionRules) | `lost-replies`, `sessions` |
-//! | Acknowledged writes survive the crash of all servers whose disks survive | [`raft::testing::checks`] | `power-loss` |
+//! | Acknowledged writes survive the crash of all servers whose disks survive | `raft::testing::checks` | `power-loss` |
 //! | A command is refused, without effect, exactly if it would exceed the [limits](store::Limits) | the model of [`boundaries`](testing::workload::boundaries) | `limits-swarm` |
 //! | The limits of the store and [of sessions](rsm::Limits) bound the memory, since snapshots replace the log | `tests/memory.rs` | |
 //!

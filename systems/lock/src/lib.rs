@@ -12,7 +12,7 @@
 //! |---|---|---|
 //! | No client believes in a lease while another does, if clocks run within [`table::CLOCK_DRIFT`] | [`checks::MutualExclusion`](testing::checks::MutualExclusion) | `expiry` |
 //! | Tokens of a lock ascend in the order of its grants | [`checks::MutualExclusion`](testing::checks::MutualExclusion) | `expiry` |
-//! | All replicas end a lease at the same entry | [`raft::testing::checks::SameState`] | `swarm` |
+//! | All replicas end a lease at the same entry | `raft::testing::checks::SameState` | `swarm` |
 //! | A lock whose holder crashed is granted again | [`workload::each`](testing::workload::each), the final workload: it ends when the client has held each lock | `swarm` |
 //!
 //! Gray and Cheriton, "Leases: An Efficient Fault-Tolerant Mechanism for Distributed File Cache Consistency", 1989;

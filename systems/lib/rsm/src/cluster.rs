@@ -21,7 +21,7 @@ pub fn servers() -> GroupId {
 /// Declares the parameters of a system: those of replicas and their clients, and the system's own with their defaults.
 ///
 /// The struct has the methods `replicas`, which gives the number of nodes in a group, `options`, which gives the
-/// [`Options`] of a node's replica, and `timeouts`, which gives the [`Timeouts`](crate::Timeouts) of
+/// [`Options`](crate::Options) of a node's replica, and `timeouts`, which gives the [`Timeouts`](crate::Timeouts) of
 /// its clients.
 #[macro_export]
 macro_rules! params {
