@@ -1,11 +1,10 @@
-//! Order in real time of an append-only log, judged without a search.
+//! Linearizability of an append-only log, decided by real-time order without a search.
 //!
 //! An append returns the index that it was given, a read returns the last index of the log. Such a history is
-//! linearizable exactly if no two appends have one index, an append that began after another operation had ended has an
-//! index above that operation's, and a read that began after another operation had ended has at least that operation's
-//! index. Operations without a result are no evidence against a log: they may have had an effect at any later time. See
-//! Herlihy and Wing, "Linearizability: A Correctness Condition for Concurrent Objects" (TOPLAS 1990), section 2, for
-//! the order in real time.
+//! linearizable exactly if no two appends have one index, an append that began after another operation had completed
+//! has an index above that operation's, and a read that began after another operation had ended has at least that
+//! operation's index. Pending operations are skipped: they may take effect at any later time. See Herlihy and Wing,
+//! "Linearizability: A Correctness Condition for Concurrent Objects" (TOPLAS 1990), section 2, for real-time order.
 //!
 //! ```
 //! use check::linearizable::{Operation, Outcome};
@@ -31,7 +30,7 @@ pub enum Access {
     Read(u64),
 }
 
-/// An operation that has ended.
+/// A completed operation.
 struct Ended {
     invoked: u64,
     at: u64,

@@ -1,4 +1,4 @@
-//! Session guarantees of a store that keeps concurrent writes.
+//! Session guarantees of a multi-value store, which keeps concurrent writes as siblings.
 //!
 //! Terry et al., "Session Guarantees for Weakly Consistent Replicated Data" (PDIS 1994), for stores in which a write
 //! names the values that it replaces, and a read returns all values that nobody has replaced. A read *reflects* a write
@@ -80,8 +80,8 @@ pub fn check<'h, O, R>(
     wrong.min_by_key(|violation| violation.at_ns).map_or(Ok(()), Err)
 }
 
-/// Checks that reads are not stale: each reflects every write of its key that ended more than `bound_ns` before the
-/// read began. Without a bound, that is what quorums promise which overlap (Gifford, "Weighted Voting for Replicated
+/// Checks bounded staleness: each read reflects every write of its key that ended more than `bound_ns` before the read
+/// began. With a bound of 0, that is the guarantee of intersecting quorums (Gifford, "Weighted Voting for Replicated
 /// Data", SOSP 1979). `access` is as for [`check`].
 ///
 /// ```

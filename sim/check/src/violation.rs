@@ -10,7 +10,7 @@ pub struct Violation {
     /// Distinguishes the bugs that one oracle finds; often empty. As part of the signature, it must not depend on the
     /// seed.
     pub about: String,
-    /// The time of the violation, if not the current time.
+    /// The time of the violation, in nanoseconds, if the oracle gives one.
     pub at_ns: Option<u64>,
     /// The explanation, for a reader.
     pub explanation: String,
@@ -43,15 +43,15 @@ pub struct Explanation {
     pub model: String,
     /// The name of the part of the history: `key x`.
     pub part: String,
-    /// By when there was no linearization, in virtual nanoseconds.
+    /// The time from which there is no linearization, in nanoseconds.
     pub at_ns: u64,
     /// Whether the history just before that time is known to be linearizable.
     pub at_is_exact: bool,
-    /// Completed operations that have a place in the longest linearizable prefix.
+    /// The number of completed operations in the longest linearizable prefix.
     pub placed: usize,
-    /// Completed operations that have none.
+    /// The number of completed operations that could not be linearized.
     pub unplaced: usize,
-    /// Operations of the prefix before the first one in `operations`.
+    /// The number of operations of the prefix before the first one in `operations`.
     pub hidden: usize,
     /// The state after the omitted operations.
     pub before: String,
@@ -66,11 +66,11 @@ pub struct Explanation {
 pub struct Step {
     /// The invoking process. After an unknown outcome, a client continues as a new process.
     pub process: u32,
-    /// The client that the process is, as in `client-3`.
+    /// The name of the process, such as `client-3`.
     pub client: String,
-    /// The invocation time, in virtual nanoseconds.
+    /// The invocation time, in nanoseconds.
     pub invoked_ns: u64,
-    /// The completion time; `None` if the operation was still open at the violation.
+    /// The completion time; `None` if the operation was still pending at the violation.
     pub ended_ns: Option<u64>,
     /// The operation with its arguments.
     pub input: String,
@@ -82,7 +82,7 @@ pub struct Step {
     pub state: Option<String>,
     /// Why the operation could not be placed.
     pub why: Option<String>,
-    /// The state that the result requires, if only the state ruled the operation out.
+    /// The precondition of the operation, if it was illegal in the state after the prefix.
     pub needs: Option<String>,
 }
 
@@ -100,9 +100,9 @@ pub struct Cycle {
 pub struct Involved {
     /// The executing process.
     pub process: u32,
-    /// The client that the process is, as in `client-3`.
+    /// The name of the process, such as `client-3`.
     pub client: String,
-    /// The invocation time, in virtual nanoseconds.
+    /// The invocation time, in nanoseconds.
     pub invoked_ns: u64,
     /// The commit time, if known.
     pub ended_ns: Option<u64>,

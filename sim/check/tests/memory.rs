@@ -68,8 +68,8 @@ fn a_history_without_concurrency_costs_memory_by_its_length() {
         match is_added(n) {
             // One read connects all values.
             _ if n + 1 == OPERATIONS => (SetOp::Read, SetRet::Values(set.clone())),
-            true => (SetOp::Add { value }, SetRet::Was(!set.insert(value))),
-            false => (SetOp::Remove { value }, SetRet::Was(set.remove(&value))),
+            true => (SetOp::Add { value }, SetRet::WasPresent(!set.insert(value))),
+            false => (SetOp::Remove { value }, SetRet::WasPresent(set.remove(&value))),
         }
     });
 }

@@ -1,7 +1,7 @@
 //! Oracles: the properties that a run must satisfy.
 //!
 //! An [`Invariant`] is a fold over observed events and fails the run at the very event that breaks it. A [`Check`]
-//! looks at the finished run: its history. An [`ImageCheck`] opens the disks that crashes would have left. A verdict of
+//! examines the history of the finished run. An [`ImageCheck`] opens the disks that crashes would have left. A verdict of
 //! `unknown` is never a pass.
 //!
 //! The checkers of histories are the crate [`::check`], which needs no simulator. [`Linearizable`] and [`Isolated`]
@@ -51,14 +51,14 @@ impl From<linearizable::Verdict> for Verdict {
     }
 }
 
-/// A run that is over.
+/// A finished run.
 #[derive(Clone, Debug)]
 pub struct Finished {
     /// The operations of the clients.
     pub history: History,
     /// The end of the run, in virtual nanoseconds.
     pub end_ns: u64,
-    /// When everything was healed; absent if the run did not get so far.
+    /// When all faults were healed; absent if the run did not get so far.
     pub healed_ns: Option<u64>,
     /// All nodes, in order: the first is [`NodeId::new(0)`](crate::NodeId::new).
     pub nodes: Vec<NodeSpec>,
@@ -106,11 +106,11 @@ pub trait Check: 'static {
     /// The name in signatures and `breaks`.
     const NAME: &'static str;
 
-    /// Judges the run. An error means that the check itself could not do its work, and is reported as a failure.
+    /// Checks the run. An error means that the check itself could not do its work, and is reported as a failure.
     fn check(run: &Finished) -> Result<Verdict, String>;
 }
 
-/// An oracle on events: a fold that may object.
+/// An oracle on events: a fold that may report a violation.
 ///
 /// ```
 /// use std::collections::BTreeMap;
@@ -161,7 +161,7 @@ pub trait Invariant: Default + 'static {
     fn subscribe(on: &mut On<Self>);
 }
 
-/// Linearizability of the operations that model `M` knows.
+/// Linearizability of the operations of the model `M`.
 pub struct Linearizable<M>(PhantomData<M>);
 
 impl<M> Check for Linearizable<M>

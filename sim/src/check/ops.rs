@@ -31,7 +31,7 @@ ops! {
     StoreOp -> StoreRet { Get = "get", Put = "put", Append = "append", Cas = "cas", Delete = "delete", Scan = "scan" }
 }
 
-impl<O: Op> Op for At<O> {
+impl<O: Op> Op for KeyedOp<O> {
     type Ret = O::Ret;
     const KINDS: &'static [&'static str] = O::KINDS;
 

@@ -30,7 +30,7 @@ impl Op for Txn {
     const KINDS: &'static [&'static str] = &["transaction"];
 }
 
-/// Each transaction is isolated as its client asked for. If clients ask for different levels, the history is judged by
+/// Each transaction has the isolation level that its client requested. If clients ask for different levels, the history is checked against
 /// the strongest one that all of them imply.
 ///
 /// The signature names the anomaly: `isolation:G-single`.

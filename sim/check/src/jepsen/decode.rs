@@ -101,7 +101,9 @@ impl Decode for Set {
         let value = event.value();
         Ok(match op {
             SetOp::Read => SetRet::Values(integers(value)?.into_iter().collect()),
-            SetOp::Contains { .. } => SetRet::Was(value.as_bool().ok_or_else(|| expected("`true` or `false`", value))?),
+            SetOp::Contains { .. } => {
+                SetRet::WasPresent(value.as_bool().ok_or_else(|| expected("`true` or `false`", value))?)
+            }
             SetOp::Add { .. } | SetOp::Remove { .. } => SetRet::Done,
         })
     }
@@ -161,18 +163,18 @@ impl Decode for Lock {
     fn ret(op: &LockOp, _: &Event) -> Result<LockRet, String> {
         Ok(match op {
             LockOp::Acquire { .. } => LockRet::Done,
-            LockOp::TryAcquire { .. } | LockOp::Release { .. } => LockRet::Was(true),
+            LockOp::TryAcquire { .. } | LockOp::Release { .. } => LockRet::Succeeded(true),
         })
     }
 }
 
 impl<M: Decode> Decode for Keyed<M> {
-    fn op(event: &Event) -> Result<At<M::Op>, String> {
+    fn op(event: &Event) -> Result<KeyedOp<M::Op>, String> {
         let (key, event) = without_key(event)?;
-        Ok(At { key, op: M::op(&event)? })
+        Ok(KeyedOp { key, op: M::op(&event)? })
     }
 
-    fn ret(keyed: &At<M::Op>, event: &Event) -> Result<M::Ret, String> {
+    fn ret(keyed: &KeyedOp<M::Op>, event: &Event) -> Result<M::Ret, String> {
         M::ret(&keyed.op, &without_key(event)?.1)
     }
 }

@@ -1,9 +1,9 @@
 //! Prefixes of one key's history, and the search for the earliest illegal prefix.
 //!
 //! The prefix up to time `t` is the knowledge of an observer at `t`: operations invoked later are missing, and
-//! operations that complete later are open, with unknown results. A linearization of a longer prefix, stopped after the
-//! last operation completed by `t`, is a linearization of the prefix up to `t`. So every extension of an illegal prefix
-//! is illegal, and the earliest illegal prefix can be found by bisection.
+//! operations that complete later are pending, with unknown results. A linearization of a longer prefix, stopped after
+//! the last operation completed by `t`, is a linearization of the prefix up to `t`. So every extension of an illegal
+//! prefix is illegal, and the earliest illegal prefix can be found by bisection.
 //!
 //! The failed search gives only a lower bound: it knows results from after `t`, and may fail before `t` because of such
 //! a result. (Failed operations are left out throughout, even before they failed: a read that returns the value of a
@@ -27,13 +27,13 @@ pub(crate) struct Entry<'a, M: Model> {
     pub ret: Option<&'a M::Ret>,
     /// The invocation time, in nanoseconds.
     pub invoked: u64,
-    /// The completion time, in nanoseconds; `None` for an open operation, which may stay unplaced.
+    /// The completion time, in nanoseconds; `None` for a pending operation, which may stay unplaced.
     pub at: Option<u64>,
     /// The keys that the operation accesses.
     pub keys: KeySet,
 }
 
-/// The prefix up to `until` (ns) of the operations of a part: the completed ones before the open ones,
+/// The prefix up to `until` (ns) of the operations of a part: the completed ones before the pending ones,
 /// each in order of invocation.
 pub(crate) fn cut<'a, M: Model>(
     history: &'a [Operation<M::Op, M::Ret>],

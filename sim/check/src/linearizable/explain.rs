@@ -31,7 +31,7 @@ pub struct Violation {
     /// excluded.
     pub at_is_exact: bool,
     /// The longest legal order that the search found for the operations up to `at`, as indexes into the history. It
-    /// includes the open operations that are assumed to have taken effect.
+    /// includes the pending operations that are assumed to have taken effect.
     pub prefix: Vec<usize>,
     /// The state after `prefix`.
     pub state: String,
@@ -58,7 +58,7 @@ pub struct Unplaced {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reason {
     /// The result is impossible in the state after the prefix.
-    Refused,
+    Illegal,
     /// The operation was invoked after the completion of the unplaced operation with this index in the history.
     After(usize),
 }
@@ -80,7 +80,7 @@ pub(crate) struct Illegal {
 
 struct Placed {
     index: usize,
-    is_open: bool,
+    is_pending: bool,
     state: Option<String>,
 }
 
@@ -130,7 +130,7 @@ pub(crate) fn examine<M: Model>(
         seen += usize::from(is_of_interest(entry));
         let is_shown = is_of_interest(entry) && seen > hidden;
         let shown = is_shown.then(|| describe_state::<M>(&state));
-        placed.push(Placed { index: original(entry.index), is_open: entry.at.is_none(), state: shown });
+        placed.push(Placed { index: original(entry.index), is_pending: entry.at.is_none(), state: shown });
         if before.is_none() && seen == hidden {
             before = Some(describe_state::<M>(&state));
         }
@@ -142,10 +142,10 @@ pub(crate) fn examine<M: Model>(
         .expect("an illegal prefix leaves some operation unplaced");
     let reason = |entry: &Entry<M>| match first.at < Some(entry.invoked) {
         true => Reason::After(original(first.index)),
-        false => Reason::Refused,
+        false => Reason::Illegal,
     };
     let needs = |entry: &&Entry<M>| match reason(entry) {
-        Reason::Refused => (M::HINTS.needs)(entry.op, entry.ret?).map(|needs| shorten(&needs)),
+        Reason::Illegal => (M::HINTS.precondition)(entry.op, entry.ret?).map(|needs| shorten(&needs)),
         Reason::After(_) => None,
     };
     let mut concerned: Vec<usize> = entries.iter().filter(is_of_interest).map(|entry| original(entry.index)).collect();
@@ -187,10 +187,10 @@ impl Illegal {
     }
 
     fn data<M: Model>(&self, history: &[Operation<M::Op, M::Ret>], client: &dyn Fn(u32) -> String) -> Explanation {
-        let step = |index: usize, is_open: bool| {
+        let step = |index: usize, is_pending: bool| {
             let Operation { process, op, invoked, outcome } = &history[index];
             let (ended_ns, ret) = match outcome {
-                Outcome::Ok { at, ret } if !is_open => (Some(*at), Some(ret)),
+                Outcome::Ok { at, ret } if !is_pending => (Some(*at), Some(ret)),
                 _ => (None, None),
             };
             let input = M::describe(op, None);
@@ -202,16 +202,16 @@ impl Illegal {
         };
         let is_concerned = |index: &usize| self.concerned.binary_search(index).is_ok();
         let placed = self.placed.iter().filter(|placed| is_concerned(&placed.index));
-        let completed = placed.clone().filter(|placed| !placed.is_open).count();
+        let completed = placed.clone().filter(|placed| !placed.is_pending).count();
         let shown = (1..).zip(placed).skip(self.hidden).map(|(place, placed)| Step {
             place: Some(place),
             state: placed.state.clone(),
-            ..step(placed.index, placed.is_open)
+            ..step(placed.index, placed.is_pending)
         });
         let left = || self.unplaced.iter().zip(&self.needs).filter(|(unplaced, _)| is_concerned(&unplaced.index));
         let kept_out = left().take(MAX_OPERATIONS).map(|(unplaced, needs)| {
             let why = match unplaced.reason {
-                Reason::Refused => "not possible in this state".to_owned(),
+                Reason::Illegal => "not possible in this state".to_owned(),
                 Reason::After(first) => {
                     let Operation { process, op, .. } = &history[first];
                     format!("invoked after {} {} had completed", client(*process), shorten(&M::describe(op, None)))
@@ -306,7 +306,7 @@ mod tests {
 
     #[test]
     fn an_operation_behind_an_unplaced_one_says_so() {
-        // The reads are legal while the swap is open, and become illegal when the swap reports failure.
+        // The reads are legal while the swap is pending, and become illegal when the swap reports failure.
         let operation = |op, invoked, at, ret| Operation { process: 0, op, invoked, outcome: Outcome::Ok { at, ret } };
         let (expected, new) = (1, 2);
         let swap = RegisterOp::Cas { expected, new };
@@ -322,7 +322,7 @@ mod tests {
         };
         assert_eq!((violation.at, &violation.prefix[..]), (100, &[3][..]));
         let unplaced = |(index, reason)| Unplaced { index, reason };
-        let expected = [(2, Reason::Refused), (1, Reason::Refused), (0, Reason::After(1))];
+        let expected = [(2, Reason::Illegal), (1, Reason::Illegal), (0, Reason::After(1))];
         assert_eq!(violation.unplaced, expected.map(unplaced));
         let needs: Vec<_> = violation.data.operations.iter().map(|step| step.needs.as_deref()).collect();
         assert_eq!(needs, [None, Some("the register must not be 1"), Some("the register must be 2"), None]);

@@ -1,7 +1,7 @@
-//! Optional knowledge of a model beyond the five methods of [`Model`].
+//! Optional knowledge of a model beyond the methods of [`Model`].
 
 use super::Model;
-use super::object::{Foreseen, Plain};
+use super::object::{Plain, WithLookahead};
 use super::search::{Conclusion, Task, search};
 
 /// Projects a read of several keys, with its result, onto one key.
@@ -19,8 +19,8 @@ type Project<M> =
 /// #   type State = bool;
 /// #   type Key = &'static str;
 /// #   const NAME: &'static str = "door";
-///     // An explanation then says why an operation has no place: "the door must be open".
-///     const HINTS: Hints<Self> = Hints::NONE.needs(|(), open: &bool| open.then(|| "the door must be open".to_owned()));
+///     // An explanation then says why an operation cannot be linearized: "the door must be open".
+///     const HINTS: Hints<Self> = Hints::NONE.precondition(|(), open: &bool| open.then(|| "the door must be open".to_owned()));
 /// #   fn keys(_: &(), _: Option<&bool>) -> Keys<&'static str> { Keys::One("door") }
 /// #   fn init() -> bool { true }
 /// #   fn step(open: &bool, _: &(), ret: Option<&bool>) -> Option<bool> { ret.is_none_or(|ret| ret == open).then_some(*open) }
@@ -30,62 +30,62 @@ type Project<M> =
 /// # assert_eq!(Door::keys(&(), None), Keys::One("door"));
 /// ```
 pub struct Hints<M: Model> {
-    pub(crate) needs: fn(&M::Op, &M::Ret) -> Option<String>,
+    pub(crate) precondition: fn(&M::Op, &M::Ret) -> Option<String>,
     pub(crate) project: Project<M>,
     /// Whether operations on different keys are checked separately. `false` serves to measure the benefit.
-    pub(crate) apart: bool,
+    pub(crate) is_partitioned: bool,
     /// The search, specialized for the model.
     pub(crate) search: fn(&Task<'_, M>) -> (u64, Conclusion),
 }
 
 impl<M: Model> Hints<M> {
-    /// Nothing is known.
+    /// No hints.
     pub const NONE: Self = Hints {
-        needs: |_, _| None,
+        precondition: |_, _| None,
         project: |_, _, _| None,
-        apart: true,
+        is_partitioned: true,
         search: |task| search(task, &Plain(task.entries)),
     };
 
-    /// Adds the condition under which an operation returns its result, in words: `x must be 2`. `None` if it can in any
-    /// state.
+    /// Adds the precondition of an operation with its result, in words: `x must be 2`. `None` if it is legal in
+    /// every state.
     #[must_use]
-    pub const fn needs(self, needs: fn(&M::Op, &M::Ret) -> Option<String>) -> Self {
-        Hints { needs, ..self }
+    pub const fn precondition(self, precondition: fn(&M::Op, &M::Ret) -> Option<String>) -> Self {
+        Hints { precondition, ..self }
     }
 
     /// Adds the projection of a read of several keys to one key: a read of that key alone, and its result. Each key is
-    /// then first checked alone, which finds most violations soon.
+    /// then first checked alone, which finds most violations early.
     ///
-    /// A read must fit a state exactly if all its projections do. `None` if there is no such projection.
+    /// A read must be legal in a state exactly if all its projections are. `None` if there is no such projection.
     #[must_use]
     pub const fn project(self, project: Project<M>) -> Self {
         Hints { project, ..self }
     }
 
-    /// Adds the model's [`Foresight`].
+    /// Adds the model's [`Lookahead`].
     #[must_use]
-    pub const fn foresight(self) -> Self
+    pub const fn lookahead(self) -> Self
     where
-        M: Foresight,
+        M: Lookahead,
     {
-        Hints { search: foreseen, ..self }
+        Hints { search: with_lookahead, ..self }
     }
 }
 
-/// The search with [`Foresight`].
-pub(crate) fn foreseen<M: Foresight>(task: &Task<'_, M>) -> (u64, Conclusion) {
-    search(task, &Foreseen { keys: task.keys, entries: task.entries })
+/// The search with [`Lookahead`].
+pub(crate) fn with_lookahead<M: Lookahead>(task: &Task<'_, M>) -> (u64, Conclusion) {
+    search(task, &WithLookahead { keys: task.keys, entries: task.entries })
 }
 
-/// Lookahead: lets a [`Model`] prune states by the reads that are still to come. Without it, a search tries all subsets
+/// Lets a [`Model`] prune states by the reads that are still to come. Without it, a search tries all subsets
 /// of the operations with unknown outcome.
 ///
-/// Each answer must be sound: a wrong `false` leads to a wrong verdict. A model without foresight gets the same
+/// Each answer must be sound: a wrong `false` leads to a wrong verdict. A model without lookahead gets the same
 /// verdicts, or none within the budget, so tests can compare the two.
 ///
 /// ```
-/// use check::linearizable::{Foresight, Hints, Keys, Model, Operation, Outcome, Verdict, check};
+/// use check::linearizable::{Lookahead, Hints, Keys, Model, Operation, Outcome, Verdict, check};
 ///
 /// /// An auction: the highest bid counts.
 /// struct Auction;
@@ -97,7 +97,7 @@ pub(crate) fn foreseen<M: Foresight>(task: &Task<'_, M>) -> (u64, Conclusion) {
 /// }
 ///
 /// impl Model for Auction {
-///     const HINTS: Hints<Self> = Hints::NONE.foresight();
+///     const HINTS: Hints<Self> = Hints::NONE.lookahead();
 ///     // The rest is as in any model.
 /// #   type Op = Op;
 /// #   type Ret = u64;
@@ -113,11 +113,11 @@ pub(crate) fn foreseen<M: Foresight>(task: &Task<'_, M>) -> (u64, Conclusion) {
 /// #       }
 /// #   }
 /// #   fn describe(op: &Op, ret: Option<&u64>) -> String { format!("{op:?} -> {ret:?}") }
-/// #   fn keeps(op: &Op, _: Option<&u64>) -> bool { *op == Op::Highest }
+/// #   fn is_read_only(op: &Op, _: Option<&u64>) -> bool { *op == Op::Highest }
 /// }
 ///
-/// impl Foresight for Auction {
-///     /// The highest bid never gets lower, and somebody made it.
+/// impl Lookahead for Auction {
+///     /// The highest bid never decreases, and is one that was made.
 ///     fn may_return<'a>(
 ///         highest: &u64,
 ///         _: &Op,
@@ -128,27 +128,27 @@ pub(crate) fn foreseen<M: Foresight>(task: &Task<'_, M>) -> (u64, Conclusion) {
 ///     }
 /// }
 ///
-/// // Nobody knows which of forty bids count; and then the highest one is a bid that nobody made.
+/// // Forty bids have unknown outcomes, and a read returns a bid that was never made.
 /// let bid = |n| Operation { process: n as u32, op: Op::Bid(n), invoked: n, outcome: Outcome::Unknown };
 /// let read = Operation { process: 0, op: Op::Highest, invoked: 100, outcome: Outcome::Ok { at: 110, ret: 99 } };
 /// let history: Vec<_> = (1..=40).map(bid).chain([read]).collect();
 /// assert!(matches!(check::<Auction>(&history, 10_000), Verdict::Violation(_)));
 /// ```
-pub trait Foresight: Model {
-    /// Whether [`may_return`](Foresight::may_return) applies to `op`. By default it applies to operations that
-    /// [keep](Model::keeps) the state with any result.
-    fn tells(op: &Self::Op) -> bool {
-        Self::keeps(op, None)
+pub trait Lookahead: Model {
+    /// Whether [`may_return`](Lookahead::may_return) applies to `op`. By default it applies to operations that
+    /// are [read-only](Model::is_read_only) with any result.
+    fn observes(op: &Self::Op) -> bool {
+        Self::is_read_only(op, None)
     }
 
     /// Whether operation `op` can affect the result of `read`. `true` is always safe.
-    fn concerns(op: &Self::Op, read: &Self::Op) -> bool {
+    fn affects(op: &Self::Op, read: &Self::Op) -> bool {
         let _ = (op, read);
         true
     }
 
-    /// Whether `read`, an operation that [tells](Foresight::tells) of the state, can return its result in `state`, or
-    /// in some state to which some of `others` lead from there, in any order. `true` is always safe.
+    /// Whether `read`, an operation that [observes](Lookahead::observes) the state, can return its result in `state`,
+    /// or in some state to which some of `others` lead from there, in any order. `true` is always safe.
     ///
     /// `placed` is the operation that led to `state`. Each of `others` shares a key with it, so `false` must be right
     /// for any values of the keys that `placed` does not have.
@@ -160,7 +160,7 @@ pub trait Foresight: Model {
     ) -> bool;
 
     /// Whether the step from `before` to `after` by `placed`, whose outcome is unknown, can affect any of `others`.
-    /// They are the operations that may come next, up to the next read that `placed` [concerns](Foresight::concerns),
+    /// They are the operations that may come next, up to the next read that `placed` [affects](Lookahead::affects),
     /// with their results. `false` if all of them, and all that follows, are possible without the step. `true` is
     /// always safe.
     fn matters<'a>(
@@ -175,7 +175,7 @@ pub trait Foresight: Model {
 
     /// For a read of several keys that cannot return `ret` in `state`: the keys that rule it out, each of them alone
     /// and for any values of the other keys. None if they are unknown, which is always safe.
-    fn refused_by(state: &Self::State, op: &Self::Op, ret: &Self::Ret) -> Vec<Self::Key> {
+    fn conflicting_keys(state: &Self::State, op: &Self::Op, ret: &Self::Ret) -> Vec<Self::Key> {
         let _ = (state, op, ret);
         Vec::new()
     }

@@ -1,10 +1,10 @@
-//! The search's memory: the configurations already visited.
+//! Memoization: the configurations that a search has visited.
 //!
 //! A *configuration* is the set of operations placed so far and the state they led to (Lowe 2017 §4). Two orders that
 //! reach the same configuration have the same continuations, so only the first is followed. A configuration that
-//! differs from an earlier one only by additional placed open operations is not followed either: open operations need
-//! not be placed, so the earlier configuration has all its continuations. Without this rule, every open operation whose
-//! effect is lost would double the number of configurations.
+//! differs from an earlier one only by additional placed pending operations is not followed either: pending operations
+//! need not be placed, so the earlier configuration has all its continuations. Without this rule, every pending
+//! operation whose effect is lost would double the number of configurations.
 //!
 //! Hashing is fixed, and nothing ever iterates over a table, so no result depends on hash order.
 
@@ -60,27 +60,27 @@ impl Words {
 ///
 /// The set carries an incremental hash of its completed operations (Zobrist 1970), so that hashing a configuration does
 /// not read the whole set. Completed operations are numbered by invocation, so the set is a full prefix and a few more.
-/// Few open operations are placed.
+/// Few pending operations are placed.
 pub(crate) struct BitSet {
     completed: Words,
-    open: Words,
+    pending: Words,
     hash: u64,
     /// How many of the numbers are of completed operations.
-    first_open: u32,
+    first_pending: u32,
 }
 
 impl BitSet {
-    /// The empty set of numbers below `len`; those from `completed` on are of open operations.
+    /// The empty set of numbers below `len`; those from `completed` on are of pending operations.
     pub(crate) fn new(len: usize, completed: usize) -> Self {
-        let first_open = u32::try_from(completed).expect("fewer than 2^31 operations");
-        let (completed, open) = (Words::new(completed, u64::MAX), Words::new(len - completed, 0));
-        Self { completed, open, hash: 0, first_open }
+        let first_pending = u32::try_from(completed).expect("fewer than 2^31 operations");
+        let (completed, pending) = (Words::new(completed, u64::MAX), Words::new(len - completed, 0));
+        Self { completed, pending, hash: 0, first_pending }
     }
 
     /// Flips the membership of `number`.
     pub(crate) fn toggle(&mut self, number: u32) {
-        match number.checked_sub(self.first_open) {
-            Some(open) => self.open.toggle(open),
+        match number.checked_sub(self.first_pending) {
+            Some(pending) => self.pending.toggle(pending),
             None => {
                 self.completed.toggle(number);
                 self.hash ^= mix(u64::from(number) + 1);
@@ -88,10 +88,10 @@ impl BitSet {
         }
     }
 
-    /// Whether `number` is in.
+    /// Whether the set contains `number`.
     pub(crate) fn contains(&self, number: u32) -> bool {
-        match number.checked_sub(self.first_open) {
-            Some(open) => self.open.contains(open),
+        match number.checked_sub(self.first_pending) {
+            Some(pending) => self.pending.contains(pending),
             None => self.completed.contains(number),
         }
     }
@@ -103,7 +103,7 @@ const HEADER: usize = 4;
 /// The cost of storing a word, in word comparisons. The default budget then allows at most 640 MB.
 const STORE_COST: u64 = 64;
 
-/// The configurations visited so far: an open-addressing table of chains over one flat array. A chain has the
+/// The configurations visited so far: a pending-addressing table of chains over one flat array. A chain has the
 /// configurations whose completed operations and state have the same hash.
 pub(crate) struct Visited {
     /// Per configuration: the upper half of its hash above its state; its number above the place of the next one in its
@@ -120,7 +120,7 @@ pub(crate) struct Visited {
 }
 
 impl Visited {
-    /// Holds none.
+    /// An empty table.
     pub(crate) fn new() -> Self {
         Self { configurations: Vec::new(), slots: vec![0; 64], len: 0, chains: 0, work: 0 }
     }
@@ -131,7 +131,7 @@ impl Visited {
     }
 
     /// Adds the configuration and returns its number. Returns `Err` with the number of a stored configuration that is
-    /// equal, or has a subset of the open operations.
+    /// equal, or has a subset of the pending operations.
     pub(crate) fn insert(&mut self, placed: &BitSet, state: StateId) -> Result<u32, u32> {
         // Half full at most: probe sequences stay short.
         if (self.chains + 1) * 2 > self.slots.len() {
@@ -156,10 +156,10 @@ impl Visited {
         self.slots[slot] = u32::try_from(at + 1).expect("fewer than 2^32 words");
         self.chains += usize::from(first == 0);
         self.len += 1;
-        let places = [placed.completed.place(), placed.open.place()];
+        let places = [placed.completed.place(), placed.pending.place()];
         self.configurations.extend([head, u64::from(number) << 32 | u64::from(first), places[0], places[1]]);
         self.configurations.extend_from_slice(placed.completed.window());
-        self.configurations.extend_from_slice(placed.open.window());
+        self.configurations.extend_from_slice(placed.pending.window());
         self.work += (self.configurations.len() - at) as u64 * STORE_COST;
         Ok(number)
     }
@@ -183,19 +183,20 @@ impl Visited {
     }
 }
 
-/// Whether the configuration at the start of the slice is a subset of `placed` and lacks only open operations. Also
+/// Whether the configuration at the start of the slice is a subset of `placed` and lacks only pending operations. Also
 /// returns the number of words compared.
 fn subsumes(configuration: &[u64], placed: &BitSet) -> (bool, u64) {
-    let &[_, _, completed, open, ref windows @ ..] = configuration else { return (false, 1) };
-    let (length, open_from, open_length) = (completed as u32 as usize, (open >> 32) as usize, open as u32 as usize);
+    let &[_, _, completed, pending, ref windows @ ..] = configuration else { return (false, 1) };
+    let (length, pending_from, pending_length) =
+        (completed as u32 as usize, (pending >> 32) as usize, pending as u32 as usize);
     let compared = (HEADER + length) as u64;
     if completed != placed.completed.place() || windows[..length] != *placed.completed.window() {
         return (false, compared);
     }
-    let fewer = &windows[length..length + open_length];
-    let more = |at: usize| placed.open.words[at];
-    let subsumes = fewer.iter().enumerate().all(|(at, &fewer)| fewer & !more(open_from + at) == 0);
-    (subsumes, compared + open_length as u64)
+    let fewer = &windows[length..length + pending_length];
+    let more = |at: usize| placed.pending.words[at];
+    let subsumes = fewer.iter().enumerate().all(|(at, &fewer)| fewer & !more(pending_from + at) == 0);
+    (subsumes, compared + pending_length as u64)
 }
 
 #[cfg(test)]
@@ -225,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn more_open_operations_make_no_new_configuration() {
+    fn more_pending_operations_make_no_new_configuration() {
         let (mut visited, mut placed) = (Visited::new(), BitSet::new(140, 70));
         placed.toggle(3);
         placed.toggle(90);
@@ -258,7 +259,7 @@ mod tests {
         #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
         #[test]
-        fn a_set_is_found_exactly_if_one_with_the_same_completed_and_no_more_open_ones_was_there(
+        fn a_set_is_found_exactly_if_one_with_the_same_completed_and_no_more_pending_ones_was_there(
             completed in 0..150_usize,
             toggles in prop::collection::vec((0..300_u32, 0..3_u32), 1..200),
         ) {
@@ -271,8 +272,8 @@ mod tests {
                 if !set.remove(&number) {
                     set.insert(number);
                 }
-                let is_open = |number: &&u32| **number >= completed as u32;
-                let closed = |set: &BTreeSet<u32>| set.iter().filter(|n| !is_open(n)).copied().collect::<Vec<_>>();
+                let is_pending = |number: &&u32| **number >= completed as u32;
+                let closed = |set: &BTreeSet<u32>| set.iter().filter(|n| !is_pending(n)).copied().collect::<Vec<_>>();
                 let there = known.iter().any(|(other, at)| *at == state && other.is_subset(&set) && closed(other) == closed(&set));
                 prop_assert_eq!(visited.insert(&placed, state).is_err(), there);
                 if !there {

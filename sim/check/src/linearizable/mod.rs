@@ -4,16 +4,19 @@
 //! completion such that a sequential [`Model`], executing the operations in the order of these instants, returns every
 //! recorded result (Herlihy & Wing, "Linearizability", TOPLAS 1990).
 //!
+//! An operation without a known outcome is *pending*: it may be linearized at any time after its invocation, or never.
+//! To *place* an operation is to linearize it next.
+//!
 //! [`check`] has three steps:
 //!
-//! 1. Failed operations are removed and the rest is split by [`Model::keys`] (`partition`): a history is linearizable
-//!    exactly when each part is (locality, Herlihy & Wing §3.3; Horn & Kroening, "Faster
-//!    linearizability checking via P-compositionality", FORTE 2015).
-//!    If reads of several keys connect the keys of a part, each key is first checked alone (`projected`).
+//! 1. Failed operations are removed and the rest is partitioned by [`Model::keys`] into subhistories, the *parts*
+//!    (`partition`): a history is linearizable exactly when each part is (locality, Herlihy & Wing §3.3; Horn &
+//!    Kroening, "Faster linearizability checking via P-compositionality", FORTE 2015). If reads of several keys connect
+//!    the keys of a part, each key is first checked alone (`projected`).
 //! 2. Each part is searched for a linearization (`search`; Wing & Gong, "Testing and verifying concurrent objects",
 //!    JPDC 1993), never visiting a configuration twice (Lowe, "Testing for linearizability", 2017). A model may say
-//!    what later reads rule out ([`Foresight`]). Some models of this crate look at all operations of a part first
-//!    (`object`): what was seen tells much of the order in which it was written.
+//!    what later reads rule out ([`Lookahead`]). Some models of this crate look at all operations of a part first
+//!    (`object`): the values that reads observed reveal much of the order of the writes.
 //! 3. A part without a linearization is cut to its earliest illegal prefix (`cut`), and the prefix is explained
 //!    (`explain`).
 //!
@@ -37,7 +40,7 @@ mod timeline;
 pub use crate::history::{Operation, Outcome};
 pub use crate::violation::{Explanation, Step};
 pub use explain::{Reason, Unplaced, Violation};
-pub use hints::{Foresight, Hints};
+pub use hints::{Hints, Lookahead};
 
 use std::fmt::{self, Debug, Display};
 use std::hash::Hash;
@@ -85,7 +88,7 @@ use search::{Conclusion, Task};
 ///         ret.map_or(format!("{op:?}"), |ret| format!("{op:?} -> {ret}"))
 ///     }
 ///
-///     fn keeps(op: &Op, _: Option<&u64>) -> bool {
+///     fn is_read_only(op: &Op, _: Option<&u64>) -> bool {
 ///         *op == Op::Next
 ///     }
 /// }
@@ -129,9 +132,9 @@ pub trait Model: Sized + 'static {
     /// Whether `op` with the result `ret` changes no state: a read, or a compare-and-set that failed. Without a result,
     /// whether `op` changes none whatever it returns.
     ///
-    /// The search places such an operation at the first state that fits, and does not try later places. `false` is
-    /// always safe, and slow where there are many reads.
-    fn keeps(op: &Self::Op, ret: Option<&Self::Ret>) -> bool {
+    /// The search places such an operation at the first state in which it is legal, and does not try later places.
+    /// `false` is always safe, but slow where there are many reads.
+    fn is_read_only(op: &Self::Op, ret: Option<&Self::Ret>) -> bool {
         let _ = (op, ret);
         false
     }
@@ -267,6 +270,6 @@ impl Found {
 }
 
 #[cfg(test)]
-mod open;
+mod pending;
 #[cfg(test)]
 mod tests;

@@ -1,8 +1,8 @@
 //! The interface between a search and the numbered operations of one part.
 //!
 //! An [`Object`] gives the search its state transitions and its pruning rules. Each search builds its own object, which
-//! can analyse all operations first. [`Plain`] wraps any [`Model`] and prunes nothing, [`Foreseen`] wraps a model with
-//! [`Foresight`], and the other objects are in the files of their models.
+//! can analyse all operations first. [`Plain`] wraps any [`Model`] and prunes nothing, [`WithLookahead`] wraps a model
+//! with [`Lookahead`], and the other objects are in the files of their models.
 
 use std::fmt::Debug;
 use std::hash::Hash;
@@ -10,7 +10,7 @@ use std::hash::Hash;
 use super::cut::Entry;
 use super::memo::BitSet;
 use super::partition::KeySet;
-use super::{Foresight, Model};
+use super::{Lookahead, Model};
 
 /// The operations of a part, by their places in a list of entries.
 pub(crate) trait Object {
@@ -24,13 +24,13 @@ pub(crate) trait Object {
     fn step(&self, state: &Self::State, number: usize) -> Option<Self::State>;
 
     /// Whether the operation changes no state.
-    fn keeps(&self, number: usize) -> bool;
+    fn is_read_only(&self, number: usize) -> bool;
 
     /// Whether the operation is read-only with any result.
     fn is_read(&self, number: usize) -> bool;
 
     /// Whether [`Object::may_return`] applies to the operation.
-    fn tells(&self, number: usize) -> bool {
+    fn observes(&self, number: usize) -> bool {
         self.is_read(number)
     }
 
@@ -41,7 +41,7 @@ pub(crate) trait Object {
     fn are_equal(&self, one: usize, other: usize) -> bool;
 
     /// Whether an operation can affect the result of a read. `true` is always safe.
-    fn concerns(&self, by: usize, read: usize) -> bool {
+    fn affects(&self, by: usize, read: usize) -> bool {
         let _ = (by, read);
         true
     }
@@ -61,7 +61,7 @@ pub(crate) trait Object {
     }
 
     /// Whether the step from `before` to `after` by `placed`, an operation with an unknown outcome, can affect any of
-    /// `others`: the operations up to the next read that `placed` concerns, including that read. `false` if all of
+    /// `others`: the operations up to the next read that `placed` affects, including that read. `false` if all of
     /// them, and all that follows, are possible without the step.
     fn matters(
         &self,
@@ -83,7 +83,7 @@ pub(crate) trait Object {
 
     /// The keys whose values rule out that the read returns its result, each of them alone and for any values of the
     /// other keys. None if they are unknown, which is always safe.
-    fn refused_by(&self, state: &Self::State, read: usize) -> KeySet {
+    fn conflicting_keys(&self, state: &Self::State, read: usize) -> KeySet {
         let _ = (state, read);
         KeySet::default()
     }
@@ -108,12 +108,12 @@ impl<M: Model> Object for Plain<'_, M> {
         M::step(state, self.0[number].op, self.0[number].ret)
     }
 
-    fn keeps(&self, number: usize) -> bool {
-        M::keeps(self.0[number].op, self.0[number].ret)
+    fn is_read_only(&self, number: usize) -> bool {
+        M::is_read_only(self.0[number].op, self.0[number].ret)
     }
 
     fn is_read(&self, number: usize) -> bool {
-        M::keeps(self.0[number].op, None)
+        M::is_read_only(self.0[number].op, None)
     }
 
     fn have_equal_effects(&self, one: usize, other: usize) -> bool {
@@ -125,15 +125,15 @@ impl<M: Model> Object for Plain<'_, M> {
     }
 }
 
-/// The object of a model with [`Foresight`].
-pub(crate) struct Foreseen<'a, M: Model> {
+/// The object of a model with [`Lookahead`].
+pub(crate) struct WithLookahead<'a, M: Model> {
     /// The keys of the part.
     pub keys: &'a [M::Key],
     /// The operations of the part.
     pub entries: &'a [Entry<'a, M>],
 }
 
-impl<M: Foresight> Object for Foreseen<'_, M> {
+impl<M: Lookahead> Object for WithLookahead<'_, M> {
     type State = M::State;
 
     fn init(&self) -> M::State {
@@ -144,16 +144,16 @@ impl<M: Foresight> Object for Foreseen<'_, M> {
         Plain(self.entries).step(state, number)
     }
 
-    fn keeps(&self, number: usize) -> bool {
-        Plain(self.entries).keeps(number)
+    fn is_read_only(&self, number: usize) -> bool {
+        Plain(self.entries).is_read_only(number)
     }
 
     fn is_read(&self, number: usize) -> bool {
         Plain(self.entries).is_read(number)
     }
 
-    fn tells(&self, number: usize) -> bool {
-        M::tells(self.entries[number].op)
+    fn observes(&self, number: usize) -> bool {
+        M::observes(self.entries[number].op)
     }
 
     fn have_equal_effects(&self, one: usize, other: usize) -> bool {
@@ -164,8 +164,8 @@ impl<M: Foresight> Object for Foreseen<'_, M> {
         Plain(self.entries).are_equal(one, other)
     }
 
-    fn concerns(&self, by: usize, read: usize) -> bool {
-        M::concerns(self.entries[by].op, self.entries[read].op)
+    fn affects(&self, by: usize, read: usize) -> bool {
+        M::affects(self.entries[by].op, self.entries[read].op)
     }
 
     fn may_return(
@@ -190,10 +190,10 @@ impl<M: Foresight> Object for Foreseen<'_, M> {
         M::matters(before, self.entries[placed].op, after, others)
     }
 
-    fn refused_by(&self, state: &M::State, read: usize) -> KeySet {
+    fn conflicting_keys(&self, state: &M::State, read: usize) -> KeySet {
         let Entry { op, ret: Some(ret), .. } = &self.entries[read] else { return KeySet::default() };
-        let refused_by = M::refused_by(state, op, ret);
-        KeySet::of(refused_by.iter().filter_map(|key| self.keys.binary_search(key).ok()))
+        let conflicting_keys = M::conflicting_keys(state, op, ret);
+        KeySet::of(conflicting_keys.iter().filter_map(|key| self.keys.binary_search(key).ok()))
     }
 
     /// Looks for a read that no order explains, such as a value that was never written. The search would have to try
@@ -202,7 +202,7 @@ impl<M: Foresight> Object for Foreseen<'_, M> {
         let init = M::init();
         let is_impossible = |read: usize| {
             let Entry { op, ret: Some(ret), at: Some(at), .. } = &self.entries[read] else { return false };
-            if self.keys.len() > 1 || !self.tells(read) || M::step(&init, op, Some(ret)).is_some() {
+            if self.keys.len() > 1 || !self.observes(read) || M::step(&init, op, Some(ret)).is_some() {
                 return false;
             }
             let others =

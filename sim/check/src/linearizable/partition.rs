@@ -93,7 +93,7 @@ pub(crate) fn partition<M: Model>(history: &[Operation<M::Op, M::Ret>]) -> Vec<P
             Outcome::Ok { ret, .. } => Some(ret),
             Outcome::Failed { .. } => continue,
             // A read with an unknown result changes nothing and rules out nothing.
-            Outcome::Unknown if M::keeps(op, None) => continue,
+            Outcome::Unknown if M::is_read_only(op, None) => continue,
             Outcome::Unknown => None,
         };
         match M::keys(op, ret) {
@@ -112,7 +112,7 @@ pub(crate) fn partition<M: Model>(history: &[Operation<M::Op, M::Ret>]) -> Vec<P
     let ranges: Vec<_> =
         ranges.iter().map(|(from, to, index)| (place(from)..place(to).max(place(from) + 1), *index)).collect();
     // Whether a key and the one before are in one part.
-    let mut is_joined = vec![!M::HINTS.apart || !of_all.is_empty(); by_key.len()];
+    let mut is_joined = vec![!M::HINTS.is_partitioned || !of_all.is_empty(); by_key.len()];
     for (range, _) in &ranges {
         is_joined[range.start + 1..range.end].fill(true);
     }

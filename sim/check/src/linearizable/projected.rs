@@ -22,7 +22,7 @@ pub(crate) fn project<M: Model>(
     history: &[Operation<M::Op, M::Ret>],
     part: &Part<M::Key>,
 ) -> Option<Vec<Projected<M>>> {
-    if part.keys.len() < 2 || !M::HINTS.apart {
+    if part.keys.len() < 2 || !M::HINTS.is_partitioned {
         return None;
     }
     let of_key = |key: &M::Key| Projected {

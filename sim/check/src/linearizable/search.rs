@@ -1,35 +1,35 @@
-//! The search for a linearization of one key's operations.
+//! The search for a linearization of the operations of one part.
 //!
 //! The search places operations one after the other. A candidate for the next place is an operation that no unplaced
 //! operation precedes: it was invoked no later than the first completion among unplaced operations. The search places
-//! the first candidate that fits the model's state, and continues from there. If no candidate fits, the search takes
-//! back the last operation and tries the next candidate in its place (Wing & Gong 1993). A configuration is never
-//! visited twice (Lowe 2017). Invocations and completions are in a doubly linked list in order of time. Placed
-//! operations are unlinked, so the candidates are always at the front of the list.
+//! the first candidate that is legal in the model's state, and continues from there. If no candidate is legal, the
+//! search backtracks: it undoes the last operation and tries the next candidate in its place (Wing & Gong 1993). A
+//! configuration is never visited twice (Lowe 2017). Invocations and completions are in a doubly linked list in order
+//! of time. Placed operations are unlinked, so the candidates are always at the front of the list.
 //!
-//! Four rules limit the cost of open operations (unknown outcome) and reads:
+//! Four rules limit the cost of pending operations (unknown outcome) and reads:
 //!
-//! - Open operations are in a list of their own and are tried after completed operations, because they need not be
+//! - Pending operations are in a list of their own and are tried after completed operations, because they need not be
 //!   placed.
-//! - An open operation is not placed if it changes nothing, or if its effect is lost before any operation can see it
+//! - A pending operation is not placed if it changes nothing, or if its effect is lost before any operation can see it
 //!   ([`Object::matters`]): the rest of the linearization is possible without it.
 //! - Among equal operations, only the operation that must come first is tried ([`Symmetry`]): the other choices are
 //!   symmetric.
-//! - A read, or another operation that changes nothing, is placed where it fits before anything else is tried, and for
-//!   good: in any linearization that has it later, it can move here.
+//! - A read, or another operation that changes nothing, is placed as soon as it is legal, without
+//!   alternatives: in any linearization that has it later, it can move here.
 //!
 //! A fifth rule limits the orders of operations between two reads ([`Object::may_return`]): the search does not enter a
-//! state from which the next read that the operation concerns cannot return its result. A long search also looks at
+//! state from which the next read that the operation affects cannot return its result. A long search also looks at
 //! some later reads, because an unread write may fit many places that the next read allows and later reads rule out.
 //! And an object may know from all operations that some must come before others ([`Object::may_follow`]).
 //!
 //! A sixth rule limits the orders of independent operations in a part with several keys. A dead end has a *conflict*: a
-//! set of keys whose operations alone have no continuation from here. The search takes back the operations of other
+//! set of keys whose operations alone have no continuation from here. The search undoes the operations of other
 //! keys that were placed since, without trying their alternatives (conflict-directed backjumping: Prosser, "Hybrid
 //! algorithms for the constraint satisfaction problem", 1993). This is sound: the operations on the keys of the
 //! conflict, taken from a linearization of all operations, would be a linearization of the conflict.
 //!
-//! Open operations may lead back to a configuration that is still on the stack. Such a *cycle* is in no conflict of
+//! Pending operations may lead back to a configuration that is still on the stack. Such a *cycle* is in no conflict of
 //! that configuration, because the shortest continuation has no cycles. The configurations visited on the cycle are
 //! known to have no continuation only if that configuration turns out to have none.
 //!
@@ -49,13 +49,13 @@ const LONG_SEARCH_STEPS: u64 = if cfg!(test) { 3 } else { 100 };
 /// The number of earlier operations that are searched for an equal operation.
 const SYMMETRY_WINDOW: usize = 256;
 
-/// The work of the search's memory, in words compared, that takes as long as a step.
+/// The work of memoization, in words compared, that takes as long as a step.
 const WORDS_PER_STEP: u64 = 512;
 
 /// The capacity of the state cache, in words.
 const CACHE_WORDS: u64 = 1 << 21;
 
-/// How many operations are looked at in the time that a step takes.
+/// The number of list nodes that lookahead visits in the time of a step.
 const NODES_PER_STEP: u64 = 128;
 
 /// The conclusion of a search.
@@ -228,16 +228,16 @@ impl<'a, M: Model, O: Object> Search<'a, M, O> {
     /// The state after operation `number`, unless the model rejects the operation or lookahead prunes it.
     fn successor(&mut self, number: u32) -> Option<StateId> {
         let (entries, object, from) = (self.task.entries, self.object, self.state);
-        let is_open = entries[number as usize].at.is_none();
+        let is_pending = entries[number as usize].at.is_none();
         let to = self.states.step(from, number, object)?;
         if to == from {
-            return (!is_open).then_some(to);
+            return (!is_pending).then_some(to);
         }
         // Tests have few operations, so their limit is low.
         let is_long = self.steps > if cfg!(test) { 3 } else { self.long_search_steps() };
         let (before, after) = self.states.both(from, to, object);
         let is_pruned = self.timeline.rules_out_a_read(number, entries, object, after, is_long)
-            || is_open
+            || is_pending
                 && (!self.timeline.matters(number, entries, object, before, after)
                     || self.timeline.completed_twin(number, object, &mut self.states, from, to));
         (!is_pruned).then_some(to)
@@ -246,7 +246,7 @@ impl<'a, M: Model, O: Object> Search<'a, M, O> {
     /// Places operation `number`, unless it violates a required order or leads to a visited configuration.
     fn place(&mut self, number: u32, to: StateId) -> Attempt {
         let (entry, from) = (&self.task.entries[number as usize], self.state);
-        let is_forced = self.object.keeps(number as usize);
+        let is_forced = self.object.is_read_only(number as usize);
         self.placed.toggle(number);
         if to != from {
             let (before, after) = self.states.both(from, to, self.object);
@@ -287,7 +287,7 @@ impl<'a, M: Model, O: Object> Search<'a, M, O> {
         }
     }
 
-    /// Records a dead end, and takes back operations until one has alternatives that may resolve the conflict.
+    /// Records a dead end, and undoes operations until one has alternatives that may resolve the conflict.
     /// Returns that operation.
     fn backjump(&mut self) -> Option<u32> {
         self.stuck_at = self.stuck_at.max(self.timeline.first_completion());
@@ -322,20 +322,20 @@ impl<'a, M: Model, O: Object> Search<'a, M, O> {
 /// If two equal operations can both come next, only the more urgent is tried. A linearization with the other order
 /// stays valid when the two are swapped.
 struct Symmetry {
-    /// The preceding equal operation of each operation: by invocation for open operations, by completion for the
+    /// The preceding equal operation of each operation: by invocation for pending operations, by completion for the
     /// others.
     before: Vec<Option<u32>>,
 }
 
 impl Symmetry {
     fn new<M: Model>(entries: &[Entry<'_, M>], object: &impl Object, completed: usize) -> Self {
-        let open = |number: usize| {
+        let pending = |number: usize| {
             let earlier = completed.max(number.saturating_sub(SYMMETRY_WINDOW))..number;
             earlier.rev().find(|&earlier| object.are_equal(earlier, number)).map(|twin| twin as u32)
         };
         let mut before = vec![None; completed];
-        before.extend((completed..entries.len()).map(open));
-        let mut order: Vec<usize> = (0..completed).filter(|&number| !object.keeps(number)).collect();
+        before.extend((completed..entries.len()).map(pending));
+        let mut order: Vec<usize> = (0..completed).filter(|&number| !object.is_read_only(number)).collect();
         order.sort_by_key(|&number| entries[number].at);
         for (place, &number) in order.iter().enumerate() {
             let entry = &entries[number];

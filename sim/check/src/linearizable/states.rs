@@ -62,7 +62,7 @@ impl<S: Eq + Hash> States<S> {
         }
         let before = self.get(from, object);
         let after = object.step(before, number as usize);
-        let to = match object.keeps(number as usize) {
+        let to = match object.is_read_only(number as usize) {
             true => {
                 debug_assert!(
                     after.as_ref().is_none_or(|after| after == before),
@@ -98,14 +98,14 @@ impl<S: Eq + Hash> States<S> {
 
     /// Recomputes an evicted state and its evicted ancestors.
     fn recompute(&mut self, id: StateId, object: &impl Object<State = S>) {
-        let (mut way, mut last) = (Vec::new(), id);
+        let (mut path, mut last) = (Vec::new(), id);
         while self.records[last as usize].state.is_none() {
-            way.push(last);
+            path.push(last);
             last = self.records[last as usize].from.0;
         }
-        way.reverse();
+        path.reverse();
         let mut first = 0;
-        for (place, &id) in way.iter().enumerate() {
+        for (place, &id) in path.iter().enumerate() {
             let (from, number) = self.records[id as usize].from;
             let state = object.step(self.kept(from), number as usize).expect("it was possible before");
             let records = &mut self.records[id as usize];
@@ -114,7 +114,7 @@ impl<S: Eq + Hash> States<S> {
             self.work += records.words;
             // Only the end of a long path stays in the cache.
             while self.kept > 2 * self.capacity && first < place {
-                self.drop(way[first]);
+                self.drop(path[first]);
                 first += 1;
             }
         }
@@ -233,7 +233,7 @@ mod tests {
             (!state.contains(&number)).then(|| [state, &[number][..]].concat())
         }
 
-        fn keeps(&self, _: usize) -> bool {
+        fn is_read_only(&self, _: usize) -> bool {
             false
         }
 

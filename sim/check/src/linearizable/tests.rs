@@ -60,7 +60,7 @@ fn a_stale_read_is_rejected() {
     let violation = reject(&history, 50);
     assert_eq!(violation.prefix, [0, 1]);
     assert_eq!(violation.state, r#""b""#);
-    let reason = Reason::Refused;
+    let reason = Reason::Illegal;
     assert_eq!(violation.unplaced, [Unplaced { index: 2, reason }]);
 }
 
@@ -157,7 +157,7 @@ fn equal_times_are_concurrent() {
     reject(&[write, get(1, "x", 11, 20, "")], 20);
     // Operations that take no time at all, at the same instant, come in any order.
     accept(&[get(1, "x", 5, 5, "a"), put(0, "x", "a", 5, done(5))]);
-    // So do open ones.
+    // So do pending ones.
     accept(&[get(1, "x", 5, 5, "a"), put(0, "x", "a", 5, Outcome::Unknown)]);
 }
 
@@ -227,12 +227,13 @@ fn reads_that_fit_are_placed_for_good() {
 }
 
 #[test]
-fn open_operations_are_tried_last_and_not_where_they_change_nothing() {
-    let open = |value: &str| (0..20).map(|process| put(process, "x", value, 0, Outcome::Unknown)).collect::<Vec<_>>();
+fn pending_operations_are_tried_last_and_not_where_they_change_nothing() {
+    let pending =
+        |value: &str| (0..20).map(|process| put(process, "x", value, 0, Outcome::Unknown)).collect::<Vec<_>>();
     let done = [append("x", "a", 10, done(20)), get(1, "x", 30, 40, "a")];
-    assert_eq!(check::<Kv>(&[&open("b")[..], &done].concat(), BUDGET), Verdict::Linearizable { steps: 2 });
+    assert_eq!(check::<Kv>(&[&pending("b")[..], &done].concat(), BUDGET), Verdict::Linearizable { steps: 2 });
     // Otherwise all subsets would be tried.
-    assert!(steps_to_reject::<Kv>(&and_nonsense(open(""))) < 200);
+    assert!(steps_to_reject::<Kv>(&and_nonsense(pending(""))) < 200);
 }
 
 #[test]

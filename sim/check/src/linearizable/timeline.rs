@@ -8,7 +8,7 @@ use super::object::Object;
 use super::partition::KeySet;
 use super::states::{StateId, States};
 
-/// The number of invocations and completions that are inspected to find the next read that an operation concerns.
+/// The number of invocations and completions that are inspected to find the next read that an operation affects.
 const LOOK_AHEAD: usize = 512;
 
 /// The number of invocations and completions that a long search inspects to find more such reads.
@@ -20,7 +20,7 @@ const STEP_COST: u64 = 8;
 /// The invocations and completions of the operations not yet placed, in order of time.
 ///
 /// Two circular doubly linked lists over one array of nodes: the invocations and completions of completed
-/// operations, and the invocations of open ones. Operation `i`'s invocation is node `i` and its
+/// operations, and the invocations of pending ones. Operation `i`'s invocation is node `i` and its
 /// completion node `operations + i`; the last two nodes are the lists' heads.
 pub(crate) struct Timeline {
     next: Vec<u32>,
@@ -54,8 +54,8 @@ impl Timeline {
         // Invocations first where times are equal: such operations are concurrent.
         order.sort_by_key(|&node| (timeline.time[node as usize], node >= operations, node));
         timeline.link(timeline.completed_head(), &order);
-        let open: Vec<u32> = (timeline.completed..operations).collect();
-        timeline.link(timeline.open_head(), &open);
+        let pending: Vec<u32> = (timeline.completed..operations).collect();
+        timeline.link(timeline.pending_head(), &pending);
         timeline
     }
 
@@ -77,7 +77,7 @@ impl Timeline {
         self.operations + self.completed
     }
 
-    fn open_head(&self) -> u32 {
+    fn pending_head(&self) -> u32 {
         self.completed_head() + 1
     }
 
@@ -94,7 +94,7 @@ impl Timeline {
     pub(crate) fn first_of<O: Object>(&self, object: &O, states: &mut States<O::State>, state: StateId) -> u32 {
         let mut cursor = self.first();
         while let Some(number) = self.candidate(cursor).filter(|&number| number < self.completed) {
-            if object.keeps(number as usize) {
+            if object.is_read_only(number as usize) {
                 self.nodes_visited.set(self.nodes_visited.get() + STEP_COST);
                 if states.step(state, number, object).is_some() {
                     return cursor;
@@ -110,10 +110,10 @@ impl Timeline {
         self.skip_completion(self.next[invocation as usize])
     }
 
-    /// Behind the first completion only open operations can be candidates.
+    /// Behind the first completion only pending operations can be candidates.
     fn skip_completion(&self, node: u32) -> u32 {
         if self.operations <= node && node < self.completed_head() {
-            self.next[self.open_head() as usize]
+            self.next[self.pending_head() as usize]
         } else {
             node
         }
@@ -121,9 +121,9 @@ impl Timeline {
 
     /// The operation invoked at `node` if it can be placed next.
     pub(crate) fn candidate(&self, node: u32) -> Option<u32> {
-        let open = self.completed..self.operations;
-        let is_candidate =
-            self.is_invocation(node) && (!open.contains(&node) || self.time[node as usize] <= self.first_completion());
+        let pending = self.completed..self.operations;
+        let is_candidate = self.is_invocation(node)
+            && (!pending.contains(&node) || self.time[node as usize] <= self.first_completion());
         is_candidate.then_some(node)
     }
 
@@ -141,7 +141,7 @@ impl Timeline {
         node
     }
 
-    /// Whether placing `placed`, which leads to `state`, makes the result of the next relevant [read](Object::tells)
+    /// Whether placing `placed`, which leads to `state`, makes the result of the next relevant [read](Object::observes)
     /// impossible. A long search also tests some later reads.
     pub(crate) fn rules_out_a_read<M: Model, O: Object>(
         &self,
@@ -158,12 +158,13 @@ impl Timeline {
             let others = others.map(|other| other as usize).filter(|&other| entries[other].keys.intersects(by.keys));
             !object.may_return(state, placed as usize, number as usize, others)
         };
-        let telling =
-            |look_ahead| self.next_completions(placed, entries, object, move |read| object.tells(read), look_ahead);
-        telling(LOOK_AHEAD).next().is_some_and(is_hidden) || is_long && telling(LONG_LOOK_AHEAD).skip(1).any(is_hidden)
+        let observers =
+            |look_ahead| self.next_completions(placed, entries, object, move |read| object.observes(read), look_ahead);
+        observers(LOOK_AHEAD).next().is_some_and(is_hidden)
+            || is_long && observers(LONG_LOOK_AHEAD).skip(1).any(is_hidden)
     }
 
-    /// Whether the state change by the open operation `placed` can affect a later operation.
+    /// Whether the state change by the pending operation `placed` can affect a later operation.
     pub(crate) fn matters<M: Model, O: Object>(
         &self,
         placed: u32,
@@ -185,10 +186,10 @@ impl Timeline {
         object.matters(before, placed as usize, after, others)
     }
 
-    /// Whether a completed operation could come here in place of `open`, with the same effect.
+    /// Whether a completed operation could come here in place of `pending`, with the same effect.
     pub(crate) fn completed_twin<O: Object>(
         &self,
-        open: u32,
+        pending: u32,
         object: &O,
         states: &mut States<O::State>,
         state: StateId,
@@ -196,7 +197,7 @@ impl Timeline {
     ) -> bool {
         let mut cursor = self.first();
         while let Some(number) = self.candidate(cursor).filter(|&number| number < self.completed) {
-            if object.have_equal_effects(number as usize, open as usize)
+            if object.have_equal_effects(number as usize, pending as usize)
                 && states.step(state, number, object) == Some(to)
             {
                 return true;
@@ -206,7 +207,7 @@ impl Timeline {
         false
     }
 
-    /// The completions of the next matching operations that `by` concerns, within a bounded lookahead.
+    /// The completions of the next matching operations that `by` affects, within a bounded lookahead.
     fn next_completions<'a, M: Model>(
         &'a self,
         by: u32,
@@ -220,7 +221,7 @@ impl Timeline {
             other != by
                 && is_such(other)
                 && entries[other].keys.intersects(entries[by].keys)
-                && object.concerns(by, other)
+                && object.affects(by, other)
         };
         let is_concerned = move |node: &u32| !self.is_invocation(*node) && is_next((*node - self.operations) as usize);
         self.chain(self.completed_head()).take(look_ahead).filter(is_concerned)
@@ -229,7 +230,7 @@ impl Timeline {
     /// The operations that are invoked until then, the completed ones first.
     fn until(&self, time: u64) -> impl Iterator<Item = u32> + Clone + '_ {
         let until = move |head: u32| self.chain(head).take_while(move |&node| self.time[node as usize] <= time);
-        until(self.completed_head()).chain(until(self.open_head())).filter(|&node| self.is_invocation(node))
+        until(self.completed_head()).chain(until(self.pending_head())).filter(|&node| self.is_invocation(node))
     }
 
     /// The conflict of a dead end in `state`: the keys of the operation that must come next, and of its possible
@@ -258,19 +259,19 @@ impl Timeline {
                 let is_next = entry.index == next.index;
                 if entry.keys.is_multi_key() && (is_next || entry.keys.intersects(conflict)) {
                     let is_read = object.is_read(number as usize);
-                    let refused_by = match (is_read, entry.ret) {
+                    let conflicting_keys = match (is_read, entry.ret) {
                         (true, Some(_)) if states.step(state, number, object).is_none() => {
-                            object.refused_by(states.get(state, object), number as usize).and(entry.keys)
+                            object.conflicting_keys(states.get(state, object), number as usize).and(entry.keys)
                         }
                         // The conflict already includes the result of this alternative.
                         (true, _) => conflict,
                         _ => entry.keys,
                     };
                     conflict = match () {
-                        () if refused_by == KeySet::default() => conflict.with(entry.keys),
-                        () if !is_read => conflict.with(refused_by),
-                        () if refused_by.intersects(conflict) => conflict,
-                        () => conflict.with(refused_by.first()),
+                        () if conflicting_keys == KeySet::default() => conflict.with(entry.keys),
+                        () if !is_read => conflict.with(conflicting_keys),
+                        () if conflicting_keys.intersects(conflict) => conflict,
+                        () => conflict.with(conflicting_keys.first()),
                     };
                 }
                 cursor = self.after(cursor);

@@ -3,11 +3,11 @@
 use serde::{Deserialize, Serialize};
 
 use super::wrong_type;
-use crate::linearizable::{Foresight, Hints, Keys, Model};
+use crate::linearizable::{Hints, Keys, Lookahead, Model};
 
 /// A counter, initially 0.
 ///
-/// Unknown outcomes: an addition may have counted, or may yet, or never.
+/// Unknown outcomes: an addition may take effect at any later time, or never.
 pub struct Counter;
 
 /// An operation on a [`Counter`].
@@ -43,7 +43,7 @@ impl Model for Counter {
     type Key = &'static str;
     const NAME: &'static str = "counter";
     const KEY: &'static str = "the";
-    const HINTS: Hints<Counter> = Hints::NONE.needs(needs).foresight();
+    const HINTS: Hints<Counter> = Hints::NONE.precondition(precondition).lookahead();
 
     fn keys(_: &CounterOp, _: Option<&CounterRet>) -> Keys<&'static str> {
         Keys::One("counter")
@@ -79,13 +79,13 @@ impl Model for Counter {
         }
     }
 
-    fn keeps(op: &CounterOp, _: Option<&CounterRet>) -> bool {
+    fn is_read_only(op: &CounterOp, _: Option<&CounterRet>) -> bool {
         matches!(op, CounterOp::Read | CounterOp::Add { by: 0 } | CounterOp::FetchAdd { by: 0 })
     }
 }
 
-impl Foresight for Counter {
-    fn tells(op: &CounterOp) -> bool {
+impl Lookahead for Counter {
+    fn observes(op: &CounterOp) -> bool {
         !matches!(op, CounterOp::Add { .. })
     }
 
@@ -108,7 +108,7 @@ impl Foresight for Counter {
     }
 }
 
-fn needs(_: &CounterOp, ret: &CounterRet) -> Option<String> {
+fn precondition(_: &CounterOp, ret: &CounterRet) -> Option<String> {
     match ret {
         CounterRet::Value(value) => Some(format!("the counter must be {value}")),
         CounterRet::Done => None,

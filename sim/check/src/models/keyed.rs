@@ -9,29 +9,31 @@ use crate::linearizable::cut::Entry;
 use crate::linearizable::search::{Conclusion, Task};
 use crate::linearizable::{Hints, Keys, Model};
 
-/// Any number of objects that the model `M` is of: a lock for each name, a queue for each topic. They are independent
-/// of each other, and checked apart.
+/// Independent objects of the model `M`, one for each key: a lock for each name, a queue for each topic. Each is
+/// checked alone. The state of `M` must hold its whole object: use [`KvMap`](super::KvMap) here, not [`Kv`](super::Kv).
 pub struct Keyed<M>(PhantomData<M>);
 
 /// An operation on one object of a [`Keyed`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct At<O> {
-    /// Which object.
+pub struct KeyedOp<O> {
+    /// The key of the object.
     pub key: String,
     /// The operation on the object.
     pub op: O,
 }
 
 impl<M: Model> Model for Keyed<M> {
-    type Op = At<M::Op>;
+    type Op = KeyedOp<M::Op>;
     type Ret = M::Ret;
     type State = M::State;
     type Key = String;
     const NAME: &'static str = M::NAME;
-    const HINTS: Hints<Self> =
-        Hints { search: search::<M>, ..Hints::NONE.needs(|at: &At<M::Op>, ret| (M::HINTS.needs)(&at.op, ret)) };
+    const HINTS: Hints<Self> = Hints {
+        search: search::<M>,
+        ..Hints::NONE.precondition(|at: &KeyedOp<M::Op>, ret| (M::HINTS.precondition)(&at.op, ret))
+    };
 
-    fn keys(at: &At<M::Op>, _: Option<&M::Ret>) -> Keys<String> {
+    fn keys(at: &KeyedOp<M::Op>, _: Option<&M::Ret>) -> Keys<String> {
         Keys::One(at.key.clone())
     }
 
@@ -39,20 +41,20 @@ impl<M: Model> Model for Keyed<M> {
         M::init()
     }
 
-    fn step(state: &M::State, at: &At<M::Op>, ret: Option<&M::Ret>) -> Option<M::State> {
+    fn step(state: &M::State, at: &KeyedOp<M::Op>, ret: Option<&M::Ret>) -> Option<M::State> {
         M::step(state, &at.op, ret)
     }
 
-    fn describe(at: &At<M::Op>, ret: Option<&M::Ret>) -> String {
+    fn describe(at: &KeyedOp<M::Op>, ret: Option<&M::Ret>) -> String {
         format!("{}.{}", at.key, M::describe(&at.op, ret))
     }
 
-    fn keeps(at: &At<M::Op>, ret: Option<&M::Ret>) -> bool {
-        M::keeps(&at.op, ret)
+    fn is_read_only(at: &KeyedOp<M::Op>, ret: Option<&M::Ret>) -> bool {
+        M::is_read_only(&at.op, ret)
     }
 }
 
-/// The search of the one object that a part is about.
+/// The search of the single object of a part.
 fn search<M: Model>(task: &Task<'_, Keyed<M>>) -> (u64, Conclusion) {
     let entries: Vec<Entry<'_, M>> = task.entries.iter().map(unkeyed).collect();
     let key = |entry: &Entry<'_, M>| match M::keys(entry.op, entry.ret) {

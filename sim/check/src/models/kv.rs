@@ -1,16 +1,16 @@
-//! Strings that grow: the key/value map of the classic labs.
+//! A key/value map with get, put and append.
 
 use serde::{Deserialize, Serialize};
 
+use super::map_state::MapState;
 use super::texts::{TextOp, Texts};
-use super::values::Values;
 use super::wrong_type;
 use crate::linearizable::search::search;
 use crate::linearizable::{Hints, Keys, Model};
 
 /// A map from strings to strings; a key that was never written holds the empty string.
 ///
-/// Unknown outcomes: a put or append may have taken effect, or may yet, or never.
+/// Unknown outcomes: a put or append may take effect at any later time, or never.
 pub struct Kv;
 
 /// An operation on a [`Kv`].
@@ -18,19 +18,19 @@ pub struct Kv;
 pub enum KvOp {
     /// Returns the value.
     Get {
-        /// Whose value.
+        /// The key.
         key: String,
     },
     /// Replaces the value.
     Put {
-        /// Whose value.
+        /// The key.
         key: String,
         /// The new value.
         value: String,
     },
-    /// Extends the value at its end.
+    /// Appends to the value.
     Append {
-        /// Whose value.
+        /// The key.
         key: String,
         /// The text to append.
         value: String,
@@ -60,8 +60,10 @@ impl Model for Kv {
     type State = String;
     type Key = String;
     const NAME: &'static str = "kv";
-    const HINTS: Hints<Kv> =
-        Hints { search: |task| search(task, &Texts::new(task, Some(""), act)), ..Hints::NONE.needs(needs) };
+    const HINTS: Hints<Kv> = Hints {
+        search: |task| search(task, &Texts::new(task, Some(""), act)),
+        ..Hints::NONE.precondition(precondition)
+    };
 
     fn keys(op: &KvOp, _: Option<&KvRet>) -> Keys<String> {
         Keys::One(op.key().to_owned())
@@ -93,12 +95,12 @@ impl Model for Kv {
         }
     }
 
-    fn keeps(op: &KvOp, _: Option<&KvRet>) -> bool {
+    fn is_read_only(op: &KvOp, _: Option<&KvRet>) -> bool {
         matches!(op, KvOp::Get { .. })
     }
 }
 
-fn needs(op: &KvOp, ret: &KvRet) -> Option<String> {
+fn precondition(op: &KvOp, ret: &KvRet) -> Option<String> {
     match ret {
         KvRet::Value(value) => Some(format!("{} must be {value:?}", op.key())),
         KvRet::Done => None,
@@ -120,24 +122,24 @@ pub struct KvMap;
 impl Model for KvMap {
     type Op = KvOp;
     type Ret = KvRet;
-    type State = Values;
+    type State = MapState;
     type Key = String;
     const NAME: &'static str = "kv-map";
     const HINTS: Hints<KvMap> = Hints {
-        apart: false,
+        is_partitioned: false,
         search: |task| search(task, &Texts::new(task, Some(""), act)),
-        ..Hints::NONE.needs(needs)
+        ..Hints::NONE.precondition(precondition)
     };
 
     fn keys(op: &KvOp, ret: Option<&KvRet>) -> Keys<String> {
         Kv::keys(op, ret)
     }
 
-    fn init() -> Values {
-        Values::default()
+    fn init() -> MapState {
+        MapState::default()
     }
 
-    fn step(state: &Values, op: &KvOp, ret: Option<&KvRet>) -> Option<Values> {
+    fn step(state: &MapState, op: &KvOp, ret: Option<&KvRet>) -> Option<MapState> {
         let before = state.get(op.key()).unwrap_or_default();
         match (op, ret) {
             (KvOp::Get { .. }, None) => Some(state.clone()),
@@ -154,8 +156,8 @@ impl Model for KvMap {
         Kv::describe(op, ret)
     }
 
-    fn keeps(op: &KvOp, ret: Option<&KvRet>) -> bool {
-        Kv::keeps(op, ret)
+    fn is_read_only(op: &KvOp, ret: Option<&KvRet>) -> bool {
+        Kv::is_read_only(op, ret)
     }
 }
 

@@ -6,15 +6,15 @@ use serde::{Deserialize, Serialize};
 
 use super::wrong_type;
 use crate::linearizable::cut::Entry;
-use crate::linearizable::hints::foreseen;
+use crate::linearizable::hints::with_lookahead;
 use crate::linearizable::memo::BitSet;
 use crate::linearizable::object::Object;
 use crate::linearizable::search::{Conclusion, Task, search};
-use crate::linearizable::{Foresight, Hints, Keys, Model};
+use crate::linearizable::{Hints, Keys, Lookahead, Model};
 
 /// A list of integers, initially empty.
 ///
-/// Unknown outcomes: a change may have taken effect, or may yet, or never.
+/// Unknown outcomes: a change may take effect at any later time, or never.
 pub struct List;
 
 /// An operation on a [`List`].
@@ -34,7 +34,7 @@ pub enum ListOp {
         /// The value.
         value: i64,
     },
-    /// Takes the last value away: [`ListRet::Popped`].
+    /// Removes the last value: [`ListRet::Popped`].
     Pop,
 }
 
@@ -56,7 +56,7 @@ impl Model for List {
     type Key = &'static str;
     const NAME: &'static str = "list";
     const KEY: &'static str = "the";
-    const HINTS: Hints<List> = Hints { search: list, ..Hints::NONE.needs(needs) };
+    const HINTS: Hints<List> = Hints { search: list, ..Hints::NONE.precondition(precondition) };
 
     fn keys(_: &ListOp, _: Option<&ListRet>) -> Keys<&'static str> {
         Keys::One("list")
@@ -100,7 +100,7 @@ impl Model for List {
         }
     }
 
-    fn keeps(op: &ListOp, ret: Option<&ListRet>) -> bool {
+    fn is_read_only(op: &ListOp, ret: Option<&ListRet>) -> bool {
         *op == ListOp::Read || ret == Some(&ListRet::Popped(None))
     }
 }
@@ -108,11 +108,11 @@ impl Model for List {
 fn list(task: &Task<'_, List>) -> (u64, Conclusion) {
     match ListObject::new(task.entries) {
         Some(tracked) => search(task, &tracked),
-        None => foreseen(task),
+        None => with_lookahead(task),
     }
 }
 
-fn needs(_: &ListOp, ret: &ListRet) -> Option<String> {
+fn precondition(_: &ListOp, ret: &ListRet) -> Option<String> {
     match ret {
         ListRet::Values(values) => Some(format!("the list must be {values:?}")),
         ListRet::Popped(Some(value)) => Some(format!("{value} must be last in the list")),
@@ -121,7 +121,7 @@ fn needs(_: &ListOp, ret: &ListRet) -> Option<String> {
     }
 }
 
-impl Foresight for List {
+impl Lookahead for List {
     /// If only appends follow, the current list is a prefix of every later list.
     fn may_return<'a>(
         state: &Vec<i64>,
@@ -134,10 +134,10 @@ impl Foresight for List {
     }
 }
 
-/// A value, identified by the operation that added it. A value that no operation observed is [`UNSEEN`].
+/// A value, identified by the operation that added it. A value that no operation observed is [`UNOBSERVED`].
 type Added = u32;
 
-const UNSEEN: Added = u32::MAX;
+const UNOBSERVED: Added = u32::MAX;
 
 /// A value that was observed but never added.
 const NEVER_ADDED: Added = u32::MAX - 1;
@@ -208,7 +208,7 @@ impl ListObject {
             after[adds as usize].extend(reads.filter(|&number| *entries[number as usize].op == ListOp::Read));
         }
         let name = |value: &i64| match added.get(value) {
-            Some(&adds) if found_by[adds as usize].is_empty() => UNSEEN,
+            Some(&adds) if found_by[adds as usize].is_empty() => UNOBSERVED,
             Some(&adds) => adds,
             None => NEVER_ADDED,
         };
@@ -269,7 +269,7 @@ impl Object for ListObject {
         }
     }
 
-    fn keeps(&self, number: usize) -> bool {
+    fn is_read_only(&self, number: usize) -> bool {
         matches!(self.steps[number], Step::Read(_) | Step::Pop(Some(None)))
     }
 
@@ -328,7 +328,7 @@ impl Object for ListObject {
         after: &Vec<Added>,
         mut others: impl Iterator<Item = usize> + Clone,
     ) -> bool {
-        if self.adds(placed) != Some(UNSEEN) {
+        if self.adds(placed) != Some(UNOBSERVED) {
             return true;
         }
         let place = match self.steps[placed] {
@@ -348,7 +348,7 @@ impl Object for ListObject {
     fn may_follow(&self, from: &Vec<Added>, number: usize, to: &Vec<Added>, placed: &BitSet) -> bool {
         let is_placed = |number: &u32| placed.contains(*number);
         // A popped value does not come back.
-        let popped = if to.len() < from.len() { from.last().filter(|value| **value != UNSEEN) } else { None };
+        let popped = if to.len() < from.len() { from.last().filter(|value| **value != UNOBSERVED) } else { None };
         self.after[number].iter().all(is_placed)
             && popped.is_none_or(|value| self.found_by[*value as usize].iter().all(is_placed))
     }

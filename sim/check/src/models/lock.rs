@@ -9,24 +9,24 @@ use crate::linearizable::{Hints, Keys, Model};
 
 /// A lock with one owner at a time, initially free and not reentrant.
 ///
-/// Unknown outcomes: an acquire may have taken effect, or may yet, or never: but only while the lock is free. A release
+/// Unknown outcomes: an acquire may take effect at any later time when the lock is free, or never. A release
 /// may have freed the lock, if its owner held it.
 pub struct Lock;
 
 /// An operation on a [`Lock`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum LockOp {
-    /// Takes the lock, as soon as it is free: [`LockRet::Done`].
+    /// Blocks until the lock is free, and takes it: [`LockRet::Done`].
     Acquire {
         /// The new owner.
         owner: u32,
     },
-    /// Takes the lock if it is free: [`LockRet::Was`].
+    /// Takes the lock if it is free: [`LockRet::Succeeded`].
     TryAcquire {
         /// The new owner.
         owner: u32,
     },
-    /// Frees the lock if its owner holds it: [`LockRet::Was`].
+    /// Frees the lock if its owner holds it: [`LockRet::Succeeded`].
     Release {
         /// The expected owner.
         owner: u32,
@@ -39,14 +39,14 @@ pub enum LockRet {
     /// An acquire.
     Done,
     /// A try-acquire: whether it was free. A release: whether the owner held it.
-    Was(bool),
+    Succeeded(bool),
 }
 
-/// Whose a [`Lock`] is.
+/// The state of a [`Lock`]: free, or held by an owner.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-pub struct Holder(Option<u32>);
+pub struct LockState(Option<u32>);
 
-impl Debug for Holder {
+impl Debug for LockState {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self.0 {
             Some(owner) => write!(f, "held by {owner}"),
@@ -58,29 +58,29 @@ impl Debug for Holder {
 impl Model for Lock {
     type Op = LockOp;
     type Ret = LockRet;
-    type State = Holder;
+    type State = LockState;
     type Key = &'static str;
     const NAME: &'static str = "lock";
     const KEY: &'static str = "the";
-    const HINTS: Hints<Lock> = Hints::NONE.needs(needs);
+    const HINTS: Hints<Lock> = Hints::NONE.precondition(precondition);
 
     fn keys(_: &LockOp, _: Option<&LockRet>) -> Keys<&'static str> {
         Keys::One("lock")
     }
 
-    fn init() -> Holder {
-        Holder(None)
+    fn init() -> LockState {
+        LockState(None)
     }
 
-    fn step(holder: &Holder, op: &LockOp, ret: Option<&LockRet>) -> Option<Holder> {
+    fn step(holder: &LockState, op: &LockOp, ret: Option<&LockRet>) -> Option<LockState> {
         let (does, after) = match op {
-            LockOp::Acquire { owner } | LockOp::TryAcquire { owner } => (holder.0.is_none(), Holder(Some(*owner))),
-            LockOp::Release { owner } => (holder.0 == Some(*owner), Holder(None)),
+            LockOp::Acquire { owner } | LockOp::TryAcquire { owner } => (holder.0.is_none(), LockState(Some(*owner))),
+            LockOp::Release { owner } => (holder.0 == Some(*owner), LockState(None)),
         };
         match (op, ret) {
             (LockOp::Acquire { .. }, None | Some(LockRet::Done)) => does.then_some(after),
             (LockOp::TryAcquire { .. } | LockOp::Release { .. }, None) => Some(if does { after } else { *holder }),
-            (LockOp::TryAcquire { .. } | LockOp::Release { .. }, Some(LockRet::Was(was))) => {
+            (LockOp::TryAcquire { .. } | LockOp::Release { .. }, Some(LockRet::Succeeded(was))) => {
                 (*was == does).then_some(if does { after } else { *holder })
             }
             (_, Some(ret)) => wrong_type(op, ret),
@@ -95,20 +95,20 @@ impl Model for Lock {
         };
         match ret {
             None | Some(LockRet::Done) => call,
-            Some(LockRet::Was(was)) => format!("{call} -> {was}"),
+            Some(LockRet::Succeeded(was)) => format!("{call} -> {was}"),
         }
     }
 
     /// A failed operation leaves the lock unchanged.
-    fn keeps(_: &LockOp, ret: Option<&LockRet>) -> bool {
-        ret == Some(&LockRet::Was(false))
+    fn is_read_only(_: &LockOp, ret: Option<&LockRet>) -> bool {
+        ret == Some(&LockRet::Succeeded(false))
     }
 }
 
-fn needs(op: &LockOp, ret: &LockRet) -> Option<String> {
+fn precondition(op: &LockOp, ret: &LockRet) -> Option<String> {
     let (what, must) = match op {
-        LockOp::Acquire { .. } | LockOp::TryAcquire { .. } => ("be free".to_owned(), *ret != LockRet::Was(false)),
-        LockOp::Release { owner } => (format!("be held by {owner}"), *ret != LockRet::Was(false)),
+        LockOp::Acquire { .. } | LockOp::TryAcquire { .. } => ("be free".to_owned(), *ret != LockRet::Succeeded(false)),
+        LockOp::Release { owner } => (format!("be held by {owner}"), *ret != LockRet::Succeeded(false)),
     };
     Some(format!("the lock must {}{what}", if must { "" } else { "not " }))
 }

@@ -21,23 +21,23 @@ mod keyed;
 mod kv;
 mod list;
 mod lock;
+mod map_state;
 mod queue;
 mod register;
 mod set;
 mod store;
 mod texts;
-mod values;
 
 pub use counter::{Counter, CounterOp, CounterRet};
-pub use keyed::{At, Keyed};
+pub use keyed::{Keyed, KeyedOp};
 pub use kv::{Kv, KvMap, KvOp, KvRet};
 pub use list::{List, ListOp, ListRet};
-pub use lock::{Holder, Lock, LockOp, LockRet};
+pub use lock::{Lock, LockOp, LockRet, LockState};
+pub use map_state::MapState;
 pub use queue::{Queue, QueueOp, QueueRet};
-pub use register::{Held, Register, RegisterOp, RegisterRet};
+pub use register::{Register, RegisterOp, RegisterRet, RegisterState};
 pub use set::{Set, SetOp, SetRet};
 pub use store::{Store, StoreOp, StoreRet};
-pub use values::Values;
 
 use std::fmt::Debug;
 

@@ -13,8 +13,8 @@ use crate::linearizable::{Hints, Keys, Model};
 
 /// A first-in-first-out queue of integers, initially empty.
 ///
-/// Unknown outcomes: an enqueue may have taken effect, or may yet, or never. So may a dequeue, which then takes the
-/// first value away, whichever that is, if there is one.
+/// Unknown outcomes: an enqueue may take effect at any later time, or never. So may a dequeue, which then
+/// removes the head of the queue, if there is one.
 pub struct Queue;
 
 /// An operation on a [`Queue`].
@@ -25,7 +25,7 @@ pub enum QueueOp {
         /// The value.
         value: i64,
     },
-    /// Takes the first value away: [`QueueRet::Value`].
+    /// Removes the head: [`QueueRet::Value`].
     Dequeue,
 }
 
@@ -45,8 +45,10 @@ impl Model for Queue {
     type Key = &'static str;
     const NAME: &'static str = "queue";
     const KEY: &'static str = "the";
-    const HINTS: Hints<Queue> =
-        Hints { search: |task| search(task, &QueueObject::new(task.entries)), ..Hints::NONE.needs(needs) };
+    const HINTS: Hints<Queue> = Hints {
+        search: |task| search(task, &QueueObject::new(task.entries)),
+        ..Hints::NONE.precondition(precondition)
+    };
 
     fn keys(_: &QueueOp, _: Option<&QueueRet>) -> Keys<&'static str> {
         Keys::One("queue")
@@ -81,12 +83,12 @@ impl Model for Queue {
         }
     }
 
-    fn keeps(_: &QueueOp, ret: Option<&QueueRet>) -> bool {
+    fn is_read_only(_: &QueueOp, ret: Option<&QueueRet>) -> bool {
         ret == Some(&QueueRet::Value(None))
     }
 }
 
-fn needs(_: &QueueOp, ret: &QueueRet) -> Option<String> {
+fn precondition(_: &QueueOp, ret: &QueueRet) -> Option<String> {
     match ret {
         QueueRet::Done => None,
         QueueRet::Value(Some(value)) => Some(format!("{value} must be first in the queue")),
@@ -106,7 +108,7 @@ struct QueueObject<'a> {
     /// dequeues that found the queue empty.
     before_staying: Vec<u32>,
     /// The dequeues with unknown outcome.
-    open: Vec<u32>,
+    pending: Vec<u32>,
     /// Each value that was dequeued was enqueued once.
     is_unique: bool,
     is_impossible: bool,
@@ -114,12 +116,12 @@ struct QueueObject<'a> {
 
 impl<'a> QueueObject<'a> {
     fn new(entries: &'a [Entry<'a, Queue>]) -> Self {
-        let (mut enqueues, mut dequeues, mut open) = (BTreeMap::<i64, Vec<usize>>::new(), Vec::new(), Vec::new());
+        let (mut enqueues, mut dequeues, mut pending) = (BTreeMap::<i64, Vec<usize>>::new(), Vec::new(), Vec::new());
         for (number, entry) in entries.iter().enumerate() {
             match (entry.op, entry.ret, entry.at) {
                 (QueueOp::Enqueue { value }, ..) => enqueues.entry(*value).or_default().push(number),
                 (QueueOp::Dequeue, Some(QueueRet::Value(value)), Some(at)) => dequeues.push((at, number, *value)),
-                (QueueOp::Dequeue, ..) => open.push(number as u32),
+                (QueueOp::Dequeue, ..) => pending.push(number as u32),
             }
         }
         dequeues.sort_unstable();
@@ -131,13 +133,13 @@ impl<'a> QueueObject<'a> {
         let is_impossible = dequeued.iter().any(|(value, &count)| times(value) < count);
         let is_unique = !is_impossible && dequeued.keys().all(|value| times(value) == 1);
         let (after, before_staying) = (BTreeMap::new(), Vec::new());
-        let mut line = QueueObject { entries, after, before_staying, open, is_unique, is_impossible };
+        let mut object = QueueObject { entries, after, before_staying, pending, is_unique, is_impossible };
         if is_unique {
             let enqueue = |value: i64| enqueues[&value][0];
             let stays = |value: &i64| !dequeued.contains_key(value);
-            line.infer_order(&dequeues, enqueue, stays);
+            object.infer_order(&dequeues, enqueue, stays);
         }
-        line
+        object
     }
 
     /// Infers the required order. `dequeues` are the completed dequeues, each with its completion time and its number.
@@ -158,7 +160,7 @@ impl<'a> QueueObject<'a> {
             .iter()
             .filter_map(|&(_, number, value)| Some((entries[enqueue(value?)].at?, entries[number].invoked)))
             .collect();
-        if self.open.is_empty() {
+        if self.pending.is_empty() {
             let stays = |entry: &&Entry<'_, Queue>| matches!(entry.op, QueueOp::Enqueue { value } if stays(value));
             occupancy.extend(entries.iter().filter(stays).filter_map(|entry| Some((entry.at?, u64::MAX))));
         }
@@ -218,14 +220,13 @@ impl Occupancy {
         Occupancy { longest, filled }
     }
 
-    /// When the dequeue began that was the last to begin of all values that were there before `time`; 0 if there were
-    /// none.
+    /// The latest invocation of a dequeue among the values that were enqueued before `time`; 0 if there are none.
     fn stays_longest(&self, time: u64) -> u64 {
         let before = self.longest.partition_point(|(from, _)| *from < time);
         before.checked_sub(1).map_or(0, |last| self.longest[last].1)
     }
 
-    /// Until when the queue is not empty if it is not at `time`; or `time`.
+    /// The end of the interval around `time` in which the queue is not empty; `time` if there is none.
     fn filled_until(&self, time: u64) -> u64 {
         let before = self.filled.partition_point(|(from, _)| *from < time);
         before.checked_sub(1).map_or(time, |last| self.filled[last].1.max(time))
@@ -248,19 +249,19 @@ impl Object for QueueObject<'_> {
         match (op, ret) {
             (QueueOp::Enqueue { value }, _) => {
                 let is_seen = !self.is_unique || self.after.contains_key(&number);
-                // An open enqueue of an unobserved value need not be placed.
+                // A pending enqueue of an unobserved value need not be placed.
                 (is_seen || ret.is_some()).then(|| state.iter().copied().chain([is_seen.then_some(*value)]).collect())
             }
             (QueueOp::Dequeue, Some(QueueRet::Value(None))) => state.is_empty().then(VecDeque::new),
-            // An open dequeue cannot take a value that a completed dequeue returned.
+            // A pending dequeue cannot take a value that a completed dequeue returned.
             (QueueOp::Dequeue, None) if self.is_unique && state.front().is_some_and(Option::is_some) => None,
             (QueueOp::Dequeue, Some(QueueRet::Value(value))) if state.front() != Some(value) => None,
             (QueueOp::Dequeue, _) => Some(state.iter().skip(1).copied().collect()),
         }
     }
 
-    fn keeps(&self, number: usize) -> bool {
-        Plain(self.entries).keeps(number)
+    fn is_read_only(&self, number: usize) -> bool {
+        Plain(self.entries).is_read_only(number)
     }
 
     fn is_read(&self, _: usize) -> bool {
@@ -289,9 +290,10 @@ impl Object for QueueObject<'_> {
             Some(_) => false,
             None => self.before_staying.iter().rev().all(is_placed),
         };
-        // Open dequeues must be able to remove all unobserved values in front of a value that is still to be dequeued.
+        // Pending dequeues must be able to remove all unobserved values in front of a value that is still to be
+        // dequeued.
         let staying = to.iter().filter(|value| value.is_none()).count();
-        is_last || staying <= self.open.iter().filter(|number| !is_placed(number)).count()
+        is_last || staying <= self.pending.iter().filter(|number| !is_placed(number)).count()
     }
 
     fn is_impossible(&self) -> bool {

@@ -5,7 +5,7 @@ use std::fmt::{self, Debug, Formatter};
 use serde::{Deserialize, Serialize};
 
 use super::wrong_type;
-use crate::linearizable::{Foresight, Hints, Keys, Model};
+use crate::linearizable::{Hints, Keys, Lookahead, Model};
 
 /// One register of integers with compare-and-set, initially empty.
 ///
@@ -43,11 +43,11 @@ pub enum RegisterRet {
     Swapped(bool),
 }
 
-/// The value of a [`Register`].
+/// The state of a [`Register`]: its value, if any.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-pub struct Held(Option<i64>);
+pub struct RegisterState(Option<i64>);
 
-impl Debug for Held {
+impl Debug for RegisterState {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self.0 {
             Some(value) => write!(f, "{value}"),
@@ -59,29 +59,29 @@ impl Debug for Held {
 impl Model for Register {
     type Op = RegisterOp;
     type Ret = RegisterRet;
-    type State = Held;
+    type State = RegisterState;
     type Key = &'static str;
     const NAME: &'static str = "register";
     const KEY: &'static str = "the";
-    const HINTS: Hints<Register> = Hints::NONE.needs(needs).foresight();
+    const HINTS: Hints<Register> = Hints::NONE.precondition(precondition).lookahead();
 
     fn keys(_: &RegisterOp, _: Option<&RegisterRet>) -> Keys<&'static str> {
         Keys::One("register")
     }
 
-    fn init() -> Held {
-        Held(None)
+    fn init() -> RegisterState {
+        RegisterState(None)
     }
 
-    fn step(held: &Held, op: &RegisterOp, ret: Option<&RegisterRet>) -> Option<Held> {
+    fn step(held: &RegisterState, op: &RegisterOp, ret: Option<&RegisterRet>) -> Option<RegisterState> {
         match (op, ret) {
             (RegisterOp::Read, None) => Some(*held),
             (RegisterOp::Read, Some(RegisterRet::Value(value))) => (*value == held.0).then_some(*held),
-            (RegisterOp::Write { value }, None | Some(RegisterRet::Done)) => Some(Held(Some(*value))),
+            (RegisterOp::Write { value }, None | Some(RegisterRet::Done)) => Some(RegisterState(Some(*value))),
             (RegisterOp::Cas { expected, new }, None | Some(RegisterRet::Swapped(_))) => {
                 let swaps = held.0 == Some(*expected);
                 let fits = ret.is_none_or(|ret| *ret == RegisterRet::Swapped(swaps));
-                fits.then_some(if swaps { Held(Some(*new)) } else { *held })
+                fits.then_some(if swaps { RegisterState(Some(*new)) } else { *held })
             }
             (_, Some(ret)) => wrong_type(op, ret),
         }
@@ -101,14 +101,14 @@ impl Model for Register {
         }
     }
 
-    fn keeps(op: &RegisterOp, ret: Option<&RegisterRet>) -> bool {
+    fn is_read_only(op: &RegisterOp, ret: Option<&RegisterRet>) -> bool {
         *op == RegisterOp::Read || ret == Some(&RegisterRet::Swapped(false))
     }
 }
 
-impl Foresight for Register {
+impl Lookahead for Register {
     fn may_return<'a>(
-        held: &Held,
+        held: &RegisterState,
         _: &RegisterOp,
         (_, ret): (&RegisterOp, &RegisterRet),
         mut others: impl Iterator<Item = &'a RegisterOp>,
@@ -124,9 +124,9 @@ impl Foresight for Register {
     /// Until the value is overwritten, three kinds of operation depend on `placed`: a read of its value, a swap from
     /// its value, and a failed swap from the previous value.
     fn matters<'a>(
-        before: &Held,
+        before: &RegisterState,
         _: &RegisterOp,
-        after: &Held,
+        after: &RegisterState,
         mut others: impl Iterator<Item = (&'a RegisterOp, Option<&'a RegisterRet>)> + Clone,
     ) -> bool {
         others.any(|(op, ret)| match (op, ret) {
@@ -138,7 +138,7 @@ impl Foresight for Register {
     }
 }
 
-fn needs(op: &RegisterOp, ret: &RegisterRet) -> Option<String> {
+fn precondition(op: &RegisterOp, ret: &RegisterRet) -> Option<String> {
     match (op, ret) {
         (_, RegisterRet::Value(Some(value))) => Some(format!("the register must be {value}")),
         (_, RegisterRet::Value(None)) => Some("the register must be nil".to_owned()),
@@ -158,8 +158,9 @@ mod tests {
 
     #[test]
     fn register_steps() {
-        let step =
-            |held, op, ret: Option<RegisterRet>| Register::step(&Held(held), &op, ret.as_ref()).map(|held| held.0);
+        let step = |held, op, ret: Option<RegisterRet>| {
+            Register::step(&RegisterState(held), &op, ret.as_ref()).map(|held| held.0)
+        };
         let (read, cas) = (RegisterOp::Read, RegisterOp::Cas { expected: 1, new: 2 });
         let value = |v| Some(RegisterRet::Value(v));
         let swapped = |b| Some(RegisterRet::Swapped(b));
@@ -178,6 +179,6 @@ mod tests {
     #[test]
     #[should_panic(expected = "pairs an operation with another one's result")]
     fn a_result_of_the_wrong_type_panics() {
-        Register::step(&Held(None), &RegisterOp::Read, Some(&RegisterRet::Done));
+        Register::step(&RegisterState(None), &RegisterOp::Read, Some(&RegisterRet::Done));
     }
 }

@@ -5,29 +5,29 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::wrong_type;
-use crate::linearizable::{Foresight, Hints, Keys, Model};
+use crate::linearizable::{Hints, Keys, Lookahead, Model};
 
 /// A set of integers, initially empty.
 ///
 /// Values are independent of each other, except that a [read](SetOp::Read) sees all of them at one moment.
 ///
-/// Unknown outcomes: an addition or removal may have taken effect, or may yet, or never.
+/// Unknown outcomes: an addition or removal may take effect at any later time, or never.
 pub struct Set;
 
 /// An operation on a [`Set`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum SetOp {
-    /// Puts a value in: [`SetRet::Was`], or [`SetRet::Done`] if that is not known.
+    /// Adds a value: [`SetRet::WasPresent`], or [`SetRet::Done`] if that is not known.
     Add {
         /// The value.
         value: i64,
     },
-    /// Takes a value out: [`SetRet::Was`], or [`SetRet::Done`] if that is not known.
+    /// Removes a value: [`SetRet::WasPresent`], or [`SetRet::Done`] if that is not known.
     Remove {
         /// The value.
         value: i64,
     },
-    /// Whether a value is in: [`SetRet::Was`].
+    /// Tests membership: [`SetRet::WasPresent`].
     Contains {
         /// The value.
         value: i64,
@@ -39,8 +39,8 @@ pub enum SetOp {
 /// The result of a [`SetOp`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum SetRet {
-    /// Whether the value was in, before the operation.
-    Was(bool),
+    /// Whether the value was present before the operation.
+    WasPresent(bool),
     /// An addition or a removal that does not report the previous membership.
     Done,
     /// A read: all values.
@@ -63,7 +63,7 @@ impl Model for Set {
     type Key = i64;
     const NAME: &'static str = "set";
     const KEY: &'static str = "value";
-    const HINTS: Hints<Set> = Hints::NONE.needs(needs).project(project).foresight();
+    const HINTS: Hints<Set> = Hints::NONE.precondition(precondition).project(project).lookahead();
 
     fn keys(op: &SetOp, _: Option<&SetRet>) -> Keys<i64> {
         op.value().map_or(Keys::All, Keys::One)
@@ -77,9 +77,10 @@ impl Model for Set {
         let was = |value: &i64| state.contains(value);
         let fits = match (op, ret) {
             (_, None) | (SetOp::Add { .. } | SetOp::Remove { .. }, Some(SetRet::Done)) => true,
-            (SetOp::Add { value } | SetOp::Remove { value } | SetOp::Contains { value }, Some(SetRet::Was(there))) => {
-                was(value) == *there
-            }
+            (
+                SetOp::Add { value } | SetOp::Remove { value } | SetOp::Contains { value },
+                Some(SetRet::WasPresent(there)),
+            ) => was(value) == *there,
             (SetOp::Read, Some(SetRet::Values(values))) => values == state,
             (_, Some(ret)) => wrong_type(op, ret),
         };
@@ -103,34 +104,34 @@ impl Model for Set {
         };
         match ret {
             None | Some(SetRet::Done) => call,
-            // In the words of the field: whether it was added.
-            Some(SetRet::Was(was)) if matches!(op, SetOp::Add { .. }) => format!("{call} -> {}", !was),
-            Some(SetRet::Was(was)) => format!("{call} -> {was}"),
+            // By convention, `add` returns whether the value was new.
+            Some(SetRet::WasPresent(was)) if matches!(op, SetOp::Add { .. }) => format!("{call} -> {}", !was),
+            Some(SetRet::WasPresent(was)) => format!("{call} -> {was}"),
             Some(SetRet::Values(values)) => format!("{call} -> {values:?}"),
         }
     }
 
-    fn keeps(op: &SetOp, ret: Option<&SetRet>) -> bool {
+    fn is_read_only(op: &SetOp, ret: Option<&SetRet>) -> bool {
         match op {
             SetOp::Contains { .. } | SetOp::Read => true,
             // The set was already in the requested state.
-            SetOp::Add { .. } => ret == Some(&SetRet::Was(true)),
-            SetOp::Remove { .. } => ret == Some(&SetRet::Was(false)),
+            SetOp::Add { .. } => ret == Some(&SetRet::WasPresent(true)),
+            SetOp::Remove { .. } => ret == Some(&SetRet::WasPresent(false)),
         }
     }
 }
 
-impl Foresight for Set {
-    fn concerns(op: &SetOp, read: &SetOp) -> bool {
+impl Lookahead for Set {
+    fn affects(op: &SetOp, read: &SetOp) -> bool {
         read.value().is_none_or(|value| op.value() == Some(value))
     }
 
-    fn refused_by(state: &BTreeSet<i64>, _: &SetOp, ret: &SetRet) -> Vec<i64> {
+    fn conflicting_keys(state: &BTreeSet<i64>, _: &SetOp, ret: &SetRet) -> Vec<i64> {
         let SetRet::Values(values) = ret else { return Vec::new() };
         values.symmetric_difference(state).copied().collect()
     }
 
-    /// Only the value that has just changed is looked at.
+    /// Only the value that has just changed is examined.
     fn may_return<'a>(
         state: &BTreeSet<i64>,
         placed: &SetOp,
@@ -139,7 +140,7 @@ impl Foresight for Set {
     ) -> bool {
         let Some(value) = placed.value() else { return true };
         let seen = match ret {
-            SetRet::Was(was) => *was,
+            SetRet::WasPresent(was) => *was,
             SetRet::Values(values) => values.contains(&value),
             SetRet::Done => return true,
         };
@@ -160,17 +161,17 @@ impl Foresight for Set {
     ) -> bool {
         let Some(value) = placed.value() else { return true };
         others.any(|(op, ret)| match ret {
-            Some(SetRet::Was(was)) => op.value() == Some(value) && *was == after.contains(&value),
+            Some(SetRet::WasPresent(was)) => op.value() == Some(value) && *was == after.contains(&value),
             Some(SetRet::Values(values)) => values.contains(&value) == after.contains(&value),
             Some(SetRet::Done) | None => false,
         })
     }
 }
 
-fn needs(op: &SetOp, ret: &SetRet) -> Option<String> {
+fn precondition(op: &SetOp, ret: &SetRet) -> Option<String> {
     match (op.value(), ret) {
-        (Some(value), SetRet::Was(true)) => Some(format!("{value} must be in the set")),
-        (Some(value), SetRet::Was(false)) => Some(format!("{value} must not be in the set")),
+        (Some(value), SetRet::WasPresent(true)) => Some(format!("{value} must be in the set")),
+        (Some(value), SetRet::WasPresent(false)) => Some(format!("{value} must not be in the set")),
         (None, SetRet::Values(values)) => Some(format!("the set must be {values:?}")),
         _ => None,
     }
@@ -178,5 +179,5 @@ fn needs(op: &SetOp, ret: &SetRet) -> Option<String> {
 
 fn project(_: &SetOp, ret: &SetRet, value: &i64) -> Option<(SetOp, SetRet)> {
     let SetRet::Values(values) = ret else { return None };
-    Some((SetOp::Contains { value: *value }, SetRet::Was(values.contains(value))))
+    Some((SetOp::Contains { value: *value }, SetRet::WasPresent(values.contains(value))))
 }

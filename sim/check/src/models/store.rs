@@ -1,9 +1,9 @@
-//! An ordered key/value store: keys come and go, and a scan sees many of them at one moment.
+//! An ordered key/value store: keys can be deleted, and a range scan is atomic.
 
 use serde::{Deserialize, Serialize};
 
+use super::map_state::MapState;
 use super::texts::{TextOp, Texts};
-use super::values::Values;
 use super::wrong_type;
 use crate::linearizable::search::search;
 use crate::linearizable::{Hints, Keys, Model};
@@ -11,8 +11,8 @@ use crate::linearizable::{Hints, Keys, Model};
 /// An ordered map from strings to strings, initially empty.
 ///
 /// Keys are independent of each other, except for those in the range of one [scan](StoreOp::Scan): these are checked
-/// together. So a scan of few keys costs little, and without scans each key is checked alone. A scan that its limit
-/// ended is about the keys up to the last one that it returned, and says nothing of later ones.
+/// together. So a scan of few keys costs little, and without scans each key is checked alone. A scan that reached
+/// its limit covers the keys up to the last one that it returned, and says nothing of later ones.
 ///
 /// Unknown outcomes: a put, append, compare-and-set or delete may take effect at any later time, or never. A
 /// compare-and-set swaps if it then finds the expected value. A get or scan without a result is ignored.
@@ -23,42 +23,42 @@ pub struct Store;
 pub enum StoreOp {
     /// Returns the value: [`StoreRet::Value`].
     Get {
-        /// Whose value.
+        /// The key.
         key: String,
     },
-    /// Replaces the value, or puts the key there: [`StoreRet::Done`].
+    /// Inserts or replaces the value: [`StoreRet::Done`].
     Put {
-        /// Whose value.
+        /// The key.
         key: String,
         /// The new value.
         value: String,
     },
-    /// Extends the value at its end, or puts the key there: [`StoreRet::Done`].
+    /// Appends to the value, or inserts it: [`StoreRet::Done`].
     Append {
-        /// Whose value.
+        /// The key.
         key: String,
         /// The text to append.
         value: String,
     },
     /// Replaces the value if it is the expected one: [`StoreRet::Swapped`].
     Cas {
-        /// Whose value.
+        /// The key.
         key: String,
         /// The expected value; `None` if the key must be absent.
         expected: Option<String>,
         /// The new value.
         new: String,
     },
-    /// Takes the key away: [`StoreRet::Deleted`].
+    /// Deletes the key: [`StoreRet::Deleted`].
     Delete {
-        /// Which key.
+        /// The key.
         key: String,
     },
     /// Returns the first keys of a range with their values, in order: [`StoreRet::Pairs`].
     Scan {
         /// The first key of the range.
         from: String,
-        /// The first key behind the range.
+        /// The first key after the range.
         to: String,
         /// The maximum number of keys to return.
         limit: usize,
@@ -68,13 +68,13 @@ pub enum StoreOp {
 /// The result of a [`StoreOp`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum StoreRet {
-    /// A get: the value, `None` if the key is not there.
+    /// A get: the value, `None` if the key is absent.
     Value(Option<String>),
     /// A put or an append.
     Done,
     /// A compare-and-set: whether it found the expected value.
     Swapped(bool),
-    /// A delete: whether the key was there.
+    /// A delete: whether the key was present.
     Deleted(bool),
     /// A scan: keys and values.
     Pairs(Vec<(String, String)>),
@@ -97,16 +97,19 @@ impl StoreOp {
 impl Model for Store {
     type Op = StoreOp;
     type Ret = StoreRet;
-    type State = Values;
+    type State = MapState;
     type Key = String;
     const NAME: &'static str = "store";
-    const HINTS: Hints<Store> =
-        Hints { project, search: |task| search(task, &Texts::new(task, None, act)), ..Hints::NONE.needs(needs) };
+    const HINTS: Hints<Store> = Hints {
+        project,
+        search: |task| search(task, &Texts::new(task, None, act)),
+        ..Hints::NONE.precondition(precondition)
+    };
 
     fn keys(op: &StoreOp, ret: Option<&StoreRet>) -> Keys<String> {
         match (op, ret) {
             (StoreOp::Scan { from, limit, .. }, Some(StoreRet::Pairs(pairs))) if is_truncated(pairs, *limit) => {
-                // The first string behind the last key.
+                // The first string after the last key.
                 let to = pairs.last().map_or(from.clone(), |(key, _)| format!("{key}\0"));
                 Keys::Range { from: from.clone(), to }
             }
@@ -115,11 +118,11 @@ impl Model for Store {
         }
     }
 
-    fn init() -> Values {
-        Values::default()
+    fn init() -> MapState {
+        MapState::default()
     }
 
-    fn step(state: &Values, op: &StoreOp, ret: Option<&StoreRet>) -> Option<Values> {
+    fn step(state: &MapState, op: &StoreOp, ret: Option<&StoreRet>) -> Option<MapState> {
         match (op, ret) {
             (StoreOp::Get { .. } | StoreOp::Scan { .. }, None) => Some(state.clone()),
             (StoreOp::Get { key }, Some(StoreRet::Value(value))) => {
@@ -168,13 +171,13 @@ impl Model for Store {
         }
     }
 
-    fn keeps(op: &StoreOp, ret: Option<&StoreRet>) -> bool {
+    fn is_read_only(op: &StoreOp, ret: Option<&StoreRet>) -> bool {
         let fails = matches!(ret, Some(StoreRet::Swapped(false) | StoreRet::Deleted(false)));
         fails || matches!(op, StoreOp::Get { .. } | StoreOp::Scan { .. })
     }
 }
 
-fn needs(op: &StoreOp, ret: &StoreRet) -> Option<String> {
+fn precondition(op: &StoreOp, ret: &StoreRet) -> Option<String> {
     Some(match (op, ret) {
         (StoreOp::Get { key }, StoreRet::Value(Some(value))) => format!("{key} must be {value:?}"),
         (StoreOp::Get { key }, StoreRet::Value(None)) => format!("{key} must not be there"),
@@ -351,7 +354,7 @@ mod tests {
         // Of two that see one put each, neither can be first, although each key alone has an order.
         let torn = history(pairs([("a", "1")]), pairs([("b", "1")]));
         assert_eq!(illegal(&torn).as_deref(), Some("keys a, b"));
-        // If only one key is wrong it is to blame alone.
+        // If only one key is wrong the violation names only that key.
         let stale = [&torn[..2], &[ok(scan("a", "c", 9), 110, 120, pairs([("b", "1")]))]].concat();
         assert_eq!(illegal(&stale).as_deref(), Some("key a"));
     }

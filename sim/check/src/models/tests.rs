@@ -95,7 +95,7 @@ fn collections(say: &mut dyn FnMut(String)) {
         &[append(1, 10, 20), append(2, 10, 20), read(&[2, 1], 30, 40), read(&[1, 2], 50, 60)],
     ));
 
-    let add = |value, was, from, to| (SetOp::Add { value }, SetRet::Was(was), from, to);
+    let add = |value, was, from, to| (SetOp::Add { value }, SetRet::WasPresent(was), from, to);
     let read = |values: &[i64], from, to| (SetOp::Read, SetRet::Values(values.iter().copied().collect()), from, to);
     say(judged::<Set>(
         &[add(1, false, 10, 30), add(1, true, 20, 40), add(2, false, 10, 0), read(&[1], 50, 60), read(&[1, 2], 70, 80)],
@@ -126,8 +126,8 @@ fn counters_and_locks(say: &mut dyn FnMut(String)) {
     ));
 
     let acquire = |owner, from, to| (LockOp::Acquire { owner }, LockRet::Done, from, to);
-    let attempt = |owner, was, from, to| (LockOp::TryAcquire { owner }, LockRet::Was(was), from, to);
-    let release = |owner, was, from, to| (LockOp::Release { owner }, LockRet::Was(was), from, to);
+    let attempt = |owner, was, from, to| (LockOp::TryAcquire { owner }, LockRet::Succeeded(was), from, to);
+    let release = |owner, was, from, to| (LockOp::Release { owner }, LockRet::Succeeded(was), from, to);
     say(judged::<Lock>(
         &[
             acquire(1, 10, 20),
@@ -138,7 +138,7 @@ fn counters_and_locks(say: &mut dyn FnMut(String)) {
         ],
         &[acquire(1, 10, 20), acquire(2, 15, 50)],
     ));
-    let at = |key: &str, (op, ret, from, to)| (At { key: text(key), op }, ret, from, to);
+    let at = |key: &str, (op, ret, from, to)| (KeyedOp { key: text(key), op }, ret, from, to);
     say(judged::<Keyed<Lock>>(
         &[at("x", acquire(1, 10, 20)), at("y", acquire(1, 30, 40))],
         &[at("x", acquire(1, 10, 20)), at("y", attempt(2, true, 10, 20)), at("y", attempt(3, true, 30, 40))],

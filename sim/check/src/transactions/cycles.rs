@@ -19,16 +19,24 @@ struct Form {
     adjacent: bool,
 }
 
-use Kind::{Appears, Goes, Overwrites, Reads, Writes};
+use Kind::{Auxiliary, Predicate, ReadWrite, WriteRead, WriteWrite};
 
 /// From the most severe to the least.
 const FORMS: [Form; 5] = [
-    Form { level: Isolation::ReadUncommitted, kinds: &[Writes, Goes], adjacent: true },
-    Form { level: Isolation::ReadCommitted, kinds: &[Writes, Reads, Goes], adjacent: true },
+    Form { level: Isolation::ReadUncommitted, kinds: &[WriteWrite, Auxiliary], adjacent: true },
+    Form { level: Isolation::ReadCommitted, kinds: &[WriteWrite, WriteRead, Auxiliary], adjacent: true },
     // Cerone and Gotsman 2018, theorem 4.1.
-    Form { level: Isolation::SnapshotIsolation, kinds: &[Writes, Reads, Overwrites, Appears, Goes], adjacent: false },
-    Form { level: Isolation::RepeatableRead, kinds: &[Writes, Reads, Overwrites, Goes], adjacent: true },
-    Form { level: Isolation::Serializable, kinds: &[Writes, Reads, Overwrites, Appears, Goes], adjacent: true },
+    Form {
+        level: Isolation::SnapshotIsolation,
+        kinds: &[WriteWrite, WriteRead, ReadWrite, Predicate, Auxiliary],
+        adjacent: false,
+    },
+    Form { level: Isolation::RepeatableRead, kinds: &[WriteWrite, WriteRead, ReadWrite, Auxiliary], adjacent: true },
+    Form {
+        level: Isolation::Serializable,
+        kinds: &[WriteWrite, WriteRead, ReadWrite, Predicate, Auxiliary],
+        adjacent: true,
+    },
 ];
 
 impl Form {
@@ -84,7 +92,7 @@ fn shortest(index: &Index, graph: &Graph, walks: Walks, components: &Components,
         }
     }
     let steps = best.expect("a component has a transaction, and each of its states is on a cycle");
-    let is_phantom = steps.iter().any(|step| step.kind == Appears);
+    let is_phantom = steps.iter().any(|step| step.kind == Predicate);
     Found { phenomenon: classify(&steps), order, steps, key: 0, value: 0, is_phantom }
 }
 
@@ -93,16 +101,16 @@ fn classify(cycle: &[Step]) -> Phenomenon {
     let anti: Vec<bool> = cycle.iter().map(|step| step.kind.is_anti()).collect();
     let is_adjacent = (0..anti.len()).any(|i| anti[i] && anti[(i + 1) % anti.len()]);
     match anti.iter().filter(|anti| **anti).count() {
-        0 if cycle.iter().any(|step| step.kind == Reads) => Phenomenon::G1c,
+        0 if cycle.iter().any(|step| step.kind == WriteRead) => Phenomenon::G1c,
         0 => Phenomenon::G0,
-        _ if cycle.iter().any(|step| step.kind == Appears) && is_adjacent => Phenomenon::G2,
+        _ if cycle.iter().any(|step| step.kind == Predicate) && is_adjacent => Phenomenon::G2,
         1 => Phenomenon::GSingle,
         _ if !is_adjacent => Phenomenon::GNonadjacent,
         _ => Phenomenon::G2Item,
     }
 }
 
-/// A breadth-first search for a way from a state back to itself.
+/// A breadth-first search for a path from a state back to itself.
 struct Search<'g> {
     graph: &'g Graph,
     walks: Walks,
@@ -131,21 +139,21 @@ impl Search<'_> {
                 self.before[place(to)] = Some((state, edge.1));
                 self.reached.push(to);
                 if to == start {
-                    return self.way_back(start);
+                    return self.trace_back(start);
                 }
                 // The rest of a dependency costs nothing.
-                if edge.1 == Goes { next.push_front(to) } else { next.push_back(to) }
+                if edge.1 == Auxiliary { next.push_front(to) } else { next.push_back(to) }
             }
         }
         unreachable!("each state of a component is on a cycle")
     }
 
     /// The transactions of the cycle that was found, each with the kind of its dependency to the next.
-    fn way_back(&self, start: State) -> Vec<Step> {
+    fn trace_back(&self, start: State) -> Vec<Step> {
         let (mut steps, mut state) = (Vec::new(), start);
         loop {
             let (before, kind) = self.before[place(state)].expect("it was reached");
-            if kind != Goes {
+            if kind != Auxiliary {
                 steps.push(Step { node: before.0, kind });
             }
             state = before;

@@ -35,9 +35,9 @@ fn lists(index: &Index, edges: &mut Edges) {
                 }
                 let writer = list.last().and_then(|value| index.write(key, *value)).map(|write| write.by);
                 if let Some(by) = writer.filter(|by| index.is_committed(*by)) {
-                    edges.add(by, node, Kind::Reads);
+                    edges.add(by, node, Kind::WriteRead);
                 }
-                let kind = if is_missing { Kind::Appears } else { Kind::Overwrites };
+                let kind = if is_missing { Kind::Predicate } else { Kind::ReadWrite };
                 match index.next_writer(key, list.len()) {
                     Some(by) => edges.add(node, by, kind),
                     None => readers.push((key, (node, kind))),
@@ -50,10 +50,10 @@ fn lists(index: &Index, edges: &mut Edges) {
         let mut last = None;
         for by in writers.filter(|by| index.is_committed(*by)) {
             if let Some(before) = last.replace(by) {
-                edges.add(before, by, Kind::Writes);
+                edges.add(before, by, Kind::WriteWrite);
             }
         }
-        readers.extend(last.map(|last| (key, (last, Kind::Writes))));
+        readers.extend(last.map(|last| (key, (last, Kind::WriteWrite))));
     }
     each_key(readers, late, |sources, targets| edges.add_all(sources, targets));
 }
@@ -76,9 +76,9 @@ fn registers(index: &Index, edges: &mut Edges) {
                         continue;
                     }
                     if let Some(by) = writer.filter(|by| index.is_committed(*by)) {
-                        edges.add(by, node, Kind::Reads);
+                        edges.add(by, node, Kind::WriteRead);
                     }
-                    readers.push((version, (node, Kind::Overwrites)));
+                    readers.push((version, (node, Kind::ReadWrite)));
                     last.push(version);
                 }
                 Access::Write { key, .. } => {
@@ -148,11 +148,11 @@ fn real_time(index: &Index, edges: &mut Edges) {
             edges.add(before, here, Kind::RealTime);
         }
         if let (Some(here), Some(last)) = (next, last) {
-            edges.add(last, here, Kind::Goes);
+            edges.add(last, here, Kind::Auxiliary);
         }
         last = next.or(last);
         if let Some(last) = last {
-            edges.add(last, node, Kind::Goes);
+            edges.add(last, node, Kind::Auxiliary);
         }
     }
 }

@@ -124,7 +124,7 @@ pub(super) struct Found {
 impl Found {
     /// An anomaly that is no cycle.
     pub(super) fn plain(phenomenon: Phenomenon, nodes: &[Node], key: Key, value: Value) -> Found {
-        let steps = nodes.iter().map(|node| Step { node: *node, kind: Kind::Goes }).collect();
+        let steps = nodes.iter().map(|node| Step { node: *node, kind: Kind::Auxiliary }).collect();
         Found { phenomenon, order: Order::Any, steps, key, value, is_phantom: false }
     }
 
@@ -207,7 +207,7 @@ impl Explainer<'_> {
         if steps.len() > SHOWN {
             let _ = write!(text, "\n  and {} more transactions", steps.len() - SHOWN);
         }
-        if steps.iter().all(|step| step.kind == Kind::Goes) {
+        if steps.iter().all(|step| step.kind == Kind::Auxiliary) {
             let _ = write!(text, "\n  {}", self.plain());
             return text;
         }
@@ -221,7 +221,7 @@ impl Explainer<'_> {
 
     fn cycle(&self) -> Cycle {
         let steps = &self.found.steps;
-        let is_cycle = steps.iter().any(|step| step.kind != Kind::Goes);
+        let is_cycle = steps.iter().any(|step| step.kind != Kind::Auxiliary);
         let involved = |(n, step): (usize, &Step)| {
             let (next, transaction) = ((n + 1) % steps.len(), &self.index.history[step.node as usize]);
             let why = || self.why(*step, steps[next].node, &format!("T{}", n + 1), &format!("T{}", next + 1));
@@ -288,7 +288,7 @@ impl Explainer<'_> {
         match step.kind {
             Kind::Session => format!("{} executed {a} first", (self.name)(first.process)),
             Kind::RealTime => format!("{a} was committed before {b} began at {}", Stamp(second.invoked)),
-            Kind::Reads => {
+            Kind::WriteRead => {
                 let is_by_first = |(key, value): &(Key, Value)| {
                     first.accesses.iter().any(|access| access.written() == Some((*key, *value)))
                 };
@@ -296,8 +296,8 @@ impl Explainer<'_> {
                     self.versions(next).into_iter().find_map(|(key, value)| Some((key, value?)).filter(is_by_first));
                 read.map_or_else(String::new, |(key, value)| format!("{b} read {value} of key {key}, which {a} wrote"))
             }
-            Kind::Overwrites | Kind::Appears => self.missed(step.node, next, a, b),
-            Kind::Writes | Kind::Goes => {
+            Kind::ReadWrite | Kind::Predicate => self.missed(step.node, next, a, b),
+            Kind::WriteWrite | Kind::Auxiliary => {
                 let keys: Vec<Key> = first.accesses.iter().filter_map(Access::written).map(|(key, _)| key).collect();
                 let mut later =
                     second.accesses.iter().filter_map(Access::written).filter(|(key, _)| keys.contains(key));

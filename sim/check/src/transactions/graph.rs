@@ -1,28 +1,28 @@
-//! A graph of dependencies, and its strongly connected components.
+//! The direct serialization graph (Adya 1999), and its strongly connected components.
 
 /// Why the first of two transactions comes before the second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
     /// A write dependency (ww): the target overwrites a write of the source.
-    Writes,
+    WriteWrite,
     /// A read dependency (wr): the target reads a write of the source.
-    Reads,
+    WriteRead,
     /// An anti-dependency (rw): the target overwrites a version that the source read.
-    Overwrites,
+    ReadWrite,
     /// A predicate anti-dependency: the target writes a key that a scan of the source did not find.
-    Appears,
+    Predicate,
     /// One process executed both.
     Session,
     /// The source committed before the target began.
     RealTime,
-    /// The end of a dependency that is spread over several edges.
-    Goes,
+    /// An edge from an auxiliary node: it continues a dependency that is spread over several edges.
+    Auxiliary,
 }
 
 impl Kind {
     /// Whether the edge is an anti-dependency.
     pub(super) fn is_anti(self) -> bool {
-        matches!(self, Kind::Overwrites | Kind::Appears)
+        matches!(self, Kind::ReadWrite | Kind::Predicate)
     }
 
     fn bit(self) -> u8 {
@@ -48,10 +48,10 @@ impl Kinds {
     }
 }
 
-/// The number of a node: a transaction's place in the history, or more for nodes between transactions.
+/// The number of a node: a transaction's index in the history, or a higher one for an auxiliary node.
 pub(super) type Node = u32;
 
-/// The edges of a graph that is being made.
+/// The edges of a graph under construction.
 pub(super) struct Edges {
     nodes: Node,
     edges: Vec<(Node, Node, Kind)>,
@@ -62,7 +62,7 @@ impl Edges {
         Edges { nodes: nodes as Node, edges: Vec::new() }
     }
 
-    /// Another node between transactions.
+    /// Adds an auxiliary node.
     pub(super) fn node(&mut self) -> Node {
         self.nodes += 1;
         self.nodes - 1
@@ -86,10 +86,10 @@ impl Edges {
         let up: Vec<Node> = (0..=targets.len()).map(|_| self.node()).collect();
         let down: Vec<Node> = (0..=targets.len()).map(|_| self.node()).collect();
         for (i, target) in targets.iter().enumerate() {
-            self.add(up[i + 1], *target, Kind::Goes);
-            self.add(up[i + 1], up[i], Kind::Goes);
-            self.add(down[i], *target, Kind::Goes);
-            self.add(down[i], down[i + 1], Kind::Goes);
+            self.add(up[i + 1], *target, Kind::Auxiliary);
+            self.add(up[i + 1], up[i], Kind::Auxiliary);
+            self.add(down[i], *target, Kind::Auxiliary);
+            self.add(down[i], down[i + 1], Kind::Auxiliary);
         }
         for (from, kind) in sources {
             match targets.binary_search(from) {
@@ -107,7 +107,7 @@ impl Edges {
         self.edges.iter().for_each(|(from, ..)| offsets[*from as usize + 1] += 1);
         (1..offsets.len()).for_each(|i| offsets[i] += offsets[i - 1]);
         let mut next = offsets.clone();
-        let mut edges = vec![(0, Kind::Goes); self.edges.len()];
+        let mut edges = vec![(0, Kind::Auxiliary); self.edges.len()];
         for (from, to, kind) in self.edges {
             let at = &mut next[from as usize];
             edges[*at] = (to, kind);
@@ -134,7 +134,7 @@ impl Graph {
     }
 }
 
-/// Which walks through a graph are looked at.
+/// The walks through a graph that a search follows.
 #[derive(Clone, Copy)]
 pub(super) struct Walks {
     /// The kinds of edges that they may have.
@@ -152,15 +152,14 @@ impl Walks {
         match kind {
             _ if !self.kinds.has(kind) => None,
             _ if self.adjacent => Some((to, false)),
-            Kind::Goes => Some((to, after_anti)),
+            Kind::Auxiliary => Some((to, after_anti)),
             _ if kind.is_anti() && after_anti => None,
             _ => Some((to, kind.is_anti())),
         }
     }
 }
 
-/// The component of each state that is on a cycle of such walks; 0 for the others. `within` tells which nodes are
-/// looked at.
+/// The component of each state that is on a cycle of such walks; 0 for the others. `within` selects the nodes.
 ///
 /// Tarjan, "Depth-First Search and Linear Graph Algorithms", 1972, without recursion.
 pub(super) struct Components {
@@ -219,22 +218,22 @@ impl Tarjan<'_> {
         if self.order[place(root)] > 0 {
             return;
         }
-        // States on the way, each with the next of its edges.
-        let mut way = vec![(self.enter(root), 0)];
-        while let Some((state, edge)) = way.last_mut() {
+        // States on the path, each with the next of its edges.
+        let mut path = vec![(self.enter(root), 0)];
+        while let Some((state, edge)) = path.last_mut() {
             let (state, edges) = (*state, self.graph.edges_of(state.0));
             if let Some(taken) = edges.get(*edge) {
                 *edge += 1;
                 let Some(to) = self.walks.step(state, *taken).filter(|to| within(to.0)) else { continue };
                 if self.order[place(to)] == 0 {
-                    way.push((self.enter(to), 0));
+                    path.push((self.enter(to), 0));
                 } else if self.low[place(to)] != CLOSED {
                     self.low[place(state)] = self.low[place(state)].min(self.order[place(to)]);
                 }
                 continue;
             }
-            way.pop();
-            if let Some((before, _)) = way.last() {
+            path.pop();
+            if let Some((before, _)) = path.last() {
                 self.low[place(*before)] = self.low[place(*before)].min(self.low[place(state)]);
             }
             if self.low[place(state)] == self.order[place(state)] {

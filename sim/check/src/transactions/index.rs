@@ -1,4 +1,4 @@
-//! The order in which each key's values were written, and the anomalies that need no cycle.
+//! The version order of each key, and the anomalies that need no cycle.
 
 use super::explain::{Found, Phenomenon};
 use super::graph::Node;
@@ -33,7 +33,7 @@ pub(super) struct Index<'h> {
     has_divergent_read: Vec<bool>,
     /// The writes of each key by their values, in order.
     writes: Vec<Vec<(Value, Write)>>,
-    /// Whether each transaction is committed, as far as reads tell.
+    /// Whether each transaction is committed, or is inferred to be from reads.
     committed: Vec<bool>,
     /// Whether some access is to a register.
     pub has_registers: bool,

@@ -7,24 +7,24 @@
 //!
 //! # What the checker can see
 //!
-//! Each written value must be unique for its key. Then a read tells which transaction it depends on.
+//! Each written value must be unique for its key. Then a read identifies the transaction it depends on.
 //!
-//! - Of *lists* ([`Access::Append`], [`Access::List`], [`Access::Scan`]) a read also tells in which order all earlier
-//!   values were written. The order of values that no committed transaction has read is not known; they come after all
+//! - Of *lists* ([`Access::Append`], [`Access::List`], [`Access::Scan`]) a read also reveals the version order
+//!   up to its last value. The order of values that no committed transaction has read is not known; they come after all
 //!   that were read. A history that ends with a read of all keys is judged exactly.
-//! - Of *registers* ([`Access::Write`], [`Access::Read`]) a read tells one value. The order of two writes is known only
-//!   if the second transaction has read what the first wrote, so there are violations that the checker cannot see.
+//! - Of *registers* ([`Access::Write`], [`Access::Read`]) a read reveals one version. The order of two writes is known
+//!   only if the second transaction has read what the first wrote, so there are violations that the checker cannot see.
 //!
 //! The checker has no false positives.
 //!
 //! # Steps
 //!
-//! 1. The order of each key's values is the longest read of it (`index`). Reads that fit no order are anomalies by
+//! 1. The version order of each key is the longest read of it (`index`). Reads that fit no order are anomalies by
 //!    themselves.
-//! 2. Committed transactions become a graph of dependencies (`graph`, `depend`), in time and space linear in the
+//! 2. Committed transactions become a direct serialization graph (`graph`, `depend`), in time and space linear in the
 //!    history.
-//! 3. Each level forbids cycles of a certain form (`cycles`), which strongly connected components show. A short one is
-//!    explained.
+//! 3. Each level forbids cycles of a certain form (`cycles`), which strongly connected components reveal. A short one
+//!    is explained.
 //!
 //! ```
 //! use check::transactions::{Access, Isolation, Order, Status, Transaction, check};
@@ -70,19 +70,20 @@ pub type Key = u64;
 /// A value, unique among those that are written to its key.
 pub type Value = u64;
 
-/// A read or write of a transaction. The result of a read is `None` if it is unknown.
+/// A read or write of a transaction: a micro-operation, in the terms of Elle. The result of a read is `None` if it is
+/// unknown.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Access {
     /// Appends a value to the list of a key.
     Append {
-        /// Whose list.
+        /// The key of the list.
         key: Key,
         /// The new last value.
         value: Value,
     },
     /// Reads the list of a key: empty at first.
     List {
-        /// Whose list.
+        /// The key of the list.
         key: Key,
         /// All values, oldest first.
         found: Option<Vec<Value>>,
@@ -98,14 +99,14 @@ pub enum Access {
     },
     /// Replaces the value of a register.
     Write {
-        /// Which register.
+        /// The key of the register.
         key: Key,
         /// The new value.
         value: Value,
     },
     /// Reads a register, which has no value at first.
     Read {
-        /// Which register.
+        /// The key of the register.
         key: Key,
         /// The value.
         found: Option<Option<Value>>,

@@ -268,9 +268,9 @@ fn true_set() -> impl FnMut(&SetOp) -> Option<SetRet> {
     let mut set = BTreeSet::new();
     move |op| {
         Some(match op {
-            SetOp::Add { value } => SetRet::Was(!set.insert(*value)),
-            SetOp::Remove { value } => SetRet::Was(set.remove(value)),
-            SetOp::Contains { value } => SetRet::Was(set.contains(value)),
+            SetOp::Add { value } => SetRet::WasPresent(!set.insert(*value)),
+            SetOp::Remove { value } => SetRet::WasPresent(set.remove(value)),
+            SetOp::Contains { value } => SetRet::WasPresent(set.contains(value)),
             SetOp::Read => SetRet::Values(set.clone()),
         })
     }
@@ -293,9 +293,9 @@ fn true_lock() -> impl FnMut(&LockOp) -> Option<LockRet> {
         LockOp::TryAcquire { owner } => {
             let is_free = holder.is_none();
             holder.get_or_insert(owner);
-            Some(LockRet::Was(is_free))
+            Some(LockRet::Succeeded(is_free))
         }
-        LockOp::Release { owner } => Some(LockRet::Was(holder.take_if(|holder| *holder == owner).is_some())),
+        LockOp::Release { owner } => Some(LockRet::Succeeded(holder.take_if(|holder| *holder == owner).is_some())),
     }
 }
 

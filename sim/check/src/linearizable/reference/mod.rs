@@ -163,7 +163,7 @@ fn verify_order<M: Object>(
             at < said[unplaced.index].invoked
         });
         match unplaced.reason {
-            Reason::Refused => prop_assert!(!blocked && !explains::<M>(&visible, &longer)),
+            Reason::Illegal => prop_assert!(!blocked && !explains::<M>(&visible, &longer)),
             Reason::After(_) => prop_assert!(blocked),
         }
     }
@@ -193,7 +193,7 @@ fn planned<O: Debug + Clone, R: Debug + Clone>(
     what: impl Strategy<Value = (O, R)> + Clone,
     operations: RangeInclusive<usize>,
 ) -> impl Strategy<Value = Vec<Planned<O, R>>> {
-    // In some histories half of the outcomes are unknown, which gives open operations the most positions.
+    // In some histories half of the outcomes are unknown, which gives pending operations the most positions.
     prop_oneof![Just(16u32), Just(7)].prop_flat_map(move |endings| {
         let mutated = prop::bool::weighted(0.5);
         prop::collection::vec(

@@ -20,7 +20,7 @@ impl Object for Set {}
 impl Object for Store {}
 
 impl Object for Keyed<Lock> {
-    fn object(at: &At<LockOp>) -> String {
+    fn object(at: &KeyedOp<LockOp>) -> String {
         at.key.clone()
     }
 }
@@ -172,8 +172,8 @@ impl Model for Whole {
     fn describe(op: &StoreOp, ret: Option<&StoreRet>) -> String {
         Store::describe(op, ret)
     }
-    fn keeps(op: &StoreOp, ret: Option<&StoreRet>) -> bool {
-        Store::keeps(op, ret)
+    fn is_read_only(op: &StoreOp, ret: Option<&StoreRet>) -> bool {
+        Store::is_read_only(op, ret)
     }
 }
 
@@ -226,18 +226,18 @@ fn list_verdicts_are_those_of_brute_force() {
 fn set_verdicts_are_those_of_brute_force() {
     let value = || 1..4i64;
     let what = prop_oneof![
-        3 => (value(), any::<bool>()).prop_map(|(value, was)| (SetOp::Add { value }, SetRet::Was(was))),
-        2 => (value(), any::<bool>()).prop_map(|(value, was)| (SetOp::Remove { value }, SetRet::Was(was))),
-        2 => (value(), any::<bool>()).prop_map(|(value, was)| (SetOp::Contains { value }, SetRet::Was(was))),
+        3 => (value(), any::<bool>()).prop_map(|(value, was)| (SetOp::Add { value }, SetRet::WasPresent(was))),
+        2 => (value(), any::<bool>()).prop_map(|(value, was)| (SetOp::Remove { value }, SetRet::WasPresent(was))),
+        2 => (value(), any::<bool>()).prop_map(|(value, was)| (SetOp::Contains { value }, SetRet::WasPresent(was))),
         2 => prop::collection::btree_set(value(), 0..3).prop_map(|values| (SetOp::Read, SetRet::Values(values))),
     ];
     agree::<Set, _>(what, || {
         let mut set = BTreeSet::new();
         move |op| {
             Some(match op {
-                SetOp::Add { value } => SetRet::Was(!set.insert(*value)),
-                SetOp::Remove { value } => SetRet::Was(set.remove(value)),
-                SetOp::Contains { value } => SetRet::Was(set.contains(value)),
+                SetOp::Add { value } => SetRet::WasPresent(!set.insert(*value)),
+                SetOp::Remove { value } => SetRet::WasPresent(set.remove(value)),
+                SetOp::Contains { value } => SetRet::WasPresent(set.contains(value)),
                 SetOp::Read => SetRet::Values(set.clone()),
             })
         }
@@ -300,7 +300,7 @@ fn lock_verdicts_are_those_of_brute_force() {
 #[test]
 fn verdicts_on_many_locks_are_those_of_brute_force() {
     let key = prop_oneof![2 => Just("x"), 1 => Just("y")].prop_map(str::to_owned);
-    agree::<Keyed<Lock>, _>((key, lock()).prop_map(|(key, (op, ret))| (At { key, op }, ret)), || {
+    agree::<Keyed<Lock>, _>((key, lock()).prop_map(|(key, (op, ret))| (KeyedOp { key, op }, ret)), || {
         let (mut x, mut y) = (real_lock(), real_lock());
         move |at| if at.key == "x" { x(&at.op) } else { y(&at.op) }
     });
@@ -310,8 +310,8 @@ fn lock() -> impl Strategy<Value = (LockOp, LockRet)> + Clone {
     let owner = || 1..3u32;
     prop_oneof![
         2 => owner().prop_map(|owner| (LockOp::Acquire { owner }, LockRet::Done)),
-        2 => (owner(), any::<bool>()).prop_map(|(owner, was)| (LockOp::TryAcquire { owner }, LockRet::Was(was))),
-        3 => (owner(), any::<bool>()).prop_map(|(owner, was)| (LockOp::Release { owner }, LockRet::Was(was))),
+        2 => (owner(), any::<bool>()).prop_map(|(owner, was)| (LockOp::TryAcquire { owner }, LockRet::Succeeded(was))),
+        3 => (owner(), any::<bool>()).prop_map(|(owner, was)| (LockOp::Release { owner }, LockRet::Succeeded(was))),
     ]
 }
 
@@ -322,13 +322,13 @@ fn real_lock() -> impl FnMut(&LockOp) -> Option<LockRet> {
             holder = Some(owner);
             LockRet::Done
         }),
-        LockOp::TryAcquire { owner } => Some(LockRet::Was(match holder {
+        LockOp::TryAcquire { owner } => Some(LockRet::Succeeded(match holder {
             None => {
                 holder = Some(owner);
                 true
             }
             Some(_) => false,
         })),
-        LockOp::Release { owner } => Some(LockRet::Was(holder.take_if(|holder| *holder == owner).is_some())),
+        LockOp::Release { owner } => Some(LockRet::Succeeded(holder.take_if(|holder| *holder == owner).is_some())),
     }
 }

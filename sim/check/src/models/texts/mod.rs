@@ -1,14 +1,14 @@
 //! String values under keys, prepared for a search.
 //!
 //! The search needs to know only which observed values a value can still become. Observed values are sorted, so a
-//! prefix is represented by a range of them and a length. All other values share the state `LOST`. A value of many
-//! kilobytes is thus three numbers, and all unobserved orders of appends lead to one state.
+//! prefix is represented by a range of them and a length. All other values share the state `UNOBSERVED`. A value of
+//! many kilobytes is thus three numbers, and all unobserved orders of appends lead to one state.
 //!
 //! Clients usually write distinct texts, so a value reveals its writers and their order. The only writer of a text is
 //! placed only where that text was observed. A value that cannot be rebuilt is not replaced until all its observers are
 //! placed.
 
-mod known;
+mod analysis;
 
 use std::ops::Range;
 
@@ -18,7 +18,7 @@ use crate::linearizable::object::Object;
 use crate::linearizable::partition::KeySet;
 use crate::linearizable::search::Task;
 use crate::linearizable::{Keys, Model};
-use known::{ABSENT, KeyAnalysis, Text, Value};
+use analysis::{ABSENT, KeyAnalysis, Text, Value};
 
 /// An operation on texts with its result, if known. The value `None` is an absent key.
 pub(super) enum TextOp<'a> {
@@ -38,7 +38,7 @@ pub(super) enum TextOp<'a> {
     Impossible,
 }
 
-/// An [`TextOp`] with interned values.
+/// A [`TextOp`] with interned values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Step {
     Get(Option<Value>),
@@ -238,7 +238,7 @@ impl Object for Texts<'_> {
         Some(state)
     }
 
-    fn keeps(&self, number: usize) -> bool {
+    fn is_read_only(&self, number: usize) -> bool {
         self.is_read(number)
             || matches!(self.steps[number].1, Step::Cas { swapped: Some(false), .. } | Step::Delete(Some(false)))
     }
@@ -263,7 +263,7 @@ impl Object for Texts<'_> {
         self.steps[one] == self.steps[other]
     }
 
-    fn concerns(&self, by: usize, read: usize) -> bool {
+    fn affects(&self, by: usize, read: usize) -> bool {
         self.steps[read].0.contains(&self.key(by))
     }
 
@@ -314,10 +314,10 @@ impl Object for Texts<'_> {
 
     fn may_follow(&self, from: &Vec<Value>, number: usize, to: &Vec<Value>, placed: &BitSet) -> bool {
         let key = self.key(number);
-        !self.keys[key].is_left_too_early(from[key], to[key], placed)
+        !self.keys[key].strands_a_read(from[key], to[key], placed)
     }
 
-    fn refused_by(&self, state: &Vec<Value>, read: usize) -> KeySet {
+    fn conflicting_keys(&self, state: &Vec<Value>, read: usize) -> KeySet {
         let is_refused = |key: &usize| self.observed(read, *key).is_some_and(|value| value != state[*key]);
         KeySet::of(self.steps[read].0.clone().filter(is_refused))
     }

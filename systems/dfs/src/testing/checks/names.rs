@@ -121,7 +121,7 @@ impl Model for Names {
         }
     }
 
-    fn keeps(op: &NameOp, ret: Option<&NameRet>) -> bool {
+    fn is_read_only(op: &NameOp, ret: Option<&NameRet>) -> bool {
         matches!(op, NameOp::List(_)) || matches!(ret, Some(NameRet::Done(Err(_))))
     }
 }

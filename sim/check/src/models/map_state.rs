@@ -9,21 +9,21 @@ use std::sync::Arc;
 
 use twox_hash::XxHash3_64;
 
-/// Keys with their values, in order of the keys. A key without a value is not there.
+/// The state of a [`Store`](super::Store) or a [`KvMap`](super::KvMap): keys with their values, in key order.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub struct Values {
+pub struct MapState {
     /// The hash of all entries.
     hash: u64,
     values: Vec<(Arc<str>, Arc<str>)>,
 }
 
-impl Hash for Values {
+impl Hash for MapState {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         hasher.write_u64(self.hash);
     }
 }
 
-impl Debug for Values {
+impl Debug for MapState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("{")?;
         for (i, (key, value)) in self.values.iter().enumerate() {
@@ -34,7 +34,7 @@ impl Debug for Values {
     }
 }
 
-impl Values {
+impl MapState {
     /// The value of `key`.
     pub fn get(&self, key: &str) -> Option<&str> {
         self.place(key).ok().map(|place| &*self.values[place].1)
@@ -48,7 +48,7 @@ impl Values {
     }
 
     /// A copy in which `key` is set or removed.
-    pub fn with(&self, key: &str, value: Option<&str>) -> Values {
+    pub fn with(&self, key: &str, value: Option<&str>) -> MapState {
         let mut values = self.values.clone();
         let place = self.place(key);
         let before = place.ok().map_or(0, |place| hash_of(key, &values[place].1));
@@ -59,7 +59,7 @@ impl Values {
             (Err(place), Some(value)) => values.insert(place, (key.into(), value.into())),
             (Err(_), None) => {}
         }
-        Values { hash: self.hash ^ before ^ after, values }
+        MapState { hash: self.hash ^ before ^ after, values }
     }
 
     fn place(&self, key: &str) -> Result<usize, usize> {
@@ -77,18 +77,18 @@ mod tests {
 
     #[test]
     fn the_same_values_are_equal_however_they_came_about() {
-        let one = Values::default().with("b", Some("2")).with("a", Some("1")).with("c", Some("3")).with("c", None);
-        let other = Values::default().with("a", Some("")).with("a", Some("1")).with("d", None).with("b", Some("2"));
+        let one = MapState::default().with("b", Some("2")).with("a", Some("1")).with("c", Some("3")).with("c", None);
+        let other = MapState::default().with("a", Some("")).with("a", Some("1")).with("d", None).with("b", Some("2"));
         assert_eq!((one.hash, &one), (other.hash, &other));
         assert_eq!(format!("{one:?}"), r#"{a: "1", b: "2"}"#);
-        let swapped = Values::default().with("a", Some("2")).with("b", Some("1"));
+        let swapped = MapState::default().with("a", Some("2")).with("b", Some("1"));
         assert!(one.hash != swapped.hash && one != swapped);
-        assert_eq!(one.with("a", None).with("b", None), Values::default());
+        assert_eq!(one.with("a", None).with("b", None), MapState::default());
     }
 
     #[test]
     fn a_range_has_its_first_key_and_not_its_last() {
-        let values = ["a", "b", "c"].iter().fold(Values::default(), |values, key| values.with(key, Some(key)));
+        let values = ["a", "b", "c"].iter().fold(MapState::default(), |values, key| values.with(key, Some(key)));
         assert_eq!(values.range("a", "c").collect::<Vec<_>>(), [("a", "a"), ("b", "b")]);
         assert_eq!(values.range("aa", "z").count(), 2);
         assert_eq!(values.range("c", "a").count(), 0);

@@ -40,7 +40,7 @@ fn a_value_that_nobody_wrote_is_wrong_however_much_is_concurrent() {
 }
 
 /// Compare-and-sets whose outcomes are unknown, and then reads of all values, one after the other.
-fn open_swaps(count: i64) -> Vec<Operation<RegisterOp, RegisterRet>> {
+fn pending_swaps(count: i64) -> Vec<Operation<RegisterOp, RegisterRet>> {
     let swap =
         |n: i64| operation(RegisterOp::Cas { expected: n % 5, new: (n * 7 + 1) % 6 }, n as u64, Outcome::Unknown);
     let read = |n: i64| {
@@ -53,11 +53,11 @@ fn open_swaps(count: i64) -> Vec<Operation<RegisterOp, RegisterRet>> {
 
 #[test]
 fn compare_and_sets_of_unknown_outcome_are_decided() {
-    is_violation::<Register>(&open_swaps(28), 300_000);
+    is_violation::<Register>(&pending_swaps(28), 300_000);
 }
 
 #[test]
 fn comparing_with_what_is_remembered_counts_against_the_budget() {
-    let Verdict::Exhausted { steps, .. } = check::<Register>(&open_swaps(300), 2_000_000) else { panic!("decided") };
+    let Verdict::Exhausted { steps, .. } = check::<Register>(&pending_swaps(300), 2_000_000) else { panic!("decided") };
     assert!(steps < 1_900_000, "{steps}");
 }

@@ -13,14 +13,14 @@ pub(crate) struct Value {
     len: u32,
 }
 
-/// The key is not there.
+/// The key is absent.
 pub(super) const ABSENT: Value = Value { from: 0, to: 0, len: u32::MAX };
 /// A value that is no prefix of any observed value.
-pub(super) const LOST: Value = Value { from: 0, to: 0, len: u32::MAX - 1 };
+pub(super) const UNOBSERVED: Value = Value { from: 0, to: 0, len: u32::MAX - 1 };
 
 impl Value {
     fn is_text(self) -> bool {
-        self.len < LOST.len
+        self.len < UNOBSERVED.len
     }
 
     /// Whether appends can turn this value into the different value `other`.
@@ -43,7 +43,7 @@ struct Written<'a> {
 /// The observed values and the written texts of one key.
 #[derive(Default)]
 pub(super) struct KeyAnalysis<'a> {
-    /// The values that results speak of, in order.
+    /// The observed values, sorted.
     seen: Vec<&'a str>,
     /// For each observed value, the completed operations that observed it.
     by: Vec<Vec<u32>>,
@@ -52,9 +52,9 @@ pub(super) struct KeyAnalysis<'a> {
     /// For each value of `seen`, the length from which its prefixes cannot be rebuilt.
     anchors: Vec<u32>,
     written: Vec<Written<'a>>,
-    /// Something may take the key away, or make its value empty.
+    /// Some operation may delete the key, or make its value empty.
     is_emptied: bool,
-    /// Some value that was seen could not be written.
+    /// Some observed value cannot result from the writes.
     pub is_impossible: bool,
 }
 
@@ -65,11 +65,11 @@ pub(super) enum Text {
     /// An index into [`KeyAnalysis::written`].
     Written(u32),
     /// No observed value contains the text.
-    Unseen,
+    Unobserved,
 }
 
 impl<'a> KeyAnalysis<'a> {
-    /// A result speaks of this value.
+    /// Adds an observed value.
     pub(super) fn add_value(&mut self, value: Option<&'a str>) {
         self.seen.extend(value);
     }
@@ -84,7 +84,7 @@ impl<'a> KeyAnalysis<'a> {
         }
     }
 
-    /// Something takes the key away.
+    /// Notes that some operation deletes the key.
     pub(super) fn add_delete(&mut self) {
         self.is_emptied = true;
     }
@@ -122,7 +122,7 @@ impl<'a> KeyAnalysis<'a> {
     pub(super) fn append(&self, value: Value, text: Text) -> Value {
         let all = || 0..self.seen.len();
         match (value, text) {
-            (LOST, _) | (_, Text::Unseen) => LOST,
+            (UNOBSERVED, _) | (_, Text::Unobserved) => UNOBSERVED,
             (ABSENT, Text::Empty) => self.grown(all(), 0, ""),
             (_, Text::Empty) => value,
             (ABSENT, Text::Written(text)) => self.grown(all(), 0, self.written[text as usize].text),
@@ -139,7 +139,7 @@ impl<'a> KeyAnalysis<'a> {
         let to = from + self.seen[from..range.end].partition_point(|seen| seen.as_bytes()[len..].starts_with(text));
         match from < to {
             true => Value { from: from as u32, to: to as u32, len: (len + text.len()) as u32 },
-            false => LOST,
+            false => UNOBSERVED,
         }
     }
 
@@ -157,7 +157,7 @@ impl<'a> KeyAnalysis<'a> {
         match self.written.binary_search_by_key(&text, |written| written.text) {
             _ if text.is_empty() => Text::Empty,
             Ok(place) if self.written[place].is_seen => Text::Written(place as u32),
-            _ => Text::Unseen,
+            _ => Text::Unobserved,
         }
     }
 
@@ -221,10 +221,10 @@ impl<'a> KeyAnalysis<'a> {
     }
 
     /// Whether the step from `from` to `to` makes the result of an operation outside `placed` impossible.
-    pub(super) fn is_left_too_early(&self, from: Value, to: Value, placed: &BitSet) -> bool {
+    pub(super) fn strands_a_read(&self, from: Value, to: Value, placed: &BitSet) -> bool {
         let is_missing = |numbers: &[u32]| numbers.iter().any(|&number| !placed.contains(number));
         let (range, len) = match from {
-            LOST => return false,
+            UNOBSERVED => return false,
             ABSENT if !self.is_emptied && is_missing(&self.absent_for) => return true,
             ABSENT => (0..self.seen.len(), 0),
             Value { from, to, len } => (from as usize..to as usize, len),
@@ -239,7 +239,7 @@ impl<'a> KeyAnalysis<'a> {
     }
 }
 
-/// A text in a value that was seen.
+/// A written text within an observed value.
 struct Piece {
     /// The offset at which the text ends in the value.
     end: usize,
