@@ -18,6 +18,7 @@ pub(crate) fn mix(mut x: u64) -> u64 {
 pub(crate) struct FixedHasher(u64);
 
 impl Hasher for FixedHasher {
+    #[inline]
     fn write(&mut self, bytes: &[u8]) {
         for chunk in bytes.chunks(8) {
             let mut word = [0; 8];
@@ -26,6 +27,7 @@ impl Hasher for FixedHasher {
         }
     }
 
+    #[inline]
     fn write_u64(&mut self, word: u64) {
         // Folding the whole product spreads each bit both ways.
         let product = u128::from(self.0.rotate_left(23) ^ word ^ 0x9e37_79b9_7f4a_7c15) * 0xd6e8_feb8_6659_fd93;

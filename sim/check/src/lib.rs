@@ -10,6 +10,7 @@ pub mod lines;
 pub mod models;
 pub mod ordered;
 pub mod sessions;
+mod sort;
 pub mod transactions;
 mod violation;
 

@@ -18,8 +18,7 @@
 
 use std::collections::BTreeSet;
 
-use super::Violation;
-use super::linearizable::{Operation, Outcome};
+use crate::{Operation, Outcome, Violation, sort};
 
 /// A completed operation on the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,7 +30,7 @@ pub enum Access {
 }
 
 /// A completed operation.
-struct Ended {
+struct Completed {
     invoked: u64,
     at: u64,
     index: u64,
@@ -50,31 +49,34 @@ pub fn check<O, R>(history: &[Operation<O, R>], access: impl Fn(&O, &R) -> Optio
             Access::Append(index) => (index, false),
             Access::Read(index) => (index, true),
         };
-        Some(Ended { invoked: operation.invoked, at: *at, index, is_read })
+        Some(Completed { invoked: operation.invoked, at: *at, index, is_read })
     });
-    let mut by_begin: Vec<Ended> = ended.collect();
-    by_begin.sort_by_key(|one| (one.invoked, one.at));
-    let mut by_end: Vec<&Ended> = by_begin.iter().collect();
-    by_end.sort_by_key(|one| (one.at, one.index));
+    check_completed(ended.collect())
+}
+
+fn check_completed(mut by_begin: Vec<Completed>) -> Result<(), Violation> {
+    sort::by_key(&mut by_begin, |one| (one.invoked, one.at));
+    let mut by_end: Vec<&Completed> = by_begin.iter().collect();
+    sort::by_key(&mut by_end, |one| (one.at, one.index));
     no_index_twice(&by_end)?;
     follows_real_time(&by_begin, &by_end)
 }
 
-fn no_index_twice(by_end: &[&Ended]) -> Result<(), Violation> {
+fn no_index_twice(by_end: &[&Completed]) -> Result<(), Violation> {
     let mut taken = BTreeSet::new();
     match by_end.iter().find(|one| !one.is_read && !taken.insert(one.index)) {
         None => Ok(()),
-        Some(Ended { at, index, .. }) => {
+        Some(Completed { at, index, .. }) => {
             Err(Violation::about("index", format!("two appends were given the index {index}")).at(*at))
         }
     }
 }
 
-fn follows_real_time(by_begin: &[Ended], by_end: &[&Ended]) -> Result<(), Violation> {
+fn follows_real_time(by_begin: &[Completed], by_end: &[&Completed]) -> Result<(), Violation> {
     let mut ended = by_end.iter().peekable();
     // The highest index of all operations that had ended by then.
     let mut seen = 0;
-    for &Ended { invoked, at, index, is_read } in by_begin {
+    for &Completed { invoked, at, index, is_read } in by_begin {
         while let Some(earlier) = ended.next_if(|earlier| earlier.at < invoked) {
             seen = seen.max(earlier.index);
         }

@@ -29,8 +29,7 @@
 
 use std::collections::BTreeMap;
 
-use super::Violation;
-use super::linearizable::{Operation, Outcome};
+use crate::{Operation, Outcome, Violation, sort};
 
 /// An operation's access to a key.
 #[derive(Clone, Copy, Debug)]
@@ -62,7 +61,11 @@ pub fn check<'h, O, R>(
     history: &'h [Operation<O, R>],
     access: impl Fn(&'h O, Option<&'h R>) -> Option<Access<'h>>,
 ) -> Result<(), Violation> {
-    let accesses = accesses(history, access);
+    check_sessions(accesses(history, access))
+}
+
+fn check_sessions(mut accesses: Vec<Timed<'_>>) -> Result<(), Violation> {
+    sort::by_key(&mut accesses, |(_, invoked, ..)| *invoked);
     let mut keys: BTreeMap<&str, Key> = BTreeMap::new();
     for (_, _, _, access) in &accesses {
         keys.entry(access.key).or_default().begin(access.write);
@@ -104,7 +107,11 @@ pub fn check_staleness<'h, O, R>(
     access: impl Fn(&'h O, Option<&'h R>) -> Option<Access<'h>>,
     bound_ns: u64,
 ) -> Result<(), Violation> {
-    let accesses = accesses(history, access);
+    check_bound(accesses(history, access), bound_ns)
+}
+
+fn check_bound(mut accesses: Vec<Timed<'_>>, bound_ns: u64) -> Result<(), Violation> {
+    sort::by_key(&mut accesses, |(_, invoked, ..)| *invoked);
     let mut keys: BTreeMap<&str, Key> = BTreeMap::new();
     // The writes of each key that have ended: when, and their numbers. The first to end is the last here.
     let mut done: BTreeMap<&str, Vec<(u64, usize)>> = BTreeMap::new();
@@ -114,7 +121,7 @@ pub fn check_staleness<'h, O, R>(
         let ended = ended.filter(|_| access.write.is_some()).map(|ended| (ended, key.values.len() - 1));
         done.entry(access.key).or_default().extend(ended);
     }
-    done.values_mut().for_each(|done| done.sort_unstable_by(|one, other| other.cmp(one)));
+    done.values_mut().for_each(|done| sort::by(done, |one, other| other.cmp(one)));
     // The writes that reads must reflect by now. Reads come in order of invocation.
     let mut due: BTreeMap<&str, Writes> = BTreeMap::new();
     let mut stale: Vec<Violation> = Vec::new();
@@ -134,13 +141,14 @@ pub fn check_staleness<'h, O, R>(
     stale.into_iter().min_by_key(|violation| violation.at_ns).map_or(Ok(()), Err)
 }
 
-/// The operations that may have taken effect, in order of invocation: session, invocation and completion times, access.
+/// An access after its session, its invocation time and its completion time.
+type Timed<'h> = (u32, u64, Option<u64>, Access<'h>);
+
+/// The operations that may have taken effect.
 fn accesses<'h, O, R>(
     history: &'h [Operation<O, R>],
     access: impl Fn(&'h O, Option<&'h R>) -> Option<Access<'h>>,
-) -> Vec<(u32, u64, Option<u64>, Access<'h>)> {
-    let mut in_order: Vec<&Operation<O, R>> = history.iter().collect();
-    in_order.sort_by_key(|operation| operation.invoked);
+) -> Vec<Timed<'h>> {
     let did = |operation: &'h Operation<O, R>| {
         let (at, ret) = match &operation.outcome {
             Outcome::Ok { at, ret } => (Some(*at), Some(ret)),
@@ -149,7 +157,7 @@ fn accesses<'h, O, R>(
         };
         access(&operation.op, ret).map(|access| (operation.process, operation.invoked, at, access))
     };
-    in_order.into_iter().filter_map(did).collect()
+    history.iter().filter_map(did).collect()
 }
 
 /// The writes and sessions of a key. Writes are numbered in order of invocation.

@@ -4,9 +4,11 @@
 //! operations that cannot be placed. It covers only the earliest illegal prefix, because one wrong result tends to
 //! cause many more.
 
-use super::cut::{Entry, IllegalPrefix};
-use super::partition::{self, Part};
-use super::{Model, Operation, Outcome};
+use super::cut::IllegalPrefix;
+use super::partition::{self, Entry, Part};
+use super::typed::{DynHistory, KeyId};
+use super::{Operation, Outcome};
+use crate::sort;
 use crate::violation::{Explanation, Stamp, Step};
 
 /// An explanation keeps this many operations from the end of the longest prefix, and from the start of the unplaced
@@ -63,8 +65,8 @@ pub enum Reason {
     After(usize),
 }
 
-/// The analysis of an illegal prefix. Indexes refer to the original history, not to a projection.
-pub(crate) struct Illegal {
+/// The analysis of an illegal prefix.
+pub(super) struct Illegal {
     part: String,
     pub at: u64,
     exact: bool,
@@ -85,7 +87,7 @@ struct Placed {
 }
 
 /// The completed operations that the longest order lacks.
-fn unplaced<'p, 'a, M: Model>(prefix: &'p IllegalPrefix<'a, M>) -> Vec<&'p Entry<'a, M>> {
+fn unplaced(prefix: &IllegalPrefix) -> Vec<&Entry> {
     let entries = &prefix.entries;
     let mut is_placed = vec![false; entries.len()];
     for &number in &prefix.dead_end.longest {
@@ -100,79 +102,70 @@ fn unplaced<'p, 'a, M: Model>(prefix: &'p IllegalPrefix<'a, M>) -> Vec<&'p Entry
 }
 
 /// Finds out why `prefix` is illegal.
-pub(crate) fn examine<M: Model>(
-    part: &Part<M::Key>,
-    prefix: &IllegalPrefix<'_, M>,
-    original: impl Fn(usize) -> usize,
-) -> Illegal {
+pub(super) fn examine(history: &dyn DynHistory, part: &Part, prefix: &IllegalPrefix) -> Illegal {
     let entries = &prefix.entries;
-    let order: Vec<&Entry<M>> = prefix.dead_end.longest.iter().map(|&number| &entries[number as usize]).collect();
+    let order: Vec<&Entry> = prefix.dead_end.longest.iter().map(|&number| &entries[number as usize]).collect();
     let left = unplaced(prefix);
     // In a part with many keys, only the keys of the conflict are relevant.
     let conflict = prefix.dead_end.conflict;
-    let is_concerned = |entry: &&Entry<M>| entry.keys.intersects(conflict);
+    let is_concerned = |entry: &&Entry| entry.keys.intersects(conflict);
     let narrows = left.iter().any(is_concerned);
-    let is_of_interest = |entry: &&Entry<M>| !narrows || is_concerned(entry);
-    let keys: Vec<M::Key> = part
+    let is_of_interest = |entry: &&Entry| !narrows || is_concerned(entry);
+    let keys: Vec<KeyId> = part
         .keys
         .iter()
         .enumerate()
         .filter(|(place, _)| !narrows || conflict.has(*place))
-        .map(|(_, key)| key.clone())
+        .map(|(_, key)| *key)
         .collect();
 
     let hidden = order.iter().filter(|entry| is_of_interest(entry)).count().saturating_sub(MAX_OPERATIONS);
-    let mut state = M::init();
-    let mut before = (hidden == 0).then(|| describe_state::<M>(&state));
+    let mut execution = history.execution();
+    let mut before = (hidden == 0).then(|| shorten(&execution.state()));
     let (mut placed, mut seen) = (Vec::new(), 0);
     for entry in &order {
-        state = M::step(&state, entry.op, entry.ret).expect("the search took this step");
+        assert!(execution.apply(entry), "the search took this step");
         seen += usize::from(is_of_interest(entry));
         let is_shown = is_of_interest(entry) && seen > hidden;
-        let shown = is_shown.then(|| describe_state::<M>(&state));
-        placed.push(Placed { index: original(entry.index), is_pending: entry.at.is_none(), state: shown });
+        let shown = is_shown.then(|| shorten(&execution.state()));
+        placed.push(Placed { index: entry.index, is_pending: entry.at.is_none(), state: shown });
         if before.is_none() && seen == hidden {
-            before = Some(describe_state::<M>(&state));
+            before = Some(shorten(&execution.state()));
         }
     }
     // If any unplaced operation blocks another, the first to complete does.
     let first = left
         .iter()
-        .min_by_key(|entry| (entry.at, entry.index))
+        .min_by_key(|entry| (entry.at, entry.rank))
         .expect("an illegal prefix leaves some operation unplaced");
-    let reason = |entry: &Entry<M>| match first.at < Some(entry.invoked) {
-        true => Reason::After(original(first.index)),
+    let reason = |entry: &Entry| match first.at < Some(entry.invoked) {
+        true => Reason::After(first.index),
         false => Reason::Illegal,
     };
-    let needs = |entry: &&Entry<M>| match reason(entry) {
-        Reason::Illegal => (M::HINTS.precondition)(entry.op, entry.ret?).map(|needs| shorten(&needs)),
+    let needs = |entry: &&Entry| match reason(entry) {
+        Reason::Illegal => history.precondition(entry).map(|needs| shorten(&needs)),
         Reason::After(_) => None,
     };
-    let mut concerned: Vec<usize> = entries.iter().filter(is_of_interest).map(|entry| original(entry.index)).collect();
-    concerned.sort_unstable();
+    let mut concerned: Vec<usize> = entries.iter().filter(is_of_interest).map(|entry| entry.index).collect();
+    sort::ascending(&mut concerned);
     Illegal {
-        part: partition::name::<M>(&keys),
+        part: partition::name(history, &keys),
         at: prefix.at,
         exact: prefix.exact,
         placed,
         hidden,
         before: before.unwrap_or_default(),
-        state: format!("{state:?}"),
-        unplaced: left.iter().map(|entry| Unplaced { index: original(entry.index), reason: reason(entry) }).collect(),
+        state: execution.state(),
+        unplaced: left.iter().map(|entry| Unplaced { index: entry.index, reason: reason(entry) }).collect(),
         needs: left.iter().map(needs).collect(),
         concerned,
     }
 }
 
 impl Illegal {
-    /// Builds the violation. `history` is the original history; `client` names the processes.
-    pub(crate) fn explain<M: Model>(
-        self,
-        history: &[Operation<M::Op, M::Ret>],
-        client: &dyn Fn(u32) -> String,
-        steps: u64,
-    ) -> Violation {
-        let data = self.data::<M>(history, client);
+    /// Builds the violation. `client` names the processes.
+    pub(super) fn explain(self, history: &dyn DynHistory, client: &dyn Fn(u32) -> String, steps: u64) -> Violation {
+        let data = self.data(history, client);
         Violation {
             explanation: narrate(&data),
             data,
@@ -186,17 +179,16 @@ impl Illegal {
         }
     }
 
-    fn data<M: Model>(&self, history: &[Operation<M::Op, M::Ret>], client: &dyn Fn(u32) -> String) -> Explanation {
+    fn data(&self, history: &dyn DynHistory, client: &dyn Fn(u32) -> String) -> Explanation {
         let step = |index: usize, is_pending: bool| {
-            let Operation { process, op, invoked, outcome } = &history[index];
-            let (ended_ns, ret) = match outcome {
-                Outcome::Ok { at, ret } if !is_pending => (Some(*at), Some(ret)),
-                _ => (None, None),
+            let Operation { process, invoked, outcome, .. } = history.timing(index);
+            let ended_ns = match outcome {
+                Outcome::Ok { at, .. } if !is_pending => Some(at),
+                _ => None,
             };
-            let input = M::describe(op, None);
-            let whole = M::describe(op, ret);
+            let (input, whole) = (history.describe(index, false), history.describe(index, ended_ns.is_some()));
             let output = whole.strip_prefix(&input).and_then(|rest| rest.strip_prefix(" -> ")).map(shorten);
-            let (process, invoked_ns, input) = (*process, *invoked, shorten(&input));
+            let (invoked_ns, input) = (invoked, shorten(&input));
             let (place, state, why, needs) = (None, None, None, None);
             Step { process, client: client(process), invoked_ns, ended_ns, input, output, place, state, why, needs }
         };
@@ -213,14 +205,14 @@ impl Illegal {
             let why = match unplaced.reason {
                 Reason::Illegal => "not possible in this state".to_owned(),
                 Reason::After(first) => {
-                    let Operation { process, op, .. } = &history[first];
-                    format!("invoked after {} {} had completed", client(*process), shorten(&M::describe(op, None)))
+                    let (process, op) = (history.timing(first).process, history.describe(first, false));
+                    format!("invoked after {} {} had completed", client(process), shorten(&op))
                 }
             };
             Step { why: Some(why), needs: needs.clone(), ..step(unplaced.index, false) }
         });
         Explanation {
-            model: M::NAME.to_owned(),
+            model: history.model().name.to_owned(),
             part: self.part.clone(),
             at_ns: self.at,
             at_is_exact: self.exact,
@@ -268,10 +260,6 @@ fn narrate(data: &Explanation) -> String {
         lines.push(format!("  ... {} more", unplaced - SHOWN_UNPLACED));
     }
     lines.join("\n")
-}
-
-fn describe_state<M: Model>(state: &M::State) -> String {
-    shorten(&format!("{state:?}"))
 }
 
 /// Shortens a long text in the middle, because growing values differ at their end.

@@ -1,8 +1,8 @@
 //! Optional knowledge of a model beyond the methods of [`Model`].
 
 use super::Model;
-use super::object::{Plain, WithLookahead};
-use super::search::{Conclusion, Task, search};
+use super::object::{Plain, Task, WithLookahead};
+use super::search::Conclusion;
 
 /// Projects a read of several keys, with its result, onto one key.
 type Project<M> =
@@ -44,7 +44,7 @@ impl<M: Model> Hints<M> {
         precondition: |_, _| None,
         project: |_, _, _| None,
         is_partitioned: true,
-        search: |task| search(task, &Plain(task.entries)),
+        search: |task| task.search(&Plain(task.calls)),
     };
 
     /// Adds the precondition of an operation with its result, in words: `x must be 2`. `None` if it is legal in
@@ -75,7 +75,7 @@ impl<M: Model> Hints<M> {
 
 /// The search with [`Lookahead`].
 pub(crate) fn with_lookahead<M: Lookahead>(task: &Task<'_, M>) -> (u64, Conclusion) {
-    search(task, &WithLookahead { keys: task.keys, entries: task.entries })
+    task.search(&WithLookahead { keys: task.keys, calls: task.calls })
 }
 
 /// Lets a [`Model`] prune states by the reads that are still to come. Without it, a search tries all subsets

@@ -20,11 +20,14 @@
 //! 3. A part without a linearization is cut to its earliest illegal prefix (`cut`), and the prefix is explained
 //!    (`explain`).
 //!
+//! Only `typed`, `object` and `space` are generic. They hide the model behind trait objects, so that the rest is
+//! compiled once.
+//!
 //! The search is limited by a step budget instead of a timeout. The problem is NP-complete, so a limit is needed, and a
 //! wall clock would give the same history different verdicts on different machines. Verdict, step count and explanation
 //! depend only on the history and the budget.
 
-pub(crate) mod cut;
+mod cut;
 mod explain;
 pub(crate) mod hints;
 pub(crate) mod memo;
@@ -34,8 +37,10 @@ mod projected;
 #[cfg(test)]
 mod reference;
 pub(crate) mod search;
+mod space;
 mod states;
 mod timeline;
+mod typed;
 
 pub use crate::history::{Operation, Outcome};
 pub use crate::violation::{Explanation, Step};
@@ -46,7 +51,8 @@ use std::fmt::{self, Debug, Display};
 use std::hash::Hash;
 
 use partition::Part;
-use search::{Conclusion, Task};
+use search::Conclusion;
+use typed::{DynHistory, Pruning, Typed};
 
 /// A sequential specification: the effect and the result of each operation without concurrency.
 ///
@@ -215,19 +221,23 @@ pub fn check_named<M: Model>(
     client: &dyn Fn(u32) -> String,
     budget: u64,
 ) -> Verdict {
+    check_dyn(&mut Typed::<M>::new(history), client, budget)
+}
+
+fn check_dyn(history: &mut dyn DynHistory, client: &dyn Fn(u32) -> String, budget: u64) -> Verdict {
     let mut found = Found { steps: 0, exhausted: None, earliest: None };
-    for part in partition::partition::<M>(history) {
-        for key in projected::project::<M>(history, &part).into_iter().flatten() {
+    for part in partition::partition(history) {
+        for key in projected::project(history, &part) {
             let exhausted = found.exhausted.take();
-            found.judge::<M>(&key.operations, &key.part, budget, |index| key.indexes[index]);
+            found.check(history, &key, budget);
             // The projection is a short cut to a violation. The whole part may decide what the projection cannot.
             found.exhausted = exhausted;
         }
-        found.judge::<M>(history, &part, budget, |index| index);
+        found.check(history, &part, budget);
     }
     let Found { steps, exhausted, earliest } = found;
     match (earliest, exhausted) {
-        (Some(earliest), _) => Verdict::Violation(Box::new(earliest.explain::<M>(history, client, steps))),
+        (Some(earliest), _) => Verdict::Violation(Box::new(earliest.explain(history, client, steps))),
         (None, Some(part)) => Verdict::Exhausted { part, steps },
         (None, None) => Verdict::Linearizable { steps },
     }
@@ -241,29 +251,22 @@ struct Found {
 }
 
 impl Found {
-    /// Judges one part of `history`. `original` maps indexes of `history` to indexes of the history given to [`check`].
-    fn judge<M: Model>(
-        &mut self,
-        history: &[Operation<M::Op, M::Ret>],
-        part: &Part<M::Key>,
-        budget: u64,
-        original: impl Fn(usize) -> usize,
-    ) {
+    fn check(&mut self, history: &dyn DynHistory, part: &Part, budget: u64) {
         // Only a violation earlier than the one found matters, so later operations are left out.
         let until = self.earliest.as_ref().map_or(Some(u64::MAX), |illegal| illegal.at.checked_sub(1));
         let Some(until) = until else { return };
-        let whole = cut::cut::<M>(history, part, until);
-        let (taken, conclusion) = (M::HINTS.search)(&Task { keys: &part.keys, entries: &whole, budget });
+        let whole = cut::cut(part, until);
+        let (taken, conclusion) = history.search(&part.keys, &whole, budget, Pruning::Hints);
         self.steps += taken;
         match conclusion {
             Conclusion::Linearizable => {}
             Conclusion::Exhausted(_) => {
-                self.exhausted.get_or_insert_with(|| partition::name::<M>(&part.keys));
+                self.exhausted.get_or_insert_with(|| partition::name(history, &part.keys));
             }
             Conclusion::Illegal(dead_end) => {
-                let prefix = cut::earliest::<M>(history, part, until, &whole, dead_end, budget);
+                let prefix = cut::earliest(history, part, until, &whole, dead_end, budget);
                 self.steps += prefix.steps;
-                self.earliest = Some(explain::examine::<M>(part, &prefix, original));
+                self.earliest = Some(explain::examine(history, part, &prefix));
             }
         }
     }

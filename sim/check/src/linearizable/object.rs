@@ -7,12 +7,44 @@
 use std::fmt::Debug;
 use std::hash::Hash;
 
-use super::cut::Entry;
 use super::memo::BitSet;
-use super::partition::KeySet;
+use super::partition::{Entry, KeySet};
+use super::search::{Conclusion, search};
+use super::space::SpaceOf;
 use super::{Lookahead, Model};
 
-/// The operations of a part, by their places in a list of entries.
+/// An operation with its types.
+pub(crate) struct Call<'a, M: Model> {
+    /// The operation with its arguments.
+    pub op: &'a M::Op,
+    /// The result; `None` while it is unknown.
+    pub ret: Option<&'a M::Ret>,
+    /// The invocation time, in nanoseconds.
+    pub invoked: u64,
+    /// The completion time, in nanoseconds; `None` for a pending operation.
+    pub at: Option<u64>,
+}
+
+/// The input of a search.
+pub(crate) struct Task<'a, M: Model> {
+    /// The keys of the part, ascending.
+    pub keys: &'a [M::Key],
+    /// The operations of the part, in the order of [`cut`](super::cut::cut).
+    pub calls: &'a [Call<'a, M>],
+    /// The same operations without their types.
+    pub entries: &'a [Entry],
+    /// How many steps may be taken.
+    pub budget: u64,
+}
+
+impl<M: Model> Task<'_, M> {
+    /// Searches for a linearization with the transitions of `object`. Also returns the number of steps taken.
+    pub(crate) fn search(&self, object: &impl Object) -> (u64, Conclusion) {
+        search(self.entries, self.keys.len(), self.budget, &mut SpaceOf::new(object))
+    }
+}
+
+/// The operations of a part, numbered as in [`Task::calls`].
 pub(crate) trait Object {
     /// The state. States that no operation of the part can distinguish may be merged.
     type State: Clone + Eq + Hash + Debug;
@@ -95,7 +127,7 @@ pub(crate) trait Object {
 }
 
 /// The object of any model, without pruning.
-pub(crate) struct Plain<'a, M: Model>(pub &'a [Entry<'a, M>]);
+pub(crate) struct Plain<'a, M: Model>(pub &'a [Call<'a, M>]);
 
 impl<M: Model> Object for Plain<'_, M> {
     type State = M::State;
@@ -130,7 +162,7 @@ pub(crate) struct WithLookahead<'a, M: Model> {
     /// The keys of the part.
     pub keys: &'a [M::Key],
     /// The operations of the part.
-    pub entries: &'a [Entry<'a, M>],
+    pub calls: &'a [Call<'a, M>],
 }
 
 impl<M: Lookahead> Object for WithLookahead<'_, M> {
@@ -141,31 +173,31 @@ impl<M: Lookahead> Object for WithLookahead<'_, M> {
     }
 
     fn step(&self, state: &M::State, number: usize) -> Option<M::State> {
-        Plain(self.entries).step(state, number)
+        Plain(self.calls).step(state, number)
     }
 
     fn is_read_only(&self, number: usize) -> bool {
-        Plain(self.entries).is_read_only(number)
+        Plain(self.calls).is_read_only(number)
     }
 
     fn is_read(&self, number: usize) -> bool {
-        Plain(self.entries).is_read(number)
+        Plain(self.calls).is_read(number)
     }
 
     fn observes(&self, number: usize) -> bool {
-        M::observes(self.entries[number].op)
+        M::observes(self.calls[number].op)
     }
 
     fn have_equal_effects(&self, one: usize, other: usize) -> bool {
-        Plain(self.entries).have_equal_effects(one, other)
+        Plain(self.calls).have_equal_effects(one, other)
     }
 
     fn are_equal(&self, one: usize, other: usize) -> bool {
-        Plain(self.entries).are_equal(one, other)
+        Plain(self.calls).are_equal(one, other)
     }
 
     fn affects(&self, by: usize, read: usize) -> bool {
-        M::affects(self.entries[by].op, self.entries[read].op)
+        M::affects(self.calls[by].op, self.calls[read].op)
     }
 
     fn may_return(
@@ -175,8 +207,8 @@ impl<M: Lookahead> Object for WithLookahead<'_, M> {
         read: usize,
         others: impl Iterator<Item = usize> + Clone,
     ) -> bool {
-        let Entry { op, ret: Some(ret), .. } = &self.entries[read] else { return true };
-        M::may_return(state, self.entries[placed].op, (op, ret), others.map(|other| self.entries[other].op))
+        let Call { op, ret: Some(ret), .. } = &self.calls[read] else { return true };
+        M::may_return(state, self.calls[placed].op, (op, ret), others.map(|other| self.calls[other].op))
     }
 
     fn matters(
@@ -186,12 +218,12 @@ impl<M: Lookahead> Object for WithLookahead<'_, M> {
         after: &M::State,
         others: impl Iterator<Item = usize> + Clone,
     ) -> bool {
-        let others = others.map(|other| (self.entries[other].op, self.entries[other].ret));
-        M::matters(before, self.entries[placed].op, after, others)
+        let others = others.map(|other| (self.calls[other].op, self.calls[other].ret));
+        M::matters(before, self.calls[placed].op, after, others)
     }
 
     fn conflicting_keys(&self, state: &M::State, read: usize) -> KeySet {
-        let Entry { op, ret: Some(ret), .. } = &self.entries[read] else { return KeySet::default() };
+        let Call { op, ret: Some(ret), .. } = &self.calls[read] else { return KeySet::default() };
         let conflicting_keys = M::conflicting_keys(state, op, ret);
         KeySet::of(conflicting_keys.iter().filter_map(|key| self.keys.binary_search(key).ok()))
     }
@@ -201,15 +233,14 @@ impl<M: Lookahead> Object for WithLookahead<'_, M> {
     fn is_impossible(&self) -> bool {
         let init = M::init();
         let is_impossible = |read: usize| {
-            let Entry { op, ret: Some(ret), at: Some(at), .. } = &self.entries[read] else { return false };
+            let Call { op, ret: Some(ret), at: Some(at), .. } = &self.calls[read] else { return false };
             if self.keys.len() > 1 || !self.observes(read) || M::step(&init, op, Some(ret)).is_some() {
                 return false;
             }
-            let others =
-                self.entries.iter().enumerate().filter(|(other, entry)| *other != read && entry.invoked <= *at);
-            !M::may_return(&init, op, (op, ret), others.map(|(_, entry)| entry.op))
+            let others = self.calls.iter().enumerate().filter(|(other, call)| *other != read && call.invoked <= *at);
+            !M::may_return(&init, op, (op, ret), others.map(|(_, call)| call.op))
         };
-        (0..self.entries.len().min(MAX_READS)).any(is_impossible)
+        (0..self.calls.len().min(MAX_READS)).any(is_impossible)
     }
 }
 

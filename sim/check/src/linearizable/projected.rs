@@ -4,61 +4,37 @@
 //! reveal most violations, and name one key. The search of the whole part finds the other violations, such as a read
 //! that saw two keys at different times.
 
-use super::partition::{KeySet, Member, Part};
-use super::{Keys, Model, Operation, Outcome};
+use super::Keys;
+use super::partition::{Entry, KeySet, Part};
+use super::typed::DynHistory;
 
-/// The operations on one key.
-pub(crate) struct Projected<M: Model> {
-    /// The key, and all of `operations`.
-    pub part: Part<M::Key>,
-    /// The projected operations.
-    pub operations: Vec<Operation<M::Op, M::Ret>>,
-    /// The index that each has in the history.
-    pub indexes: Vec<usize>,
-}
-
-/// Each key of a part alone. Nothing if the part has one key, or an operation on several that is no read.
-pub(crate) fn project<M: Model>(
-    history: &[Operation<M::Op, M::Ret>],
-    part: &Part<M::Key>,
-) -> Option<Vec<Projected<M>>> {
-    if part.keys.len() < 2 || !M::HINTS.is_partitioned {
-        return None;
+/// A part for each key of `part`, valid until the next call. None if it has one key, or some operation has no
+/// projection.
+pub(super) fn project(history: &mut dyn DynHistory, part: &Part) -> Vec<Part> {
+    if part.keys.len() < 2 || !history.model().is_partitioned {
+        return Vec::new();
     }
-    let of_key = |key: &M::Key| Projected {
-        part: Part { keys: vec![key.clone()], members: Vec::new() },
-        operations: Vec::new(),
-        indexes: Vec::new(),
+    let mut parts: Vec<Part> = part.keys.iter().map(|&key| Part { keys: vec![key], entries: Vec::new() }).collect();
+    let mut add = |place: usize, entry: &Entry, projection| {
+        let entries = &mut parts[place].entries;
+        entries.push(Entry { rank: entries.len() as u32, projection, keys: KeySet::ALL, ..*entry });
     };
-    let mut all: Vec<Projected<M>> = part.keys.iter().map(of_key).collect();
-    for &Member { index, .. } in &part.members {
-        let operation = &history[index];
-        let ret = match &operation.outcome {
-            Outcome::Ok { ret, .. } => Some(ret),
-            _ => None,
-        };
-        let place = |key: &M::Key| part.keys.partition_point(|other| other < key);
-        let places = match M::keys(&operation.op, ret) {
-            Keys::One(key) => {
-                all[place(&key)].add(index, operation.clone());
+    let mut reads = Vec::new();
+    for entry in &part.entries {
+        let place = |key| part.keys.partition_point(|&other| history.compare(other, key).is_lt());
+        let places = match history.keys()[entry.index] {
+            Some(Keys::One(key)) => {
+                add(place(key), entry, None);
                 continue;
             }
-            Keys::Range { from, to } => place(&from)..place(&to),
-            Keys::All => 0..part.keys.len(),
+            _ if entry.at.is_none() => return Vec::new(),
+            Some(Keys::Range { from, to }) => place(from)..place(to),
+            _ => 0..part.keys.len(),
         };
-        let Outcome::Ok { at, ret } = &operation.outcome else { return None };
-        for key in places {
-            let (op, ret) = (M::HINTS.project)(&operation.op, ret, &part.keys[key])?;
-            all[key].add(index, Operation { op, outcome: Outcome::Ok { at: *at, ret }, ..operation.clone() });
+        for place in places {
+            add(place, entry, Some(reads.len() as u32));
+            reads.push((entry.index, part.keys[place]));
         }
     }
-    Some(all)
-}
-
-impl<M: Model> Projected<M> {
-    fn add(&mut self, index: usize, operation: Operation<M::Op, M::Ret>) {
-        self.part.members.push(Member { index: self.operations.len(), keys: KeySet::ALL });
-        self.operations.push(operation);
-        self.indexes.push(index);
-    }
+    if history.project(&reads) { parts } else { Vec::new() }
 }

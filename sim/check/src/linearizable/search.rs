@@ -12,16 +12,16 @@
 //! - Pending operations are in a list of their own and are tried after completed operations, because they need not be
 //!   placed.
 //! - A pending operation is not placed if it changes nothing, or if its effect is lost before any operation can see it
-//!   ([`Object::matters`]): the rest of the linearization is possible without it.
+//!   ([`Space::matters`]): the rest of the linearization is possible without it.
 //! - Among equal operations, only the operation that must come first is tried ([`Symmetry`]): the other choices are
 //!   symmetric.
 //! - A read, or another operation that changes nothing, is placed as soon as it is legal, without
 //!   alternatives: in any linearization that has it later, it can move here.
 //!
-//! A fifth rule limits the orders of operations between two reads ([`Object::may_return`]): the search does not enter a
+//! A fifth rule limits the orders of operations between two reads ([`Space::may_return`]): the search does not enter a
 //! state from which the next read that the operation affects cannot return its result. A long search also looks at
 //! some later reads, because an unread write may fit many places that the next read allows and later reads rule out.
-//! And an object may know from all operations that some must come before others ([`Object::may_follow`]).
+//! And an object may know from all operations that some must come before others ([`Space::may_follow`]).
 //!
 //! A sixth rule limits the orders of independent operations in a part with several keys. A dead end has a *conflict*: a
 //! set of keys whose operations alone have no continuation from here. The search undoes the operations of other
@@ -35,15 +35,13 @@
 //!
 //! The search uses a loop with a stack of frames instead of recursion, because histories are longer than call stacks.
 
-use super::Model;
-use super::cut::Entry;
 use super::memo::{BitSet, Visited};
-use super::object::Object;
-use super::partition::KeySet;
+use super::partition::{Entry, KeySet};
+use super::space::Space;
 use super::states::{StateId, States};
 use super::timeline::Timeline;
 
-/// A search is long when it exceeds two steps per operation by this number. It then calls [`Object::is_impossible`].
+/// A search is long when it exceeds two steps per operation by this number. It then calls [`Space::is_impossible`].
 const LONG_SEARCH_STEPS: u64 = if cfg!(test) { 3 } else { 100 };
 
 /// The number of earlier operations that are searched for an equal operation.
@@ -94,31 +92,24 @@ struct Frame {
     cycles_to: usize,
 }
 
-/// The input of a search.
-pub(crate) struct Task<'a, M: Model> {
-    /// The keys of the part.
-    pub keys: &'a [M::Key],
-    /// The operations of the part, in the order of [`cut`](super::cut::cut).
-    pub entries: &'a [Entry<'a, M>],
-    /// How many steps may be taken.
-    pub budget: u64,
-}
-
-/// Searches for a linearization with the transitions of `object`. Also returns the number of steps taken.
-pub(crate) fn search<M: Model, O: Object>(part: &Task<'_, M>, object: &O) -> (u64, Conclusion) {
-    let mut search = Search::new(part, object);
+/// Searches for a linearization of `entries`, a [prefix](super::cut::cut) of a part with this number of `keys`. Also
+/// returns the number of steps taken.
+pub(super) fn search(entries: &[Entry], keys: usize, budget: u64, space: &mut dyn Space) -> (u64, Conclusion) {
+    let mut search = Search::new(entries, keys, budget, space);
     let conclusion = search.run();
     (search.steps, conclusion)
 }
 
 /// The state of a depth-first search.
-struct Search<'a, M: Model, O: Object> {
-    task: &'a Task<'a, M>,
-    object: &'a O,
+struct Search<'a> {
+    entries: &'a [Entry],
+    /// The number of keys.
+    keys: usize,
+    budget: u64,
     /// The number of completed operations, all of which must be placed.
     completed: usize,
     has_multi_key: bool,
-    states: States<O::State>,
+    states: States<'a>,
     visited: Visited,
     /// The conflict of each configuration; `None` while the configuration is on the stack.
     conflicts: Vec<Option<KeySet>>,
@@ -149,21 +140,23 @@ enum Attempt {
     Refuted,
 }
 
-impl<'a, M: Model, O: Object> Search<'a, M, O> {
-    fn new(task: &'a Task<'a, M>, object: &'a O) -> Self {
-        let entries = task.entries;
+impl<'a> Search<'a> {
+    fn new(entries: &'a [Entry], keys: usize, budget: u64, space: &'a mut dyn Space) -> Self {
         let completed = entries.iter().filter(|entry| entry.at.is_some()).count();
+        // Tests force eviction in short searches.
+        let capacity = if cfg!(test) && entries.len() < 10 { 0 } else { CACHE_WORDS };
+        let states: States<'a> = States::new(space, entries.len(), capacity);
         Search {
-            task,
-            object,
+            entries,
+            keys,
+            budget,
             completed,
-            has_multi_key: task.keys.len() > 1 && entries.iter().any(|entry| entry.keys.is_multi_key()),
-            // Tests force eviction in short searches.
-            states: States::new(object.init(), if cfg!(test) && entries.len() < 10 { 0 } else { CACHE_WORDS }),
+            has_multi_key: keys > 1 && entries.iter().any(|entry| entry.keys.is_multi_key()),
+            symmetry: Symmetry::new(entries, &states, completed),
+            states,
             visited: Visited::new(),
             conflicts: Vec::new(),
             timeline: Timeline::new(entries, completed),
-            symmetry: Symmetry::new(entries, object, completed),
             state: 0,
             placed: BitSet::new(entries.len(), completed),
             placed_completed: 0,
@@ -178,25 +171,25 @@ impl<'a, M: Model, O: Object> Search<'a, M, O> {
     }
 
     fn run(&mut self) -> Conclusion {
-        let mut cursor = self.timeline.first_of(self.object, &mut self.states, self.state);
+        let mut cursor = self.timeline.first_of(&mut self.states, self.state);
         while self.placed_completed < self.completed {
             let attempt = match self.timeline.candidate(cursor) {
                 None => {
                     self.complete_conflict();
                     Attempt::Refuted
                 }
-                Some(_) if self.cost() >= self.task.budget => return Conclusion::Exhausted(self.dead_end(KeySet::ALL)),
+                Some(_) if self.cost() >= self.budget => return Conclusion::Exhausted(self.dead_end(KeySet::ALL)),
                 Some(number) if self.is_redundant(number) => Attempt::Rejected,
                 Some(number) => {
                     self.steps += 1;
-                    if self.steps == self.long_search_steps() && self.object.is_impossible() {
+                    if self.steps == self.long_search_steps() && self.states.space.is_impossible() {
                         return Conclusion::Illegal(self.dead_end(KeySet::ALL));
                     }
                     self.successor(number).map_or(Attempt::Rejected, |to| self.place(number, to))
                 }
             };
             cursor = match attempt {
-                Attempt::Placed => self.timeline.first_of(self.object, &mut self.states, self.state),
+                Attempt::Placed => self.timeline.first_of(&mut self.states, self.state),
                 Attempt::Rejected => self.timeline.after(cursor),
                 Attempt::Refuted => match self.backjump() {
                     Some(number) => self.timeline.after(number),
@@ -214,11 +207,11 @@ impl<'a, M: Model, O: Object> Search<'a, M, O> {
     }
 
     fn long_search_steps(&self) -> u64 {
-        2 * self.task.entries.len() as u64 + LONG_SEARCH_STEPS
+        2 * self.entries.len() as u64 + LONG_SEARCH_STEPS
     }
 
     fn is_redundant(&self, number: u32) -> bool {
-        self.symmetry.is_redundant(number, self.task.entries, &self.placed, self.timeline.first_completion())
+        self.symmetry.is_redundant(number, self.entries, &self.placed, self.timeline.first_completion())
     }
 
     fn dead_end(&mut self, conflict: KeySet) -> DeadEnd {
@@ -227,33 +220,30 @@ impl<'a, M: Model, O: Object> Search<'a, M, O> {
 
     /// The state after operation `number`, unless the model rejects the operation or lookahead prunes it.
     fn successor(&mut self, number: u32) -> Option<StateId> {
-        let (entries, object, from) = (self.task.entries, self.object, self.state);
+        let (entries, from) = (self.entries, self.state);
         let is_pending = entries[number as usize].at.is_none();
-        let to = self.states.step(from, number, object)?;
+        let to = self.states.step(from, number)?;
         if to == from {
             return (!is_pending).then_some(to);
         }
         // Tests have few operations, so their limit is low.
         let is_long = self.steps > if cfg!(test) { 3 } else { self.long_search_steps() };
-        let (before, after) = self.states.both(from, to, object);
-        let is_pruned = self.timeline.rules_out_a_read(number, entries, object, after, is_long)
+        self.states.load(from, to);
+        let is_pruned = self.timeline.rules_out_a_read(number, entries, &self.states, to, is_long)
             || is_pending
-                && (!self.timeline.matters(number, entries, object, before, after)
-                    || self.timeline.completed_twin(number, object, &mut self.states, from, to));
+                && (!self.timeline.matters(number, entries, &self.states, from, to)
+                    || self.timeline.completed_twin(number, &mut self.states, from, to));
         (!is_pruned).then_some(to)
     }
 
     /// Places operation `number`, unless it violates a required order or leads to a visited configuration.
     fn place(&mut self, number: u32, to: StateId) -> Attempt {
-        let (entry, from) = (&self.task.entries[number as usize], self.state);
-        let is_forced = self.object.is_read_only(number as usize);
+        let (entry, from) = (&self.entries[number as usize], self.state);
+        let is_forced = self.states.classes[number as usize].is_read_only;
         self.placed.toggle(number);
-        if to != from {
-            let (before, after) = self.states.both(from, to, self.object);
-            if !self.object.may_follow(before, number as usize, after, &self.placed) {
-                self.placed.toggle(number);
-                return Attempt::Rejected;
-            }
+        if to != from && !self.states.load(from, to).may_follow(from, number as usize, to, &self.placed) {
+            self.placed.toggle(number);
+            return Attempt::Rejected;
         }
         match self.visited.insert(&self.placed, to) {
             Ok(new) => {
@@ -280,9 +270,9 @@ impl<'a, M: Model, O: Object> Search<'a, M, O> {
 
     /// Adds the keys that ruled out the candidates, after all candidates have failed.
     fn complete_conflict(&mut self) {
-        if self.task.keys.len() > 1 {
-            let Search { task, object, state, conflict, has_multi_key, .. } = *self;
-            let keys = self.timeline.conflict(task.entries, object, &mut self.states, state, conflict, has_multi_key);
+        if self.keys > 1 {
+            let Search { entries, state, conflict, has_multi_key, .. } = *self;
+            let keys = self.timeline.conflict(entries, &mut self.states, state, conflict, has_multi_key);
             self.conflict = conflict.with(keys);
         }
     }
@@ -295,12 +285,12 @@ impl<'a, M: Model, O: Object> Search<'a, M, O> {
             self.longest_completed = self.placed_completed;
             self.longest = self.stack.iter().map(|frame| frame.number).collect();
         }
-        if self.task.keys.len() <= 1 {
+        if self.keys <= 1 {
             self.conflict = KeySet::ALL;
         }
         loop {
             let frame = self.stack.pop()?;
-            let entry = &self.task.entries[frame.number as usize];
+            let entry = &self.entries[frame.number as usize];
             self.timeline.unlift(frame.number);
             self.placed.toggle(frame.number);
             self.placed_completed -= usize::from(entry.at.is_some());
@@ -328,14 +318,14 @@ struct Symmetry {
 }
 
 impl Symmetry {
-    fn new<M: Model>(entries: &[Entry<'_, M>], object: &impl Object, completed: usize) -> Self {
+    fn new(entries: &[Entry], states: &States<'_>, completed: usize) -> Self {
         let pending = |number: usize| {
             let earlier = completed.max(number.saturating_sub(SYMMETRY_WINDOW))..number;
-            earlier.rev().find(|&earlier| object.are_equal(earlier, number)).map(|twin| twin as u32)
+            earlier.rev().find(|&earlier| states.space.are_equal(earlier, number)).map(|twin| twin as u32)
         };
         let mut before = vec![None; completed];
         before.extend((completed..entries.len()).map(pending));
-        let mut order: Vec<usize> = (0..completed).filter(|&number| !object.is_read_only(number)).collect();
+        let mut order: Vec<usize> = (0..completed).filter(|&number| !states.classes[number].is_read_only).collect();
         order.sort_by_key(|&number| entries[number].at);
         for (place, &number) in order.iter().enumerate() {
             let entry = &entries[number];
@@ -344,20 +334,14 @@ impl Symmetry {
                 .rev()
                 .take(SYMMETRY_WINDOW)
                 .take_while(|&&other| entries[other].at >= Some(entry.invoked));
-            let twin = overlapping.copied().find(|&other| object.are_equal(other, number));
+            let twin = overlapping.copied().find(|&other| states.space.are_equal(other, number));
             before[number] = twin.map(|twin| twin as u32);
         }
         Symmetry { before }
     }
 
     /// Whether an equal operation must be tried in place of operation `number`.
-    fn is_redundant<M: Model>(
-        &self,
-        number: u32,
-        entries: &[Entry<'_, M>],
-        placed: &BitSet,
-        first_completion: u64,
-    ) -> bool {
+    fn is_redundant(&self, number: u32, entries: &[Entry], placed: &BitSet, first_completion: u64) -> bool {
         let entry = &entries[number as usize];
         let mut twin = self.before[number as usize];
         if entry.at.is_none() {
@@ -375,7 +359,7 @@ impl Symmetry {
 
 /// Adds the conflict of a failed alternative to `conflict`. Returns `true` if the remaining alternatives need not be
 /// tried.
-fn learn<M: Model>(conflict: &mut KeySet, known: KeySet, entry: &Entry<'_, M>, is_forced: bool) -> bool {
+fn learn(conflict: &mut KeySet, known: KeySet, entry: &Entry, is_forced: bool) -> bool {
     let is_decided = is_forced || !known.intersects(entry.keys);
     *conflict = if is_decided { known } else { conflict.with(known).with(entry.keys) };
     is_decided

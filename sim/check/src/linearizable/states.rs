@@ -4,10 +4,8 @@
 //! sample of the others. An evicted state is recomputed from its nearest cached ancestor. That is cheap, because
 //! backtracking visits the recomputed states next.
 
-use std::hash::{Hash, Hasher};
-
-use super::object::Object;
-use crate::hash::{FixedHasher, FixedMap};
+use super::space::{Class, Space};
+use crate::hash::FixedMap;
 
 /// The index of a state in [`States`].
 pub(crate) type StateId = u32;
@@ -15,12 +13,15 @@ pub(crate) type StateId = u32;
 /// The states met in one search, and the steps between them.
 ///
 /// A search repeats the same transitions often, and a lookup is much cheaper than an operation on a large state.
-pub(crate) struct States<S> {
-    records: Vec<Record<S>>,
+pub(super) struct States<'a, S: ?Sized = dyn Space + 'a> {
+    pub space: &'a mut S,
+    /// The class of each operation.
+    pub classes: Vec<Class>,
+    records: Vec<Record>,
     /// 1 + the number of the state in this slot; 0 where it is free. A power of two long.
     slots: Vec<StateId>,
     steps: FixedMap<u64, Option<StateId>>,
-    /// How many words the states have that are kept, and may have.
+    /// The size of the stored states, and its limit, in words.
     kept: u64,
     capacity: u64,
     /// One in `stride` states survives eviction. A power of two.
@@ -30,76 +31,63 @@ pub(crate) struct States<S> {
 }
 
 /// A state that the search met.
-struct Record<S> {
-    /// The state itself, unless it was forgotten.
-    state: Option<S>,
+struct Record {
+    /// Whether the state is in the space, or was evicted.
+    is_stored: bool,
     words: u64,
     hash: u64,
     /// The parent state, and the operation that led from the parent to this state.
     from: (StateId, u32),
 }
 
-impl<S: Eq + Hash> States<S> {
-    /// A cache of `capacity` words that holds only `init`, with the number 0.
-    pub(crate) fn new(init: S, capacity: u64) -> Self {
-        let (records, slots) = (Vec::new(), vec![0; 32]);
-        let mut states = Self { records, slots, steps: FixedMap::default(), kept: 0, capacity, stride: 1, work: 0 };
-        let (hash, words) = measure(&init);
-        states.add(Record { state: Some(init), words, hash, from: (0, 0) });
+impl<'a, S: Space + ?Sized> States<'a, S> {
+    /// A cache of `capacity` words that holds only the initial state, with the number 0.
+    pub(super) fn new(space: &'a mut S, operations: usize, capacity: u64) -> Self {
+        let (records, slots, steps) = (Vec::new(), vec![0; 32], FixedMap::default());
+        let (hash, words) = space.measure();
+        let classes = (0..operations).map(|number| space.class(number)).collect();
+        let mut states = Self { space, classes, records, slots, steps, kept: 0, capacity, stride: 1, work: 0 };
+        states.add(Record { is_stored: true, words, hash, from: (0, 0) });
         states
     }
 
     /// The work so far, in words written and hashed.
-    pub(crate) fn work(&self) -> u64 {
+    pub(super) fn work(&self) -> u64 {
         self.work
     }
 
     /// The state after operation `number` in state `from`.
-    pub(crate) fn step(&mut self, from: StateId, number: u32, object: &impl Object<State = S>) -> Option<StateId> {
+    pub(super) fn step(&mut self, from: StateId, number: u32) -> Option<StateId> {
         let edge = u64::from(from) << 32 | u64::from(number);
         if let Some(&known) = self.steps.get(&edge) {
             return known;
         }
-        let before = self.get(from, object);
-        let after = object.step(before, number as usize);
-        let to = match object.is_read_only(number as usize) {
-            true => {
-                debug_assert!(
-                    after.as_ref().is_none_or(|after| after == before),
-                    "operation {number} changes nothing and changed the state"
-                );
-                after.map(|_| from)
-            }
-            false => after.map(|after| self.id(after, (from, number), object)),
+        self.load(from, from);
+        let to = match self.classes[number as usize].is_read_only {
+            true => self.space.is_legal(from, number as usize).then_some(from),
+            false => self.space.advance(from, number as usize).then(|| self.id((from, number))),
         };
         self.steps.insert(edge, to);
         to
     }
 
-    /// A state by its number.
-    pub(crate) fn get(&mut self, id: StateId, object: &impl Object<State = S>) -> &S {
-        self.both(id, id, object).0
-    }
-
-    /// Two states by their numbers.
-    pub(crate) fn both(&mut self, one: StateId, other: StateId, object: &impl Object<State = S>) -> (&S, &S) {
-        let is_cached = |id: StateId| self.records[id as usize].state.is_some();
-        if self.kept > self.capacity && !(is_cached(one) && is_cached(other)) {
-            self.evict();
+    /// The space, in which the two states are then stored.
+    pub(super) fn load(&mut self, one: StateId, other: StateId) -> &S {
+        let is_stored = |id: StateId| self.records[id as usize].is_stored;
+        if !(is_stored(one) && is_stored(other)) {
+            if self.kept > self.capacity {
+                self.evict();
+            }
+            self.recompute(one);
+            self.recompute(other);
         }
-        self.recompute(one, object);
-        self.recompute(other, object);
-        (self.kept(one), self.kept(other))
-    }
-
-    fn kept(&self, id: StateId) -> &S {
-        self.records[id as usize].state.as_ref().expect("it was recalled")
+        self.space
     }
 
     /// Recomputes an evicted state and its evicted ancestors.
-    fn recompute(&mut self, id: StateId, object: &impl Object<State = S>) {
+    fn recompute(&mut self, id: StateId) {
         let (mut path, mut last) = (Vec::new(), id);
-        while self.records[last as usize].state.is_none() {
+        while !self.records[last as usize].is_stored {
             path.push(last);
             last = self.records[last as usize].from.0;
         }
@@ -107,11 +95,11 @@ impl<S: Eq + Hash> States<S> {
         let mut first = 0;
         for (place, &id) in path.iter().enumerate() {
             let (from, number) = self.records[id as usize].from;
-            let state = object.step(self.kept(from), number as usize).expect("it was possible before");
-            let records = &mut self.records[id as usize];
-            records.state = Some(state);
-            self.kept += records.words;
-            self.work += records.words;
+            self.space.restore(id, from, number as usize);
+            let record = &mut self.records[id as usize];
+            record.is_stored = true;
+            self.kept += record.words;
+            self.work += record.words;
             // Only the end of a long path stays in the cache.
             while self.kept > 2 * self.capacity && first < place {
                 self.drop(path[first]);
@@ -121,9 +109,10 @@ impl<S: Eq + Hash> States<S> {
     }
 
     fn drop(&mut self, id: StateId) {
-        let records = &mut self.records[id as usize];
-        if records.state.take().is_some() {
-            self.kept -= records.words;
+        let record = &mut self.records[id as usize];
+        if std::mem::take(&mut record.is_stored) {
+            self.space.evict(id);
+            self.kept -= record.words;
         }
     }
 
@@ -145,12 +134,13 @@ impl<S: Eq + Hash> States<S> {
         }
     }
 
-    fn id(&mut self, state: S, from: (StateId, u32), object: &impl Object<State = S>) -> StateId {
-        let (hash, words) = measure(&state);
+    /// The number of the candidate of the space, which is stored if it is new.
+    fn id(&mut self, from: (StateId, u32)) -> StateId {
+        let (hash, words) = self.space.measure();
         self.work += words;
         let mut slot = self.slot(hash);
         while let Some(other) = self.slots[slot].checked_sub(1) {
-            if self.records[other as usize].hash == hash && *self.get(other, object) == state {
+            if self.records[other as usize].hash == hash && self.load(other, other).is_candidate(other) {
                 return other;
             }
             slot = self.next_slot(slot);
@@ -158,13 +148,14 @@ impl<S: Eq + Hash> States<S> {
         if self.kept + words > self.capacity {
             self.evict();
         }
-        self.add(Record { state: Some(state), words, hash, from })
+        self.add(Record { is_stored: true, words, hash, from })
     }
 
-    /// Adds a state that is new.
-    fn add(&mut self, records: Record<S>) -> StateId {
-        self.kept += records.words;
-        self.records.push(records);
+    /// Stores the candidate of the space.
+    fn add(&mut self, record: Record) -> StateId {
+        self.kept += record.words;
+        self.space.store();
+        self.records.push(record);
         let all = StateId::try_from(self.records.len()).expect("fewer than 2^32 model states");
         // Half full at most: probe sequences stay short.
         let mut place = all..=all;
@@ -191,32 +182,10 @@ impl<S: Eq + Hash> States<S> {
     }
 }
 
-/// The hash of a state, and how many words were hashed: that is about how long it is.
-fn measure(state: &impl Hash) -> (u64, u64) {
-    let mut measure = Measure::default();
-    state.hash(&mut measure);
-    (measure.hasher.finish(), measure.words)
-}
-
-#[derive(Default)]
-struct Measure {
-    hasher: FixedHasher,
-    words: u64,
-}
-
-impl Hasher for Measure {
-    fn write(&mut self, bytes: &[u8]) {
-        self.words += bytes.len().div_ceil(8) as u64;
-        self.hasher.write(bytes);
-    }
-
-    fn finish(&self) -> u64 {
-        self.hasher.finish()
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use super::super::object::Object;
+    use super::super::space::SpaceOf;
     use super::*;
 
     /// A list to which operation `number` adds that number; no step leads from a list that has it.
@@ -251,25 +220,27 @@ mod tests {
     }
 
     #[test]
-    fn a_state_that_was_forgotten_is_made_again_and_has_its_number() {
+    fn an_evicted_state_is_recomputed_and_keeps_its_number() {
         let capacity = 100;
-        let mut states = States::new(Growing.init(), capacity);
+        let mut space = SpaceOf::new(&Growing);
+        let mut states = States::new(&mut space, 60, capacity);
         let mut ids = vec![0];
         for number in 0..60 {
-            ids.push(states.step(ids[number as usize], number, &Growing).expect("a new number"));
+            ids.push(states.step(ids[number as usize], number).expect("a new number"));
             assert!(states.kept <= capacity + 61, "{} words", states.kept);
         }
-        let forgotten = states.records.iter().filter(|records| records.state.is_none()).count();
-        assert!(forgotten > 40, "{forgotten}");
+        let evicted = states.records.iter().filter(|record| !record.is_stored).count();
+        assert!(evicted > 40, "{evicted}");
         for (length, &id) in ids.iter().enumerate().rev() {
-            assert_eq!(*states.get(id, &Growing), (0..length).collect::<Vec<_>>());
+            assert_eq!(*states.load(id, id).get(id), (0..length).collect::<Vec<_>>());
             assert!(states.kept <= 2 * capacity + 61, "{} words", states.kept);
         }
         // The table finds an evicted state by its hash.
         states.steps.clear();
         for number in 0..60 {
-            assert_eq!(states.step(ids[number as usize], number, &Growing), Some(ids[number as usize + 1]));
+            assert_eq!(states.step(ids[number as usize], number), Some(ids[number as usize + 1]));
         }
-        assert_eq!(states.both(ids[3], ids[50], &Growing), (&vec![0, 1, 2], &(0..50).collect::<Vec<usize>>()));
+        let space = states.load(ids[3], ids[50]);
+        assert_eq!((space.get(ids[3]), space.get(ids[50])), (&vec![0, 1, 2], &(0..50).collect::<Vec<usize>>()));
     }
 }

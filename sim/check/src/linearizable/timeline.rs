@@ -2,10 +2,8 @@
 
 use std::cell::Cell;
 
-use super::Model;
-use super::cut::Entry;
-use super::object::Object;
-use super::partition::KeySet;
+use super::partition::{Entry, KeySet};
+use super::space::Class;
 use super::states::{StateId, States};
 
 /// The number of invocations and completions that are inspected to find the next read that an operation affects.
@@ -22,7 +20,7 @@ const STEP_COST: u64 = 8;
 /// Two circular doubly linked lists over one array of nodes: the invocations and completions of completed
 /// operations, and the invocations of pending ones. Operation `i`'s invocation is node `i` and its
 /// completion node `operations + i`; the last two nodes are the lists' heads.
-pub(crate) struct Timeline {
+pub(super) struct Timeline {
     next: Vec<u32>,
     previous: Vec<u32>,
     /// The invocation time of each operation, then the completion time of each completed one, in ns.
@@ -36,7 +34,7 @@ pub(crate) struct Timeline {
 }
 
 impl Timeline {
-    pub(crate) fn new<M: Model>(entries: &[Entry<'_, M>], completed: usize) -> Self {
+    pub(super) fn new(entries: &[Entry], completed: usize) -> Self {
         let nodes = entries.len() + completed;
         let operations = u32::try_from(entries.len()).expect("fewer than 2^31 operations");
         let mut time: Vec<u64> = entries.iter().map(|entry| entry.invoked).collect();
@@ -68,8 +66,8 @@ impl Timeline {
         }
     }
 
-    /// The work of looking ahead so far, in nodes looked at.
-    pub(crate) fn nodes_visited(&self) -> u64 {
+    /// The work of looking ahead so far, in list nodes visited.
+    pub(super) fn nodes_visited(&self) -> u64 {
         self.nodes_visited.get()
     }
 
@@ -86,17 +84,17 @@ impl Timeline {
     }
 
     /// Where the candidates start.
-    pub(crate) fn first(&self) -> u32 {
+    pub(super) fn first(&self) -> u32 {
         self.skip_completion(self.next[self.completed_head() as usize])
     }
 
     /// Where to start in `state`: at a completed operation that fits and changes nothing, if there is one.
-    pub(crate) fn first_of<O: Object>(&self, object: &O, states: &mut States<O::State>, state: StateId) -> u32 {
+    pub(super) fn first_of(&self, states: &mut States<'_>, state: StateId) -> u32 {
         let mut cursor = self.first();
         while let Some(number) = self.candidate(cursor).filter(|&number| number < self.completed) {
-            if object.is_read_only(number as usize) {
+            if states.classes[number as usize].is_read_only {
                 self.nodes_visited.set(self.nodes_visited.get() + STEP_COST);
-                if states.step(state, number, object).is_some() {
+                if states.step(state, number).is_some() {
                     return cursor;
                 }
             }
@@ -106,7 +104,7 @@ impl Timeline {
     }
 
     /// The node to look at after `invocation`, whether or not that is still linked.
-    pub(crate) fn after(&self, invocation: u32) -> u32 {
+    pub(super) fn after(&self, invocation: u32) -> u32 {
         self.skip_completion(self.next[invocation as usize])
     }
 
@@ -120,7 +118,7 @@ impl Timeline {
     }
 
     /// The operation invoked at `node` if it can be placed next.
-    pub(crate) fn candidate(&self, node: u32) -> Option<u32> {
+    pub(super) fn candidate(&self, node: u32) -> Option<u32> {
         let pending = self.completed..self.operations;
         let is_candidate = self.is_invocation(node)
             && (!pending.contains(&node) || self.time[node as usize] <= self.first_completion());
@@ -128,7 +126,7 @@ impl Timeline {
     }
 
     /// The time (ns) of the first completion still to come.
-    pub(crate) fn first_completion(&self) -> u64 {
+    pub(super) fn first_completion(&self) -> u64 {
         self.time[self.first_completion_node() as usize]
     }
 
@@ -141,64 +139,50 @@ impl Timeline {
         node
     }
 
-    /// Whether placing `placed`, which leads to `state`, makes the result of the next relevant [read](Object::observes)
-    /// impossible. A long search also tests some later reads.
-    pub(crate) fn rules_out_a_read<M: Model, O: Object>(
+    /// Whether placing `placed`, which leads to the stored `state`, makes the result of the next relevant
+    /// [read](super::object::Object::observes) impossible. A long search also tests some later reads.
+    pub(super) fn rules_out_a_read(
         &self,
         placed: u32,
-        entries: &[Entry<'_, M>],
-        object: &O,
-        state: &O::State,
+        entries: &[Entry],
+        states: &States<'_>,
+        state: StateId,
         is_long: bool,
     ) -> bool {
-        let by = &entries[placed as usize];
-        let is_hidden = |node: u32| {
-            let number = node - self.operations;
-            let others = self.until(self.time[node as usize]).filter(|&other| other != placed && other != number);
-            let others = others.map(|other| other as usize).filter(|&other| entries[other].keys.intersects(by.keys));
-            !object.may_return(state, placed as usize, number as usize, others)
+        let is_ruled_out = |node: u32| {
+            let read = node - self.operations;
+            let others = self.others(entries, placed, read, self.time[node as usize]);
+            !states.space.may_return(state, placed as usize, read as usize, others)
         };
-        let observers =
-            |look_ahead| self.next_completions(placed, entries, object, move |read| object.observes(read), look_ahead);
-        observers(LOOK_AHEAD).next().is_some_and(is_hidden)
-            || is_long && observers(LONG_LOOK_AHEAD).skip(1).any(is_hidden)
+        let reads = |look_ahead| self.next_completions(placed, entries, states, |class| class.observes, look_ahead);
+        reads(LOOK_AHEAD).next().is_some_and(is_ruled_out)
+            || is_long && reads(LONG_LOOK_AHEAD).skip(1).any(is_ruled_out)
     }
 
-    /// Whether the state change by the pending operation `placed` can affect a later operation.
-    pub(crate) fn matters<M: Model, O: Object>(
+    /// Whether the step between two stored states by the pending operation `placed` can affect a later operation.
+    pub(super) fn matters(
         &self,
         placed: u32,
-        entries: &[Entry<'_, M>],
-        object: &O,
-        before: &O::State,
-        after: &O::State,
+        entries: &[Entry],
+        states: &States<'_>,
+        before: StateId,
+        after: StateId,
     ) -> bool {
-        let by = &entries[placed as usize];
-        let until = match self.next_completions(placed, entries, object, |read| object.is_read(read), LOOK_AHEAD).next()
-        {
+        let until = match self.next_completions(placed, entries, states, |class| class.is_read, LOOK_AHEAD).next() {
             Some(read) => self.time[read as usize],
             // No read follows within the lookahead.
             None if self.chain(self.completed_head()).nth(LOOK_AHEAD).is_none() => u64::MAX,
             None => return true,
         };
-        let others = self.until(until).filter(|&other| other != placed);
-        let others = others.map(|other| other as usize).filter(|&other| entries[other].keys.intersects(by.keys));
-        object.matters(before, placed as usize, after, others)
+        states.space.matters(before, placed as usize, after, self.others(entries, placed, placed, until))
     }
 
     /// Whether a completed operation could come here in place of `pending`, with the same effect.
-    pub(crate) fn completed_twin<O: Object>(
-        &self,
-        pending: u32,
-        object: &O,
-        states: &mut States<O::State>,
-        state: StateId,
-        to: StateId,
-    ) -> bool {
+    pub(super) fn completed_twin(&self, pending: u32, states: &mut States<'_>, state: StateId, to: StateId) -> bool {
         let mut cursor = self.first();
         while let Some(number) = self.candidate(cursor).filter(|&number| number < self.completed) {
-            if object.have_equal_effects(number as usize, pending as usize)
-                && states.step(state, number, object) == Some(to)
+            if states.space.have_equal_effects(number as usize, pending as usize)
+                && states.step(state, number) == Some(to)
             {
                 return true;
             }
@@ -208,38 +192,36 @@ impl Timeline {
     }
 
     /// The completions of the next matching operations that `by` affects, within a bounded lookahead.
-    fn next_completions<'a, M: Model>(
+    fn next_completions<'a>(
         &'a self,
         by: u32,
-        entries: &'a [Entry<'_, M>],
-        object: &'a impl Object,
-        is_such: impl Fn(usize) -> bool,
+        entries: &'a [Entry],
+        states: &'a States<'_>,
+        is_such: impl Fn(Class) -> bool,
         look_ahead: usize,
     ) -> impl Iterator<Item = u32> {
         let by = by as usize;
         let is_next = move |other: usize| {
             other != by
-                && is_such(other)
+                && is_such(states.classes[other])
                 && entries[other].keys.intersects(entries[by].keys)
-                && object.affects(by, other)
+                && states.space.affects(by, other)
         };
         let is_concerned = move |node: &u32| !self.is_invocation(*node) && is_next((*node - self.operations) as usize);
         self.chain(self.completed_head()).take(look_ahead).filter(is_concerned)
     }
 
-    /// The operations that are invoked until then, the completed ones first.
-    fn until(&self, time: u64) -> impl Iterator<Item = u32> + Clone + '_ {
-        let until = move |head: u32| self.chain(head).take_while(move |&node| self.time[node as usize] <= time);
-        until(self.completed_head()).chain(until(self.pending_head())).filter(|&node| self.is_invocation(node))
+    fn others<'a>(&'a self, entries: &'a [Entry], placed: u32, read: u32, until: u64) -> Others<'a> {
+        let (head, keys) = (self.completed_head(), entries[placed as usize].keys);
+        Others { timeline: self, entries, skipped: [placed, read], keys, until, head, node: self.next[head as usize] }
     }
 
     /// The conflict of a dead end in `state`: the keys of the operation that must come next, and of its possible
     /// predecessors. `conflict` comes from the failed alternatives.
-    pub(crate) fn conflict<M: Model, O: Object>(
+    pub(super) fn conflict(
         &self,
-        entries: &[Entry<'_, M>],
-        object: &O,
-        states: &mut States<O::State>,
+        entries: &[Entry],
+        states: &mut States<'_>,
         state: StateId,
         mut conflict: KeySet,
         has_multi_key: bool,
@@ -258,10 +240,10 @@ impl Timeline {
                 let entry = &entries[number as usize];
                 let is_next = entry.index == next.index;
                 if entry.keys.is_multi_key() && (is_next || entry.keys.intersects(conflict)) {
-                    let is_read = object.is_read(number as usize);
-                    let conflicting_keys = match (is_read, entry.ret) {
-                        (true, Some(_)) if states.step(state, number, object).is_none() => {
-                            object.conflicting_keys(states.get(state, object), number as usize).and(entry.keys)
+                    let is_read = states.classes[number as usize].is_read;
+                    let conflicting_keys = match (is_read, entry.at) {
+                        (true, Some(_)) if states.step(state, number).is_none() => {
+                            states.load(state, state).conflicting_keys(state, number as usize).and(entry.keys)
                         }
                         // The conflict already includes the result of this alternative.
                         (true, _) => conflict,
@@ -291,7 +273,7 @@ impl Timeline {
     }
 
     /// Takes operation `number` out.
-    pub(crate) fn lift(&mut self, number: u32) {
+    pub(super) fn lift(&mut self, number: u32) {
         self.unlink(number);
         if number < self.completed {
             self.unlink(self.operations + number);
@@ -299,7 +281,7 @@ impl Timeline {
     }
 
     /// Links operation `number` again. Calls must come in the reverse order of `lift`.
-    pub(crate) fn unlift(&mut self, number: u32) {
+    pub(super) fn unlift(&mut self, number: u32) {
         if number < self.completed {
             self.relink(self.operations + number);
         }
@@ -316,5 +298,43 @@ impl Timeline {
         let (previous, next) = (self.previous[node as usize], self.next[node as usize]);
         self.next[previous as usize] = node;
         self.previous[next as usize] = node;
+    }
+}
+
+/// The numbers of the unplaced operations that are invoked up to some time and share a key with the operation being
+/// placed: the completed ones, then the pending ones.
+#[derive(Clone)]
+pub(super) struct Others<'a> {
+    timeline: &'a Timeline,
+    entries: &'a [Entry],
+    skipped: [u32; 2],
+    keys: KeySet,
+    until: u64,
+    /// The head of the current list; higher after the last list.
+    head: u32,
+    node: u32,
+}
+
+impl Iterator for Others<'_> {
+    type Item = usize;
+
+    #[inline]
+    fn next(&mut self) -> Option<usize> {
+        let Timeline { next, time, operations, nodes_visited, .. } = self.timeline;
+        while (self.head as usize) < next.len() {
+            let node = self.node;
+            nodes_visited.set(nodes_visited.get() + 1);
+            if node == self.head || time[node as usize] > self.until {
+                self.head += 1;
+                self.node = next.get(self.head as usize).copied().unwrap_or_default();
+                continue;
+            }
+            self.node = next[node as usize];
+            let is_other = node < *operations && node != self.skipped[0] && node != self.skipped[1];
+            if is_other && self.entries[node as usize].keys.intersects(self.keys) {
+                return Some(node as usize);
+            }
+        }
+        None
     }
 }

@@ -1,13 +1,13 @@
 //! Many objects of one kind, each under a key of its own.
 
-use std::collections::BTreeSet;
 use std::marker::PhantomData;
 
 use serde::{Deserialize, Serialize};
 
-use crate::linearizable::cut::Entry;
-use crate::linearizable::search::{Conclusion, Task};
+use crate::linearizable::object::{Call, Task};
+use crate::linearizable::search::Conclusion;
 use crate::linearizable::{Hints, Keys, Model};
+use crate::sort;
 
 /// Independent objects of the model `M`, one for each key: a lock for each name, a queue for each topic. Each is
 /// checked alone. The state of `M` must hold its whole object: use [`KvMap`](super::KvMap) here, not [`Kv`](super::Kv).
@@ -56,17 +56,18 @@ impl<M: Model> Model for Keyed<M> {
 
 /// The search of the single object of a part.
 fn search<M: Model>(task: &Task<'_, Keyed<M>>) -> (u64, Conclusion) {
-    let entries: Vec<Entry<'_, M>> = task.entries.iter().map(unkeyed).collect();
-    let key = |entry: &Entry<'_, M>| match M::keys(entry.op, entry.ret) {
+    let calls: Vec<Call<'_, M>> = task.calls.iter().map(unkeyed).collect();
+    let key = |call: &Call<'_, M>| match M::keys(call.op, call.ret) {
         Keys::One(key) => Some(key),
         _ => None,
     };
-    let keys: BTreeSet<M::Key> = entries.iter().filter_map(key).collect();
-    let keys: Vec<M::Key> = keys.into_iter().collect();
-    (M::HINTS.search)(&Task { keys: &keys, entries: &entries, budget: task.budget })
+    let mut keys: Vec<M::Key> = calls.iter().filter_map(key).collect();
+    sort::ascending(&mut keys);
+    keys.dedup();
+    (M::HINTS.search)(&Task { keys: &keys, calls: &calls, entries: task.entries, budget: task.budget })
 }
 
-fn unkeyed<'a, M: Model>(entry: &Entry<'a, Keyed<M>>) -> Entry<'a, M> {
-    let &Entry { index, op, ret, invoked, at, keys } = entry;
-    Entry { index, op: &op.op, ret, invoked, at, keys }
+fn unkeyed<'a, M: Model>(call: &Call<'a, Keyed<M>>) -> Call<'a, M> {
+    let &Call { op, ret, invoked, at } = call;
+    Call { op: &op.op, ret, invoked, at }
 }

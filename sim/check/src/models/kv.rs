@@ -5,7 +5,8 @@ use serde::{Deserialize, Serialize};
 use super::map_state::MapState;
 use super::texts::{TextOp, Texts};
 use super::wrong_type;
-use crate::linearizable::search::search;
+use crate::linearizable::object::Task;
+use crate::linearizable::search::Conclusion;
 use crate::linearizable::{Hints, Keys, Model};
 
 /// A map from strings to strings; a key that was never written holds the empty string.
@@ -60,10 +61,7 @@ impl Model for Kv {
     type State = String;
     type Key = String;
     const NAME: &'static str = "kv";
-    const HINTS: Hints<Kv> = Hints {
-        search: |task| search(task, &Texts::new(task, Some(""), act)),
-        ..Hints::NONE.precondition(precondition)
-    };
+    const HINTS: Hints<Kv> = Hints { search, ..Hints::NONE.precondition(precondition) };
 
     fn keys(op: &KvOp, _: Option<&KvRet>) -> Keys<String> {
         Keys::One(op.key().to_owned())
@@ -100,6 +98,14 @@ impl Model for Kv {
     }
 }
 
+fn search(task: &Task<'_, Kv>) -> (u64, Conclusion) {
+    task.search(&Texts::new(task, Some(""), act))
+}
+
+fn search_map(task: &Task<'_, KvMap>) -> (u64, Conclusion) {
+    task.search(&Texts::new(task, Some(""), act))
+}
+
 fn precondition(op: &KvOp, ret: &KvRet) -> Option<String> {
     match ret {
         KvRet::Value(value) => Some(format!("{} must be {value:?}", op.key())),
@@ -125,11 +131,8 @@ impl Model for KvMap {
     type State = MapState;
     type Key = String;
     const NAME: &'static str = "kv-map";
-    const HINTS: Hints<KvMap> = Hints {
-        is_partitioned: false,
-        search: |task| search(task, &Texts::new(task, Some(""), act)),
-        ..Hints::NONE.precondition(precondition)
-    };
+    const HINTS: Hints<KvMap> =
+        Hints { is_partitioned: false, search: search_map, ..Hints::NONE.precondition(precondition) };
 
     fn keys(op: &KvOp, ret: Option<&KvRet>) -> Keys<String> {
         Kv::keys(op, ret)

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::wrong_type;
-use crate::linearizable::cut::Entry;
 use crate::linearizable::hints::with_lookahead;
 use crate::linearizable::memo::BitSet;
-use crate::linearizable::object::Object;
-use crate::linearizable::search::{Conclusion, Task, search};
+use crate::linearizable::object::{Call, Object, Task};
+use crate::linearizable::search::Conclusion;
 use crate::linearizable::{Hints, Keys, Lookahead, Model};
+use crate::sort;
 
 /// A list of integers, initially empty.
 ///
@@ -56,7 +56,7 @@ impl Model for List {
     type Key = &'static str;
     const NAME: &'static str = "list";
     const KEY: &'static str = "the";
-    const HINTS: Hints<List> = Hints { search: list, ..Hints::NONE.precondition(precondition) };
+    const HINTS: Hints<List> = Hints { search, ..Hints::NONE.precondition(precondition) };
 
     fn keys(_: &ListOp, _: Option<&ListRet>) -> Keys<&'static str> {
         Keys::One("list")
@@ -105,9 +105,9 @@ impl Model for List {
     }
 }
 
-fn list(task: &Task<'_, List>) -> (u64, Conclusion) {
-    match ListObject::new(task.entries) {
-        Some(tracked) => search(task, &tracked),
+fn search(task: &Task<'_, List>) -> (u64, Conclusion) {
+    match ListObject::new(task.calls) {
+        Some(tracked) => task.search(&tracked),
         None => with_lookahead(task),
     }
 }
@@ -164,10 +164,10 @@ struct ListObject {
 
 impl ListObject {
     /// None if some value was added twice.
-    fn new(entries: &[Entry<'_, List>]) -> Option<Self> {
+    fn new(calls: &[Call<'_, List>]) -> Option<Self> {
         let mut added: BTreeMap<i64, Added> = BTreeMap::new();
-        for (number, entry) in entries.iter().enumerate() {
-            if let ListOp::Append { value } | ListOp::Insert { value, .. } = entry.op
+        for (number, call) in calls.iter().enumerate() {
+            if let ListOp::Append { value } | ListOp::Insert { value, .. } = call.op
                 && added.insert(*value, number as u32).is_some()
             {
                 return None;
@@ -175,12 +175,12 @@ impl ListObject {
         }
         // The completed operations, in order of completion.
         let mut order: Vec<(u64, usize)> =
-            entries.iter().enumerate().filter_map(|(number, entry)| Some((entry.at?, number))).collect();
-        order.sort_unstable();
-        let (mut found_by, mut after) = (vec![Vec::new(); entries.len()], vec![Vec::new(); entries.len()]);
+            calls.iter().enumerate().filter_map(|(number, call)| Some((call.at?, number))).collect();
+        sort::ascending(&mut order);
+        let (mut found_by, mut after) = (vec![Vec::new(); calls.len()], vec![Vec::new(); calls.len()]);
         let mut is_impossible = false;
         for &(_, number) in order.iter().rev() {
-            let found: &[i64] = match entries[number].ret {
+            let found: &[i64] = match calls[number].ret {
                 Some(ListRet::Values(values)) => values,
                 Some(ListRet::Popped(Some(value))) => std::slice::from_ref(value),
                 _ => continue,
@@ -192,7 +192,7 @@ impl ListObject {
                     continue;
                 };
                 found_by[adds as usize].push(number as u32);
-                if let ListOp::Append { .. } = entries[adds as usize].op {
+                if let ListOp::Append { .. } = calls[adds as usize].op {
                     let after: &mut Vec<u32> = &mut after[adds as usize];
                     after.extend(appended.filter(|before| after.last() != Some(before)));
                     appended = Some(adds);
@@ -202,17 +202,17 @@ impl ListObject {
         for &adds in added.values() {
             let Some(&first) = found_by[adds as usize].last() else { continue };
             // A read that lacks the value and precedes an observation of the value also precedes its addition.
-            let from = order.partition_point(|(at, _)| *at < entries[adds as usize].invoked);
-            let until = order.partition_point(|(at, _)| *at < entries[first as usize].invoked);
+            let from = order.partition_point(|(at, _)| *at < calls[adds as usize].invoked);
+            let until = order.partition_point(|(at, _)| *at < calls[first as usize].invoked);
             let reads = order[from..until.max(from)].iter().map(|(_, number)| *number as u32);
-            after[adds as usize].extend(reads.filter(|&number| *entries[number as usize].op == ListOp::Read));
+            after[adds as usize].extend(reads.filter(|&number| *calls[number as usize].op == ListOp::Read));
         }
         let name = |value: &i64| match added.get(value) {
             Some(&adds) if found_by[adds as usize].is_empty() => UNOBSERVED,
             Some(&adds) => adds,
             None => NEVER_ADDED,
         };
-        let step = |entry: &Entry<'_, List>| match (entry.op, entry.ret) {
+        let step = |call: &Call<'_, List>| match (call.op, call.ret) {
             (ListOp::Append { value }, _) => Step::Append(name(value)),
             (ListOp::Insert { at, value }, _) => Step::Insert(*at, name(value)),
             (ListOp::Read, Some(ListRet::Values(values))) => Step::Read(Some(values.iter().map(name).collect())),
@@ -220,7 +220,7 @@ impl ListObject {
             (ListOp::Read, _) => Step::Read(None),
             (ListOp::Pop, _) => Step::Pop(None),
         };
-        let steps = entries.iter().map(step).collect();
+        let steps = calls.iter().map(step).collect();
         Some(ListObject { steps, found_by, after, is_impossible })
     }
 

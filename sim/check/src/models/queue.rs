@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, VecDeque};
 use serde::{Deserialize, Serialize};
 
 use super::wrong_type;
-use crate::linearizable::cut::Entry;
 use crate::linearizable::memo::BitSet;
-use crate::linearizable::object::{Object, Plain};
-use crate::linearizable::search::search;
+use crate::linearizable::object::{Call, Object, Plain, Task};
+use crate::linearizable::search::Conclusion;
 use crate::linearizable::{Hints, Keys, Model};
+use crate::sort;
 
 /// A first-in-first-out queue of integers, initially empty.
 ///
@@ -45,10 +45,7 @@ impl Model for Queue {
     type Key = &'static str;
     const NAME: &'static str = "queue";
     const KEY: &'static str = "the";
-    const HINTS: Hints<Queue> = Hints {
-        search: |task| search(task, &QueueObject::new(task.entries)),
-        ..Hints::NONE.precondition(precondition)
-    };
+    const HINTS: Hints<Queue> = Hints { search, ..Hints::NONE.precondition(precondition) };
 
     fn keys(_: &QueueOp, _: Option<&QueueRet>) -> Keys<&'static str> {
         Keys::One("queue")
@@ -88,6 +85,10 @@ impl Model for Queue {
     }
 }
 
+fn search(task: &Task<'_, Queue>) -> (u64, Conclusion) {
+    task.search(&QueueObject::new(task.calls))
+}
+
 fn precondition(_: &QueueOp, ret: &QueueRet) -> Option<String> {
     match ret {
         QueueRet::Done => None,
@@ -101,7 +102,7 @@ fn precondition(_: &QueueOp, ret: &QueueRet) -> Option<String> {
 /// Values that were never dequeued are interchangeable. If the other values are unique, the order of the dequeues gives
 /// the order of the enqueues.
 struct QueueObject<'a> {
-    entries: &'a [Entry<'a, Queue>],
+    calls: &'a [Call<'a, Queue>],
     /// The required predecessors of each enqueue whose value was dequeued.
     after: BTreeMap<usize, Vec<u32>>,
     /// The required predecessors of a value that stays in the queue: the enqueues of all dequeued values, and the
@@ -115,16 +116,16 @@ struct QueueObject<'a> {
 }
 
 impl<'a> QueueObject<'a> {
-    fn new(entries: &'a [Entry<'a, Queue>]) -> Self {
+    fn new(calls: &'a [Call<'a, Queue>]) -> Self {
         let (mut enqueues, mut dequeues, mut pending) = (BTreeMap::<i64, Vec<usize>>::new(), Vec::new(), Vec::new());
-        for (number, entry) in entries.iter().enumerate() {
-            match (entry.op, entry.ret, entry.at) {
+        for (number, call) in calls.iter().enumerate() {
+            match (call.op, call.ret, call.at) {
                 (QueueOp::Enqueue { value }, ..) => enqueues.entry(*value).or_default().push(number),
                 (QueueOp::Dequeue, Some(QueueRet::Value(value)), Some(at)) => dequeues.push((at, number, *value)),
                 (QueueOp::Dequeue, ..) => pending.push(number as u32),
             }
         }
-        dequeues.sort_unstable();
+        sort::ascending(&mut dequeues);
         let mut dequeued: BTreeMap<i64, usize> = BTreeMap::new();
         for value in dequeues.iter().filter_map(|(.., value)| *value) {
             *dequeued.entry(value).or_default() += 1;
@@ -133,7 +134,7 @@ impl<'a> QueueObject<'a> {
         let is_impossible = dequeued.iter().any(|(value, &count)| times(value) < count);
         let is_unique = !is_impossible && dequeued.keys().all(|value| times(value) == 1);
         let (after, before_staying) = (BTreeMap::new(), Vec::new());
-        let mut object = QueueObject { entries, after, before_staying, pending, is_unique, is_impossible };
+        let mut object = QueueObject { calls, after, before_staying, pending, is_unique, is_impossible };
         if is_unique {
             let enqueue = |value: i64| enqueues[&value][0];
             let stays = |value: &i64| !dequeued.contains_key(value);
@@ -149,7 +150,7 @@ impl<'a> QueueObject<'a> {
         enqueue: impl Fn(i64) -> usize,
         stays: impl Fn(&i64) -> bool,
     ) {
-        let entries = self.entries;
+        let calls = self.calls;
         // A dequeue that found the queue empty has no enqueue, and is itself the predecessor.
         let guard = |&(_, number, value): &(u64, usize, Option<i64>)| value.map_or(number, &enqueue) as u32;
         self.before_staying = dequeues.iter().map(guard).collect();
@@ -158,28 +159,28 @@ impl<'a> QueueObject<'a> {
 
         let mut occupancy: Vec<(u64, u64)> = dequeues
             .iter()
-            .filter_map(|&(_, number, value)| Some((entries[enqueue(value?)].at?, entries[number].invoked)))
+            .filter_map(|&(_, number, value)| Some((calls[enqueue(value?)].at?, calls[number].invoked)))
             .collect();
         if self.pending.is_empty() {
-            let stays = |entry: &&Entry<'_, Queue>| matches!(entry.op, QueueOp::Enqueue { value } if stays(value));
-            occupancy.extend(entries.iter().filter(stays).filter_map(|entry| Some((entry.at?, u64::MAX))));
+            let stays = |call: &&Call<'_, Queue>| matches!(call.op, QueueOp::Enqueue { value } if stays(value));
+            occupancy.extend(calls.iter().filter(stays).filter_map(|call| Some((call.at?, u64::MAX))));
         }
         let occupancy = Occupancy::new(occupancy);
         self.is_impossible = dequeues.iter().any(|&(at, number, value)| match value {
-            Some(value) => occupancy.stays_longest(entries[enqueue(value)].invoked) > at,
-            None => occupancy.filled_until(entries[number].invoked) > at,
+            Some(value) => occupancy.stays_longest(calls[enqueue(value)].invoked) > at,
+            None => occupancy.filled_until(calls[number].invoked) > at,
         });
 
         for &(_, number, value) in dequeues {
             let Some(value) = value else { continue };
-            let invoked = entries[number].invoked;
+            let invoked = calls[number].invoked;
             let earlier = dequeues.partition_point(|(at, ..)| *at < invoked);
             // Earlier predecessors follow by transitivity.
             let latest = dequeues[..earlier]
                 .iter()
                 .rev()
                 .take(PREDECESSOR_WINDOW)
-                .map(|(_, other, _)| entries[*other].invoked)
+                .map(|(_, other, _)| calls[*other].invoked)
                 .max();
             let first = dequeues[..earlier].partition_point(|(at, ..)| Some(*at) < latest);
             let mut after = self.before_staying[first..earlier].to_vec();
@@ -206,7 +207,7 @@ struct Occupancy {
 
 impl Occupancy {
     fn new(mut values: Vec<(u64, u64)>) -> Self {
-        values.sort_unstable();
+        sort::ascending(&mut values);
         let mut longest: Vec<(u64, u64)> = Vec::new();
         let mut filled: Vec<(u64, u64)> = Vec::new();
         for (from, to) in values {
@@ -245,7 +246,7 @@ impl Object for QueueObject<'_> {
     }
 
     fn step(&self, state: &Self::State, number: usize) -> Option<Self::State> {
-        let Entry { op, ret, .. } = &self.entries[number];
+        let Call { op, ret, .. } = &self.calls[number];
         match (op, ret) {
             (QueueOp::Enqueue { value }, _) => {
                 let is_seen = !self.is_unique || self.after.contains_key(&number);
@@ -261,7 +262,7 @@ impl Object for QueueObject<'_> {
     }
 
     fn is_read_only(&self, number: usize) -> bool {
-        Plain(self.entries).is_read_only(number)
+        Plain(self.calls).is_read_only(number)
     }
 
     fn is_read(&self, _: usize) -> bool {
@@ -270,18 +271,18 @@ impl Object for QueueObject<'_> {
 
     fn have_equal_effects(&self, one: usize, other: usize) -> bool {
         let is_staying = |number| self.is_unique && !self.after.contains_key(&number);
-        match (self.entries[one].op, self.entries[other].op) {
+        match (self.calls[one].op, self.calls[other].op) {
             (QueueOp::Enqueue { .. }, QueueOp::Enqueue { .. }) if is_staying(one) && is_staying(other) => true,
             (one, other) => one == other,
         }
     }
 
     fn are_equal(&self, one: usize, other: usize) -> bool {
-        self.have_equal_effects(one, other) && self.entries[one].ret == self.entries[other].ret
+        self.have_equal_effects(one, other) && self.calls[one].ret == self.calls[other].ret
     }
 
     fn may_follow(&self, _: &Self::State, number: usize, to: &Self::State, placed: &BitSet) -> bool {
-        if !self.is_unique || *self.entries[number].op == QueueOp::Dequeue {
+        if !self.is_unique || *self.calls[number].op == QueueOp::Dequeue {
             return true;
         }
         let is_placed = |number: &u32| placed.contains(*number);

@@ -5,7 +5,8 @@ use serde::{Deserialize, Serialize};
 use super::map_state::MapState;
 use super::texts::{TextOp, Texts};
 use super::wrong_type;
-use crate::linearizable::search::search;
+use crate::linearizable::object::Task;
+use crate::linearizable::search::Conclusion;
 use crate::linearizable::{Hints, Keys, Model};
 
 /// An ordered map from strings to strings, initially empty.
@@ -100,11 +101,7 @@ impl Model for Store {
     type State = MapState;
     type Key = String;
     const NAME: &'static str = "store";
-    const HINTS: Hints<Store> = Hints {
-        project,
-        search: |task| search(task, &Texts::new(task, None, act)),
-        ..Hints::NONE.precondition(precondition)
-    };
+    const HINTS: Hints<Store> = Hints { project, search, ..Hints::NONE.precondition(precondition) };
 
     fn keys(op: &StoreOp, ret: Option<&StoreRet>) -> Keys<String> {
         match (op, ret) {
@@ -175,6 +172,10 @@ impl Model for Store {
         let fails = matches!(ret, Some(StoreRet::Swapped(false) | StoreRet::Deleted(false)));
         fails || matches!(op, StoreOp::Get { .. } | StoreOp::Scan { .. })
     }
+}
+
+fn search(task: &Task<'_, Store>) -> (u64, Conclusion) {
+    task.search(&Texts::new(task, None, act))
 }
 
 fn precondition(op: &StoreOp, ret: &StoreRet) -> Option<String> {
@@ -251,7 +252,6 @@ fn shown(value: Option<&str>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::linearizable::partition::partition;
     use crate::linearizable::{Operation, Outcome, Verdict, check};
 
     fn text(text: &str) -> String {
@@ -357,22 +357,6 @@ mod tests {
         // If only one key is wrong the violation names only that key.
         let stale = [&torn[..2], &[ok(scan("a", "c", 9), 110, 120, pairs([("b", "1")]))]].concat();
         assert_eq!(illegal(&stale).as_deref(), Some("key a"));
-    }
-
-    #[test]
-    fn only_scans_connect_keys_and_only_as_far_as_they_saw() {
-        let parts = |scan: StoreOp, ret| {
-            let keys = ["a", "b", "c"].map(|key| ok(put(key, "1"), 0, 10, StoreRet::Done));
-            let parts = partition::<Store>(&[&keys[..], &[ok(scan, 20, 30, ret)]].concat());
-            parts.iter().map(|part| (part.keys.join(" "), part.members.len())).collect::<Vec<_>>()
-        };
-        let is = |parts: Vec<(String, usize)>, expected: &[(&str, usize)]| {
-            assert_eq!(parts.iter().map(|(keys, members)| (&**keys, *members)).collect::<Vec<_>>(), expected);
-        };
-        is(parts(scan("a", "c", 9), pairs([("a", "1"), ("b", "1")])), &[("c", 1), ("a b", 3)]);
-        is(parts(scan("a", "z", 1), pairs([("a", "1")])), &[("b", 1), ("c", 1), ("a", 2)]);
-        is(parts(scan("b", "z", 9), pairs([("b", "1"), ("c", "1")])), &[("a", 1), ("b c", 3)]);
-        is(parts(scan("a", "a", 9), pairs([])), &[("b", 1), ("c", 1), ("a", 2)]);
     }
 
     #[test]

@@ -218,6 +218,6 @@ pub fn check_named(history: &[Transaction], name: &dyn Fn(u32) -> String, budget
     let mut found = index.anomalies.clone();
     found.extend(cycles::find(&index, &graph, budget));
     // The sort is stable, so anomalies of equal rank stay in order of discovery.
-    found.sort_by_key(explain::Found::rank);
+    crate::sort::by_key(&mut found, explain::Found::rank);
     Report { anomalies: found.into_iter().map(|found| found.explain(&index, name)).collect() }
 }

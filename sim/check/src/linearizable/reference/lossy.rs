@@ -1,9 +1,9 @@
 //! The checker on families of histories: hints change no verdict, and lead to a verdict within the budget.
 
 use super::super::cut::cut;
-use super::super::object::Plain;
 use super::super::partition::partition;
-use super::super::search::{Conclusion, Task, search};
+use super::super::search::Conclusion;
+use super::super::typed::{DynHistory, Pruning, Typed};
 use super::super::{Model, Operation, Verdict, check};
 
 use super::families::{Family, MODELS, Visit, visit};
@@ -17,11 +17,11 @@ struct Compare {
 
 impl Visit for Compare {
     fn visit<M: Model>(&mut self, history: &[Operation<M::Op, M::Ret>], is_true: bool) {
-        for part in partition::<M>(history) {
-            let entries = cut::<M>(history, &part, u64::MAX);
-            let task = Task { keys: &part.keys, entries: &entries, budget: 10_000 };
-            let (_, conclusion) = (M::HINTS.search)(&task);
-            let (_, plain) = search(&task, &Plain(&entries));
+        let typed = Typed::<M>::new(history);
+        for part in partition(&typed) {
+            let entries = cut(&part, u64::MAX);
+            let (_, conclusion) = typed.search(&part.keys, &entries, 10_000, Pruning::Hints);
+            let (_, plain) = typed.search(&part.keys, &entries, 10_000, Pruning::General);
             let verdict = match (conclusion, plain) {
                 (Conclusion::Linearizable, Conclusion::Linearizable) => 0,
                 (Conclusion::Illegal(_), Conclusion::Illegal(_)) => 1,

@@ -115,21 +115,26 @@ fn verify<M: Object>(history: &History<M>, violation: &Violation) -> Result<(), 
     prop_assert!(violation.at == 0 || is_linearizable::<M>(history, violation.at - 1));
 
     // `prefix` is a legal order of operations of the part, and `unplaced` has the rest.
-    let parts = partition::partition::<M>(history);
+    let mut typed = Typed::<M>::new(history);
+    let parts = partition::partition(&typed);
     let first = violation.unplaced[0].index;
-    let of = |part: &Part<M::Key>, index| part.members.iter().any(|member| member.index == index);
+    let of = |part: &Part, index| part.entries.iter().any(|entry| entry.index == index);
     let part = parts.iter().find(|part| of(part, first)).expect("it is in some part");
     let whole = verify_order::<M>(history, violation, |i| of(part, i));
     // A violation of a single key may refer to the projection onto that key.
-    let keys = projected::project::<M>(history, part).into_iter().flatten();
-    let Some(key) = keys.into_iter().find(|key| partition::name::<M>(&key.part.keys) == violation.part) else {
+    let keys = projected::project(&mut typed, part);
+    let Some(key) = keys.into_iter().find(|key| partition::name(&typed, &key.keys) == violation.part) else {
         return whole;
     };
     let mut said = history.clone();
-    for (operation, &i) in key.operations.iter().zip(&key.indexes) {
-        said[i] = operation.clone();
+    for entry in &key.entries {
+        let call = typed.call(entry);
+        said[entry.index].op = call.op.clone();
+        if let (Some(at), Some(ret)) = (call.at, call.ret) {
+            said[entry.index].outcome = Outcome::Ok { at, ret: ret.clone() };
+        }
     }
-    whole.or_else(|_| verify_order::<M>(&said, violation, |i| key.indexes.contains(&i)))
+    whole.or_else(|_| verify_order::<M>(&said, violation, |i| of(&key, i)))
 }
 
 /// Verifies the order that a violation reports.

@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use crate::linearizable::memo::BitSet;
+use crate::sort;
 
 /// A value, represented by its length and the range of the observed values that begin with it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -91,10 +92,10 @@ impl<'a> KeyAnalysis<'a> {
 
     /// Sorts the collected texts. [Values](Value) are available only afterwards.
     pub(super) fn sort(&mut self) {
-        self.seen.sort();
+        sort::ascending(&mut self.seen);
         self.seen.dedup();
         self.by = vec![Vec::new(); self.seen.len()];
-        self.written.sort_by_key(|written| written.text);
+        sort::by_key(&mut self.written, |written| written.text);
         self.written.dedup_by(|next, first| {
             let is_same = next.text == first.text;
             if is_same {

@@ -12,11 +12,9 @@ mod analysis;
 
 use std::ops::Range;
 
-use crate::linearizable::cut::Entry;
 use crate::linearizable::memo::BitSet;
-use crate::linearizable::object::Object;
+use crate::linearizable::object::{Call, Object, Task};
 use crate::linearizable::partition::KeySet;
-use crate::linearizable::search::Task;
 use crate::linearizable::{Keys, Model};
 use analysis::{ABSENT, KeyAnalysis, Text, Value};
 
@@ -76,7 +74,7 @@ fn collect_texts<'a, M: Model<Key = String>>(
 ) -> Vec<KeyAnalysis<'a>> {
     let mut keys: Vec<KeyAnalysis<'a>> = task.keys.iter().map(|_| KeyAnalysis::default()).collect();
     for (number, (range, act)) in acts.iter().enumerate() {
-        let invoked = task.entries[number].invoked;
+        let invoked = task.calls[number].invoked;
         if let TextOp::Scan(pairs) = act {
             for (key, value) in pairs.unwrap_or_default() {
                 if let Ok(place) = task.keys.binary_search(key) {
@@ -112,20 +110,19 @@ impl<'a> Texts<'a> {
         act: fn(&'a M::Op, Option<&'a M::Ret>) -> TextOp<'a>,
     ) -> Self {
         let place = |key: &str| task.keys.partition_point(|other| **other < *key);
-        let range = |entry: &Entry<'a, M>| match M::keys(entry.op, entry.ret) {
+        let range = |call: &Call<'a, M>| match M::keys(call.op, call.ret) {
             Keys::One(key) => place(&key)..place(&key) + 1,
             Keys::Range { from, to } => place(&from)..place(&to).max(place(&from)),
             Keys::All => 0..task.keys.len(),
         };
-        let act = |entry: &Entry<'a, M>| match act(entry.op, entry.ret) {
+        let act = |call: &Call<'a, M>| match act(call.op, call.ret) {
             // Nothing ever wrote such a key.
             TextOp::Scan(Some(pairs)) if pairs.iter().any(|(key, _)| task.keys.binary_search(key).is_err()) => {
                 TextOp::Impossible
             }
             act => act,
         };
-        let acts: Vec<(Range<usize>, TextOp<'a>)> =
-            task.entries.iter().map(|entry| (range(entry), act(entry))).collect();
+        let acts: Vec<(Range<usize>, TextOp<'a>)> = task.calls.iter().map(|call| (range(call), act(call))).collect();
         let mut keys = collect_texts(task, &acts);
 
         let found = |(range, act): &(Range<usize>, TextOp<'a>)| -> Vec<Value> {
@@ -148,7 +145,7 @@ impl<'a> Texts<'a> {
             }
         }
         let mut produced: Vec<Option<Produced>> = vec![None; acts.len()];
-        let at = |number: u32| task.entries[number as usize].at.unwrap_or(u64::MAX);
+        let at = |number: u32| task.calls[number as usize].at.unwrap_or(u64::MAX);
         for key in &mut keys {
             key.infer_writers(at, |number, value| {
                 let produced = &mut produced[number as usize];
