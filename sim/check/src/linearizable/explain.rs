@@ -234,7 +234,7 @@ fn narrate(data: &Explanation) -> String {
         let from = Stamp(step.invoked_ns);
         match step.ended_ns {
             Some(at) => format!("{client} {input}{output}  [{from} .. {}]", Stamp(at)),
-            None => format!("{client} {input}  [{from} .. open, assumed to have taken effect]"),
+            None => format!("{client} {input}  [{from} .. pending, assumed to have taken effect]"),
         }
     };
     let Explanation { model, part, placed, unplaced, .. } = data;
@@ -249,8 +249,8 @@ fn narrate(data: &Explanation) -> String {
         lines.push(format!("  ... {} before", data.hidden + shown));
     }
     lines.extend(order[shown..].iter().map(|step| format!("  {}", line(step))));
-    lines.push(format!("it leaves the state {}", data.state));
-    lines.push("and no place for".to_string());
+    lines.push(format!("state after the prefix: {}", data.state));
+    lines.push("cannot be linearized after it:".to_string());
     for step in data.operations[order.len()..].iter().take(SHOWN_UNPLACED) {
         let why = step.why.as_deref().unwrap_or_default();
         let needs = step.needs.as_ref().map_or(String::new(), |needs| format!("; {needs}"));

@@ -141,7 +141,7 @@ fn an_unknown_operation_may_never_take_effect() {
 
 #[test]
 fn a_failed_operation_has_no_effect() {
-    let failed = put(0, "x", "a", 0, Outcome::Failed { at: 100 });
+    let failed = Operation::failed(0, 0..100, KvOp::Put { key: "x".into(), value: "a".into() });
     accept(&[failed.clone(), get(1, "x", 10, 20, "")]);
     let violation = reject(&[failed, get(1, "x", 10, 20, "a")], 20);
     assert_eq!(violation.prefix, [] as [usize; 0]);
@@ -295,13 +295,27 @@ longest linearizable prefix: 9 of the 11 operations completed by then
   p1 append(x, "5")  [0.000005000s .. 0.000005500s]
   p1 append(x, "6")  [0.000006000s .. 0.000006500s]
   p1 append(x, "7")  [0.000007000s .. 0.000007500s]
-  p4 put(x, "lost")  [0.000008100s .. open, assumed to have taken effect]
+  p4 put(x, "lost")  [0.000008100s .. pending, assumed to have taken effect]
   p2 get(x) -> "lost"  [0.000008200s .. 0.000009000s]
-it leaves the state "lost"
-and no place for
+state after the prefix: "lost"
+cannot be linearized after it:
   p3 get(x) -> "01234567?"  [0.000008500s .. 0.000010000s]: not possible in this state; x must be "01234567?"
   p3 get(x) -> "01234567"  [0.000009500s .. 0.000010000s]: not possible in this state; x must be "01234567""#
     );
+}
+
+#[test]
+fn the_readme_shows_what_its_example_prints() {
+    let read =
+        |process, during, value| Operation::ok(process, during, RegisterOp::Read, RegisterRet::Value(Some(value)));
+    let history = [
+        Operation::ok(0, 10..20, RegisterOp::Write { value: 1 }, RegisterRet::Done),
+        Operation::unknown(0, 30, RegisterOp::Write { value: 2 }),
+        read(1, 40..50, 2),
+        read(2, 60..70, 1),
+    ];
+    let printed = format!("```text\n{}\n```", check::<Register>(&history, BUDGET));
+    assert!(include_str!("../../README.md").contains(&printed), "{printed}");
 }
 
 #[test]
