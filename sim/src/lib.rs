@@ -82,7 +82,7 @@
 //! node's. A call that would reach the real machine (files, sockets, threads, child processes, a sleep in real time)
 //! fails the run, and the failure names the call, its caller and what to use instead: the table in [`boundary`] says
 //! what is virtual, what is refused, and what only a sweep with `--verify` finds. `tokio::time`, `tokio::spawn` and
-//! mutable statics are not supported; the `clippy.toml` of the crate `systems` finds them before a run does.
+//! mutable statics are not supported; `systems/clippy.toml` finds them before a run does.
 //!
 //! # Layers
 //!

@@ -1,6 +1,6 @@
 //! One seed, many independent streams of randomness.
 //!
-//! Draws are *keyed*, not sequential. ChaCha8 derives one [`Key`] per (seed, purpose, stable name): the scheduler, each
+//! Draws are *keyed*, not sequential. ChaCha8 derives one key per (seed, purpose, stable name): the scheduler, each
 //! directed link, each disk, each nemesis, each scenario parameter. The i-th draw about an entity (a message, a wake, a
 //! sector) is a cheap mix of (key, entity, i). So a draw never depends on how many draws were made before it elsewhere:
 //! removing one fault, or adding one message on one link, leaves every other latency and decision as it was. Shrinking

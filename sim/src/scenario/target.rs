@@ -11,7 +11,8 @@ use crate::base::NodeSpec;
 pub(crate) use crate::base::ZONES;
 use crate::base::glob_matches;
 
-/// The nodes that a fault or a workload names: the union of several target expressions, as `scenarios/README.md` has them.
+/// The nodes that a fault or a workload names: the union of several target expressions, as `scenarios/README.md` has
+/// them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Targets(pub(crate) Vec<Target>);
 

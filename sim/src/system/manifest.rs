@@ -212,7 +212,7 @@ impl<S: System> Manifest<S> {
         PerGroup(self)
     }
 
-    /// Declares a workload. Its arguments are the scenario's `args`; use [`NoArgs`](super::NoArgs) if there are none.
+    /// Declares a workload. Its arguments are the scenario's `args`; use [`NoArgs`](crate::NoArgs) if there are none.
     pub fn workload<A, F, Fut>(&mut self, name: &str, start: F) -> &mut Self
     where
         A: Serialize + DeserializeOwned + JsonSchema + 'static,

@@ -110,10 +110,10 @@ unsafe fn resolve(at: c_int, path: *const c_char) -> Option<io::Result<String>> 
 
 /// Handles a call on a path: on the simulated disk in blocking code, and refused elsewhere.
 macro_rules! path {
-    ($name:literal, $at:expr, $path:ident, $failed:expr, $to_c:expr) => {
+    ($name:literal, $at:expr, $path:ident, $failed:expr, $handler:expr) => {
         // SAFETY: the caller passes a C string, as the C function requires.
         match unsafe { resolve($at, $path) } {
-            Some(found) => Some(to_c(found.and_then($to_c), $failed)),
+            Some(found) => Some(to_c(found.and_then($handler), $failed)),
             None => refused!(Files, $name, $path, $failed),
         }
     };
@@ -121,8 +121,8 @@ macro_rules! path {
 
 /// Handles a call on a descriptor; `None` if it is a real one.
 macro_rules! file {
-    ($file:expr, $failed:expr, $to_c:expr) => {
-        is_simulated($file).then(|| to_c(descriptors::find($file).and_then($to_c), $failed))
+    ($file:expr, $failed:expr, $handler:expr) => {
+        is_simulated($file).then(|| to_c(descriptors::find($file).and_then($handler), $failed))
     };
 }
 
@@ -305,13 +305,13 @@ fn lock_mode(lock: &libc::flock64) -> LockMode {
 
 /// flock(2).
 fn apply_flock(open: &OpenFile, operation: c_int) -> io::Result<c_int> {
-    let lock_mode = match operation & !libc::LOCK_NB {
+    let mode = match operation & !libc::LOCK_NB {
         libc::LOCK_SH => LockMode::Shared,
         libc::LOCK_EX => LockMode::Exclusive,
         libc::LOCK_UN => LockMode::Unlocked,
         _ => return Err(io::Error::from_raw_os_error(libc::EINVAL)),
     };
-    open.lock(None, lock_mode, operation & libc::LOCK_NB == 0).map(|()| 0)
+    open.lock(None, mode, operation & libc::LOCK_NB == 0).map(|()| 0)
 }
 
 // A `DIR *` holds the descriptor: no valid address is that low.
@@ -354,16 +354,16 @@ fn next_entry(open: &OpenFile) -> *mut c_void {
 /// The buffer is writable for its length, or the pointer is null.
 unsafe fn copy_string(text: &str, into: *mut c_char, size: usize) -> io::Result<*mut c_char> {
     let text = CString::new(text).map_err(|_| io::Error::from_raw_os_error(libc::EINVAL))?;
-    let buf = text.as_bytes_with_nul();
+    let bytes = text.as_bytes_with_nul();
     // SAFETY: guaranteed by the caller.
     unsafe {
         if into.is_null() {
             return Ok(libc::strdup(text.as_ptr()));
         }
-        if buf.len() > size {
+        if bytes.len() > size {
             return Err(io::Error::from_raw_os_error(libc::ERANGE));
         }
-        into.copy_from_nonoverlapping(buf.as_ptr().cast(), buf.len());
+        into.copy_from_nonoverlapping(bytes.as_ptr().cast(), bytes.len());
     }
     Ok(into)
 }

@@ -64,7 +64,7 @@ pub(in super::super) unsafe fn by_number(number: Word, [a, b, c, d, e, f]: [Word
         SYS_renameat => renameat(a, b, c, d),
     }
     let (file, path) = (a as c_int, b as *const c_char);
-    let to_c = match number {
+    let result = match number {
         #[cfg(target_arch = "x86_64")]
         // SAFETY: the arguments are those of the function.
         libc::SYS_open => unsafe { open_at("open", CWD, a as *const c_char, b as c_int) },
@@ -85,5 +85,5 @@ pub(in super::super) unsafe fn by_number(number: Word, [a, b, c, d, e, f]: [Word
         }
         _ => None,
     };
-    to_c.map(Word::from)
+    result.map(Word::from)
 }
