@@ -93,7 +93,11 @@ impl<'a> Ended<'a> {
                 // Skipped faults explain only a count that is too low.
                 let why = if bounds.is_exceeded(found) { String::new() } else { self.prepared.injector.explain() };
                 let text = format!("expected `{name}` {bounds}, found {found}; {why}");
-                failures.push(Failure::new(format!("dose:{name}"), self.finished.end_ns, text.trim_end_matches("; ")));
+                failures.push(Failure::new(
+                    format!("expect:{name}"),
+                    self.finished.end_ns,
+                    text.trim_end_matches("; "),
+                ));
             }
         }
         failures

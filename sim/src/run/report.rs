@@ -178,7 +178,7 @@ impl Judged<'_> {
         // the bug is fixed. A maximum is a guarantee of the system, and always stays.
         plan.expect.run.retain(|name, bounds| {
             let is_unmet =
-                self.failures.iter().chain(&self.declared).any(|failure| failure.signature == format!("dose:{name}"));
+                self.failures.iter().chain(&self.declared).any(|failure| failure.signature == format!("expect:{name}"));
             if !is_unmet || counters.get(name).is_some_and(|count| *count >= bounds.least) {
                 bounds.least = 0;
             }

@@ -65,7 +65,7 @@ pub struct Search {
 
 /// The prefixes of the signatures that the simulator and the tools report for any system.
 const OWN_SIGNATURES: [&str; 10] =
-    ["always", "check-error", "deadlock", "dose", "liveness", "livelock", "panic", "process", "unknown", "vacuous"];
+    ["always", "check-error", "deadlock", "expect", "liveness", "livelock", "panic", "process", "unknown", "vacuous"];
 
 impl PlantedInfo {
     /// Whether a failure with this signature counts as finding the bug.

@@ -32,7 +32,7 @@ fn a_server_that_comes_back_deposes_the_leader_without_pre_votes() {
     let options = RunOptions { freeze: true, ..RunOptions::default() };
     let report = run(&*raft_log::system(), &scenario, 0, options).unwrap_or_else(|error| panic!("{error}"));
     let failure = report.failure.expect("it fails");
-    assert_eq!(failure.signature, "dose:raft.became_leader");
+    assert_eq!(failure.signature, "expect:raft.became_leader");
     assert!(failure.explanation.contains("exactly 1 time"), "{}", failure.explanation);
     // The least is left out of a frozen run, and the most stays.
     let frozen = report.frozen.expect("it was asked for");

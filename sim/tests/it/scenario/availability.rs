@@ -23,7 +23,7 @@ fn unavailability_has_a_bound() {
     let bound = "unavailable_ms = { most = 400 }";
     assert_eq!(signature(&isolating("client-0", bound)), None);
     let report = isolating("server", bound);
-    assert_eq!(signature(&report), Some("dose:unavailable_ms"));
+    assert_eq!(signature(&report), Some("expect:unavailable_ms"));
     assert!((500..700).contains(&report.counters["unavailable_ms"]), "{:?}", report.counters);
 }
 
@@ -31,9 +31,9 @@ fn unavailability_has_a_bound() {
 fn operations_during_a_fault_are_counted_by_client_also_in_a_frozen_run() {
     let sides = "'during.cut' = 3\n'during.cut.client-0' = { most = 0 }";
     assert_eq!(signature(&isolating("client-0", sides)), None);
-    assert_eq!(signature(&isolating("server", sides)), Some("dose:during.cut"));
+    assert_eq!(signature(&isolating("server", sides)), Some("expect:during.cut"));
     let report = isolating("client-1", sides);
-    assert_eq!(signature(&report), Some("dose:during.cut.client-0"));
+    assert_eq!(signature(&report), Some("expect:during.cut.client-0"));
     let frozen = Scenario::parse("frozen.toml", report.frozen.as_ref().unwrap()).unwrap();
     assert_eq!(signature(&run(&frozen, 1, RunOptions::default())), signature(&report));
 }

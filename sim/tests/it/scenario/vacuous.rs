@@ -251,7 +251,7 @@ fn every_defect_is_a_failure_with_its_own_signature_and_without_it_the_run_passe
         ("invariant panics", MAIN.to_owned(), panic("an invariant that cannot")),
         ("selector panics", MAIN.to_owned() + CRASH, panic("no idea whom")),
         ("selector panics", MAIN.to_owned() + AT, panic("no idea whom")),
-        ("selector finds nobody", MAIN.to_owned() + CRASH, "dose:restart".to_owned()),
+        ("selector finds nobody", MAIN.to_owned() + CRASH, "expect:restart".to_owned()),
         ("livelock", MAIN.to_owned(), "livelock:server".to_owned()),
         ("client hangs", MAIN.to_owned(), "deadlock".to_owned()),
         ("client hangs", SETUP.to_owned() + MAIN, "deadlock".to_owned()),
@@ -355,16 +355,16 @@ fn a_fault_that_never_fired_fails_an_expectation_and_the_failure_says_why() {
     let rule = "[[fault]]\nwhen = { event = \"fragile.served\", nth = 1000000 }\ndo = { crash = \"server-1\" }\n";
     let report = run("none", &format!("{MAIN}{rule}[expect.run]\ncrash = 1\nops_ok = 10\n"));
     let failure = report.failure.unwrap();
-    assert_eq!(failure.signature, "dose:crash");
+    assert_eq!(failure.signature, "expect:crash");
     assert!(failure.explanation.contains("fault-1 never fired (its trigger matched"), "{}", failure.explanation);
     assert_eq!(run("none", &format!("{MAIN}{rule}[expect.run]\nops_ok = 10\n")).failure, None);
     assert_eq!(
         run("none", &format!("{MAIN}[expect.run]\nops_ok = 100000\n")).failure.unwrap().signature,
-        "dose:ops_ok"
+        "expect:ops_ok"
     );
     assert_eq!(
         run("none", &format!("{MAIN}[expect.run]\nno_such_name = 1\n")).failure.unwrap().signature,
-        "dose:no_such_name"
+        "expect:no_such_name"
     );
 }
 

@@ -20,7 +20,7 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .found_by("late-workers", 60)
         .found_by("swarm", 60);
     m.planted("mapreduce.dead-workers-trusted")
-        .breaks(["always:mapreduce.work-counts", "dose", "liveness"])
+        .breaks(["always:mapreduce.work-counts", "expect", "liveness"])
         .found_by("dead-worker", 15)
         .found_by("swarm", 150);
     m.planted("mapreduce.damaged-outputs-used")

@@ -351,8 +351,8 @@ mod tests {
         assert_ne!(name("kv", "linearizable"), name("kw", "linearizable"));
         assert_eq!(name("kv", "linearizable"), name("kv", "linearizable"));
         assert!(name("kv", "../..").starts_with("failure-"));
-        assert_eq!(name("kv", "dose:crash"), of("kv", "dose:crash", "b.toml", Some(2)));
-        assert_ne!(of("kv", "dose:crash", "a.toml", None), of("kv", "dose:crash", "b.toml", None));
+        assert_eq!(name("kv", "expect:crash"), of("kv", "expect:crash", "b.toml", Some(2)));
+        assert_ne!(of("kv", "expect:crash", "a.toml", None), of("kv", "expect:crash", "b.toml", None));
     }
 
     fn failure(signature: &str, seed: Option<u64>) -> Failure {

@@ -61,7 +61,7 @@ impl Case {
             _ => Table::new(),
         });
         let mut expect = Table::new();
-        if let Some(name) = signature.strip_prefix("dose:") {
+        if let Some(name) = signature.strip_prefix("expect:") {
             let bounds = all.get("expect").and_then(|expect| expect.get("run")?.get(name));
             expect.extend(bounds.map(|bounds| (name.to_owned(), bounds.clone())));
         }

@@ -55,7 +55,8 @@ impl Failure {
     /// The command that shrinks the run. `None` for a failure of a whole sweep, an ended process or an unmet
     /// expectation.
     pub(crate) fn shrink(&self) -> Option<String> {
-        let is_bug = !["process:", "vacuous:", "unknown:", "dose:"].iter().any(|kind| self.signature.starts_with(kind));
+        let is_bug =
+            !["process:", "vacuous:", "unknown:", "expect:"].iter().any(|kind| self.signature.starts_with(kind));
         let is_run = self.seed.is_some() && self.repeats && is_bug;
         is_run.then(|| self.replay.replacen("cargo dst replay ", "cargo dst shrink ", 1))
     }

@@ -416,7 +416,7 @@ fn not_as_expected(unmet: Unmet, [first, end]: [u64; 2], row: &ScenarioRow) -> F
         _ => format!("expected `{name}` {expected} over all seeds, found {found}"),
     };
     Failure {
-        signature: format!("dose:{name}"),
+        signature: format!("expect:{name}"),
         system: row.system.clone(),
         count: 1,
         explanation: format!("{what}; {why}"),

@@ -153,7 +153,7 @@ fn time_limits_a_sweep_after_every_scenario_ran_once() {
 fn an_expectation_on_the_sweep_is_judged_when_the_sweep_is_complete() {
     let ended = dst("sweep tests/others/unmet.toml --seeds 3 --json").expect(Exit::BugFound);
     let failure = &ended.last()["failures"][0];
-    assert_eq!(failure["signature"], "dose:partition");
+    assert_eq!(failure["signature"], "expect:partition");
     assert_eq!(failure["seed"], Value::Null);
     assert_eq!(failure["replay"], "cargo dst sweep tests/others/unmet.toml --seeds 0..3");
     assert_eq!(ended.last()["failed"], 0);
@@ -176,7 +176,7 @@ fn what_happens_too_often_fails_a_sweep_that_is_not_complete_too() {
     for limited in ["--seeds 3", "--seeds 1000000 --for 0s"] {
         let ended = dst(&format!("sweep tests/others/too-often.toml {limited} --json")).expect(Exit::BugFound);
         let failure = &ended.last()["failures"][0];
-        assert_eq!(failure["signature"], "dose:ops_ok");
+        assert_eq!(failure["signature"], "expect:ops_ok");
         let said = failure["explanation"].as_str().unwrap();
         assert!(said.starts_with("expected `ops_ok` at most 2 times over all seeds, found "), "{said}");
     }
@@ -186,7 +186,7 @@ fn what_happens_too_often_fails_a_sweep_that_is_not_complete_too() {
 fn what_must_never_happen_fails_a_sweep_of_any_length() {
     let ended = dst("sweep tests/others/never.toml --for 0s --json").expect(Exit::BugFound);
     let failure = &ended.last()["failures"][0];
-    assert_eq!(failure["signature"], "dose:ops_ok");
+    assert_eq!(failure["signature"], "expect:ops_ok");
     assert_eq!(failure["replay"], "cargo dst sweep tests/others/never.toml --seeds 0..1");
     assert!(failure["explanation"].as_str().unwrap().starts_with("expected `ops_ok` never over all seeds, found "));
 }

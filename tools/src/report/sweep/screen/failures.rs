@@ -60,7 +60,7 @@ fn bug(failure: &Failure, width: usize) -> String {
         format!("{}{scenario} seed {seed}{at}", if failure.count > 1 { "cheapest: " } else { "" })
     });
     // The reason for an unmet expectation is at the end, so the text is not truncated.
-    let explanation = match signature.starts_with("dose:") {
+    let explanation = match signature.starts_with("expect:") {
         true => text::list(width, "", 4, failure.explanation.split(' ').map(str::to_owned), " "),
         false => format!("    {}\n", text::one_line(width - 4, &failure.explanation)),
     };
