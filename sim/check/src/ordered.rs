@@ -7,10 +7,10 @@
 //! "Linearizability: A Correctness Condition for Concurrent Objects" (TOPLAS 1990), section 2, for real-time order.
 //!
 //! ```
-//! use check::linearizable::{Operation, Outcome};
+//! use check::Operation;
 //! use check::ordered::{self, Access};
 //!
-//! let append = |invoked, at, index| Operation { process: 0, op: "append", invoked, outcome: Outcome::Ok { at, ret: index } };
+//! let append = |invoked, at, index| Operation::ok(0, invoked..at, "append", index);
 //! let judge = |history: &[_]| ordered::check(history, |_: &&str, index: &u64| Some(Access::Append(*index)));
 //! assert_eq!(judge(&[append(0, 10, 1), append(11, 20, 2)]), Ok(()));
 //! assert_eq!(judge(&[append(0, 10, 2), append(11, 20, 1)]).unwrap_err().about, "order");

@@ -16,10 +16,10 @@
 //! Consistency", PDP 2004).
 //!
 //! ```
-//! use check::linearizable::{Operation, Outcome};
+//! use check::Operation;
 //! use check::sessions::{self, Access, Write};
 //!
-//! let done = |invoked, op| Operation { process: 0, op, invoked, outcome: Outcome::Ok { at: invoked + 5, ret: () } };
+//! let done = |invoked, op| Operation::ok(0, invoked..invoked + 5, op, ());
 //! let write = Access { key: "x", write: Some(Write { value: 1, replaces: &[] }), found: None };
 //! let read = |values| Access { key: "x", write: None, found: Some(values) };
 //! let judge = |history: &[Operation<Access, ()>]| sessions::check(history, |op, _| Some(*op));
@@ -88,10 +88,10 @@ fn check_sessions(mut accesses: Vec<Timed<'_>>) -> Result<(), Violation> {
 /// Data", SOSP 1979). `access` is as for [`check`].
 ///
 /// ```
-/// use check::linearizable::{Operation, Outcome};
+/// use check::Operation;
 /// use check::sessions::{self, Access, Write};
 ///
-/// let done = |process, invoked, op| Operation { process, op, invoked, outcome: Outcome::Ok { at: invoked + 5, ret: () } };
+/// let done = |process, invoked, op| Operation::ok(process, invoked..invoked + 5, op, ());
 /// let write = Access { key: "x", write: Some(Write { value: 1, replaces: &[] }), found: None };
 /// let empty = Access { key: "x", write: None, found: Some(&[]) };
 /// let history = [done(0, 0, write), done(1, 10, empty)];

@@ -8,8 +8,8 @@ use crate::base::Violation;
 /// An oracle on crash images, which `[images]` in a scenario switches on. `P` is the system's parameters.
 ///
 /// An image is the disk that a power loss would leave at some moment (Pillai et al., "All File Systems Are Not Created
-/// Equal", OSDI 2014). The oracle is a fold over events that tracks what has been acknowledged so far. Each image gets a clone of
-/// the fold from its moment.
+/// Equal", OSDI 2014). The oracle is a fold over events that tracks what has been acknowledged so far. Each image gets
+/// a clone of the fold from its moment.
 ///
 /// Images are opened after the run, so they do not change it. The node then boots with the image for its disk and with
 /// [`open`](ImageCheck::open) for its code. All other nodes are down, and no invariant receives its events.

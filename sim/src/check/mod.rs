@@ -1,8 +1,8 @@
 //! Oracles: the properties that a run must satisfy.
 //!
 //! An [`Invariant`] is a fold over observed events and fails the run at the very event that breaks it. A [`Check`]
-//! examines the history of the finished run. An [`ImageCheck`] opens the disks that crashes would have left. A verdict of
-//! `unknown` is never a pass.
+//! examines the history of the finished run. An [`ImageCheck`] opens the disks that crashes would have left. A verdict
+//! of `unknown` is never a pass.
 //!
 //! The checkers of histories are the crate [`::check`], which needs no simulator. [`Linearizable`] and [`Isolated`]
 //! apply them to the history of a run.

@@ -30,8 +30,8 @@ impl Op for Txn {
     const KINDS: &'static [&'static str] = &["transaction"];
 }
 
-/// Each transaction has the isolation level that its client requested. If clients ask for different levels, the history is checked against
-/// the strongest one that all of them imply.
+/// Each transaction has the isolation level that its client requested. If clients ask for different levels, the history
+/// is checked against the strongest one that all of them imply.
 ///
 /// The signature names the anomaly: `isolation:G-single`.
 pub struct Isolated;

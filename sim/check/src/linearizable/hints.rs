@@ -20,10 +20,13 @@ type Project<M> =
 /// #   type Key = &'static str;
 /// #   const NAME: &'static str = "door";
 ///     // An explanation then says why an operation cannot be linearized: "the door must be open".
-///     const HINTS: Hints<Self> = Hints::NONE.precondition(|(), open: &bool| open.then(|| "the door must be open".to_owned()));
+///     const HINTS: Hints<Self> =
+///         Hints::NONE.precondition(|(), open: &bool| open.then(|| "the door must be open".to_owned()));
 /// #   fn keys(_: &(), _: Option<&bool>) -> Keys<&'static str> { Keys::One("door") }
 /// #   fn init() -> bool { true }
-/// #   fn step(open: &bool, _: &(), ret: Option<&bool>) -> Option<bool> { ret.is_none_or(|ret| ret == open).then_some(*open) }
+/// #   fn step(open: &bool, _: &(), ret: Option<&bool>) -> Option<bool> {
+/// #       ret.is_none_or(|ret| ret == open).then_some(*open)
+/// #   }
 /// #   fn describe(_: &(), _: Option<&bool>) -> String { "enter()".to_owned() }
 ///     // ...
 /// }

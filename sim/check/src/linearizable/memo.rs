@@ -103,7 +103,7 @@ const HEADER: usize = 4;
 /// The cost of storing a word, in word comparisons. The default budget then allows at most 640 MB.
 const STORE_COST: u64 = 64;
 
-/// The configurations visited so far: a pending-addressing table of chains over one flat array. A chain has the
+/// The configurations visited so far: an open-addressing table of chains over one flat array. A chain has the
 /// configurations whose completed operations and state have the same hash.
 pub(crate) struct Visited {
     /// Per configuration: the upper half of its hash above its state; its number above the place of the next one in its

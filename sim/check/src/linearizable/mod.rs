@@ -57,7 +57,7 @@ use typed::{DynHistory, Pruning, Typed};
 /// A sequential specification: the effect and the result of each operation without concurrency.
 ///
 /// ```
-/// use check::linearizable::{Keys, Model, Operation, Outcome, Verdict, check};
+/// use check::linearizable::{Keys, Model, Operation, Verdict, check};
 ///
 /// /// A sequence of tickets: each one is given out once, in order.
 /// struct Tickets;
@@ -99,7 +99,7 @@ use typed::{DynHistory, Pruning, Typed};
 ///     }
 /// }
 ///
-/// let take = |process, invoked, at, ret| Operation { process, op: Op::Take, invoked, outcome: Outcome::Ok { at, ret } };
+/// let take = |process, invoked, at, ret| Operation::ok(process, invoked..at, Op::Take, ret);
 /// // Two clients at the same time get one ticket each.
 /// assert!(matches!(check::<Tickets>(&[take(0, 0, 10, 1), take(1, 5, 15, 0)], 1_000), Verdict::Linearizable { .. }));
 /// // Two clients one after the other get the same ticket.

@@ -31,7 +31,8 @@
 //!
 //! let append = |key, value| Access::Append { key, value };
 //! let list = |key, found: &[u64]| Access::List { key, found: Some(found.to_vec()) };
-//! let committed = |process, invoked, at, accesses| Transaction { process, invoked, accesses, status: Status::Committed { at } };
+//! let committed =
+//!     |process, invoked, at, accesses| Transaction { process, invoked, accesses, status: Status::Committed { at } };
 //! // Write skew: each of two transactions reads the key that the other one writes.
 //! let history = [
 //!     committed(1, 0, 10, vec![list(1, &[]), append(2, 7)]),
