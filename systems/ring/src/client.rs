@@ -29,11 +29,11 @@ struct Known {
     at: Instant,
 }
 
-/// A client's session. It remembers what it has seen of each key, so that it never goes back to older versions,
-/// whichever node it asks.
+/// A client's session. It caches the versions that it has seen of each key, so its reads are monotonic whichever node
+/// it asks.
 ///
-/// A write is sent once. If no reply comes, its outcome is unknown: a second copy at another node would be another
-/// write, which could bring a value back that somebody has replaced meanwhile.
+/// A write is sent once. Without a reply its outcome is unknown: a retry at another node would be a second write, which
+/// could resurrect a value that was overwritten meanwhile.
 pub struct Clerk {
     params: Rc<Params>,
     backoff: Backoff,
@@ -46,7 +46,7 @@ pub struct Clerk {
     silent: Map<NodeId, Instant>,
 }
 
-/// For how long a node is avoided that has not answered.
+/// How long a client avoids a node that has not answered.
 const AVOIDED: Duration = Duration::from_secs(1);
 
 impl Clerk {
@@ -85,7 +85,7 @@ impl Clerk {
             return None;
         };
         self.owners.insert(key.to_owned(), owners);
-        // When no owner has anything after so long, the key was deleted and the delete is forgotten.
+        // No owner has anything after so long: the key was deleted and its tombstone purged.
         let session = Duration::from_millis(self.params.session_ms);
         let is_old = |known: &mut Known| known.at.elapsed() >= session;
         if versions.is_empty() && is_complete && self.known.get_mut(key).is_some_and(is_old) {
@@ -106,7 +106,7 @@ impl Clerk {
         reply.await
     }
 
-    /// Adds what a node has answered, and returns the values that are there by all that the client has seen.
+    /// Merges a node's answer into the session, and returns the merged values.
     fn remember(&mut self, key: &str, versions: &Versions) -> Vec<u64> {
         let new = || Known { versions: Versions::default(), at: time::now() };
         let known = self.known.entry(key.to_owned()).or_insert_with(new);
@@ -120,8 +120,8 @@ impl Clerk {
         known.versions.values()
     }
 
-    /// Writes a key: the value replaces those that this client has seen. No value deletes them. Returns the values that
-    /// are there now.
+    /// Writes a key: the value replaces those that this client has seen. `None` deletes them. Returns the values after
+    /// the write.
     ///
     /// # Errors
     ///
@@ -140,13 +140,13 @@ impl Clerk {
                 let Some(Reply::Owners(owners)) = owners else { break };
                 self.owners.insert(key.to_owned(), owners);
             }
-            let Some((node, stand_in)) = self.choose(key) else {
+            let Some((node, as_hint)) = self.choose(key) else {
                 time::sleep(rand::duration(Duration::ZERO, Duration::from_millis(20))).await;
                 continue;
             };
             // Each attempt is another request: a node never executes one that it has refused.
             let id = self.requests.next_id();
-            let request = Request::Put { key: key.to_owned(), id, write: write.clone(), stand_in };
+            let request = Request::Put { key: key.to_owned(), id, write: write.clone(), as_hint };
             let timeout = Duration::from_millis(self.params.client_ms).min(deadline - time::now());
             let reply = rpc::call::<Ring>(node.port(PORT), &request, timeout).await;
             match reply {
@@ -158,7 +158,7 @@ impl Clerk {
                 // Nothing was done.
                 Ok(Reply::Failed) => drop(self.silent.insert(node, time::now() + AVOIDED / 10)),
                 reply => {
-                    // A node that has reached too few others has answered all the same.
+                    // A node that missed its write quorum has answered all the same.
                     if !matches!(reply, Ok(Reply::Written(..))) {
                         self.silent.insert(node, time::now() + AVOIDED);
                     }
@@ -170,7 +170,7 @@ impl Clerk {
         Err(OpError::Failed)
     }
 
-    /// A node for a write, and whether it is to stand in for the owners.
+    /// A coordinator for a write, and whether it is a fallback node and not an owner.
     fn choose(&mut self, key: &str) -> Option<(NodeId, bool)> {
         self.silent.retain(|_, until| *until > time::now());
         let any = |nodes: &[NodeId]| {

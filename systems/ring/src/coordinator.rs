@@ -1,8 +1,8 @@
-//! Reads and writes of clients, which any node can coordinate.
+//! The coordination of clients' reads and writes: quorums and read repair.
 //!
-//! A write goes to all owners of the key. If one of them does not answer, another node takes the write for it and hands
-//! it over later (a *sloppy quorum* with *hinted handoff*: Dynamo, section 4.6). While nodes join or leave, a write
-//! goes to the owners before and after, and needs a quorum of each.
+//! A write goes to all owners of the key. For each owner that does not answer, a fallback node takes the write as a
+//! hint (a *sloppy quorum* with *hinted handoff*: Dynamo, section 4.6). While nodes join or leave, a write goes to the
+//! old and the new owners, and needs a quorum of each.
 
 use kit::session::RequestId;
 use kit::tasks::Tasks;
@@ -17,7 +17,7 @@ use crate::store::Entries;
 use crate::version::{Versions, Write};
 
 impl Node {
-    /// Reads a key from its owners, and brings those up to date that have old versions.
+    /// Reads a key from its owners, and repairs those that have stale versions (read repair).
     pub(super) async fn get(&self, key: &str) -> Option<Reply> {
         let rings = self.view.rings();
         let owners = rings.now.owners(rings.layout.partition_of(key));
@@ -42,20 +42,19 @@ impl Node {
         Some(Reply::Found(all, self.alive(owners), is_complete))
     }
 
-    /// Those of these nodes that are worth asking: a node that is known to be down costs time. A strict quorum may need
-    /// it all the same.
+    /// The nodes worth asking: one that is known to be down costs a timeout. A strict quorum asks it all the same.
     fn reachable(&self, nodes: &[NodeId]) -> Vec<NodeId> {
         let up = self.alive(nodes);
         if up.is_empty() || !self.params.sloppy { nodes.to_vec() } else { up }
     }
 
-    /// The owners of a key that answer, as far as is known.
+    /// The owners of a key that the failure detector considers alive.
     pub(super) fn alive_owners(&self, key: &str) -> Vec<NodeId> {
         let rings = self.view.rings();
         self.alive(&rings.writers(rings.layout.partition_of(key)))
     }
 
-    /// Those of these nodes that answer, as far as is known.
+    /// Those of these nodes that the failure detector considers alive.
     fn alive(&self, nodes: &[NodeId]) -> Vec<NodeId> {
         self.view.members(|all| nodes.iter().copied().filter(|node| all.is_alive(*node)).collect())
     }
@@ -73,34 +72,34 @@ impl Node {
 
     /// Executes a client's write. No reply if it was executed before: then the client does not wait
     /// for this one.
-    pub(super) async fn put(&self, key: &str, id: RequestId, write: &Write, stand_in: bool) -> Option<Reply> {
+    pub(super) async fn put(&self, key: &str, id: RequestId, write: &Write, as_hint: bool) -> Option<Reply> {
         let rings = self.view.rings();
         let partition = rings.layout.partition_of(key);
         let owners = rings.writers(partition);
-        // A node that has given all away begins nothing new.
+        // A node that is draining or has left takes no hints.
         let is_leaving = matches!(self.status(), Status::Emptying | Status::Left);
         let refusal = match owners.contains(&self.me) {
-            _ if !self.is_informed.get() || buggify!("ring.needless-refusal") => Some(Reply::Failed),
+            _ if !self.has_gossiped.get() || buggify!("ring.needless-refusal") => Some(Reply::Failed),
             true => None,
-            false if !stand_in => Some(Reply::Owners(self.alive(&owners))),
+            false if !as_hint => Some(Reply::Owners(self.alive(&owners))),
             false => (!self.params.sloppy || is_leaving).then_some(Reply::Failed),
         };
         if let Some(refusal) = refusal {
-            sometimes!(is_leaving, "ring: a node that has given its keys away refuses a write");
-            return self.done(self.store.refuse(id).await)?.then_some(refusal);
+            sometimes!(is_leaving, "ring: a draining node refuses a write");
+            return self.or_restart(self.store.refuse(id).await)?.then_some(refusal);
         }
         // No reply if the disk fails: the write may be there after the next start.
-        let versions = self.done(self.store.write(key, id, write).await)??;
+        let versions = self.or_restart(self.store.write(key, id, write).await)??;
         observe!(Written { value: write.value, owners: owners.clone() });
-        let has = self.replicate(key, &versions, &owners, rings.now.others(partition)).await;
-        // Who stands in counts for any owner.
-        let count = |of: &[NodeId]| has.iter().filter(|(node, stands_in)| **stands_in || of.contains(node)).count();
+        let has = self.replicate(key, &versions, &owners, rings.now.fallbacks(partition)).await;
+        // A fallback node counts for any owner.
+        let count = |of: &[NodeId]| has.iter().filter(|(node, is_fallback)| **is_fallback || of.contains(node)).count();
         let is_done = |of: &&[NodeId]| count(of) >= self.params.write_quorum.min(of.len());
         let [now, next] = rings.owners(partition);
         Some(Reply::Written(versions, [now, next].iter().all(is_done)))
     }
 
-    /// Sends versions to all owners. Returns the nodes that have them, and whether each stands in for an owner.
+    /// Sends versions to all owners. Returns the nodes that stored them, and whether each is a fallback node.
     async fn replicate(
         &self,
         key: &str,
@@ -122,7 +121,7 @@ impl Node {
             for _ in 0..lacks {
                 for other in others.by_ref().filter(|other| self.view.members(|all| all.is_alive(*other))) {
                     if let Some(Reply::Ok) = self.ask(other, &merge).await {
-                        reachable!("ring: a node stands in for an owner");
+                        reachable!("ring: a fallback node takes a hint");
                         all.insert(other, true);
                         break;
                     }

@@ -19,13 +19,13 @@ event! {
         pub value: u64,
     }
 
-    /// A node takes a write for owners that do not answer.
+    /// A fallback node stores a write as a hint, for owners that do not answer.
     "ring.hinted" => pub struct Hinted {
         /// The partition of the key.
         pub partition: u32,
     }
 
-    /// A node has handed over to the owners what it held for them.
+    /// Hinted handoff: a node has delivered its hints to the owners.
     "ring.handed_over" => pub struct HandedOver {
         /// The partition of the keys.
         pub partition: u32,
@@ -33,19 +33,19 @@ event! {
         pub keys: u64,
     }
 
-    /// A read found an owner with old versions, and sent it the new ones.
+    /// Read repair: a read found an owner with stale versions, and sent it the new ones.
     "ring.read_repaired" => pub struct ReadRepaired {
         /// The owner.
         pub owner: NodeId,
     }
 
-    /// A comparison of two owners found keys that differ.
+    /// Anti-entropy between two owners found keys that differ.
     "ring.synchronized" => pub struct Synchronized {
         /// How many.
         pub keys: u64,
     }
 
-    /// The traces of deletes are gone.
+    /// Tombstones were purged.
     "ring.forgotten" => pub struct Forgotten {
         /// How many.
         pub keys: u64,
@@ -57,27 +57,27 @@ event! {
         pub status: Status,
     }
 
-    /// A node that joins or leaves has exchanged keys with those that own them before or after.
+    /// A node that joins or leaves has transferred keys from their old owners, or to their new ones.
     "ring.moved" => pub struct Moved {
         /// The number of partitions that it gains or loses.
         pub partitions: u64,
-        /// The number of keys that were not the same.
+        /// The number of keys that differed.
         pub keys: u64,
     }
 
-    /// A node does not answer.
+    /// The failure detector suspects a node.
     "ring.suspected" => pub struct Suspected {
         /// That node.
         pub node: NodeId,
     }
 
-    /// A node has not answered for long.
+    /// A suspected node has not refuted the suspicion in time.
     "ring.declared_dead" => pub struct DeclaredDead {
         /// That node.
         pub node: NodeId,
     }
 
-    /// A node hears that others suspect it, and says that it is up.
+    /// A node learns that it is suspected, and refutes that.
     "ring.refuted" => pub struct Refuted {
         /// Its new incarnation.
         pub incarnation: u64,

@@ -1,9 +1,8 @@
-//! Who is up: each node asks the others in turn, and they tell each other what they know (SWIM: Das, Gupta, Motivala,
-//! DSN 2002).
+//! The failure detector, and the gossip of membership (SWIM: Das, Gupta, Motivala, DSN 2002).
 //!
-//! A node that does not answer is asked by two others before it is suspected, since the network between two nodes may
-//! be at fault. A suspicion that is not refuted in time makes it dead. Tables of members travel with these questions,
-//! whenever they differ.
+//! Each node probes the others in turn. One that does not answer is probed indirectly through two others before it is
+//! suspected, since only the link may be at fault. A suspect that does not refute in time is declared dead. Membership
+//! tables are piggybacked on the probes whenever they differ.
 
 use std::time::Duration;
 
@@ -17,17 +16,17 @@ use crate::members::{Health, Member, Members, Status};
 use crate::messages::{Reply, Request};
 use crate::server::Node;
 
-/// How many others ask a node that has not answered.
-const HELPERS: usize = 2;
+/// The number of indirect probes (SWIM's *k*).
+const INDIRECT_PROBES: usize = 2;
 
 impl Node {
-    /// Asks one node after another whether it is up.
+    /// Probes one node in each protocol period.
     pub(super) async fn gossip(self) {
         let (mut round, mut suspects): (Vec<NodeId>, Map<NodeId, (u64, Instant)>) = Default::default();
         loop {
             let pause = Duration::from_millis(self.params.probe_ms);
-            // What it does not know, it must hear soon.
-            time::sleep(if self.is_informed.get() { rand::duration(pause / 2, pause) } else { pause / 10 }).await;
+            // A node that has just started needs the membership soon.
+            time::sleep(if self.has_gossiped.get() { rand::duration(pause / 2, pause) } else { pause / 10 }).await;
             if round.is_empty() {
                 round = self.others(&[Status::Joining, Status::Up, Status::Leaving, Status::Emptying]);
             }
@@ -36,11 +35,11 @@ impl Node {
                 let next = round.swap_remove(rand::below(round.len() as u64) as usize);
                 self.probe(next).await;
             }
-            self.bury(&mut suspects);
+            self.declare_dead(&mut suspects);
         }
     }
 
-    /// The other nodes with one of these parts.
+    /// The other nodes with one of these statuses.
     pub(super) fn others(&self, statuses: &[Status]) -> Vec<NodeId> {
         self.view.members(|all| all.with(statuses)).into_iter().filter(|node| *node != self.me).collect()
     }
@@ -52,27 +51,27 @@ impl Node {
         let mut helpers = self.others(&[Status::Up]);
         helpers.retain(|helper| *helper != other);
         let mut tasks = Tasks::default();
-        for _ in 0..HELPERS.min(helpers.len()) {
+        for _ in 0..INDIRECT_PROBES.min(helpers.len()) {
             let helper = helpers.swap_remove(rand::below(helpers.len() as u64) as usize);
             let node = self.clone();
-            tasks.spawn(async move { matches!(node.ask(helper, &Request::PingFor(other)).await, Some(Reply::Ok)) });
+            tasks.spawn(async move { matches!(node.ask(helper, &Request::PingReq(other)).await, Some(Reply::Ok)) });
         }
         if !tasks.join().await.contains(&true) {
-            self.say(other, Health::Suspect);
+            self.set_health(other, Health::Suspect);
             observe!(Suspected { node: other });
         }
     }
 
-    /// Says of a node what it has not said of itself.
-    fn say(&self, other: NodeId, health: Health) {
+    /// Marks a node as suspect or dead, in its present incarnation.
+    fn set_health(&self, other: NodeId, health: Health) {
         let known = self.view.members(|all| all.get(other));
         if let Some(known) = known {
-            self.view.change(|all| all.hear(other, Member { health, ..known }));
+            self.view.change(|all| all.update(other, Member { health, ..known }));
         }
     }
 
-    /// Takes those for dead that have been suspected for long.
-    fn bury(&self, suspects: &mut Map<NodeId, (u64, Instant)>) {
+    /// Declares suspects dead whose suspicion has timed out.
+    fn declare_dead(&self, suspects: &mut Map<NodeId, (u64, Instant)>) {
         let all: Vec<(NodeId, Member)> = self.view.members(|all| all.iter().collect());
         for (node, member) in all {
             if member.health != Health::Suspect {
@@ -82,46 +81,46 @@ impl Node {
             let (incarnation, since) = *suspects.entry(node).or_insert((member.incarnation, time::now()));
             if incarnation != member.incarnation {
                 suspects.remove(&node);
-                reachable!("ring: a suspect is suspected anew in a later incarnation");
+                reachable!("ring: a node is suspected again in a later incarnation");
             } else if since.elapsed() >= Duration::from_millis(self.params.suspicion_ms) {
-                self.say(node, Health::Dead);
+                self.set_health(node, Health::Dead);
                 observe!(DeclaredDead { node });
             }
         }
     }
 
-    /// Asks a node whether it is up, and makes both know the same members.
+    /// Probes a node directly, and exchanges membership tables if they differ.
     pub(super) async fn ping(&self, other: NodeId) -> bool {
         let hash = self.view.members(Members::hash);
         let Some(Reply::Up(theirs)) = self.ask(other, &Request::Ping(hash)).await else { return false };
         if let Some(theirs) = theirs {
-            self.hear(&theirs).await;
+            self.merge_members(&theirs).await;
             let mine = self.view.members(Clone::clone);
             if mine != theirs {
                 self.ask(other, &Request::Gossip(mine)).await;
             }
         }
-        self.is_informed.set(true);
+        self.has_gossiped.set(true);
         true
     }
 
-    /// Adds what another node knows. None if the disk fails.
-    pub(super) async fn hear(&self, theirs: &Members) -> Option<()> {
+    /// Merges another node's membership table, and refutes a suspicion of this node. None if the disk fails.
+    pub(super) async fn merge_members(&self, theirs: &Members) -> Option<()> {
         let before = self.status();
         let (_, has_changed) = self.view.change(|all| all.merge(theirs));
         let now = self.view.members(|all| all.get(self.me))?;
         if now.status == Status::Left && before != Status::Left {
             reachable!("ring: a node hears that it was removed");
-            // It was removed. Others have its writes, and may have forgotten what was deleted since.
+            // It was removed. Others have its writes, and may have purged tombstones since.
             observe!(StatusChanged { status: Status::Left });
-            self.done(self.store.clear().await)?;
+            self.or_restart(self.store.clear().await)?;
         }
         if now.health != Health::Alive && !planted!("ring.suspicion-never-refuted") {
             observe!(Refuted { incarnation: now.incarnation + 1 });
-            self.view.change(|all| all.hear(self.me, now.says(now.status)));
+            self.view.change(|all| all.update(self.me, now.superseded(now.status)));
         }
         if has_changed {
-            self.done(self.store.remember(self.view.members(Clone::clone)).await)?;
+            self.or_restart(self.store.save_members(self.view.members(Clone::clone)).await)?;
         }
         Some(())
     }

@@ -1,9 +1,9 @@
 //! Consistent hashing: who owns which part of the key space.
 //!
 //! Each node has many positions on a circle (virtual nodes: Karger et al., STOC 1997). The key space is divided into
-//! partitions of the same size, which never change. The owners of a partition are the first nodes that follow its
-//! beginning on the circle (Dynamo, section 6.2, strategy 3). A node that joins or leaves moves only the partitions
-//! that it gains or loses.
+//! fixed partitions of equal size. A partition's *preference list* is the nodes that follow its beginning on the
+//! circle, and the first N of them are its owners (Dynamo, section 6.2, strategy 3). A node that joins or leaves moves
+//! only the partitions that it gains or loses.
 //!
 //! Owners are in different zones if there are enough zones. With a load bound a node that owns its share of partitions
 //! is skipped (Mirrokni, Thorup, Zadimoghaddam, "Consistent Hashing with Bounded Loads", SODA 2018).
@@ -11,10 +11,10 @@
 use sim::{NodeId, planted};
 use twox_hash::XxHash3_64;
 
-/// How a ring is made of its nodes.
+/// The parameters of a ring.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Layout {
-    /// The number of positions of each node.
+    /// The number of virtual nodes (tokens) of each node.
     pub virtual_nodes: u32,
     /// The number of partitions: a power of two.
     pub partitions: u32,
@@ -81,8 +81,8 @@ impl HashRing {
         &self.owners[partition as usize]
     }
 
-    /// The other nodes, in the order in which they stand in for the owners of a partition.
-    pub fn others(&self, partition: u32) -> Vec<NodeId> {
+    /// The rest of the preference list: the fallback nodes of a partition, in order.
+    pub fn fallbacks(&self, partition: u32) -> Vec<NodeId> {
         let owners = self.owners(partition);
         let mut others = Vec::with_capacity(self.nodes - owners.len());
         for node in self.clockwise(partition) {
@@ -214,8 +214,8 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig { cases: 60, failure_persistence: None, ..ProptestConfig::default() })]
 
-        /// Whatever the layout: owners are different, in different zones while there are zones, and those that stand in
-        /// are all others.
+        /// For any layout: owners are distinct, in distinct zones while there are zones, and all other nodes are
+        /// fallbacks.
         #[test]
         fn owners_are_different(
             members in prop::collection::btree_set(0..40_u16, 1..20),
@@ -231,7 +231,7 @@ mod tests {
                 let ring = HashRing::new(&nodes, layout);
                 let zones_of = |of: &[NodeId]| of.iter().map(|node| layout.zone(*node)).collect::<Set<_>>().len();
                 for partition in 0..16 {
-                    let (owners, others) = (ring.owners(partition), ring.others(partition));
+                    let (owners, others) = (ring.owners(partition), ring.fallbacks(partition));
                     assert_eq!(owners.len(), replicas.min(nodes.len()));
                     let all: Set<NodeId> = owners.iter().chain(&others).copied().collect();
                     assert_eq!((all.len(), owners.len() + others.len()), (nodes.len(), nodes.len()));

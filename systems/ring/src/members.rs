@@ -1,33 +1,33 @@
-//! Who is a member of the ring, and who is up, as a node knows it.
+//! The membership table of a node: the status and the health of each member.
 //!
-//! Each node says of itself whether it joins or leaves. Others say of it that they suspect it, or take it for dead
-//! (SWIM: Das, Gupta, Motivala, DSN 2002, section 4.2). What is said later wins: a node that hears a suspicion of
-//! itself takes a new *incarnation*, and so refutes it. Tables that are merged in any order come to be the same.
+//! Each node announces its own status. Others may mark it suspect or dead (SWIM: Das, Gupta, Motivala, DSN 2002,
+//! section 4.2). The higher *incarnation* wins, so a suspected node refutes the suspicion by incrementing its own.
+//! Merging is commutative, so tables converge.
 
 use serde::{Deserialize, Serialize};
 use sim::collections::Map;
 use sim::{NodeId, codec};
 use twox_hash::XxHash3_64;
 
-/// The part that a node plays in the ring.
+/// The stage of a node's membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Status {
-    /// It gets the keys that it will own, and each write to them. It is not read from.
+    /// It fetches the keys that it will own, and gets each write to them. It serves no reads.
     Joining,
     /// It owns keys.
     Up,
-    /// It owns keys, and gives them to those that will own them.
+    /// It owns keys, and transfers them to their next owners.
     Leaving,
-    /// It owns nothing, takes nothing, and gives away what it still has.
+    /// It owns nothing, accepts nothing, and hands off what it still has.
     Emptying,
     /// It has nothing.
     Left,
 }
 
-/// Whether a node answers.
+/// What the failure detector says of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Health {
-    /// It does.
+    /// It answers.
     Alive,
     /// It did not answer, and may refute that.
     Suspect,
@@ -35,31 +35,31 @@ pub enum Health {
     Dead,
 }
 
-/// What is known of a node. The greater of two is the later.
+/// A node's entry in the table. Of two entries the greater one wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Member {
-    /// How often it has spoken of itself.
+    /// Incremented whenever the node changes its status or refutes a suspicion.
     pub incarnation: u64,
-    /// Its part.
+    /// Its status.
     pub status: Status,
-    /// Whether it answers.
+    /// Its health.
     pub health: Health,
 }
 
 impl Member {
-    /// A node that says this of itself after what is known of it.
-    pub fn says(self, status: Status) -> Member {
+    /// The entry that supersedes this one: alive, with this status.
+    pub fn superseded(self, status: Status) -> Member {
         Member { incarnation: self.incarnation + 1, status, health: Health::Alive }
     }
 }
 
-/// What a node knows of all.
+/// The membership table.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Members(Map<NodeId, Member>);
 
 impl Members {
     /// The first nodes form the ring, and the others may join.
-    pub fn founding(nodes: &[NodeId], count: usize) -> Members {
+    pub fn initial(nodes: &[NodeId], count: usize) -> Members {
         let member = |nth| {
             let status = if nth < count { Status::Up } else { Status::Left };
             Member { incarnation: 1, status, health: Health::Alive }
@@ -72,8 +72,8 @@ impl Members {
         self.0.get(&node).copied()
     }
 
-    /// Adds what is known of a node. Says whether it is news.
-    pub fn hear(&mut self, node: NodeId, member: Member) -> bool {
+    /// Updates a node's entry if the given one is newer, and says whether it was.
+    pub fn update(&mut self, node: NodeId, member: Member) -> bool {
         let is_news = self.get(node).is_none_or(|known| member > known);
         if is_news {
             self.0.insert(node, member);
@@ -81,12 +81,12 @@ impl Members {
         is_news
     }
 
-    /// Adds all that another node knows. Returns the nodes of which it is news.
+    /// Merges another table. Returns the nodes whose entries changed.
     pub fn merge(&mut self, others: &Members) -> Vec<NodeId> {
-        others.0.iter().filter(|(node, member)| self.hear(**node, **member)).map(|(node, _)| *node).collect()
+        others.0.iter().filter(|(node, member)| self.update(**node, **member)).map(|(node, _)| *node).collect()
     }
 
-    /// The nodes with one of these parts, in order.
+    /// The nodes with one of these statuses, in order.
     pub fn with(&self, statuses: &[Status]) -> Vec<NodeId> {
         self.iter().filter(|(_, member)| statuses.contains(&member.status)).map(|(node, _)| node).collect()
     }
@@ -101,12 +101,12 @@ impl Members {
         self.0.iter().map(|(node, member)| (*node, *member))
     }
 
-    /// Whether a node answers, as far as is known.
+    /// Whether the failure detector considers a node alive.
     pub fn is_alive(&self, node: NodeId) -> bool {
         self.get(node).is_some_and(|member| member.health == Health::Alive)
     }
 
-    /// Whether nobody is on the way in or out.
+    /// Whether no node is joining or leaving.
     pub fn is_settled(&self) -> bool {
         self.0.values().all(|member| matches!(member.status, Status::Up | Status::Left))
     }
@@ -126,12 +126,12 @@ mod tests {
     #[test]
     fn a_new_incarnation_refutes_a_suspicion() {
         let node = NodeId::new(0);
-        let mut members = Members::founding(&[node], 1);
+        let mut members = Members::initial(&[node], 1);
         let alive = members.get(node).unwrap();
         let dead = Member { health: Health::Dead, ..alive };
-        assert!(members.hear(node, dead) && !members.hear(node, alive));
-        let refuted = dead.says(dead.status);
-        assert!(members.hear(node, refuted) && !members.hear(node, dead));
+        assert!(members.update(node, dead) && !members.update(node, alive));
+        let refuted = dead.superseded(dead.status);
+        assert!(members.update(node, refuted) && !members.update(node, dead));
         assert!(members.is_alive(node));
     }
 
@@ -147,9 +147,9 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig { cases: 100, failure_persistence: None, ..ProptestConfig::default() })]
 
-        /// Two nodes that tell each other what they know have the same table, whoever begins.
+        /// Two tables that are merged in either order are equal.
         #[test]
-        fn tables_come_to_be_the_same(one in tables(), other in tables()) {
+        fn tables_converge(one in tables(), other in tables()) {
             let (mut first, mut second) = (one.clone(), other.clone());
             first.merge(&other);
             second.merge(&one);

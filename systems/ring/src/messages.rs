@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 use sim::NodeId;
 use sim::rpc::Service;
 
-use crate::hash_tree::Span;
 use crate::members::Members;
+use crate::merkle::Span;
 use crate::store::Entries;
 use crate::version::{Versions, Write};
 
@@ -37,31 +37,31 @@ pub enum Request {
         id: RequestId,
         /// The write.
         write: Write,
-        /// No owner answers: this node should take the write for them.
-        stand_in: bool,
+        /// No owner answers: this node should take the write as a hint.
+        as_hint: bool,
     },
     /// What does this node have of a key? [`Reply::Versions`].
     Read(String),
-    /// Take these versions into account: [`Reply::Ok`].
+    /// Merge these versions: [`Reply::Ok`].
     Merge(Entries),
-    /// The sender has these hashes of spans: [`Reply::Differ`].
+    /// Anti-entropy: the sender's Merkle tree has these hashes. [`Reply::Differ`].
     Compare(Vec<(Span, u64)>),
-    /// Are these all that this node has of them, and for long enough? Or has it nothing of them? [`Reply::Keys`] has
-    /// those. With the members that the sender knows: a removed node may have older versions.
-    MayForget(Entries, Members),
-    /// Forget these: [`Reply::Ok`].
-    Forget(Entries),
-    /// Is this node up? The sender's table of members has this hash: [`Reply::Up`].
+    /// Which of these tombstones may be purged? [`Reply::Keys`]. Carries the sender's membership table, since a removed
+    /// node may have older versions.
+    MayPurge(Entries, Members),
+    /// Purge these tombstones: [`Reply::Ok`].
+    Purge(Entries),
+    /// A probe, with the hash of the sender's membership table: [`Reply::Up`].
     Ping(u64),
-    /// Does this other node answer? [`Reply::Ok`].
-    PingFor(NodeId),
-    /// The sender's table of members: [`Reply::Ok`].
+    /// An indirect probe of that node (SWIM's ping-req): [`Reply::Ok`].
+    PingReq(NodeId),
+    /// The sender's membership table: [`Reply::Ok`].
     Gossip(Members),
     /// This node should join the ring: [`Reply::Ok`].
     Join,
     /// This node should leave the ring, and take its data to the others: [`Reply::Ok`].
     Leave,
-    /// A dead node does not come back: [`Reply::Ok`].
+    /// Remove a dead node permanently: [`Reply::Ok`].
     Remove(NodeId),
     /// How is this node? [`Reply::Status`].
     Status,
@@ -74,7 +74,7 @@ pub enum Reply {
     Found(Versions, Vec<NodeId>, bool),
     /// What this node has of a key.
     Versions(Versions),
-    /// What is known of a key after a write, and whether enough nodes have it.
+    /// The versions of a key after a write, and whether the write quorum was reached.
     Written(Versions, bool),
     /// The owners of a key that are up.
     Owners(Vec<NodeId>),
@@ -86,24 +86,24 @@ pub enum Reply {
     Keys(Vec<String>),
     /// The spans that differ.
     Differ(Vec<Difference>),
-    /// The node is up. Its table of members, if that is another one.
+    /// The node is up. Has its membership table, if that differs.
     Up(Option<Members>),
-    /// The members that the node knows, its keys, and whether it holds some for others.
+    /// The node's membership table, its keys, and whether it holds hints.
     Status {
         /// The members.
         members: Members,
         /// The keys.
         keys: Vec<String>,
         /// Whether it has keys that it does not own.
-        holds_others: bool,
+        has_hints: bool,
     },
 }
 
-/// A span that two nodes have otherwise.
+/// A span in which two Merkle trees differ.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Difference {
-    /// It is to be compared by its parts.
-    Parts(Span),
+    /// Its children are to be compared.
+    Children(Span),
     /// All that the other node has there.
     Keys(Span, Entries),
 }

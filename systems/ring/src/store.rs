@@ -1,4 +1,4 @@
-//! What a node has on its disk: its copies of keys, and what it knows of the members.
+//! The durable state of a node: its copies of keys, and its membership table.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -15,15 +15,15 @@ use storage::checkpointed::{Checkpointed, Opened};
 use storage::wal::{Marking, Options, Read};
 
 use crate::events::Stored;
-use crate::hash_tree::{Digest, HashTree, Span};
 use crate::hashing::position_of;
 use crate::members::Members;
+use crate::merkle::{Digest, MerkleTree, Span};
 use crate::version::{Actor, Conflicts, Versions, Write};
 
 /// Some keys with their versions.
 pub type Entries = Map<String, Versions>;
 
-/// A key after its position, so that the keys of a span are neighbours.
+/// A key, ordered by its position, so that the keys of a span are adjacent.
 type Place = (u64, String);
 
 fn place(key: &str) -> Place {
@@ -33,7 +33,7 @@ fn place(key: &str) -> Place {
 /// A copy of a key.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 struct Copy {
-    /// The source of its dots. None until it has made one.
+    /// Its actor in version vectors. None until it coordinates a write.
     actor: Option<Actor>,
     versions: Versions,
 }
@@ -41,7 +41,7 @@ struct Copy {
 /// A record of the log.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 enum Record {
-    /// The copy is this from now on, by this request of a client if it was one.
+    /// The copy's new state, and the client's request that caused it, if any.
     Set(Place, Copy, Option<RequestId>),
     /// The node has refused this request of a client.
     Refused(RequestId),
@@ -49,7 +49,7 @@ enum Record {
     Remove(Vec<Place>),
     /// All copies are gone.
     Clear,
-    /// What the node knows of the members.
+    /// The membership table.
     Members(Members),
 }
 
@@ -62,15 +62,15 @@ struct Contents {
     served: Replies<()>,
 }
 
-/// An open store. What it tells is durable.
+/// An open store. All that it returns is durable.
 pub struct Store {
     disk: Checkpointed,
     conflicts: Conflicts,
     contents: RefCell<Contents>,
-    tree: RefCell<HashTree>,
-    /// Since when copies are the traces of deletes.
+    tree: RefCell<MerkleTree>,
+    /// The tombstones, and when each was written.
     tombstones: RefCell<BTreeMap<Place, Instant>>,
-    /// Changes come one after another: each is computed from what the one before has left.
+    /// Serialises changes: each is computed from the result of the one before.
     changing: Mutex<()>,
 }
 
@@ -96,7 +96,7 @@ impl Store {
             disk,
             conflicts,
             contents: RefCell::default(),
-            tree: RefCell::new(HashTree::new(top)),
+            tree: RefCell::new(MerkleTree::new(top)),
             tombstones: RefCell::default(),
             changing: Mutex::new(()),
         };
@@ -112,8 +112,8 @@ impl Store {
                     store.apply(codec::decode(&payload).expect("a record is what was encoded"));
                 }
                 Read::Lost { .. } if planted!("ring.reads-up-to-a-loss") => break,
-                // Other nodes have what is lost, and may have dots that this one does not know any more: it begins new
-                // ones. Copies whose removal is lost are there again, and a later record may know less than they do.
+                // Other nodes have what is lost, perhaps with dots that this node would use again: so it takes new
+                // actors. Copies whose removal is lost are back, and a later record may have an older version vector.
                 Read::Lost { .. } => {
                     store.contents.borrow_mut().copies.values_mut().for_each(|copy| copy.actor = None);
                 }
@@ -128,19 +128,19 @@ impl Store {
         self.contents.borrow().copies.get(&place(key)).map(|copy| copy.versions.clone()).unwrap_or_default()
     }
 
-    /// The members that this node knew last.
+    /// The last saved membership table.
     pub fn members(&self) -> Option<Members> {
         self.contents.borrow().members.clone()
     }
 
-    /// What the hash tree has of a span.
+    /// The Merkle tree's summary of a span.
     pub fn digest(&self, span: Span) -> Digest {
         self.tree.borrow().digest(span)
     }
 
-    /// Whether the hash tree knows the parts of a span.
-    pub fn has_parts(&self, span: Span) -> bool {
-        self.tree.borrow().has_parts(span)
+    /// Whether a span is an inner node of the Merkle tree.
+    pub fn has_children(&self, span: Span) -> bool {
+        self.tree.borrow().has_children(span)
     }
 
     /// The first keys of a span: at most so many.
@@ -162,7 +162,7 @@ impl Store {
         self.contents.borrow().copies.is_empty()
     }
 
-    /// The keys of which nothing but the trace of a delete is left, for so long.
+    /// The tombstones that have at least this age.
     pub fn tombstones(&self, age: Duration) -> Entries {
         let tombstones = self.tombstones.borrow();
         let old = tombstones.iter().filter(|(_, since)| since.elapsed() >= age).map(|((_, key), _)| key);
@@ -193,8 +193,8 @@ impl Store {
         Ok(Some(versions))
     }
 
-    /// Refuses a client's write, durably: a copy of the request that comes later must not be executed, since the client
-    /// goes to another node. False if it was executed or refused before.
+    /// Refuses a client's write, durably: a delayed duplicate must not be executed, since the client retries at another
+    /// node. False if it was executed or refused before.
     ///
     /// # Errors
     ///
@@ -208,7 +208,7 @@ impl Store {
         Ok(is_new)
     }
 
-    /// Adds what another node knows, durably.
+    /// Merges versions from another node, durably.
     ///
     /// # Errors
     ///
@@ -233,7 +233,7 @@ impl Store {
         self.log(records).await
     }
 
-    /// Removes those of these keys that are still as they are here.
+    /// Removes those of these keys whose versions are still the given ones.
     ///
     /// # Errors
     ///
@@ -255,12 +255,12 @@ impl Store {
         self.log(vec![Record::Clear]).await
     }
 
-    /// Remembers the members.
+    /// Saves the membership table.
     ///
     /// # Errors
     ///
     /// Errors of the disk.
-    pub async fn remember(&self, members: Members) -> Result<(), StorageError> {
+    pub async fn save_members(&self, members: Members) -> Result<(), StorageError> {
         let _changing = self.changing.lock().await;
         self.log(vec![Record::Members(members)]).await
     }

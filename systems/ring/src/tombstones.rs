@@ -1,8 +1,8 @@
-//! When the traces of deletes can go.
+//! Garbage collection of tombstones.
 //!
-//! A node that has an old value, and has missed the delete, would bring the value back. So a trace stays for a grace
-//! time, and goes only if all members agree: each has the same trace, unchanged for so long, or nothing. With the
-//! question they hear of removed nodes, and from then on take nothing from these, since nobody asks them.
+//! A node that has missed a delete would resurrect the value. So a tombstone stays for a grace period, and is purged
+//! only if all members agree: each has the same tombstone, unchanged for so long, or nothing. The request also tells
+//! them of removed nodes, which are not asked, and from which they accept nothing afterwards.
 
 use std::time::Duration;
 
@@ -15,15 +15,15 @@ use crate::messages::{Reply, Request};
 use crate::server::Node;
 use crate::store::Entries;
 
-/// So many traces go at once.
+/// The most tombstones that are purged at once.
 const BATCH: usize = 50;
 
-/// How often a node looks for old traces in a grace time.
-const LOOKS: u32 = 4;
+/// How often in a grace period a node looks for expired tombstones.
+const SCANS: u32 = 4;
 
 impl Node {
-    /// Which of these this node has as they are, and for long enough, or not at all.
-    pub(super) fn may_forget(&self, entries: &Entries) -> Vec<String> {
+    /// The keys for which this node has the same tombstone, expired, or nothing.
+    pub(super) fn purgeable(&self, entries: &Entries) -> Vec<String> {
         let old = self.store.tombstones(self.params.grace());
         let may_go = |(key, versions): &(&String, &super::version::Versions)| {
             old.get(*key) == Some(*versions) || self.store.get(key).is_empty()
@@ -31,24 +31,24 @@ impl Node {
         entries.iter().filter(may_go).map(|(key, _)| key.clone()).collect()
     }
 
-    /// Forgets old traces in the partitions of which this node is the first owner.
-    pub(super) async fn forget_deletes(self) {
+    /// Purges expired tombstones in the partitions of which this node is the first owner.
+    pub(super) async fn purge_tombstones(self) {
         loop {
-            time::sleep(self.params.grace().max(Duration::from_millis(100)) / LOOKS).await;
+            time::sleep(self.params.grace().max(Duration::from_millis(100)) / SCANS).await;
             let rings = self.view.rings();
             let is_first = |key: &str| rings.now.owners(rings.layout.partition_of(key)).first() == Some(&self.me);
             let old = self.store.tombstones(self.params.grace()).into_iter();
             let mut old: Entries = old.filter(|(key, _)| is_first(key)).take(BATCH).collect();
             let others = self.others(&[Status::Joining, Status::Up, Status::Leaving, Status::Emptying]);
-            if old.is_empty() || !self.is_informed.get() {
+            if old.is_empty() || !self.has_gossiped.get() {
                 continue;
             }
             if !planted!("ring.forgets-without-asking") {
                 for reply in
-                    self.ask_all(&others, &Request::MayForget(old.clone(), self.view.members(Clone::clone))).await
+                    self.ask_all(&others, &Request::MayPurge(old.clone(), self.view.members(Clone::clone))).await
                 {
                     let Some(Reply::Keys(agreed)) = reply else {
-                        reachable!("ring: a delete is kept because a node is silent");
+                        reachable!("ring: a tombstone is kept because a node is silent");
                         old.clear();
                         break;
                     };
@@ -59,9 +59,9 @@ impl Node {
             if buggify!("ring.forgets-late") {
                 time::sleep(self.params.grace() / 2).await;
             }
-            if !old.is_empty() && self.done(self.store.remove(&old).await).is_some() {
+            if !old.is_empty() && self.or_restart(self.store.remove(&old).await).is_some() {
                 observe!(Forgotten { keys: old.len() as u64 });
-                self.ask_all(&others, &Request::Forget(old)).await;
+                self.ask_all(&others, &Request::Purge(old)).await;
             }
         }
     }

@@ -1,9 +1,9 @@
 //! Versions of a key: dotted version vectors (Preguiça et al., "Dotted Version Vectors", 2010; Riak).
 //!
-//! Each write has a *dot*: an actor, and a count. A *context* says which dots somebody has seen. A write replaces the
-//! values whose dots are in the context that its client has read, and no others. So concurrent writes leave *siblings*,
-//! and the next write that has seen them all replaces them. A delete is a write without a value: what it leaves is a
-//! *tombstone*, by which old versions are recognised.
+//! Each write has a *dot*: an actor and a counter. A causal *context* is a version vector: it says which dots somebody
+//! has seen. A write replaces the values whose dots are in the context that its client has read, and no others. So
+//! concurrent writes leave *siblings*, and the next write that has seen them all replaces them. A delete is a write
+//! without a value. It leaves a *tombstone*, which supersedes old versions.
 //!
 //! An actor is one node's copy of one key, from its creation to its removal. So its dots are counted without a gap, and
 //! a copy that was removed and comes back never uses a dot again.
@@ -17,11 +17,11 @@ use twox_hash::XxHash3_64;
 /// A source of dots: a random number.
 pub type Actor = u64;
 
-/// The name of a write.
+/// The unique id of a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Dot(pub Actor, pub u64);
 
-/// What becomes of concurrent writes.
+/// How conflicts between concurrent writes are resolved.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Conflicts {
@@ -32,7 +32,7 @@ pub enum Conflicts {
     LastWriterWins,
 }
 
-/// The dots that somebody has seen: of each actor, all up to a count.
+/// A version vector: for each actor, the highest counter seen.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Context(Map<Actor, u64>);
 
@@ -50,13 +50,13 @@ impl Context {
         other.0.iter().for_each(|(actor, count)| self.add(Dot(*actor, *count)));
     }
 
-    /// Whether it has all that another one has.
+    /// Whether it dominates or equals another one.
     pub fn covers(&self, other: &Context) -> bool {
         other.0.iter().all(|(actor, count)| self.has(Dot(*actor, *count)))
     }
 }
 
-/// What a write has left.
+/// The result of one write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 struct Sibling {
     /// None for a delete.
@@ -87,17 +87,17 @@ impl Versions {
         self.siblings.values().filter_map(|sibling| sibling.value).collect()
     }
 
-    /// What a client has seen that reads these versions.
+    /// The causal context of these versions.
     pub fn context(&self) -> &Context {
         &self.seen
     }
 
-    /// Whether all that is left is the trace of deletes.
+    /// Whether all siblings are deletes.
     pub fn is_tombstone(&self) -> bool {
         !self.siblings.is_empty() && self.siblings.values().all(|sibling| sibling.value.is_none())
     }
 
-    /// Whether nobody has written the key, or all has been forgotten.
+    /// Whether the key was never written, or its tombstone was purged.
     pub fn is_empty(&self) -> bool {
         self.siblings.is_empty()
     }
@@ -117,7 +117,7 @@ impl Versions {
         self.resolve(conflicts);
     }
 
-    /// Adds what another node knows. A value stays if the other one has it, too, or has not seen it.
+    /// Merges another replica's versions. A sibling stays if the other replica has it too, or has not seen it.
     pub fn merge(&mut self, other: &Versions, conflicts: Conflicts) {
         if conflicts == Conflicts::Siblings {
             let (mine, theirs) = (std::mem::take(&mut self.siblings), &other.siblings);
@@ -179,7 +179,7 @@ mod tests {
             one.write(2, &put(&seen, 13), 0, keep);
             other.merge(&one, keep);
             assert_eq!(other.values(), [13]);
-            // Old news changes nothing, not even after a delete.
+            // Merging old versions changes nothing, not even after a delete.
             let mut old = Versions::default();
             old.write(1, &put(&none, 10), 0, keep);
             other.merge(&old, keep);
@@ -191,7 +191,7 @@ mod tests {
         });
     }
 
-    /// Nodes compare hashes to find out what they must tell each other: also what was seen, and replaced since.
+    /// Anti-entropy compares hashes, so they must cover the context too.
     #[test]
     fn other_versions_have_another_hash() {
         in_run(|| {
@@ -221,7 +221,7 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig { cases: 300, failure_persistence: None, ..ProptestConfig::default() })]
 
-        /// Three nodes that write and merge at random have the same in the end, in whatever order they merge.
+        /// Three replicas that write and merge at random converge, in whatever order they merge.
         #[test]
         fn merging_is_a_join(
             steps in prop::collection::vec((0..3_usize, 0..3_usize, any::<bool>(), 0..9_u64), 1..20),

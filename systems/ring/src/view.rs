@@ -12,9 +12,9 @@ use crate::members::{Members, Status};
 pub struct Rings {
     /// The layout of both.
     pub layout: Layout,
-    /// Those that own keys now. They are read.
+    /// The present owners, which serve reads.
     pub now: HashRing,
-    /// Those that will own them, if that is another ring.
+    /// The next owners, if the ring changes.
     pub next: Option<HashRing>,
 }
 
@@ -32,7 +32,7 @@ impl Rings {
         rings
     }
 
-    /// Whether a node gains a partition that is there before and after, though no owner of that partition leaves.
+    /// Whether a node that neither joins nor leaves gains a partition, although no owner of it leaves.
     fn moves_needlessly(&self, partition: u32, before: &[NodeId], after: &[NodeId]) -> bool {
         let [now, next] = self.owners(partition);
         let gains = |node: &NodeId| before.contains(node) && !now.contains(node);
@@ -80,7 +80,7 @@ impl View {
         read(&self.members.borrow())
     }
 
-    /// Changes the table of members. Says whether somebody has another status now.
+    /// Changes the membership table, and rebuilds the rings if a status has changed, which it reports.
     pub fn change<T>(&self, change: impl FnOnce(&mut Members) -> T) -> (T, bool) {
         let mut members = self.members.borrow_mut();
         let before = members.statuses();

@@ -1,4 +1,4 @@
-//! What must hold, judged from what clients did and saw.
+//! The checks, judged from what clients did and saw.
 
 use serde::Serialize;
 use sim::check::linearizable::{Operation, Outcome};
@@ -25,7 +25,7 @@ pub enum RingOp {
         value: u64,
         /// The values that the client had seen.
         replaces: Vec<u64>,
-        /// Whether it replaces what was written earlier by the nodes' clocks, and not what the client had seen.
+        /// Whether conflicts are resolved by last-writer-wins, and not by the causal context.
         by_time: bool,
     },
     /// Deletes a key.
@@ -35,7 +35,7 @@ pub enum RingOp {
         /// The values that the client had seen.
         replaces: Vec<u64>,
     },
-    /// Reads all keys when all is healed, and the owners of each key agree.
+    /// Reads all keys after the replicas have converged.
     Last,
 }
 
@@ -107,7 +107,7 @@ impl Written {
         known
     }
 
-    /// What is there of a key in the end.
+    /// The final values of a key.
     fn left(&self, key: &str) -> Vec<u64> {
         let last = self.last.iter().flatten().copied();
         last.filter(|value| self.writes.get(value).is_some_and(|put| put.key == key)).collect()
@@ -148,7 +148,7 @@ impl Check for NothingLost {
     }
 }
 
-/// What an acknowledged write or delete has replaced does not come back.
+/// A value that an acknowledged write or delete has replaced is never resurrected.
 pub struct ReplacedStaysReplaced;
 
 impl Check for ReplacedStaysReplaced {
@@ -162,14 +162,14 @@ impl Check for ReplacedStaysReplaced {
         let replaced = all.past(puts.map(|put| &put.replaces).chain(deletes).flatten().copied());
         let back = all.last.iter().flatten().find(|value| replaced.contains(value) && !by_time);
         Ok(back.map_or(Verdict::Pass, |value| {
-            let text = format!("{value} is there in the end, and was replaced or deleted before");
+            let text = format!("{value} is resurrected: it was overwritten or deleted, and is there in the end");
             Verdict::Fail(Violation::new(text))
         }))
     }
 }
 
-/// Within a key, a client reads its own writes and never goes back, and a write is seen with what its client had seen:
-/// see [`sessions`]. Keys that somebody has deleted are left out: a read does not say that it has seen a delete.
+/// Per key: read-your-writes, monotonic reads, and writes-follow-reads. See [`sessions`]. Deleted keys are left out: a
+/// read does not say that it has seen a delete.
 pub struct SessionGuarantees;
 
 impl Check for SessionGuarantees {
@@ -196,7 +196,7 @@ impl Check for FreshReads {
         let access = |op, ret| {
             let is_strict = !matches!(op, &RingOp::Get { is_strict: false, .. });
             let access = access(op, ret).filter(|access| is_strict && !deleted.contains(access.key))?;
-            // What a write returns is not asked from a quorum.
+            // The values that a write returns come from no read quorum.
             Some(Access { found: access.found.filter(|_| access.write.is_none()), ..access })
         };
         Ok(sessions::check_staleness(&history, access, 0).into())

@@ -1,12 +1,12 @@
 //! What operators do: nodes join and leave, and crashed nodes are removed. What the arguments leave open is drawn.
 //!
-//! A ring with strict quorums keeps its nodes: those that do not know of a change yet would read from the wrong ones.
-//! There, nothing happens.
+//! A ring with strict quorums keeps its nodes, and these actions do nothing: a node that has not heard of a change yet
+//! would read from the wrong owners.
 //!
 //! # Panics
 //!
-//! An action that names a node that is none fails its run. One that does not fit the ring of that moment, such as a
-//! join of a member, is refused.
+//! An action that names a node that does not exist fails its run. One that does not fit the ring of that moment, such
+//! as a join of a member, is refused.
 
 use std::cell::Cell;
 use std::ops::ControlFlow;
@@ -34,7 +34,7 @@ pub struct Which {
 }
 
 /// How long an operator tries.
-const PATIENCE: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// How long an operator waits for a node.
 const ATTEMPT: Duration = Duration::from_millis(200);
@@ -43,7 +43,7 @@ const ATTEMPT: Duration = Duration::from_millis(200);
 const PAUSE: Duration = Duration::from_millis(50);
 
 sim::node_local! {
-    /// Whether a node is on its way out.
+    /// Whether a node is leaving or being removed.
     static SHRINKS: Cell<bool> = Cell::new(false);
 }
 
@@ -78,8 +78,8 @@ pub async fn remove(cx: Client<Params>, args: Which) {
     one_at_a_time(&cx, async || act(&cx, &args, fits, |node| (None, Request::Remove(node))).await).await;
 }
 
-/// Makes the ring smaller, and waits until the nodes that stay have all that they own. Does nothing while another node
-/// is on its way out.
+/// Shrinks the ring, and waits until the remaining nodes have all that they own. Does nothing while another node is
+/// leaving.
 async fn one_at_a_time(cx: &Client<Params>, act: impl AsyncFn() -> bool) {
     if SHRINKS.with(|shrinks| shrinks.replace(true)) {
         return;
@@ -92,7 +92,7 @@ async fn one_at_a_time(cx: &Client<Params>, act: impl AsyncFn() -> bool) {
     SHRINKS.with(|shrinks| shrinks.set(false));
 }
 
-/// Whether all nodes know the same ring, nobody holds anything for others, and each owner of a key has something of it.
+/// Whether all nodes agree on the ring, no hints are left, and each owner of a key has a version of it.
 async fn is_whole(params: &Params) -> bool {
     let (known, keys) = workload::statuses(params).await;
     let Some(members) = known.first().filter(|members| members.is_settled()) else { return false };
@@ -121,7 +121,7 @@ async fn act(
     let any = |of: &[NodeId]| of[rand::below(of.len() as u64) as usize];
     let ask = async |node: NodeId, request: &Request| rpc::call::<Ring>(node.port(PORT), request, ATTEMPT).await.ok();
     let is_named = |node: &NodeId| named.is_none_or(|named| named == *node);
-    let done = retry(time::now() + PATIENCE, Pause::Fixed(PAUSE), async || {
+    let done = retry(time::now() + TIMEOUT, Pause::Fixed(PAUSE), async || {
         if let Some(Reply::Status { members, .. }) = ask(any(&all), &Request::Status).await {
             let fitting: Vec<NodeId> =
                 all.iter().copied().filter(|node| is_named(node) && fits(&members, *node)).collect();

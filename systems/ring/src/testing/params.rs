@@ -17,10 +17,10 @@ kit::args! {
         /// The number of clients.
         #[schemars(range(min = 1, max = 1_000))]
         clients: usize = 3,
-        /// The number of positions of each node on the ring: 1 to 1,000.
+        /// The number of virtual nodes of each node: 1 to 1,000.
         #[schemars(range(min = 1, max = 1_000))]
         virtual_nodes: u32 = 16,
-        /// The number of parts of the key space, each with its owners: a power of two, up to 65,536.
+        /// The number of partitions of the key space: a power of two, up to 65,536.
         #[schemars(range(min = 1, max = 65_536))]
         partitions: u32 = 32,
         /// N: the number of nodes that own a key: 1 to 10.
@@ -32,9 +32,9 @@ kit::args! {
         /// W: how many nodes have a write before it is acknowledged: 1 or more, and all owners if there are fewer.
         #[schemars(range(min = 1, max = 10))]
         write_quorum: usize = 2,
-        /// Whether other nodes stand in for owners that do not answer, and hand the writes over later.
+        /// Sloppy quorums with hinted handoff; strict quorums if false.
         sloppy: bool = true,
-        /// What becomes of concurrent writes.
+        /// How conflicts between concurrent writes are resolved.
         conflicts: Conflicts = Conflicts::Siblings,
         /// The owners of a key are in so many different zones, if there are. The n-th node is in zone n modulo this
         /// number, as with `zones` of `[run]`.
@@ -49,19 +49,19 @@ kit::args! {
         /// How long a client waits for a node.
         #[schemars(range(min = 1, max = 3_600_000))]
         client_ms: u64 = 400,
-        /// How often a node hands over what it holds for others.
+        /// The interval of hinted handoff.
         #[schemars(range(min = 1, max = 3_600_000))]
         handoff_ms: u64 = 200,
-        /// How often a node compares its keys with another one.
+        /// The interval of anti-entropy.
         #[schemars(range(min = 1, max = 3_600_000))]
         anti_entropy_ms: u64 = 500,
-        /// How often a node asks another one whether it is up.
+        /// The interval of the failure detector's probes.
         #[schemars(range(min = 1, max = 3_600_000))]
         probe_ms: u64 = 200,
-        /// How long a node is suspected before it is taken for dead.
+        /// How long a node is suspected before it is declared dead.
         #[schemars(range(max = 3_600_000))]
         suspicion_ms: u64 = 1_000,
-        /// How long the trace of a delete stays at least. It must exceed the longest delay of a message.
+        /// The grace period of tombstones. It must exceed the longest delay of a message.
         #[schemars(range(max = 3_600_000))]
         grace_ms: u64 = 10_000,
         /// How long a client's session remembers a key that no owner has any more.
@@ -95,8 +95,8 @@ impl Params {
         (!partitions.is_power_of_two()).then(|| format!("`partitions` must be a power of two, and is {partitions}"))
     }
 
-    /// Whether a read must reflect every write that was acknowledged before it began: the owners that answer a read and
-    /// those that have a write have a node in common, and they are always the same nodes.
+    /// Whether a read must reflect every write that was acknowledged before it began: quorums are strict, R + W > N,
+    /// and the owners never change.
     pub fn is_strict(&self) -> bool {
         let owners = self.replicas.min(self.nodes);
         let overlap = self.read_quorum.min(owners) + self.write_quorum.min(owners) > owners;

@@ -73,14 +73,13 @@ kit::args! {
     }
 }
 
-/// Waits until all nodes know the same members and nobody holds anything for others, until nobody takes a member for
-/// dead, and until all owners of each key have the same. Then the last read is what they have. Nodes that never agree
-/// are a failure.
+/// Waits for convergence: all nodes agree on the members, no hints are left, no member is considered dead, and the
+/// owners of each key have equal versions. The last read returns those. A ring that never converges fails the run.
 pub async fn settle(cx: Client<Params>, args: Settle) {
     if cx.index > 0 {
         return;
     }
-    // A network that loses messages makes nodes suspect each other again and again, so each has its moment.
+    // On a lossy network nodes suspect each other again and again, so each only has to be alive at some time.
     let mut alive: Set<NodeId> = Set::new();
     let values = loop {
         let (known, keys) = statuses(&cx.params).await;
@@ -99,12 +98,12 @@ async fn ask(params: &Params, node: NodeId, request: Request) -> Option<Reply> {
     rpc::call::<Ring>(node.port(PORT), &request, rpc::CallOptions::timeout(4 * attempt).retry(attempt / 4)).await.ok()
 }
 
-/// What the nodes know of the members, if all answer and none holds anything for others. And the keys that each has.
+/// The membership table and the keys of each node, if all answer and none holds hints.
 pub(super) async fn statuses(params: &Params) -> (Vec<Members>, Map<NodeId, Set<String>>) {
     let (mut known, mut all): (Vec<Members>, Map<_, _>) = Default::default();
     for node in nodes().nodes() {
         match ask(params, node, Request::Status).await {
-            Some(Reply::Status { members, keys, holds_others: false }) => {
+            Some(Reply::Status { members, keys, has_hints: false }) => {
                 known.push(members);
                 all.insert(node, keys.into_iter().collect());
             }

@@ -1,22 +1,22 @@
-//! A hash tree over the positions of keys, by which two nodes find the keys that differ without sending all (Merkle
+//! A Merkle tree over the positions of keys, by which two nodes find the keys that differ without sending all (Merkle
 //! 1987; Dynamo, section 4.7).
 //!
-//! The hash of a span is the exclusive or of the hashes of its keys. So a change costs a few steps, and a tree that is
-//! made anew equals one that was kept. Keys and versions are not secrets here: nobody makes them collide.
+//! The hash of a span is the XOR of the hashes of its keys. So an update costs one step per level, and a rebuilt tree
+//! equals one that was updated incrementally. The hash need not resist an adversary.
 
 use std::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
 use sim::collections::Map;
 
-/// The positions that begin with the same bits.
+/// A node of the tree: the range of positions with a common prefix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Span {
     bits: u8,
     first: u64,
 }
 
-/// A span has so many bits less than its children, of which it has 16.
+/// A child's prefix is so many bits longer: the fan-out is 16.
 const STEP: u8 = 4;
 
 /// How many levels there are below the top.
@@ -37,14 +37,14 @@ impl Span {
         self.first..=self.first | u64::MAX.checked_shr(self.bits.into()).unwrap_or(0)
     }
 
-    /// Its parts.
+    /// Its 16 children.
     pub fn children(self) -> impl Iterator<Item = Span> {
         let bits = self.bits + STEP;
         (0..1_u64 << STEP).map(move |nth| Span { bits, first: self.first | nth << (64 - bits) })
     }
 }
 
-/// What a tree knows of a span.
+/// The summary of a span's keys.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Digest {
     /// Equal for equal contents.
@@ -55,19 +55,19 @@ pub struct Digest {
 
 /// The tree. It has no nodes for empty spans.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct HashTree {
+pub struct MerkleTree {
     top: u8,
     digests: Map<Span, Digest>,
 }
 
-impl HashTree {
+impl MerkleTree {
     /// An empty tree whose largest spans have so many bits: at most 16.
-    pub fn new(top: u8) -> HashTree {
+    pub fn new(top: u8) -> MerkleTree {
         assert!(top <= 16, "{top} bits");
-        HashTree { top, digests: Map::new() }
+        MerkleTree { top, digests: Map::new() }
     }
 
-    /// A key at this position comes, goes, or changes: its hash before and after.
+    /// Inserts, removes or updates a key at this position, given its hash before and after.
     pub fn change(&mut self, position: u64, before: Option<u64>, after: Option<u64>) {
         for level in 0..=LEVELS {
             let span = Span::around(position, self.top + level * STEP);
@@ -80,13 +80,13 @@ impl HashTree {
         }
     }
 
-    /// What is known of a span of the tree.
+    /// The summary of a span.
     pub fn digest(&self, span: Span) -> Digest {
         self.digests.get(&span).copied().unwrap_or_default()
     }
 
-    /// Whether the tree knows the parts of a span.
-    pub fn has_parts(&self, span: Span) -> bool {
+    /// Whether a span is an inner node of the tree.
+    pub fn has_children(&self, span: Span) -> bool {
         span.bits < self.top + LEVELS * STEP
     }
 }
@@ -111,17 +111,16 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig { cases: 100, failure_persistence: None, ..ProptestConfig::default() })]
 
-        /// A tree that was kept through changes equals one that is made of what is left, and differs where the contents
-        /// differ.
+        /// An incrementally updated tree equals a rebuilt one.
         #[test]
-        fn it_is_what_its_keys_are(changes in prop::collection::vec((any::<u8>(), prop::option::of(1..4_u64)), 1..60)) {
+        fn updates_equal_a_rebuild(changes in prop::collection::vec((any::<u8>(), prop::option::of(1..4_u64)), 1..60)) {
             let position = |key: u8| u64::from(key).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-            let (mut kept, mut keys) = (HashTree::new(3), Map::new());
+            let (mut kept, mut keys) = (MerkleTree::new(3), Map::new());
             for (key, hash) in changes {
                 let before = match hash { Some(hash) => keys.insert(key, hash), None => keys.remove(&key) };
                 kept.change(position(key), before, hash);
             }
-            let mut made = HashTree::new(3);
+            let mut made = MerkleTree::new(3);
             keys.iter().for_each(|(key, hash)| made.change(position(*key), None, Some(*hash)));
             prop_assert_eq!(&kept, &made);
             for top in 0..8 {

@@ -1,5 +1,5 @@
-//! Nodes that join and leave. Each moves what changes owners, and only that; what it has moved when it crashes stays
-//! moved.
+//! Rebalancing when nodes join and leave. Only partitions that change owners are transferred, and a crash loses no
+//! progress.
 
 use std::time::Duration;
 
@@ -12,30 +12,30 @@ use crate::messages::{PORT, Request, Ring};
 use crate::server::Node;
 
 impl Node {
-    /// Takes another status, if it has one of these now.
+    /// Moves to `status`, if the present status is one of `from`.
     pub(super) async fn change_status(&self, status: Status, from: &[Status]) -> Option<()> {
         if self.status() == status {
             return Some(());
         }
-        if !self.is_informed.get() || !from.contains(&self.status()) {
+        if !self.has_gossiped.get() || !from.contains(&self.status()) {
             return None;
         }
         self.set_status(status).await
     }
 
     async fn set_status(&self, status: Status) -> Option<()> {
-        // It must not forget what it has told others of itself.
+        // The status must be durable before it is gossiped.
         let mut members = self.view.members(Clone::clone);
         let known = members.get(self.me)?;
-        members.hear(self.me, known.says(status));
-        self.done(self.store.remember(members.clone()).await)?;
+        members.update(self.me, known.superseded(status));
+        self.or_restart(self.store.save_members(members.clone()).await)?;
         observe!(StatusChanged { status });
         self.view.change(|all| all.merge(&members));
         if status != self.status() {
             // It was removed at the same time.
-            self.done(self.store.clear().await)?;
+            self.or_restart(self.store.clear().await)?;
         }
-        // The sooner others know, the less goes to the wrong nodes.
+        // The sooner others know, the fewer writes go to the wrong nodes.
         let gossip = Request::Gossip(self.view.members(Clone::clone));
         for other in self.others(&[Status::Joining, Status::Up, Status::Leaving, Status::Emptying]) {
             let _ = rpc::send::<Ring>(other.port(PORT), &gossip);
@@ -43,44 +43,44 @@ impl Node {
         Some(())
     }
 
-    /// Another node does not come back: its part is over.
+    /// Removes a dead node permanently.
     pub(super) async fn declare_removed(&self, other: NodeId) -> Option<()> {
         let member = self.view.members(|all| all.get(other))?;
         if other == self.me {
             return None;
         }
-        let removed = Member { health: member.health, ..member.says(Status::Left) };
-        let (_, has_changed) = self.view.change(|all| all.hear(other, removed));
+        let removed = Member { health: member.health, ..member.superseded(Status::Left) };
+        let (_, has_changed) = self.view.change(|all| all.update(other, removed));
         if has_changed {
-            self.done(self.store.remember(self.view.members(Clone::clone)).await)?;
+            self.or_restart(self.store.save_members(self.view.members(Clone::clone)).await)?;
         }
         Some(())
     }
 
-    /// Ends what it has begun, when all is where it must be.
-    pub(super) async fn move_partitions(self) {
+    /// Advances a join or a leave to its next status, whenever the transfer for that is complete.
+    pub(super) async fn rebalance(self) {
         loop {
             time::sleep(Duration::from_millis(self.params.handoff_ms)).await;
             let (next, is_ready) = match self.status() {
-                Status::Joining => (Status::Up, self.exchange_changing(true).await),
+                Status::Joining => (Status::Up, self.transfer(true).await),
                 Status::Leaving | Status::Emptying if planted!("ring.leaves-with-its-keys") => (Status::Left, true),
-                Status::Leaving => (Status::Emptying, self.exchange_changing(false).await),
+                Status::Leaving => (Status::Emptying, self.transfer(false).await),
                 Status::Emptying => (Status::Left, self.store.is_empty().await),
                 Status::Up | Status::Left => continue,
             };
             if is_ready {
                 if next == Status::Left && planted!("ring.leaves-with-its-keys") {
-                    self.done(self.store.clear().await);
+                    self.or_restart(self.store.clear().await);
                 }
                 self.set_status(next).await;
             }
         }
     }
 
-    /// Exchanges the partitions that this node gains, with their present owners, or those that it loses, with their
-    /// next ones. Says whether enough of them have answered: then this node has every acknowledged write, or a quorum
-    /// of them has.
-    async fn exchange_changing(&self, gains: bool) -> bool {
+    /// Synchronizes the partitions that this node gains, with their present owners, or those that it loses, with their
+    /// next ones. Says whether enough of them answered: then this node has every acknowledged write, or a quorum of the
+    /// next owners has.
+    async fn transfer(&self, gains: bool) -> bool {
         let rings = self.view.rings();
         let mut by_node: Map<NodeId, Vec<u32>> = Map::new();
         // Of each partition: how many of the others may be silent, and how many are.
@@ -96,13 +96,13 @@ impl Node {
         }
         let mut keys = 0;
         for (other, partitions) in by_node {
-            match self.exchange(other, &partitions).await {
+            match self.synchronize(other, &partitions).await {
                 Some(differing) => keys += differing as u64,
                 None => partitions.iter().for_each(|partition| silent.entry(*partition).or_default().1 += 1),
             }
         }
         observe!(Moved { partitions: silent.len() as u64, keys });
-        sometimes!(silent.values().any(|(most, silent)| silent > most), "ring: a move waits for silent owners");
+        sometimes!(silent.values().any(|(most, silent)| silent > most), "ring: a transfer waits for silent owners");
         silent.values().all(|(most, silent)| silent <= most)
     }
 }

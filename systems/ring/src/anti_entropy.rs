@@ -1,0 +1,79 @@
+//! Anti-entropy: two replicas compare their Merkle trees, and exchange the keys that differ (Dynamo, section 4.7).
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use sim::{NodeId, observe, rand, time};
+
+use crate::events::Synchronized;
+use crate::members::Status;
+use crate::merkle::Span;
+use crate::messages::{Difference, Reply, Request};
+use crate::server::Node;
+use crate::store::Entries;
+
+/// The most spans, or keys, in one message.
+pub(super) const BATCH: usize = 32;
+
+impl Node {
+    /// Synchronizes some partitions with another node, in both directions. Returns how many keys differed; none if the
+    /// other node did not answer. Partial progress stays.
+    pub(super) async fn synchronize(&self, other: NodeId, partitions: &[u32]) -> Option<usize> {
+        let mut open: VecDeque<Span> = partitions.iter().map(|partition| self.span(*partition)).collect();
+        let mut differing = 0;
+        while !open.is_empty() {
+            let batch = open.drain(..open.len().min(BATCH));
+            let hashes = batch.map(|span| (span, self.store.digest(span).hash)).collect();
+            let Some(Reply::Differ(differences)) = self.ask(other, &Request::Compare(hashes)).await else {
+                return None;
+            };
+            for difference in differences {
+                match difference {
+                    Difference::Children(span) => open.extend(span.children()),
+                    Difference::Keys(span, theirs) => {
+                        let before = self.store.within(span, usize::MAX);
+                        differing += theirs.iter().filter(|(key, versions)| before.get(*key) != Some(versions)).count();
+                        self.or_restart(self.store.merge(theirs.clone()).await)?;
+                        let mut mine = self.store.within(span, usize::MAX);
+                        mine.retain(|key, versions| theirs.get(key) != Some(versions));
+                        differing += mine.keys().filter(|key| !theirs.contains_key(*key)).count();
+                        self.send_entries(other, mine).await?;
+                    }
+                }
+            }
+        }
+        Some(differing)
+    }
+
+    /// Sends versions to another node. None if it does not take them.
+    pub(super) async fn send_entries(&self, other: NodeId, entries: Entries) -> Option<()> {
+        let mut left = entries.into_iter().peekable();
+        while left.peek().is_some() {
+            let merge = Request::Merge(left.by_ref().take(BATCH).collect());
+            let Some(Reply::Ok) = self.ask(other, &merge).await else { return None };
+        }
+        Some(())
+    }
+
+    /// Periodically synchronizes the common partitions with a random node.
+    pub(super) async fn anti_entropy(self) {
+        loop {
+            let pause = Duration::from_millis(self.params.anti_entropy_ms);
+            time::sleep(pause + rand::duration(Duration::ZERO, pause / 4)).await;
+            let others = self.others(&[Status::Up, Status::Leaving]);
+            if others.is_empty() || !self.has_gossiped.get() {
+                continue;
+            }
+            let other = others[rand::below(others.len() as u64) as usize];
+            let rings = self.view.rings();
+            let is_common = |partition: &u32| {
+                let owners = rings.now.owners(*partition);
+                owners.contains(&self.me) && owners.contains(&other)
+            };
+            let common: Vec<u32> = (0..self.params.partitions).filter(is_common).collect();
+            if let Some(keys @ 1..) = self.synchronize(other, &common).await {
+                observe!(Synchronized { keys: keys as u64 });
+            }
+        }
+    }
+}

@@ -1,0 +1,54 @@
+//! Hinted handoff: a node delivers the keys that it holds for others to their owners (Dynamo, section 4.6).
+//!
+//! A hint is an ordinary copy of a key that the node does not own. So the same task drains a node that leaves.
+
+use std::time::Duration;
+
+use sim::{buggify, observe, planted, reachable, sometimes, time};
+
+use crate::anti_entropy::BATCH;
+use crate::events::HandedOver;
+use crate::members::Status;
+use crate::server::Node;
+
+impl Node {
+    /// The partitions for which this node holds hints: it has keys there without being an owner.
+    pub(super) fn hinted_partitions(&self) -> impl Iterator<Item = u32> {
+        let node = self.clone();
+        (0..self.params.partitions)
+            .filter(move |partition| node.store.digest(node.span(*partition)).keys > 0 && !node.owns(*partition))
+    }
+
+    /// Periodically delivers hints to all owners, and then deletes them.
+    pub(super) async fn hand_off(self) {
+        loop {
+            time::sleep(Duration::from_millis(self.params.handoff_ms)).await;
+            if !self.has_gossiped.get() {
+                continue;
+            }
+            // Anti-entropy that was under way when the node was removed may have brought keys.
+            if self.status() == Status::Left && !self.store.keys().is_empty() {
+                reachable!("ring: a removed node drops keys that arrived late");
+                self.or_restart(self.store.clear().await);
+                continue;
+            }
+            for partition in self.hinted_partitions().collect::<Vec<_>>() {
+                let entries = self.store.within(self.span(partition), BATCH);
+                let mut have_it = true;
+                for owner in self.view.rings().writers(partition) {
+                    have_it &= self.send_entries(owner, entries.clone()).await.is_some();
+                }
+                sometimes!(!have_it, "ring: a hint is kept because an owner is silent");
+                have_it |= planted!("ring.hint-dropped");
+                // More hints for the same owners may arrive meanwhile.
+                if buggify!("ring.keeps-hints-longer") {
+                    time::sleep(self.params.attempt()).await;
+                }
+                // Ownership may have changed meanwhile.
+                if have_it && !self.owns(partition) && self.or_restart(self.store.remove(&entries).await).is_some() {
+                    observe!(HandedOver { partition, keys: entries.len() as u64 });
+                }
+            }
+        }
+    }
+}
