@@ -1,4 +1,4 @@
-//! The client library: transactions that are tried again until they are committed or the time is over.
+//! The client library: transactions are retried until they commit or the deadline passes.
 
 use std::ops::ControlFlow;
 use std::rc::Rc;
@@ -13,10 +13,10 @@ use sim::{OpError, always, buggify, planted, rand, time};
 use crate::clock::Clock;
 use crate::groups::Coordinators;
 use crate::messages::{Outcome, Request};
+use crate::notes::Asked;
 use crate::participant::{Command, Participant, Query, Reply};
-use crate::testing::metrics;
-use crate::testing::params::{Concurrency, Params, Protocol, Timestamps};
-use crate::{ShardId, Ts, Txn, TxnId, groups, messages, participant_of};
+use crate::variants::{Concurrency, Protocol, Timestamps};
+use crate::{Params, ShardId, Ts, Txn, TxnId, groups, messages, participant_of};
 
 /// A client. One transaction at a time.
 pub struct Clerk {
@@ -24,8 +24,8 @@ pub struct Clerk {
     clock: Clock,
     coordinator: Coordinators,
     participants: Map<ShardId, rsm::Client<Participant>>,
-    /// The last attempt, if it may not be committed: its locks are to be freed.
-    given_up: Option<(TxnId, Vec<ShardId>)>,
+    /// The last attempt, unless it is known to be committed: its locks are to be released.
+    abandoned: Option<(TxnId, Vec<ShardId>)>,
 }
 
 /// The transaction is aborted, or the time is over: its code should return.
@@ -38,10 +38,10 @@ const PAUSE: Duration = Duration::from_millis(10);
 
 /// How a transaction accesses its keys.
 enum Mode {
-    /// With the locks or the snapshot of this transaction, and so many accesses at each participant as yet.
-    Writes(Txn, Map<ShardId, u64>),
-    /// At this timestamp, without locks.
-    Reads(Ts),
+    /// Read-write: the transaction, and the number of its accesses at each participant so far.
+    ReadWrite(Txn, Map<ShardId, u64>),
+    /// Read-only: a snapshot at this timestamp, without locks.
+    ReadOnly(Ts),
 }
 
 /// A transaction that is under way.
@@ -55,16 +55,16 @@ impl Clerk {
     /// A client that knows no leader yet.
     pub fn new(params: Rc<Params>) -> Clerk {
         let (clock, coordinator) = (Clock::of(&params), Coordinators::new(&params));
-        Clerk { params, clock, coordinator, participants: Map::new(), given_up: None }
+        Clerk { params, clock, coordinator, participants: Map::new(), abandoned: None }
     }
 
-    /// Executes a transaction, again and again until it is committed. `only_reads` promises that it writes nothing:
-    /// then it reads a snapshot, without locks.
+    /// Executes a transaction, and retries until it commits. `only_reads` declares it read-only: then it reads a
+    /// snapshot, without locks.
     ///
     /// # Errors
     ///
-    /// [`OpError::Failed`] if it is aborted when the time is over. [`OpError::Unknown`] if the coordinator did not tell
-    /// the outcome.
+    /// [`OpError::Failed`] if it is aborted at the deadline. [`OpError::Unknown`] if the coordinator did not report the
+    /// outcome.
     pub async fn transact<T>(
         &mut self,
         only_reads: bool,
@@ -86,14 +86,14 @@ impl Clerk {
                 },
                 Err(Aborted) => transaction.abort(),
             }
-            // Those in the way need time to end.
+            // Back off: the conflicting transactions need time to end.
             attempts = (attempts + 1).min(10);
             time::sleep(rand::duration(Duration::ZERO, attempts * PAUSE)).await;
         }
         Err(OpError::Failed)
     }
 
-    /// The transactions that have voted at a participant, and wait there for the decision.
+    /// The transactions that are prepared at a participant, and wait for the decision.
     ///
     /// # Errors
     ///
@@ -108,18 +108,18 @@ impl Clerk {
     async fn begin(&mut self, only_reads: bool, age: &mut Option<TxnId>, deadline: Instant) -> Option<Mode> {
         let by_clock = self.params.timestamps == Timestamps::Clocks;
         if only_reads && by_clock {
-            return Some(Mode::Reads(self.now().await));
+            return Some(Mode::ReadOnly(self.now().await));
         }
-        let request = if only_reads { Request::Snapshot } else { Request::Begin(self.given_up.clone()) };
+        let request = if only_reads { Request::Snapshot } else { Request::Begin(self.abandoned.clone()) };
         match self.coordinator.ask(&request, deadline).await? {
-            messages::Reply::Snapshot(ts) => Some(Mode::Reads(ts)),
+            messages::Reply::Snapshot(ts) => Some(Mode::ReadOnly(ts)),
             messages::Reply::Begun(id, ts) => {
-                self.given_up = None;
+                self.abandoned = None;
                 let ts = if by_clock { self.now().await } else { ts };
                 let snapshot = (self.params.concurrency == Concurrency::Snapshot).then_some(ts);
-                // Who tries again keeps its age, and is the oldest in the end.
+                // A retry keeps its age, so it becomes the oldest and cannot starve.
                 let age = *age.get_or_insert(id);
-                Some(Mode::Writes(Txn { id, age, snapshot }, Map::new()))
+                Some(Mode::ReadWrite(Txn { id, age, snapshot }, Map::new()))
             }
             other => {
                 always!(false, "txn.reply-fits", "{other:?} is no reply to {request:?}");
@@ -131,7 +131,7 @@ impl Clerk {
     /// A timestamp that all later commits exceed.
     async fn now(&self) -> Ts {
         let now = self.clock.latest();
-        self.clock.passed(now).await;
+        self.clock.wait_until_after(now).await;
         now
     }
 
@@ -195,19 +195,19 @@ impl Transaction<'_> {
 
     async fn access_at(&mut self, at: ShardId, access: Access) -> Result<Access, Aborted> {
         let command = match &mut self.mode {
-            Mode::Writes(txn, numbers) => {
+            Mode::ReadWrite(txn, numbers) => {
                 let number = numbers.entry(at).or_default();
                 *number += 1;
                 Some(Command::Execute(*txn, *number, access.clone()))
             }
-            Mode::Reads(_) => None,
+            Mode::ReadOnly(_) => None,
         };
         let done = retry(self.deadline, Pause::UpTo(PAUSE), async || {
             let participant = self.clerk.participant(at);
             let reply = match (&command, &self.mode) {
                 (Some(command), _) => participant.command(command.clone(), self.deadline).await,
-                (None, Mode::Reads(ts)) => participant.query(Query::Read(*ts, access.clone()), self.deadline).await,
-                (None, Mode::Writes(..)) => return ControlFlow::Break(Err(Aborted)),
+                (None, Mode::ReadOnly(ts)) => participant.query(Query::Read(*ts, access.clone()), self.deadline).await,
+                (None, Mode::ReadWrite(..)) => return ControlFlow::Break(Err(Aborted)),
             };
             match reply {
                 Ok(Reply::Done(done)) => ControlFlow::Break(Ok(done)),
@@ -218,20 +218,20 @@ impl Transaction<'_> {
         done.await.unwrap_or(Err(Aborted))
     }
 
-    /// Whether it is committed; none if nobody knows.
+    /// Whether it is committed; none if the outcome is unknown.
     async fn commit(self) -> Option<bool> {
-        let Mode::Writes(txn, numbers) = self.mode else { return Some(true) };
-        metrics::asked(txn.id);
+        let Mode::ReadWrite(txn, numbers) = self.mode else { return Some(true) };
+        sim::event::note(Asked(txn.id));
         let participants: Vec<ShardId> = numbers.into_keys().collect();
         let request = Request::Commit(txn.id, participants.clone());
         // If the coordinator has crashed, those that have not voted keep their locks until they hear of it.
-        self.clerk.given_up = Some((txn.id, participants));
+        self.clerk.abandoned = Some((txn.id, participants));
         // The decision may take longer than the client has time.
         let deadline = self.deadline.max(time::now() + self.clerk.params.vote());
         let is_committed = retry(deadline, Pause::Fixed(PAUSE), async || {
             ControlFlow::Break(match self.clerk.coordinator.ask(&request, deadline).await {
                 Some(messages::Reply::Outcome(Outcome::Committed(_))) => {
-                    self.clerk.given_up = None;
+                    self.clerk.abandoned = None;
                     Some(true)
                 }
                 Some(messages::Reply::Outcome(Outcome::Aborted)) => Some(false),
@@ -243,12 +243,12 @@ impl Transaction<'_> {
         is_committed.await.flatten()
     }
 
-    /// Has its locks freed: now, and again when the client begins its next transaction.
+    /// Releases its locks: now, and again when the client begins its next transaction.
     fn abort(self) {
-        let Mode::Writes(txn, numbers) = self.mode else { return };
+        let Mode::ReadWrite(txn, numbers) = self.mode else { return };
         for participant in numbers.keys().filter(|_| !buggify!("txn.client-leaves")) {
             self.clerk.participant(*participant).send(Command::Refuse(txn.id));
         }
-        self.clerk.given_up = Some((txn.id, numbers.into_keys().collect()));
+        self.clerk.abandoned = Some((txn.id, numbers.into_keys().collect()));
     }
 }

@@ -13,17 +13,17 @@ pub(super) struct Clock {
 }
 
 impl Clock {
-    pub fn of(params: &Params) -> Clock {
+    pub(super) fn of(params: &Params) -> Clock {
         Clock { error_ns: params.clock_error_ms * 1_000_000 }
     }
 
-    /// The latest time that it can be, in nanoseconds.
-    pub fn latest(self) -> Ts {
+    /// The upper bound of the true time, in nanoseconds: `TT.now().latest`.
+    pub(super) fn latest(self) -> Ts {
         SystemTime::now().as_nanos() as u64 + self.error_ns
     }
 
-    /// Waits until this time has certainly passed.
-    pub async fn passed(self, ts: Ts) {
+    /// Waits until this time has certainly passed: until `TT.after(ts)`.
+    pub(super) async fn wait_until_after(self, ts: Ts) {
         while let Some(left) = (ts + 2 * self.error_ns + 1).checked_sub(self.latest()).filter(|left| *left > 0) {
             time::sleep(Duration::from_nanos(left)).await;
         }

@@ -1,9 +1,9 @@
-//! The coordinator: it collects the votes, decides, and tells the participants.
+//! The coordinator: it collects the votes, decides, and sends the decision to the participants.
 //!
-//! Only decisions to commit are in the log ([`Decisions`]). Everything else is in the memory of the leader, and ends
-//! with it. A transaction's id has the leader's *incarnation*, which each leader begins by an entry. From that entry
-//! on, no transaction of an earlier incarnation can be committed. So a leader may say of an earlier transaction without
-//! a record that it is aborted.
+//! Only decisions to commit are logged (presumed abort: [`Decisions`]). All else is in the leader's memory, and is lost
+//! with it. A transaction's id has the leader's *incarnation*, which each leader begins with a log entry. That entry
+//! fences earlier incarnations: none of their transactions can commit after it. So a leader may presume that an earlier
+//! transaction without a record is aborted.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -20,12 +20,12 @@ use crate::clock::Clock;
 use crate::decisions::{Commit, Decisions, Stamp};
 use crate::events::Aborted;
 use crate::messages::{Coordination, Outcome, Reply, Request};
-use crate::participant::{Command, Marks, Prepare, State, Vote};
-use crate::testing::params::{Params, Protocol, Timestamps};
-use crate::{ShardId, Ts, TxnId, decisions, groups, participant};
+use crate::participant::{Command, Prepare, State, Vote, Watermarks};
+use crate::variants::{Protocol, Timestamps};
+use crate::{Params, ShardId, Ts, TxnId, decisions, groups, participant};
 
-/// The pause before a participant is told a decision again.
-const AGAIN: Duration = Duration::from_millis(50);
+/// The pause before a decision is sent again.
+const RESEND: Duration = Duration::from_millis(50);
 
 /// A transaction without a decision is aborted after this time, unless its client has asked to commit it.
 const LIMIT: Duration = Duration::from_secs(30);
@@ -57,7 +57,7 @@ async fn serve(role: Rc<RefCell<Role>>) {
             Some(leader) => drop(task::spawn(answer(leader, incoming))),
             None => {
                 let hint = role.borrow().replica.as_ref().and_then(|replica| replica.raft().leader());
-                incoming.responder.send(&Reply::Elsewhere(hint.map(|id| id.0)));
+                incoming.responder.send(&Reply::NotLeader(hint.map(|id| id.0)));
             }
         }
     }
@@ -98,7 +98,7 @@ struct Leader {
     open: RefCell<Map<TxnId, Open>>,
     /// The outcomes of the latest transactions, for clients that ask again.
     recent: RefCell<Map<TxnId, Outcome>>,
-    /// The greatest timestamp some time ago, and some more time ago.
+    /// The greatest timestamp at the last tick of `versions_ms`, and at the one before.
     earlier: Cell<[Ts; 2]>,
 }
 
@@ -108,17 +108,17 @@ const RECENT: usize = 1_000;
 async fn answer(leader: Rc<Leader>, incoming: Incoming<Coordination>) {
     let Incoming { request, responder, .. } = incoming;
     let reply = match request {
-        Request::Begin(given_up) => leader.begin(given_up).await,
+        Request::Begin(abandoned) => leader.begin(abandoned).await,
         Request::Snapshot => leader.snapshot().await.map(Reply::Snapshot),
         Request::Commit(txn, participants) => leader.commit(txn, participants).await.map(Reply::Outcome),
         Request::Outcome(txn) => leader.outcome(txn).map(Reply::Outcome),
     };
     if let Some(Reply::Outcome(Outcome::Committed(ts))) = reply {
-        leader.passed(ts).await;
+        leader.commit_wait(ts).await;
     }
     // Has the same effect as a lost reply.
     if !buggify!("txn.coordinator-reply-dropped") {
-        responder.send(&reply.unwrap_or(Reply::Elsewhere(None)));
+        responder.send(&reply.unwrap_or(Reply::NotLeader(None)));
     }
 }
 
@@ -137,8 +137,8 @@ impl Leader {
         }
     }
 
-    /// Tells the participants all commits of earlier leaders that they may not know, and looks after what its clients
-    /// have left.
+    /// Resends the commits of earlier leaders that are not acknowledged. Then it keeps the watermarks, and expires
+    /// transactions that clients have abandoned.
     async fn work(self: Rc<Self>) {
         let commits = self.replica.peek(|state| state.state().commits().clone());
         for (txn, commit) in commits {
@@ -158,11 +158,11 @@ impl Leader {
         }
     }
 
-    /// Commit wait: nobody hears of a commit before its timestamp has passed on all clocks. Whoever begins later has a
-    /// later one.
-    async fn passed(&self, ts: Ts) {
+    /// Commit wait: no commit is visible before its timestamp has passed on all clocks. So a transaction that begins
+    /// later has a later timestamp.
+    async fn commit_wait(&self, ts: Ts) {
         if self.params.timestamps == Timestamps::Clocks && !planted!("txn.no-commit-wait") {
-            self.clock.passed(ts).await;
+            self.clock.wait_until_after(ts).await;
         }
     }
 
@@ -182,14 +182,14 @@ impl Leader {
         }
     }
 
-    async fn begin(&self, given_up: Option<(TxnId, Vec<ShardId>)>) -> Option<Reply> {
-        if let Some((txn, participants)) = given_up {
+    async fn begin(&self, abandoned: Option<(TxnId, Vec<ShardId>)>) -> Option<Reply> {
+        if let Some((txn, participants)) = abandoned {
             let is_open = self.open.borrow().get(&txn).is_some_and(|open| !open.is_deciding);
             if is_open {
                 self.abort(txn, &participants);
             } else if txn.incarnation < self.incarnation {
-                // Who has voted knows how to learn the decision. The others need not wait for a vote.
-                self.tell_once(&Command::Refuse(txn), &participants);
+                // Prepared participants will ask for the decision. The others can abort at once.
+                self.send_once(&Command::Refuse(txn), &participants);
             }
         }
         let snapshot = self.snapshot().await?;
@@ -200,10 +200,10 @@ impl Leader {
         Some(Reply::Begun(txn, snapshot))
     }
 
-    fn marks(&self) -> Marks {
+    fn watermarks(&self) -> Watermarks {
         if self.params.protocol == Protocol::ThreePhase {
-            // The participants may have to tell each other what they have decided without the coordinator.
-            return Marks::default();
+            // The termination protocol may need any old outcome.
+            return Watermarks::default();
         }
         let next = TxnId { incarnation: self.incarnation, number: self.number.get() + 1 };
         let open = self.open.borrow();
@@ -213,10 +213,10 @@ impl Leader {
             Timestamps::Oracle => open.values().map(|open| open.snapshot).chain([self.earlier.get()[1]]).min(),
             Timestamps::Clocks => Some(self.earlier.get()[1]),
         };
-        Marks { floor, horizon: horizon.unwrap_or(0) }
+        Watermarks { floor, horizon: horizon.unwrap_or(0) }
     }
 
-    /// What this leader knows. None if a later one has begun.
+    /// The outcome as this leader knows it. None if a later leader has begun.
     fn outcome(&self, txn: TxnId) -> Option<Outcome> {
         if txn.incarnation > self.incarnation || !self.leads() {
             return None;
@@ -266,7 +266,7 @@ impl Leader {
             Timestamps::Oracle => self.replica.peek(|state| state.state().last()),
             Timestamps::Clocks => self.clock.latest() - 1,
         };
-        let prepare = Prepare { txn, participants: participants.clone(), after, marks: self.marks() };
+        let prepare = Prepare { txn, participants: participants.clone(), after, watermarks: self.watermarks() };
         let votes = self.ask_all(&participants, &Command::Prepare(prepare), self.params.vote()).await;
         let mut writers = Vec::new();
         let mut newest = 0;
@@ -282,14 +282,14 @@ impl Leader {
             }
         }
         if writers.is_empty() {
-            // All locks were held at once: that is when it happened.
+            // Read-only: it is serialized at the moment when all its locks were held.
             self.end(txn, Outcome::Committed(0));
-            self.tell_once(&Command::Decide(txn, None, self.marks()), &participants);
+            self.send_once(&Command::Decide(txn, None, self.watermarks()), &participants);
             return Some(Outcome::Committed(0));
         }
         let stamp = match (self.params.protocol, self.params.timestamps) {
             (Protocol::ThreePhase, _) => {
-                // Who has only read may still be asked for the decision.
+                // Read-only participants may be asked for the decision, too.
                 writers.clone_from(&participants);
                 if !self.pre_commit(txn, newest + 1, &participants).await {
                     // Another coordinator has taken over: the participants decide.
@@ -302,23 +302,24 @@ impl Leader {
             (_, Timestamps::Clocks) => Stamp::AtLeast(self.clock.latest().max(after + 1)),
         };
         if planted!("txn.told-before-logged") {
-            self.tell_once(&Command::Decide(txn, Some(self.replica.applied() + 1), self.marks()), &writers);
+            self.send_once(&Command::Decide(txn, Some(self.replica.applied() + 1), self.watermarks()), &writers);
         }
         match self.replica.execute(decisions::Command::Commit(txn, stamp, writers.clone())).await {
             Some(decisions::Reply::Committed(ts)) => {
-                self.passed(ts).await;
+                self.commit_wait(ts).await;
                 self.end(txn, Outcome::Committed(ts));
                 let readers: Vec<ShardId> = participants.into_iter().filter(|one| !writers.contains(one)).collect();
-                self.tell_once(&Command::Decide(txn, Some(ts), self.marks()), &readers);
+                self.send_once(&Command::Decide(txn, Some(ts), self.watermarks()), &readers);
                 task::spawn(self.clone().finish(txn, Commit { ts, participants: writers }));
                 Some(Outcome::Committed(ts))
             }
-            // A later incarnation has begun, or nobody knows: the next leader does.
+            // A later incarnation has begun, or the outcome is unknown: the next leader will know it.
             _ => None,
         }
     }
 
-    /// Tells all that everybody has voted yes. Who does not answer has crashed. Whether this server still coordinates.
+    /// The pre-commit phase. A participant that does not answer is assumed to have crashed. Returns whether this server
+    /// is still the coordinator.
     async fn pre_commit(&self, txn: TxnId, ts: Ts, participants: &[ShardId]) -> bool {
         if planted!("txn.no-pre-commit") {
             return true;
@@ -365,12 +366,12 @@ impl Leader {
     fn abort(&self, txn: TxnId, participants: &[ShardId]) -> Outcome {
         observe!(Aborted { txn });
         self.end(txn, Outcome::Aborted);
-        self.tell_once(&Command::Decide(txn, None, self.marks()), participants);
+        self.send_once(&Command::Decide(txn, None, self.watermarks()), participants);
         Outcome::Aborted
     }
 
-    /// Tells several participants something that they can ask for if they do not hear it.
-    fn tell_once(&self, command: &Command, participants: &[ShardId]) {
+    /// Sends a command without waiting for the replies. A participant that misses it asks later.
+    fn send_once(&self, command: &Command, participants: &[ShardId]) {
         for &participant in participants {
             let mut client = groups::participant_client(&self.params, participant);
             let (command, within) = (command.clone(), self.params.vote());
@@ -378,12 +379,12 @@ impl Leader {
         }
     }
 
-    /// Tells a commit until all participants have it, and then forgets it.
+    /// Resends a commit until all participants have acknowledged it, and then logs its end.
     async fn finish(self: Rc<Self>, txn: TxnId, Commit { ts, participants }: Commit) {
-        self.passed(ts).await;
+        self.commit_wait(ts).await;
         let mut left = participants;
         while !left.is_empty() && self.leads() {
-            let command = Command::Decide(txn, Some(ts), self.marks());
+            let command = Command::Decide(txn, Some(ts), self.watermarks());
             let replies = self.ask_all(&left, &command, self.params.vote()).await;
             left =
                 replies.into_iter().filter(|(_, reply)| reply.is_none()).map(|(participant, _)| participant).collect();
@@ -392,7 +393,7 @@ impl Leader {
                 if planted!("txn.forgotten-too-early") {
                     break;
                 }
-                time::sleep(AGAIN).await;
+                time::sleep(RESEND).await;
             }
         }
         if self.leads() {

@@ -55,7 +55,7 @@ pub enum Reply {
     Ok,
 }
 
-/// A commit that some participant may not know.
+/// A commit that not all participants have acknowledged.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Commit {
     /// Its timestamp.
@@ -74,7 +74,7 @@ pub struct Decisions {
 }
 
 impl Decisions {
-    /// The commits that some participant may not know.
+    /// The commits that not all participants have acknowledged.
     pub fn commits(&self) -> &Map<TxnId, Commit> {
         &self.commits
     }

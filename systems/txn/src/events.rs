@@ -33,8 +33,8 @@ event! {
         pub txn: TxnId,
     }
 
-    /// A transaction was aborted, because an older one wants its locks (wound-wait) or has those that it wants
-    /// (wait-die).
+    /// Deadlock prevention has aborted a transaction: an older one wounded it (wound-wait), or it died rather than wait
+    /// for an older one (wait-die).
     "txn.gave_way" => pub struct GaveWay {
         /// The index of the entry.
         pub index: u64,
@@ -58,7 +58,7 @@ event! {
         pub writers: Vec<ShardId>,
     }
 
-    /// The coordinator's log forgets a commit.
+    /// The coordinator's log has the end record of a commit, and forgets it.
     "txn.ended" => pub struct Ended {
         /// The transaction.
         pub txn: TxnId,
@@ -72,7 +72,7 @@ event! {
         pub incarnation: u64,
     }
 
-    /// The coordinator has decided to abort. There is no entry of it.
+    /// The coordinator has decided to abort. That is not logged.
     "txn.aborted" => pub struct Aborted {
         /// The transaction.
         pub txn: TxnId,
@@ -90,7 +90,7 @@ event! {
         pub ts: Option<Ts>,
     }
 
-    /// A participant at which a transaction has only read has freed its locks.
+    /// A read-only participant has released the transaction's locks.
     "txn.released" => pub struct Released {
         /// The index of the entry.
         pub index: u64,
@@ -100,7 +100,7 @@ event! {
         pub txn: TxnId,
     }
 
-    /// A participant that has voted yes has waited too long for the decision, and asks for it.
+    /// A participant is in doubt: it has voted yes, has waited too long for the decision, and asks for it.
     "txn.in_doubt" => pub struct InDoubt {
         /// The participant.
         pub participant: ShardId,
@@ -108,7 +108,7 @@ event! {
         pub txn: TxnId,
     }
 
-    /// Three-phase commit: a participant knows that all have voted yes.
+    /// Three-phase commit: a participant is pre-committed. It knows that all have voted yes.
     "txn.pre_committed" => pub struct PreCommitted {
         /// The index of the entry.
         pub index: u64,
@@ -120,7 +120,7 @@ event! {
         pub coordinator: u64,
     }
 
-    /// Three-phase commit: a participant has told a new coordinator how far it is, and ignores earlier ones from now
+    /// Three-phase commit: a participant has reported its state to a new coordinator, and ignores earlier ones from now
     /// on.
     "txn.collected" => pub struct Collected {
         /// The index of the entry.
@@ -133,7 +133,7 @@ event! {
         pub coordinator: u64,
     }
 
-    /// Three-phase commit: a participant takes itself for crashed since its vote, and does not count any more.
+    /// Three-phase commit: a participant has crashed since its vote, and no longer counts as operational.
     "txn.recovering" => pub struct Recovering {
         /// The participant.
         pub participant: ShardId,

@@ -27,14 +27,14 @@ pub fn participant(number: ShardId) -> GroupId {
     group::lookup(&format!("{PARTICIPANT}-{number}")).expect("the system has the participant")
 }
 
-/// A client of a participant. It tries several times before the coordinator gives up a vote.
+/// A client of a participant. It retries several times within the timeout of a vote.
 pub fn participant_client(params: &Params, number: ShardId) -> rsm::Client<Participant> {
     let timeouts = params.timeouts();
     let attempt = timeouts.attempt.min(params.vote() / 4).max(Duration::from_millis(5));
     rsm::Client::new(participant(number), rsm::Timeouts { attempt, ..timeouts })
 }
 
-/// A server may crash when it has sent a request to some participants and not yet to the others.
+/// A failpoint that spreads a broadcast over time, so that a crash can hit in the middle of it.
 pub async fn between_requests() {
     if buggify!("txn.requests-apart") {
         time::sleep(rand::duration(Duration::ZERO, Duration::from_millis(50))).await;
@@ -61,9 +61,9 @@ impl Coordinators {
         let pause = Pause::UpTo(Duration::from_millis(20));
         let reply = retry(deadline, pause, async || {
             let reply = self.backoff.call::<Coordination>(self.route.next(), request, deadline).await;
-            self.backoff.record(!matches!(reply, None | Some(Reply::Elsewhere(_))));
+            self.backoff.record(!matches!(reply, None | Some(Reply::NotLeader(_))));
             match reply {
-                Some(Reply::Elsewhere(leader)) => self.route.redirect(leader),
+                Some(Reply::NotLeader(leader)) => self.route.redirect(leader),
                 Some(reply) => return ControlFlow::Break(reply),
                 None => self.route.anywhere(),
             }

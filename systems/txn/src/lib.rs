@@ -1,9 +1,10 @@
 //! Distributed transactions: two-phase and three-phase commit over several participants.
 //!
-//! Keys are divided among *participants* ([`participant::Participant`]). A transaction reads and writes keys at any of
-//! them. Then the *coordinator* ([`coordinator`]) asks all of them to vote, decides, and tells them the decision. Each
-//! participant, and the coordinator, is a replicated state machine on [`rsm`]. With `servers = 1` each is a
-//! single server with a write-ahead log, and the protocol is the classic one.
+//! Keys are sharded over *participants* ([`participant::Participant`]). A transaction reads and writes keys at any of
+//! them. Then the *coordinator* ([`coordinator`]) collects their votes, decides, and sends them the decision. A
+//! participant that is left *in doubt* runs a [`termination`] protocol. Each participant, and the coordinator, is a
+//! replicated state machine on [`rsm`]. With `servers = 1` each is a single server with a write-ahead log, and the
+//! protocol is the classic one.
 //!
 //! ```text
 //! client            coordinator                       participants
@@ -16,24 +17,25 @@
 //!                   all know it: forget it
 //! ```
 //!
-//! [`params::Protocol`], [`params::Concurrency`], [`params::Deadlock`] and [`params::Timestamps`] are the variants.
+//! [`variants`] has the choices: two or three phases, two-phase locking or snapshot isolation ([`mvcc`]), wound-wait or
+//! wait-die, a timestamp oracle or clocks with commit wait.
 //!
 //! # Promises
 //!
 //! | promise | check | scenario |
 //! |---|---|---|
 //! | Transactions are strictly serializable with `locking`, and strong snapshot isolated with `snapshot` | [`Isolated`](sim::check::Isolated) | `write-skew`, `snapshot` |
-//! | No two participants decide differently | [`checks::AtomicCommit`](testing::checks::AtomicCommit) | `coordinator-crash` |
-//! | A transaction is committed only if all participants have voted yes | [`checks::AtomicCommit`](testing::checks::AtomicCommit) | `participant-crash` |
-//! | A commit is in the coordinator's log before a participant hears of it (two-phase commit) | [`checks::AtomicCommit`](testing::checks::AtomicCommit) | `coordinator-crash` |
-//! | A participant that has voted yes does not abort by itself (two-phase commit) | [`checks::AtomicCommit`](testing::checks::AtomicCommit) | `coordinator-crash` |
-//! | No coordinator commits after its successor has begun | [`checks::AtomicCommit`](testing::checks::AtomicCommit) | `elected-again` |
-//! | What a transaction has read and written stays locked from the vote to the decision, across crashes | [`checks::LocksHeld`](testing::checks::LocksHeld) | `participant-crash` |
-//! | An older transaction never gives way to a younger one | [`checks::OldestFirst`](testing::checks::OldestFirst) | `wait-die` |
-//! | A transaction that has given way stays aborted | [`checks::TwoPhaseLocking`](testing::checks::TwoPhaseLocking) | `late-requests` |
-//! | In three-phase commit no participant that is up is uncertain while another commits | [`checks::NonBlocking`](testing::checks::NonBlocking) | `half-told` |
-//! | The sum of all accounts is the same in every snapshot | [`checks::Conserved`](testing::checks::Conserved) | `bank` |
-//! | When all is healed, each transaction gets a decision, and its locks are free | [`workload::settle`](testing::workload::settle), the final workload | `leaders` |
+//! | No two participants decide differently | [`AtomicCommit`](testing::checks::AtomicCommit) | `coordinator-crash` |
+//! | A transaction is committed only if all participants have voted yes | [`AtomicCommit`](testing::checks::AtomicCommit) | `participant-crash` |
+//! | A commit is in the coordinator's log before a participant hears of it (two-phase commit) | [`AtomicCommit`](testing::checks::AtomicCommit) | `coordinator-crash` |
+//! | A participant that has voted yes does not abort by itself (two-phase commit) | [`AtomicCommit`](testing::checks::AtomicCommit) | `coordinator-crash` |
+//! | No coordinator commits after its successor has begun | [`AtomicCommit`](testing::checks::AtomicCommit) | `elected-again` |
+//! | What a transaction has read and written stays locked from the vote to the decision, across crashes | [`LocksHeld`](testing::checks::LocksHeld) | `participant-crash` |
+//! | Only the younger of two transactions is wounded or dies | [`OldestFirst`](testing::checks::OldestFirst) | `wait-die` |
+//! | A transaction that was wounded or has died stays aborted | [`TwoPhaseLocking`](testing::checks::TwoPhaseLocking) | `late-requests` |
+//! | In three-phase commit no operational participant is uncertain while another commits | [`NonBlocking`](testing::checks::NonBlocking) | `half-told` |
+//! | The sum of all accounts is the same in every snapshot | [`Conserved`](testing::checks::Conserved) | `bank` |
+//! | After the faults are healed, no transaction stays in doubt, and all locks are released | [`workload::settle`](testing::workload::settle), the final workload | `leaders` |
 //!
 //! What is *not* promised: two-phase commit blocks participants while the coordinator is down, which `servers = 3`
 //! makes rare. Three-phase commit does not block if servers only crash, a request and its reply take less than a
@@ -53,13 +55,15 @@ pub mod client;
 mod clock;
 pub mod coordinator;
 pub mod decisions;
-pub mod doubt;
 pub mod events;
 pub mod groups;
 pub mod messages;
+pub mod mvcc;
+mod notes;
 pub mod participant;
+pub mod termination;
 pub mod testing;
-pub mod versions;
+pub mod variants;
 
 use serde::{Deserialize, Serialize};
 use sim::check::transactions::Key;
@@ -71,10 +75,10 @@ pub type ShardId = u16;
 /// A timestamp: commits are in this order.
 pub type Ts = u64;
 
-/// The name of a transaction. Names ascend.
+/// The id of a transaction. Ids ascend.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct TxnId {
-    /// The incarnation of the coordinator that it began with.
+    /// The incarnation of the coordinator that began it.
     pub incarnation: u64,
     /// Its number in that incarnation, from 1.
     pub number: u64,
@@ -83,9 +87,9 @@ pub struct TxnId {
 /// A transaction, as participants know it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Txn {
-    /// Its name.
+    /// Its id.
     pub id: TxnId,
-    /// The name of the client's first attempt: the older transaction has the right of way.
+    /// Its priority for wound-wait and wait-die: the id of the client's first attempt. The older transaction wins.
     pub age: TxnId,
     /// The timestamp of its snapshot, if it reads one.
     pub snapshot: Option<Ts>,

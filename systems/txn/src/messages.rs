@@ -16,13 +16,13 @@ impl Service for Coordination {
 /// A request to the coordinator.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Request {
-    /// A client begins a transaction: [`Reply::Begun`]. It has given up an earlier one, at these participants.
+    /// A client begins a transaction: [`Reply::Begun`]. It may name one that it has abandoned, with its participants.
     Begin(Option<(TxnId, Vec<ShardId>)>),
-    /// A client only reads: [`Reply::Snapshot`].
+    /// A client begins a read-only transaction: [`Reply::Snapshot`].
     Snapshot,
-    /// A client has done all that it wants to do, at these participants. May be repeated: [`Reply::Outcome`].
+    /// A client asks to commit, at these participants. Idempotent: [`Reply::Outcome`].
     Commit(TxnId, Vec<ShardId>),
-    /// A participant that has voted yes asks for the decision: [`Reply::Outcome`].
+    /// A participant in doubt asks for the decision: [`Reply::Outcome`].
     Outcome(TxnId),
 }
 
@@ -36,7 +36,7 @@ pub enum Reply {
     /// What is known of the transaction.
     Outcome(Outcome),
     /// This server is not the leader. Names the leader, if it is known.
-    Elsewhere(Option<u64>),
+    NotLeader(Option<u64>),
 }
 
 /// What the coordinator knows of a transaction.

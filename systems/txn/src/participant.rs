@@ -1,5 +1,4 @@
-//! The replicated state of a participant: its keys, the transactions that use them, and what it has promised to the
-//! coordinator.
+//! The replicated state of a participant: its keys, its locks, and its votes.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -12,10 +11,10 @@ use sim::collections::Map;
 use sim::{always, observe, planted, reachable};
 
 use crate::events::{Collected, Decided, GaveWay, PreCommitted, Prepared, Recovering, Refused, Released};
-use crate::testing::checks::Accessed;
-use crate::testing::params::Deadlock;
-use crate::versions::{Changes, Versions};
-use crate::{ShardId, Ts, Txn, TxnId, doubt};
+use crate::mvcc::{Changes, Versions};
+use crate::notes::Accessed;
+use crate::variants::Deadlock;
+use crate::{ShardId, Ts, Txn, TxnId, termination};
 
 /// What changes the state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,19 +24,19 @@ pub enum Command {
     /// Vote: [`Reply::Vote`].
     Prepare(Prepare),
     /// The transaction is committed with that timestamp, or aborted.
-    Decide(TxnId, Option<Ts>, Marks),
-    /// Say how far the transaction is here. If this participant has not voted, it votes no: [`Reply::State`].
+    Decide(TxnId, Option<Ts>, Watermarks),
+    /// Report the transaction's state, and abort it if this participant has not voted: [`Reply::State`].
     Refuse(TxnId),
     /// Abort transactions that have done nothing for too long.
     Expire,
-    /// Three-phase commit: all have voted yes. Ignored if a later coordinator has taken over, of which the number
-    /// tells.
+    /// Three-phase commit: all have voted yes, says the coordinator of this number. Ignored if a later one has taken
+    /// over.
     PreCommit(TxnId, Ts, u64),
     /// Three-phase commit: as [`Command::Refuse`], for a new coordinator with that number. Earlier ones are ignored
     /// from now on.
     Collect(TxnId, u64),
-    /// Three-phase commit: this participant has crashed, so it no longer counts for the transactions that it has voted
-    /// on.
+    /// Three-phase commit: this participant has crashed, so it is not operational for the transactions that it has
+    /// voted on.
     Recover,
 }
 
@@ -50,13 +49,13 @@ pub struct Prepare {
     pub participants: Vec<ShardId>,
     /// If the transaction commits, its timestamp is greater than this.
     pub after: Ts,
-    /// What may be forgotten.
-    pub marks: Marks,
+    /// What may be garbage-collected.
+    pub watermarks: Watermarks,
 }
 
-/// What a participant may forget.
+/// The low watermarks below which a participant may garbage-collect.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Marks {
+pub struct Watermarks {
     /// Transactions before this one are over.
     pub floor: TxnId,
     /// No reader has an earlier timestamp.
@@ -68,13 +67,13 @@ pub struct Marks {
 pub enum Reply {
     /// The access is executed; a read has its result.
     Done(Access),
-    /// Another transaction is in the way: ask again.
+    /// Another transaction holds a conflicting lock: ask again.
     Wait,
     /// The transaction is aborted here.
     Aborted,
     /// The vote.
     Vote(Vote),
-    /// How far the transaction is.
+    /// The state of the transaction.
     State(State),
     /// The transactions that wait for a decision.
     Prepared(Vec<TxnId>),
@@ -93,7 +92,7 @@ pub enum Vote {
     No,
 }
 
-/// How far a transaction is at a participant.
+/// The state of a transaction at a participant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum State {
     /// It has voted yes, and knows no more.
@@ -127,14 +126,14 @@ enum Local {
     /// The participant has voted yes.
     Prepared(Work, Promise),
     /// It is committed with this timestamp, or aborted.
-    Over(Option<Ts>),
+    Finished(Option<Ts>),
 }
 
-/// What a transaction has done. Its locks are what it has read and written.
+/// The read set and the write set of a transaction, which are also its locks.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Work {
     txn: Txn,
-    /// Ranges of keys that nobody else may write.
+    /// The ranges of keys with shared locks.
     reads: Vec<Range<Key>>,
     writes: Changes,
     latest: Option<Latest<Access>>,
@@ -142,7 +141,7 @@ struct Work {
     used: Duration,
 }
 
-/// What a yes vote promises, and what is known since.
+/// The state of a prepared transaction.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Promise {
     participants: Vec<ShardId>,
@@ -153,9 +152,9 @@ struct Promise {
     has_crashed: bool,
 }
 
-/// A transaction that waits for a decision.
+/// A prepared transaction that waits for the decision.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Doubt {
+pub struct PreparedTxn {
     /// Which one.
     pub txn: TxnId,
     /// All participants.
@@ -164,7 +163,7 @@ pub struct Doubt {
     pub coordinator: u64,
     /// Whether this participant has crashed since it voted.
     pub has_crashed: bool,
-    /// Whether it has written here: else it only waits to free its locks.
+    /// Whether it has written here: otherwise it only waits to release its locks.
     pub has_writes: bool,
 }
 
@@ -176,17 +175,17 @@ pub struct Participant {
     idle: Duration,
     versions: Versions,
     txns: Map<TxnId, Local>,
-    marks: Marks,
+    watermarks: Watermarks,
     /// The greatest timestamp of all commits.
     newest: Ts,
 }
 
-/// What stands in the way of an access.
+/// The result of deadlock prevention for an access.
 enum Conflict {
-    /// Nothing, after these are aborted. Each has its age.
+    /// No conflict, once these transactions are wounded. Each has its age.
     None(Vec<(TxnId, TxnId)>),
     Wait,
-    /// The transaction in the way is older, with this age.
+    /// Wait-die: the holder is older, with this age.
     Die(TxnId),
 }
 
@@ -199,15 +198,15 @@ impl Participant {
             idle,
             versions: Versions::default(),
             txns: Map::new(),
-            marks: Marks::default(),
+            watermarks: Watermarks::default(),
             newest: 0,
         }
     }
 
     /// The transactions that wait for a decision.
-    pub fn in_doubt(&self) -> Vec<Doubt> {
+    pub fn in_doubt(&self) -> Vec<PreparedTxn> {
         let doubt = |(txn, local): (&TxnId, &Local)| match local {
-            Local::Prepared(work, promise) => Some(Doubt {
+            Local::Prepared(work, promise) => Some(PreparedTxn {
                 has_writes: !work.writes.is_empty(),
                 txn: *txn,
                 participants: promise.participants.clone(),
@@ -224,7 +223,7 @@ impl Participant {
         self.txns.values().any(|local| matches!(local, Local::Active(_)))
     }
 
-    /// The transactions that are in the way of an access, in their order, each with its age and whether it is prepared.
+    /// The transactions whose locks conflict with an access, in order, each with its age and whether it is prepared.
     fn holders(&self, of: &Txn, access: &Access) -> impl Iterator<Item = (TxnId, TxnId, bool)> {
         let (wanted, writes) = match *access {
             Access::Append { key, .. } | Access::Write { key, .. } => (key..key + 1, true),
@@ -236,7 +235,7 @@ impl Participant {
             let (work, promise) = match local {
                 Local::Active(work) => (work, None),
                 Local::Prepared(work, promise) => (work, Some(promise)),
-                Local::Over(_) => return None,
+                Local::Finished(_) => return None,
             };
             // A reader of a snapshot waits only for commits that may belong to it.
             let matters = match (snapshot, promise) {
@@ -256,10 +255,10 @@ impl Participant {
         let is_read = !matches!(access, Access::Append { .. } | Access::Write { .. });
         let (mut wounded, mut must_wait) = (Vec::new(), false);
         for (other, age, is_prepared) in self.holders(txn, access) {
-            // An earlier attempt of the same client has been given up.
+            // Equal ages: the holder is an abandoned attempt of the same client.
             let is_older = if planted!("txn.attempts-have-their-own-age") { txn.id <= age } else { txn.age <= age };
             match self.deadlock {
-                // Prepared transactions wait for nobody, so who reads a snapshot may wait for them.
+                // Prepared transactions wait for nobody, so a snapshot read that waits for them cannot deadlock.
                 _ if txn.snapshot.is_some() && is_read => must_wait = true,
                 Deadlock::WaitDie if is_older => must_wait = true,
                 Deadlock::WaitDie => return Conflict::Die(age),
@@ -277,7 +276,7 @@ impl Participant {
             Some(Local::Active(work)) => work.latest.as_ref(),
             // Late, or forgotten: what it did before is lost.
             Some(_) => return Reply::Aborted,
-            None if txn.id < self.marks.floor || number > 1 => return Reply::Aborted,
+            None if txn.id < self.watermarks.floor || number > 1 => return Reply::Aborted,
             None => None,
         };
         match Latest::seen(latest, number) {
@@ -285,7 +284,7 @@ impl Participant {
             Seen::Stale => return Reply::Aborted,
             Seen::New => {}
         }
-        if txn.snapshot.is_some_and(|snapshot| snapshot < self.marks.horizon) {
+        if txn.snapshot.is_some_and(|snapshot| snapshot < self.watermarks.horizon) {
             reachable!("txn: a snapshot is too old");
             return self.abort(at, txn.id);
         }
@@ -303,9 +302,9 @@ impl Participant {
                         self.txns.remove(&other);
                         continue;
                     }
-                    self.txns.insert(other, Local::Over(None));
+                    self.txns.insert(other, Local::Finished(None));
                 }
-                // Others may still be in the way, which are prepared or older.
+                // Prepared or older transactions may still hold the lock.
                 if matches!(self.conflict(&txn, &access), Conflict::Wait) {
                     return Reply::Wait;
                 }
@@ -334,22 +333,22 @@ impl Participant {
 
     /// Aborts a transaction that this participant has not voted on: it will vote no.
     fn abort(&mut self, at: &At, txn: TxnId) -> Reply {
-        if txn >= self.marks.floor {
+        if txn >= self.watermarks.floor {
             observe!(Refused { index: at.index, txn });
-            self.txns.insert(txn, Local::Over(None));
+            self.txns.insert(txn, Local::Finished(None));
         } else {
             self.txns.remove(&txn);
         }
         Reply::Aborted
     }
 
-    fn prepare(&mut self, at: &At, Prepare { txn, participants, after, marks }: Prepare) -> Vote {
-        self.forget(marks);
+    fn prepare(&mut self, at: &At, Prepare { txn, participants, after, watermarks }: Prepare) -> Vote {
+        self.collect_garbage(watermarks);
         let work = match self.txns.get(&txn) {
             Some(Local::Active(work)) => work.clone(),
             Some(Local::Prepared(work, _)) if work.writes.is_empty() => return Vote::ReadOnly,
             Some(Local::Prepared(..)) => return Vote::Yes(self.newest),
-            Some(Local::Over(_)) => return Vote::No,
+            Some(Local::Finished(_)) => return Vote::No,
             None => {
                 self.abort(at, txn);
                 return Vote::No;
@@ -363,7 +362,7 @@ impl Participant {
         }
         let (is_read_only, reads) = (work.writes.is_empty(), work.reads.clone());
         if is_read_only && planted!("txn.read-only-releases-early") {
-            self.txns.insert(txn, Local::Over(None));
+            self.txns.insert(txn, Local::Finished(None));
             return Vote::ReadOnly;
         }
         let mut work = work;
@@ -377,17 +376,17 @@ impl Participant {
         if is_read_only { Vote::ReadOnly } else { Vote::Yes(self.newest) }
     }
 
-    fn decide(&mut self, at: &At, txn: TxnId, decision: Option<Ts>, marks: Marks) {
+    fn decide(&mut self, at: &At, txn: TxnId, decision: Option<Ts>, watermarks: Watermarks) {
         let writes = match self.txns.get(&txn) {
             Some(Local::Prepared(work, _)) => work.writes.clone(),
-            Some(Local::Over(_)) => {
-                self.forget(marks);
+            Some(Local::Finished(_)) => {
+                self.collect_garbage(watermarks);
                 return;
             }
             Some(Local::Active(_)) | None => {
-                always!(decision.is_none() || txn < self.marks.floor, "txn.commits-after-its-vote", "{txn:?}");
+                always!(decision.is_none() || txn < self.watermarks.floor, "txn.commits-after-its-vote", "{txn:?}");
                 self.abort(at, txn);
-                self.forget(marks);
+                self.collect_garbage(watermarks);
                 return;
             }
         };
@@ -400,19 +399,19 @@ impl Participant {
             self.versions.install(ts, &writes);
             self.newest = self.newest.max(ts);
         }
-        self.txns.insert(txn, Local::Over(decision));
-        self.forget(marks);
+        self.txns.insert(txn, Local::Finished(decision));
+        self.collect_garbage(watermarks);
     }
 
-    /// Forgets what is over everywhere.
-    fn forget(&mut self, marks: Marks) {
-        if marks.floor > self.marks.floor {
-            self.marks.floor = marks.floor;
-            self.txns.retain(|txn, local| *txn >= marks.floor || !matches!(local, Local::Over(_)));
+    /// Garbage-collects transactions and versions below the watermarks.
+    fn collect_garbage(&mut self, watermarks: Watermarks) {
+        if watermarks.floor > self.watermarks.floor {
+            self.watermarks.floor = watermarks.floor;
+            self.txns.retain(|txn, local| *txn >= watermarks.floor || !matches!(local, Local::Finished(_)));
         }
-        if marks.horizon > self.marks.horizon || planted!("txn.horizon-goes-back") {
-            self.marks.horizon = marks.horizon;
-            self.versions.prune(marks.horizon);
+        if watermarks.horizon > self.watermarks.horizon || planted!("txn.horizon-goes-back") {
+            self.watermarks.horizon = watermarks.horizon;
+            self.versions.prune(watermarks.horizon);
         }
     }
 
@@ -423,12 +422,12 @@ impl Participant {
             }
             Some(Local::Prepared(_, Promise { pre_committed: Some(ts), .. })) => State::PreCommitted(*ts),
             Some(Local::Prepared(..)) => State::Uncertain,
-            Some(Local::Over(Some(ts))) => State::Committed(*ts),
-            Some(Local::Over(None)) => State::Aborted,
+            Some(Local::Finished(Some(ts))) => State::Committed(*ts),
+            Some(Local::Finished(None)) => State::Aborted,
             // It is over everywhere, and nobody waits for the answer.
-            None if txn < self.marks.floor => State::Uncertain,
+            None if txn < self.watermarks.floor => State::Uncertain,
             Some(Local::Active(_)) | None => {
-                reachable!("txn: a participant refuses before it was asked to vote");
+                reachable!("txn: a participant aborts before it was asked to vote");
                 self.abort(at, txn);
                 State::Aborted
             }
@@ -472,8 +471,8 @@ impl Participant {
         match command {
             Command::Execute(txn, number, access) => self.execute(at, txn, number, access),
             Command::Prepare(prepare) => Reply::Vote(self.prepare(at, prepare)),
-            Command::Decide(txn, decision, marks) => {
-                self.decide(at, txn, decision, marks);
+            Command::Decide(txn, decision, watermarks) => {
+                self.decide(at, txn, decision, watermarks);
                 Reply::Ok
             }
             Command::Refuse(txn) => Reply::State(self.refuse(at, txn)),
@@ -503,10 +502,10 @@ impl StateMachine for Participant {
     type Answer = Reply;
 
     fn apply(&mut self, at: &At, command: Command) -> Reply {
-        let (Marks { floor, horizon }, newest) = (self.marks, self.newest);
+        let (Watermarks { floor, horizon }, newest) = (self.watermarks, self.newest);
         let reply = self.change(at, command);
-        let advances = floor <= self.marks.floor && horizon <= self.marks.horizon && newest <= self.newest;
-        always!(advances, "txn.marks-advance", "{:?} after {floor:?} and {horizon}", self.marks);
+        let advances = floor <= self.watermarks.floor && horizon <= self.watermarks.horizon && newest <= self.newest;
+        always!(advances, "txn.marks-advance", "{:?} after {floor:?} and {horizon}", self.watermarks);
         reply
     }
 
@@ -515,7 +514,7 @@ impl StateMachine for Participant {
             return Reply::Prepared(self.in_doubt().into_iter().map(|doubt| doubt.txn).collect());
         };
         let reader = Txn { id: TxnId::default(), age: TxnId::default(), snapshot: Some(*snapshot) };
-        if *snapshot < self.marks.horizon {
+        if *snapshot < self.watermarks.horizon {
             return Reply::Aborted;
         }
         match self.holders(&reader, access).next() {
@@ -529,8 +528,8 @@ impl StateMachine for Participant {
             Command::Execute(txn, _, access) if matches!(self.conflict(txn, access), Conflict::Wait) => {
                 Some(Reply::Wait)
             }
-            // What it says must not come before it knows that it has crashed.
-            Command::Refuse(_) | Command::PreCommit(..) | Command::Collect(..) if !doubt::is_ready() => {
+            // It must not report a state before its crash is in the log.
+            Command::Refuse(_) | Command::PreCommit(..) | Command::Collect(..) if !termination::is_ready() => {
                 Some(Reply::Wait)
             }
             _ => None,

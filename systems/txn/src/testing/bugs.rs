@@ -1,5 +1,5 @@
-//! The known bugs, the oracles that may report them, and the scenarios that find them. Each protocol has a swarm of its
-//! own, since they promise different things.
+//! The planted bugs, the oracles that may report them, and the scenarios that find them. Each protocol has a swarm of
+//! its own, since they promise different things.
 
 use sim::{Manifest, System};
 

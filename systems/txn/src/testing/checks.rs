@@ -1,4 +1,4 @@
-//! What must hold, judged from what the servers apply and what clients saw.
+//! The checks, judged from what the servers apply and what clients saw.
 
 use rsm::testing::FirstApply;
 use serde::Serialize;
@@ -14,9 +14,10 @@ use crate::events::{
     Aborted, Begun, Collected, Committed, Decided, Ended, GaveWay, PreCommitted, Prepared, Recovering, Refused,
     Released, TakesOver,
 };
+use crate::notes::Accessed;
 use crate::{ShardId, Ts, TxnId};
 
-/// All participants decide alike, and only as they may: see the [module](super).
+/// Atomic commitment: all participants reach the same decision, and only one that the votes allow.
 ///
 /// Bernstein, Hadzilacos, Goodman 1987, section 7.3, rules AC1 to AC3.
 #[derive(Default)]
@@ -88,7 +89,7 @@ impl Invariant for AtomicCommit {
             ensure!(
                 left.is_none(),
                 about = "forgotten",
-                "forgets {:?}, which participant {left:?} has not heard of",
+                "forgets {:?}, which participant {left:?} has not acknowledged",
                 event.txn
             );
             Ok(())
@@ -106,16 +107,16 @@ impl Invariant for AtomicCommit {
                 return Ok(());
             }
             let is_known = ts.is_none() || this.committed.contains_key(&txn);
-            ensure!(is_known, about = "log", "commits {txn:?}, which the coordinator's log has not");
+            ensure!(is_known, about = "log", "commits {txn:?}, which is not in the coordinator's log");
             let is_over = this.incarnations.last().is_some_and(|last| txn.incarnation < *last);
             let may_abort = ts.is_some() || this.aborted.contains(&txn) || is_over;
-            ensure!(may_abort, about = "alone", "aborts {txn:?}, which nobody else has aborted");
+            ensure!(may_abort, about = "alone", "aborts {txn:?} unilaterally after its yes vote");
             Ok(())
         });
     }
 }
 
-/// An older transaction never gives way to a younger one, so the oldest is committed in the end.
+/// Only the younger of two transactions is wounded or dies, so none starves.
 ///
 /// Rosenkrantz, Stearns, Lewis 1978.
 #[derive(Default)]
@@ -126,23 +127,17 @@ impl Invariant for OldestFirst {
 
     fn subscribe(on: &mut On<Self>) {
         on.event::<GaveWay>(|_, _, GaveWay { txn, age, to, .. }| {
-            ensure!(to <= age, "{txn:?} of age {age:?} gives way to a transaction of age {to:?}");
+            ensure!(to <= age, "{txn:?} of age {age:?} is aborted in favour of a transaction of age {to:?}");
             Ok(())
         });
     }
-}
-
-/// A participant has executed a read or a write of a transaction, by the entry at `index`.
-pub(crate) struct Accessed {
-    pub index: u64,
-    pub txn: TxnId,
 }
 
 /// A transaction that has lost its locks at a participant gets no others there: the two-phase rule (Eswaran et al.
 /// 1976). Kept per group.
 #[derive(Default)]
 pub struct TwoPhaseLocking {
-    /// The entry by which each transaction gave way.
+    /// The entry at which each transaction was wounded or died.
     released: Map<TxnId, u64>,
 }
 
@@ -152,7 +147,10 @@ impl Invariant for TwoPhaseLocking {
     fn subscribe(on: &mut On<Self>) {
         on.fold::<GaveWay>(|this, _, event| _ = this.released.entry(event.txn).or_insert(event.index));
         on.note::<Accessed>(|this, _, Accessed { index, txn }| {
-            ensure!(this.released.get(txn).is_none_or(|at| at > index), "{txn:?} goes on after it has given way");
+            ensure!(
+                this.released.get(txn).is_none_or(|at| at > index),
+                "{txn:?} takes a lock after it was wounded or died"
+            );
             Ok(())
         });
     }
@@ -167,17 +165,16 @@ struct Voter {
     coordinator: u64,
 }
 
-/// The rules by which three-phase commit does not block: while one participant commits, no other is uncertain, and
-/// while one aborts, no other is pre-committed, so those that are left can decide; and whoever has told a new
-/// coordinator how far it is listens to no earlier one.
+/// The non-blocking rules of three-phase commit. While one participant commits, no operational one is uncertain. While
+/// one aborts, no operational one is pre-committed. And a participant that has reported its state to a new coordinator
+/// ignores earlier ones.
 ///
 /// Skeen 1981; Bernstein, Hadzilacos, Goodman 1987, section 7.5.
 #[derive(Default)]
 pub struct NonBlocking {
     first: FirstApply,
     voters: Map<(TxnId, ShardId), Voter>,
-    /// The new coordinators that have heard of a vote that all voted yes, by somebody that has not crashed since its
-    /// own.
+    /// The new coordinators to which an operational participant has reported that it is pre-committed.
     informed: Set<(TxnId, u64)>,
 }
 
@@ -222,7 +219,7 @@ impl Invariant for NonBlocking {
             ensure!(
                 is_informed,
                 about = "uncertain",
-                "coordinator {coordinator} of {txn:?} commits, and nobody knew that all voted yes"
+                "coordinator {coordinator} of {txn:?} commits, and no participant was pre-committed"
             );
             Ok(())
         });
@@ -250,8 +247,7 @@ impl Invariant for NonBlocking {
     }
 }
 
-/// What a transaction has read and written stays locked from the vote to the decision: of two that are between them,
-/// none writes what the other has used.
+/// Locks are held from the vote to the decision: no two prepared transactions conflict.
 #[derive(Default)]
 pub struct LocksHeld {
     first: FirstApply,

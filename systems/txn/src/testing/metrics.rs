@@ -1,22 +1,15 @@
-//! When a transaction is visible everywhere it must be: all participants have installed its writes ([`Installed`]). And
-//! for how long a participant waits for a decision that it had to ask for ([`Blocked`]).
+//! The consistency latency, until all participants have installed a transaction's writes ([`Installed`]), and the time
+//! that participants are blocked in doubt ([`Blocked`]).
 
 use sim::collections::{Map, Set};
 use sim::event::Moment;
 use sim::metric::{Consistency, Watch};
 
 use crate::events::{Committed, Decided, InDoubt, Prepared};
+use crate::notes::Asked;
 use crate::{ShardId, TxnId};
 
-/// A client asks to commit a transaction.
-struct Asked(TxnId);
-
-/// Says that a client asks to commit a transaction.
-pub(crate) fn asked(txn: TxnId) {
-    sim::event::note(Asked(txn));
-}
-
-/// One number for each value that comes.
+/// Numbers values in the order of their first appearance.
 struct Numbers<T>(Map<T, u64>);
 
 impl<T> Default for Numbers<T> {
@@ -68,7 +61,7 @@ impl Consistency for Installed {
     }
 }
 
-/// From the vote to the decision, for participants that had to ask for it.
+/// From the vote to the decision, for participants that were in doubt.
 #[derive(Default)]
 pub struct Blocked {
     numbers: Numbers<(ShardId, TxnId)>,

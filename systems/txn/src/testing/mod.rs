@@ -1,9 +1,9 @@
-//! What tests the protocol: the system as `sim` sees it, with its parameters, workloads, checks, metrics and planted bugs.
+//! What tests the protocol: the `sim::System`, with its parameters, workloads, checks, metrics and planted bugs.
 
 mod bugs;
 pub mod checks;
 pub mod metrics;
-pub mod params;
+mod params;
 mod system;
 pub mod workload;
 

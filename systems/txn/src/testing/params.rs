@@ -2,52 +2,10 @@
 
 use std::time::Duration;
 
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
 use sim::check::transactions::{Isolation, Level, Order};
 
 use crate::ShardId;
-
-/// How transactions are committed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "kebab-case")]
-pub enum Protocol {
-    /// Two-phase commit with presumed abort. A participant that has voted yes is blocked while the coordinator is down.
-    TwoPhase,
-    /// Three-phase commit. The participants decide by themselves when the coordinator has crashed. Not safe when the
-    /// network is partitioned.
-    ThreePhase,
-}
-
-/// How concurrent transactions are kept apart.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "kebab-case")]
-pub enum Concurrency {
-    /// Strict two-phase locking: serializable.
-    Locking,
-    /// Reads from a snapshot, and the first committer wins: snapshot isolation.
-    Snapshot,
-}
-
-/// What a transaction does that needs a lock of another one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "kebab-case")]
-pub enum Deadlock {
-    /// An older transaction waits for a younger one; a younger one is aborted.
-    WaitDie,
-    /// An older transaction aborts a younger one; a younger one waits.
-    WoundWait,
-}
-
-/// Where timestamps come from.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "kebab-case")]
-pub enum Timestamps {
-    /// From the coordinator's log: the timestamp of a commit is the index of its entry.
-    Oracle,
-    /// From wall clocks whose error is bounded, with commit wait.
-    Clocks,
-}
+use crate::variants::{Concurrency, Deadlock, Protocol, Timestamps};
 
 rsm::params! {
     /// The keys of `[system]`.
@@ -57,9 +15,9 @@ rsm::params! {
         participants: ShardId = 3,
         /// How transactions are committed: `two-phase` or `three-phase`.
         protocol: Protocol = Protocol::TwoPhase,
-        /// How concurrent transactions are kept apart: `locking` or `snapshot`. Three-phase commit needs `locking`.
+        /// Concurrency control: `locking` or `snapshot`. Three-phase commit needs `locking`.
         concurrency: Concurrency = Concurrency::Locking,
-        /// How deadlocks are avoided: `wait-die` or `wound-wait`.
+        /// Deadlock prevention: `wait-die` or `wound-wait`.
         deadlock: Deadlock = Deadlock::WoundWait,
         /// Where timestamps come from: `oracle` or `clocks`. Three-phase commit needs `oracle`.
         timestamps: Timestamps = Timestamps::Oracle,
@@ -70,10 +28,10 @@ rsm::params! {
         /// Nothing commits if a request and its reply take longer.
         #[schemars(range(min = 10, max = 60_000))]
         vote_ms: u64 = 1_000,
-        /// After this time without a decision a participant asks for it: 1 ms to one minute.
+        /// After this time without a decision a prepared participant is in doubt, and asks for it: 1 ms to one minute.
         #[schemars(range(min = 1, max = 60_000))]
         doubt_ms: u64 = 300,
-        /// Whether a participant in doubt asks the other participants when the coordinator does not answer.
+        /// Cooperative termination: a participant in doubt asks the others when the coordinator does not answer.
         cooperative: bool = true,
         /// A transaction that has done nothing for this long is aborted, in the time of a participant's log.
         #[schemars(range(min = 1, max = 3_600_000))]

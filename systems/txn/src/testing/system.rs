@@ -7,10 +7,10 @@ use sim::{Cluster, DynSystem, Manifest, Phase, System};
 
 use super::checks::{AtomicCommit, Bank, Conserved, LocksHeld, NonBlocking, OldestFirst, TwoPhaseLocking};
 use super::metrics::{Blocked, Installed};
-use super::params::{Concurrency, Params, Protocol, Timestamps};
 use super::{bugs, workload};
 use crate::events::{Committed, Decided};
-use crate::{coordinator, doubt, groups};
+use crate::variants::{Concurrency, Protocol, Timestamps};
+use crate::{Params, coordinator, groups, termination};
 
 /// Distributed transactions.
 pub fn system() -> Box<dyn DynSystem> {
@@ -25,7 +25,7 @@ impl System for Txns {
     fn describe(m: &mut Manifest<Self>) {
         m.name("txn", "Distributed transactions: two-phase and three-phase commit over participants on Raft")
             .role(groups::COORDINATOR, coordinator::boot)
-            .role(groups::PARTICIPANT, doubt::boot)
+            .role(groups::PARTICIPANT, termination::boot)
             .client_role("client")
             .ops::<Txn>()
             .ops::<Bank>()

@@ -27,7 +27,7 @@ const END: Key = 3_000;
 pub enum Shape {
     /// Reads, writes and scans.
     Any,
-    /// Read two keys and write one of them: the transactions that snapshot isolation does not keep apart (write skew).
+    /// Read two keys and write one of them: snapshot isolation allows write skew here.
     Skew,
     /// Write one key, or read two: readers must agree on the order of the writes (long fork).
     Fork,
@@ -46,7 +46,7 @@ kit::args! {
         reads: f64 = 0.5,
         /// Share of scans among the reads of lists.
         scans: f64 = 0.1,
-        /// Share of transactions that only read, from a snapshot.
+        /// Share of read-only transactions, which read a snapshot.
         only_reads: f64 = 0.2,
         /// What transactions look like: `any`, `skew` or `fork`.
         shape: Shape = Shape::Any,
@@ -176,7 +176,7 @@ pub async fn bank(cx: Client<Params>, args: Accounts) {
 kit::args! {
     /// Arguments of `settle`.
     pub struct Settle {
-        /// An attempt is given up after this many milliseconds, and made again.
+        /// An attempt times out after this many milliseconds, and made again.
         deadline_ms: u64 = 4_000,
     }
 }

@@ -1,4 +1,4 @@
-//! The committed values, in several versions: a reader sees those of its timestamp.
+//! Multi-version storage (MVCC) of the committed values: a reader sees those of its timestamp.
 
 use serde::{Deserialize, Serialize};
 use sim::check::transactions::{Access, Key, Value};
@@ -82,7 +82,7 @@ impl Versions {
         }
     }
 
-    /// Forgets versions that no reader at or after the horizon needs.
+    /// Garbage-collects the versions that no reader at or after the horizon needs.
     pub fn prune(&mut self, horizon: Ts) {
         for versions in self.0.values_mut() {
             let needed = versions.iter().rposition(|(ts, _)| *ts <= horizon).unwrap_or(0);

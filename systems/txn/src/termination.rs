@@ -1,15 +1,14 @@
-//! Participants in doubt: they have voted yes, and do not hear the decision.
+//! The termination protocols, for participants *in doubt*: they have voted yes, and do not hear the decision.
 //!
 //! The leader of each participant asks the coordinator. If that does not answer, it depends on the protocol:
 //!
 //! - *Two-phase commit*: it asks the other participants (cooperative termination: Bernstein, Hadzilacos and Goodman,
-//!   1987, section 7.4). One that knows the decision tells it. One that has not voted refuses for good, so the
-//!   transaction is aborted. If all have voted yes and nobody knows more, they are blocked until the coordinator is
-//!   back.
-//! - *Three-phase commit*: a participant takes over as the coordinator (Skeen, 1981). It asks all participants how far
-//!   they are. If one knows the decision, that is it. If one knows that all have voted yes, the others are told so, and
-//!   then to commit. Else the transaction is aborted. Who does not answer is taken for crashed, which is wrong if the
-//!   network is partitioned.
+//!   1987, section 7.4). One that knows the decision answers with it. One that has not voted aborts unilaterally, and
+//!   so does the transaction. If all are uncertain, they are blocked until the coordinator is back.
+//! - *Three-phase commit*: a participant takes over as the coordinator (Skeen, 1981), and collects the states of all
+//!   participants. If one has decided, that is the decision. If one is pre-committed, the others are pre-committed too,
+//!   and then all commit. Otherwise the transaction is aborted. A participant that does not answer is assumed to have
+//!   crashed, which is wrong if the network is partitioned.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -24,16 +23,16 @@ use sim::{buggify, group, observe, planted, reachable, sometimes, time};
 use crate::events::{InDoubt, TakesOver};
 use crate::groups::{Coordinators, PARTICIPANT};
 use crate::messages::{Outcome, Request};
-use crate::participant::{Command, Doubt, Marks, Participant, Reply, State};
-use crate::testing::params::{Params, Protocol};
-use crate::{ShardId, Ts, TxnId, groups, messages};
+use crate::participant::{Command, Participant, PreparedTxn, Reply, State, Watermarks};
+use crate::variants::Protocol;
+use crate::{Params, ShardId, Ts, TxnId, groups, messages};
 
 sim::node_local! {
-    /// Whether the participant knows that it has crashed, if it has.
+    /// Whether the participant's log records its last crash, if there was one.
     static READY: Cell<bool> = Cell::new(false);
 }
 
-/// Whether this server can say how far its transactions are.
+/// Whether this server may report the states of its transactions.
 pub(super) fn is_ready() -> bool {
     READY.with(Cell::get)
 }
@@ -100,7 +99,7 @@ impl Leader {
         }
     }
 
-    async fn resolve(self, doubt: Doubt, waits: Duration) {
+    async fn resolve(self, doubt: PreparedTxn, waits: Duration) {
         let txn = doubt.txn;
         if doubt.has_writes {
             observe!(InDoubt { participant: self.me, txn });
@@ -114,13 +113,13 @@ impl Leader {
             Some(messages::Reply::Outcome(Outcome::Aborted)) => self.decide(txn, None).await,
             Some(messages::Reply::Outcome(Outcome::Undecided)) => {}
             _ if self.params.protocol == Protocol::ThreePhase => self.terminate(doubt, waits).await,
-            _ if self.params.cooperative => self.ask_others(&doubt).await,
+            _ if self.params.cooperative => self.terminate_cooperatively(&doubt).await,
             _ => {}
         }
     }
 
     async fn decide(&self, txn: TxnId, decision: Option<Ts>) {
-        self.replica.execute(Command::Decide(txn, decision, Marks::default())).await;
+        self.replica.execute(Command::Decide(txn, decision, Watermarks::default())).await;
     }
 
     /// Sends a command to these participants at the same time. Returns the states of those that answer in time.
@@ -141,8 +140,8 @@ impl Leader {
         tasks.join().await.into_iter().filter_map(state).collect()
     }
 
-    /// Two-phase commit without the coordinator.
-    async fn ask_others(&self, doubt: &Doubt) {
+    /// The cooperative termination protocol of two-phase commit.
+    async fn terminate_cooperatively(&self, doubt: &PreparedTxn) {
         let others: Vec<ShardId> = doubt.participants.iter().copied().filter(|other| *other != self.me).collect();
         for (_, state) in self.states(&others, &Command::Refuse(doubt.txn)).await {
             match state {
@@ -156,9 +155,9 @@ impl Leader {
         }
     }
 
-    /// Three-phase commit without the coordinator: the participant with the lowest number goes first.
-    async fn terminate(&self, doubt: Doubt, waits: Duration) {
-        let Doubt { txn, participants, coordinator, has_crashed, .. } = doubt;
+    /// The termination protocol of three-phase commit. The participant with the lowest number goes first.
+    async fn terminate(&self, doubt: PreparedTxn, waits: Duration) {
+        let PreparedTxn { txn, participants, coordinator, has_crashed, .. } = doubt;
         let rank = participants.iter().position(|one| *one == self.me).unwrap_or(0) as u64;
         // Coordinators have different numbers: each participant its own remainder.
         let (all, mine) = (participants.len() as u64 + 1, rank + 1);
@@ -177,7 +176,7 @@ impl Leader {
             State::PreCommitted(ts) => Some(*ts),
             _ => None,
         });
-        // A participant that has stopped for a moment may have missed answers, even its own.
+        // A participant that was paused may have missed answers, even its own.
         let has_own = states.iter().any(|(participant, _)| *participant == self.me);
         let decision = match (decided(&states), pre_committed) {
             _ if !has_own || is_fenced(&states) => return,
@@ -190,13 +189,13 @@ impl Leader {
             }
             (None, _) => None,
         };
-        self.tell(txn, decision, &participants).await;
+        self.broadcast_decision(txn, decision, &participants).await;
     }
 
-    /// Tells those that are up that all have voted yes, and decides. None if a later coordinator has taken over.
+    /// Pre-commits the operational participants, and decides. None if a later coordinator has taken over.
     async fn pre_commit(&self, txn: TxnId, ts: Ts, number: u64, states: &[(ShardId, State)]) -> Option<Option<Ts>> {
         let knows_less = |(_, state): &(ShardId, State)| matches!(state, State::Uncertain);
-        sometimes!(states.iter().any(knows_less), "txn: a new coordinator tells participants that all have voted yes");
+        sometimes!(states.iter().any(knows_less), "txn: a new coordinator pre-commits uncertain participants");
         if planted!("txn.takeover-commits-at-once") {
             return Some(Some(ts));
         }
@@ -207,8 +206,8 @@ impl Leader {
         if is_fenced(&states) { None } else { Some(decided(&states).unwrap_or(Some(ts))) }
     }
 
-    /// After a crash a participant does not know what the others have decided since. If all have crashed, they know
-    /// together.
+    /// After a crash a participant cannot decide alone: the others may have decided since. After a total failure all
+    /// participants decide together.
     async fn recover(&self, txn: TxnId, participants: &[ShardId], number: u64) {
         let states = self.states(participants, &Command::Refuse(txn)).await;
         if let Some(decision) = decided(&states) {
@@ -218,8 +217,7 @@ impl Leader {
         if states.iter().filter(|one| has_crashed(one)).count() < participants.len() {
             return;
         }
-        // The first coordinator may still be there: from now on nobody listens to it, and what they say is the last
-        // word.
+        // The first coordinator may still be running. Fence it, so that the collected states are final.
         let states = self.states(participants, &Command::Collect(txn, number)).await;
         if states.iter().filter(|one| has_crashed(one)).count() == participants.len() {
             reachable!("txn: all participants have crashed, and decide together");
@@ -232,10 +230,10 @@ impl Leader {
         }
     }
 
-    async fn tell(&self, txn: TxnId, decision: Option<Ts>, participants: &[ShardId]) {
+    async fn broadcast_decision(&self, txn: TxnId, decision: Option<Ts>, participants: &[ShardId]) {
         self.decide(txn, decision).await;
         let others: Vec<ShardId> = participants.iter().copied().filter(|other| *other != self.me).collect();
-        self.states(&others, &Command::Decide(txn, decision, Marks::default())).await;
+        self.states(&others, &Command::Decide(txn, decision, Watermarks::default())).await;
     }
 }
 
