@@ -1,12 +1,12 @@
-//! What the master knows of a chunk: who has it, and who may change it.
+//! The master's metadata of a chunk: its replicas, its version and its lease.
 //!
-//! The *members* have all that was ever acknowledged of the chunk. One of them, the *primary*, has a lease, and orders
-//! the changes; a change is acknowledged when all members have it. Each lease has a new *version*, which the members
-//! adopt before they take changes, and then they refuse those of earlier ones. A member that is silent is none any more
-//! when the lease has begun, and what it has is stale then.
+//! The *members* have every acknowledged mutation. One of them, the *primary*, holds a lease and orders the mutations;
+//! a mutation is acknowledged when all members have it. Each lease has a new *version*. The members adopt it before
+//! they accept mutations, and refuse those of earlier versions from then on. A member that is unreachable when a lease
+//! begins is excluded: its replica is stale.
 //!
-//! A chunk is *still* when nobody may change it: no lease is left, and all live members have adopted a version that no
-//! lease has. Then it can be copied to another server, and a snapshot can share it.
+//! A chunk is *frozen* when no mutation is possible: there is no lease, and all live members have adopted a version
+//! that no lease has. Then it can be cloned to another server, and a snapshot can share it.
 
 use std::time::Duration;
 
@@ -22,13 +22,13 @@ use crate::{FileId, Handle, Version};
 pub enum Origin {
     /// Nothing was written yet.
     Empty,
-    /// Each member makes a copy of that chunk first, which nobody changes in the meantime.
+    /// Copy-on-write: each member first makes a local copy of that chunk, which is immutable meanwhile.
     CopyOf(Handle),
     /// All members have had the chunk, since the entry of that index.
     Complete(u64),
 }
 
-/// The right to order changes.
+/// The right to order mutations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lease {
     /// The primary.
@@ -39,7 +39,7 @@ pub struct Lease {
     pub until: Duration,
 }
 
-/// A server that makes a copy of a chunk.
+/// A server that clones a chunk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Joining {
     /// The server.
@@ -51,28 +51,28 @@ pub struct Joining {
 /// See the module.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Chunk {
-    /// The version of the last lease, or the one that made the chunk still.
+    /// The version of the last lease, or the one that froze the chunk.
     pub version: Version,
     /// The members, and the version that each has last reported.
     pub members: Map<NodeId, Version>,
-    /// Members that are silent, and are out when the primary says that the lease has begun. If it never does, nothing
-    /// has changed.
+    /// Unreachable members. They are excluded when the primary confirms that the lease has begun, and stay if it never
+    /// does.
     pub silent: Map<NodeId, Version>,
-    /// The members with damage: they have the rest, and copy the chunk from others.
+    /// The members with a corrupt block. They serve the other blocks, and clone the chunk from others.
     pub damaged: Set<NodeId>,
-    /// Servers that are members no more, and may not know it yet.
+    /// Excluded servers that may not know it yet.
     pub leaving: Set<NodeId>,
     /// The lease; it may be over.
     pub lease: Option<Lease>,
     /// Where the content comes from.
     pub origin: Origin,
-    /// The files that have the chunk, and the unfinished copies of it. It can be written as long as it is one file.
+    /// The references to the chunk: files, and unfinished copies. With more than one, a write needs copy-on-write.
     pub owners: Set<FileId>,
     /// Until then no lease is granted or extended.
     pub hold: Duration,
     /// Whether the version is one that no lease has.
     pub is_sealed: bool,
-    /// The server that makes a copy: it is to become a member, or is one with damage.
+    /// The server that clones the chunk: a future member, or one with a corrupt replica.
     pub joining: Option<Joining>,
     /// How many live members without damage were last reported.
     pub reported: u32,
@@ -122,9 +122,9 @@ impl Chunk {
         live
     }
 
-    /// Makes the chunk still, until this time at least. True when it is. Otherwise the master has to ask again, when
-    /// servers have reported.
-    pub fn still(&mut self, until: Duration, servers: &Servers, now: Duration) -> bool {
+    /// Freezes the chunk, until this time at least. True when it is frozen; otherwise the master tries again after more
+    /// heartbeats.
+    pub fn freeze(&mut self, until: Duration, servers: &Servers, now: Duration) -> bool {
         self.hold = self.hold.max(until);
         if self.lease(now).is_some() {
             return false;
@@ -134,36 +134,36 @@ impl Chunk {
             self.is_sealed = true;
             self.version += 1;
         }
-        self.is_still(servers, now)
+        self.is_frozen(servers, now)
     }
 
-    /// Whether nobody can change the chunk.
-    pub fn is_still(&self, servers: &Servers, now: Duration) -> bool {
+    /// Whether no mutation is possible.
+    pub fn is_frozen(&self, servers: &Servers, now: Duration) -> bool {
         let is_behind =
             |(member, version): (&NodeId, &Version)| *version < self.version && servers.is_live(*member, now);
         let is_behind = self.is_complete() && self.members.iter().any(is_behind);
         self.is_sealed && !is_behind && !self.has_leaving(servers, now)
     }
 
-    /// Whether a server that is a member no more may still serve the chunk.
+    /// Whether an excluded server may still serve the chunk.
     pub fn has_leaving(&self, servers: &Servers, now: Duration) -> bool {
         self.leaving.iter().any(|server| servers.is_live(*server, now))
     }
 
-    /// Ends a lease. If it has never begun, all are members that were before.
+    /// Ends a lease. If it never began, the unreachable members stay members.
     pub fn end_lease(&mut self) {
         self.lease = None;
         self.members.extend(std::mem::take(&mut self.silent));
     }
 
-    /// Makes servers members of a chunk that has never been complete: what they may have of it is as good as new.
+    /// Adds members to a chunk that has never been complete, so that no replica of it can be stale.
     pub fn include(&mut self, servers: &[NodeId]) {
         self.leaving.retain(|server| !servers.contains(server) || planted!("dfs.leaves-although-it-is-back"));
         self.members.extend(servers.iter().map(|server| (*server, 0)));
     }
 
-    /// Takes a member out, and leaves so many at least. It may serve the chunk until it has reported, or is silent for
-    /// so long that it has stopped.
+    /// Excludes a member; `least` must remain. It may serve the chunk until its next heartbeat, or until its heartbeats
+    /// time out.
     pub fn exclude(&mut self, member: NodeId, least: usize) {
         if self.members.remove(&member).is_some() {
             self.damaged.remove(&member);

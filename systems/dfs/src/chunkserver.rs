@@ -1,7 +1,7 @@
-//! A chunkserver: it has replicas, and reports them to the master.
+//! A chunkserver: it stores replicas, and reports them to the master in heartbeats.
 //!
-//! It serves a replica only as long as the master counts it among the members, so that nobody reads what is stale: each
-//! answered report is good for a while, which the server measures from when it sent the report.
+//! It serves a replica only while the master counts it among the members, so that no stale replica is read. The reply
+//! to a heartbeat is a lease on that, which the server measures from when it sent the heartbeat.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -20,18 +20,18 @@ use storage::StorageError;
 
 use crate::chunk::Origin;
 use crate::events::{Confirmed, Copies, Leads};
-use crate::master::{Command, Located, Master, Orders, Reply as Answer, Report};
+use crate::master::{Command, Instructions, Located, Master, Reply as Answer, Report};
 use crate::messages::{ChunkService, Content, PORT, Reply, Request};
-use crate::primary::Led;
+use crate::primary::Primary;
 use crate::record::ALIGN;
 use crate::server::masters;
-use crate::store::{Change, Store, StoreError};
-use crate::{Handle, Params, Version, counted};
+use crate::store::{Mutation, Store, StoreError};
+use crate::{Handle, Params, Version, drift_adjusted};
 
-/// So much data is kept for changes that are to come.
+/// The number of pushed buffers that are kept for coming mutations.
 const PUSHED: usize = 32;
 
-/// A chunk is copied in so many pieces.
+/// A chunk is cloned in so many pieces.
 const PIECES: u32 = 4;
 
 /// Runs a chunkserver.
@@ -67,10 +67,10 @@ pub(super) struct ChunkServer {
     pub incarnation: u64,
     pub store: Store,
     pub masters: rsm::Clients<Master>,
-    /// Data for changes, and the order in which it came.
+    /// Pushed data for mutations, and the order in which it came.
     pushed: RefCell<(Map<RequestId, Bytes>, VecDeque<RequestId>)>,
-    /// The chunks that the server leads or has led.
-    pub led: RefCell<Map<Handle, Rc<Mutex<Led>>>>,
+    /// The chunks of which the server is or was the primary.
+    pub primary: RefCell<Map<Handle, Rc<Mutex<Primary>>>>,
     /// The ends of its leases.
     pub leases: RefCell<Map<Handle, Instant>>,
     /// The replicas that the master has confirmed, and until when.
@@ -98,7 +98,7 @@ impl ChunkServer {
             store,
             masters: rsm::Clients::new(masters(), params.timeouts()),
             pushed: RefCell::default(),
-            led: RefCell::default(),
+            primary: RefCell::default(),
             leases: RefCell::default(),
             confirmed: RefCell::default(),
             serves_until: Cell::new(time::now()),
@@ -121,22 +121,22 @@ impl ChunkServer {
     async fn answer(self: Rc<Self>, Incoming { request, responder, .. }: Incoming<ChunkService>) {
         let reply = match request {
             Request::Push { id, data, next } => self.push(id, data, next).await,
-            Request::Change { file, handle, version, id, offset } => {
-                self.change((file, handle), version, id, offset).await
+            Request::Mutate { file, handle, version, id, offset } => {
+                self.mutate((file, handle), version, id, offset).await
             }
             Request::Read(handle, ..) if !self.may_read(handle) => Reply::Failed,
             Request::Read(handle, offset, len) => self.read(handle, offset, len).await,
             Request::Copy(handle, version, ..) if !self.has(handle, version) => Reply::Failed,
             Request::Copy(handle, _, offset, len) => self.read(handle, offset, len).await,
-            Request::Adopt { .. } | Request::Apply { .. } => self.obey(request).await,
+            Request::Adopt { .. } | Request::Apply { .. } => self.execute(request).await,
         };
         if !buggify!("dfs.reply-dropped") {
             responder.send(&reply);
         }
     }
 
-    /// Does what a primary says, which may be this server.
-    pub async fn obey(&self, request: Request) -> Reply {
+    /// Executes a request of a primary, which may be this server.
+    pub(super) async fn execute(&self, request: Request) -> Reply {
         let done = match request {
             Request::Adopt { handle, version, origin, incarnation } => {
                 self.adopt(handle, version, origin, incarnation).await
@@ -155,14 +155,14 @@ impl ChunkServer {
                         }
                     }
                 };
-                self.store.write(handle, Change { version, serial, offset, bytes: &bytes }).await
+                self.store.write(handle, Mutation { version, serial, offset, bytes: &bytes }).await
             }
             _ => return Reply::Failed,
         };
         self.reply(done)
     }
 
-    /// The reply to a request that has no other answer. An error of the disk is passed on: the server starts again.
+    /// The reply to a request without a result. An error of the disk restarts the server.
     fn reply(&self, done: Result<(), StoreError>) -> Reply {
         match done {
             Ok(()) => Reply::Done,
@@ -196,7 +196,7 @@ impl ChunkServer {
     }
 
     /// The pushed data of that name.
-    pub fn pushed(&self, id: RequestId) -> Option<Bytes> {
+    pub(super) fn pushed(&self, id: RequestId) -> Option<Bytes> {
         self.pushed.borrow().0.get(&id).cloned()
     }
 
@@ -229,7 +229,7 @@ impl ChunkServer {
         if self.store.len_of(handle).is_some() {
             return self.store.adopt(handle, version).await;
         }
-        // A late copy of the request may come to a server that has lost its disk since.
+        // A delayed duplicate may reach a server that has lost its disk since.
         let is_meant = incarnation == self.incarnation;
         let content = match origin {
             Origin::Empty if is_meant => Bytes::new(),
@@ -242,7 +242,7 @@ impl ChunkServer {
         Ok(())
     }
 
-    /// Verifies one replica after another.
+    /// Scrubs: verifies the checksums of one replica after another.
     async fn scrub(self: Rc<Self>) {
         let mut last = 0;
         loop {
@@ -256,7 +256,7 @@ impl ChunkServer {
         }
     }
 
-    /// Reports to the master, and does what it says.
+    /// Sends heartbeats to the master, and follows its instructions.
     async fn report(self: Rc<Self>) {
         let (mut number, mut since) = (self.incarnation << 32, 0);
         let all = group::home().nodes();
@@ -275,55 +275,55 @@ impl ChunkServer {
             let listed: Vec<Handle> = report.replicas.iter().map(|listed| listed.handle).collect();
             let silence = self.params.policy().silence;
             let answer = self.masters.command(Command::Report(report), time::now() + silence).await;
-            if let Ok(Answer::Orders(orders)) = answer {
+            if let Ok(Answer::Instructions(instructions)) = answer {
                 always!(
-                    orders.index > since,
+                    instructions.index > since,
                     "dfs.no-report-is-stale",
                     "the master knows a later report than the last"
                 );
-                since = orders.index;
-                let kept = listed.into_iter().filter(|handle| !orders.drop.contains(handle));
+                since = instructions.index;
+                let kept = listed.into_iter().filter(|handle| !instructions.drop.contains(handle));
                 let handles: Vec<Handle> = kept.collect();
                 *self.confirmed.borrow_mut() = handles.iter().copied().collect();
                 let since = if planted!("dfs.counts-from-the-answer") { time::now() } else { sent };
-                let until = since + counted(silence);
+                let until = since + drift_adjusted(silence);
                 self.serves_until.set(until);
                 let left = until.saturating_duration_since(time::now());
                 observe!(Confirmed { handles, left_ns: left.as_nanos() as u64 });
-                self.follow(orders).await;
+                self.follow(instructions).await;
             }
             let pause = Duration::from_millis(self.params.report_ms);
             if time::timeout(pause, self.news.notified()).await.is_ok() {
-                // News seldom come alone.
+                // Batch changes that come in a burst.
                 time::sleep(pause / 10).await;
             }
         }
     }
 
-    async fn follow(self: &Rc<Self>, orders: Orders) {
-        for handle in orders.drop {
-            self.led.borrow_mut().remove(&handle);
+    async fn follow(self: &Rc<Self>, instructions: Instructions) {
+        for handle in instructions.drop {
+            self.primary.borrow_mut().remove(&handle);
             self.leases.borrow_mut().remove(&handle);
             if let Err(error) = self.store.drop(handle).await {
                 self.reply(Err(error.into()));
             }
         }
-        for (handle, version) in orders.adopt {
+        for (handle, version) in instructions.adopt {
             let done = self.store.adopt(handle, version).await;
             self.reply(done);
             self.news.notify_one();
         }
-        for handle in orders.resign {
+        for handle in instructions.resign {
             task::spawn(self.clone().resign(handle));
         }
-        for located in orders.copy {
+        for located in instructions.copy {
             if self.copying.borrow_mut().insert(located.handle) {
                 task::spawn(self.clone().copy(located));
             }
         }
     }
 
-    /// Copies a chunk from other servers.
+    /// Clones a chunk from other servers.
     async fn copy(self: Rc<Self>, Located { handle, version, servers, .. }: Located) {
         observe!(Copies { handle });
         let mut bytes = Vec::new();
@@ -338,7 +338,7 @@ impl ChunkServer {
                 None => break false,
             }
         };
-        sometimes!(!is_whole, "dfs: a chunk cannot be copied");
+        sometimes!(!is_whole, "dfs: a chunk cannot be cloned");
         if is_whole {
             let done = self.store.insert(handle, version, &bytes).await;
             self.reply(done);
@@ -347,7 +347,7 @@ impl ChunkServer {
         self.copying.borrow_mut().remove(&handle);
     }
 
-    /// Each piece may come from another server: one may have damage where the next has none.
+    /// Each piece may come from another server: replicas may have different corrupt blocks.
     async fn copy_piece(
         &self,
         handle: Handle,

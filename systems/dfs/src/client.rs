@@ -1,4 +1,4 @@
-//! The client library: names, and the content of files.
+//! The client library: the namespace, and the content of files.
 
 use std::ops::ControlFlow;
 use std::rc::Rc;
@@ -50,7 +50,7 @@ impl From<Error> for OpError {
     }
 }
 
-/// A client. It performs one operation at a time, and remembers where chunks are.
+/// A client. It performs one operation at a time, and caches chunk locations.
 ///
 /// ```
 /// use std::time::Duration;
@@ -70,7 +70,7 @@ pub struct Client {
     params: Rc<Params>,
     master: rsm::Client<Master>,
     requests: Requests,
-    /// Where chunks are, by file and number.
+    /// The cache of chunk locations, by file and chunk index.
     located: Map<(String, u32), (Instant, Located)>,
     /// The chunk that a record is appended to.
     last: Map<String, u32>,
@@ -78,8 +78,8 @@ pub struct Client {
     asks: Option<usize>,
 }
 
-/// What has become of a change.
-enum Changed {
+/// The result of a mutation.
+enum Mutated {
     /// The data is there, from this offset on.
     At(u32),
     /// The chunk has no space for the record.
@@ -105,7 +105,7 @@ impl Client {
         self.asks = nth;
     }
 
-    /// Forgets where chunks are.
+    /// Clears the cache of chunk locations.
     pub fn forget(&mut self) {
         self.located.clear();
     }
@@ -137,8 +137,7 @@ impl Client {
         self.name(Command::Rename(from.to_owned(), to.to_owned()), within).await
     }
 
-    /// Makes a copy of a file or a directory that shares its chunks until they are written. Writes wait in the
-    /// meantime.
+    /// Makes a copy-on-write snapshot of a file or a directory. Writes wait in the meantime.
     ///
     /// # Errors
     ///
@@ -227,7 +226,7 @@ impl Client {
         chunks
     }
 
-    /// Whether all chunks have their replicas.
+    /// Whether all chunks are fully replicated.
     pub async fn is_healthy(&mut self, within: Duration) -> bool {
         matches!(self.master.query(Query::Health, time::now() + within).await, Ok(Answer::Healthy(true)))
     }
@@ -330,7 +329,7 @@ impl Client {
             let (nth, from, len) = self.place(offset + done as u64, bytes.len() - done);
             let piece = Bytes::copy_from_slice(&bytes[done..done + len as usize]);
             let id = self.requests.next_id();
-            let changed = self.change(id, (path, nth), Some(from), piece, deadline).await;
+            let changed = self.mutate(id, (path, nth), Some(from), piece, deadline).await;
             changed.map_err(|error| match error {
                 Error::Op(OpError::Failed) | Error::Name(_) if done > 0 => Error::Op(OpError::Unknown),
                 error => error,
@@ -358,9 +357,9 @@ impl Client {
         let (id, mut was_tried) = (self.requests.next_id(), false);
         loop {
             self.last.insert(path.to_owned(), nth);
-            match self.change(id, (path, nth), None, Bytes::copy_from_slice(record), deadline).await {
-                Ok(Changed::At(offset)) => return Ok(u64::from(nth) * u64::from(chunk) + u64::from(offset)),
-                Ok(Changed::Full) => nth += 1,
+            match self.mutate(id, (path, nth), None, Bytes::copy_from_slice(record), deadline).await {
+                Ok(Mutated::At(offset)) => return Ok(u64::from(nth) * u64::from(chunk) + u64::from(offset)),
+                Ok(Mutated::Full) => nth += 1,
                 // An earlier attempt may have left the record in the chunk before.
                 Err(Error::Op(_) | Error::Name(_)) if was_tried => return Err(OpError::Unknown.into()),
                 Err(error) => return Err(error),
@@ -386,7 +385,7 @@ impl Client {
         Ok(all)
     }
 
-    /// The chunk of that number, which is made if it is the next one, and copied if a snapshot shares it.
+    /// The chunk of that index, ready for a mutation: the next chunk is created, and a shared one is copied on write.
     async fn prepare(&mut self, path: &str, nth: u32, deadline: Instant) -> Result<Option<Located>, Error> {
         let until = time::now() + Duration::from_millis(self.params.located_ms);
         match self.master.execute(Command::Prepare(path.to_owned(), nth), deadline).await? {
@@ -406,15 +405,15 @@ impl Client {
         }
     }
 
-    /// Changes a chunk: the data goes to all servers first, then the primary says where it belongs.
-    async fn change(
+    /// Mutates a chunk: the data is pushed to all replicas first, then the primary orders the mutation.
+    async fn mutate(
         &mut self,
         id: RequestId,
         (path, nth): (&str, u32),
         offset: Option<u32>,
         data: Bytes,
         deadline: Instant,
-    ) -> Result<Changed, Error> {
+    ) -> Result<Mutated, Error> {
         let mut aim: Option<(Located, NodeId)> = None;
         let (mut is_pushed, mut must_prepare, mut is_sent) = (false, false, false);
         while time::now() < deadline {
@@ -425,7 +424,7 @@ impl Client {
                 };
                 let located = located.map_err(|error| match error {
                     Error::Op(_) if !is_sent => OpError::Failed.into(),
-                    // Also if the name is gone: the file may have had the change before.
+                    // Also if the name is gone: the file may have had the mutation before.
                     Error::Op(_) | Error::Name(_) if is_sent => OpError::Unknown.into(),
                     error => error,
                 })?;
@@ -445,17 +444,17 @@ impl Client {
                 is_pushed = self.push(id, &data, &located.servers).await;
             }
             let Located { file, handle, version, .. } = *located;
-            let request = Request::Change { file, handle, version, id, offset };
+            let request = Request::Mutate { file, handle, version, id, offset };
             is_sent = true;
             // The primary may have to get a lease first.
             let options = CallOptions::timeout(10 * self.params.attempt()).retry(4 * self.params.attempt());
             match rpc::call::<ChunkService>(primary.port(PORT), &request, options).await {
-                Ok(messages::Reply::Written(at)) => return Ok(Changed::At(at)),
-                Ok(messages::Reply::Full) => return Ok(Changed::Full),
+                Ok(messages::Reply::Written(at)) => return Ok(Mutated::At(at)),
+                Ok(messages::Reply::Full) => return Ok(Mutated::Full),
                 Ok(messages::Reply::Version(version)) => located.version = version,
                 Ok(messages::Reply::Primary(other)) => *primary = other,
                 Ok(messages::Reply::NoData) => {
-                    // The master has not named a member that it took for dead, and that member has the lease now.
+                    // The master left out a member that it considered dead, and that member holds the lease now.
                     if !located.servers.contains(primary) {
                         sim::reachable!("dfs: a client hears of a primary that the master has not named");
                         located.servers.push(*primary);
@@ -473,7 +472,7 @@ impl Client {
         Err(if is_sent { OpError::Unknown } else { OpError::Failed }.into())
     }
 
-    /// Sends data along all servers, beginning with any. False if one of them does not have it.
+    /// Pushes data along a chain of all servers, beginning with any. False if one of them does not get it.
     async fn push(&self, id: RequestId, data: &Bytes, servers: &[NodeId]) -> bool {
         let mut next = servers.to_vec();
         next.rotate_left(rand::below(servers.len() as u64) as usize);

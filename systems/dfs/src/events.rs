@@ -17,11 +17,11 @@ event! {
         pub version: Version,
         /// The primary.
         pub holder: NodeId,
-        /// The members, which must have each change.
+        /// The members, which must apply each mutation.
         pub members: Vec<NodeId>,
     }
 
-    /// Other servers than before have all that was acknowledged of a chunk.
+    /// The members of a chunk have changed.
     "dfs.members" => pub struct Members {
         /// The entry of the master's log.
         pub index: u64,
@@ -31,7 +31,7 @@ event! {
         pub members: Vec<NodeId>,
     }
 
-    /// The master has learnt that a chunk has another number of good replicas than before.
+    /// The number of live, intact replicas of a chunk has changed.
     "dfs.replicas" => pub struct Replicas {
         /// The entry of the master's log.
         pub index: u64,
@@ -43,13 +43,13 @@ event! {
         pub goal: u32,
     }
 
-    /// A server begins to copy a chunk from others.
+    /// A server begins to clone a chunk, for re-replication, repair or rebalancing.
     "dfs.copies" => pub struct Copies {
         /// The chunk.
         pub handle: Handle,
     }
 
-    /// A server has copied a chunk, and is a member without damage.
+    /// A server has cloned a chunk, and is a member with an intact replica.
     "dfs.joined" => pub struct Joined {
         /// The entry of the master's log.
         pub index: u64,
@@ -67,7 +67,7 @@ event! {
         pub chunks: u32,
     }
 
-    /// No file refers to a chunk any more.
+    /// The master has garbage-collected a chunk that no file refers to.
     "dfs.forgot" => pub struct Forgot {
         /// The entry of the master's log.
         pub index: u64,
@@ -75,7 +75,7 @@ event! {
         pub handle: Handle,
     }
 
-    /// A server counts on a lease, or does not any more.
+    /// A server holds a lease as the primary, or no longer does.
     "dfs.leads" => pub struct Leads {
         /// The chunk.
         pub handle: Handle,
@@ -91,13 +91,13 @@ event! {
         pub left_ns: u64,
     }
 
-    /// A server has a change on its disk.
+    /// A server has a mutation on its disk.
     "dfs.applied" => pub struct Applied {
         /// The chunk.
         pub handle: Handle,
         /// The version of the lease.
         pub version: Version,
-        /// The number of the change.
+        /// The serial number of the mutation.
         pub serial: u64,
         /// Where it begins in the chunk.
         pub offset: u32,
@@ -105,25 +105,25 @@ event! {
         pub hash: u64,
     }
 
-    /// The primary acknowledges a change.
+    /// The primary acknowledges a mutation.
     "dfs.acked" => pub struct Acked {
         /// The chunk.
         pub handle: Handle,
         /// The version of the lease.
         pub version: Version,
-        /// The number of the change.
+        /// The serial number of the mutation.
         pub serial: u64,
     }
 
-    /// A server has found bytes that are not those that it wrote.
+    /// A server has found a corrupt block.
     "dfs.damaged" => pub struct Damaged {
         /// The chunk.
         pub handle: Handle,
-        /// Whether they are the same whenever they are read.
+        /// Whether the corruption is persistent: each read returns the same wrong bytes.
         pub lasts: bool,
     }
 
-    /// A client has waited until all chunks have their replicas, and all servers have verified them.
+    /// A client has waited until all chunks are fully replicated, and all replicas were scrubbed.
     "dfs.verified" => pub struct Verified {}
 
     /// A server has dropped a replica.

@@ -23,29 +23,29 @@ impl Service for ChunkService {
 /// A request.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Request {
-    /// Keeps data for a change, and passes it on: [`Reply::Done`] when all have it.
+    /// Buffers data for a mutation, and forwards it along the chain: [`Reply::Done`] when all have it.
     Push {
-        /// The change that it is for.
+        /// The mutation that it is for.
         id: RequestId,
         /// The data.
         data: Bytes,
         /// The servers that do not have it yet.
         next: Vec<NodeId>,
     },
-    /// Changes a chunk, by its primary: [`Reply::Written`], or [`Reply::Full`] for a record.
-    Change {
+    /// Asks the primary for a mutation: [`Reply::Written`], or [`Reply::Full`] for a record append.
+    Mutate {
         /// The file that the client means: the chunk may have become part of another one.
         file: FileId,
         /// The chunk.
         handle: Handle,
-        /// The version that the client knows: a late copy of a request is refused by later leases.
+        /// The version that the client knows: later leases refuse a delayed duplicate.
         version: Version,
         /// Names the pushed data.
         id: RequestId,
         /// Where the data goes; none for a record, which goes to the end.
         offset: Option<u32>,
     },
-    /// Takes changes of this version from now on: [`Reply::Done`].
+    /// Accept only mutations of this version from now on: [`Reply::Done`].
     Adopt {
         /// The chunk.
         handle: Handle,
@@ -56,13 +56,13 @@ pub enum Request {
         /// The incarnation of the server that this is meant for.
         incarnation: u64,
     },
-    /// A change, from the primary: [`Reply::Done`].
+    /// A mutation, from the primary: [`Reply::Done`].
     Apply {
         /// The chunk.
         handle: Handle,
         /// The version of the lease.
         version: Version,
-        /// The number of the change.
+        /// The serial number of the mutation.
         serial: u64,
         /// Where it begins.
         offset: u32,
@@ -71,11 +71,11 @@ pub enum Request {
     },
     /// Reads up to so many bytes of a chunk from an offset on: [`Reply::Data`].
     Read(Handle, u32, u32),
-    /// As `Read`, of a still chunk with this version, for a copy.
+    /// As `Read`, of a frozen chunk with this version, for a clone.
     Copy(Handle, Version, u32, u32),
 }
 
-/// The bytes of a change.
+/// The bytes of a mutation.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Content {
     /// The pushed data of that name, after a header if it is a record.
@@ -99,7 +99,7 @@ pub enum Reply {
     Primary(NodeId),
     /// The chunk has this version by now.
     Version(Version),
-    /// The chunk must be copied first, or is another one by now: the client is to ask the master.
+    /// The chunk needs copy-on-write, or the location is out of date: the client is to ask the master.
     AskMaster,
     /// The pushed data is not there.
     NoData,

@@ -1,7 +1,8 @@
-//! The names of files: full paths, as in section 4.1 of the paper. There are no directories of their own: a directory
-//! is there as long as a file is in it.
+//! The namespace: a table of full paths, as in section 4.1 of the paper. Directories are implicit: one exists as long
+//! as a file is in it.
 //!
-//! A deleted file gets a hidden name that says when that was. It can be renamed back until the master forgets it.
+//! A deleted file gets a hidden name with the time of deletion. It can be renamed back until it is garbage-collected
+//! (section 4.4).
 
 use std::time::Duration;
 

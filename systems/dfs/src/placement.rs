@@ -1,4 +1,4 @@
-//! Where replicas go: into zones that have none yet, and to servers that have little (section 4.2 of the paper).
+//! Replica placement: across zones first, then on the least used servers (section 4.2 of the paper).
 
 use std::time::Duration;
 
@@ -7,14 +7,14 @@ use serde::{Deserialize, Serialize};
 use sim::NodeId;
 use sim::collections::Map;
 
-use crate::master::Orders;
+use crate::master::Instructions;
 
 /// What the master knows of a chunkserver.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Server {
     /// Its last report, and the answer.
-    pub latest: Option<Latest<Orders>>,
-    /// Its incarnation: it has forgotten what it led in an earlier one.
+    pub latest: Option<Latest<Instructions>>,
+    /// Its incarnation: it has forgotten the leases of earlier ones.
     pub incarnation: u64,
     /// Until then it may serve what it has, in the log's time.
     pub until: Duration,
@@ -67,8 +67,8 @@ impl Servers {
         all.split_off(taken.len())
     }
 
-    /// The one of these servers that can best do without its replica.
-    pub fn most_dispensable(&self, of: &[NodeId]) -> Option<NodeId> {
+    /// The one of these servers whose replica is best deleted.
+    pub fn surplus(&self, of: &[NodeId]) -> Option<NodeId> {
         let used = |server: &NodeId| self.0.get(server).map_or(0, |server| server.used);
         of.iter().copied().max_by_key(|server| (self.beside(*server, of), used(server), *server))
     }
@@ -98,6 +98,6 @@ mod tests {
         assert_eq!(all.choose(1, 10, now, &ids(&[3])), ids(&[4]));
         assert_eq!(all.choose(9, 20, now, &ids(&[3])), ids(&[4, 0, 1]), "the third one is full");
         assert!(all.choose(1, 10, Duration::from_secs(9), &[]).is_empty(), "none is live");
-        assert_eq!(all.most_dispensable(&ids(&[0, 2, 4])), Some(NodeId::new(0)));
+        assert_eq!(all.surplus(&ids(&[0, 2, 4])), Some(NodeId::new(0)));
     }
 }

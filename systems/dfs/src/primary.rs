@@ -1,8 +1,8 @@
-//! The primary of a chunk: it has a lease, gives changes their order, and acknowledges each when all members have it
+//! The primary of a chunk: it holds the lease, orders mutations, and acknowledges each when all members have it
 //! (section 3.1 of the paper).
 //!
-//! It performs one change of a chunk after another. If a member does not take a change, the primary gives the lease up
-//! and says so: the next lease goes without that member.
+//! It performs one mutation of a chunk at a time. If a member fails to apply one, the primary gives up the lease and
+//! names that member, which the next lease excludes.
 
 use std::rc::Rc;
 
@@ -20,19 +20,19 @@ use crate::events::{Acked, Leads};
 use crate::master::{Claimed, Command, Reply as Answer};
 use crate::messages::{ChunkService, Content, PORT, Reply, Request};
 use crate::record::{ALIGN, header, len_of};
-use crate::{FileId, Handle, Version, counted};
+use crate::{FileId, Handle, Version, drift_adjusted};
 
-/// What a server knows of a chunk that it leads.
+/// A primary's state of one chunk.
 #[derive(Default)]
-pub(super) struct Led {
+pub(super) struct Primary {
     /// The version of its lease; 0 if it has none.
     version: Version,
     /// The file that has the chunk.
     file: FileId,
     members: Vec<(NodeId, u64)>,
-    /// The number of the last change.
+    /// The serial number of the last mutation.
     serial: u64,
-    /// The changes of this lease, so that none is made twice.
+    /// The replies under this lease, to detect duplicates.
     served: Replies<Reply>,
 }
 
@@ -40,32 +40,32 @@ pub(super) struct Led {
 const ATTEMPTS: u32 = 6;
 
 impl ChunkServer {
-    /// Changes a chunk.
-    pub async fn change(
+    /// Performs a client's write or record append.
+    pub(super) async fn mutate(
         self: &Rc<Self>,
         (file, handle): (FileId, Handle),
         version: Version,
         id: RequestId,
         offset: Option<u32>,
     ) -> Reply {
-        let led = self.led.borrow_mut().entry(handle).or_default().clone();
-        let mut led = led.lock().await;
-        if let Err(refused) = self.lead(handle, &mut led).await {
+        let primary = self.primary.borrow_mut().entry(handle).or_default().clone();
+        let mut primary = primary.lock().await;
+        if let Err(refused) = self.acquire_lease(handle, &mut primary).await {
             return refused;
         }
-        match led.served.seen(id) {
+        match primary.served.seen(id) {
             Seen::Answered(reply) => return reply.clone(),
             Seen::Stale => return Reply::Failed,
             Seen::New => {}
         }
-        if file != led.file {
+        if file != primary.file {
             return Reply::AskMaster;
         }
-        if version != led.version {
-            return Reply::Version(led.version);
+        if version != primary.version {
+            return Reply::Version(primary.version);
         }
         let Some(data) = self.pushed(id) else { return Reply::NoData };
-        // Since the lease was granted the master may have taken the replica away. Where it ended, nobody knows here.
+        // The master may have had the replica deleted since it granted the lease. Then its length is unknown.
         let len = self.store.len_of(handle).or(planted!("dfs.appends-without-its-replica").then_some(0));
         sometimes!(len.is_none(), "dfs: a primary has lost its replica");
         let Some(len) = len else { return Reply::Failed };
@@ -83,13 +83,13 @@ impl ChunkServer {
                 }
             }
         };
-        led.serial += 1;
-        let serial = led.serial;
+        primary.serial += 1;
+        let serial = primary.serial;
         let apply = Request::Apply { handle, version, serial, offset, content };
-        if let Err(missing) = self.tell(&led.members, |_| apply.clone()).await
+        if let Err(missing) = self.call_members(&primary.members, |_| apply.clone()).await
             && !planted!("dfs.acked-without-a-member")
         {
-            self.give_up(handle, &mut led, missing).await;
+            self.give_up(handle, &mut primary, missing).await;
             return Reply::Failed;
         }
         if self.end_of(handle) <= time::now() && !planted!("dfs.writes-after-its-lease") {
@@ -97,7 +97,7 @@ impl ChunkServer {
             return Reply::Failed;
         }
         observe!(Acked { handle, version, serial });
-        led.served.insert(id, reply.clone());
+        primary.served.insert(id, reply.clone());
         reply
     }
 
@@ -106,25 +106,25 @@ impl ChunkServer {
         self.leases.borrow().get(&handle).copied().unwrap_or_else(time::now)
     }
 
-    /// Sees to it that this server leads the chunk, for half of a lease at least if it can.
-    async fn lead(self: &Rc<Self>, handle: Handle, led: &mut Led) -> Result<(), Reply> {
-        let (sent, lease) = (time::now(), counted(self.params.policy().lease));
+    /// Acquires or extends the lease, unless more than half of it is left.
+    async fn acquire_lease(self: &Rc<Self>, handle: Handle, primary: &mut Primary) -> Result<(), Reply> {
+        let (sent, lease) = (time::now(), drift_adjusted(self.params.policy().lease));
         let until = self.end_of(handle);
-        let leads = led.version > 0 && (sent < until || planted!("dfs.writes-after-its-lease"));
+        let leads = primary.version > 0 && (sent < until || planted!("dfs.writes-after-its-lease"));
         if leads && (sent + lease / 2 < until || planted!("dfs.writes-after-its-lease")) {
             return Ok(());
         }
-        let claim = Command::Claim { handle, by: (self.me, self.incarnation), has: led.version };
-        let claimed = self.masters.execute(claim, self.patience()).await;
+        let claim = Command::Claim { handle, by: (self.me, self.incarnation), has: primary.version };
+        let claimed = self.masters.execute(claim, self.master_deadline()).await;
         let Ok(Answer::Claimed(claimed)) = claimed else { return if leads { Ok(()) } else { Err(Reply::Failed) } };
         match claimed {
             Claimed::Granted { version, members, file, origin, is_begun } => {
-                self.count_on(handle, sent + lease);
-                if version == led.version {
+                self.hold_lease(handle, sent + lease);
+                if version == primary.version {
                     return Ok(());
                 }
-                *led = Led { version, file, members, ..Led::default() };
-                self.begin(handle, led, origin, is_begun).await
+                *primary = Primary { version, file, members, ..Primary::default() };
+                self.begin(handle, primary, origin, is_begun).await
             }
             Claimed::Held(other) => Err(Reply::Primary(other)),
             Claimed::Later if leads && time::now() < until => Ok(()),
@@ -133,7 +133,7 @@ impl ChunkServer {
         }
     }
 
-    fn count_on(&self, handle: Handle, until: Instant) {
+    fn hold_lease(&self, handle: Handle, until: Instant) {
         if self.is_over.get() {
             return;
         }
@@ -146,29 +146,29 @@ impl ChunkServer {
     async fn begin(
         self: &Rc<Self>,
         handle: Handle,
-        led: &mut Led,
+        primary: &mut Primary,
         origin: Origin,
         is_begun: bool,
     ) -> Result<(), Reply> {
-        let version = led.version;
+        let version = primary.version;
         let adopt = |incarnation| Request::Adopt { handle, version, origin, incarnation };
-        if let Err(missing) = self.tell(&led.members, adopt).await {
-            self.give_up(handle, led, missing).await;
+        if let Err(missing) = self.call_members(&primary.members, adopt).await {
+            self.give_up(handle, primary, missing).await;
             return Err(Reply::Failed);
         }
         if !is_begun {
             let complete = Command::Complete(handle, version);
-            let done = self.masters.execute(complete, self.patience()).await;
+            let done = self.masters.execute(complete, self.master_deadline()).await;
             if done != Ok(Answer::Done) {
-                self.give_up(handle, led, Vec::new()).await;
+                self.give_up(handle, primary, Vec::new()).await;
                 return Err(Reply::Failed);
             }
         }
         Ok(())
     }
 
-    /// Has all members do something. The error names those that have not, but for those that know a later version.
-    async fn tell(
+    /// Sends a request to all members. The error names those that failed, except those that have a later version.
+    async fn call_members(
         self: &Rc<Self>,
         members: &[(NodeId, u64)],
         request: impl Fn(u64) -> Request,
@@ -180,7 +180,7 @@ impl ChunkServer {
             let (this, request) = (self.clone(), request(incarnation));
             tasks.spawn(async move {
                 if member == this.me {
-                    return (member, this.obey(request).await);
+                    return (member, this.execute(request).await);
                 }
                 let call = async |request| rpc::call::<ChunkService>(member.port(PORT), request, options).await;
                 let mut reply = call(&request).await;
@@ -204,32 +204,32 @@ impl ChunkServer {
         Err(replies.into_iter().map(|(member, _)| member).collect())
     }
 
-    /// The data that a member needs to apply a change.
+    /// The push of the data that a mutation needs.
     fn push_for(&self, request: &Request) -> Option<Request> {
         let Request::Apply { content: Content::Pushed(id, _), .. } = request else { return None };
         Some(Request::Push { id: *id, data: self.pushed(*id)?, next: Vec::new() })
     }
 
-    /// Gives the lease up, and names the members that have not taken a change.
-    async fn give_up(&self, handle: Handle, led: &mut Led, missing: Vec<NodeId>) {
+    /// Gives up the lease, and names the members that failed to apply a mutation.
+    async fn give_up(&self, handle: Handle, primary: &mut Primary, missing: Vec<NodeId>) {
         sometimes!(!missing.is_empty(), "dfs: a primary gives its lease up because a member is silent");
-        let version = std::mem::take(&mut led.version);
-        self.count_on(handle, time::now());
+        let version = std::mem::take(&mut primary.version);
+        self.hold_lease(handle, time::now());
         let resign = Command::Resign { handle, version, missing };
-        let _ = self.masters.execute(resign, self.patience()).await;
+        let _ = self.masters.execute(resign, self.master_deadline()).await;
     }
 
-    /// Until when the master is asked.
-    fn patience(&self) -> Instant {
+    /// The deadline of a request to the master.
+    fn master_deadline(&self) -> Instant {
         time::now() + ATTEMPTS * self.params.attempt()
     }
 
-    /// Gives the lease up after the change that is under way.
-    pub async fn resign(self: Rc<Self>, handle: Handle) {
-        let Some(led) = self.led.borrow().get(&handle).cloned() else { return };
-        let mut led = led.lock().await;
-        if led.version > 0 {
-            self.give_up(handle, &mut led, Vec::new()).await;
+    /// Gives up the lease after the mutation that is under way.
+    pub(super) async fn resign(self: Rc<Self>, handle: Handle) {
+        let Some(primary) = self.primary.borrow().get(&handle).cloned() else { return };
+        let mut primary = primary.lock().await;
+        if primary.version > 0 {
+            self.give_up(handle, &mut primary, Vec::new()).await;
         }
     }
 }

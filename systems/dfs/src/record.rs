@@ -1,12 +1,11 @@
-//! Records in a file: how they are told from padding, and from what failed appends have left.
+//! The format of appended records, by which readers skip padding and the fragments of failed appends.
 //!
 //! ```text
 //! magic   length  id        checksum  payload
 //! 4       4       8         4         length, then zeros up to a multiple of 4
 //! ```
 //!
-//! The checksum covers the place of the record in its chunk. So bytes of a record that look like another record are
-//! none.
+//! The checksum covers the record's offset in its chunk. So a payload that looks like a record is not taken for one.
 
 use bytes::Bytes;
 

@@ -146,14 +146,14 @@ impl Client {
         finished.await.ok_or(OpError::Unknown)
     }
 
-    /// Whether something is left of a finished job that nobody needs: outputs of map tasks with workers, or files of
-    /// attempts. It goes soon.
+    /// Whether a finished job still has intermediate files on workers, or temporary files of attempts. They are deleted
+    /// soon.
     ///
     /// # Errors
     ///
     /// [`OpError::Failed`] if the scheduler does not answer, or the file system, or a worker, each after `within`.
     pub async fn has_leftovers(&mut self, job: JobId, within: Duration) -> Result<bool, OpError> {
-        if commit::drafts(&mut self.files, within).await?.iter().any(|(of, _)| *of == job) {
+        if commit::temp_files(&mut self.files, within).await?.iter().any(|(of, _)| *of == job) {
             return Ok(true);
         }
         let Answer::Outputs(outputs) = self.scheduler.query(Query::Outputs(job), time::now() + within).await? else {

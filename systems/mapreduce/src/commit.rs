@@ -1,4 +1,4 @@
-//! The outputs of reduce tasks get their final names: each is the file of the attempt that the scheduler's log names.
+//! The output commit: the temporary file of each committed reduce attempt is renamed atomically to its final name.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -19,14 +19,14 @@ const POLL: Duration = Duration::from_millis(20);
 /// How often the leader looks for files that are not needed any more.
 const CLEANING: Duration = Duration::from_millis(500);
 
-/// An operation on a file is given up after this time.
-const WITHIN: Duration = Duration::from_secs(2);
+/// An operation on a file times out after this time.
+const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The directory of the files that are not committed.
 const ATTEMPTS: &str = ".attempts";
 
-/// The file of an attempt at a reduce task.
-pub(super) fn draft(Attempt { task, number }: Attempt) -> String {
+/// The temporary file of a reduce attempt.
+pub(super) fn temp_file(Attempt { task, number }: Attempt) -> String {
     format!("{ATTEMPTS}/{}-{}-{number}", task.job, task.nth)
 }
 
@@ -35,12 +35,12 @@ fn job_of(draft: &str) -> Option<JobId> {
     draft.strip_prefix(ATTEMPTS)?.strip_prefix('/')?.split('-').next()?.parse().ok()
 }
 
-/// The files of attempts, each with its job.
+/// The temporary files of all attempts, each with its job.
 ///
 /// # Errors
 ///
 /// As [`Client::list`].
-pub(super) async fn drafts(client: &mut Client, within: Duration) -> Result<Vec<(JobId, String)>, Error> {
+pub(super) async fn temp_files(client: &mut Client, within: Duration) -> Result<Vec<(JobId, String)>, Error> {
     let files = client.list(ATTEMPTS, within).await?;
     Ok(files.into_iter().filter_map(|file| Some((job_of(&file)?, file))).collect())
 }
@@ -51,7 +51,7 @@ pub fn output_of(output: &str, nth: u32) -> String {
 }
 
 /// Renames outputs whenever this replica leads, and removes what other attempts have left.
-pub(super) async fn name_outputs(params: Rc<Params>, replica: Replica<Scheduler>) {
+pub(super) async fn rename_outputs(params: Rc<Params>, replica: Replica<Scheduler>) {
     let files = Rc::new(params.dfs.clone());
     let work = async || {
         let (mut client, mut cleaned) = (Client::new(&files), time::now());
@@ -61,10 +61,10 @@ pub(super) async fn name_outputs(params: Rc<Params>, replica: Replica<Scheduler>
                 clean_up(&mut client, &replica).await;
                 cleaned = time::now();
             }
-            let Answer::Unnamed(unnamed) = replica.peek(|state| state.state().query(&Query::Unnamed)) else {
+            let Answer::ToRename(to_rename) = replica.peek(|state| state.state().query(&Query::ToRename)) else {
                 continue;
             };
-            for (attempt, output) in unnamed {
+            for (attempt, output) in to_rename {
                 if rename(&mut client, attempt, &output).await {
                     let _ = replica.execute(Command::Renamed(attempt.task)).await;
                 }
@@ -76,10 +76,10 @@ pub(super) async fn name_outputs(params: Rc<Params>, replica: Replica<Scheduler>
 
 /// Removes the files of finished jobs. An attempt may end after its job, so there is no last time.
 async fn clean_up(client: &mut Client, replica: &Replica<Scheduler>) {
-    for (job, file) in drafts(client, WITHIN).await.unwrap_or_default() {
+    for (job, file) in temp_files(client, TIMEOUT).await.unwrap_or_default() {
         if replica.peek(|state| state.state().is_finished(job)) && !planted!("mapreduce.late-files-stay") {
             reachable!("mapreduce: the file of a late attempt is removed");
-            let _ = client.delete(&file, WITHIN).await;
+            let _ = client.delete(&file, TIMEOUT).await;
         }
     }
 }
@@ -87,11 +87,11 @@ async fn clean_up(client: &mut Client, replica: &Replica<Scheduler>) {
 /// Whether the output has its final name now.
 async fn rename(client: &mut Client, attempt: Attempt, output: &str) -> bool {
     let Attempt { task, number } = attempt;
-    match client.rename(&draft(attempt), &output_of(output, task.nth), WITHIN).await {
+    match client.rename(&temp_file(attempt), &output_of(output, task.nth), TIMEOUT).await {
         Ok(()) => observe!(Renamed { job: task.job, task: task.nth, attempt: number }),
         // An earlier leader has done it.
         Err(Error::Name(NameError::NotFound | NameError::Exists)) => {
-            reachable!("mapreduce: an output has its name already")
+            reachable!("mapreduce: an output is renamed already")
         }
         Err(_) => return false,
     }

@@ -28,7 +28,7 @@ event! {
         pub reason: Reason,
     }
 
-    /// An attempt has done its task.
+    /// An attempt is committed: its output is the task's.
     "mapreduce.committed" => pub struct Committed {
         /// The entry of the scheduler's log.
         pub index: u64,
@@ -42,7 +42,7 @@ event! {
         pub attempt: u32,
     }
 
-    /// A record is skipped from now on.
+    /// A bad record is skipped from now on.
     "mapreduce.skipped" => pub struct Skipped {
         /// The entry of the scheduler's log.
         pub index: u64,
@@ -62,7 +62,7 @@ event! {
         pub job: JobId,
     }
 
-    /// A worker has run a map task whose split is on its own disk, where it has read it.
+    /// A worker has run a data-local map task: the split is on its own disk.
     "mapreduce.mapped_locally" => pub struct MappedLocally {
         /// The job.
         pub job: JobId,
@@ -78,7 +78,7 @@ event! {
         pub task: u32,
     }
 
-    /// A reduce task has the output of a map task.
+    /// The shuffle: a reduce task has fetched the output of a map task.
     "mapreduce.fetched" => pub struct Fetched {
         /// The job.
         pub job: JobId,

@@ -1,4 +1,4 @@
-//! What a job is: two functions, and what follows from them.
+//! The interface of a job, and its execution: partitioning, combining, reducing.
 
 use serde::{Deserialize, Serialize};
 use sim::collections::Map;
@@ -29,7 +29,7 @@ pub struct Pairs {
     counters: Counters,
 }
 
-/// Numbers that a job counts, by name.
+/// A job's counters, by name.
 pub type Counters = Map<String, u64>;
 
 impl Pairs {
@@ -44,8 +44,7 @@ impl Pairs {
     }
 }
 
-/// A job. What `map`, `reduce`, `combine` and `partition` return must depend on nothing but their arguments: a task may
-/// run several times.
+/// A job. `map`, `reduce`, `combine` and `partition` must be deterministic: a task may run several times.
 pub trait Job {
     /// Emits pairs for a record, or none.
     ///
@@ -58,13 +57,14 @@ pub trait Job {
     /// come in ascending order.
     fn reduce(&self, key: &str, values: &[String], line: &mut dyn FnMut(String));
 
-    /// Replaces values of a key by one before they are sent to another machine. By default they stay.
+    /// The combiner: merges the values of a key into one before the shuffle. By default there is none.
     fn combine(&self, key: &str, values: &[String]) -> Option<String> {
         let _ = (key, values);
         None
     }
 
-    /// The reduce task that gets the key, of so many. The files of the output are in the order of the tasks.
+    /// The partitioning function: the reduce task of a key, out of `parts`. The files of the output are in the order of
+    /// the tasks.
     fn partition(&self, key: &str, parts: u32) -> u32 {
         (XxHash3_64::oneshot(key.as_bytes()) % u64::from(parts)) as u32
     }
@@ -94,7 +94,7 @@ fn by_key(pairs: &mut [Pair]) -> impl Iterator<Item = (&str, Vec<String>)> {
     })
 }
 
-/// Parts and combines what a map task has emitted.
+/// Partitions and combines what a map task has emitted.
 pub fn partition(job: &dyn Job, Pairs { mut pairs, counters }: Pairs, parts: u32) -> Mapped {
     let mut all = vec![Vec::new(); parts as usize];
     for (key, values) in by_key(&mut pairs) {
@@ -119,7 +119,7 @@ pub fn reduce(job: &dyn Job, mut pairs: Vec<Pair>) -> String {
     output
 }
 
-/// What a job does on one machine, with so many reduce tasks: the files of its output, given names and texts of the
+/// The sequential execution of a job with `parts` reduce tasks: the files of its output, given names and texts of the
 /// input. Bad records are left out.
 pub fn sequential(job: &dyn Job, input: &[(String, String)], parts: u32) -> Vec<String> {
     let mut all: Vec<Map<String, Vec<String>>> = vec![Map::new(); parts as usize];

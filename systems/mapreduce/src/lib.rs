@@ -1,9 +1,9 @@
-//! MapReduce on a distributed file system: jobs in two steps, whose tasks run wherever there is a machine.
+//! MapReduce on a distributed file system.
 //!
-//! A *job* says what becomes of a line of text ([`job::Job`]). Its input is in files of [`dfs`]. Each chunk is a
-//! *split*, and a *map task* turns it into pairs of keys and values. Each *reduce task* gets all pairs of its part of
-//! the keys, and writes one file. The *scheduler* assigns tasks to *workers* ([`scheduler`]). It is a replicated state
-//! machine, so a new leader goes on where the last one was.
+//! A *job* is a map and a reduce function over lines of text ([`job::Job`]). Its input is in files of [`dfs`]. Each
+//! chunk is a *split*, which a *map task* turns into intermediate key/value pairs. In the *shuffle* each *reduce task*
+//! fetches its partition of those, and then writes one file. The *scheduler*, the paper's master, assigns tasks to
+//! *workers* ([`scheduler`]). It is a replicated state machine, so a new leader goes on where the last one was.
 //!
 //! # A job of your own
 //!
@@ -43,30 +43,29 @@
 //!
 //! | promise | check | scenario |
 //! |---|---|---|
-//! | The output of a job is that of the same job on one machine, byte for byte | [`checks::SameAsSequential`](testing::checks::SameAsSequential) | `crashes` |
-//! | Each task is committed by one attempt, whose output alone becomes visible | [`checks::CommittedOnce`](testing::checks::CommittedOnce) | `late-workers` |
-//! | A reduce task uses the output of committed map tasks only | [`checks::CommittedOnce`](testing::checks::CommittedOnce) | `late-workers` |
+//! | The output of a job equals that of a sequential execution, byte for byte | [`SameAsSequential`](testing::checks::SameAsSequential) | `crashes` |
+//! | Each task is committed by one attempt, whose output alone becomes visible | [`CommittedOnce`](testing::checks::CommittedOnce) | `late-workers` |
+//! | A reduce task uses the output of committed map tasks only | [`CommittedOnce`](testing::checks::CommittedOnce) | `late-workers` |
 //! | Without a failure or a straggler no task runs twice | `[expect]` | `no-failure` |
-//! | No attempt begins while another one of the task runs, unless that takes very long, nor when the output is in the file system | `always!` in [`scheduler`] | `stragglers` |
-//! | A job that has ended stays known, and the outputs of its map tasks go | `always!` in [`client`], and [`workload::last`](testing::workload::last) | `late-losses` |
+//! | A second attempt begins only as the backup task of a straggler, and never after the output is in the file system | `always!` in [`scheduler`] | `stragglers` |
+//! | A finished job stays known, and its intermediate files are deleted | `always!` in [`client`], and [`workload::last`](testing::workload::last) | `late-losses` |
 //! | A submission is one job, however often it is sent, and no job writes over the output of an earlier one | `always!` in [`workload`](testing::workload) | `same-output-swarm` |
-//! | A job of which the client is told that it failed never begins | `always!` in [`workload::last`](testing::workload::last) | `lost-answers` |
-//! | A job ends, whatever crashes on the way, when all is healed | [`workload::last`](testing::workload::last), the final workload | `dead-worker` |
+//! | A job whose submission is reported as failed never begins | `always!` in [`workload::last`](testing::workload::last) | `lost-answers` |
+//! | After the faults are healed, every job ends | [`workload::last`](testing::workload::last), the final workload | `dead-worker` |
 //!
 //! # Where tasks run
 //!
 //! A worker gets a map task whose split is on its own disk, if there is one, and reads it there. Reports have the share
 //! of such tasks as `locality`: the part of the input that needs no network (section 3.4 of the paper).
 //!
-//! # How it survives
+//! # Fault tolerance
 //!
-//! - An *attempt* of a task has a number. The scheduler's log says which attempt has done a task. The output of a map
-//!   task stays on the worker's disk. That of a reduce task is a file in the directory `.attempts`, until the
-//!   scheduler's leader gives it its final name. Files of other attempts go when the job is finished.
-//! - A worker that is silent for too long counts as failed. Its tasks are run again, also map tasks that it has done.
-//! - When no other task is left, a worker gets a *backup* attempt of one that takes much longer than others (section
-//!   3.6 of the paper).
-//! - A line on which a job has failed twice is skipped (section 4.6).
+//! - Each *attempt* of a task has a number, and the scheduler's log says which one is committed. A map task's
+//!   intermediate file stays on the worker's disk. A reduce task writes a temporary file in `.attempts`, which the
+//!   scheduler's leader renames atomically ([`commit`]). Files of other attempts are deleted when the job is finished.
+//! - A worker whose heartbeats time out counts as failed. Its tasks are re-executed, also its completed map tasks.
+//! - When no other task is left, a worker gets a *backup task* for a *straggler* (section 3.6 of the paper).
+//! - A *bad record*, on which a job has failed twice, is skipped (section 4.6).
 //!
 //! # Limits
 //!
@@ -83,10 +82,10 @@ pub mod client;
 pub mod commit;
 pub mod events;
 mod input;
+mod intermediate;
 pub mod job;
 pub mod jobs;
 pub mod messages;
-mod outputs;
 pub mod scheduler;
 pub mod server;
 pub mod testing;

@@ -1,4 +1,4 @@
-//! The requests of workers to each other: for the outputs of map tasks.
+//! The requests of the shuffle: workers fetch the outputs of map tasks from each other.
 
 use serde::{Deserialize, Serialize};
 use sim::rpc::Service;
@@ -18,7 +18,7 @@ impl Service for WorkerService {
     type Reply = Option<Vec<Pair>>;
 }
 
-/// Asks for the pairs that an attempt of a map task has for a reduce task.
+/// Asks for one partition of a map attempt's output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fetch {
     /// The attempt of the map task.

@@ -33,7 +33,7 @@ pub async fn boot_master(params: Rc<Params>) {
 pub async fn boot_scheduler(params: Rc<Params>) {
     let initial = Scheduler::new(params.policy());
     let started = |replica: &Replica<Scheduler>| {
-        task::spawn(commit::name_outputs(params.clone(), replica.clone()));
+        task::spawn(commit::rename_outputs(params.clone(), replica.clone()));
     };
     service::run(params.dfs.options("scheduler"), initial, PORT, started).await;
 }

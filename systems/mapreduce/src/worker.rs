@@ -16,22 +16,22 @@ use sim::{NodeId, always, buggify, node, observe, planted, rpc, sometimes, task,
 use crate::events::{Fetched, Mapped, MappedLocally};
 use crate::job::{Counters, Pair, Pairs, Record};
 use crate::messages::{Fetch, PORT, WorkerService};
-use crate::scheduler::{Answer, Attempt, Command, Orders, Query, Reply, Split, TaskId, Work};
+use crate::scheduler::{Answer, Attempt, Command, Instruction, Query, Reply, Split, TaskId, Work};
 use crate::server::scheduler_client;
-use crate::{Params, commit, input, job, jobs, outputs};
+use crate::{Params, commit, input, intermediate, job, jobs};
 
-/// An operation on a file is given up after this time, and so is the attempt.
-const WITHIN: Duration = Duration::from_secs(10);
+/// An operation on a file times out after this time, and so is the attempt.
+const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How often a worker looks for outputs that nobody needs any more.
-const TIDYING: Duration = Duration::from_millis(500);
+/// How often a worker looks for intermediate files of finished jobs.
+const COLLECTION: Duration = Duration::from_millis(500);
 
-/// So many records are one step for the processor.
+/// So many records are processed between two sleeps, which stand for CPU time.
 const STEP: usize = 8;
 
 /// Runs a worker.
 pub async fn boot(params: Rc<Params>) {
-    storage::restart(outputs::open).await;
+    storage::restart(intermediate::open).await;
     let here = Rc::new(Worker {
         me: node::this(),
         params,
@@ -40,11 +40,11 @@ pub async fn boot(params: Rc<Params>) {
         reports: Cell::new(u64::from(node::incarnation()) << 32),
     });
     task::spawn(here.clone().report());
-    task::spawn(here.clone().tidy());
+    task::spawn(here.clone().collect_garbage());
     let mut server = Server::<WorkerService>::bind(PORT).expect("the port is free");
     loop {
         let Incoming { request: Fetch { attempt, part }, responder, .. } = server.recv().await;
-        task::spawn(async move { responder.send(&outputs::read(attempt, part).await) });
+        task::spawn(async move { responder.send(&intermediate::read(attempt, part).await) });
     }
 }
 
@@ -68,7 +68,7 @@ impl From<Error> for Failed {
 }
 
 impl Worker {
-    /// Reports to the scheduler, and does what it says.
+    /// Sends heartbeats to the scheduler, and follows its instructions.
     async fn report(self: Rc<Self>) {
         let mut scheduler = scheduler_client(&self.params);
         loop {
@@ -76,15 +76,15 @@ impl Worker {
             let attempt = self.working.borrow().as_ref().map(|(attempt, _)| *attempt);
             let report = Command::Report { worker: self.me, number: self.reports.get(), attempt };
             let deadline = time::now() + self.params.policy().silence;
-            if let Ok(Reply::Orders(orders)) = scheduler.command(report, deadline).await {
-                match orders {
-                    Orders::Map(attempt, ..) | Orders::Reduce(attempt, _) => {
-                        let work = self.clone().work(attempt, orders);
+            if let Ok(Reply::Instruction(instruction)) = scheduler.command(report, deadline).await {
+                match instruction {
+                    Instruction::Map(attempt, ..) | Instruction::Reduce(attempt, _) => {
+                        let work = self.clone().work(attempt, instruction);
                         *self.working.borrow_mut() = Some((attempt, task::spawn(work)));
                     }
-                    Orders::Stop => self.stop(),
-                    Orders::GoOn => {}
-                    Orders::Stale => {
+                    Instruction::Stop => self.stop(),
+                    Instruction::Continue => {}
+                    Instruction::Stale => {
                         always!(
                             false,
                             "mapreduce.no-report-is-stale",
@@ -103,27 +103,27 @@ impl Worker {
         }
     }
 
-    /// Removes the outputs of finished jobs.
-    async fn tidy(self: Rc<Self>) {
+    /// Deletes the intermediate files of finished jobs.
+    async fn collect_garbage(self: Rc<Self>) {
         let mut scheduler = scheduler_client(&self.params);
         loop {
-            time::sleep(TIDYING).await;
-            for job in outputs::jobs().await {
-                let status = scheduler.query(Query::Status(job), time::now() + WITHIN).await;
+            time::sleep(COLLECTION).await;
+            for job in intermediate::jobs().await {
+                let status = scheduler.query(Query::Status(job), time::now() + TIMEOUT).await;
                 if let Ok(Answer::Status(Some(status))) = status
                     && status.is_finished
                 {
-                    outputs::remove(job).await;
+                    intermediate::remove(job).await;
                 }
             }
         }
     }
 
-    async fn work(self: Rc<Self>, attempt: Attempt, orders: Orders) {
-        let done = match &orders {
+    async fn work(self: Rc<Self>, attempt: Attempt, instruction: Instruction) {
+        let done = match &instruction {
             _ if buggify!("mapreduce.attempt-fails") => Err(Failed(None)),
-            Orders::Map(_, work, split, skipped) => self.map(attempt, work, split, skipped).await,
-            Orders::Reduce(_, work) => self.reduce(attempt, work).await.map(|()| Counters::new()),
+            Instruction::Map(_, work, split, skipped) => self.map(attempt, work, split, skipped).await,
+            Instruction::Reduce(_, work) => self.reduce(attempt, work).await.map(|()| Counters::new()),
             _ => return,
         };
         let command = match done {
@@ -131,8 +131,8 @@ impl Worker {
             Err(Failed(record)) => Command::Fail(attempt, record),
         };
         let mut scheduler = scheduler_client(&self.params);
-        // The scheduler knows a repeated message by the attempt.
-        while scheduler.command(command.clone(), time::now() + WITHIN).await.is_err() {}
+        // The scheduler recognises a duplicate by the attempt.
+        while scheduler.command(command.clone(), time::now() + TIMEOUT).await.is_err() {}
         let ended = self.working.borrow_mut().take().map(|(attempt, _)| attempt);
         always!(ended == Some(attempt), "mapreduce.one-task-at-a-time", "{attempt:?} ends, and {ended:?} is under way");
         self.news.notify_one();
@@ -141,7 +141,7 @@ impl Worker {
     async fn map(&self, attempt: Attempt, work: &Work, split: &Split, skipped: &Set<u64>) -> Result<Counters, Failed> {
         let job = jobs::find(&work.job, &work.argument).ok_or(Failed(None))?;
         let mut client = Client::new(&Rc::new(self.params.dfs.clone()));
-        let lines = input::lines(&mut client, split, self.params.dfs.chunk_bytes.into(), WITHIN).await?;
+        let lines = input::lines(&mut client, split, self.params.dfs.chunk_bytes.into(), TIMEOUT).await?;
         let mut pairs = Pairs::default();
         for lines in lines.chunks(STEP) {
             time::sleep(Duration::from_micros(self.params.record_us) * lines.len() as u32).await;
@@ -150,7 +150,7 @@ impl Worker {
             }
         }
         let mapped = job::partition(&*job, pairs, work.reduces);
-        outputs::write(attempt, &mapped).await.map_err(|_| Failed(None))?;
+        intermediate::write(attempt, &mapped).await.map_err(|_| Failed(None))?;
         let (job, task) = (attempt.task.job, attempt.task.nth);
         match split.hosts.contains(&self.me) {
             true => observe!(MappedLocally { job, task }),
@@ -161,28 +161,28 @@ impl Worker {
 
     async fn reduce(&self, attempt: Attempt, work: &Work) -> Result<(), Failed> {
         let job = jobs::find(&work.job, &work.argument).ok_or(Failed(None))?;
-        let pairs = self.fetch(attempt).await?;
+        let pairs = self.shuffle(attempt).await?;
         let steps = pairs.len().div_ceil(STEP);
         for _ in 0..steps {
             time::sleep(Duration::from_micros(self.params.record_us)).await;
         }
         let output = job::reduce(&*job, pairs);
         let mut client = Client::new(&Rc::new(self.params.dfs.clone()));
-        let path = commit::draft(attempt);
-        match client.create(&path, WITHIN).await {
+        let path = commit::temp_file(attempt);
+        match client.create(&path, TIMEOUT).await {
             Ok(()) | Err(Error::Name(NameError::Exists)) => {}
             Err(error) => return Err(error.into()),
         }
-        Ok(client.write(&path, 0, output.as_bytes(), WITHIN).await?)
+        Ok(client.write(&path, 0, output.as_bytes(), TIMEOUT).await?)
     }
 
-    /// The pairs of all map tasks for a reduce task, in the order of the map tasks. If one is missing, the attempt has
-    /// failed: the worker may be needed to run that map task again.
-    async fn fetch(&self, Attempt { task, .. }: Attempt) -> Result<Vec<Pair>, Failed> {
+    /// The shuffle: fetches a reduce task's partition from all map tasks, in their order. If one is missing, the
+    /// attempt fails: this worker may be needed to re-execute that map task.
+    async fn shuffle(&self, Attempt { task, .. }: Attempt) -> Result<Vec<Pair>, Failed> {
         let mut scheduler = scheduler_client(&self.params);
-        let outputs = scheduler.query(Query::Outputs(task.job), time::now() + WITHIN).await;
+        let outputs = scheduler.query(Query::Outputs(task.job), time::now() + TIMEOUT).await;
         let Ok(Answer::Outputs(outputs)) = outputs else { return Err(Failed(None)) };
-        // What a crashed worker has is lost, and each answer that it does not give takes a while.
+        // A worker that has timed out is not asked again: each further request would cost a timeout.
         let (mut pairs, mut is_whole, mut silent) = (Vec::new(), true, Set::new());
         for (nth, output) in (0..).zip(outputs) {
             let Some((number, worker)) = output else {
@@ -193,7 +193,7 @@ impl Worker {
             let mut part = None;
             sometimes!(silent.contains(&worker), "mapreduce: a reduce task skips a silent worker");
             if !silent.contains(&worker) {
-                match self.fetch_one(worker, Fetch { attempt, part: task.nth }).await {
+                match self.fetch(worker, Fetch { attempt, part: task.nth }).await {
                     Ok(found) => part = found,
                     Err(_) => drop(silent.insert(worker)),
                 }
@@ -205,7 +205,7 @@ impl Worker {
                 }
                 None => {
                     is_whole = false;
-                    let _ = scheduler.command(Command::Lost(attempt), time::now() + WITHIN).await;
+                    let _ = scheduler.command(Command::Lost(attempt), time::now() + TIMEOUT).await;
                 }
             }
         }
@@ -213,7 +213,7 @@ impl Worker {
     }
 
     /// None if the worker does not have it; an error if it does not answer.
-    async fn fetch_one(&self, worker: NodeId, fetch: Fetch) -> Result<Option<Vec<Pair>>, RpcError> {
+    async fn fetch(&self, worker: NodeId, fetch: Fetch) -> Result<Option<Vec<Pair>>, RpcError> {
         let options = CallOptions::timeout(self.params.policy().silence).retry(self.params.policy().silence / 8);
         rpc::call::<WorkerService>(worker.port(PORT), &fetch, options).await
     }

@@ -1,4 +1,4 @@
-//! What the master is asked, and what it answers.
+//! The commands and queries of the master, and its replies.
 
 use std::time::Duration;
 
@@ -9,20 +9,20 @@ use crate::chunk::Origin;
 use crate::namespace::NameError;
 use crate::{FileId, Handle, Version};
 
-/// What the master goes by.
+/// The master's configuration.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Policy {
-    /// How many replicas a chunk has.
+    /// The replication goal of a chunk.
     pub replicas: usize,
-    /// A chunk with fewer live replicas without damage is copied before it is changed again.
+    /// A chunk with fewer live, intact replicas is re-replicated before its next mutation.
     pub least: usize,
     /// How long a lease is.
     pub lease: Duration,
     /// A chunkserver that has not reported for so long serves nothing.
     pub silence: Duration,
-    /// How long a chunk may be still while a server copies it, or while a snapshot waits for it.
-    pub still: Duration,
-    /// How long a deleted file can come back.
+    /// How long a chunk may be frozen while it is cloned, or while a snapshot waits for it.
+    pub freeze: Duration,
+    /// How long a deleted file can be restored before it is garbage-collected.
     pub trash: Duration,
     /// The bytes of a chunk.
     pub chunk_bytes: u64,
@@ -37,14 +37,14 @@ pub enum Command {
     Delete(String),
     /// Gives a file or a directory another name: [`Reply::Done`].
     Rename(String, String),
-    /// Copies a file or a directory, which shares its chunks with the copy: [`Reply::Done`], or [`Reply::Later`] while
-    /// chunks are changed.
+    /// Makes a copy-on-write snapshot of a file or a directory: [`Reply::Done`], or [`Reply::Later`] until its leases
+    /// are revoked.
     Snapshot(String, String),
     /// A client wants to write the chunk of that number: [`Reply::Located`]. The next chunk of a file is made, and a
     /// chunk that a snapshot shares is copied; one after the next is [`Reply::TooFar`]. [`Reply::Full`], or
     /// [`Reply::Later`] if too few servers are live.
     Prepare(String, u32),
-    /// A chunkserver wants to order the changes of a chunk: [`Reply::Claimed`].
+    /// A chunkserver asks for the lease of a chunk, or for its extension: [`Reply::Claimed`].
     Claim {
         /// The chunk.
         handle: Handle,
@@ -53,7 +53,7 @@ pub enum Command {
         /// The version of the lease that it has; 0 if it has none, whatever the master knows.
         has: Version,
     },
-    /// All members have adopted the version: the chunk is complete, if it was not, and silent members are out.
+    /// All members have adopted the version: the chunk is complete, and unreachable members are excluded.
     /// [`Reply::Done`].
     Complete(Handle, Version),
     /// The primary gives its lease up: [`Reply::Done`].
@@ -62,10 +62,10 @@ pub enum Command {
         handle: Handle,
         /// The version of the lease.
         version: Version,
-        /// The members that have not taken a change.
+        /// The members that failed to apply a mutation.
         missing: Vec<NodeId>,
     },
-    /// What a chunkserver has: [`Reply::Orders`].
+    /// A chunkserver's heartbeat: [`Reply::Instructions`].
     Report(Report),
 }
 
@@ -87,7 +87,7 @@ pub enum Reply {
     /// The answer to a claim.
     Claimed(Claimed),
     /// The answer to a report.
-    Orders(Orders),
+    Instructions(Instructions),
 }
 
 /// Where a chunk is.
@@ -117,66 +117,66 @@ pub enum Claimed {
         file: FileId,
         /// Where the content comes from.
         origin: Origin,
-        /// Whether the server may change the chunk when all members have adopted the version. Otherwise it says so
-        /// first: [`Command::Complete`].
+        /// Whether the server may mutate the chunk as soon as all members have adopted the version. Otherwise it sends
+        /// [`Command::Complete`] first.
         is_begun: bool,
     },
     /// Another server is the primary.
     Held(NodeId),
-    /// A snapshot shares the chunk: the client must have it copied.
+    /// A snapshot shares the chunk: the client must ask for copy-on-write.
     Shared,
     /// The server is no member, or there is no such chunk.
     Lost,
-    /// The chunk is still, or has too few live members without damage.
+    /// The chunk is frozen, or has too few live, intact replicas.
     Later,
 }
 
-/// What a chunkserver has.
+/// A chunkserver's heartbeat, which lists its replicas.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
     /// The server.
     pub server: NodeId,
     /// The number of the report; the upper half is the server's incarnation, and each incarnation has a greater one.
     pub number: u64,
-    /// The index of the last orders that the server had before it made the list.
+    /// The index of the last instructions that the server had before it made the list.
     pub since: u64,
     /// The zone of the server.
     pub zone: u16,
     /// The bytes that it has for chunks.
     pub space: u64,
     /// Its replicas, by handle.
-    pub replicas: Vec<Listed>,
+    pub replicas: Vec<ReportedReplica>,
 }
 
 /// A replica in a report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Listed {
+pub struct ReportedReplica {
     /// The chunk.
     pub handle: Handle,
     /// The version that the server has adopted.
     pub version: Version,
     /// Its length.
     pub len: u32,
-    /// Whether a part cannot be read.
+    /// Whether it has a corrupt block.
     pub is_damaged: bool,
 }
 
-/// What a chunkserver is to do.
+/// The master's reply to a heartbeat.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Orders {
+pub struct Instructions {
     /// The entry of the report.
     pub index: u64,
-    /// Replicas to drop at once.
+    /// Stale, orphaned or surplus replicas, to delete at once.
     pub drop: Vec<Handle>,
-    /// Versions to adopt: changes of earlier leases are refused then.
+    /// Versions to adopt: mutations of earlier leases are refused then.
     pub adopt: Vec<(Handle, Version)>,
-    /// Leases to give up.
+    /// Leases that are revoked.
     pub resign: Vec<Handle>,
-    /// Chunks to copy from others.
+    /// Chunks to clone from other servers.
     pub copy: Vec<Located>,
 }
 
-/// A question.
+/// A query.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Query {
     /// How many chunks a file has: [`Answer::Chunks`].
@@ -187,11 +187,11 @@ pub enum Query {
     IsFree(String),
     /// Where to read the chunk of that number: [`Answer::Found`].
     Locate(String, u32),
-    /// Whether all chunks have their replicas: [`Answer::Healthy`].
+    /// Whether all chunks are fully replicated: [`Answer::Healthy`].
     Health,
 }
 
-/// The answer to a question.
+/// The answer to a query.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Answer {
     /// None if there is no such file.

@@ -1,14 +1,16 @@
-//! The master: the names of files, their chunks, and who has them. A replicated state machine.
+//! The master: the namespace, the chunks of each file, and their locations. A replicated state machine.
 //!
-//! The master decides only where an entry is applied, so each of its replicas decides alike, and a new leader knows all
-//! leases. It sends nothing by itself: a chunkserver reports what it has ([`Report`]), and the answer says what it is
-//! to do ([`Orders`]).
+//! The master decides only while it applies an entry, so all its replicas decide alike, and a new leader knows all
+//! leases. It sends nothing by itself: chunkservers send heartbeats ([`Report`]), and the replies carry
+//! [`Instructions`].
 
 mod commands;
 
 use std::time::Duration;
 
-pub use commands::{Answer, Claimed, Command, Found, Listed, Located, Orders, Policy, Query, Reply, Report};
+pub use commands::{
+    Answer, Claimed, Command, Found, Instructions, Located, Policy, Query, Reply, Report, ReportedReplica,
+};
 use rsm::{At, StateMachine};
 use serde::{Deserialize, Serialize};
 use sim::collections::Map;
@@ -39,7 +41,7 @@ impl StateMachine for Master {
 
     fn apply(&mut self, at: &At, command: Command) -> Reply {
         self.now = at.now;
-        self.empty_trash(at);
+        self.collect_garbage(at);
         let done = |result: Result<(), NameError>| result.map_or_else(Reply::Refused, |()| Reply::Done);
         match command {
             Command::Create(path) => done(self.names.create(&path, at.index * FILES)),
@@ -50,7 +52,7 @@ impl StateMachine for Master {
             Command::Claim { handle, by, has } => Reply::Claimed(self.claim(at, handle, by, has)),
             Command::Complete(handle, version) => self.complete(at, handle, version),
             Command::Resign { handle, version, missing } => self.resign(at, handle, version, &missing),
-            Command::Report(report) => Reply::Orders(self.report(at, &report)),
+            Command::Report(report) => Reply::Instructions(self.report(at, &report)),
         }
     }
 
@@ -77,13 +79,13 @@ impl Master {
         Master { policy, names, chunks, servers, now: Duration::ZERO }
     }
 
-    fn empty_trash(&mut self, at: &At) {
+    fn collect_garbage(&mut self, at: &At) {
         while let Some(file) = self.names.take_deleted(at.now.saturating_sub(self.policy.trash)) {
             file.chunks.into_iter().for_each(|handle| self.release(at, handle, file.id));
         }
     }
 
-    /// A file or an unfinished copy does not need the chunk any more.
+    /// Drops a reference to a chunk. The last one garbage-collects the chunk.
     fn release(&mut self, at: &At, handle: Handle, owner: FileId) {
         let Some(chunk) = self.chunks.get_mut(&handle) else { return };
         chunk.owners.remove(&owner);
@@ -103,13 +105,13 @@ impl Master {
         self.names.check_free(to)?;
         let chunks: Vec<Handle> =
             files.iter().flat_map(|path| self.names.get(path).map(|file| &file.chunks)).flatten().copied().collect();
-        let until = at.now + self.policy.still;
-        let mut is_still = true;
+        let until = at.now + self.policy.freeze;
+        let mut is_frozen = true;
         for handle in &chunks {
             let chunk = self.chunks.get_mut(handle).expect("a file's chunks are known");
-            is_still &= chunk.still(until, &self.servers, at.now);
+            is_frozen &= chunk.freeze(until, &self.servers, at.now);
         }
-        if !is_still && !planted!("dfs.snapshot-without-revoking") {
+        if !is_frozen && !planted!("dfs.snapshot-without-revoking") {
             return Ok(Reply::Later);
         }
         for copy in self.names.copy(from, to, at.index * FILES) {
@@ -184,7 +186,7 @@ impl Master {
         }
     }
 
-    /// A chunk that has never been complete does not wait for members that are gone: nothing is lost with them.
+    /// Replaces dead members of a chunk that has never been complete: they have no data to lose.
     fn replace_members(&mut self, at: &At, handle: Handle) {
         let (chunk, least) = (&self.chunks[&handle], self.policy.least);
         if chunk.is_complete() || chunk.lease(at.now).is_some() {
@@ -231,7 +233,7 @@ impl Master {
     fn claim(&mut self, at: &At, handle: Handle, (by, incarnation): (NodeId, u64), has: Version) -> Claimed {
         let Master { chunks, servers, policy, .. } = self;
         let Some(chunk) = chunks.get_mut(&handle) else { return Claimed::Lost };
-        // A late copy of a request, from before a crash of the server.
+        // A delayed duplicate, from before a crash of the server.
         if incarnation < servers.incarnation_of(by)
             || chunk.lease.is_some_and(|lease| lease.holder == by && incarnation < lease.incarnation)
         {
@@ -247,7 +249,7 @@ impl Master {
         let until = at.now + policy.lease;
         if let Some(lease) = chunk.lease(at.now) {
             match lease.holder == by {
-                // A late copy of a request. The server may count on the lease, although it has not reported.
+                // A delayed duplicate. The server may rely on the lease, although its heartbeats are missing.
                 true if !servers.is_live(by, at.now) => return Claimed::Lost,
                 false if planted!("dfs.leases-forgotten") => {}
                 false => return Claimed::Held(lease.holder),
@@ -256,7 +258,7 @@ impl Master {
                     chunk.lease = Some(Lease { until, ..lease });
                     return granted(chunk);
                 }
-                // It does not know what it has done with the lease.
+                // The server has lost the state of its lease, and gets a new one.
                 true => {}
             }
         }
@@ -272,7 +274,7 @@ impl Master {
         if at.now < chunk.hold || chunk.has_leaving(servers, at.now) || good < policy.least {
             return Claimed::Later;
         }
-        // Silent members miss what comes now.
+        // Unreachable members will be stale.
         (chunk.members, chunk.silent) =
             std::mem::take(&mut chunk.members).into_iter().partition(|(member, _)| live.contains(member));
         chunk.damaged.retain(|member| live.contains(member));
@@ -344,7 +346,7 @@ impl Master {
             let is_missed = good.len() < self.policy.replicas.min(count) && (good.is_empty() || has_place());
             !chunk.is_complete() || is_settled && !is_missed && good.len() <= self.policy.replicas
         };
-        // What no file has any more is a leak.
+        // A reference that no file accounts for is a leak.
         let owned = |(handle, chunk): (&Handle, &Chunk)| {
             let copies = self.chunks.iter().filter(|(_, copy)| copy.origin == Origin::CopyOf(*handle));
             let copies = copies.map(|(copy, _)| copy * FILES);
@@ -356,7 +358,7 @@ impl Master {
             && self.chunks.iter().all(owned)
     }
 
-    /// The parts that a report is about: see [`super::orders`].
+    /// The state that a heartbeat changes: see [`super::maintenance`].
     pub(super) fn parts(&mut self) -> (&Policy, &mut Map<Handle, Chunk>, &mut Servers) {
         (&self.policy, &mut self.chunks, &mut self.servers)
     }

@@ -3,7 +3,7 @@
 use super::*;
 
 /// A master, and chunkservers that do what it says.
-pub struct Desk {
+pub(crate) struct Fixture {
     master: Master,
     at: At,
     /// Those that are alive.
@@ -12,23 +12,23 @@ pub struct Desk {
 
 /// What a chunkserver has.
 #[derive(Default)]
-pub struct Server {
+pub(crate) struct Server {
     reports: u64,
     since: u64,
     /// Its replicas.
-    pub replicas: Map<Handle, Listed>,
+    pub replicas: Map<Handle, ReportedReplica>,
 }
 
 const MS: Duration = Duration::from_millis(1);
 
 /// The first servers.
-pub fn ids(of: &[u16]) -> Vec<NodeId> {
+pub(crate) fn ids(of: &[u16]) -> Vec<NodeId> {
     of.iter().copied().map(NodeId::new).collect()
 }
 
-impl Desk {
+impl Fixture {
     /// Runs a test with so many servers, each with space for so many chunks. All have reported.
-    pub fn with(servers: u16, chunks: u64, test: impl FnOnce(&mut Desk) + Send + 'static) {
+    pub(crate) fn with(servers: u16, chunks: u64, test: impl FnOnce(&mut Fixture) + Send + 'static) {
         let run = sim::simulate(1, move |sim| {
             // Events are observed on nodes only.
             let test = async move {
@@ -37,15 +37,15 @@ impl Desk {
                     least: 2,
                     lease: 1_000 * MS,
                     silence: 1_000 * MS,
-                    still: 500 * MS,
+                    freeze: 500 * MS,
                     trash: 1_000 * MS,
                     chunk_bytes: 100,
                 };
                 let at = At { index: 0, now: Duration::ZERO };
                 let servers = (0..servers).map(|id| (NodeId::new(id), Server::default())).collect();
-                let mut desk = Desk { master: Master::new(policy), at, servers };
-                desk.round(100 * chunks);
-                test(&mut desk);
+                let mut fixture = Fixture { master: Master::new(policy), at, servers };
+                fixture.round(100 * chunks);
+                test(&mut fixture);
             };
             sim.wait(sim.client("master", test), Duration::from_secs(1))
         });
@@ -53,55 +53,57 @@ impl Desk {
         assert_eq!((run.failures, run.value), (vec![], Ok(())));
     }
 
-    pub fn wait(&mut self, ms: u32) {
+    pub(crate) fn wait(&mut self, ms: u32) {
         self.at.now += ms * MS;
     }
 
-    pub fn apply(&mut self, command: Command) -> Reply {
+    pub(crate) fn apply(&mut self, command: Command) -> Reply {
         self.at.index += 1;
         self.master.apply(&self.at, command)
     }
 
     /// A server reports what it has, and does what it is told.
-    pub fn report(&mut self, id: NodeId, space: u64) -> Orders {
+    pub(crate) fn report(&mut self, id: NodeId, space: u64) -> Instructions {
         let server = self.servers.get_mut(&id).expect("it is alive");
         server.reports += 1;
         let (number, since) = (server.reports, server.since);
         let replicas = server.replicas.values().copied().collect();
         let report = Report { server: id, number, since, zone: 0, space, replicas };
-        let Reply::Orders(orders) = self.apply(Command::Report(report)) else { panic!("a report has an answer") };
+        let Reply::Instructions(instructions) = self.apply(Command::Report(report)) else {
+            panic!("a report has an answer")
+        };
         let Server { since, replicas, .. } = self.servers.get_mut(&id).expect("it is alive");
-        *since = orders.index;
-        orders.drop.iter().for_each(|handle| _ = replicas.remove(handle));
-        for (handle, version) in &orders.adopt {
+        *since = instructions.index;
+        instructions.drop.iter().for_each(|handle| _ = replicas.remove(handle));
+        for (handle, version) in &instructions.adopt {
             replicas.get_mut(handle).expect("it is there").version = *version;
         }
-        for Located { handle, version, .. } in &orders.copy {
+        for Located { handle, version, .. } in &instructions.copy {
             replicas.insert(*handle, listed(*handle, *version));
         }
-        orders
+        instructions
     }
 
     /// All servers report.
-    pub fn round(&mut self, space: u64) {
+    pub(crate) fn round(&mut self, space: u64) {
         for id in self.servers.keys().copied().collect::<Vec<_>>() {
             self.report(id, space);
         }
     }
 
     /// So many times, every 100 ms, all servers report.
-    pub fn rounds(&mut self, count: u32) {
+    pub(crate) fn rounds(&mut self, count: u32) {
         for _ in 0..count {
             self.wait(100);
             self.round(10_000);
         }
     }
 
-    pub fn chunk(&self, handle: Handle) -> &Chunk {
+    pub(crate) fn chunk(&self, handle: Handle) -> &Chunk {
         &self.master.chunks[&handle]
     }
 
-    pub fn is_healthy(&self) -> bool {
+    pub(crate) fn is_healthy(&self) -> bool {
         self.master.query(&Query::Health) == Answer::Healthy(true)
     }
 
@@ -109,7 +111,7 @@ impl Desk {
         self.apply(Command::Prepare(path.to_owned(), nth))
     }
 
-    pub fn claim(&mut self, by: u16, handle: Handle, has: Version) -> Claimed {
+    pub(crate) fn claim(&mut self, by: u16, handle: Handle, has: Version) -> Claimed {
         match self.apply(Command::Claim { handle, by: (NodeId::new(by), 0), has }) {
             Reply::Claimed(claimed) => claimed,
             reply => panic!("{reply:?}"),
@@ -117,7 +119,7 @@ impl Desk {
     }
 
     /// The version and the members of a new lease.
-    pub fn lead(&mut self, by: u16, handle: Handle) -> (Version, Vec<NodeId>) {
+    pub(crate) fn lead(&mut self, by: u16, handle: Handle) -> (Version, Vec<NodeId>) {
         match self.claim(by, handle, 0) {
             Claimed::Granted { version, members, .. } => (version, members.into_iter().map(|(id, _)| id).collect()),
             refused => panic!("{refused:?}"),
@@ -125,7 +127,7 @@ impl Desk {
     }
 
     /// Makes a file with one chunk, which has all of its replicas and no primary.
-    pub fn file(&mut self, path: &str) -> Handle {
+    pub(crate) fn file(&mut self, path: &str) -> Handle {
         assert_eq!(self.apply(Command::Create(path.to_owned())), Reply::Done);
         let Reply::Located(Located { handle, .. }) = self.prepare(path, 0) else { panic!("there is space") };
         let (version, members) = self.lead(0, handle);
@@ -143,131 +145,131 @@ impl Desk {
     }
 }
 
-pub fn listed(handle: Handle, version: Version) -> Listed {
-    Listed { handle, version, len: 100, is_damaged: false }
+pub(crate) fn listed(handle: Handle, version: Version) -> ReportedReplica {
+    ReportedReplica { handle, version, len: 100, is_damaged: false }
 }
 
 #[test]
 fn chunks_are_made_in_their_order_and_where_there_is_space() {
-    Desk::with(0, 0, |desk| {
-        desk.apply(Command::Create("f".into()));
-        assert_eq!(desk.prepare("f", 0), Reply::Later, "no server has reported");
+    Fixture::with(0, 0, |fixture| {
+        fixture.apply(Command::Create("f".into()));
+        assert_eq!(fixture.prepare("f", 0), Reply::Later, "no server has reported");
     });
-    Desk::with(3, 1, |desk| {
-        assert_eq!(desk.prepare("f", 0), Reply::Refused(NameError::NotFound));
-        desk.apply(Command::Create("f".into()));
-        assert_eq!(desk.prepare("f", 2), Reply::TooFar(0));
-        let first = desk.prepare("f", 0);
+    Fixture::with(3, 1, |fixture| {
+        assert_eq!(fixture.prepare("f", 0), Reply::Refused(NameError::NotFound));
+        fixture.apply(Command::Create("f".into()));
+        assert_eq!(fixture.prepare("f", 2), Reply::TooFar(0));
+        let first = fixture.prepare("f", 0);
         assert!(matches!(&first, Reply::Located(located) if located.servers == ids(&[0, 1, 2])), "{first:?}");
-        assert_eq!(desk.prepare("f", 0), first, "it is there");
-        assert_eq!(desk.prepare("f", 2), Reply::TooFar(1));
-        assert_eq!(desk.prepare("f", 1), Reply::Full);
+        assert_eq!(fixture.prepare("f", 0), first, "it is there");
+        assert_eq!(fixture.prepare("f", 2), Reply::TooFar(1));
+        assert_eq!(fixture.prepare("f", 1), Reply::Full);
     });
 }
 
 #[test]
 fn a_chunk_has_one_primary_at_a_time() {
-    Desk::with(3, 9, |desk| {
-        let handle = desk.file("f");
-        let (first, _) = desk.lead(0, handle);
-        assert_eq!(desk.claim(1, handle, 0), Claimed::Held(NodeId::new(0)));
-        desk.rounds(5);
-        assert!(matches!(desk.claim(0, handle, first), Claimed::Granted { version, .. } if version == first));
-        desk.rounds(9);
-        assert_eq!(desk.claim(1, handle, first), Claimed::Held(NodeId::new(0)), "it was extended");
-        let (second, _) = desk.lead(0, handle);
+    Fixture::with(3, 9, |fixture| {
+        let handle = fixture.file("f");
+        let (first, _) = fixture.lead(0, handle);
+        assert_eq!(fixture.claim(1, handle, 0), Claimed::Held(NodeId::new(0)));
+        fixture.rounds(5);
+        assert!(matches!(fixture.claim(0, handle, first), Claimed::Granted { version, .. } if version == first));
+        fixture.rounds(9);
+        assert_eq!(fixture.claim(1, handle, first), Claimed::Held(NodeId::new(0)), "it was extended");
+        let (second, _) = fixture.lead(0, handle);
         assert!(second > first, "the server has forgotten what it did with the first lease");
-        desk.rounds(10);
-        assert!(desk.lead(1, handle).0 > second);
-        assert_eq!(desk.apply(Command::Complete(handle, second)), Reply::Later, "that lease is over");
+        fixture.rounds(10);
+        assert!(fixture.lead(1, handle).0 > second);
+        assert_eq!(fixture.apply(Command::Complete(handle, second)), Reply::Later, "that lease is over");
     });
 }
 
 #[test]
 fn a_late_claim_does_not_end_the_lease_of_a_silent_server() {
-    Desk::with(3, 9, |desk| {
-        let handle = desk.file("f");
-        desk.wait(900);
-        let (version, _) = desk.lead(0, handle);
+    Fixture::with(3, 9, |fixture| {
+        let handle = fixture.file("f");
+        fixture.wait(900);
+        let (version, _) = fixture.lead(0, handle);
         // The server is not heard of for a second, and the lease lasts a little longer.
-        desk.servers.remove(&NodeId::new(0));
-        desk.rounds(2);
-        assert_eq!(desk.claim(0, handle, 0), Claimed::Lost);
-        assert_eq!(desk.claim(1, handle, 0), Claimed::Held(NodeId::new(0)));
-        assert_eq!(desk.chunk(handle).version, version);
+        fixture.servers.remove(&NodeId::new(0));
+        fixture.rounds(2);
+        assert_eq!(fixture.claim(0, handle, 0), Claimed::Lost);
+        assert_eq!(fixture.claim(1, handle, 0), Claimed::Held(NodeId::new(0)));
+        assert_eq!(fixture.chunk(handle).version, version);
     });
 }
 
 #[test]
 fn members_that_miss_a_change_are_out_if_enough_are_left() {
-    Desk::with(3, 9, |desk| {
-        let handle = desk.file("f");
-        let (version, _) = desk.lead(0, handle);
-        desk.resign(handle, version, &[2]);
-        assert_eq!(desk.claim(0, handle, 0), Claimed::Later, "server 2 may serve it");
-        assert_eq!(desk.report(NodeId::new(2), 900).drop, [handle]);
-        desk.servers.remove(&NodeId::new(2));
-        desk.rounds(10);
-        let (version, members) = desk.lead(0, handle);
+    Fixture::with(3, 9, |fixture| {
+        let handle = fixture.file("f");
+        let (version, _) = fixture.lead(0, handle);
+        fixture.resign(handle, version, &[2]);
+        assert_eq!(fixture.claim(0, handle, 0), Claimed::Later, "server 2 may serve it");
+        assert_eq!(fixture.report(NodeId::new(2), 900).drop, [handle]);
+        fixture.servers.remove(&NodeId::new(2));
+        fixture.rounds(10);
+        let (version, members) = fixture.lead(0, handle);
         assert_eq!(members, ids(&[0, 1]));
-        desk.resign(handle, version, &[1]);
-        assert_eq!(desk.lead(0, handle).1, ids(&[0, 1]), "two at least have it");
+        fixture.resign(handle, version, &[1]);
+        assert_eq!(fixture.lead(0, handle).1, ids(&[0, 1]), "two at least have it");
     });
 }
 
 #[test]
 fn damaged_members_do_not_count() {
-    Desk::with(3, 9, |desk| {
-        let handle = desk.file("f");
+    Fixture::with(3, 9, |fixture| {
+        let handle = fixture.file("f");
         for server in ids(&[1, 2]) {
-            desk.servers.get_mut(&server).unwrap().replicas.get_mut(&handle).unwrap().is_damaged = true;
-            desk.report(server, 900);
+            fixture.servers.get_mut(&server).unwrap().replicas.get_mut(&handle).unwrap().is_damaged = true;
+            fixture.report(server, 900);
         }
-        desk.wait(600);
-        assert_eq!(desk.claim(0, handle, 0), Claimed::Later);
-        desk.rounds(20);
-        assert_eq!(desk.lead(0, handle).1, ids(&[0, 1, 2]));
+        fixture.wait(600);
+        assert_eq!(fixture.claim(0, handle, 0), Claimed::Later);
+        fixture.rounds(20);
+        assert_eq!(fixture.lead(0, handle).1, ids(&[0, 1, 2]));
     });
 }
 
 #[test]
 fn a_chunk_that_never_began_does_not_wait_for_the_dead() {
-    Desk::with(5, 9, |desk| {
-        desk.apply(Command::Create("f".into()));
-        let Reply::Located(Located { handle, .. }) = desk.prepare("f", 0) else { panic!("there is space") };
-        ids(&[0, 1]).iter().for_each(|dead| drop(desk.servers.remove(dead)));
-        desk.rounds(11);
-        assert_eq!(desk.claim(2, handle, 0), Claimed::Later);
-        let again = desk.prepare("f", 0);
+    Fixture::with(5, 9, |fixture| {
+        fixture.apply(Command::Create("f".into()));
+        let Reply::Located(Located { handle, .. }) = fixture.prepare("f", 0) else { panic!("there is space") };
+        ids(&[0, 1]).iter().for_each(|dead| drop(fixture.servers.remove(dead)));
+        fixture.rounds(11);
+        assert_eq!(fixture.claim(2, handle, 0), Claimed::Later);
+        let again = fixture.prepare("f", 0);
         assert!(matches!(&again, Reply::Located(of) if of.servers == ids(&[2, 3, 4])), "{again:?}");
-        assert_eq!(desk.lead(3, handle).1, ids(&[2, 3, 4]));
+        assert_eq!(fixture.lead(3, handle).1, ids(&[2, 3, 4]));
     });
 }
 
 #[test]
 fn a_snapshot_shares_chunks_until_one_is_written() {
-    Desk::with(3, 9, |desk| {
-        let handle = desk.file("f");
-        desk.lead(0, handle);
+    Fixture::with(3, 9, |fixture| {
+        let handle = fixture.file("f");
+        fixture.lead(0, handle);
         let snapshot = Command::Snapshot("f".into(), "copy".into());
-        assert_eq!(desk.apply(snapshot.clone()), Reply::Later, "it may be changed");
-        desk.rounds(12);
-        assert_eq!(desk.apply(snapshot.clone()), Reply::Later, "its members are to refuse old changes");
-        desk.rounds(3);
-        assert_eq!(desk.apply(snapshot), Reply::Done);
-        assert_eq!(desk.claim(0, handle, 0), Claimed::Shared);
-        let Reply::Located(Located { handle: copy, .. }) = desk.prepare("f", 0) else { panic!("it is copied") };
-        let found = |desk: &Desk, path: &str| match desk.master.query(&Query::Locate(path.into(), 0)) {
+        assert_eq!(fixture.apply(snapshot.clone()), Reply::Later, "it may be changed");
+        fixture.rounds(12);
+        assert_eq!(fixture.apply(snapshot.clone()), Reply::Later, "its members are to refuse old changes");
+        fixture.rounds(3);
+        assert_eq!(fixture.apply(snapshot), Reply::Done);
+        assert_eq!(fixture.claim(0, handle, 0), Claimed::Shared);
+        let Reply::Located(Located { handle: copy, .. }) = fixture.prepare("f", 0) else { panic!("it is copied") };
+        let found = |fixture: &Fixture, path: &str| match fixture.master.query(&Query::Locate(path.into(), 0)) {
             Answer::Found(Some(Found::At(located))) => located.handle,
             found => panic!("{found:?}"),
         };
-        assert_eq!((found(desk, "f"), found(desk, "copy")), (handle, handle), "the copy is not made yet");
-        let (version, _) = desk.lead(0, copy);
-        assert_eq!(desk.apply(Command::Complete(copy, version)), Reply::Done);
-        assert_eq!((found(desk, "f"), found(desk, "copy")), (copy, handle));
+        assert_eq!((found(fixture, "f"), found(fixture, "copy")), (handle, handle), "the copy is not made yet");
+        let (version, _) = fixture.lead(0, copy);
+        assert_eq!(fixture.apply(Command::Complete(copy, version)), Reply::Done);
+        assert_eq!((found(fixture, "f"), found(fixture, "copy")), (copy, handle));
         // When nobody has the first chunk any more, servers drop it.
-        assert_eq!(desk.apply(Command::Delete("copy".into())), Reply::Done);
-        desk.wait(1_001);
-        assert_eq!(desk.report(NodeId::new(1), 900).drop, [handle]);
+        assert_eq!(fixture.apply(Command::Delete("copy".into())), Reply::Done);
+        fixture.wait(1_001);
+        assert_eq!(fixture.report(NodeId::new(1), 900).drop, [handle]);
     });
 }

@@ -10,15 +10,20 @@ use super::{Replica, Store, StoreError, path_of};
 /// A block that cannot be read so often is damaged.
 const ATTEMPTS: u32 = 4;
 
-/// The checksum of a block covers its place, so that a block which landed elsewhere is found.
+/// The checksum of a block covers its place, so that a misdirected write is detected.
 pub(super) fn checksum(file: u64, block: usize, bytes: &[u8]) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c(&(file ^ (block as u64) << 40).to_le_bytes()), bytes)
 }
 
 impl Store {
-    /// Computes length and checksums as they are after a change. The old parts of the first and the last block must be
-    /// whole.
-    pub(super) async fn sum_up(&self, replica: &mut Replica, offset: u32, bytes: &[u8]) -> Result<(), StoreError> {
+    /// Computes the length and the checksums after a mutation. Verifies the first and the last block, if parts of them
+    /// stay.
+    pub(super) async fn update_checksums(
+        &self,
+        replica: &mut Replica,
+        offset: u32,
+        bytes: &[u8],
+    ) -> Result<(), StoreError> {
         let (block, end) = (self.block, offset + bytes.len() as u32);
         let len = replica.len.max(end);
         let (first, last) = (offset / block, end.div_ceil(block));

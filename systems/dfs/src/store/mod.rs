@@ -1,13 +1,13 @@
 //! The disk of a chunkserver: a file for each replica, with a checksum for each block.
 //!
-//! A change is written to a log first, and acknowledged when it is durable there. Then it is written to the replica's
-//! file. After a crash the changes in the log are written again, so a torn file becomes whole. From time to time the
-//! files are synced, the list of replicas with their checksums becomes a snapshot, and the log begins anew.
+//! A mutation goes to a write-ahead log first, and is acknowledged when it is durable there. Then it is written to the
+//! replica's file. Recovery redoes the logged mutations, which repairs torn writes. A periodic checkpoint syncs the
+//! files, saves the list of replicas with their checksums, and truncates the log.
 //!
-//! A server that cannot write these changes does not start, unless the file is damaged.
+//! A server that cannot redo a mutation does not start, unless the file is corrupt.
 //!
-//! If the log has lost a record, nobody knows which replica misses a change. The server then gives all of them up, and
-//! copies them from others.
+//! If the log has lost a record, any replica may be stale. The server then drops all of them, and they are
+//! re-replicated.
 
 mod blocks;
 mod recovery;
@@ -28,7 +28,7 @@ use storage::{StorageError, replace};
 use twox_hash::XxHash3_64;
 
 use crate::events::{Applied, Damaged, Dropped};
-use crate::master::Listed;
+use crate::master::ReportedReplica;
 use crate::{Handle, Version};
 
 /// The directory of the files.
@@ -38,7 +38,7 @@ const DIR: &str = "chunks";
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Replica {
     version: Version,
-    /// The last change of that version.
+    /// The serial number of the last mutation of that version.
     serial: u64,
     len: u32,
     /// The checksum of each block; the last one may be short.
@@ -52,7 +52,7 @@ struct Replica {
 /// What is known of a replica in memory.
 #[derive(Clone, Debug, Default)]
 struct Volatile {
-    /// Odd while the file is being changed.
+    /// A sequence lock: odd while the file is being written.
     changes: u64,
     is_damaged: bool,
     /// Whether the file was changed since the last snapshot.
@@ -64,20 +64,20 @@ struct Volatile {
 enum Record {
     /// There is a replica with this content; the file is durable.
     Insert(Handle, Replica),
-    /// The replica takes only changes of this version from now on.
+    /// The replica accepts only mutations of this version from now on.
     Adopt(Handle, Version),
-    /// A change: the replica as it is then, the place of the bytes, and the bytes.
+    /// A mutation: the replica after it, the offset, and the bytes.
     Write(Handle, Replica, u32, Bytes),
     /// The replica is gone.
     Drop(Handle),
 }
 
-/// A change of a chunk.
+/// A mutation of a chunk.
 #[derive(Clone, Copy, Debug)]
-pub struct Change<'b> {
+pub struct Mutation<'b> {
     /// The version of the lease.
     pub version: Version,
-    /// Its number; that of the first one is 1.
+    /// Its serial number, from 1.
     pub serial: u64,
     /// Where it begins.
     pub offset: u32,
@@ -91,10 +91,10 @@ pub enum StoreError {
     /// There is no such replica.
     #[error("no replica")]
     Missing,
-    /// The replica has this version, and the change is of another one.
+    /// The replica has this version, and the mutation has another one.
     #[error("the replica has version {0}")]
     Version(Version),
-    /// A block is not what was written: whether each attempt to read it has the same wrong bytes.
+    /// A block is corrupt. True if that is persistent: each read returns the same wrong bytes.
     #[error("a block is damaged")]
     Damaged(bool),
     /// The disk has failed: the store must be opened again.
@@ -107,8 +107,8 @@ sim::node_local! {
     static NEXT_FILE: Cell<u64> = Cell::new(1);
 }
 
-/// Sees to it that no file gets this number, or a smaller one. Returns the next number.
-fn after(file: u64) -> u64 {
+/// Reserves all file numbers up to this one. Returns the next number.
+fn reserve(file: u64) -> u64 {
     NEXT_FILE.with(|next| {
         next.set(next.get().max(file + 1));
         next.get()
@@ -125,7 +125,7 @@ pub struct Store {
     replicas: RefCell<Map<Handle, Replica>>,
     /// Changes come one after another.
     changing: Mutex<()>,
-    /// Whether a logged change is only partly in its file. The list fits the files again after the next opening.
+    /// Whether a logged mutation is only partly in its file. The next recovery redoes it.
     is_poisoned: Cell<bool>,
 }
 
@@ -144,8 +144,8 @@ async fn write_file(file: u64, changes: &[(u32, Bytes)]) -> Result<(), StorageEr
 
 impl Store {
     /// All replicas.
-    pub fn list(&self) -> Vec<Listed> {
-        let listed = |(handle, replica): (&Handle, &Replica)| Listed {
+    pub fn list(&self) -> Vec<ReportedReplica> {
+        let listed = |(handle, replica): (&Handle, &Replica)| ReportedReplica {
             handle: *handle,
             version: replica.version,
             len: replica.len,
@@ -180,21 +180,20 @@ impl Store {
         self.disk.wal().sync(index).await
     }
 
-    /// Makes a replica with these bytes, which are what the chunk had when it got this version. It takes the place of
-    /// one that there is.
+    /// Creates or replaces a replica, with the bytes that the chunk had when it got this version.
     ///
     /// # Errors
     ///
-    /// `Version` if the replica that there is has later changes; `Disk`.
+    /// `Version` if the existing replica has later mutations; `Disk`.
     pub async fn insert(&self, handle: Handle, version: Version, bytes: &[u8]) -> Result<(), StoreError> {
-        let _turn = self.changing.lock().await;
+        let _guard = self.changing.lock().await;
         if let Ok(has) = self.get(handle)
             && (has.version, has.serial) > (version, 0)
         {
             return Err(StoreError::Version(has.version));
         }
-        let file = after(0);
-        after(file);
+        let file = reserve(0);
+        reserve(file);
         if !bytes.is_empty() {
             let (path, draft) = (path_of(file), format!("{DIR}/{file:x}.draft"));
             let open = File::create(&draft).await.context("create", &draft)?;
@@ -213,13 +212,13 @@ impl Store {
         Ok(())
     }
 
-    /// From now on the replica takes only changes of this version, or of later ones.
+    /// From now on the replica accepts only mutations of this version, or of later ones.
     ///
     /// # Errors
     ///
     /// Each [`StoreError`] but `Damaged`.
     pub async fn adopt(&self, handle: Handle, version: Version) -> Result<(), StoreError> {
-        let _turn = self.changing.lock().await;
+        let _guard = self.changing.lock().await;
         let has = self.get(handle)?.version;
         if has >= version {
             return if has == version { Ok(()) } else { Err(StoreError::Version(has)) };
@@ -231,18 +230,18 @@ impl Store {
         Ok(())
     }
 
-    /// Changes a replica, durably. Does nothing if it has the change.
+    /// Applies a mutation, durably. Does nothing for a duplicate.
     ///
     /// # Errors
     ///
     /// Each [`StoreError`]: nothing was changed.
-    pub async fn write(&self, handle: Handle, change: Change<'_>) -> Result<(), StoreError> {
-        let _turn = self.changing.lock().await;
+    pub async fn write(&self, handle: Handle, change: Mutation<'_>) -> Result<(), StoreError> {
+        let _guard = self.changing.lock().await;
         let mut replica = self.get(handle)?;
         if replica.version != change.version {
             return Err(StoreError::Version(replica.version));
         }
-        let Change { version, serial, offset, bytes } = change;
+        let Mutation { version, serial, offset, bytes } = change;
         let applied = Applied { handle, version, serial, offset, hash: XxHash3_64::oneshot(bytes) };
         if serial <= replica.serial {
             observe!(applied);
@@ -251,7 +250,9 @@ impl Store {
         // What is between the end and the change becomes zeros.
         let gap = offset.saturating_sub(replica.len);
         let (offset, bytes) = (offset - gap, Bytes::from([&vec![0; gap as usize], bytes].concat()));
-        self.sum_up(&mut replica, offset, &bytes).await.inspect_err(|error| self.note(handle, error))?;
+        self.update_checksums(&mut replica, offset, &bytes)
+            .await
+            .inspect_err(|error| self.mark_damaged(handle, error))?;
         replica.serial = serial;
         self.log(&Record::Write(handle, replica.clone(), offset, bytes.clone())).await?;
         observe!(applied);
@@ -276,8 +277,8 @@ impl Store {
         self.replicas.borrow_mut().get_mut(&handle).map(change).is_some()
     }
 
-    /// The list names a damaged replica from now on.
-    fn note(&self, handle: Handle, error: &StoreError) {
+    /// Marks a replica as corrupt, for the next heartbeat.
+    fn mark_damaged(&self, handle: Handle, error: &StoreError) {
         if let StoreError::Damaged(lasts) = *error
             && self.update(handle, |of| of.volatile.is_damaged = true)
         {
@@ -296,7 +297,7 @@ impl Store {
             let changes = replica.volatile.changes;
             let read = match changes.is_multiple_of(2) {
                 true => self.read_range(&replica, offset, offset.saturating_add(len).min(replica.len)).await,
-                // The change is at the file.
+                // A mutation is being written to the file.
                 false => {
                     time::sleep(Duration::from_micros(10)).await;
                     continue;
@@ -306,7 +307,7 @@ impl Store {
             if (now.file, now.volatile.changes) != (replica.file, changes) {
                 continue;
             }
-            return read.inspect_err(|error| self.note(handle, error));
+            return read.inspect_err(|error| self.mark_damaged(handle, error));
         }
     }
 
@@ -318,7 +319,7 @@ impl Store {
     pub async fn drop(&self, handle: Handle) -> Result<(), StorageError> {
         let Some(replica) = self.replicas.borrow_mut().remove(&handle) else { return Ok(()) };
         observe!(Dropped { handle });
-        let _turn = self.changing.lock().await;
+        let _guard = self.changing.lock().await;
         // A copy that was under way may have taken its place.
         if self.len_of(handle).is_none() {
             self.log(&Record::Drop(handle)).await?;

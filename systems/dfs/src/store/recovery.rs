@@ -1,4 +1,4 @@
-//! Opening a store after a crash, and the snapshots that limit the work of opening.
+//! Crash recovery of a store, and the checkpoints that bound its work.
 
 use std::cell::{Cell, RefCell};
 use std::io;
@@ -13,7 +13,7 @@ use storage::error::Context;
 use storage::wal::{Marking, Read};
 use storage::{StorageError, TRIES, wal};
 
-use super::{DIR, Record, Replica, Store, after, path_of, write_file};
+use super::{DIR, Record, Replica, Store, path_of, reserve, write_file};
 use crate::Handle;
 use crate::events::Damaged;
 
@@ -38,7 +38,7 @@ impl Store {
         if let Some(mut snapshot) = snapshot {
             let next: u64;
             ((replicas, next), last) = (snapshot.get().await?, snapshot.index());
-            after(next);
+            reserve(next);
         }
         let mut is_lost = disk.wal().first() > last + 1;
         let mut changes: Map<u64, Vec<(u32, Bytes)>> = Map::new();
@@ -51,7 +51,7 @@ impl Store {
                     logged += payload.len();
                     let record = codec::decode(&payload).expect("a record is what was encoded");
                     if let Record::Insert(_, Replica { file, .. }) = &record {
-                        after(*file);
+                        reserve(*file);
                     }
                     replay(&mut replicas, &mut changes, record);
                 }
@@ -59,7 +59,7 @@ impl Store {
             }
         }
         drop(reader);
-        sometimes!(is_lost, "dfs: a chunkserver gives all replicas up, since its log has lost a record");
+        sometimes!(is_lost, "dfs: a chunkserver drops all replicas, since its log has lost a record");
         if is_lost {
             replicas.clear();
         }
@@ -67,7 +67,7 @@ impl Store {
         for (handle, replica) in &mut replicas {
             if let Some(changes) = changes.get(&replica.file) {
                 replica.volatile.is_dirty = !planted!("dfs.replayed-not-synced");
-                if !write_again(replica.file, changes).await? {
+                if !redo(replica.file, changes).await? {
                     observe!(Damaged { handle: *handle, lasts: true });
                     damaged.push(*handle);
                 }
@@ -79,7 +79,7 @@ impl Store {
             if !replicas.values().any(|replica| path_of(replica.file) == path) {
                 fs::remove_file(&path).await.context("remove", &path)?;
             }
-            after(u64::from_str_radix(&name, 16).unwrap_or(0));
+            reserve(u64::from_str_radix(&name, 16).unwrap_or(0));
         }
         let store = Store {
             disk,
@@ -91,7 +91,7 @@ impl Store {
             is_poisoned: Cell::new(false),
         };
         if is_lost {
-            // The next start finds the loss again unless a snapshot stands for it.
+            // Without a checkpoint the next start would find the loss again.
             store.checkpoint().await?;
         }
         store.disk.discard(&skipped).await;
@@ -116,7 +116,7 @@ impl Store {
         }
         fs::sync_dir(DIR).await.context("sync the directory", DIR)?;
         let mut writer = self.disk.begin(self.disk.wal().last()).await?;
-        let list = (self.replicas.borrow().clone(), after(0));
+        let list = (self.replicas.borrow().clone(), reserve(0));
         writer.put(&list).await?;
         self.disk.commit(writer).await?;
         if let Some(older) = self.disk.older() {
@@ -144,21 +144,21 @@ fn replay(replicas: &mut Map<Handle, Replica>, changes: &mut Map<u64, Vec<(u32, 
     }
 }
 
-/// Writes the logged changes of a file again. Returns `false` if the file is damaged: a part of a sector cannot be
-/// written if the rest cannot be read.
+/// Redoes the logged mutations of a file. Returns `false` if the file is corrupt: a part of a sector cannot be written
+/// if the rest cannot be read.
 ///
 /// # Errors
 ///
-/// Other errors may pass. A full disk may also strike all members of a chunk at once, so the replica must not be given
-/// up.
-async fn write_again(file: u64, changes: &[(u32, Bytes)]) -> Result<bool, StorageError> {
+/// Other errors may be transient. A full disk may also hit all members of a chunk at once, so the replica must not be
+/// dropped.
+async fn redo(file: u64, changes: &[(u32, Bytes)]) -> Result<bool, StorageError> {
     let Err(error) = write_file(file, changes).await else { return Ok(true) };
     if planted!("dfs.write-error-is-damage") {
         return Ok(false);
     }
     for _ in 0..TRIES {
         if !fs::read(path_of(file)).await.is_err_and(|error| error.raw_os_error() == Some(libc::EIO)) {
-            reachable!("dfs: a chunkserver cannot write a logged change again");
+            reachable!("dfs: a chunkserver cannot redo a logged mutation");
             return Err(error);
         }
     }

@@ -17,8 +17,8 @@ fn on_a_disk<F: Future<Output = ()> + 'static>(test: impl FnOnce() -> F + Send) 
     assert_eq!((run.failures, run.value), (vec![], Ok(())));
 }
 
-fn change(version: Version, serial: u64, offset: u32, bytes: &[u8]) -> Change<'_> {
-    Change { version, serial, offset, bytes }
+fn change(version: Version, serial: u64, offset: u32, bytes: &[u8]) -> Mutation<'_> {
+    Mutation { version, serial, offset, bytes }
 }
 
 #[test]

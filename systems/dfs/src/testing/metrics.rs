@@ -1,5 +1,5 @@
-//! When a write is visible everywhere it must be: when it is acknowledged, since all members have it by then. And for
-//! how long a chunk has too few replicas.
+//! The consistency latency of a write, which ends with its acknowledgement, since all members have it by then. And how
+//! long chunks are under-replicated.
 
 use sim::collections::Map;
 use sim::metric::{Consistency, Watch};

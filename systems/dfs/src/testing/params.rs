@@ -10,11 +10,11 @@ rsm::params! {
         /// The number of chunkservers: 1 to 1,000.
         #[schemars(range(min = 1, max = 1_000))]
         chunkservers: usize = 5,
-        /// How many replicas a chunk has: 1 to 10.
+        /// The replication goal of a chunk: 1 to 10.
         #[schemars(range(min = 1, max = 10))]
         replicas: usize = 3,
-        /// A chunk with fewer live replicas without damage is copied before it is changed again: 1 to `replicas`, and
-        /// to `chunkservers`. With 1, a chunk may be lost with one disk.
+        /// A chunk with fewer live, intact replicas is re-replicated before its next mutation: 1 to `replicas`, and to
+        /// `chunkservers`. With 1, a chunk may be lost with one disk.
         #[schemars(range(min = 1, max = 10))]
         least_replicas: usize = 2,
         /// Chunkservers are in so many zones, one after another: 1 to 100.
@@ -23,32 +23,32 @@ rsm::params! {
         /// The bytes of a chunk: 256 bytes to 1 MiB. At least four blocks.
         #[schemars(range(min = 256, max = 1_048_576))]
         chunk_bytes: u32 = 1_024,
-        /// The bytes that have a checksum: 64 bytes to 64 KiB.
+        /// The size of a checksummed block: 64 bytes to 64 KiB.
         #[schemars(range(min = 64, max = 65_536))]
         block_bytes: u32 = 128,
         /// The bytes that a chunkserver has for chunks.
         #[schemars(range(max = 1_u64 << 50))]
         space_bytes: u64 = 1 << 40,
-        /// How long a primary may order the changes of a chunk without asking again.
+        /// The length of a primary's lease.
         #[schemars(range(min = 1, max = 3_600_000))]
         lease_ms: u64 = 1_000,
-        /// How often a chunkserver reports to the master: every 1 ms to one minute.
+        /// The interval of a chunkserver's heartbeats: 1 ms to one minute.
         #[schemars(range(min = 1, max = 60_000))]
         report_ms: u64 = 200,
-        /// A chunkserver that has not reported for so long serves nothing.
+        /// The heartbeat timeout: after it a chunkserver serves nothing, and the master considers it dead.
         #[schemars(range(min = 1, max = 3_600_000))]
         silence_ms: u64 = 700,
-        /// How long a chunk may be still while it is copied: the time of four reports at least, so that all members
-        /// know of it.
+        /// How long a chunk may be frozen while it is cloned: at least four heartbeats, so that all members learn of
+        /// it.
         #[schemars(range(min = 1, max = 3_600_000))]
         still_ms: u64 = 1_000,
-        /// How long a client remembers where a chunk is.
+        /// How long a client caches a chunk's location.
         #[schemars(range(max = 3_600_000))]
         located_ms: u64 = 300,
-        /// How long a deleted file can come back.
+        /// How long a deleted file can be restored before it is garbage-collected.
         #[schemars(range(max = 3_600_000))]
         trash_ms: u64 = 1_000,
-        /// How often a chunkserver verifies the next of its replicas: every 1 ms or more.
+        /// How often a chunkserver scrubs the next of its replicas: every 1 ms or more.
         #[schemars(range(min = 1, max = 3_600_000))]
         scrub_ms: u64 = 200,
         /// How long a chunkserver, or its client, waits for a reply before it asks again.
@@ -58,20 +58,20 @@ rsm::params! {
 }
 
 impl Params {
-    /// What the master goes by.
+    /// The master's configuration.
     pub fn policy(&self) -> Policy {
         Policy {
             replicas: self.replicas,
             least: self.least_replicas,
             lease: Duration::from_millis(self.lease_ms),
             silence: Duration::from_millis(self.silence_ms),
-            still: Duration::from_millis(self.still_ms),
+            freeze: Duration::from_millis(self.still_ms),
             trash: Duration::from_millis(self.trash_ms),
             chunk_bytes: self.chunk_bytes.into(),
         }
     }
 
-    /// What does not go together, if something does not.
+    /// The conflict between parameters, if there is one.
     pub fn problem(&self) -> Option<String> {
         match () {
             () if !(1..=self.replicas).contains(&self.least_replicas) => {
@@ -86,7 +86,7 @@ impl Params {
             )),
             () if !self.chunk_bytes.is_multiple_of(self.block_bytes) || self.chunk_bytes < 4 * self.block_bytes => {
                 Some(format!(
-                    "a chunk of {} bytes has no four blocks or more of {}",
+                    "`chunk_bytes` is {}, and must be four or more whole blocks of {} bytes",
                     self.chunk_bytes, self.block_bytes
                 ))
             }

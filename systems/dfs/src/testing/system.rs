@@ -5,7 +5,7 @@ use sim::check::Linearizable;
 use sim::{Cluster, DynSystem, Manifest, Phase, System};
 
 use super::checks::{
-    DamageHasACause, FileOp, NameOp, Names, NothingStaleServed, OnAllMembers, OneOfEach, OnePrimary, RecordsStay,
+    DamageHasACause, FileOp, LastReplica, NameOp, Names, NothingStaleServed, OnAllMembers, OnePrimary, RecordsStay,
     RegularReads,
 };
 use super::metrics::{Acknowledged, TooFewReplicas};
@@ -50,7 +50,7 @@ impl System for Dfs {
             .invariant::<OnePrimary>()
             .invariant::<NothingStaleServed>()
             .invariant::<DamageHasACause>()
-            .protected::<OneOfEach>()
+            .protected::<LastReplica>()
             .consistency::<Acknowledged>()
             .recovery::<TooFewReplicas>("replicas")
             .work::<Applied>();

@@ -1,4 +1,4 @@
-//! What the scheduler is asked, and what it answers.
+//! The commands and queries of the scheduler, and its replies.
 
 use std::time::Duration;
 
@@ -9,12 +9,12 @@ use sim::collections::Set;
 use crate::JobId;
 use crate::job::Counters;
 
-/// What the scheduler goes by.
+/// The scheduler's configuration.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Policy {
-    /// A worker that has not reported for so long counts as failed.
+    /// The heartbeat timeout, after which a worker counts as failed.
     pub silence: Duration,
-    /// A task that takes so much longer than the mean, in hundredths, gets a backup attempt; 0 is never.
+    /// A task that takes this percentage of the mean time is a straggler, and gets a backup task; 0 is never.
     pub straggler_percent: u32,
     /// But not before this time.
     pub straggler_least: Duration,
@@ -75,9 +75,9 @@ pub struct Attempt {
 pub enum Reason {
     /// It has not been tried yet.
     First,
-    /// Attempts before have failed, or what they did is lost.
+    /// Re-execution: earlier attempts have failed, or their output is lost.
     Again,
-    /// Another attempt takes very long.
+    /// A backup task: another attempt is a straggler.
     Backup,
 }
 
@@ -86,7 +86,7 @@ pub enum Reason {
 pub enum Command {
     /// Begins a job: [`Reply::Submitted`], or [`Reply::Taken`].
     Submit(Spec),
-    /// What a worker does: [`Reply::Orders`].
+    /// A worker's heartbeat: [`Reply::Instruction`].
     Report {
         /// The worker.
         worker: NodeId,
@@ -97,9 +97,9 @@ pub enum Command {
     },
     /// A worker has done a task: [`Reply::Done`].
     Complete(NodeId, Attempt, Counters),
-    /// A worker has failed, on the record that begins there in its file if it was one: [`Reply::Done`].
+    /// An attempt has failed, with the offset of the bad record if there was one: [`Reply::Done`].
     Fail(Attempt, Option<u64>),
-    /// The output of a map task cannot be had: [`Reply::Done`].
+    /// The output of a map task cannot be fetched: [`Reply::Done`].
     Lost(Attempt),
     /// The output of a reduce task has its final name: [`Reply::Done`].
     Renamed(TaskId),
@@ -115,14 +115,14 @@ pub enum Reply {
     /// Another job writes its output there.
     Taken,
     /// What the worker is to do.
-    Orders(Orders),
+    Instruction(Instruction),
 }
 
 /// What a worker is to do.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Orders {
+pub enum Instruction {
     /// To go on, or to wait.
-    GoOn,
+    Continue,
     /// Nothing: the report is older than another one.
     Stale,
     /// To stop: somebody else has done the task.
@@ -144,20 +144,20 @@ pub struct Work {
     pub reduces: u32,
 }
 
-/// A question.
+/// A query.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Query {
     /// How far a job is: [`Answer::Status`].
     Status(JobId),
     /// Where the outputs of map tasks are: [`Answer::Outputs`].
     Outputs(JobId),
-    /// Reduce tasks that are done and whose output does not have its final name: [`Answer::Unnamed`].
-    Unnamed,
+    /// Reduce tasks that are done and whose output does not have its final name: [`Answer::ToRename`].
+    ToRename,
     /// How many jobs there are: [`Answer::Jobs`].
     Jobs,
 }
 
-/// The answer to a question.
+/// The answer to a query.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Answer {
     /// None if there is no such job.
@@ -165,12 +165,12 @@ pub enum Answer {
     /// For each map task the attempt that has done it, and the worker; none for those to be done.
     Outputs(Vec<Option<(u32, NodeId)>>),
     /// The attempts, with the directories of their outputs.
-    Unnamed(Vec<(Attempt, String)>),
+    ToRename(Vec<(Attempt, String)>),
     /// How many are finished, and how many are not.
     Jobs(u64, u64),
 }
 
-/// How far a job is.
+/// The progress of a job.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Status {
     /// How many map tasks are done, and how many there are.

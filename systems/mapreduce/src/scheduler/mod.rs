@@ -1,12 +1,14 @@
-//! The scheduler: which tasks there are, who runs them, and which attempt has done each. A replicated state machine.
+//! The scheduler, the paper's master: it tracks tasks, their attempts, and workers. A replicated state machine.
 //!
-//! Workers report, and the answer may be a task. So the scheduler decides only where an entry is applied.
+//! Workers send heartbeats, and the reply may assign a task. So the scheduler decides only while it applies an entry.
 
 mod commands;
 
 use std::time::Duration;
 
-pub use commands::{Answer, Attempt, Command, Orders, Policy, Query, Reason, Reply, Spec, Split, Status, TaskId, Work};
+pub use commands::{
+    Answer, Attempt, Command, Instruction, Policy, Query, Reason, Reply, Spec, Split, Status, TaskId, Work,
+};
 use kit::session::{Latest, Seen};
 use rsm::{At, StateMachine};
 use serde::{Deserialize, Serialize};
@@ -21,11 +23,11 @@ use crate::job::Counters;
 struct Task {
     /// The attempts under way: number, worker, and since when.
     running: Vec<(u32, NodeId, Duration)>,
-    /// The attempt that has done it.
+    /// The committed attempt.
     done: Option<Done>,
     /// How many attempts there were.
     attempts: u32,
-    /// What the last attempt that has done it has counted.
+    /// The counters of the last committed attempt.
     counters: Counters,
     /// The attempts that have failed on each record.
     failures: Map<u64, Set<u32>>,
@@ -33,7 +35,7 @@ struct Task {
 }
 
 impl Task {
-    /// Whether it must be done, or done again: what a failed worker has mapped is lost. What it has reduced is in the
+    /// Whether it must be executed or re-executed. A failed worker's map output is lost; its reduce output is in the
     /// file system.
     fn is_open(&self, is_map: bool, live: &Set<NodeId>) -> bool {
         self.done.as_ref().is_none_or(|done| is_map && !live.contains(&done.worker))
@@ -53,16 +55,16 @@ struct JobState {
     reduces: Vec<Task>,
     /// How many tasks are done, and how long they took together.
     took: (u32, Duration),
-    /// How many attempts have failed since the last one that did not, but for those that failed on a record.
+    /// The number of consecutive failed attempts, not counting bad records.
     failures: u32,
-    /// How many jobs were finished when this one was, with it.
+    /// Its place in the order in which jobs have finished, from 1.
     finished: Option<u64>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Worker {
     until: Duration,
-    latest: Option<Latest<Orders>>,
+    latest: Option<Latest<Instruction>>,
 }
 
 /// See the module.
@@ -73,11 +75,11 @@ pub struct Scheduler {
     workers: Map<NodeId, Worker>,
 }
 
-/// A job of which so many attempts in a row have failed comes after others.
-const PATIENCE: u32 = 10;
+/// After so many consecutive failed attempts a job's priority drops.
+const DEMOTE_AFTER: u32 = 10;
 
 /// A record that has made so many attempts fail is skipped.
-const FAILURES: usize = 2;
+const SKIP_AFTER: usize = 2;
 
 impl StateMachine for Scheduler {
     type Command = Command;
@@ -104,7 +106,7 @@ impl StateMachine for Scheduler {
                 return Reply::Submitted(at.index);
             }
             Command::Report { worker, number, attempt } => {
-                return Reply::Orders(self.report(at, worker, number, attempt));
+                return Reply::Instruction(self.report(at, worker, number, attempt));
             }
             Command::Complete(worker, attempt, counters) => self.complete(at, worker, attempt, counters),
             Command::Fail(attempt, record) => self.fail(at, attempt, record),
@@ -144,9 +146,9 @@ impl StateMachine for Scheduler {
                 let done = |task: &Task| task.done.as_ref().map(|done| (done.attempt, done.worker));
                 Answer::Outputs(maps.iter().map(done).collect())
             }
-            Query::Unnamed => {
-                let unnamed = self.jobs.iter().flat_map(|(id, job)| job.unnamed(*id));
-                Answer::Unnamed(unnamed.collect())
+            Query::ToRename => {
+                let to_rename = self.jobs.iter().flat_map(|(id, job)| job.to_rename(*id));
+                Answer::ToRename(to_rename.collect())
             }
             Query::Jobs => Answer::Jobs(self.finished(), self.jobs.len() as u64 - self.finished()),
         }
@@ -169,7 +171,7 @@ impl JobState {
         Status { maps, reduces, is_finished, counters }
     }
 
-    fn unnamed(&self, id: JobId) -> impl Iterator<Item = (Attempt, String)> {
+    fn to_rename(&self, id: JobId) -> impl Iterator<Item = (Attempt, String)> {
         let tasks = (0..).zip(&self.reduces).filter(|(_, task)| !task.is_renamed);
         tasks.filter_map(move |(nth, task)| {
             let task_id = TaskId { job: id, is_map: false, nth };
@@ -207,11 +209,11 @@ impl Scheduler {
         tasks.get_mut(id.nth as usize)
     }
 
-    fn report(&mut self, at: &At, worker: NodeId, number: u64, attempt: Option<Attempt>) -> Orders {
+    fn report(&mut self, at: &At, worker: NodeId, number: u64, attempt: Option<Attempt>) -> Instruction {
         let known = self.workers.entry(worker).or_default();
         match Latest::seen(known.latest.as_ref(), number) {
-            Seen::Answered(orders) => return orders.clone(),
-            Seen::Stale => return Orders::Stale,
+            Seen::Answered(instruction) => return instruction.clone(),
+            Seen::Stale => return Instruction::Stale,
             Seen::New => known.until = at.now + self.policy.silence,
         }
         let live: Set<NodeId> =
@@ -228,32 +230,32 @@ impl Scheduler {
                 }
             }
         }
-        let orders = match attempt {
+        let instruction = match attempt {
             None => self.assign(at, worker, &live),
             Some(Attempt { task, number }) => {
                 let is_open = |open: &&mut Task| open.is_open(task.is_map, &live);
                 match self.task(task).filter(is_open) {
                     Some(task) => {
-                        // The worker counts as failed, and is not.
+                        // The worker was wrongly declared failed.
                         if !task.running.iter().any(|(running, ..)| *running == number) {
                             reachable!("mapreduce: a worker that counted as failed goes on");
                             task.running.push((number, worker, at.now));
                         }
-                        Orders::GoOn
+                        Instruction::Continue
                     }
-                    None => Orders::Stop,
+                    None => Instruction::Stop,
                 }
             }
         };
-        self.workers.get_mut(&worker).expect("it has reported").latest = Some(Latest::new(number, orders.clone()));
-        orders
+        self.workers.get_mut(&worker).expect("it has reported").latest = Some(Latest::new(number, instruction.clone()));
+        instruction
     }
 
     /// Finds a task for a worker that has none.
-    fn assign(&mut self, at: &At, worker: NodeId, live: &Set<NodeId>) -> Orders {
+    fn assign(&mut self, at: &At, worker: NodeId, live: &Set<NodeId>) -> Instruction {
         let mut jobs: Vec<_> = self.jobs.iter_mut().filter(|(_, job)| job.finished.is_none()).collect();
-        // One without a chance does not keep the others waiting.
-        jobs.sort_by_key(|(_, job)| job.failures / PATIENCE);
+        // A job that always fails must not starve the others.
+        jobs.sort_by_key(|(_, job)| job.failures / DEMOTE_AFTER);
         for (id, job) in jobs {
             if job.reduces.iter().all(|task| task.done.is_some()) {
                 continue;
@@ -287,15 +289,15 @@ impl Scheduler {
             sometimes!(at_once && !is_map, "mapreduce: reduce tasks run at the same time");
             let task = &tasks[nth];
             let skipped =
-                task.failures.iter().filter(|(_, failures)| failures.len() >= FAILURES).map(|(at, _)| *at).collect();
+                task.failures.iter().filter(|(_, failures)| failures.len() >= SKIP_AFTER).map(|(at, _)| *at).collect();
             observe!(Started { index: at.index, job: *id, is_map, task: nth as u32, attempt: number, reason });
             let attempt = Attempt { task: TaskId { job: *id, is_map, nth: nth as u32 }, number };
             return match is_map {
-                true => Orders::Map(attempt, job.work(), job.spec.splits[nth].clone(), skipped),
-                false => Orders::Reduce(attempt, job.work()),
+                true => Instruction::Map(attempt, job.work(), job.spec.splits[nth].clone(), skipped),
+                false => Instruction::Reduce(attempt, job.work()),
             };
         }
-        Orders::GoOn
+        Instruction::Continue
     }
 
     fn complete(&mut self, at: &At, worker: NodeId, Attempt { task: id, number }: Attempt, counters: Counters) {
@@ -346,14 +348,14 @@ impl Scheduler {
         };
         let failures = task.failures.entry(offset).or_default();
         // A repeated message counts once.
-        if failures.insert(number) && failures.len() == FAILURES {
+        if failures.insert(number) && failures.len() == SKIP_AFTER {
             observe!(Skipped { index: at.index, job: id.job, task: id.nth, offset });
         }
     }
 }
 
 impl JobState {
-    /// A task whose only attempt takes much longer than others did.
+    /// A straggler: a task whose only attempt takes much longer than others did.
     fn straggler(&self, now: Duration, worker: NodeId, policy: &Policy, live: &Set<NodeId>) -> Option<(bool, usize)> {
         let (done, took) = self.took;
         if policy.straggler_percent == 0 || done == 0 {

@@ -15,7 +15,7 @@ impl Log {
     fn assigned(&mut self) -> (Attempt, Set<u64>) {
         let report = Command::Report { worker: NodeId::new(7), number: self.1, attempt: None };
         match self.apply(report) {
-            Reply::Orders(Orders::Map(attempt, _, _, skipped)) => (attempt, skipped),
+            Reply::Instruction(Instruction::Map(attempt, _, _, skipped)) => (attempt, skipped),
             other => panic!("{other:?}"),
         }
     }
@@ -56,7 +56,7 @@ fn a_job_that_always_fails_does_not_keep_others_waiting() {
     with(|mut log| {
         assert_eq!(log.submit("hopeless", 0), Reply::Submitted(1));
         assert_eq!(log.submit("out", 0), Reply::Submitted(2));
-        for _ in 0..PATIENCE {
+        for _ in 0..DEMOTE_AFTER {
             let (attempt, _) = log.assigned();
             assert_eq!(attempt.task.job, 1);
             log.apply(Command::Fail(attempt, None));
@@ -85,7 +85,7 @@ fn a_map_task_is_not_repeated_after_the_last_reduce_task() {
         let (map, _) = log.assigned();
         let words = Counters::from([("words".to_owned(), 3)]);
         log.apply(Command::Complete(NodeId::new(7), map, words));
-        let Reply::Orders(Orders::Reduce(reduce, _)) =
+        let Reply::Instruction(Instruction::Reduce(reduce, _)) =
             log.apply(Command::Report { worker: NodeId::new(7), number: log.1, attempt: None })
         else {
             panic!("the map task is done");

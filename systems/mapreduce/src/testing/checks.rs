@@ -1,4 +1,4 @@
-//! What must hold, judged from what clients get, and from what servers report.
+//! The checks, judged from what clients get, and from what servers report.
 
 use serde::Serialize;
 use sim::check::linearizable::{Operation, Outcome};
@@ -16,7 +16,7 @@ use crate::events::{Committed, Fetched, Renamed};
 pub struct Run {
     /// The name of the job.
     pub job: String,
-    /// What one machine would write: a hash of each file, in order.
+    /// The result of a sequential execution: a hash of each file, in order.
     pub expected: Vec<u64>,
     /// How many words one machine would count; none if the job does not count any.
     pub words: Option<u64>,
@@ -36,7 +36,7 @@ impl Op for Run {
     const KINDS: &'static [&'static str] = &["run"];
 }
 
-/// The output of a job is that of the same job on one machine, and so are its counters.
+/// The output and the counters of a job equal those of a sequential execution.
 pub struct SameAsSequential;
 
 impl Check for SameAsSequential {
@@ -55,7 +55,9 @@ fn same_as_sequential(history: &[Operation<Run, JobResult>]) -> Result<(), Viola
         let (files, found) = (expected.len(), ret.output.len());
         let wrong = expected.iter().zip(&ret.output).position(|(one, other)| one != other);
         let (about, text) = match wrong {
-            Some(wrong) => ("output", format!("file {wrong} of the output of {job} is not what one machine writes")),
+            Some(wrong) => {
+                ("output", format!("file {wrong} of the output of {job} differs from a sequential execution"))
+            }
             None if files != found => ("output", format!("{job} has written {found} files instead of {files}")),
             None if *words != ret.words => {
                 ("counters", format!("{job} has counted {:?} words instead of {words:?}", ret.words))
@@ -70,8 +72,8 @@ fn same_as_sequential(history: &[Operation<Run, JobResult>]) -> Result<(), Viola
 /// A task; whether it is a map task; and its job.
 type Task = (JobId, bool, u32);
 
-/// Only the output of committed attempts is used: reduce tasks read that of map tasks, and the scheduler's leader names
-/// that of reduce tasks, once.
+/// Only the output of committed attempts is used: reduce tasks fetch that of map tasks, and the scheduler's leader
+/// renames that of reduce tasks, once.
 #[derive(Default)]
 pub struct CommittedOnce {
     /// The attempts that were committed, with the entry. A map task may be done again.
@@ -106,9 +108,9 @@ impl Invariant for CommittedOnce {
             ensure!(
                 is_committed,
                 about = "renamed",
-                "names attempt {attempt} of reduce task {task}, which is not committed"
+                "renames attempt {attempt} of reduce task {task}, which is not committed"
             );
-            ensure!(before.is_none(), about = "renamed", "names the output of reduce task {task} again");
+            ensure!(before.is_none(), about = "renamed", "renames the output of reduce task {task} again");
             Ok(())
         });
     }

@@ -1,5 +1,4 @@
-//! When a job is visible everywhere it must be: when all of its output has its final names. This is the time that jobs
-//! take.
+//! The completion time of jobs: until all of the output has its final names.
 
 use sim::metric::{Consistency, Watch};
 

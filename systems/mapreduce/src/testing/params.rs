@@ -16,16 +16,16 @@ kit::args! {
         /// The last so many machines are workers: 1 to 1,000.
         #[schemars(range(min = 1, max = 1_000))]
         workers: usize = 4,
-        /// How often a worker reports to the scheduler: every 1 ms to one minute.
+        /// The interval of a worker's heartbeats: 1 ms to one minute.
         #[schemars(range(min = 1, max = 60_000))]
         report_ms: u64 = 100,
-        /// A worker that has not reported for so long is taken for dead.
+        /// The heartbeat timeout, after which a worker is declared dead.
         #[schemars(range(min = 1, max = 3_600_000))]
         silence_ms: u64 = 600,
         /// How long a worker takes for a record, in microseconds.
         #[schemars(range(max = 60_000_000))]
         record_us: u64 = 200,
-        /// A task that takes so much longer than the mean, in hundredths, gets a backup attempt; 0 is never.
+        /// A task that takes this percentage of the mean time is a straggler, and gets a backup task; 0 is never.
         #[schemars(range(max = 1_000_000))]
         straggler_percent: u32 = 300,
         /// But not before so many milliseconds.
@@ -35,7 +35,7 @@ kit::args! {
 }
 
 impl Params {
-    /// What the scheduler goes by.
+    /// The scheduler's configuration.
     pub fn policy(&self) -> Policy {
         Policy {
             silence: Duration::from_millis(self.silence_ms),
@@ -44,7 +44,7 @@ impl Params {
         }
     }
 
-    /// What does not go together, if something does not.
+    /// The conflict between parameters, if there is one.
     pub fn problem(&self) -> Option<String> {
         let most = self.dfs.chunkservers.max(self.workers);
         let too_many = format!("{most} chunkservers or workers need as many machines, and there are {}", self.machines);

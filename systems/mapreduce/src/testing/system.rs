@@ -4,7 +4,7 @@ use dfs::events::{
     Acked, Applied, Confirmed, Copies, Damaged, Dropped, Forgot, Joined, Leads, Leased, Members, Replicas,
 };
 use dfs::server::MASTER;
-use dfs::testing::checks::{DamageHasACause, NothingStaleServed, OnAllMembers, OneOfEach, OnePrimary};
+use dfs::testing::checks::{DamageHasACause, LastReplica, NothingStaleServed, OnAllMembers, OnePrimary};
 use rsm::testing::operator;
 use sim::{Cluster, DynSystem, Manifest, Phase, System};
 
@@ -57,7 +57,7 @@ impl System for MapReduce {
             .invariant::<OnePrimary>()
             .invariant::<NothingStaleServed>()
             .invariant::<DamageHasACause>()
-            .protected::<OneOfEach>()
+            .protected::<LastReplica>()
             .consistency::<Completion>()
             .work::<Mapped>()
             .work::<MappedLocally>()

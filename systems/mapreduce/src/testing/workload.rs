@@ -34,7 +34,7 @@ kit::args! {
         reduces: u32 = 3,
         /// The least bytes of a word.
         word_bytes: usize = 0,
-        /// Share of lines that some jobs cannot handle, 0 to 1.
+        /// Share of bad records, which some jobs cannot handle, 0 to 1.
         bad: f64 = 0.0,
         /// Share of jobs whose files are all empty, 0 to 1.
         empty: f64 = 0.0,
@@ -69,7 +69,8 @@ sim::node_local! {
 }
 
 /// Waits until no job is left, and nothing of those that have ended but their output. Looks for output of jobs that
-/// have failed, and runs one more job. It does not give up: when all is healed, a job that does not end is a failure.
+/// have failed, and runs one more job. It does not give up: after the faults are healed, a job that does not end is a
+/// failure.
 pub async fn last(cx: Context<Params>, args: Jobs) {
     let mut client = Client::new(&cx.params);
     all_finished(&mut client).await;
@@ -234,7 +235,7 @@ async fn write(client: &mut Client, path: &str, text: &str, within: Duration) ->
     Ok(client.files.write(path, 0, text.as_bytes(), within).await?)
 }
 
-/// Lines that part a sample of the input evenly.
+/// The split points of a range partitioning, from a sample of the input.
 fn bounds(input: &[(String, String)], parts: u32) -> String {
     let mut sample: Vec<&str> = input.iter().flat_map(|(_, text)| text.lines().step_by(5)).collect();
     sample.sort_unstable();

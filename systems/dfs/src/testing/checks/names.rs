@@ -1,4 +1,4 @@
-//! The specification of names, for the check of linearizability: a set of paths.
+//! The sequential specification of the namespace, for the check of linearizability: a set of paths.
 
 use serde::Serialize;
 use sim::check::linearizable::{Keys, Model};

@@ -1,4 +1,4 @@
-//! What must hold between the servers.
+//! The invariants of the protocol between the servers.
 
 use sim::check::Invariant;
 use sim::collections::{Map, Set};
@@ -9,15 +9,15 @@ use sim::{NodeId, ensure, fs};
 use crate::events::{Acked, Applied, Confirmed, Damaged, Dropped, Leads, Leased, Members, Replicas, Verified};
 use crate::{CLOCK_DRIFT, Handle, Version};
 
-/// A change is acknowledged when each member of its lease has it on its disk: the same bytes at the same place.
+/// A mutation is acknowledged only when each member has it on its disk: the same bytes at the same offset.
 #[derive(Default)]
 pub struct OnAllMembers {
     members: Map<(Handle, Version), Vec<NodeId>>,
-    /// The last change of each lease.
+    /// The last mutation of each lease.
     applied: Map<(Handle, Version), (u64, OnDisks)>,
 }
 
-/// Where each server has a change, and a hash of its bytes.
+/// The offset at which each server has applied a mutation, and a hash of its bytes.
 type OnDisks = Map<NodeId, (u32, u64)>;
 
 impl Invariant for OnAllMembers {
@@ -40,17 +40,22 @@ impl Invariant for OnAllMembers {
             let none = (0, Map::new());
             let (last, applied) = this.applied.get(&(*handle, *version)).unwrap_or(&none);
             let members = this.members.get(&(*handle, *version)).map_or(&[][..], Vec::as_slice);
-            ensure!(!members.is_empty(), about = "lease", "acknowledges a change of chunk {handle} without a lease");
+            ensure!(!members.is_empty(), about = "lease", "acknowledges a mutation of chunk {handle} without a lease");
             let missing = members.iter().find(|member| last != serial || !applied.contains_key(member));
             let is_same = applied.values().collect::<Set<_>>().len() <= 1;
-            ensure!(missing.is_none(), about = "missing", "{} does not have it", missing.unwrap().name());
+            ensure!(
+                missing.is_none(),
+                about = "missing",
+                "acknowledges a mutation that {} does not have",
+                missing.unwrap().name()
+            );
             ensure!(is_same, about = "differs", "the servers of chunk {handle} have different bytes: {applied:?}");
             Ok(())
         });
     }
 }
 
-/// At most one server counts on the lease of a chunk, and only that one acknowledges changes.
+/// At most one server holds the lease of a chunk, and only that one acknowledges mutations.
 #[derive(Default)]
 pub struct OnePrimary(Map<Handle, Map<NodeId, u64>>);
 
@@ -67,7 +72,7 @@ impl Invariant for OnePrimary {
             ensure!(
                 event.left_ns == 0 || other.is_none(),
                 about = "two",
-                "leads chunk {}, and so does {}",
+                "holds the lease of chunk {}, and so does {}",
                 event.handle,
                 other.unwrap().0.name()
             );
@@ -76,7 +81,7 @@ impl Invariant for OnePrimary {
         on.event::<Acked>(|this, moment, event| {
             let until = this.0.get(&event.handle).and_then(|leaders| leaders.get(&moment.node));
             let leads = until.is_some_and(|until| *until > moment.at_ns);
-            ensure!(leads, about = "over", "acknowledges a change of chunk {} after its lease", event.handle);
+            ensure!(leads, about = "over", "acknowledges a mutation of chunk {} after its lease", event.handle);
             Ok(())
         });
         on.fold::<Crashed>(|this, moment, _| {
@@ -87,7 +92,7 @@ impl Invariant for OnePrimary {
     }
 }
 
-/// When a change is acknowledged, no server that misses it serves the chunk: nobody reads what is stale.
+/// When a mutation is acknowledged, no server with a stale replica serves the chunk.
 #[derive(Default)]
 pub struct NothingStaleServed {
     /// The version of the last lease of each chunk, and its members.
@@ -127,7 +132,7 @@ impl Invariant for NothingStaleServed {
             let stale = this.serves.iter().find(is_stale).map(|(server, _)| server.name());
             ensure!(
                 stale.is_none(),
-                "acknowledges a change of chunk {handle}, and {} serves it without",
+                "acknowledges a mutation of chunk {handle}, and {} serves a stale replica",
                 stale.unwrap()
             );
             Ok(())
@@ -135,9 +140,8 @@ impl Invariant for NothingStaleServed {
     }
 }
 
-/// What a server wrote is damaged only if a fault has damaged the disk: neither a crash nor a concurrent change does
-/// it. And when all was verified, no damage is left. A copy that has never been finished does not count: nobody reads
-/// it.
+/// Only a disk fault corrupts a replica: neither a crash nor a concurrent mutation does. After a full scrub no
+/// corruption is left. An unfinished copy does not count: nobody reads it.
 #[derive(Default)]
 pub struct DamageHasACause {
     is_verified: bool,
@@ -151,8 +155,8 @@ impl Invariant for DamageHasACause {
         on.event::<Damaged>(|this, moment, event| {
             let is_known = !event.lasts || fs::damaged_disk(moment.node);
             let is_left = this.is_verified && this.finished.contains(&event.handle);
-            ensure!(!is_left, about = "left", "finds chunk {} damaged, which was verified", event.handle);
-            ensure!(is_known, about = "none", "finds chunk {} damaged, and its disk is not", event.handle);
+            ensure!(!is_left, about = "left", "finds chunk {} corrupt after a full scrub", event.handle);
+            ensure!(is_known, about = "none", "finds chunk {} corrupt without a disk fault", event.handle);
             Ok(())
         });
         on.fold::<Verified>(|this, _, _| this.is_verified = true);
@@ -163,16 +167,16 @@ impl Invariant for DamageHasACause {
     }
 }
 
-/// Keeps faults from destroying all replicas of a chunk: one of its members has a whole disk.
+/// Keeps faults from destroying the last replica of a chunk: one member keeps an intact disk.
 #[derive(Default)]
-pub struct OneOfEach {
+pub struct LastReplica {
     /// By chunk: the entry that made it so, and the members.
     members: Map<Handle, (u64, Vec<NodeId>)>,
     /// Servers whose disks were wiped, as long as the master takes them for members.
     wiped: Set<(Handle, NodeId)>,
 }
 
-impl Protect for OneOfEach {
+impl Protect for LastReplica {
     fn subscribe(on: &mut On<Self>) {
         on.fold::<Members>(|this, _, event| {
             let members = this.members.entry(event.handle).or_default();

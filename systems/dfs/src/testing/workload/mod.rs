@@ -159,7 +159,7 @@ kit::args! {
     }
 }
 
-/// At a time all chunks must have their replicas again, although servers may be down: the others do not wait for them.
+/// At the given time all chunks must be re-replicated, although servers may still be down.
 pub async fn restored(cx: Context<Params>, args: Restored) {
     if cx.index == 0 {
         time::sleep(Duration::from_millis(args.after_ms)).await;
@@ -177,9 +177,9 @@ kit::args! {
         slot_bytes: usize = Mixed::default().slot_bytes,
         /// Whether the servers may have no space left: then the files are not written.
         full: bool = false,
-        /// Whether to wait until each server has verified all of its replicas.
+        /// Whether to wait until each server has scrubbed all of its replicas.
         verified: bool = false,
-        /// An attempt is given up after this many milliseconds.
+        /// An attempt times out after this many milliseconds.
         deadline_ms: u64 = 2_000,
     }
 }
@@ -225,7 +225,7 @@ pub async fn settle(cx: Context<Params>, args: Settle) {
     if !args.full {
         write_all(&mut files, &names, args.slots, &mut value).await;
     }
-    // What was deleted is forgotten by now, and nothing else.
+    // Deleted files are garbage-collected by now, and nothing else is.
     time::sleep(Duration::from_millis(cx.params.trash_ms)).await;
     healthy(&mut files.client, within).await;
 }

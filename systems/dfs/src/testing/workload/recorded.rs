@@ -15,13 +15,13 @@ pub(super) struct Recorded<'c> {
     pub client: Client,
     /// The bytes of a part of a file, of which whole words of 8 are used.
     pub slot_bytes: usize,
-    /// An operation is given up after this time.
+    /// An operation times out after this time.
     pub within: Duration,
 }
 
 impl Recorded<'_> {
     /// Fills a part of a file with a value.
-    pub async fn write(&mut self, file: &str, slot: u32, value: u64) -> Result<FileRet, OpError> {
+    pub(super) async fn write(&mut self, file: &str, slot: u32, value: u64) -> Result<FileRet, OpError> {
         let bytes = value.to_le_bytes().repeat(self.slot_bytes / 8);
         let write = async {
             metrics::begun(value);
@@ -33,7 +33,7 @@ impl Recorded<'_> {
     }
 
     /// Appends a record that has a value so many times.
-    pub async fn append(&mut self, file: &str, value: u64, times: u64) -> Result<FileRet, OpError> {
+    pub(super) async fn append(&mut self, file: &str, value: u64, times: u64) -> Result<FileRet, OpError> {
         let append = async {
             metrics::begun(value);
             let at = self.client.append(file, &value.to_le_bytes().repeat(times as usize), self.within).await?;
@@ -44,7 +44,7 @@ impl Recorded<'_> {
     }
 
     /// The values of a part of a file. If it is fresh, the client asks the master where the chunk is.
-    pub async fn read(&mut self, file: &str, slot: u32, is_fresh: bool) -> Result<FileRet, OpError> {
+    pub(super) async fn read(&mut self, file: &str, slot: u32, is_fresh: bool) -> Result<FileRet, OpError> {
         let known_ns = if is_fresh { 0 } else { self.cx.params.located_ms * 1_100_000 };
         if is_fresh {
             self.client.forget();
@@ -64,7 +64,7 @@ impl Recorded<'_> {
     }
 
     /// The records of a file.
-    pub async fn records(&mut self, file: &str) -> Result<FileRet, OpError> {
+    pub(super) async fn records(&mut self, file: &str) -> Result<FileRet, OpError> {
         let read = async {
             let records = self.client.records(file, self.within).await?;
             let value = |payload: &[u8]| payload.first_chunk().map_or(u64::MAX, |word| u64::from_le_bytes(*word));
@@ -74,7 +74,7 @@ impl Recorded<'_> {
     }
 
     /// Copies a file or a directory.
-    pub async fn snapshot(&mut self, from: &str, to: &str) -> Result<FileRet, OpError> {
+    pub(super) async fn snapshot(&mut self, from: &str, to: &str) -> Result<FileRet, OpError> {
         let copy = async { self.client.snapshot(from, to, self.within).await.map(|()| FileRet::Done) };
         record(self.cx, FileOp::Snapshot { from: from.to_owned(), to: to.to_owned() }, copy).await
     }

@@ -1,5 +1,5 @@
-//! What the master learns from a report, and what it orders then: stale replicas are dropped, missing ones are made,
-//! damaged ones are made anew, and servers with much give to those with little (sections 4.3 to 4.5 of the paper).
+//! How the master handles a heartbeat: stale replica detection, garbage collection, re-replication of missing and
+//! corrupt replicas, and rebalancing (sections 4.3 to 4.5 of the paper).
 
 use std::time::Duration;
 
@@ -11,60 +11,62 @@ use sim::{NodeId, observe, planted, reachable};
 use crate::Handle;
 use crate::chunk::{Chunk, Joining, Origin};
 use crate::events::{Joined, Members, Replicas};
-use crate::master::{Listed, Located, Master, Orders, Policy, Report};
+use crate::master::{Instructions, Located, Master, Policy, Report, ReportedReplica};
 use crate::placement::Servers;
 
-/// A server copies so many chunks at a time.
+/// A server clones at most so many chunks at a time.
 const COPIES: usize = 2;
 
-/// A server with so many chunks more than another one gives one of them away.
-const UNEVEN: u64 = 3;
+/// Rebalancing moves a chunk when one server has so many chunks more than another.
+const IMBALANCE: u64 = 3;
 
 impl Master {
-    pub(super) fn report(&mut self, at: &At, report: &Report) -> Orders {
+    pub(super) fn report(&mut self, at: &At, report: &Report) -> Instructions {
         let (policy, chunks, servers) = self.parts();
         let (me, incarnation) = (report.server, report.number >> 32);
         let server = servers.0.entry(me).or_default();
         match Latest::seen(server.latest.as_ref(), report.number) {
-            Seen::Answered(orders) => return orders.clone(),
-            Seen::Stale => return Orders::default(),
+            Seen::Answered(instructions) => return instructions.clone(),
+            Seen::Stale => return Instructions::default(),
             Seen::New => {}
         }
-        let is_reborn = server.incarnation != incarnation;
+        let has_restarted = server.incarnation != incarnation;
         (server.incarnation, server.until) = (incarnation, at.now + policy.silence);
         (server.zone, server.space) = (report.zone, report.space);
         server.used = report.replicas.iter().map(|listed| u64::from(listed.len)).sum();
 
-        let mut orders = Orders { index: at.index, ..Orders::default() };
-        let listed: Map<Handle, &Listed> = report.replicas.iter().map(|listed| (listed.handle, listed)).collect();
-        orders.drop.extend(listed.keys().filter(|handle| !chunks.contains_key(handle)));
-        let mut reporting = Reporting { at, me, since: report.since, incarnation, is_reborn, policy, servers, orders };
+        let mut instructions = Instructions { index: at.index, ..Instructions::default() };
+        let listed: Map<Handle, &ReportedReplica> =
+            report.replicas.iter().map(|listed| (listed.handle, listed)).collect();
+        instructions.drop.extend(listed.keys().filter(|handle| !chunks.contains_key(handle)));
+        let mut reporting =
+            Reporting { at, me, since: report.since, incarnation, has_restarted, policy, servers, instructions };
         for (handle, chunk) in chunks.iter_mut() {
             reporting.review(*handle, chunk, listed.get(handle).copied());
         }
         reporting.copy(chunks);
-        let Reporting { orders, .. } = reporting;
+        let Reporting { instructions, .. } = reporting;
         let server = servers.0.get_mut(&me).expect("it has reported");
-        server.garbage = orders.drop.len() as u32;
-        server.latest = Some(Latest::new(report.number, orders.clone()));
-        orders
+        server.garbage = instructions.drop.len() as u32;
+        server.latest = Some(Latest::new(report.number, instructions.clone()));
+        instructions
     }
 }
 
-/// A report that is being looked at.
+/// A heartbeat that is being handled.
 struct Reporting<'m> {
     at: &'m At,
     me: NodeId,
     since: u64,
     incarnation: u64,
-    is_reborn: bool,
+    has_restarted: bool,
     policy: &'m Policy,
     servers: &'m Servers,
-    orders: Orders,
+    instructions: Instructions,
 }
 
 impl Reporting<'_> {
-    fn review(&mut self, handle: Handle, chunk: &mut Chunk, listed: Option<&Listed>) {
+    fn review(&mut self, handle: Handle, chunk: &mut Chunk, listed: Option<&ReportedReplica>) {
         let (me, now) = (self.me, self.at.now);
         // A server that has crashed knows nothing of its leases.
         if chunk.lease.is_some_and(|lease| lease.holder == me && lease.incarnation < self.incarnation) {
@@ -81,17 +83,17 @@ impl Reporting<'_> {
                 if !listed.is_damaged && self.has_copied(chunk) {
                     self.end_copy(handle, chunk);
                 }
-                match self.is_dispensable(chunk).then(|| chunk.lease(now)) {
-                    None if listed.version < chunk.version => self.orders.adopt.push((handle, chunk.version)),
+                match self.is_surplus(chunk).then(|| chunk.lease(now)) {
+                    None if listed.version < chunk.version => self.instructions.adopt.push((handle, chunk.version)),
                     None => {}
                     Some(None) => {
                         chunk.exclude(me, self.policy.least);
                         chunk.hold = now;
                         Members::observe(self.at, handle, chunk);
-                        self.orders.drop.push(handle);
+                        self.instructions.drop.push(handle);
                     }
                     // No member leaves during a lease, and a steady writer would always have it extended.
-                    Some(Some(lease)) => chunk.hold = chunk.hold.max(lease.until + self.policy.still),
+                    Some(Some(lease)) => chunk.hold = chunk.hold.max(lease.until + self.policy.freeze),
                 }
             }
             Some(listed) if self.joins(chunk, listed) => {
@@ -100,12 +102,13 @@ impl Reporting<'_> {
                 self.end_copy(handle, chunk);
             }
             Some(_) if chunk.silent.contains_key(&me) => {}
-            Some(_) => self.orders.drop.push(handle),
+            Some(_) => self.instructions.drop.push(handle),
             None => {
                 // It serves only what it has listed.
                 chunk.leaving.remove(&me);
                 // The list may be older than the replica, unless the server has lost its disk.
-                let is_lost = matches!(chunk.origin, Origin::Complete(index) if index <= self.since || self.is_reborn);
+                let is_lost =
+                    matches!(chunk.origin, Origin::Complete(index) if index <= self.since || self.has_restarted);
                 if is_lost && chunk.members.remove(&me).is_some() {
                     reachable!("dfs: a member has lost its replica");
                     chunk.damaged.remove(&me);
@@ -114,7 +117,7 @@ impl Reporting<'_> {
             }
         }
         if now < chunk.hold && chunk.lease(now).is_some_and(|lease| lease.holder == me) {
-            self.orders.resign.push(handle);
+            self.instructions.resign.push(handle);
         }
         if chunk.is_complete() {
             let good = self.count_good(chunk) as u32;
@@ -140,14 +143,14 @@ impl Reporting<'_> {
         observe!(Joined { index: self.at.index, handle, server: self.me });
     }
 
-    /// Whether this server's replica is the copy that was asked for, and nothing has changed since.
-    fn joins(&self, chunk: &Chunk, listed: &Listed) -> bool {
+    /// Whether this server's replica is the clone that was asked for, and is not stale.
+    fn joins(&self, chunk: &Chunk, listed: &ReportedReplica) -> bool {
         let is_asked = self.has_copied(chunk) && !chunk.leaving.contains(&self.me);
         is_asked && (listed.version == chunk.version || planted!("dfs.stale-copy-joins")) && !listed.is_damaged
     }
 
-    /// Whether the chunk can do without the replica of this server, a member.
-    fn is_dispensable(&self, chunk: &Chunk) -> bool {
+    /// Whether the chunk is over-replicated, and this member's replica is the one to delete.
+    fn is_surplus(&self, chunk: &Chunk) -> bool {
         let (is_damaged, replicas) = (chunk.damaged.contains(&self.me), self.policy.replicas);
         if chunk.members.len() <= replicas || !chunk.is_complete() || chunk.joining.is_some() {
             return false;
@@ -155,76 +158,77 @@ impl Reporting<'_> {
         let good = chunk.good(self.servers, self.at.now);
         match is_damaged {
             true => good.len() >= replicas,
-            false => good.len() > replicas && self.servers.most_dispensable(&good) == Some(self.me),
+            false => good.len() > replicas && self.servers.surplus(&good) == Some(self.me),
         }
     }
 
-    /// Has this server copy chunks.
+    /// Chooses the chunks that this server is to clone.
     fn copy(&mut self, chunks: &mut Map<Handle, Chunk>) {
-        let (me, now, still) = (self.me, self.at.now, self.policy.still);
+        let (me, now, freeze) = (self.me, self.at.now, self.policy.freeze);
         let mut copies = 0;
         for (handle, chunk) in chunks.iter_mut() {
             let Some(joining) = chunk.joining else { continue };
             let is_mine = joining.server == me;
-            // Those who want to write come first after an attempt. A crashed one makes none.
-            let is_over = now > joining.since + 3 * still || !self.servers.is_live(joining.server, now);
+            // After each attempt writers get a turn. A dead server's attempt ends at once.
+            let is_over = now > joining.since + 3 * freeze || !self.servers.is_live(joining.server, now);
             if is_over && (is_mine || !planted!("dfs.copies-never-given-up")) {
-                reachable!("dfs: the master gives a copy up");
+                reachable!("dfs: the master abandons a clone");
                 chunk.joining = None;
-            } else if is_mine && now < joining.since + still {
+            } else if is_mine && now < joining.since + freeze {
                 copies += 1;
-                self.order_copy(*handle, chunk, joining.since + still);
+                self.order_copy(*handle, chunk, joining.since + freeze);
             }
         }
         while copies < COPIES
-            && let Some(handle) = self.neediest(chunks).or_else(|| self.spare_of_the_fullest(chunks))
+            && let Some(handle) = self.most_under_replicated(chunks).or_else(|| self.to_rebalance(chunks))
         {
             let chunk = chunks.get_mut(&handle).expect("it was found there");
-            // Nobody can copy before the lease is over, and it is not extended from now on.
+            // Cloning begins when the lease is over, which is not extended from now on.
             let since = chunk.lease(now).map_or(now, |lease| lease.until);
             chunk.joining = Some(Joining { server: me, since });
-            self.order_copy(handle, chunk, since + still);
+            self.order_copy(handle, chunk, since + freeze);
             copies += 1;
         }
     }
 
     fn order_copy(&mut self, handle: Handle, chunk: &mut Chunk, until: Duration) {
-        let is_still = chunk.still(until, self.servers, self.at.now) || planted!("dfs.copies-while-written");
-        if is_still {
+        let is_frozen = chunk.freeze(until, self.servers, self.at.now) || planted!("dfs.copies-while-written");
+        if is_frozen {
             let mut servers = chunk.good(self.servers, self.at.now);
             servers.extend(chunk.damaged.iter().filter(|member| self.servers.is_live(**member, self.at.now)));
-            self.orders.copy.push(Located { file: 0, handle, version: chunk.version, servers });
+            self.instructions.copy.push(Located { file: 0, handle, version: chunk.version, servers });
         }
     }
 
-    /// Whether this server may make a copy: it has none, or one with damage.
+    /// Whether this server may clone the chunk: it has no replica, or a corrupt one.
     fn may_copy(&self, chunk: &Chunk) -> bool {
         let has_none = !chunk.members.contains_key(&self.me) && !chunk.leaving.contains(&self.me);
         chunk.is_complete() && chunk.joining.is_none() && (has_none || chunk.damaged.contains(&self.me))
     }
 
-    /// The chunk with the fewest replicas for which this server is the best place.
-    fn neediest(&self, chunks: &Map<Handle, Chunk>) -> Option<Handle> {
-        let needy = |(handle, chunk): (&Handle, &Chunk)| {
+    /// Re-replication: the chunk with the fewest replicas for which this server is the best place.
+    fn most_under_replicated(&self, chunks: &Map<Handle, Chunk>) -> Option<Handle> {
+        let under_replicated = |(handle, chunk): (&Handle, &Chunk)| {
             let good = self.may_copy(chunk).then(|| self.count_good(chunk))?;
             (good < self.policy.replicas).then_some((good, *handle))
         };
-        let mut needy: Vec<(usize, Handle)> = chunks.iter().filter_map(needy).collect();
-        needy.sort_unstable();
+        let mut under_replicated: Vec<(usize, Handle)> = chunks.iter().filter_map(under_replicated).collect();
+        under_replicated.sort_unstable();
         let is_best = |(_, handle): &(usize, Handle)| {
             let live = chunks[handle].live(self.servers, self.at.now);
             let is_first = || self.servers.choose(1, self.policy.chunk_bytes, self.at.now, &live) == [self.me];
             live.contains(&self.me) || !live.is_empty() && is_first()
         };
-        needy.into_iter().find(is_best).map(|(_, handle)| handle)
+        under_replicated.into_iter().find(is_best).map(|(_, handle)| handle)
     }
 
-    /// A chunk of a server that has much more than this one, if this one keeps it then.
-    fn spare_of_the_fullest(&self, chunks: &Map<Handle, Chunk>) -> Option<Handle> {
+    /// Rebalancing: a chunk of the fullest server, if that has much more than this one and would then delete its
+    /// replica.
+    fn to_rebalance(&self, chunks: &Map<Handle, Chunk>) -> Option<Handle> {
         let (me, now) = (self.servers.0.get(&self.me)?, self.at.now);
         let live = self.servers.0.iter().filter(|(_, server)| now < server.until);
         let (fullest, most) = live.max_by_key(|(id, server)| (server.used, **id))?;
-        if most.used < me.used + UNEVEN * self.policy.chunk_bytes {
+        if most.used < me.used + IMBALANCE * self.policy.chunk_bytes {
             return None;
         }
         let fits = |(_, chunk): &(&Handle, &Chunk)| {
@@ -232,7 +236,7 @@ impl Reporting<'_> {
             is_quiet && {
                 let mut all = chunk.good(self.servers, now);
                 all.push(self.me);
-                self.servers.most_dispensable(&all) == Some(*fullest)
+                self.servers.surplus(&all) == Some(*fullest)
             }
         };
         chunks.iter().find(fits).map(|(handle, _)| *handle)

@@ -1,4 +1,4 @@
-//! The outputs of map tasks, on a worker's own disk: a file for each attempt, which is whole or not there.
+//! The intermediate files on a worker's local disk: one for each map attempt, written atomically.
 
 use sim::fs::{self, File};
 use sim::{always, codec, planted};
@@ -29,7 +29,7 @@ pub(super) async fn write(attempt: Attempt, mapped: &Mapped) -> Result<(), Stora
     let mut bytes = codec::encode(&mapped.parts).expect("pairs can be encoded");
     bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
     let path = path_of(attempt);
-    // What a crash leaves of it, the next output replaces.
+    // There is one temporary file, so the next output replaces what a crash leaves.
     let draft =
         if planted!("mapreduce.drafts-pile-up") { path.replace('/', "/draft-") } else { format!("{DIR}/draft") };
     let file = File::create(&draft).await.context("create", &draft)?;
@@ -37,7 +37,7 @@ pub(super) async fn write(attempt: Attempt, mapped: &Mapped) -> Result<(), Stora
     replace(&file, &draft, &path).await
 }
 
-/// Reads the part of a reduce task. None if it is not there, or damaged.
+/// Reads the partition of a reduce task. None if the file is missing or corrupt.
 pub(super) async fn read(attempt: Attempt, part: u32) -> Option<Vec<Pair>> {
     let bytes = fs::read(path_of(attempt)).await.ok()?;
     let (content, sum) = bytes.split_at_checked(bytes.len().checked_sub(4)?)?;
