@@ -5,7 +5,7 @@ use sim::event;
 use crate::LineId;
 
 event! {
-    /// A client counts on a copy for so long by its clock; for no time if it has none any more.
+    /// A client's copy is valid for so long by its clock; 0 if it has none any more.
     "cache.holds" => pub struct Holds {
         /// The line.
         pub line: LineId,

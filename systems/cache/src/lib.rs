@@ -6,8 +6,8 @@
 //! | [`write_back`] | in shared storage, with a log for each client | the latest write | never |
 //! | [`look_aside`] | in a database, with cache servers in front | a value that was the latest a short time ago | never |
 //!
-//! The first two rely on *leases*: a client counts on its copies only for a time, so that others need not wait for ever
-//! when it is silent (Gray and Cheriton, "Leases: An Efficient Fault-Tolerant Mechanism for Distributed File Cache
+//! The first two rely on *leases*: a client's copies are valid only for a time, so that others need not wait forever
+//! when it fails (Gray and Cheriton, "Leases: An Efficient Fault-Tolerant Mechanism for Distributed File Cache
 //! Consistency", SOSP 1989).
 //!
 //! Each protocol is a folder, which says what it promises and by which check.
@@ -19,13 +19,27 @@ pub mod look_aside;
 pub mod testing;
 pub mod write_back;
 
-pub use testing::{Params, Protocol, system};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+pub use testing::{Params, system};
 
 /// The number of a line.
 pub type LineId = u32;
 
-/// The number of a grant: each of a line has a greater one than those before.
+/// The number of a grant. It increases with each grant of a line.
 pub type Epoch = u64;
 
 /// Clocks may run fast or slow by this share.
 pub const CLOCK_DRIFT: f64 = 0.05;
+
+/// The coherence protocol.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+pub enum Protocol {
+    /// A directory invalidates copies before it grants a write (MESI).
+    Directory,
+    /// Clients lock lines, and write changes to a log.
+    WriteBack,
+    /// Clients read from cache servers, and from a database if those have nothing.
+    LookAside,
+}

@@ -109,7 +109,7 @@ impl Cache {
         let deadline = time::now() + within;
         while time::now() < deadline {
             self.expire(line);
-            self.make_place(line);
+            self.evict_if_full(line);
             match self.step(line, input) {
                 Action::Hit => return Ok(hit(self.copies.borrow_mut().get_mut(&line).expect("it is there"))),
                 Action::Ask => drop(task::spawn(self.clone().ask(line, input == Input::Write))),
@@ -155,7 +155,7 @@ impl Cache {
     }
 
     /// Evicts another line if the cache is full, and this one is not in it.
-    fn make_place(self: &Rc<Self>, line: LineId) {
+    fn evict_if_full(self: &Rc<Self>, line: LineId) {
         let (held, is_here) = {
             let copies = self.copies.borrow();
             let held = copies.iter().filter(|(_, copy)| copy.is_held()).map(|(line, _)| *line).collect::<Vec<_>>();
@@ -172,10 +172,10 @@ impl Cache {
         }
     }
 
-    /// Gives a copy up. A changed value goes back to the directory.
+    /// Drops a copy. A dirty one is written back to the directory.
     fn drop_copy(self: &Rc<Self>, line: LineId, why: Input) {
-        if self.step(line, why) == Action::PutBack {
-            task::spawn(self.clone().put_back(line));
+        if self.step(line, why) == Action::WriteBack {
+            task::spawn(self.clone().write_back(line));
         }
     }
 
@@ -202,10 +202,10 @@ impl Cache {
         rpc::call::<Directory>(self.directory.port(DIRECTORY_PORT), request, self.params.cache_attempt()).await.ok()
     }
 
-    /// Takes a grant, which was asked for at `sent`. False if it is recalled or over by now.
+    /// Installs a grant that was requested at `sent`. False if it is recalled or expired by now.
     fn take(self: &Rc<Self>, line: LineId, grant: Grant, sent: Instant) -> bool {
         let from = if planted!("cache.lease-from-reply") { time::now() } else { sent };
-        let until = from + self.params.held();
+        let until = from + self.params.client_lease();
         self.expire(line);
         let is_recalled =
             self.copies.borrow()[&line].recalled >= grant.epoch && !planted!("cache.recalled-grant-taken");
@@ -222,8 +222,8 @@ impl Cache {
         true
     }
 
-    /// Gives a changed value back.
-    async fn put_back(self: Rc<Self>, line: LineId) {
+    /// Writes a dirty value back.
+    async fn write_back(self: Rc<Self>, line: LineId) {
         let request = {
             let copies = self.copies.borrow();
             Request::Put(line, copies[&line].epoch, copies[&line].value)
@@ -257,8 +257,8 @@ impl Cache {
                 return Answer::Clean;
             }
             copy.recalled = epoch;
-            // A directory that has crashed may repeat a grant for which nobody waits any more. There is no right to
-            // write to give up.
+            // After a crash the directory may repeat a grant for which nobody waits. Then there is nothing to
+            // downgrade.
             match copy.state {
                 State::Shared | State::GaveBack => Input::Invalidate,
                 _ if may_share => Input::Downgrade,
@@ -269,24 +269,24 @@ impl Cache {
         let mut copies = self.copies.borrow_mut();
         let copy = copies.get_mut(&line).expect("it is there");
         copy.answer = match action {
-            // A change from before a crash of the directory is lost: others may have seen the line without it.
-            Action::YieldValue if copy.epoch == owned => Answer::Changed(copy.value),
+            // A write from before a crash of the directory is lost: others may have seen the line without it.
+            Action::AckWithData if copy.epoch == owned => Answer::Changed(copy.value),
             _ if copy.epoch == 0 => Answer::Unknown,
             _ => Answer::Clean,
         };
         copy.answer
     }
 
-    /// Renews the leases of lines that only this cache has: the directory would lose their changes.
+    /// Renews the leases of exclusive and modified lines, whose writes would be lost otherwise.
     async fn renew(self: Rc<Self>) {
         loop {
-            time::sleep(self.params.held() / 4).await;
+            time::sleep(self.params.client_lease() / 4).await;
             let own = |(line, copy): (&LineId, &Copy)| {
                 let is_own = matches!(copy.state, State::Exclusive | State::Modified);
-                (is_own && copy.until < time::now() + self.params.held() / 2).then_some((*line, copy.epoch))
+                (is_own && copy.until < time::now() + self.params.client_lease() / 2).then_some((*line, copy.epoch))
             };
             let own: Vec<(LineId, Epoch)> = self.copies.borrow().iter().filter_map(own).collect();
-            // At the same time: a line that is recalled has no answer, and the others must not wait for that.
+            // Concurrently: the renewal of a recalled line gets no answer, and must not delay the others.
             for (line, epoch) in own {
                 task::spawn(self.clone().renew_line(line, epoch));
             }
@@ -300,7 +300,7 @@ impl Cache {
         let mut copies = self.copies.borrow_mut();
         let copy = copies.get_mut(&line).filter(|copy| copy.is_held() && copy.epoch == epoch);
         if let Some(copy) = copy.filter(|_| is_renewed) {
-            copy.until = copy.until.max(sent + self.params.held());
+            copy.until = copy.until.max(sent + self.params.client_lease());
             observe!(Holds { line, left_ns: (copy.until - time::now()).as_nanos() as u64 });
         }
     }

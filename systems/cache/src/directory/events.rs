@@ -22,7 +22,7 @@ event! {
         pub value: u64,
     }
 
-    /// Something happens to a copy.
+    /// A copy makes a transition.
     "cache.step" => pub struct Step {
         /// The line.
         pub line: LineId,
@@ -32,7 +32,7 @@ event! {
         pub input: Input,
     }
 
-    /// The lease of a copy is over that the cache has changed: the change may be lost.
+    /// The lease of a dirty copy has expired: its write may be lost.
     "cache.lapsed" => pub struct Lapsed {
         /// The line.
         pub line: LineId,
@@ -46,7 +46,7 @@ event! {
         pub epoch: Epoch,
     }
 
-    /// The directory has given up a copy that could be newer than its own: its value is the latest again.
+    /// The directory has given up on an owner, whose copy may have been dirty: its own value is the latest again.
     "cache.recovered" => pub struct Recovered {
         /// The line.
         pub line: LineId,

@@ -24,11 +24,11 @@ impl Service for Directory {
 /// A request of a cache.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Request {
-    /// Gives the line to this cache, for writing or only for reading: [`Reply::Granted`].
+    /// Requests the line, for writing (GetM) or for reading (GetS): [`Reply::Granted`].
     Get(LineId, RequestId, bool),
-    /// Takes the line back, which was granted with this number, with its value: [`Reply::Done`].
+    /// Writes back a dirty line (PutM), with the number of its grant and its value: [`Reply::Done`].
     Put(LineId, Epoch, u64),
-    /// The cache still has the line, which was granted with this number: [`Reply::Done`], or nothing if it is recalled.
+    /// Renews the lease of the grant with this number: [`Reply::Done`], or no reply if it is recalled.
     Renew(LineId, Epoch),
 }
 
@@ -65,13 +65,13 @@ impl Service for Cache {
 pub enum Answer {
     /// The directory has the latest value.
     Clean,
-    /// The cache has changed the value to this one.
+    /// The copy was dirty, with this value.
     Changed(u64),
     /// The cache never had the line, as far as it knows: it may have crashed since.
     Unknown,
 }
 
-/// Takes all copies of a line back that were granted with this number, or a smaller one.
+/// Invalidates or downgrades the copies of a line that were granted with this number, or a smaller one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recall {
     /// The line.
@@ -80,6 +80,6 @@ pub struct Recall {
     pub epoch: Epoch,
     /// The number of the grant by which the cache may write the line; 0 if it may not.
     pub owned: Epoch,
-    /// Whether the cache may keep a shared copy.
+    /// Whether this is a downgrade: the cache may keep a shared copy.
     pub may_share: bool,
 }

@@ -1,27 +1,28 @@
-//! Caches with a directory, which knows who has copies.
+//! Directory-based cache coherence, with the states of MESI.
 //!
-//! A client that reads or writes a line asks the directory for it, and then works with its own copy. Before the
-//! directory gives a line to a writer, it recalls all other copies. A copy is *shared* by readers, *exclusive*, or
-//! *modified* (MESI): [`table`] says what becomes of it, message by message.
+//! A client that misses requests the line from the directory, and then works with its own copy. Before the directory
+//! grants a line to a writer, it *recalls* all other copies: it invalidates them. For a reader it downgrades the owner.
+//! [`table`] has the transitions of a copy between *modified*, *exclusive*, *shared*, *invalid* and the transient
+//! states.
 //!
-//! The network may lose, repeat and reorder messages, so each grant has a number, and each copy a *lease*: the
-//! directory waits for a client that does not answer until the client's lease is over. What that client alone had is
+//! The network may lose, duplicate and reorder messages, so each grant has a number, and each copy a *lease*: the
+//! directory waits for a client that does not answer until the client's lease expires. That client's dirty lines are
 //! lost then.
 //!
 //! # Promises
 //!
 //! | promise | check | scenario |
 //! |---|---|---|
-//! | A read returns the latest write | [`LatestValue`](super::testing::checks::LatestValue) | `contention` |
-//! | While a client writes, nobody else counts on a copy, if clocks run within [`CLOCK_DRIFT`](super::CLOCK_DRIFT) | [`SingleWriter`](super::testing::checks::SingleWriter) | `leases` |
-//! | A write is lost only if its client has crashed, or was not heard of for a lease, or if the directory has crashed | [`LatestValue`](super::testing::checks::LatestValue) | `crashes`, `evictions` |
+//! | A read returns the latest write | [`LatestValue`](crate::testing::checks::LatestValue) | `contention` |
+//! | Single writer, multiple readers: while a client writes, no other copy is valid, if clocks run within [`CLOCK_DRIFT`](super::CLOCK_DRIFT) | [`SingleWriter`](crate::testing::checks::SingleWriter) | `leases` |
+//! | A write is lost only if its client has crashed, or was not heard of for a lease, or if the directory has crashed | [`LatestValue`](crate::testing::checks::LatestValue) | `crashes`, `evictions` |
 //! | Other clients go on while one is paused or cut off | `during` in `[expect]` | `leases` |
-//! | No client waits for ever for a line | [`each`](super::testing::workload::each), the final workload | `leases` |
+//! | No client waits forever for a line | [`each`](crate::testing::workload::each), the final workload | `leases` |
 //!
 //! # Limits
 //!
-//! The directory keeps all in memory: after a crash all lines are 0 again. A line is given to one client after another,
-//! and goes through the directory.
+//! The directory keeps all in memory: after a crash all lines are 0 again. It serves one request for a line at a time,
+//! and there are no cache-to-cache transfers.
 //!
 //! # Sources
 //!

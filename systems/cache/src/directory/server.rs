@@ -1,8 +1,8 @@
-//! The directory: it has the lines, and knows who has copies.
+//! The directory: it has the values of lines, and tracks their owners and sharers.
 //!
-//! It serves one request for a line after another. It recalls copies that are in the way, and waits for each until the
-//! cache has answered or its lease is over. What it knows may name more caches than have copies, since they drop those
-//! without a word; never fewer.
+//! It serves one request for a line at a time. It recalls conflicting copies, and waits for each until the cache has
+//! acknowledged or its lease has expired. The set of sharers may be too large, since clean copies are evicted silently;
+//! it is never too small.
 //!
 //! After a crash it knows nothing. It waits until all leases are over, and begins with lines that are 0. Its grants
 //! have greater numbers than those before the crash, so late messages do no harm.
@@ -36,10 +36,10 @@ struct Line {
     granted: Replies<Grant>,
 }
 
-/// A line, and whose turn it is.
+/// A line, with the lock that serialises its requests.
 struct Entry {
     line: RefCell<Line>,
-    turn: Mutex<()>,
+    lock: Mutex<()>,
 }
 
 /// The last incarnation of each cache that the directory has heard of.
@@ -68,11 +68,11 @@ pub async fn boot(params: Rc<Params>) {
                 observe!(Recovered { line: id, value: 0, owner: node::this() });
             }
             let epoch = u64::from(node::incarnation()) << 32;
-            Rc::new(Entry { line: RefCell::new(Line { epoch, ..Line::default() }), turn: Mutex::new(()) })
+            Rc::new(Entry { line: RefCell::new(Line { epoch, ..Line::default() }), lock: Mutex::new(()) })
         });
-        let turn = Turn { params: params.clone(), id, entry: entry.clone(), incarnations: incarnations.clone() };
+        let handler = Handler { params: params.clone(), id, entry: entry.clone(), incarnations: incarnations.clone() };
         task::spawn(async move {
-            let reply = turn.serve(from.node, request).await;
+            let reply = handler.serve(from.node, request).await;
             if let Some(reply) = reply.filter(|_| !buggify!("cache.reply-dropped")) {
                 responder.send(&reply);
             }
@@ -82,23 +82,23 @@ pub async fn boot(params: Rc<Params>) {
 
 /// A request for a line.
 #[derive(Clone)]
-struct Turn {
+struct Handler {
     params: Rc<Params>,
     id: LineId,
     entry: Rc<Entry>,
     incarnations: Incarnations,
 }
 
-impl Turn {
+impl Handler {
     async fn serve(self, from: NodeId, request: Request) -> Option<Reply> {
-        let _turn = self.entry.turn.lock().await;
+        let _guard = self.entry.lock.lock().await;
         match request {
             Request::Get(_, id, writes) => self.get(from, id, writes).await.map(Reply::Granted),
             Request::Put(_, epoch, value) => {
                 let line = &mut *self.entry.line.borrow_mut();
                 sometimes!(
                     line.owner.is_none_or(|(_, of, _)| of != epoch),
-                    "cache: a line comes back after its recall"
+                    "cache: a write-back arrives after its recall"
                 );
                 // Else it was recalled in the meantime.
                 if line.owner.is_some_and(|(owner, of, _)| owner == from && of == epoch)
@@ -171,7 +171,7 @@ impl Turn {
             }
             return;
         }
-        // An owner that asks anew has nothing any more.
+        // An owner that requests the line again has lost its copy.
         let line = &mut *self.entry.line.borrow_mut();
         line.owner = None;
         observe!(Recovered { line: self.id, value: line.value, owner });
@@ -188,8 +188,8 @@ impl Turn {
         };
         let mut tasks = Tasks::default();
         for (sharer, until) in others {
-            let turn = self.clone();
-            tasks.spawn(async move { turn.recall(sharer, 0, until, false).await });
+            let handler = self.clone();
+            tasks.spawn(async move { handler.recall(sharer, 0, until, false).await });
         }
         if !planted!("cache.recalls-not-awaited") {
             tasks.join().await;

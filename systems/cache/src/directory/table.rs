@@ -1,7 +1,7 @@
-//! The protocol of a cache: what becomes of its copy of a line.
+//! The transition table of the cache controller.
 //!
-//! The names of the first four states are those of MESI. The others are transient: the cache waits for the directory,
-//! and hears of recalls in the meantime. Messages about earlier grants are left out before they come here.
+//! The first four states are the stable states of MESI. The others are transient: the cache waits for the directory,
+//! and may get recalls meanwhile. Messages about earlier grants are filtered out before they come here.
 
 use serde::{Deserialize, Serialize};
 
@@ -13,19 +13,19 @@ pub enum State {
     Invalid,
     /// It may be read. Others may have copies.
     Shared,
-    /// It may be read, and written without asking. The directory has the same value.
+    /// It is clean, and may be written without a request.
     Exclusive,
-    /// It may be read and written. The directory has an older value.
+    /// It is dirty, and may be read and written.
     Modified,
-    /// The cache has asked for a copy to read.
+    /// The cache has requested a copy to read (IS).
     AwaitsShared,
-    /// The cache has asked for a copy to write.
+    /// The cache has requested a copy to write (IM).
     AwaitsModified,
-    /// The cache has a copy to read, and has asked for writing.
+    /// The cache has a shared copy, and has requested an upgrade (SM).
     Upgrades,
-    /// The cache gives the changed value back.
+    /// The cache is writing the dirty value back (MI).
     WritesBack,
-    /// The directory has recalled the value while the cache was giving it back.
+    /// A recall has arrived during the write-back (II).
     GaveBack,
 }
 
@@ -36,7 +36,7 @@ pub enum Input {
     Read,
     /// The client writes.
     Write,
-    /// Another line needs the place.
+    /// The line is evicted for another one.
     Evict,
     /// The directory grants a copy to read.
     Shared,
@@ -44,13 +44,13 @@ pub enum Input {
     Exclusive,
     /// The directory grants the only copy, to a writer.
     Modified,
-    /// The directory recalls the right to write.
+    /// The directory downgrades the copy to shared.
     Downgrade,
-    /// The directory recalls the copy.
+    /// The directory invalidates the copy.
     Invalidate,
-    /// The directory has the value that was given back.
+    /// The directory acknowledges the write-back.
     Done,
-    /// The lease is over.
+    /// The lease expires.
     Expire,
 }
 
@@ -59,18 +59,18 @@ pub enum Input {
 pub enum Action {
     /// The client's operation is done with this copy.
     Hit,
-    /// The client waits.
+    /// The client's operation stalls.
     Wait,
-    /// Ask the directory for the line.
+    /// Request the line from the directory.
     Ask,
-    /// Give the value back to the directory.
-    PutBack,
-    /// Take the value of the grant.
+    /// Write the value back to the directory.
+    WriteBack,
+    /// Install the value of the grant.
     Take,
-    /// Answer the recall: the directory has the value.
-    Yield,
-    /// Answer the recall with the value.
-    YieldValue,
+    /// Acknowledge the recall: the copy is clean.
+    Ack,
+    /// Acknowledge the recall with the dirty value.
+    AckWithData,
     /// Nothing.
     Ignore,
 }
@@ -90,54 +90,55 @@ pub const INPUTS: [Input; 10] = {
 /// What the cache does, and the next state. None if this cannot happen:
 ///
 /// - A grant is the reply to a request, so it comes only to a copy that awaits one, and of a kind that was asked for.
-/// - Only lines in the first four states are evicted, and a lease is that of a copy which may be used.
-/// - Only a copy that may be written is downgraded. A cache that shares a line, or has given it back, takes that for an
+/// - Only lines in stable states are evicted, and only readable copies have a lease.
+/// - Only a writable copy is downgraded. A cache that shares a line, or has written it back, treats a downgrade as an
 ///   invalidation.
 pub fn step(state: State, input: Input) -> Option<(Action, State)> {
-    use Action::{Ask, Hit, Ignore, PutBack, Take, Wait, Yield, YieldValue};
+    use Action::{Ack, AckWithData, Ask, Hit, Ignore, Take, Wait, WriteBack};
     use Input::{Done, Downgrade, Evict, Expire, Invalidate, Read, Write};
     use State::{AwaitsModified, AwaitsShared, Exclusive, GaveBack, Invalid, Modified, Shared, Upgrades, WritesBack};
     Some(match (state, input) {
         (Invalid, Read) => (Ask, AwaitsShared),
         (Invalid, Write) => (Ask, AwaitsModified),
-        // A copy that was not changed is dropped without a word.
-        (Invalid, Downgrade | Invalidate) => (Yield, Invalid),
+        // Clean copies are evicted silently, so a recall may find none.
+        (Invalid, Downgrade | Invalidate) => (Ack, Invalid),
 
         (Shared, Read) => (Hit, Shared),
         (Shared, Write) => (Ask, Upgrades),
         (Shared, Evict | Expire) => (Ignore, Invalid),
-        (Shared, Invalidate) => (Yield, Invalid),
+        (Shared, Invalidate) => (Ack, Invalid),
 
         (Exclusive, Read) => (Hit, Exclusive),
         (Exclusive, Write) => (Hit, Modified),
         (Exclusive, Evict | Expire) => (Ignore, Invalid),
-        (Exclusive, Downgrade) => (Yield, Shared),
-        (Exclusive, Invalidate) => (Yield, Invalid),
+        (Exclusive, Downgrade) => (Ack, Shared),
+        (Exclusive, Invalidate) => (Ack, Invalid),
 
         (Modified, Read | Write) => (Hit, Modified),
-        // The value may not be used after the lease. The directory takes it all the same, if it has not given it up.
-        (Modified, Evict | Expire) => (PutBack, WritesBack),
-        (Modified, Downgrade) => (YieldValue, Shared),
-        (Modified, Invalidate) => (YieldValue, Invalid),
+        // The value may not be used after the lease. The directory still accepts it, unless it has given up on this
+        // owner.
+        (Modified, Evict | Expire) => (WriteBack, WritesBack),
+        (Modified, Downgrade) => (AckWithData, Shared),
+        (Modified, Invalidate) => (AckWithData, Invalid),
 
         (AwaitsShared | AwaitsModified, Read | Write) => (Wait, state),
         (AwaitsShared, Input::Shared) => (Take, Shared),
         (AwaitsShared, Input::Exclusive) => (Take, Exclusive),
         (AwaitsModified, Input::Modified) => (Take, Modified),
         // The recall has overtaken the grant that it is about.
-        (AwaitsShared | AwaitsModified, Downgrade | Invalidate) => (Yield, state),
+        (AwaitsShared | AwaitsModified, Downgrade | Invalidate) => (Ack, state),
 
         (Upgrades, Read) => (Hit, Upgrades),
         (Upgrades, Write) => (Wait, Upgrades),
         (Upgrades, Input::Modified) => (Take, Modified),
         // Another one writes first.
-        (Upgrades, Invalidate) => (Yield, AwaitsModified),
-        (Upgrades, Downgrade) => (Yield, Upgrades),
+        (Upgrades, Invalidate) => (Ack, AwaitsModified),
+        (Upgrades, Downgrade) => (Ack, Upgrades),
         (Upgrades, Expire) => (Ignore, AwaitsModified),
 
         (WritesBack | GaveBack, Read | Write) => (Wait, state),
-        (WritesBack, Downgrade | Invalidate) => (YieldValue, GaveBack),
-        (GaveBack, Invalidate) => (Yield, GaveBack),
+        (WritesBack, Downgrade | Invalidate) => (AckWithData, GaveBack),
+        (GaveBack, Invalidate) => (Ack, GaveBack),
         (WritesBack | GaveBack, Done) => (Ignore, Invalid),
 
         _ => return None,

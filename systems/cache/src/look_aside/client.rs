@@ -93,7 +93,7 @@ impl Client {
         self.database.query(line, deadline).await
     }
 
-    /// Waits until all cache servers have heard of the client's writes.
+    /// Waits until all cache servers have the invalidations of the client's writes.
     pub async fn settle(&self) {
         for server in (0..self.params.clusters).flat_map(|nth| super::cluster(nth).addrs(PORT)) {
             let position = async || match self.call(server, &Request::Position).await {

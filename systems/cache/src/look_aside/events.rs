@@ -16,7 +16,7 @@ event! {
         pub index: Index,
     }
 
-    /// A cache server answers with a value that it has.
+    /// A cache hit.
     "cache.hit" => pub struct Hit {
         /// The line.
         pub line: LineId,
@@ -26,11 +26,11 @@ event! {
         pub within_ns: u64,
     }
 
-    /// A cache server has no value.
+    /// A cache miss.
     "cache.missed" => pub struct Missed {
         /// The line.
         pub line: LineId,
-        /// Whether the client is to fill it, and not another one.
+        /// Whether the client gets the lease token.
         pub fills: bool,
     }
 
@@ -42,19 +42,19 @@ event! {
         pub is_copy: bool,
     }
 
-    /// A cache server refuses a value that may be old.
+    /// A cache server refuses a fill that may be stale.
     "cache.fill_refused" => pub struct FillRefused {
         /// The line.
         pub line: LineId,
     }
 
-    /// A cache server has dropped what was changed up to an entry.
+    /// A cache server has applied invalidations.
     "cache.invalidated" => pub struct Invalidated {
         /// The lines, and the last change of each.
         pub lines: Vec<(LineId, Index)>,
     }
 
-    /// All cache servers have dropped what was changed up to an entry.
+    /// All cache servers have applied the invalidations up to an entry.
     "cache.invalidated_everywhere" => pub struct InvalidatedEverywhere {
         /// The entry.
         pub index: Index,

@@ -1,4 +1,4 @@
-//! What a cache server has.
+//! The state of a cache server: values, lease tokens, and its position in the stream of invalidations.
 
 use std::time::Duration;
 
@@ -29,7 +29,7 @@ struct Line {
     value: Option<(u64, Instant)>,
     /// The token, and when it was given.
     token: Option<(Token, Instant)>,
-    /// The last change that the server has heard of.
+    /// The entry of the last invalidation.
     changed: Index,
 }
 
@@ -73,22 +73,22 @@ impl Lines {
         Some(Token(self.last_token))
     }
 
-    /// Takes a value if the token is good. So no change was invalidated since the client was told to read it.
+    /// Stores a value if the token is valid: then the line was not invalidated since the miss.
     pub fn fill(&mut self, id: LineId, token: Token, value: u64, copied: Option<Copied>, now: Instant) {
         let line = self.lines.entry(id).or_default();
         let given = line.token.filter(|(of, given)| *of == token && now < *given + self.limits.token);
         let given = given.map(|(_, given)| given).or_else(|| planted!("cache.stale-fill").then_some(now));
-        // The other server may not have heard of a change that this one has.
+        // The other server may lack an invalidation that this one has.
         let is_fresh = copied.is_none_or(|copied| copied.position >= line.changed) || planted!("cache.old-copy-taken");
         let Some(given) = given.filter(|_| is_fresh) else { return observe!(FillRefused { line: id }) };
         // The value was the latest after the token was given: the time counts from there.
         let until = given + copied.map_or(self.limits.ttl, |copied| copied.left);
         (line.value, line.token) = (Some((value, until)), None);
         observe!(Filled { line: id, is_copy: copied.is_some() });
-        self.make_place(id);
+        self.evict_if_full(id);
     }
 
-    fn make_place(&mut self, wanted: LineId) {
+    fn evict_if_full(&mut self, wanted: LineId) {
         let others = self.lines.iter_mut().filter(|(id, line)| **id != wanted && line.value.is_some());
         let mut others: Vec<&mut Line> = others.map(|(_, line)| line).collect();
         if others.len() >= self.limits.capacity {

@@ -11,7 +11,7 @@ use crate::LineId;
 /// The port of each cache server.
 pub const PORT: u16 = 4;
 
-/// The right to fill a line, once. The paper calls it a lease.
+/// A lease token: the right to fill a line, once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Token(pub u64);
 
@@ -43,7 +43,7 @@ pub enum Request {
     },
     /// Drops a line, which the client has just changed: [`Reply::Done`].
     Delete(LineId),
-    /// Asks how far the server has heard of changes: [`Reply::Position`].
+    /// Asks for the server's position in the stream of invalidations: [`Reply::Position`].
     Position,
     /// The lines that have changed after the entry `since` and up to `upto`, and the last change of each:
     /// [`Reply::Position`].

@@ -16,7 +16,7 @@ use super::lines::{Limits, Lines};
 use super::messages::{CacheServer, PORT, Reply, Request};
 use crate::Params;
 
-/// The leader asks a cache server for its position after this many looks that have found no change.
+/// The leader asks a cache server for its position after this many polls without a change.
 const IDLE: u32 = 20;
 
 /// Runs a cache server. It begins empty.
@@ -64,7 +64,7 @@ pub async fn boot_database(params: Rc<Params>) {
     service::run(params.options("database"), Database::default(), rsm::PORT, started).await;
 }
 
-/// Tells all cache servers what has changed, whenever this replica leads.
+/// Streams invalidations to all cache servers, whenever this replica leads.
 async fn invalidate(params: Rc<Params>, replica: Replica<Database>) {
     let servers: Vec<Addr> = (0..params.clusters).flat_map(|nth| super::cluster(nth).addrs(PORT)).collect();
     let stream_all = async || {
@@ -79,9 +79,9 @@ async fn invalidate(params: Rc<Params>, replica: Replica<Database>) {
     replica.while_leading(stream_all).await;
 }
 
-/// Tells a cache server what has changed since its position, again and again. A new leader, or a server that has
-/// restarted, begins with all lines. A server does not say that it has restarted. So the leader also asks when nothing
-/// has changed, and the answer has the server's position.
+/// Streams invalidations to a cache server, from its position on. A new leader, or a server that has restarted, begins
+/// with all lines. A server does not announce a restart, so the leader also sends empty batches, whose replies have the
+/// position.
 async fn stream(
     params: Rc<Params>,
     replica: Replica<Database>,

@@ -1,4 +1,4 @@
-//! The known bugs, the oracles that may report them, and the scenarios that find them.
+//! The planted bugs, the oracles that may report them, and the scenarios that find them.
 
 use sim::{Manifest, System};
 

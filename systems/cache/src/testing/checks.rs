@@ -1,4 +1,4 @@
-//! What must hold, judged from what the caches do.
+//! The checks, judged from what the caches do.
 
 use raft::Index;
 use sim::check::{Invariant, Violation};
@@ -13,7 +13,7 @@ use crate::write_back::events::{Changed, Renewed, Replayed, SessionBegun};
 use crate::write_back::locks::SessionId;
 use crate::{CLOCK_DRIFT, LineId};
 
-/// The latest moment at which a cache counts on a copy: its clock may be slow.
+/// The latest moment at which a copy may be valid: the cache's clock may be slow.
 fn end(moment: &Moment, left_ns: u64) -> u64 {
     moment.at_ns + (left_ns as f64 / (1.0 - CLOCK_DRIFT)) as u64
 }
@@ -63,7 +63,7 @@ impl Invariant for LatestValue {
     }
 }
 
-/// While a node writes a line, no other one counts on a copy.
+/// Single writer, multiple readers: while a node writes a line, no other one has a valid copy.
 #[derive(Default)]
 pub struct SingleWriter(Map<LineId, Map<NodeId, u64>>);
 
@@ -79,7 +79,7 @@ impl Invariant for SingleWriter {
         on.fold::<Renewed>(|this, moment, event| {
             let now = end(moment, event.left_ns);
             for until in this.0.values_mut().filter_map(|holders| holders.get_mut(&moment.node)) {
-                // What the client has given back is over by now.
+                // Copies that the client has released are not renewed.
                 if *until > moment.at_ns {
                     *until = now;
                 }
@@ -120,13 +120,12 @@ impl Invariant for ReplayedOnce {
     }
 }
 
-/// Look-aside: a cached value was the latest within its time to live, and is no older than the last change that its
-/// server has heard of.
+/// Look-aside: a cached value was the latest within its time to live, and its server has not invalidated it.
 #[derive(Default)]
 pub struct BoundedStaleness {
     /// The changes of each line in order: the entry, the value, and when it was replaced.
     changes: Map<LineId, Vec<Change>>,
-    /// The last change of each line that a server has heard of.
+    /// The last invalidation of each line at each server.
     heard: Map<(NodeId, LineId), Index>,
 }
 
@@ -176,7 +175,7 @@ impl Invariant for BoundedStaleness {
             ensure!(
                 change.index >= heard,
                 about = "invalidated",
-                "answers {value} of entry {}, and has heard of entry {heard}",
+                "answers {value} of entry {}, after the invalidation of entry {heard}",
                 change.index
             );
             Ok(())
@@ -226,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_writes_what_another_one_counts_on() {
+    fn nobody_writes_while_another_copy_is_valid() {
         // Every 10 ms: server 0 takes a copy for 15 ms, then this happens, and server 1 writes 10 ms later.
         let violations = |then: (usize, Box<dyn Fn() + Send>)| {
             violations_of::<SingleWriter>(vec![holds(0, 15), then, at(1, || observe!(Changed { line: 1, value: 10 }))])

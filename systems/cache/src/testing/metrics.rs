@@ -1,7 +1,7 @@
-//! When a write is visible everywhere it must be.
+//! The consistency latency of a write.
 //!
-//! With a directory, and with write-back caches, that is when it is done: the copies of others were recalled before.
-//! Look-aside caches hear of it later: a write is visible when the last one has dropped what it had.
+//! With a directory, and with write-back caches, it ends with the write: other copies were invalidated before. With
+//! look-aside caches it ends when the last cache server has the invalidation.
 
 use raft::Index;
 use sim::collections::Map;

@@ -1,4 +1,4 @@
-//! What tests the protocol: the system as `sim` sees it, with its parameters, workloads, checks, metrics and planted bugs.
+//! What tests the protocol: the `sim::System`, with its parameters, workloads, checks, metrics and planted bugs.
 
 mod bugs;
 pub mod checks;
@@ -7,5 +7,5 @@ mod params;
 mod system;
 pub mod workload;
 
-pub use params::{Params, Protocol};
+pub use params::Params;
 pub use system::system;

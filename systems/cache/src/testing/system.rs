@@ -7,7 +7,6 @@ use sim::{Cluster, DynSystem, Manifest, Phase, System};
 
 use super::checks::{BoundedStaleness, LatestValue, ReplayedOnce, SingleWriter};
 use super::metrics::Coherent;
-use super::params::{Params, Protocol};
 use super::workload::CacheOp;
 use super::{bugs, workload};
 use crate::directory::DIRECTORY;
@@ -17,7 +16,7 @@ use crate::look_aside::events::{Hit, Missed};
 use crate::look_aside::{CACHE, DATABASE, GUTTER, cluster_name};
 use crate::write_back::events::Changed;
 use crate::write_back::{LOCKS, STORAGE};
-use crate::{directory, look_aside, write_back};
+use crate::{Params, Protocol, directory, look_aside, write_back};
 
 /// Coherent caches.
 pub fn system() -> Box<dyn DynSystem> {

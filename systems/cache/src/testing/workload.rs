@@ -8,9 +8,8 @@ use sim::models::{StoreOp, StoreRet};
 use sim::{Client, rand, time};
 
 use super::metrics;
-use super::params::{Params, Protocol};
-use crate::LineId;
 use crate::client::Cache;
+use crate::{LineId, Params, Protocol};
 
 /// An operation of a client. Where reads and writes are linearizable, they are in the history as [`StoreOp`]s.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
@@ -84,7 +83,7 @@ async fn perform(cx: &Client<Params>, cache: &Cache, op: CacheOp, within: Durati
 kit::args! {
     /// Arguments of `each`.
     pub struct Each {
-        /// An attempt is given up after this many milliseconds.
+        /// An attempt times out after this many milliseconds.
         deadline_ms: u64 = 2_000,
     }
 }

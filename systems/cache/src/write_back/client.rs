@@ -35,11 +35,11 @@ struct Copy {
     is_dirty: bool,
 }
 
-/// A line, and whose turn it is: an operation, or a task that gives the line back.
+/// A line, with the lock that serialises operations and revocations.
 #[derive(Default)]
 struct Line {
     copy: Cell<Option<Copy>>,
-    turn: Mutex<()>,
+    lock: Mutex<()>,
 }
 
 /// See the module.
@@ -47,7 +47,7 @@ pub struct Cache {
     params: Rc<Params>,
     sessions: Rc<Sessions>,
     lines: RefCell<Map<LineId, Rc<Line>>>,
-    /// Whether the log is being made shorter.
+    /// Whether the log is being trimmed.
     trims: Cell<bool>,
 }
 
@@ -55,7 +55,7 @@ sim::node_local! {
     static CACHE: OnceCell<Rc<Cache>> = OnceCell::new();
 }
 
-/// Who has a line that the client wants.
+/// The holders of conflicting locks.
 type Others = Vec<(NodeId, SessionId, Epoch)>;
 
 impl Cache {
@@ -95,10 +95,10 @@ impl Cache {
         while time::now() < deadline {
             let Some(session) = self.sessions.begin(deadline).await else { continue };
             let others = {
-                let _turn = line.turn.lock().await;
+                let _guard = line.lock.lock().await;
                 match self.hold(id, &line, session, mode, deadline).await {
                     Ok(copy) => {
-                        self.make_place(id);
+                        self.evict_if_full(id);
                         return match new {
                             Some(value) => self.change(id, &line, copy, value, deadline).await,
                             None => Ok(copy.value),
@@ -123,8 +123,7 @@ impl Cache {
         line.copy.get().filter(|copy| copy.session == session.id)
     }
 
-    /// The copy, with the right to use it in this way. Otherwise the others who have the line, as far as the client
-    /// knows.
+    /// The copy, locked in this mode. Otherwise the holders of conflicting locks, as far as the client knows.
     async fn hold(
         &self,
         id: LineId,
@@ -157,7 +156,7 @@ impl Cache {
         self.copy(line).ok_or_else(Others::new)
     }
 
-    /// Says how long the client counts on a copy.
+    /// Reports how long a copy is valid.
     fn report(&self, id: LineId, line: &Line) {
         let until = self.copy(line).and_then(|_| self.sessions.current()).map_or(time::now(), |session| session.until);
         observe!(Holds { line: id, left_ns: (until - time::now()).as_nanos() as u64 });
@@ -178,7 +177,7 @@ impl Cache {
         let reply = self.sessions.storage.command(storage::Command::Append(copy.session, record), deadline).await;
         let Ok(storage::Reply::Logged(number, records)) = reply else {
             sometimes!(reply == Ok(storage::Reply::Closed), "cache: a client writes to a log that is closed");
-            // Nobody can say whether the change is there: whoever replays the log will.
+            // The outcome is unknown until the log is replayed.
             if !planted!("cache.unknown-append-ignored") {
                 self.sessions.abandon(copy.session);
             }
@@ -195,22 +194,22 @@ impl Cache {
         Ok(value)
     }
 
-    /// Writes all changes up to a record to the lines, and removes them from the log.
+    /// Writes back all dirty lines, and trims the log up to a record.
     async fn trim(self: Rc<Self>, session: SessionId, upto: u64) {
         let lines: Vec<(LineId, Rc<Line>)> = self.lines.borrow().iter().map(|(id, line)| (*id, line.clone())).collect();
         let mut is_done = true;
         for (id, line) in lines {
-            let _turn = line.turn.lock().await;
+            let _guard = line.lock.lock().await;
             is_done &= planted!("cache.trimmed-before-flushed") || self.flush(id, &line).await.is_some();
         }
         if is_done && self.sessions.current().is_some_and(|current| current.id == session) {
-            let within = time::now() + self.params.held();
+            let within = time::now() + self.params.client_lease();
             let _ = self.sessions.storage.command(storage::Command::Trim(session, upto), within).await;
         }
         self.trims.set(false);
     }
 
-    /// Writes a changed copy to the storage. None if the session is over before that is certain.
+    /// Writes back a dirty copy. None if the session ends before that is certain.
     async fn flush(&self, id: LineId, line: &Line) -> Option<()> {
         let Some(copy) = self.copy(line).filter(|copy| copy.is_dirty) else { return Some(()) };
         let record = Record { line: id, version: copy.version, value: copy.value };
@@ -224,19 +223,19 @@ impl Cache {
         Some(())
     }
 
-    /// Gives another line back if there are too many.
-    fn make_place(self: &Rc<Self>, wanted: LineId) {
+    /// Evicts another line if the cache is full.
+    fn evict_if_full(self: &Rc<Self>, wanted: LineId) {
         let lines = self.lines.borrow();
         let others = lines.iter().filter(|(id, _)| **id != wanted);
         let held: Vec<(LineId, Copy)> = others.filter_map(|(id, line)| Some((*id, self.copy(line)?))).collect();
         if held.len() >= self.params.capacity {
             let (id, copy) = held[rand::below(held.len() as u64) as usize];
             let revoke = Revoke { session: copy.session, line: id, epoch: copy.epoch, may_share: false };
-            task::spawn(self.clone().give_back(revoke));
+            task::spawn(self.clone().release(revoke));
         }
     }
 
-    /// Asks others for a line, and waits for a while.
+    /// Revokes the locks of others, and waits for a while.
     async fn revoke(&self, line: LineId, mode: Mode, others: Others) {
         let mut tasks = kit::tasks::Tasks::default();
         for (node, session, epoch) in others {
@@ -248,14 +247,14 @@ impl Cache {
         tasks.join().await;
     }
 
-    /// Answers the requests of others.
+    /// Answers revocations.
     async fn answer(self: Rc<Self>) {
         let mut server = Server::<Holder>::bind(PORT).expect("the port is free");
         loop {
             let Incoming { request, responder, .. } = server.recv().await;
             let cache = self.clone();
             task::spawn(async move {
-                cache.give_back(request).await;
+                cache.release(request).await;
                 if !buggify!("cache.revocation-unanswered") {
                     responder.send(&());
                 }
@@ -263,10 +262,10 @@ impl Cache {
         }
     }
 
-    /// Gives back a line that was granted with that number.
-    async fn give_back(self: Rc<Self>, Revoke { session, line: id, epoch, may_share }: Revoke) {
+    /// Writes a line back if it is dirty, and releases or downgrades the lock that was granted with that number.
+    async fn release(self: Rc<Self>, Revoke { session, line: id, epoch, may_share }: Revoke) {
         let line = self.line(id);
-        let _turn = line.turn.lock().await;
+        let _guard = line.lock.lock().await;
         let Some(current) = self.sessions.current().filter(|current| current.id == session) else { return };
         let copy = self.copy(&line);
         if copy.is_some_and(|copy| copy.epoch > epoch) {

@@ -22,25 +22,25 @@ event! {
         pub value: u64,
     }
 
-    /// A client begins a session, and counts on no copies of earlier ones.
+    /// A client begins a session, and drops the copies of earlier ones.
     "cache.session_begun" => pub struct SessionBegun {
         /// The session.
         pub session: SessionId,
     }
 
-    /// A client has renewed its lease, and counts on all its copies for so long by its clock.
+    /// A client has renewed its lease: all its copies are valid for so long by its clock.
     "cache.renewed" => pub struct Renewed {
         /// How long, in nanoseconds.
         pub left_ns: u64,
     }
 
-    /// A client has written a changed line to the storage.
+    /// A client has written back a dirty line.
     "cache.flushed" => pub struct Flushed {
         /// The line.
         pub line: LineId,
     }
 
-    /// A client asks another one for a line.
+    /// A client revokes the lock of another one.
     "cache.revoked" => pub struct Revoked {
         /// The line.
         pub line: LineId,

@@ -1,7 +1,7 @@
 //! The lock service: which sessions may use which lines. A replicated state machine.
 //!
-//! It is not [`lock`], whose locks have one holder each and are free when a lease is over. Here readers share a
-//! lock, and the locks of a crashed client must stay held until its log is replayed.
+//! It differs from the system `lock`, whose locks are exclusive and end with their leases. Here readers share a lock,
+//! and the locks of a crashed client must stay held until its log is replayed.
 //!
 //! A client has a *session*, whose lease it renews. Its locks have no leases of their own: they end with the session,
 //! but not at once. A session that is over keeps its locks until another client has replayed its log, since the log may
@@ -28,7 +28,7 @@ pub enum Mode {
     Exclusive,
 }
 
-/// What changes the state. Each command may be executed again, at any time.
+/// What changes the state. Each command is idempotent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
     /// Begins a session of that node: [`Reply::Begun`].
@@ -37,7 +37,7 @@ pub enum Command {
     Renew(SessionId),
     /// Locks a line: [`Reply::Granted`] or [`Reply::Held`].
     Acquire(SessionId, LineId, Mode),
-    /// Gives back the lock that was granted with this number, or only the right to write: [`Reply::Done`].
+    /// Releases or downgrades the lock that was granted with this number: [`Reply::Done`].
     Release {
         /// The session that has it.
         session: SessionId,
@@ -45,7 +45,7 @@ pub enum Command {
         line: LineId,
         /// The number of the grant.
         epoch: Epoch,
-        /// Whether the session can read on.
+        /// Whether this is a downgrade to a shared lock.
         keeps_shared: bool,
     },
     /// The log of a session that is over was replayed: its locks are free. [`Reply::Done`].
@@ -121,7 +121,7 @@ impl Locks {
         Reply::Renewed(failed)
     }
 
-    /// The others who have a line, if they are in the way of a session that wants it.
+    /// The other sessions whose locks on a line conflict with the wanted mode.
     fn others(&self, id: SessionId, line: LineId, wanted: Mode) -> Vec<(NodeId, SessionId, Epoch)> {
         let holders = self.lines.get(&line).into_iter().flatten();
         let others = holders.filter(|(other, (mode, _))| **other != id && wanted.max(*mode) == Mode::Exclusive);
@@ -192,7 +192,7 @@ impl StateMachine for Locks {
 
     fn query(&self, (): &()) {}
 
-    /// Clients ask again and again for a line that another one has.
+    /// Clients poll for a lock that another one holds. That needs no log entry.
     fn refuses(&self, command: &Command) -> Option<Reply> {
         let Command::Acquire(session, line, wanted) = command else { return None };
         let others = self.others(*session, *line, *wanted);

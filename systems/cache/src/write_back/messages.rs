@@ -14,11 +14,11 @@ pub struct Holder;
 
 impl Service for Holder {
     type Request = Revoke;
-    /// The client has given back what it had.
+    /// The client has released or downgraded the lock.
     type Reply = ();
 }
 
-/// Another client wants the line.
+/// Revokes a lock that another client wants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Revoke {
     /// The session that has the lock.
@@ -27,6 +27,6 @@ pub struct Revoke {
     pub line: LineId,
     /// The number of the grant.
     pub epoch: Epoch,
-    /// Whether the other client only reads.
+    /// Whether a downgrade is enough: the other client only reads.
     pub may_share: bool,
 }

@@ -1,8 +1,8 @@
 //! Write-back caches over shared storage, after Frangipani.
 //!
-//! Clients keep copies of lines under locks: many may read a line, or one may write it. A client writes a change to its
-//! own log in the storage, then changes its copy, and the operation is done. The line itself is written when another
-//! client asks for it, when it needs the place, or when the log is long.
+//! Clients cache lines under multiple-reader, single-writer locks. A write goes to the client's own write-ahead log in
+//! the storage, and then to its copy, which is dirty from then on. The line itself is written back when its lock is
+//! revoked, when it is evicted, or when the log is long.
 //!
 //! | part | what |
 //! |---|---|
@@ -11,26 +11,26 @@
 //! | [`client`] | a client, with its copies |
 //! | [`session`] | its session: the lease, and the logs of sessions that are over |
 //!
-//! When a lease is over, the lock service asks another client to replay the log. That client closes the log, writes its
-//! records to the lines, and frees the locks. It may crash on the way: then the next client does it again, with the
-//! same result, since each line only takes later versions.
+//! When a lease expires, the lock service asks another client to recover the session. That client fences the log by
+//! closing it, replays its records, and releases the locks. If it crashes on the way, the next client starts over:
+//! replay is idempotent, since each line accepts only later versions.
 //!
-//! A client counts on its lease from the moment at which it asked, by its own clock. Reads rely on that, and on clocks
-//! within [`CLOCK_DRIFT`](super::CLOCK_DRIFT). Writes do not: a log that is closed takes nothing.
+//! A client measures its lease from the moment of its request, by its own clock. Reads rely on that, and on clocks
+//! within [`CLOCK_DRIFT`](super::CLOCK_DRIFT). Writes do not: a closed log accepts nothing.
 //!
 //! # Promises
 //!
 //! | promise | check | scenario |
 //! |---|---|---|
 //! | Reads and writes are linearizable, whoever crashes: no acknowledged write is lost | [`Linearizable`](sim::check::Linearizable) | `write-back-crashes` |
-//! | While a client writes, nobody else counts on a copy | [`SingleWriter`](super::testing::checks::SingleWriter) | `write-back-leases` |
-//! | A log is replayed once | [`ReplayedOnce`](super::testing::checks::ReplayedOnce) | `write-back-crashes` |
-//! | Lines of a client that has crashed can be used again | [`each`](super::testing::workload::each), the final workload | `write-back-crashes` |
+//! | Single writer, multiple readers: while a client writes, no other copy is valid | [`SingleWriter`](crate::testing::checks::SingleWriter) | `write-back-leases` |
+//! | A log is replayed once | [`ReplayedOnce`](crate::testing::checks::ReplayedOnce) | `write-back-crashes` |
+//! | Lines of a client that has crashed can be used again | [`each`](crate::testing::workload::each), the final workload | `write-back-crashes` |
 //!
 //! # Sources
 //!
-//! Thekkath, Mann, Lee, "Frangipani: A Scalable Distributed File System", SOSP 1997, sections 4 to 6. There a lock
-//! server asks for locks back, and here the client that wants one does.
+//! Thekkath, Mann, Lee, "Frangipani: A Scalable Distributed File System", SOSP 1997, sections 4 to 6. There the lock
+//! server revokes locks; here the client that wants one does.
 
 pub mod client;
 pub mod events;

@@ -15,7 +15,7 @@ use super::storage::{Record, Storage};
 use super::{LOCKS, STORAGE, locks, storage};
 use crate::Params;
 
-/// A session that the client counts on.
+/// A session with a lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Session {
     /// Its number.
@@ -50,16 +50,16 @@ impl Sessions {
             begins: Mutex::new(()),
             replays: RefCell::default(),
         });
-        task::spawn(sessions.clone().keep());
+        task::spawn(sessions.clone().keep_alive());
         sessions
     }
 
-    /// The session, if the client can count on it now.
+    /// The session, if its lease is valid now.
     pub fn current(&self) -> Option<Session> {
         self.current.get().filter(|session| time::now() < session.until)
     }
 
-    /// Gives a session up, with all it has: others may have seen its end, or may not know what its log has.
+    /// Abandons a session with all its copies: it may have expired, or the content of its log is unknown.
     pub fn abandon(&self, id: SessionId) {
         if self.current.get().is_some_and(|session| session.id == id) {
             self.current.set(None);
@@ -68,7 +68,7 @@ impl Sessions {
 
     /// The session, or a new one; none if it does not begin before the deadline.
     pub async fn begin(self: &Rc<Self>, deadline: Instant) -> Option<Session> {
-        let _turn = self.begins.lock().await;
+        let _guard = self.begins.lock().await;
         if let Some(session) = self.current() {
             return Some(session);
         }
@@ -86,12 +86,12 @@ impl Sessions {
         self.current()
     }
 
-    async fn keep(self: Rc<Self>) {
+    async fn keep_alive(self: Rc<Self>) {
         loop {
-            time::sleep(self.params.held() / 4).await;
+            time::sleep(self.params.client_lease() / 4).await;
             let Some(Session { id, until }) = self.current() else { continue };
             let renewed = self.renew(id, until).await;
-            // A session that was over in the meantime stays so: operations have gone by that.
+            // A session that expired in the meantime stays so: operations have relied on that.
             match renewed.filter(|_| self.current().is_some_and(|current| current.id == id)) {
                 Some(until) => self.current.set(Some(Session { id, until })),
                 None => self.abandon(id),
@@ -110,7 +110,7 @@ impl Sessions {
             }
         }
         let from = if planted!("cache.session-from-reply") { time::now() } else { asked };
-        let until = from + self.params.held();
+        let until = from + self.params.client_lease();
         observe!(Renewed { left_ns: until.saturating_duration_since(time::now()).as_nanos() as u64 });
         Some(until)
     }

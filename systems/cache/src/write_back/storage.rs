@@ -1,7 +1,8 @@
 //! The shared storage: the lines, and a write-ahead log for each session. A replicated state machine.
 //!
-//! No clock protects what is here. A log is closed before it is replayed, and takes no records from then on. A line
-//! only takes versions that are greater than its own, and a version begins with the number of the lock.
+//! Safety here rests on fencing, not on clocks. A log is closed before it is replayed, and accepts no records from then
+//! on. A line accepts only versions that are greater than its own, and a version begins with the number of the lock's
+//! grant.
 
 use rsm::{At, StateMachine};
 use serde::{Deserialize, Serialize};
@@ -26,7 +27,7 @@ pub struct Record {
     pub value: u64,
 }
 
-/// What changes the state. Each command may be executed again, at any time.
+/// What changes the state. Each command is idempotent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
     /// Begins the log of a session: [`Reply::Done`]. Sessions that are older than another one with a log come too late.
