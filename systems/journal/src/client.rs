@@ -1,4 +1,5 @@
-//! The client library: sends one record at a time until it is acknowledged, and never takes a silence for a no.
+//! The client library: sends one record at a time until it is acknowledged. A timeout is an unknown outcome, never a
+//! failure.
 
 use std::ops::ControlFlow;
 use std::time::Duration;
@@ -13,7 +14,7 @@ use crate::state::{Lost, Record};
 
 /// How long a client waits for one answer.
 const ATTEMPT: Duration = Duration::from_millis(250);
-/// How long it rests before it tries again.
+/// The pause before a retry.
 const PAUSE: Pause = Pause::Fixed(Duration::from_millis(20));
 
 /// A client of the journal.

@@ -1,4 +1,4 @@
-//! What the journal and its clients say about themselves.
+//! The events of the journal and its clients.
 //!
 //! The oracles take from the clients *what* was sent, answered and read, and from the journal only *where* on the disk
 //! to look for it.
@@ -113,31 +113,31 @@ event! {
         pub len: u64,
     }
 
-    /// The journal begins to read what is on its disk.
+    /// The journal begins a recovery.
     "journal.recovering" => pub struct Recovering {
         /// The number of the attempt since the log was last open, from 1.
         pub attempt: u32,
     }
 
-    /// It has read it.
+    /// The recovery has succeeded.
     "journal.recovered" => pub struct Recovered {
         /// The first record that is in the log.
         pub first: u64,
         /// The last record.
         pub last: u64,
-        /// Which record the snapshot is of that it began with; 0 is none.
+        /// The last record of the snapshot that it loaded; 0 is none.
         pub snapshot: u64,
-        /// What there is.
+        /// The recovered contents.
         pub contents: Contents,
     }
 
-    /// It could not: it will try again.
+    /// The recovery has failed, and will be retried.
     "journal.unavailable" => pub struct Unavailable {
         /// Whether because the disk is full.
         pub full: bool,
     }
 
-    /// It found out that records are lost.
+    /// The recovery found that records are lost.
     "journal.lost" => pub struct LostRecords {
         /// The first.
         pub first: u64,
@@ -147,13 +147,13 @@ event! {
         pub ambiguous: bool,
     }
 
-    /// The server found records that were being written when it crashed, and truncated them.
+    /// The recovery found a torn tail, and truncated it.
     "journal.torn" => pub struct Torn {
         /// The first.
         pub from: u64,
     }
 
-    /// It began a snapshot.
+    /// The journal began a snapshot.
     "journal.snapshotting" => pub struct Snapshotting {
         /// After which record.
         pub index: u64,
@@ -171,13 +171,13 @@ event! {
         pub full: bool,
     }
 
-    /// It passed over a snapshot that is not good.
+    /// The recovery skipped a corrupt snapshot.
     "journal.snapshot_skipped" => pub struct SnapshotSkipped {
         /// After which record it was made.
         pub index: u64,
     }
 
-    /// The log was cut at its beginning.
+    /// A prefix of the log was truncated.
     "journal.compacted" => pub struct Compacted {
         /// The first record that may still be in it.
         pub first: u64,

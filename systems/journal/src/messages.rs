@@ -8,16 +8,16 @@ use crate::state::{Lost, Record};
 /// Where the journal listens.
 pub const PORT: u16 = 1;
 
-/// What the journal is asked.
+/// A request to the journal.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Call {
-    /// Keep a record.
+    /// Append a record.
     Append(Record),
     /// Return everything.
     Read,
 }
 
-/// What it answers.
+/// The journal's reply.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Answer {
     /// The record is durable and has this number.

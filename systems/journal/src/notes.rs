@@ -10,7 +10,7 @@ use crate::state::Record;
 
 /// A copy of a request to append has arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Received {
+pub(crate) struct Received {
     pub request: RequestId,
     /// The length of the record on disk.
     pub len: usize,
@@ -18,22 +18,22 @@ pub struct Received {
 }
 
 impl Received {
-    pub fn now(record: &Record) -> Received {
+    pub(crate) fn now(record: &Record) -> Received {
         Received { request: record.request, len: record.encode().len(), at: time::now() }
     }
 }
 
 /// The server is done with a copy.
-pub struct Replied {
+pub(crate) struct Replied {
     pub copy: Received,
     pub answer: Option<Answer>,
 }
 
 /// The server answers a read; `None` is a refusal.
-pub struct Served(pub Option<Contents>);
+pub(crate) struct Served(pub Option<Contents>);
 
 impl Served {
-    pub fn of(answer: &Answer) -> Served {
+    pub(crate) fn of(answer: &Answer) -> Served {
         match answer {
             Answer::Contents(records, lost) => Served(Some(Contents::of(records, lost))),
             _ => Served(None),
@@ -42,7 +42,7 @@ impl Served {
 }
 
 /// The log, a recovery or a snapshot has failed.
-pub struct Failed(pub StorageError);
+pub(crate) struct Failed(pub StorageError);
 
-/// The server waits so long before the next recovery.
-pub struct Resting(pub Duration);
+/// The server backs off for so long before the next recovery.
+pub(crate) struct BackingOff(pub Duration);

@@ -1,4 +1,4 @@
-//! From what is on the disk to what the journal holds: the newest good snapshot, and the log behind it.
+//! Crash recovery: load the newest intact snapshot, and replay the log after it.
 
 use std::cell::{Cell, RefCell};
 
@@ -34,16 +34,16 @@ pub struct Open {
     pub busy: Cell<bool>,
 }
 
-/// Reads the disk.
+/// Recovers the journal from the disk.
 pub async fn open(params: &Params) -> Result<Open, StorageError> {
     let Params { segment, max_record, marking, .. } = *params;
     let options = Options { dir: LOG.to_owned(), segment, max_record, marking };
     let Opened { store, snapshot, skipped, recovery } = Checkpointed::open(SNAPSHOTS, options).await?;
-    say_skipped(&skipped);
+    report_skipped(&skipped);
     let (mut state, kept) = load(snapshot).await?;
     let wal = store.wal();
     replay(wal, &recovery, &mut state).await?;
-    fill(wal, &mut state).await?;
+    pad(wal, &mut state).await?;
     store.discard(&skipped).await;
     observe!(Recovered { first: wal.first(), last: state.last(), snapshot: kept, contents: Contents::from(&state) });
     Ok(Open {
@@ -56,7 +56,7 @@ pub async fn open(params: &Params) -> Result<Open, StorageError> {
     })
 }
 
-fn say_skipped(skipped: &[Skipped]) {
+fn report_skipped(skipped: &[Skipped]) {
     for skipped in skipped {
         tracing::warn!(path = skipped.path, why = %skipped.why, "a snapshot is not good");
         observe!(SnapshotSkipped { index: skipped.index });
@@ -80,7 +80,7 @@ async fn load(snapshot: Option<Snapshot>) -> Result<(State, u64), StorageError> 
     Ok((decoded.unwrap_or_default(), snapshot.index()))
 }
 
-/// Adds what the log has behind the state.
+/// Replays the log after the state's last record.
 async fn replay(wal: &Wal, recovery: &Recovery, state: &mut State) -> Result<(), StorageError> {
     for finding in &recovery.findings {
         tracing::warn!(?finding, "the log is not as it was left");
@@ -123,11 +123,10 @@ fn lose(state: &mut State, first: u64, last: u64, ambiguous: bool) {
     }
 }
 
-/// A log that ends before the snapshot would give out numbers again that the snapshot knows, and what came under them
-/// would be taken for known the next time. Empty records bring it up to there. Damage does not shorten a log, so that
-/// this only is if the disk said that something was durable which was not, or somebody has put an older log in its
-/// place.
-async fn fill(wal: &Wal, state: &mut State) -> Result<(), StorageError> {
+/// Pads a log that ends before the snapshot with empty records. Otherwise it would reuse numbers that the snapshot
+/// covers, and the next recovery would skip those records. Corruption does not shorten a log, so this happens only
+/// after a lying sync, or if somebody has restored an older log.
+async fn pad(wal: &Wal, state: &mut State) -> Result<(), StorageError> {
     if wal.last() >= state.last() {
         return Ok(());
     }

@@ -1,8 +1,8 @@
 //! The journal's node.
 //!
-//! Appends go into the log's buffer as they come; each waits until the log says that it is durable, many on one sync.
-//! When a write or a sync fails, nobody knows what of the log is on disk: everything in memory is given up, and the log
-//! is opened anew as after a restart.
+//! Appends go into the log's buffer as they come, and each waits until it is durable; many share one sync (group
+//! commit). After a failed write or sync the state of the disk is unknown: the server discards all that is in memory,
+//! and recovers as after a restart.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -20,13 +20,13 @@ use crate::events::{
     Acked, Appended, Compacted, Poisoned, Recovering, SnapshotFailed, Snapshotted, Snapshotting, Unavailable,
 };
 use crate::messages::{Answer, Call, PORT, Service};
-use crate::notes::{Failed, Received, Replied, Resting, Served};
+use crate::notes::{BackingOff, Failed, Received, Replied, Served};
 use crate::recovery::Open;
 use crate::state::{Record, id_of};
 use crate::{Params, recovery};
 
-/// How long it rests after a failure before it opens the log anew: at first, and at most.
-const REST: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(320));
+/// The first and the longest backoff between a failure and the next recovery.
+const BACKOFF: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(320));
 /// How many bytes of a snapshot are written at a time.
 const PIECE: usize = 4096;
 
@@ -62,16 +62,16 @@ pub async fn boot(params: Rc<Params>) {
     }
 }
 
-/// Rests between a failure and the next recovery.
-async fn pause(rest: Duration) {
-    note(Resting(rest));
-    time::sleep(rest).await;
+/// Backs off between a failure and the next recovery.
+async fn pause(backoff: Duration) {
+    note(BackingOff(backoff));
+    time::sleep(backoff).await;
 }
 
 impl Server {
     /// Opens the journal, and again whenever it has failed.
     async fn keep_open(self: Rc<Self>) {
-        let (mut rest, mut attempt) = (REST.0, 0);
+        let (mut backoff, mut attempt) = (BACKOFF.0, 0);
         loop {
             attempt += 1;
             observe!(Recovering { attempt });
@@ -81,8 +81,8 @@ impl Server {
                     *self.open.borrow_mut() = Some(open);
                     self.failed.notified().await;
                     self.stop_compaction().await;
-                    if recovered.elapsed() > REST.1 {
-                        (rest, attempt) = (REST.0, 0);
+                    if recovered.elapsed() > BACKOFF.1 {
+                        (backoff, attempt) = (BACKOFF.0, 0);
                     }
                 }
                 Err(error) => {
@@ -91,8 +91,8 @@ impl Server {
                     observe!(Unavailable { full: error.is_full() });
                 }
             }
-            pause(rest).await;
-            rest = (rest * 2).min(REST.1);
+            pause(backoff).await;
+            backoff = (backoff * 2).min(BACKOFF.1);
         }
     }
 
@@ -100,7 +100,7 @@ impl Server {
         self.open.borrow().as_ref().is_some_and(|present| Rc::ptr_eq(present, open))
     }
 
-    /// The log of `open` has failed. Everybody who waits for it finds out; the first one says so.
+    /// The log of `open` has failed. Every waiting append finds out; the first one reports it.
     fn give_up(&self, open: &Rc<Open>, error: &StorageError) {
         if self.is_present(open) {
             tracing::warn!(%error, "the log failed");
@@ -124,7 +124,7 @@ impl Server {
     async fn append(self: Rc<Self>, record: Record, responder: Responder<Service>) {
         let copy = Received::now(&record);
         note(copy);
-        let answer = self.keep(record).await;
+        let answer = self.append_durably(record).await;
         note(Replied { copy, answer: answer.clone() });
         if let Some(answer) = answer {
             responder.send(&answer);
@@ -132,12 +132,12 @@ impl Server {
     }
 
     /// Appends a record and waits until it is durable. `None` if nobody waits for the answer any more.
-    async fn keep(self: &Rc<Self>, record: Record) -> Option<Answer> {
+    async fn append_durably(self: &Rc<Self>, record: Record) -> Option<Answer> {
         let Some(open) = self.open.borrow().clone() else { return Some(Answer::Refused) };
         let bytes = record.encode();
         let id = id_of(&bytes);
         let seen = open.sessions.borrow().seen(record.request).copied();
-        sometimes!(seen == Seen::Stale, "journal: a copy arrives after the next record of its session");
+        sometimes!(seen == Seen::Stale, "journal: a duplicate arrives after the next record of its session");
         let index = match seen {
             Seen::Stale => return None,
             Seen::Answered(index) => {
@@ -188,7 +188,7 @@ impl Server {
         }
     }
 
-    /// A snapshot that is being written must not meet the one that the next open journal writes.
+    /// A snapshot that is being written must not overlap with one after the next recovery.
     async fn stop_compaction(&self) {
         let compaction = self.compaction.take();
         if let Some(compaction) = compaction {
@@ -198,7 +198,7 @@ impl Server {
         }
     }
 
-    /// Writes a snapshot, then cuts the log.
+    /// Writes a snapshot, then truncates the log.
     async fn compact(self: Rc<Self>, open: Rc<Open>) {
         let (index, bytes) = {
             let state = open.state.borrow();
@@ -222,7 +222,7 @@ impl Server {
             Err(error) => {
                 tracing::warn!(%error, "no snapshot");
                 if !planted!("journal.draft-stays") {
-                    // The draft would keep a full disk full.
+                    // The temporary file would keep a full disk full.
                     open.store.snapshots().remove_temp_files().await;
                 }
                 note(Failed(error.clone()));

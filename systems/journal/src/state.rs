@@ -1,4 +1,4 @@
-//! What the journal holds: its records, which are lost, and which of each client it has.
+//! The state of the journal: its records, and the ranges that are lost.
 
 use kit::session::{Replies, RequestId};
 use serde::{Deserialize, Serialize};
@@ -8,9 +8,9 @@ use twox_hash::XxHash3_64;
 /// A record, as the client sends it and as it is on disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
-    /// The name of the request to keep it: what tells a record from one that is sent again.
+    /// The id of the request, by which retries are recognised.
     pub request: RequestId,
-    /// What is to be kept.
+    /// The payload.
     pub body: String,
 }
 
@@ -51,7 +51,7 @@ pub struct State {
 }
 
 impl State {
-    /// The number of the last record, be it lost; 0 if there never was one.
+    /// The number of the last record, even if it is lost; 0 if there never was one.
     pub fn last(&self) -> u64 {
         self.last
     }

@@ -1,5 +1,5 @@
-//! The known bugs, the oracles that may report them, and the scenarios that find them: the journal's own, and those of
-//! `storage`, which is shown by this system.
+//! The planted bugs, the oracles that may report them, and the scenarios that find them: the journal's own, and those
+//! of `storage`, which is shown by this system.
 
 use sim::{Manifest, System};
 

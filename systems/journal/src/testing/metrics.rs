@@ -1,5 +1,4 @@
-//! When a record is durable, which is all that there is to consistency with one node: when the journal is about to
-//! acknowledge it.
+//! The consistency latency, which with one node is the time until a record is durable.
 
 use sim::metric::{Keyed, OnEach};
 

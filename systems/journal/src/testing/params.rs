@@ -17,7 +17,7 @@ pub struct Params {
     /// The longest record that the log takes, in bytes.
     #[schemars(range(min = 1, max = 1_073_741_824))]
     pub max_record: usize,
-    /// After how many records a snapshot is made, and the log cut.
+    /// After how many records a snapshot is made, and the log truncated.
     #[schemars(range(min = 1))]
     pub snapshot_every: u64,
     /// When the log writes the mark of a batch: `with-batch` or `after-batch`.

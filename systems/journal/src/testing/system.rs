@@ -2,15 +2,10 @@
 
 use sim::{Cluster, DynSystem, Manifest, Phase, System};
 
-use super::checks::answers::Answers;
-use super::checks::findings::Findings;
-use super::checks::images::Reopens;
-use super::checks::marked::Marked;
-use super::checks::model::Model;
-use super::checks::ordered::Ordered;
-use super::checks::redundant::Redundant;
-use super::checks::tidy::Tidy;
-use super::checks::{Durable, ReadBack, TheOnlyDisk};
+use super::checks::{
+    Availability, Compaction, DamageClassified, Durable, MarksDurable, Model, OnlyDisk, Ordered, ReadBack, Reopens,
+    SnapshotRedundancy,
+};
 use super::metrics::OnDisk;
 use super::workload::JournalOp;
 use super::{bugs, workload};
@@ -37,9 +32,13 @@ impl System for Journal {
             .suggest(Phase::Main, "append")
             .suggest(Phase::Final, "read-all");
         m.events_in_module_of::<Asked>();
-        m.protected::<TheOnlyDisk>();
-        m.check::<Ordered>().invariant::<Durable>().invariant::<ReadBack>().invariant::<Redundant>();
-        m.invariant::<Model>().invariant::<Findings>().invariant::<Marked>().invariant::<Tidy>().invariant::<Answers>();
+        m.protected::<OnlyDisk>();
+        m.check::<Ordered>().invariant::<Durable>().invariant::<ReadBack>().invariant::<SnapshotRedundancy>();
+        m.invariant::<Model>()
+            .invariant::<DamageClassified>()
+            .invariant::<MarksDurable>()
+            .invariant::<Compaction>()
+            .invariant::<Availability>();
         m.image_check::<Reopens>("journal");
         m.consistency::<OnDisk>();
         bugs::declare(m);

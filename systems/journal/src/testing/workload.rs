@@ -86,15 +86,15 @@ async fn write(cx: &Client<Params>, clerk: &mut Clerk, len: u64, within: Duratio
     let id = record.id();
     let work = async {
         observe!(Asked { record: id });
-        let index = persistent(within, clerk.append(&record, within)).await?;
+        let index = until_deadline(within, clerk.append(&record, within)).await?;
         observe!(Answered { record: id, index });
         Ok(JournalRet::Appended(index))
     };
     let _ = cx.record(JournalOp::Append { record: id }, work).await;
 }
 
-/// Holds a call of the clerk to its promise to try for so long.
-async fn persistent<T>(within: Duration, call: impl Future<Output = Result<T, OpError>>) -> Result<T, OpError> {
+/// Asserts that the clerk retries until its deadline.
+async fn until_deadline<T>(within: Duration, call: impl Future<Output = Result<T, OpError>>) -> Result<T, OpError> {
     let (began, result) = (time::now(), call.await);
     always!(!matches!(result, Err(OpError::Unknown)) || began.elapsed() >= within, "journal.client-tries-to-the-end");
     result
@@ -103,7 +103,7 @@ async fn persistent<T>(within: Duration, call: impl Future<Output = Result<T, Op
 async fn read(cx: &Client<Params>, clerk: &Clerk, within: Duration) {
     let work = async {
         observe!(Reading {});
-        let (records, lost) = persistent(within, clerk.read(within)).await?;
+        let (records, lost) = until_deadline(within, clerk.read(within)).await?;
         let contents = Contents::of(&records, &lost);
         observe!(Listed { contents: contents.clone() });
         Ok(JournalRet::Contents(contents))

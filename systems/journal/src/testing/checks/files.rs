@@ -8,36 +8,36 @@ use storage::{snapshot, wal};
 use super::ledger::Place;
 
 /// The offsets of the copies of the marks: each has a block of 4 KiB.
-pub const COPIES: [u64; 4] = [0, 4096, 8192, 12288];
+pub(super) const COPIES: [u64; 4] = [0, 4096, 8192, 12288];
 
 /// The files as the node reads them now.
-pub fn cached(node: NodeId) -> CrashImage {
+pub(super) fn cached(node: NodeId) -> CrashImage {
     fs::crash_image(node, Loss::Nothing)
 }
 
 /// The first record and the path of each segment, in the order of creation.
-pub fn segments(image: &CrashImage) -> impl Iterator<Item = (u64, &str)> {
+pub(super) fn segments(image: &CrashImage) -> impl Iterator<Item = (u64, &str)> {
     image.paths().filter_map(|path| Some((wal::first_in(path)?, path)))
 }
 
 /// The last record and the path of each snapshot, ascending.
-pub fn snapshots(image: &CrashImage) -> impl Iterator<Item = (u64, &str)> {
+pub(super) fn snapshots(image: &CrashImage) -> impl Iterator<Item = (u64, &str)> {
     image.paths().filter_map(|path| Some((snapshot::parse(path.rsplit('/').next()?)?, path)))
 }
 
 /// The path and the bytes of the file of marks.
-pub fn marks(image: &CrashImage) -> Option<(&str, &[u8])> {
+pub(super) fn marks(image: &CrashImage) -> Option<(&str, &[u8])> {
     let path = image.paths().find(|path| path.contains("/mark-"))?;
     Some((path, image.read(path)?))
 }
 
 /// The path of the segment that counts for a record.
-pub fn segment_of(image: &CrashImage, index: u64) -> Option<&str> {
+pub(super) fn segment_of(image: &CrashImage, index: u64) -> Option<&str> {
     segments(image).filter(|(first, _)| *first <= index).last().map(|(_, path)| path)
 }
 
 /// The place of a record, if it is intact. The search tries every offset, so it shares no mistake with the log's scan.
-pub fn find(image: &CrashImage, index: u64) -> Option<Place> {
+pub(super) fn find(image: &CrashImage, index: u64) -> Option<Place> {
     let path = segment_of(image, index)?;
     let bytes = image.read(path)?;
     // Decoding is slow, and a header contains its number.

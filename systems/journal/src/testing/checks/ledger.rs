@@ -1,4 +1,4 @@
-//! What the oracles know: which record must be where, what is on the disk, and what a fault has destroyed.
+//! The oracles' ledger: which record must be where, what is on the disk, and what a fault has destroyed.
 
 use std::cell::OnceCell;
 use std::rc::Rc;
@@ -16,7 +16,7 @@ use crate::state::{State, id_of};
 
 /// Where the bytes of a record are in the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Place {
+pub(super) struct Place {
     /// The file.
     pub path: Rc<str>,
     /// Where in it they begin.
@@ -27,7 +27,7 @@ pub struct Place {
 
 impl Place {
     /// As an acknowledgement says. `None` if it says that the record is in snapshots only.
-    pub fn of(acked: &Acked) -> Option<Place> {
+    pub(super) fn of(acked: &Acked) -> Option<Place> {
         let place = Place { path: acked.path.clone(), offset: acked.offset, len: acked.len };
         (!place.path.is_empty()).then_some(place)
     }
@@ -51,7 +51,7 @@ impl Place {
 
 /// A record that must not get lost.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Kept {
+pub(super) struct Kept {
     /// Its identity.
     pub record: u64,
     /// Where it is, as far as was said.
@@ -62,7 +62,7 @@ pub struct Kept {
 
 /// The records that must not get lost, by number.
 #[derive(Clone, Debug, Default)]
-pub struct Ledger {
+pub(super) struct Ledger {
     kept: Map<u64, Kept>,
     destroyed: Set<u64>,
     order: u64,
@@ -70,7 +70,7 @@ pub struct Ledger {
 
 impl Ledger {
     /// A record that from now on must not get lost.
-    pub fn keep(&mut self, index: u64, record: u64, place: Option<Place>) {
+    pub(super) fn keep(&mut self, index: u64, record: u64, place: Option<Place>) {
         let order = self.order + 1;
         let kept = self.kept.entry(index).or_insert(Kept { record, place: None, order });
         self.order = self.order.max(kept.order);
@@ -78,33 +78,33 @@ impl Ledger {
     }
 
     /// How many it knows of.
-    pub fn order(&self) -> u64 {
+    pub(super) fn order(&self) -> u64 {
         self.order
     }
 
     /// The record of that number, if it must not get lost.
-    pub fn get(&self, index: u64) -> Option<&Kept> {
+    pub(super) fn get(&self, index: u64) -> Option<&Kept> {
         self.kept.get(&index)
     }
 
     /// All of them.
-    pub fn iter(&self) -> impl Iterator<Item = (u64, &Kept)> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = (u64, &Kept)> {
         self.kept.iter().map(|(index, kept)| (*index, kept))
     }
 
     /// Whether a fault destroyed the record of that number.
-    pub fn is_destroyed(&self, index: u64) -> bool {
+    pub(super) fn is_destroyed(&self, index: u64) -> bool {
         self.destroyed.contains(&index)
     }
 
     /// The disk is gone, and with it all that was on it.
-    pub fn wiped(&mut self) {
+    pub(super) fn wiped(&mut self) {
         self.destroyed.extend(self.kept.keys());
     }
 
-    /// Looks at the disk of `node`. Remembers which records a fault has destroyed: the damage is gone when it is
-    /// written over. Returns the first record that is gone without such an excuse.
-    pub fn inspect(&mut self, node: NodeId) -> Option<(u64, Kept)> {
+    /// Inspects the disk of `node`. Remembers which records a fault has destroyed, since overwriting erases the
+    /// evidence. Returns the first record that is gone without a fault.
+    pub(super) fn inspect(&mut self, node: NodeId) -> Option<(u64, Kept)> {
         let disk = Disk::of(node);
         let mut gone = None;
         for (index, kept) in &mut self.kept {
@@ -126,7 +126,7 @@ impl Ledger {
     }
 
     /// Looks for one record only, as [`Ledger::inspect`]. Cheap if the record is in the log.
-    pub fn is_gone(&mut self, node: NodeId, index: u64) -> bool {
+    pub(super) fn is_gone(&mut self, node: NodeId, index: u64) -> bool {
         let Some(kept) = self.kept.get(&index) else { return false };
         if kept.place.as_ref().is_some_and(|place| is_certain(node, place, index, kept.record)) {
             return false;
@@ -180,7 +180,7 @@ impl Disk {
 
     fn snapshots(&self) -> &[Snapshot] {
         self.snapshots.get_or_init(|| {
-            // One that has not its name yet would not be looked at.
+            // Recovery ignores temporary files.
             let files = self.image.paths().filter_map(|path| {
                 let name = path.strip_prefix(SNAPSHOTS)?.strip_prefix('/')?;
                 Some((snapshot::parse(name)?, path, self.image.read(path)?))
@@ -204,7 +204,7 @@ impl Disk {
             let bytes = self.image.read(&place.path)?.get(usize::try_from(place.header()).ok()?..)?;
             place.has(index, *record, bytes).then_some(())
         };
-        // Faults destroy bits, and excuse no loss of what else is in the same sector.
+        // A fault excuses only the bits that it destroys, not the rest of the sector.
         if place.as_ref().or(found.as_ref()).and_then(in_log).is_some() {
             return Fate::There;
         }

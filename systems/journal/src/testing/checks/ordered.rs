@@ -1,4 +1,4 @@
-//! The check on what clients saw: order kept, nothing invented, nothing twice.
+//! The check of the clients' history: real-time order is kept, and no record is invented or duplicated.
 //!
 //! Nothing can excuse a violation of these, so they are judged from the history alone, disk faults or not. That nothing
 //! is *missing* is another matter: see [`super::ReadBack`].
@@ -11,7 +11,7 @@ use sim::collections::{Map, Set};
 use crate::events::Contents;
 use crate::testing::workload::{JournalOp, JournalRet};
 
-type Operated = Operation<JournalOp, JournalRet>;
+type JournalOperation = Operation<JournalOp, JournalRet>;
 
 /// Numbers follow real time, and every read has what was sent, once, under the number that it has.
 pub struct Ordered;
@@ -36,7 +36,7 @@ struct Sent {
     places: Set<u64>,
 }
 
-fn judge(history: &[Operated]) -> Result<(), Violation> {
+fn judge(history: &[JournalOperation]) -> Result<(), Violation> {
     let mut sent: Map<u64, Sent> = Map::new();
     for operation in history {
         let JournalOp::Append { record } = operation.op else { continue };
@@ -127,22 +127,22 @@ mod tests {
     use super::*;
     use crate::state::Lost;
 
-    fn append(record: u64, times: (u64, u64), index: u64) -> Operated {
+    fn append(record: u64, times: (u64, u64), index: u64) -> JournalOperation {
         let outcome = Outcome::Ok { at: times.1, ret: JournalRet::Appended(index) };
         Operation { process: 1, op: JournalOp::Append { record }, invoked: times.0, outcome }
     }
 
-    fn ended(record: u64, outcome: Outcome<JournalRet>) -> Operated {
+    fn ended(record: u64, outcome: Outcome<JournalRet>) -> JournalOperation {
         Operation { process: 1, op: JournalOp::Append { record }, invoked: 0, outcome }
     }
 
-    fn list(times: (u64, u64), records: &[(u64, u64)]) -> Operated {
+    fn list(times: (u64, u64), records: &[(u64, u64)]) -> JournalOperation {
         let contents = Contents { records: records.to_vec(), lost: Vec::new() };
         let outcome = Outcome::Ok { at: times.1, ret: JournalRet::Contents(contents) };
         Operation { process: 2, op: JournalOp::Read, invoked: times.0, outcome }
     }
 
-    fn about(history: &[Operated]) -> String {
+    fn about(history: &[JournalOperation]) -> String {
         judge(history).expect_err("it must be rejected").about
     }
 

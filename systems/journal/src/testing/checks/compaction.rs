@@ -1,4 +1,4 @@
-//! The invariant that the journal's files stay few and short.
+//! The invariant that compaction bounds the journal's disk usage.
 
 use sim::check::{Invariant, Violation};
 use sim::ensure;
@@ -14,9 +14,9 @@ use crate::events::{Acked, Compacted, Recovered, Recovering, SnapshotFailed, Sna
 /// poll.
 const GRACE: u64 = 5;
 
-/// Compactions run when they are due, one at a time, and cut all that they may. No file is left that nothing needs.
+/// Compactions run when they are due, one at a time, and truncate all that they may. No file leaks.
 #[derive(Default)]
-pub struct Tidy {
+pub struct Compaction {
     params: Params,
     is_open: bool,
     is_compacting: bool,
@@ -43,7 +43,7 @@ fn audit(image: &CrashImage, first: u64) -> Result<(), Violation> {
     Ok(())
 }
 
-impl Invariant for Tidy {
+impl Invariant for Compaction {
     const NAME: &'static str = "tidy";
 
     fn subscribe(on: &mut On<Self>) {
@@ -51,7 +51,7 @@ impl Invariant for Tidy {
             this.params = params.clone();
             Ok(())
         });
-        on.fold::<Recovering>(|this, _, _| *this = Tidy { params: this.params.clone(), ..Tidy::default() });
+        on.fold::<Recovering>(|this, _, _| *this = Compaction { params: this.params.clone(), ..Compaction::default() });
         on.event::<Recovered>(|this, moment, &Recovered { first, snapshot, .. }| {
             (this.is_open, this.snapshots.1, this.begun) = (true, snapshot, snapshot);
             this.earliest = snapshot + this.params.snapshot_every;

@@ -1,4 +1,4 @@
-//! The invariant that the marks could tell rot from a torn tail.
+//! The invariant that the log's marks are durable, so that a recovery can distinguish corruption from a torn tail.
 
 use sim::check::{Invariant, Violation};
 use sim::event::On;
@@ -13,7 +13,7 @@ use crate::events::{Acked, Compacted, Recovered, Recovering};
 /// While the log is open, two copies of a mark cover each acknowledged record, whatever a crash does. After a recovery
 /// and after a cut, no older mark is left. Clients notice a missing mark only if a crash and rot hit the same batch.
 #[derive(Default)]
-pub struct Marked {
+pub struct MarksDurable {
     marking: Marking,
     /// The file of marks, while the log is open.
     path: Option<String>,
@@ -21,7 +21,7 @@ pub struct Marked {
     promised: u64,
 }
 
-impl Marked {
+impl MarksDurable {
     /// The number of copies, up to `enough`, whose durable mark passes the test. With `certain`, every crash must leave
     /// the copy. A fault excuses a copy.
     fn copies(&self, node: NodeId, enough: usize, certain: bool, test: impl Fn(Mark) -> bool) -> usize {
@@ -41,7 +41,7 @@ impl Marked {
     }
 }
 
-impl Invariant for Marked {
+impl Invariant for MarksDurable {
     const NAME: &'static str = "marked";
 
     fn subscribe(on: &mut On<Self>) {

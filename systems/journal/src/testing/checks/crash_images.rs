@@ -1,4 +1,4 @@
-//! The check of crash images: a power loss after each operation of the disk, which no dose of crashes reaches.
+//! The check of crash images: a power loss after each operation of the disk, which random crashes would never cover.
 
 use std::rc::Rc;
 

@@ -1,4 +1,4 @@
-//! The invariant that a recovery tells the truth about damage.
+//! The invariant that a recovery classifies damage correctly: as torn, corrupt or ambiguous.
 
 use sim::check::{Invariant, Violation};
 use sim::collections::{Map, Set};
@@ -20,7 +20,7 @@ use crate::events::{Acked, Appended, LostRecords, Recovered};
 /// | corrupt | the record is not intact, and a fault damaged its segment |
 /// | ambiguous | the record is not intact and was never recovered; its batch may be the last and has its mark beside it, or two copies of the marks are lost |
 #[derive(Default)]
-pub struct Findings {
+pub struct DamageClassified {
     marking: Marking,
     /// The last number of the last recovery.
     settled: u64,
@@ -36,7 +36,7 @@ pub struct Findings {
     has_met_damage: bool,
 }
 
-impl Findings {
+impl DamageClassified {
     fn judge(&mut self, node: NodeId, recovery: &Recovery) -> Result<(), Violation> {
         let image = files::cached(node);
         self.has_met_damage |= files::segments(&image).any(|(_, path)| fs::damaged_file(node, path));
@@ -54,10 +54,10 @@ impl Findings {
                 continue;
             }
             let is_intact = files::find(&image, index).is_some();
-            ensure!(!is_intact, about = "intact", "gives up record {index}, which is intact");
+            ensure!(!is_intact, about = "intact", "reports record {index} as lost, which is intact");
             if ambiguous {
                 let may_be = self.exposed.contains_key(&index) || is_blind && index > self.settled;
-                ensure!(may_be, about = "ambiguous", "calls record {index} ambiguous, and could know better");
+                ensure!(may_be, about = "ambiguous", "calls record {index} ambiguous, although the marks decide it");
             } else {
                 let is_damaged = files::segment_of(&image, index).is_some_and(|path| fs::damaged_file(node, path));
                 let has_lost_note = self.has_met_damage && self.lost.contains(&(index, true));
@@ -87,7 +87,7 @@ fn lost_copies(node: NodeId, image: &CrashImage) -> usize {
     files::COPIES.into_iter().filter(|&at| mark(at).is_none() || fs::damaged(node, path, at, at + 1)).count()
 }
 
-impl Invariant for Findings {
+impl Invariant for DamageClassified {
     const NAME: &'static str = "findings";
 
     fn subscribe(on: &mut On<Self>) {

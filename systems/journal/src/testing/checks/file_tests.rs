@@ -1,4 +1,4 @@
-//! Stories that the audits accept and reject: real files, and events that may lie about them.
+//! Tests of the invariants that inspect files, with real files and events that may lie about them.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -10,26 +10,20 @@ use sim::{fs, observe};
 use storage::StorageError;
 use storage::wal::{Finding, Recovery};
 
-use super::Durable;
-use super::answers::Answers;
-use super::findings::Findings;
-use super::images::Reopens;
-use super::marked::Marked;
-use super::model::Model;
-use super::redundant::Redundant;
-use super::tidy::Tidy;
+use super::{Availability, Compaction, DamageClassified, Durable, MarksDurable, Model, Reopens, SnapshotRedundancy};
 use crate::events::{
     Acked, Appended, Asked, Compacted, Contents, Poisoned, Recovered, Recovering, SnapshotSkipped, Snapshotted,
     Snapshotting,
 };
 use crate::messages::Answer;
-use crate::notes::{Failed, Received, Replied, Resting, Served};
+use crate::notes::{BackingOff, Failed, Received, Replied, Served};
 use crate::recovery::Open;
 use crate::state::Record;
 use crate::{Params, recovery};
 
-/// What an invariant says of a story. The story begins with three acknowledged records, each in its own segment.
-fn told<I: Invariant>(story: impl AsyncFn(Open) + Copy + Send + 'static) -> String {
+/// The signature with which an invariant fails on a script. The script begins with three acknowledged records, each in
+/// its own segment.
+fn verdict<I: Invariant>(script: impl AsyncFn(Open) + Copy + Send + 'static) -> String {
     let run = sim::simulate(1, move |sim| {
         sim.watch::<I>();
         sim.node("journal-0", move || async move {
@@ -37,7 +31,7 @@ fn told<I: Invariant>(story: impl AsyncFn(Open) + Copy + Send + 'static) -> Stri
             note(params.clone());
             let open = recovery::open(&params).await.unwrap();
             append(&open, 3).await;
-            story(open).await;
+            script(open).await;
         });
         sim.run_for(Duration::from_secs(1));
     });
@@ -91,61 +85,61 @@ fn recovered(contents: Contents) {
 
 #[test]
 fn each_record_needs_two_snapshots_or_the_log() {
-    assert_eq!(told::<Redundant>(async |open| compact(&open, 4).await), "");
-    assert_eq!(told::<Redundant>(async |open| compact(&open, 5).await), "redundant:cut");
+    assert_eq!(verdict::<SnapshotRedundancy>(async |open| compact(&open, 4).await), "");
+    assert_eq!(verdict::<SnapshotRedundancy>(async |open| compact(&open, 5).await), "redundant:cut");
     let removed = async |open: Open| {
         compact(&open, 4).await;
         open.store.snapshots().remove(3).await;
         observe!(Recovering { attempt: 1 });
     };
-    assert_eq!(told::<Redundant>(removed), "redundant:snapshot");
+    assert_eq!(verdict::<SnapshotRedundancy>(removed), "redundant:snapshot");
     let skipped = async |open| {
         snapshot(&open, 3).await;
         observe!(SnapshotSkipped { index: 3 });
     };
-    assert_eq!(told::<Redundant>(skipped), "redundant:skipped");
+    assert_eq!(verdict::<SnapshotRedundancy>(skipped), "redundant:skipped");
 }
 
 #[test]
 fn space_is_given_back() {
-    assert_eq!(told::<Tidy>(async |open| compact(&open, 4).await), "");
-    assert_eq!(told::<Tidy>(async |open| compact(&open, 3).await), "tidy:segment");
-    assert_eq!(told::<Tidy>(async |open| append(&open, 20).await), "tidy:overdue");
-    assert_eq!(told::<Tidy>(async |open| snapshot(&open, 1).await), "tidy:early");
+    assert_eq!(verdict::<Compaction>(async |open| compact(&open, 4).await), "");
+    assert_eq!(verdict::<Compaction>(async |open| compact(&open, 3).await), "tidy:segment");
+    assert_eq!(verdict::<Compaction>(async |open| append(&open, 20).await), "tidy:overdue");
+    assert_eq!(verdict::<Compaction>(async |open| snapshot(&open, 1).await), "tidy:early");
     let leaked = async |open: Open| {
         open.store.begin(2).await.unwrap();
         compact(&open, 4).await;
     };
-    assert_eq!(told::<Tidy>(leaked), "tidy:draft");
+    assert_eq!(verdict::<Compaction>(leaked), "tidy:draft");
 }
 
 #[test]
 fn the_journal_is_the_list_of_its_appends() {
-    assert_eq!(told::<Model>(async |open| compact(&open, 4).await), "");
-    assert_eq!(told::<Model>(async |open| snapshot(&open, 2).await), "model:snapshot");
-    assert_eq!(told::<Model>(async |_| observe!(Appended { index: 3, record: 4711 })), "model:number");
+    assert_eq!(verdict::<Model>(async |open| compact(&open, 4).await), "");
+    assert_eq!(verdict::<Model>(async |open| snapshot(&open, 2).await), "model:snapshot");
+    assert_eq!(verdict::<Model>(async |_| observe!(Appended { index: 3, record: 4711 })), "model:number");
     assert_eq!(
-        told::<Model>(async |_| (4..6).for_each(|index| observe!(Appended { index, record: 1 }))),
+        verdict::<Model>(async |_| (4..6).for_each(|index| observe!(Appended { index, record: 1 }))),
         "model:twice"
     );
-    assert_eq!(told::<Model>(async |_| note(Served(Some(invented())))), "model:read");
-    assert_eq!(told::<Model>(async |_| recovered(invented())), "model:reappeared");
-    assert_eq!(told::<Model>(async |_| recovered(Contents::default())), "model:gap");
+    assert_eq!(verdict::<Model>(async |_| note(Served(Some(invented())))), "model:read");
+    assert_eq!(verdict::<Model>(async |_| recovered(invented())), "model:reappeared");
+    assert_eq!(verdict::<Model>(async |_| recovered(Contents::default())), "model:gap");
 }
 
 #[test]
 fn a_record_is_durable_before_it_is_shown() {
-    assert_eq!(told::<Durable>(async |_| note(Served(Some(invented())))), "durable:shown");
-    assert_eq!(told::<Durable>(async |_| recovered(invented())), "durable:shown");
+    assert_eq!(verdict::<Durable>(async |_| note(Served(Some(invented())))), "durable:shown");
+    assert_eq!(verdict::<Durable>(async |_| recovered(invented())), "durable:shown");
 }
 
 #[test]
 fn marks_cover_what_is_promised() {
-    assert_eq!(told::<Marked>(async |open| compact(&open, 4).await), "");
+    assert_eq!(verdict::<MarksDurable>(async |open| compact(&open, 4).await), "");
     let unmarked = async |_| observe!(Acked { index: 4, record: 1, path: "".into(), offset: 0, len: 0 });
-    assert_eq!(told::<Marked>(unmarked), "marked:acked");
-    assert_eq!(told::<Marked>(async |_| observe!(Compacted { first: 2 })), "marked:cut");
-    assert_eq!(told::<Marked>(async |_| recovered(invented())), "marked:recovered");
+    assert_eq!(verdict::<MarksDurable>(unmarked), "marked:acked");
+    assert_eq!(verdict::<MarksDurable>(async |_| observe!(Compacted { first: 2 })), "marked:cut");
+    assert_eq!(verdict::<MarksDurable>(async |_| recovered(invented())), "marked:recovered");
 }
 
 /// Empties the segment of a record, which is no fault of the disk.
@@ -156,7 +150,7 @@ async fn erase(open: Open, index: u64) {
 #[test]
 fn each_finding_needs_its_cause() {
     let found = |erased, last, finding| {
-        told::<Findings>(async move |open| {
+        verdict::<DamageClassified>(async move |open| {
             erase(open, erased).await;
             note(Recovery { first: 1, last, findings: vec![finding], read: 0, buffer: 0 });
         })
@@ -170,30 +164,33 @@ fn each_finding_needs_its_cause() {
 
 #[test]
 fn an_image_has_no_corrupt_record() {
-    let story = async |open| {
+    let script = async |open| {
         erase(open, 2).await;
         let verdict = Reopens::default().open(Rc::default()).await;
         assert_eq!(verdict.unwrap_err().about, "finding");
     };
-    assert_eq!(told::<Model>(story), "");
+    assert_eq!(verdict::<Model>(script), "");
 }
 
 #[test]
 fn the_journal_needs_a_reason_not_to_serve() {
     let reply = |answer| note(Replied { copy: Received::now(&record()), answer });
-    assert_eq!(told::<Answers>(async move |_| reply(Some(Answer::Appended(1)))), "");
-    assert_eq!(told::<Answers>(async move |_| reply(Some(Answer::Refused))), "answers:reason");
-    assert_eq!(told::<Answers>(async move |_| reply(Some(Answer::TooLarge))), "answers:reason");
-    assert_eq!(told::<Answers>(async move |_| reply(None)), "answers:reason");
-    assert_eq!(told::<Answers>(async |_| note(Served(None))), "answers:read");
-    assert_eq!(told::<Answers>(async |_| note(Failed(StorageError::InUse { dir: "log".into() }))), "answers:error");
-    let rests = |millis: &'static [u64]| {
-        told::<Answers>(async move |_| {
+    assert_eq!(verdict::<Availability>(async move |_| reply(Some(Answer::Appended(1)))), "");
+    assert_eq!(verdict::<Availability>(async move |_| reply(Some(Answer::Refused))), "answers:reason");
+    assert_eq!(verdict::<Availability>(async move |_| reply(Some(Answer::TooLarge))), "answers:reason");
+    assert_eq!(verdict::<Availability>(async move |_| reply(None)), "answers:reason");
+    assert_eq!(verdict::<Availability>(async |_| note(Served(None))), "answers:read");
+    assert_eq!(
+        verdict::<Availability>(async |_| note(Failed(StorageError::InUse { dir: "log".into() }))),
+        "answers:error"
+    );
+    let backs_off = |millis: &'static [u64]| {
+        verdict::<Availability>(async move |_| {
             observe!(Poisoned { full: false });
-            millis.iter().for_each(|ms| note(Resting(Duration::from_millis(*ms))));
+            millis.iter().for_each(|ms| note(BackingOff(Duration::from_millis(*ms))));
         })
     };
-    assert_eq!(rests(&[5, 10, 20, 40, 80, 160, 320, 320]), "");
-    assert_eq!(rests(&[5, 10, 20, 40, 80, 160, 320, 640]), "answers:rest");
-    assert_eq!(rests(&[5, 5]), "answers:rest");
+    assert_eq!(backs_off(&[5, 10, 20, 40, 80, 160, 320, 320]), "");
+    assert_eq!(backs_off(&[5, 10, 20, 40, 80, 160, 320, 640]), "answers:rest");
+    assert_eq!(backs_off(&[5, 5]), "answers:rest");
 }

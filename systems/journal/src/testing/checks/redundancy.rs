@@ -1,4 +1,4 @@
-//! The invariant that one rotten snapshot costs nothing.
+//! The invariant that one corrupt snapshot loses no record.
 
 use sim::check::{Invariant, Violation};
 use sim::collections::Set;
@@ -9,12 +9,12 @@ use storage::wal::Recovery;
 use super::files;
 use crate::events::{Compacted, Recovered, Recovering, SnapshotFailed, SnapshotSkipped, Snapshotted};
 
-/// The log gives up only records that two snapshots on the disk have, and a snapshot stays until it is damaged or has
-/// two successors. [`Durable`](super::Durable) cannot see a missing second copy, since the rot of the first
-/// copy excuses the loss.
+/// The log truncates only records that two snapshots on the disk have, and a snapshot stays until it is corrupt or has
+/// two successors. [`Durable`](super::Durable) cannot see a missing second copy, since the corruption of the first
+/// excuses the loss.
 #[derive(Default)]
-pub struct Redundant {
-    /// The last record that the log has given up.
+pub struct SnapshotRedundancy {
+    /// The last record that the log has truncated.
     cut: u64,
     /// The snapshots that the journal relies on.
     kept: Set<u64>,
@@ -30,7 +30,7 @@ fn durable(node: NodeId) -> Vec<u64> {
     files::snapshots(&image).filter(|(_, path)| counts(path)).map(|(index, _)| index).collect()
 }
 
-impl Redundant {
+impl SnapshotRedundancy {
     fn begins_at(&mut self, node: NodeId, first: u64) -> Result<(), Violation> {
         if first > self.cut + 1 {
             self.cut = first - 1;
@@ -38,7 +38,7 @@ impl Redundant {
             ensure!(
                 copies >= 2,
                 about = "cut",
-                "cuts the log before record {first}, and only {copies} of its snapshots reach there"
+                "truncates the log before record {first}, and only {copies} of its snapshots reach there"
             );
         }
         Ok(())
@@ -60,7 +60,7 @@ impl Redundant {
     }
 }
 
-impl Invariant for Redundant {
+impl Invariant for SnapshotRedundancy {
     const NAME: &'static str = "redundant";
 
     fn subscribe(on: &mut On<Self>) {

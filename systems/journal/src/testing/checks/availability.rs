@@ -13,22 +13,22 @@ use storage::StorageError;
 use crate::Params;
 use crate::events::{Poisoned, Recovered, Recovering};
 use crate::messages::Answer;
-use crate::notes::{Failed, Received, Replied, Resting, Served};
+use crate::notes::{BackingOff, Failed, Received, Replied, Served};
 
-/// The promised rest after a first failure, and the longest rest. The check does not share them with the server.
-const REST: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(320));
+/// The promised first and longest backoff. The check does not share them with the server.
+const BACKOFF: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(320));
 
-/// The journal closes only for an error of its disk, and opens again with exponential backoff. It answers each request,
-/// and each answer but an acknowledgement has its reason.
+/// The journal closes only for an error of its disk, and reopens with exponential backoff. It answers each request, and
+/// refuses none without a reason.
 #[derive(Default)]
-pub struct Answers {
+pub struct Availability {
     max_record: usize,
     is_open: bool,
     /// Whether the next recovery may begin.
-    has_rested: bool,
-    /// The last rest; zero after the log has worked for longer than the longest rest.
-    rest: Duration,
-    /// When the last recovery ended, until the next rest.
+    has_backed_off: bool,
+    /// The last backoff; zero after the log has worked for longer than the longest one.
+    backoff: Duration,
+    /// When the last recovery ended, until the next backoff.
     recovered: Option<Instant>,
     /// The copies without an answer.
     waiting: Vec<Received>,
@@ -36,7 +36,7 @@ pub struct Answers {
     latest: Map<Session, u64>,
 }
 
-impl Answers {
+impl Availability {
     fn replied(&mut self, node: NodeId, Replied { copy, answer }: &Replied) -> Result<(), Violation> {
         self.waiting.retain(|other| other != copy);
         let has_reason = match answer {
@@ -52,28 +52,28 @@ impl Answers {
         Ok(())
     }
 
-    fn rests(&mut self, node: NodeId, rest: Duration) -> Result<(), Violation> {
+    fn backs_off(&mut self, node: NodeId, backoff: Duration) -> Result<(), Violation> {
         ensure!(!self.is_open, about = "rest", "gives up a log that has not failed");
-        if self.recovered.take().is_some_and(|since| time::now_on(node) - since > REST.1) {
-            self.rest = Duration::ZERO;
+        if self.recovered.take().is_some_and(|since| time::now_on(node) - since > BACKOFF.1) {
+            self.backoff = Duration::ZERO;
         }
-        (self.rest, self.has_rested) = ((self.rest * 2).clamp(REST.0, REST.1), true);
-        ensure!(rest == self.rest, about = "rest", "rests for {rest:?} instead of {:?}", self.rest);
+        (self.backoff, self.has_backed_off) = ((self.backoff * 2).clamp(BACKOFF.0, BACKOFF.1), true);
+        ensure!(backoff == self.backoff, about = "rest", "backs off for {backoff:?} instead of {:?}", self.backoff);
         Ok(())
     }
 }
 
-impl Invariant for Answers {
+impl Invariant for Availability {
     const NAME: &'static str = "answers";
 
     fn subscribe(on: &mut On<Self>) {
         on.note::<Params>(|this, _, &Params { max_record, .. }| {
             let latest = std::mem::take(&mut this.latest);
-            *this = Answers { max_record, has_rested: true, latest, ..Answers::default() };
+            *this = Availability { max_record, has_backed_off: true, latest, ..Availability::default() };
             Ok(())
         });
         on.event::<Recovering>(|this, _, _| {
-            ensure!(std::mem::take(&mut this.has_rested), about = "rest", "recovers again without a rest");
+            ensure!(std::mem::take(&mut this.has_backed_off), about = "rest", "recovers again without a backoff");
             Ok(())
         });
         on.event::<Recovered>(|this, moment, _| {
@@ -82,7 +82,7 @@ impl Invariant for Answers {
             Ok(())
         });
         on.fold::<Poisoned>(|this, _, _| this.is_open = false);
-        on.note::<Resting>(|this, moment, Resting(rest)| this.rests(moment.node, *rest));
+        on.note::<BackingOff>(|this, moment, BackingOff(backoff)| this.backs_off(moment.node, *backoff));
         on.note::<Received>(|this, _, copy| {
             let latest = this.latest.entry(copy.request.session).or_default();
             *latest = copy.request.number.max(*latest);
