@@ -10,12 +10,12 @@ use sim::rpc::{self, CallOptions};
 use sim::{NodeId, OpError, node, sometimes, time};
 
 use crate::messages::{Answer, Call, PORT, Service, VIEW_PORT, ViewRequest, ViewService};
+use crate::notes::Begun;
 use crate::store::Request;
-use crate::testing::metrics;
 
 /// How long a client waits for one answer.
 const ATTEMPT: Duration = Duration::from_millis(200);
-/// How long it rests before it tries again.
+/// The pause before a retry.
 const PAUSE: Pause = Pause::Fixed(Duration::from_millis(30));
 
 /// A client of the service. It remembers the primary, and asks the view service only when a request to the primary
@@ -40,7 +40,7 @@ impl Clerk {
     pub async fn execute(&mut self, op: KvOp, within: Duration) -> Result<KvRet, OpError> {
         let id = self.requests.next_id();
         if !matches!(op, KvOp::Get { .. }) {
-            metrics::begun(id);
+            sim::event::note(Begun(id));
         }
         let call = Call::Execute(Request { id, op });
         let mut attempts = 0;

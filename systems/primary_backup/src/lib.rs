@@ -12,8 +12,8 @@
 //! | Get, put and append are linearizable, and a retried request takes effect at most once | [`Linearizable`](sim::check::Linearizable) | `deposed-primary`, `duplicate-storm` |
 //! | In each view at most one server answers clients | [`OneServerPerView`](testing::checks::OneServerPerView) | `concurrent-clients` |
 //! | No data is lost as long as the primary or the backup of the last acknowledged view keeps its memory | [`PrimaryHasState`](testing::checks::PrimaryHasState) | `new-backup`, `rolling-restarts` |
-//! | A server loses its role only after a restart or half a second of silence, and only a live server gets a role | [`Failover`](failover::Failover) | `swarm` |
-//! | The view service fills a role as soon as the rules allow | [`Failover`](failover::Failover) | `swarm` |
+//! | A server loses its role only after a restart or half a second of silence, and only a live server gets a role | [`Failover`](testing::checks::Failover) | `swarm` |
+//! | The view service fills a role as soon as the rules allow | [`Failover`](testing::checks::Failover) | `swarm` |
 //! | On a good network the service is back within a second after a crash | `unavailable_ms` | `failover` |
 //! | Crashes of the view service and of idle servers change no view and stop no client that knows the primary | `"pb.proposed"`, `during`, `unavailable_ms` | `undisturbed` |
 //!
@@ -48,6 +48,7 @@
 pub mod client;
 pub mod events;
 pub mod messages;
+mod notes;
 pub mod server;
 pub mod store;
 pub mod testing;

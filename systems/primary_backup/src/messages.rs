@@ -69,7 +69,7 @@ pub struct Stamp {
 /// A request to the view service.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum ViewRequest {
-    /// A server's sign of life.
+    /// A server's heartbeat.
     Ping {
         /// The sender.
         server: Server,

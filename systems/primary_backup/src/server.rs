@@ -16,8 +16,8 @@ use sim::{always, node, observe, planted, rpc, select, sometimes, task, time};
 use crate::Params;
 use crate::events::{Applied, BecamePrimary, Completed, Synced};
 use crate::messages::{Answer, Call, PORT, Service, Stamp, VIEW_PORT, ViewRequest, ViewService};
+use crate::notes::Has;
 use crate::store::{Request, Store};
-use crate::testing::metrics;
 use crate::view::{PING, Server as ServerId, View};
 
 /// The timeout of one attempt to reach the backup. After each attempt the primary checks the view again.
@@ -231,7 +231,7 @@ impl Server {
         let mut store = self.store.borrow_mut();
         let answer = store.apply(request);
         observe!(Applied { view, index: store.applied(), digest: store.digest(), confirmed });
-        metrics::applied(store.applied(), request.id);
+        sim::event::note(Has { index: store.applied(), id: Some(request.id) });
         answer
     }
 
@@ -270,7 +270,8 @@ impl Server {
             self.synced.set(view);
             self.initialised.set(true);
             observe!(Synced { view });
-            metrics::received(self.store.borrow().applied());
+            let index = self.store.borrow().applied();
+            sim::event::note(Has { index, id: None });
         }
         Answer::Accepted
     }

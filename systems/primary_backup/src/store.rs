@@ -10,7 +10,7 @@ use twox_hash::XxHash3_64;
 /// A request, from a client to the primary or from the primary to the backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Request {
-    /// The name of the request: a request that is sent again has the same.
+    /// The id of the request, which a retry keeps.
     pub id: RequestId,
     /// The operation.
     pub op: KvOp,

@@ -12,7 +12,7 @@ use storage::error::Context;
 use crate::Params;
 use crate::events::{Acked, Heard, Proposed, Ready, ViewDecided};
 use crate::messages::{Stamp, VIEW_PORT, ViewReply, ViewRequest, ViewService};
-use crate::testing::checks::failover::{Started, Stepped};
+use crate::notes::{Started, Stepped};
 use crate::view::{Core, PING, View};
 
 const FILE: &str = "view";

@@ -1,5 +1,4 @@
-//! The known bugs, each one line where it would be made: the oracles that may report it, and the scenarios that find
-//! it.
+//! The planted bugs, the oracles that may report them, and the scenarios that find them.
 
 use sim::{Manifest, System};
 

@@ -8,18 +8,7 @@ use sim::metric::{Consistency, InOrder, Watch};
 use twox_hash::XxHash3_64;
 
 use crate::events::ViewDecided;
-
-/// A client begins a write.
-struct Begun {
-    key: u64,
-}
-
-/// A server has all operations up to one.
-struct Has {
-    index: u64,
-    /// The last of them, if it is not only part of the state that was transferred.
-    key: Option<u64>,
-}
+use crate::notes::{Begun, Has};
 
 fn key(RequestId { session, number }: RequestId) -> u64 {
     let mut bytes = [0; 18];
@@ -30,31 +19,16 @@ fn key(RequestId { session, number }: RequestId) -> u64 {
     XxHash3_64::oneshot(&bytes)
 }
 
-/// Says that a client begins a write.
-pub(crate) fn begun(id: RequestId) {
-    sim::event::note(Begun { key: key(id) });
-}
-
-/// Says that a server has all operations up to that one, which is the `index`-th.
-pub(crate) fn applied(index: u64, id: RequestId) {
-    sim::event::note(Has { index, key: Some(key(id)) });
-}
-
-/// Says that a server was given all operations up to the `index`-th.
-pub(crate) fn received(index: u64) {
-    sim::event::note(Has { index, key: None });
-}
-
 /// See the module.
 #[derive(Default)]
 pub(crate) struct OnBoth(InOrder);
 
 impl Consistency for OnBoth {
     fn subscribe(on: &mut Watch<Self>) {
-        on.note::<Begun>(|_, spans, moment, note| spans.begin(moment, note.key));
+        on.note::<Begun>(|_, spans, moment, note| spans.begin(moment, key(note.0)));
         on.note::<Has>(|this, spans, moment, note| {
-            if let Some(key) = note.key {
-                this.0.placed(spans, key, note.index);
+            if let Some(id) = note.id {
+                this.0.placed(spans, key(id), note.index);
             }
             this.0.reached(spans, moment, note.index);
         });

@@ -4,8 +4,7 @@ use sim::check::Linearizable;
 use sim::models::{Kv, KvOp};
 use sim::{Cluster, DynSystem, Manifest, Phase, System};
 
-use super::checks::failover::Failover;
-use super::checks::{Backup, Holders, OneServerPerView, Primary, PrimaryHasState, ReplicasAgree, ViewOrder};
+use super::checks::{Backup, Failover, LastCopy, OneServerPerView, Primary, PrimaryHasState, ReplicasAgree, ViewOrder};
 use super::metrics::OnBoth;
 use super::{bugs, workload};
 use crate::events::Applied;
@@ -34,7 +33,7 @@ impl System for PrimaryBackup {
             .suggest(Phase::Main, "mixed")
             .suggest(Phase::Final, "read-all");
         m.events_in_module_of::<Applied>();
-        m.selector::<Primary>().selector::<Backup>().protected::<Holders>();
+        m.selector::<Primary>().selector::<Backup>().protected::<LastCopy>();
         m.check::<Linearizable<Kv>>()
             .invariant::<OneServerPerView>()
             .invariant::<ViewOrder>()

@@ -1,7 +1,7 @@
-//! The behaviours of the classic primary/backup lab, by their names there, each with the known bugs that it notices.
+//! The behaviours of the classic primary/backup lab, by their names there, each with the planted bugs that it notices.
 //!
-//! The programs here act from outside: they add servers and clients one by one, crash and cut where they please, and
-//! judge by nothing but what clients were answered. An experiment returns `None` where a step did not come to its end.
+//! The tests act from outside: they add servers and clients one by one, inject crashes and partitions, and judge only
+//! the answers to clients. An experiment returns `None` if a step timed out.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -21,7 +21,7 @@ use testkit::experiments;
 use testkit::experiments::{Clients, ms, unreliable};
 
 /// How long a client tries before it gives up: longer than any single fault here takes to be repaired.
-const PATIENCE: Duration = Duration::from_secs(8);
+const TIMEOUT: Duration = Duration::from_secs(8);
 /// How many seeds each behaviour is shown with.
 const SEEDS: std::ops::Range<u64> = 0..8;
 
@@ -64,12 +64,12 @@ impl<'a> Lab<'a> {
 
     fn get(&self, key: &str) -> Option<String> {
         let key = key.to_owned();
-        self.wait(self.client(async move |clerk| get(clerk, &key).await), PATIENCE)?
+        self.wait(self.client(async move |clerk| get(clerk, &key).await), TIMEOUT)?
     }
 
     fn put(&self, key: &str, value: &str) -> Option<()> {
         let (key, value) = (key.to_owned(), value.to_owned());
-        self.wait(self.client(async move |clerk| put(clerk, &key, &value).await), PATIENCE)?
+        self.wait(self.client(async move |clerk| put(clerk, &key, &value).await), TIMEOUT)?
     }
 
     /// Waits until the view is as wanted.
@@ -81,7 +81,7 @@ impl<'a> Lab<'a> {
                 _ => time::sleep(ms(2)).await,
             }
         };
-        self.wait(self.client(script), PATIENCE)
+        self.wait(self.client(script), TIMEOUT)
     }
 
     /// Waits until there is a backup that could take over. Primary and backup.
@@ -92,7 +92,7 @@ impl<'a> Lab<'a> {
 }
 
 async fn get(clerk: &mut Clerk, key: &str) -> Option<String> {
-    match clerk.execute(KvOp::Get { key: key.to_owned() }, PATIENCE).await {
+    match clerk.execute(KvOp::Get { key: key.to_owned() }, TIMEOUT).await {
         Ok(KvRet::Value(value)) => Some(value),
         _ => None,
     }
@@ -100,15 +100,15 @@ async fn get(clerk: &mut Clerk, key: &str) -> Option<String> {
 
 async fn put(clerk: &mut Clerk, key: &str, value: &str) -> Option<()> {
     let op = KvOp::Put { key: key.to_owned(), value: value.to_owned() };
-    clerk.execute(op, PATIENCE).await.ok().map(drop)
+    clerk.execute(op, TIMEOUT).await.ok().map(drop)
 }
 
 async fn append(clerk: &mut Clerk, key: &str, value: &str) -> Option<()> {
     let op = KvOp::Append { key: key.to_owned(), value: value.to_owned() };
-    clerk.execute(op, PATIENCE).await.ok().map(drop)
+    clerk.execute(op, TIMEOUT).await.ok().map(drop)
 }
 
-/// Runs an experiment, with a known bug or without.
+/// Runs an experiment, with a planted bug or without.
 fn run<R: Send>(
     seed: u64,
     bug: Option<&str>,
@@ -185,7 +185,7 @@ mod basic_fail {
                     Some(())
                 });
                 let client = job.node();
-                lab.wait(job, PATIENCE)??;
+                lab.wait(job, TIMEOUT)??;
                 // Nothing is lost, so each request has one answer: the client's are those of the puts, or of the view
                 // service; and what is not a client's request to the view service is a ping.
                 let asked = lab.sim.received(client) - PUTS;
@@ -211,7 +211,7 @@ mod basic_fail {
                 let reader = lab.client(async |clerk| get(clerk, "a").await);
                 lab.until(move |reply| reply.view.primary.is_some_and(|primary| primary.node == backup))?;
                 let decided = lab.now() - crashed;
-                let value = lab.wait(reader, PATIENCE)??;
+                let value = lab.wait(reader, TIMEOUT)??;
                 Some((decided, lab.now() - crashed, value))
             });
             assert_eq!(run.failures, []);
@@ -220,7 +220,7 @@ mod basic_fail {
             // A sign of life is as old as the answer that the last ping echoed: up to a ping before the crash, or two.
             assert!(decided >= FAILURE_TIMEOUT - 2 * PING, "a view after {decided:?}: nobody was silent for so long");
             assert!(decided <= 10 * PING, "a view after {decided:?}");
-            // For a client that asks the crashed one until then, one more attempt (200 ms) and its rest (30 ms) are
+            // For a client that asks the crashed one until then, one more attempt (200 ms) and its pause (30 ms) are
             // added.
             assert!(served <= 10 * PING + ms(230), "an answer after {served:?}");
             println!("a view after {decided:?}, an answer after {served:?}");
@@ -302,7 +302,7 @@ mod at_most_once {
         let mute = lab.sim.inject(mute);
         lab.sim.run_for(ms(100));
         lab.sim.crash(primary);
-        let value = lab.wait(job, PATIENCE)?;
+        let value = lab.wait(job, TIMEOUT)?;
         assert!(lab.sim.effect("net.partitioned") > 0, "an answer was stopped");
         drop(mute);
         value
@@ -325,7 +325,7 @@ mod at_most_once {
         lab.add_server();
         lab.settle()?;
         lab.sim.crash(primary);
-        let value = lab.wait(job, PATIENCE)?;
+        let value = lab.wait(job, TIMEOUT)?;
         assert!(lab.sim.effect("net.partitioned") > 0, "an answer was stopped");
         drop(mute);
         value
@@ -384,7 +384,7 @@ mod fail_put {
         lab.sim.run_for(ms(20));
         lab.sim.crash(primary);
         drop(cut);
-        lab.wait(job, PATIENCE)?;
+        lab.wait(job, TIMEOUT)?;
         lab.get("a")
     }
 
@@ -562,7 +562,7 @@ mod partition {
         lab.until(move |reply| reply.view.primary.is_some_and(|primary| primary.node == backup))?;
         lab.put("a", "new")?;
         drop(delayed);
-        let answer = lab.wait(reader, PATIENCE)?;
+        let answer = lab.wait(reader, TIMEOUT)?;
         drop(cut);
         Some((answer, lab.get("a")?))
     }
@@ -601,7 +601,7 @@ mod partition {
         lab.put("a", "new")?;
         lab.sim.run_for(ms(2_500));
         drop(cut);
-        lab.wait(reader, PATIENCE)?
+        lab.wait(reader, TIMEOUT)?
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Two runs told line by line. What a change of the protocol does to them shows in the diff of the snapshots.
+//! Transcripts of two runs. A change of the protocol shows in the diff of their snapshots.
 
 use std::fmt::Write;
 use std::sync::{Arc, Mutex};
@@ -9,9 +9,9 @@ use sim::{Outcome, Report, RunOptions, Scenario, run};
 /// What would only repeat itself: pings, and the events of what the lines about nodes say.
 const LEFT_OUT: [&str; 2] = ["pb.heard", "sim."];
 
-/// Runs a scenario, and tells it: seconds, node, kind, what happened; at the end, which rare situations the
-/// code itself says it was in.
-fn tell(scenario: &str) -> (Report, String) {
+/// Runs a scenario, and returns its transcript: seconds, node, kind and text of each record, and at the end the
+/// coverage assertions that held.
+fn transcript(scenario: &str) -> (Report, String) {
     let scenario = Scenario::parse("story.toml", scenario).unwrap_or_else(|error| panic!("{error}"));
     let records: Arc<Mutex<Vec<Record>>> = Arc::default();
     let sink = records.clone();
@@ -49,7 +49,7 @@ fn in_order<'a>(text: &'a str, ends: &[&str]) -> Vec<&'a str> {
 
 #[test]
 fn a_backup_takes_over() {
-    let (report, text) = tell(
+    let (report, text) = transcript(
         r#"
 description = "The primary dies when the backup has the second append and the client no answer"
 [system]
@@ -99,7 +99,7 @@ do = { crash = "primary" }
 
 #[test]
 fn a_deposed_primary_is_refused() {
-    let (report, text) = tell(
+    let (report, text) = transcript(
         r#"
 description = "The primary is cut off from the view service, and still asked by the client that knows it"
 [system]

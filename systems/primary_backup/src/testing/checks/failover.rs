@@ -9,17 +9,8 @@ use sim::event::On;
 use sim::{NodeId, ensure, time};
 
 use crate::events::Heard;
+use crate::notes::{Started, Stepped};
 use crate::view::{ALIVE_WINDOW, FAILURE_TIMEOUT, Server, View};
-
-/// A note: the view service starts from its disk, with this view.
-pub(crate) struct Started(pub View);
-
-/// A note: the state of the view service after a ping or a tick.
-pub(crate) struct Stepped {
-    pub view: View,
-    pub acked: bool,
-    pub ready: bool,
-}
 
 /// By the pings that the view service has heard, only failed servers lose a role, only live servers get one, and no
 /// role stays vacant that could be filled. Times are on the view service's clock.

@@ -1,0 +1,153 @@
+//! The invariants of safety: folds over the events.
+
+use sim::NodeId;
+use sim::check::{Invariant, Violation};
+use sim::collections::Map;
+use sim::event::On;
+
+use crate::events::{Acked, Applied, BecamePrimary, Completed, ViewDecided};
+
+/// In each view at most one incarnation of one server answers clients.
+#[derive(Default)]
+pub struct OneServerPerView(Map<u64, (NodeId, u32)>);
+
+impl Invariant for OneServerPerView {
+    const NAME: &'static str = "one-server-per-view";
+
+    fn subscribe(on: &mut On<Self>) {
+        on.event::<Completed>(|this, moment, event| {
+            let server = (moment.node, moment.incarnation);
+            let first = *this.0.entry(event.view).or_insert(server);
+            if first == server {
+                return Ok(());
+            }
+            Err(Violation::new(format!(
+                "answered a client in view {}, in which {} (incarnation {}) had already answered",
+                event.view,
+                first.0.name(),
+                first.1
+            )))
+        });
+    }
+}
+
+/// View numbers have no gaps, each view is acknowledged before the next, and each primary had a role in the view
+/// before.
+#[derive(Default)]
+pub struct ViewOrder {
+    last: Option<ViewDecided>,
+    acked: u64,
+}
+
+impl Invariant for ViewOrder {
+    const NAME: &'static str = "view-order";
+
+    fn subscribe(on: &mut On<Self>) {
+        on.fold::<Acked>(|this, _, event| {
+            this.acked = this.acked.max(event.number);
+        });
+        on.event::<ViewDecided>(|this, _, event| {
+            let problem = match &this.last {
+                None => None,
+                // A restarted view service reports its last view again.
+                Some(last) if event == last => None,
+                Some(last) if event.number != last.number + 1 => Some("does not follow"),
+                Some(last) if this.acked < last.number => Some("came before the acknowledgement of"),
+                Some(last) if event.primary != last.primary && Some(event.primary) != last.backup => {
+                    Some("has a primary that had no role in")
+                }
+                Some(_) => None,
+            };
+            if let (Some(problem), Some(last)) = (problem, &this.last) {
+                return Err(Violation::new(format!("view {} {problem} view {}", event.number, last.number)));
+            }
+            this.last = Some(event.clone());
+            Ok(())
+        });
+    }
+}
+
+/// A server that becomes primary has the service's state.
+#[derive(Default)]
+pub struct PrimaryHasState;
+
+impl Invariant for PrimaryHasState {
+    const NAME: &'static str = "primary-has-state";
+
+    fn subscribe(on: &mut On<Self>) {
+        on.event::<BecamePrimary>(|_, _, event| match event.initialised {
+            true => Ok(()),
+            false => Err(Violation::new(format!("became primary of view {} without the state", event.view))),
+        });
+    }
+}
+
+/// Servers apply the same operations in the same order: within a view always, and across views once the primary has
+/// applied an operation.
+///
+/// An operation that only a backup has applied is unconfirmed: no client has an answer. If the backup crashes and the
+/// primary is deposed, the next primary may put another operation at that index.
+#[derive(Default)]
+pub struct ReplicasAgree {
+    confirmed: Map<u64, u64>,
+    in_view: Map<(u64, u64), u64>,
+}
+
+impl Invariant for ReplicasAgree {
+    const NAME: &'static str = "replicas-agree";
+
+    fn subscribe(on: &mut On<Self>) {
+        on.event::<Applied>(|this, _, event| {
+            let Applied { view, index, digest, confirmed } = *event;
+            let here = *this.in_view.entry((view, index)).or_insert(digest);
+            let ever = this.confirmed.get(&index).copied().unwrap_or(digest);
+            if confirmed {
+                this.confirmed.insert(index, digest);
+            }
+            if here == digest && ever == digest {
+                return Ok(());
+            }
+            Err(Violation::new(format!("applied another operation {index} than another server did")))
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::view::{Server, View};
+
+    /// The number of violations that the invariant finds in events of (view, index, digest, confirmed).
+    fn violations(events: &'static [(u64, u64, u64, bool)]) -> usize {
+        let run = sim::simulate(1, move |sim| {
+            sim.watch::<ReplicasAgree>();
+            sim.node("a", move || async move {
+                for &(view, index, digest, confirmed) in events {
+                    sim::observe!(Applied { view, index, digest, confirmed });
+                }
+            });
+            sim.run_for(std::time::Duration::from_millis(1));
+        });
+        run.expect("the world runs").failures.len()
+    }
+
+    #[test]
+    fn a_confirmed_operation_is_never_replaced() {
+        assert_eq!(violations(&[(1, 1, 7, false), (1, 1, 7, true), (2, 1, 7, false)]), 0);
+        assert_eq!(violations(&[(1, 1, 7, false), (1, 1, 7, true), (2, 1, 8, false)]), 1);
+    }
+
+    #[test]
+    fn an_unconfirmed_operation_may_be_replaced_only_in_a_later_view() {
+        assert_eq!(violations(&[(1, 1, 7, false), (2, 1, 8, false), (2, 1, 8, true)]), 0);
+        assert_eq!(violations(&[(1, 1, 7, false), (1, 1, 8, true)]), 1);
+    }
+
+    #[test]
+    fn a_view_event_names_both_roles() {
+        let server = |index, incarnation| Server { node: NodeId::new(index), incarnation };
+        let view = View { number: 3, primary: Some(server(1, 2)), backup: Some(server(2, 1)) };
+        let event = ViewDecided::new(&view);
+        assert_eq!((event.number, event.primary, event.backup), (3, NodeId::new(1), Some(NodeId::new(2))));
+    }
+}
