@@ -158,7 +158,7 @@ impl Chunk {
 
     /// Adds members to a chunk that has never been complete, so that no replica of it can be stale.
     pub fn include(&mut self, servers: &[NodeId]) {
-        self.leaving.retain(|server| !servers.contains(server) || planted!("dfs.leaves-although-it-is-back"));
+        self.leaving.retain(|server| !servers.contains(server) || planted!("dfs.readded-member-stays-excluded"));
         self.members.extend(servers.iter().map(|server| (*server, 0)));
     }
 

@@ -19,7 +19,7 @@ use sim::{NodeId, always, buggify, group, node, observe, planted, rpc, select, s
 use storage::StorageError;
 
 use crate::chunk::Origin;
-use crate::events::{Confirmed, Copies, Leads};
+use crate::events::{Cloning, Confirmed, HoldsLease};
 use crate::master::{Command, Instructions, Located, Master, Reply as Answer, Report};
 use crate::messages::{ChunkService, Content, PORT, Reply, Request};
 use crate::primary::Primary;
@@ -112,7 +112,7 @@ impl ChunkServer {
     fn end(&self) {
         self.is_over.set(true);
         for handle in std::mem::take(&mut *self.leases.borrow_mut()).into_keys() {
-            observe!(Leads { handle, left_ns: 0 });
+            observe!(HoldsLease { handle, left_ns: 0 });
         }
         // Nor does it serve anything: the next incarnation has to ask the master again.
         observe!(Confirmed { handles: Vec::new(), left_ns: 0 });
@@ -234,7 +234,7 @@ impl ChunkServer {
         let content = match origin {
             Origin::Empty if is_meant => Bytes::new(),
             Origin::CopyOf(source) if is_meant => self.store.read(source, 0, u32::MAX).await?,
-            _ if planted!("dfs.lost-replica-made-anew") => Bytes::new(),
+            _ if planted!("dfs.lost-replica-recreated-empty") => Bytes::new(),
             _ => return Err(StoreError::Missing),
         };
         self.store.insert(handle, version, &content).await?;
@@ -285,7 +285,7 @@ impl ChunkServer {
                 let kept = listed.into_iter().filter(|handle| !instructions.drop.contains(handle));
                 let handles: Vec<Handle> = kept.collect();
                 *self.confirmed.borrow_mut() = handles.iter().copied().collect();
-                let since = if planted!("dfs.counts-from-the-answer") { time::now() } else { sent };
+                let since = if planted!("dfs.heartbeat-lease-from-reply") { time::now() } else { sent };
                 let until = since + drift_adjusted(silence);
                 self.serves_until.set(until);
                 let left = until.saturating_duration_since(time::now());
@@ -325,7 +325,7 @@ impl ChunkServer {
 
     /// Clones a chunk from other servers.
     async fn copy(self: Rc<Self>, Located { handle, version, servers, .. }: Located) {
-        observe!(Copies { handle });
+        observe!(Cloning { handle });
         let mut bytes = Vec::new();
         let is_whole = loop {
             match self.copy_piece(handle, version, bytes.len() as u32, &servers).await {

@@ -302,7 +302,7 @@ impl Client {
     /// Where the chunk of that number is. None if nothing was written there.
     async fn locate(&mut self, path: &str, nth: u32, deadline: Instant) -> Result<Option<Located>, Error> {
         let key = (path.to_owned(), nth);
-        let is_fresh = |until: &Instant| time::now() < *until || planted!("dfs.locations-kept");
+        let is_fresh = |until: &Instant| time::now() < *until || planted!("dfs.location-cache-never-expires");
         if let Some((_, located)) = self.located.get(&key).filter(|(until, _)| is_fresh(until)) {
             return Ok(Some(located.clone()));
         }

@@ -44,7 +44,7 @@ event! {
     }
 
     /// A server begins to clone a chunk, for re-replication, repair or rebalancing.
-    "dfs.copies" => pub struct Copies {
+    "dfs.cloning" => pub struct Cloning {
         /// The chunk.
         pub handle: Handle,
     }
@@ -68,7 +68,7 @@ event! {
     }
 
     /// The master has garbage-collected a chunk that no file refers to.
-    "dfs.forgot" => pub struct Forgot {
+    "dfs.garbage_collected" => pub struct GarbageCollected {
         /// The entry of the master's log.
         pub index: u64,
         /// The chunk.
@@ -76,7 +76,7 @@ event! {
     }
 
     /// A server holds a lease as the primary, or no longer does.
-    "dfs.leads" => pub struct Leads {
+    "dfs.holds_lease" => pub struct HoldsLease {
         /// The chunk.
         pub handle: Handle,
         /// For how long at most, by the server's own clock; 0 if it does not.

@@ -16,7 +16,7 @@ use twox_hash::XxHash3_64;
 
 use crate::chunk::Origin;
 use crate::chunkserver::ChunkServer;
-use crate::events::{Acked, Leads};
+use crate::events::{Acked, HoldsLease};
 use crate::master::{Claimed, Command, Reply as Answer};
 use crate::messages::{ChunkService, Content, PORT, Reply, Request};
 use crate::record::{ALIGN, header, len_of};
@@ -139,7 +139,7 @@ impl ChunkServer {
         }
         self.leases.borrow_mut().insert(handle, until);
         let left = until.saturating_duration_since(time::now());
-        observe!(Leads { handle, left_ns: left.as_nanos() as u64 });
+        observe!(HoldsLease { handle, left_ns: left.as_nanos() as u64 });
     }
 
     /// Has all members adopt the version of a new lease.

@@ -221,7 +221,7 @@ impl Server {
             }
             Err(error) => {
                 tracing::warn!(%error, "no snapshot");
-                if !planted!("journal.draft-stays") {
+                if !planted!("journal.temp-file-leaks") {
                     // The temporary file would keep a full disk full.
                     open.store.snapshots().remove_temp_files().await;
                 }

@@ -31,7 +31,7 @@ pub(super) async fn write(attempt: Attempt, mapped: &Mapped) -> Result<(), Stora
     let path = path_of(attempt);
     // There is one temporary file, so the next output replaces what a crash leaves.
     let draft =
-        if planted!("mapreduce.drafts-pile-up") { path.replace('/', "/draft-") } else { format!("{DIR}/draft") };
+        if planted!("mapreduce.temp-files-leak") { path.replace('/', "/draft-") } else { format!("{DIR}/draft") };
     let file = File::create(&draft).await.context("create", &draft)?;
     file.write_all_at(&bytes, 0).await.context("write", &draft)?;
     replace(&file, &draft, &path).await

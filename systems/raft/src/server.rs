@@ -132,7 +132,7 @@ pub async fn boot(params: Rc<Params>) {
         Err(StartError::DataLoss { first, last }) => Ok((first, last)),
     };
     let (first, last) = storage::restart(start).await;
-    observe!(events::Forgotten { first, last });
+    observe!(events::LogLost { first, last });
     // The server must not vote again, and no quorum may rely on it. Only a new server can take its place.
     loop {
         server.recv().await.responder.send(&Reply::Gone);

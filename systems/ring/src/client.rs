@@ -110,7 +110,7 @@ impl Clerk {
     fn remember(&mut self, key: &str, versions: &Versions) -> Vec<u64> {
         let new = || Known { versions: Versions::default(), at: time::now() };
         let known = self.known.entry(key.to_owned()).or_insert_with(new);
-        if planted!("ring.session-goes-back") {
+        if planted!("ring.non-monotonic-reads") {
             *known = new();
         }
         known.versions.merge(versions, self.params.conflicts);

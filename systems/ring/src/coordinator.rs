@@ -77,7 +77,7 @@ impl Node {
         let partition = rings.layout.partition_of(key);
         let owners = rings.writers(partition);
         // A node that is draining or has left takes no hints.
-        let is_leaving = matches!(self.status(), Status::Emptying | Status::Left);
+        let is_leaving = matches!(self.status(), Status::Draining | Status::Left);
         let refusal = match owners.contains(&self.me) {
             _ if !self.has_gossiped.get() || buggify!("ring.needless-refusal") => Some(Reply::Failed),
             true => None,
@@ -116,7 +116,7 @@ impl Node {
         let mut all = Map::from([(self.me, !owners.contains(&self.me))]);
         all.extend(tasks.join().await.into_iter().flatten().map(|owner| (owner, false)));
         let lacks = owners.iter().filter(|owner| !all.contains_key(*owner)).count();
-        if self.params.sloppy || planted!("ring.strict-quorum-counts-others") {
+        if self.params.sloppy || planted!("ring.strict-quorum-counts-fallbacks") {
             let mut others = others.into_iter().filter(|other| *other != self.me && !owners.contains(other));
             for _ in 0..lacks {
                 for other in others.by_ref().filter(|other| self.view.members(|all| all.is_alive(*other))) {

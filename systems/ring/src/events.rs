@@ -26,7 +26,7 @@ event! {
     }
 
     /// Hinted handoff: a node has delivered its hints to the owners.
-    "ring.handed_over" => pub struct HandedOver {
+    "ring.handed_off" => pub struct HandedOff {
         /// The partition of the keys.
         pub partition: u32,
         /// How many.
@@ -46,7 +46,7 @@ event! {
     }
 
     /// Tombstones were purged.
-    "ring.forgotten" => pub struct Forgotten {
+    "ring.tombstones_purged" => pub struct TombstonesPurged {
         /// How many.
         pub keys: u64,
     }

@@ -28,7 +28,7 @@ impl Node {
             // A node that has just started needs the membership soon.
             time::sleep(if self.has_gossiped.get() { rand::duration(pause / 2, pause) } else { pause / 10 }).await;
             if round.is_empty() {
-                round = self.others(&[Status::Joining, Status::Up, Status::Leaving, Status::Emptying]);
+                round = self.others(&[Status::Joining, Status::Up, Status::Leaving, Status::Draining]);
             }
             if !round.is_empty() {
                 // Each once in a round, in random order.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use sim::{buggify, observe, planted, reachable, sometimes, time};
 
 use crate::anti_entropy::BATCH;
-use crate::events::HandedOver;
+use crate::events::HandedOff;
 use crate::members::Status;
 use crate::server::Node;
 
@@ -46,7 +46,7 @@ impl Node {
                 }
                 // Ownership may have changed meanwhile.
                 if have_it && !self.owns(partition) && self.or_restart(self.store.remove(&entries).await).is_some() {
-                    observe!(HandedOver { partition, keys: entries.len() as u64 });
+                    observe!(HandedOff { partition, keys: entries.len() as u64 });
                 }
             }
         }

@@ -17,11 +17,11 @@
 //!
 //! | promise | check | scenario |
 //! |---|---|---|
-//! | No acknowledged write is lost: it is there, or was overwritten by a client that had seen it | [`NothingLost`](testing::checks::NothingLost) | `partition`, `stand-ins` |
-//! | An overwritten or deleted value is never resurrected | [`ReplacedStaysReplaced`](testing::checks::ReplacedStaysReplaced) | `deletes` |
+//! | No acknowledged write is lost: it is there, or was overwritten by a client that had seen it | [`NothingLost`](testing::checks::NothingLost) | `partition`, `hinted-handoff` |
+//! | An overwritten or deleted value is never resurrected | [`NoResurrection`](testing::checks::NoResurrection) | `deletes` |
 //! | Per key, a client has read-your-writes and monotonic reads | [`SessionGuarantees`](testing::checks::SessionGuarantees) | `partition` |
 //! | With strict quorums and R + W > N, a read reflects every earlier write | [`FreshReads`](testing::checks::FreshReads) | `strict` |
-//! | Operations go on in each part of a partitioned network, and without a zone | `during` in `[expect]` | `partition`, `stand-ins`, `zones` |
+//! | Operations go on in each part of a partitioned network, and without a zone | `during` in `[expect]` | `partition`, `hinted-handoff`, `zones` |
 //! | After the faults are healed, membership and replicas converge, and no hints are left | [`workload::settle`](testing::workload::settle), the final workload | `members` |
 //! | A key has `replicas` distinct owners in distinct zones, and no node exceeds the load bound | [`hashing`]'s tests | `balance` |
 //! | A node's version vector of a key only grows | `always!` in [`store`] | `partition` |

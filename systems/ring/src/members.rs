@@ -19,7 +19,7 @@ pub enum Status {
     /// It owns keys, and transfers them to their next owners.
     Leaving,
     /// It owns nothing, accepts nothing, and hands off what it still has.
-    Emptying,
+    Draining,
     /// It has nothing.
     Left,
 }

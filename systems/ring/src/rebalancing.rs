@@ -37,7 +37,7 @@ impl Node {
         }
         // The sooner others know, the fewer writes go to the wrong nodes.
         let gossip = Request::Gossip(self.view.members(Clone::clone));
-        for other in self.others(&[Status::Joining, Status::Up, Status::Leaving, Status::Emptying]) {
+        for other in self.others(&[Status::Joining, Status::Up, Status::Leaving, Status::Draining]) {
             let _ = rpc::send::<Ring>(other.port(PORT), &gossip);
         }
         Some(())
@@ -63,9 +63,9 @@ impl Node {
             time::sleep(Duration::from_millis(self.params.handoff_ms)).await;
             let (next, is_ready) = match self.status() {
                 Status::Joining => (Status::Up, self.transfer(true).await),
-                Status::Leaving | Status::Emptying if planted!("ring.leaves-with-its-keys") => (Status::Left, true),
-                Status::Leaving => (Status::Emptying, self.transfer(false).await),
-                Status::Emptying => (Status::Left, self.store.is_empty().await),
+                Status::Leaving | Status::Draining if planted!("ring.leaves-with-its-keys") => (Status::Left, true),
+                Status::Leaving => (Status::Draining, self.transfer(false).await),
+                Status::Draining => (Status::Left, self.store.is_empty().await),
                 Status::Up | Status::Left => continue,
             };
             if is_ready {

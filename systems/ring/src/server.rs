@@ -114,7 +114,7 @@ impl Node {
 
     /// Takes versions from another node.
     pub(super) async fn merge(&self, entries: Entries) -> Reply {
-        if matches!(self.status(), Status::Emptying | Status::Left) {
+        if matches!(self.status(), Status::Draining | Status::Left) {
             return Reply::Failed;
         }
         let rings = self.view.rings();

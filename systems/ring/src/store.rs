@@ -183,7 +183,7 @@ impl Store {
         }
         let place = place(key);
         let mut copy = self.contents.borrow().copies.get(&place).cloned().unwrap_or_default();
-        let actor = *copy.actor.get_or_insert_with(|| match planted!("ring.dots-used-again") {
+        let actor = *copy.actor.get_or_insert_with(|| match planted!("ring.dots-reused") {
             true => sim::node::this().index() as u64,
             false => rand::between(1, u64::MAX),
         });

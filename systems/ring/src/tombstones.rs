@@ -9,7 +9,7 @@ use std::time::Duration;
 use kit::tasks::Tasks;
 use sim::{NodeId, buggify, observe, planted, reachable, time};
 
-use crate::events::Forgotten;
+use crate::events::TombstonesPurged;
 use crate::members::Status;
 use crate::messages::{Reply, Request};
 use crate::server::Node;
@@ -39,11 +39,11 @@ impl Node {
             let is_first = |key: &str| rings.now.owners(rings.layout.partition_of(key)).first() == Some(&self.me);
             let old = self.store.tombstones(self.params.grace()).into_iter();
             let mut old: Entries = old.filter(|(key, _)| is_first(key)).take(BATCH).collect();
-            let others = self.others(&[Status::Joining, Status::Up, Status::Leaving, Status::Emptying]);
+            let others = self.others(&[Status::Joining, Status::Up, Status::Leaving, Status::Draining]);
             if old.is_empty() || !self.has_gossiped.get() {
                 continue;
             }
-            if !planted!("ring.forgets-without-asking") {
+            if !planted!("ring.tombstones-purged-early") {
                 for reply in
                     self.ask_all(&others, &Request::MayPurge(old.clone(), self.view.members(Clone::clone))).await
                 {
@@ -60,7 +60,7 @@ impl Node {
                 time::sleep(self.params.grace() / 2).await;
             }
             if !old.is_empty() && self.or_restart(self.store.remove(&old).await).is_some() {
-                observe!(Forgotten { keys: old.len() as u64 });
+                observe!(TombstonesPurged { keys: old.len() as u64 });
                 self.ask_all(&others, &Request::Purge(old)).await;
             }
         }

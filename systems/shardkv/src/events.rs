@@ -97,7 +97,7 @@ event! {
     }
 
     /// A replica has deleted a shard that it had given up.
-    "shardkv.forgot" => pub struct Forgot {
+    "shardkv.garbage_collected" => pub struct GarbageCollected {
         /// The index of the entry.
         pub index: u64,
         /// The number of the configuration by which it moved.
@@ -174,7 +174,7 @@ event! {
     }
 
     /// Load balancing has converged: the configuration has not changed for a while.
-    "shardkv.rested" => pub struct Rested {
+    "shardkv.stable" => pub struct Stable {
         /// Its number.
         pub config: u64,
     }

@@ -11,7 +11,7 @@ use sim::event::note;
 use sim::{always, observe, planted, reachable};
 
 use crate::config::Config;
-use crate::events::{Adopted, ChunkInstalled, Forgot, GaveUp, Installed, ReadServed, Refused, Served};
+use crate::events::{Adopted, ChunkInstalled, GarbageCollected, GaveUp, Installed, ReadServed, Refused, Served};
 use crate::notes::GroupStep;
 use crate::shard::{Chunk, Cursor, Limits, Outcome, Shard};
 use crate::{ClientId, Gid, ShardId, notes, shard_of};
@@ -333,7 +333,7 @@ impl Group {
     fn forget(&mut self, at: &At, config: u64, shard: ShardId) -> Reply {
         let is_leaving = matches!(self.held.get(&shard), Some(Held::Leaving(..)));
         if is_leaving && config == self.config.number && !planted!("shardkv.never-forgotten") {
-            observe!(Forgot { index: at.index, config, shard });
+            observe!(GarbageCollected { index: at.index, config, shard });
             self.held.remove(&shard);
         }
         Reply::Forgotten

@@ -4,6 +4,6 @@ fn main() -> std::process::ExitCode {
     testkit::Suite::of(shardkv::system)
         .state::<shardkv::controller::Controller>()
         .state::<shardkv::group::Group>()
-        .rare_events(&["shardkv.balance", "shardkv.improved", "shardkv.rested", "shardkv.unaffected"])
+        .rare_events(&["shardkv.balance", "shardkv.improved", "shardkv.stable", "shardkv.unaffected"])
         .run()
 }

@@ -301,7 +301,7 @@ impl Leader {
             (_, Timestamps::Oracle) => Stamp::Index,
             (_, Timestamps::Clocks) => Stamp::AtLeast(self.clock.latest().max(after + 1)),
         };
-        if planted!("txn.told-before-logged") {
+        if planted!("txn.decision-sent-before-logged") {
             self.send_once(&Command::Decide(txn, Some(self.replica.applied() + 1), self.watermarks()), &writers);
         }
         match self.replica.execute(decisions::Command::Commit(txn, stamp, writers.clone())).await {

@@ -35,7 +35,7 @@ event! {
 
     /// Deadlock prevention has aborted a transaction: an older one wounded it (wound-wait), or it died rather than wait
     /// for an older one (wait-die).
-    "txn.gave_way" => pub struct GaveWay {
+    "txn.deadlock_victim" => pub struct DeadlockVictim {
         /// The index of the entry.
         pub index: u64,
         /// The transaction that was aborted.

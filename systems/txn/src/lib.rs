@@ -33,7 +33,7 @@
 //! | What a transaction has read and written stays locked from the vote to the decision, across crashes | [`LocksHeld`](testing::checks::LocksHeld) | `participant-crash` |
 //! | Only the younger of two transactions is wounded or dies | [`OldestFirst`](testing::checks::OldestFirst) | `wait-die` |
 //! | A transaction that was wounded or has died stays aborted | [`TwoPhaseLocking`](testing::checks::TwoPhaseLocking) | `late-requests` |
-//! | In three-phase commit no operational participant is uncertain while another commits | [`NonBlocking`](testing::checks::NonBlocking) | `half-told` |
+//! | In three-phase commit no operational participant is uncertain while another commits | [`NonBlocking`](testing::checks::NonBlocking) | `partly-pre-committed` |
 //! | The sum of all accounts is the same in every snapshot | [`Conserved`](testing::checks::Conserved) | `bank` |
 //! | After the faults are healed, no transaction stays in doubt, and all locks are released | [`workload::settle`](testing::workload::settle), the final workload | `leaders` |
 //!

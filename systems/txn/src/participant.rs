@@ -10,7 +10,7 @@ use sim::check::transactions::{Access, Key};
 use sim::collections::Map;
 use sim::{always, observe, planted, reachable};
 
-use crate::events::{Collected, Decided, GaveWay, PreCommitted, Prepared, Recovering, Refused, Released};
+use crate::events::{Collected, DeadlockVictim, Decided, PreCommitted, Prepared, Recovering, Refused, Released};
 use crate::mvcc::{Changes, Versions};
 use crate::notes::Accessed;
 use crate::variants::Deadlock;
@@ -256,7 +256,7 @@ impl Participant {
         let (mut wounded, mut must_wait) = (Vec::new(), false);
         for (other, age, is_prepared) in self.holders(txn, access) {
             // Equal ages: the holder is an abandoned attempt of the same client.
-            let is_older = if planted!("txn.attempts-have-their-own-age") { txn.id <= age } else { txn.age <= age };
+            let is_older = if planted!("txn.retry-loses-its-age") { txn.id <= age } else { txn.age <= age };
             match self.deadlock {
                 // Prepared transactions wait for nobody, so a snapshot read that waits for them cannot deadlock.
                 _ if txn.snapshot.is_some() && is_read => must_wait = true,
@@ -292,12 +292,12 @@ impl Participant {
             Conflict::Wait => return Reply::Wait,
             Conflict::Die(to) => {
                 reachable!("txn: a younger transaction dies");
-                observe!(GaveWay { index: at.index, txn: txn.id, age: txn.age, to });
+                observe!(DeadlockVictim { index: at.index, txn: txn.id, age: txn.age, to });
                 return self.abort(at, txn.id);
             }
             Conflict::None(wounded) => {
                 for (other, age) in wounded {
-                    observe!(GaveWay { index: at.index, txn: other, age, to: txn.age });
+                    observe!(DeadlockVictim { index: at.index, txn: other, age, to: txn.age });
                     if planted!("txn.wounded-is-forgotten") {
                         self.txns.remove(&other);
                         continue;

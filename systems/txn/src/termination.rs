@@ -104,7 +104,7 @@ impl Leader {
         if doubt.has_writes {
             observe!(InDoubt { participant: self.me, txn });
         }
-        if planted!("txn.decides-alone") {
+        if planted!("txn.aborts-unilaterally") {
             return self.decide(txn, None).await;
         }
         let mut coordinator = Coordinators::new(&self.params);

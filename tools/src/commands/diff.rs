@@ -47,7 +47,7 @@ cargo dst diff [OPTIONS] <SCENARIO> <SEED> <SEED>
 const EXAMPLES: &str = "\
 Examples:
   # how does the run of seed 28 differ from the most similar run that passes?
-  cargo dst diff scenarios/kv/crash.toml 28 --planted rsm.replies-anew --nearest
+  cargo dst diff scenarios/kv/crash.toml 28 --planted rsm.reply-recomputed --nearest
   # the first event that two seeds do not share
   cargo dst diff scenarios/kv/crash.toml 28 29
 

@@ -44,7 +44,7 @@ Examples:
   # a page for a browser: every event, what caused it, and where the run failed
   cargo dst explain scenarios/kv/crash.toml 17 -o run.html
   # the few events that explain a failure, in sentences
-  cargo dst explain scenarios/kv/crash.toml 28 --planted rsm.replies-anew --text
+  cargo dst explain scenarios/kv/crash.toml 28 --planted rsm.reply-recomputed --text
 
 The page is one file that needs no network. A line of the story that begins with `x` is about something that was lost. The exit \
 code is 0 whether the run passes or fails.";

@@ -43,11 +43,11 @@ pub(crate) struct LikelihoodArgs {
 const EXAMPLES: &str = "\
 Examples:
   # from when on was the failure inevitable?
-  cargo dst likelihood scenarios/kv/crash.toml 28 --planted rsm.replies-anew
+  cargo dst likelihood scenarios/kv/crash.toml 28 --planted rsm.reply-recomputed
   # does it depend on the network?
-  cargo dst likelihood scenarios/kv/crash.toml 28 --planted rsm.replies-anew --only network
+  cargo dst likelihood scenarios/kv/crash.toml 28 --planted rsm.reply-recomputed --only network
   # one of these runs: the third one that has other draws from 2s on
-  cargo dst replay scenarios/kv/crash.toml 28 --planted rsm.replies-anew --reseed-at 2s:3
+  cargo dst replay scenarios/kv/crash.toml 28 --planted rsm.reply-recomputed --reseed-at 2s:3
 
 The run is repeated with other draws from a moment on, for many moments and many other draws. Where the share of failing runs rises, \
 something happened that the failure needs.";

@@ -44,10 +44,10 @@ pub(crate) struct ShrinkArgs {
 const EXAMPLES: &str = "\
 Examples:
   # the smallest scenario that fails as this seed does
-  cargo dst shrink scenarios/kv/crash.toml 28 --planted rsm.replies-anew
+  cargo dst shrink scenarios/kv/crash.toml 28 --planted rsm.reply-recomputed
   # write it to a file, and replay that with the seed that the command prints
-  cargo dst shrink scenarios/kv/crash.toml 28 --planted rsm.replies-anew -o small.toml
-  cargo dst replay small.toml 30 --planted rsm.replies-anew
+  cargo dst shrink scenarios/kv/crash.toml 28 --planted rsm.reply-recomputed -o small.toml
+  cargo dst replay small.toml 30 --planted rsm.reply-recomputed
 
 A candidate counts as failing only if its first violation has the same signature. Faults go first, then nodes, clients and \
 operations, then time, settings and digits. The same command gives the same file on every machine, unless --for or Ctrl-C \

@@ -228,7 +228,7 @@ impl Cache {
             let copies = self.copies.borrow();
             Request::Put(line, copies[&line].epoch, copies[&line].value)
         };
-        while !planted!("cache.evicted-without-a-word") && self.call(&request).await.is_none() {}
+        while !planted!("cache.dirty-line-dropped") && self.call(&request).await.is_none() {}
         self.step(line, Input::Done);
     }
 
@@ -249,7 +249,7 @@ impl Cache {
         let input = {
             let mut copies = self.copies.borrow_mut();
             let copy = copies.entry(line).or_insert_with(Copy::new);
-            if epoch == copy.recalled && !planted!("cache.answers-recalls-anew") {
+            if epoch == copy.recalled && !planted!("cache.duplicate-recall-not-detected") {
                 reachable!("cache: a repeated recall gets the first answer");
                 return copy.answer;
             }

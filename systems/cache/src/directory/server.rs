@@ -102,7 +102,7 @@ impl Handler {
                 );
                 // Else it was recalled in the meantime.
                 if line.owner.is_some_and(|(owner, of, _)| owner == from && of == epoch)
-                    || planted!("cache.late-value-taken")
+                    || planted!("cache.stale-write-back-accepted")
                 {
                     (line.value, line.owner) = (value, None);
                 }

@@ -15,11 +15,14 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .breaks(["latest-value", "single-writer", "always"])
         .found_by("overtaken", 15)
         .found_by("swarm", 60);
-    m.planted("cache.answers-recalls-anew")
+    m.planted("cache.duplicate-recall-not-detected")
         .breaks(["latest-value", "single-writer", "always"])
         .found_by("overtaken", 15)
         .found_by("swarm", 60);
-    m.planted("cache.late-value-taken").breaks(["latest-value"]).found_by("evictions", 15).found_by("swarm", 60);
+    m.planted("cache.stale-write-back-accepted")
+        .breaks(["latest-value"])
+        .found_by("evictions", 15)
+        .found_by("swarm", 60);
     m.planted("cache.lease-from-reply")
         .breaks(["latest-value", "single-writer"])
         .found_by("leases", 60)
@@ -28,7 +31,7 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .breaks(["latest-value", "single-writer", "always"])
         .found_by("leases", 15)
         .found_by("swarm", 60);
-    m.planted("cache.evicted-without-a-word").breaks(["latest-value"]).found_by("evictions", 15).found_by("swarm", 15);
+    m.planted("cache.dirty-line-dropped").breaks(["latest-value"]).found_by("evictions", 15).found_by("swarm", 15);
     m.planted("cache.restarts-at-once")
         .breaks(["latest-value", "single-writer"])
         .found_by("directory-crash", 15)

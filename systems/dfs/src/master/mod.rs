@@ -17,7 +17,7 @@ use sim::collections::Map;
 use sim::{NodeId, observe, planted};
 
 use crate::chunk::{Chunk, Lease, Origin};
-use crate::events::{Forgot, Leased, Members, Shared};
+use crate::events::{GarbageCollected, Leased, Members, Shared};
 use crate::namespace::{File, NameError, Namespace};
 use crate::placement::Servers;
 use crate::{FILES, FileId, Handle, Version};
@@ -94,7 +94,7 @@ impl Master {
         }
         let origin = chunk.origin;
         self.chunks.remove(&handle);
-        observe!(Forgot { index: at.index, handle });
+        observe!(GarbageCollected { index: at.index, handle });
         if let Origin::CopyOf(source) = origin {
             self.release(at, source, handle * FILES);
         }

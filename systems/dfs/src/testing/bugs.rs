@@ -18,7 +18,7 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .found_by("power-loss", 15)
         .found_by("swarm", 60);
     m.planted("dfs.acked-without-a-member").breaks(["on-all-members"]).found_by("crashes", 15).found_by("swarm", 150);
-    m.planted("dfs.lost-replica-made-anew")
+    m.planted("dfs.lost-replica-recreated-empty")
         .breaks(["regular-reads", "records-stay", "liveness"])
         .found_by("lost-disks", 300)
         .found_by("swarm", 1_500);
@@ -46,7 +46,7 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .breaks(["nothing-stale-served", "regular-reads", "records-stay"])
         .found_by("lost-disks", 60)
         .found_by("swarm", 150);
-    m.planted("dfs.counts-from-the-answer")
+    m.planted("dfs.heartbeat-lease-from-reply")
         .breaks(["nothing-stale-served", "records-stay", "regular-reads"])
         .found_by("late-answers", 15)
         .found_by("cut-off-swarm", 300);
@@ -60,9 +60,12 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .found_by("power-loss", 150)
         .found_by("swarm", 1_500);
     m.planted("dfs.write-error-is-damage").breaks(["damage-has-a-cause"]).found_by("full-swarm", 15);
-    m.planted("dfs.locations-kept").breaks(["regular-reads"]).found_by("snapshots", 300).found_by("swarm", 600);
+    m.planted("dfs.location-cache-never-expires")
+        .breaks(["regular-reads"])
+        .found_by("snapshots", 300)
+        .found_by("swarm", 600);
     m.planted("dfs.copies-without-the-source").breaks(["liveness"]).found_by("swarm", 1_500);
-    m.planted("dfs.leaves-although-it-is-back").breaks(["liveness"]).found_by("swarm", 1_500);
+    m.planted("dfs.readded-member-stays-excluded").breaks(["liveness"]).found_by("swarm", 1_500);
     m.planted("dfs.appends-without-its-replica")
         .breaks(["records-stay", "regular-reads", "on-all-members"])
         .found_by("swarm", 1_500);

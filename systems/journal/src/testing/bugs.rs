@@ -5,22 +5,22 @@ use sim::{Manifest, System};
 
 pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
     m.planted("journal.delete-before-snapshot")
-        .breaks(["redundant", "durable", "read-back"])
+        .breaks(["snapshot-redundancy", "durable", "read-back"])
         .found_by("snapshot-crash", 60)
         .found_by("swarm", 30);
     m.planted("journal.refused-is-failed").breaks(["ordered"]).found_by("swarm", 600);
-    m.planted("journal.large-record-closes").breaks(["answers"]).found_by("swarm", 50);
-    m.planted("journal.draft-stays").breaks(["tidy"]).found_by("swarm", 50);
-    m.planted("journal.compact-after-failure").breaks(["tidy"]).found_by("recovery-swarm", 800);
-    m.planted("wal.last-search-wins").breaks(["findings"]).found_by("recovery-swarm", 900);
-    m.planted("wal.one-slot-is-sound").breaks(["findings"]).found_by("recovery-swarm", 900);
+    m.planted("journal.large-record-closes").breaks(["availability"]).found_by("swarm", 50);
+    m.planted("journal.temp-file-leaks").breaks(["compaction"]).found_by("swarm", 50);
+    m.planted("journal.compact-after-failure").breaks(["compaction"]).found_by("recovery-swarm", 800);
+    m.planted("wal.last-search-wins").breaks(["damage-classified"]).found_by("recovery-swarm", 900);
+    m.planted("wal.one-slot-is-sound").breaks(["damage-classified"]).found_by("recovery-swarm", 900);
     m.planted("wal.ack-before-sync").breaks(["durable", "read-back"]).found_by("power-loss", 5).found_by("swarm", 5);
     m.planted("wal.ignore-sync-error")
         .breaks(["durable", "read-back"])
         .found_by("sync-errors", 60)
         .found_by("swarm", 850);
     m.planted("wal.retry-sync")
-        .breaks(["marked", "durable", "read-back"])
+        .breaks(["marks-durable", "durable", "read-back"])
         .found_by("sync-errors", 5)
         .found_by("swarm", 40);
     m.planted("wal.trust-length")
@@ -28,18 +28,18 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .found_by("rot-log", 15)
         .found_by("swarm", 25);
     m.planted("wal.rot-is-tail")
-        .breaks(["findings", "durable", "read-back"])
+        .breaks(["damage-classified", "durable", "read-back"])
         .found_by("rot-log", 5)
         .found_by("swarm", 25);
     m.planted("wal.no-dir-sync").breaks(["durable", "read-back"]).found_by("crash", 8).found_by("swarm", 9);
     m.planted("wal.trust-cache").breaks(["durable", "read-back"]).found_by("kill", 5).found_by("swarm", 10);
     m.planted("wal.cut-without-sync").breaks(["durable", "read-back"]).found_by("power-loss", 5).found_by("swarm", 5);
     m.planted("snapshot.no-dir-sync")
-        .breaks(["redundant", "durable", "read-back"])
+        .breaks(["snapshot-redundancy", "durable", "read-back"])
         .found_by("power-loss", 11)
         .found_by("swarm", 25);
     m.planted("snapshot.in-place")
-        .breaks(["redundant", "durable", "read-back"])
+        .breaks(["snapshot-redundancy", "durable", "read-back"])
         .found_by("snapshot-crash", 150)
         .found_by("swarm", 140);
     m.planted("snapshot.no-checksum")

@@ -16,7 +16,7 @@ fn rsm<S: System>(m: &mut Manifest<S>) {
         .breaks(["session-rules", "linearizable"])
         .found_by("one-key", 15)
         .found_by("swarm", 6);
-    m.planted("rsm.replies-anew").breaks(["linearizable"]).found_by("lost-replies", 30).found_by("swarm", 35);
+    m.planted("rsm.reply-recomputed").breaks(["linearizable"]).found_by("lost-replies", 30).found_by("swarm", 35);
     m.planted("rsm.late-command-executed")
         .breaks(["session-rules", "linearizable"])
         .found_by("sessions", 40)
@@ -60,7 +60,7 @@ fn rsm<S: System>(m: &mut Manifest<S>) {
         .breaks(["fresh-queries", "linearizable"])
         .found_by("reads", 15)
         .found_by("swarm", 10);
-    m.planted("rsm.leader-answers-unasked")
+    m.planted("rsm.leader-skips-read-index")
         .breaks(["fresh-queries", "linearizable"])
         .found_by("reads", 60)
         .found_by("swarm", 240);

@@ -44,7 +44,7 @@ event! {
     }
 
     /// A server cannot start, because its disk has lost records.
-    "raft.forgotten" => pub struct Forgotten {
+    "raft.log_lost" => pub struct LogLost {
         /// The first lost record of the server's log on disk.
         pub first: u64,
         /// The last lost record.

@@ -273,7 +273,7 @@ impl<S: StateMachine> Replica<S> {
     ///
     /// There is no answer. A query has no effect, so it can be repeated, here or at another server.
     pub async fn query(&self, query: S::Query) -> Result<S::Answer, SubmitError> {
-        if planted!("rsm.any-replica-answers") || self.0.raft.status().1 && planted!("rsm.leader-answers-unasked") {
+        if planted!("rsm.any-replica-answers") || self.0.raft.status().1 && planted!("rsm.leader-skips-read-index") {
             return Ok(self.0.state.borrow().state().query(&query));
         }
         if self.0.reads == Reads::Log {

@@ -92,7 +92,7 @@ pub async fn run<S: StateMachine>(options: Options, initial: S, port: u16, start
         Err(StartError::DataLoss { first, last }) => Ok((first, last)),
     };
     let (first, last) = storage::restart(start).await;
-    observe!(group: options.raft.group, events::Forgotten { first, last });
+    observe!(group: options.raft.group, events::LogLost { first, last });
     loop {
         server.recv().await.responder.send(&Reply::Gone);
     }

@@ -221,7 +221,7 @@ impl<S: StateMachine> Sessions<S> {
             return Outcome::Expired;
         };
         match Latest::seen(session.latest.as_ref(), number) {
-            Seen::Answered(_) if planted!("rsm.replies-anew") => {
+            Seen::Answered(_) if planted!("rsm.reply-recomputed") => {
                 Outcome::Executed(self.state.clone().apply(at, command))
             }
             Seen::Answered(reply) if !planted!("rsm.executes-again") => {

@@ -38,7 +38,7 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .breaks(["always:mapreduce.failed-is-without-effect"])
         .found_by("lost-answers", 15)
         .found_by("swarm", 1_500);
-    m.planted("mapreduce.drafts-pile-up")
+    m.planted("mapreduce.temp-files-leak")
         .breaks(["always:mapreduce.one-draft"])
         .found_by("disks", 15)
         .found_by("swarm", 1_500);

@@ -1,7 +1,8 @@
 //! The system as `sim` sees it.
 
 use dfs::events::{
-    Acked, Applied, Confirmed, Copies, Damaged, Dropped, Forgot, Joined, Leads, Leased, Members, Replicas,
+    Acked, Applied, Cloning, Confirmed, Damaged, Dropped, GarbageCollected, HoldsLease, Joined, Leased, Members,
+    Replicas,
 };
 use dfs::server::MASTER;
 use dfs::testing::checks::{DamageHasACause, LastReplica, NothingStaleServed, OnAllMembers, OnePrimary};
@@ -36,10 +37,10 @@ impl System for MapReduce {
             .event::<Leased>()
             .event::<Members>()
             .event::<Replicas>()
-            .event::<Copies>()
+            .event::<Cloning>()
             .event::<Joined>()
-            .event::<Forgot>()
-            .event::<Leads>()
+            .event::<GarbageCollected>()
+            .event::<HoldsLease>()
             .event::<Confirmed>()
             .event::<Applied>()
             .event::<Acked>()

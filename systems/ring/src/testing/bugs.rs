@@ -14,7 +14,10 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .found_by("power-loss", 15)
         .found_by("swarm", 30);
     m.planted("ring.unknown-reported-as-done").breaks(["nothing-lost"]).found_by("partition", 15).found_by("swarm", 30);
-    m.planted("ring.session-goes-back").breaks(["session-guarantees"]).found_by("partition", 30).found_by("swarm", 300);
+    m.planted("ring.non-monotonic-reads")
+        .breaks(["session-guarantees"])
+        .found_by("partition", 30)
+        .found_by("swarm", 300);
     m.planted("ring.own-writes-forgotten")
         .breaks(["session-guarantees"])
         .found_by("partition", 15)
@@ -23,17 +26,17 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .breaks(["nothing-lost", "session-guarantees"])
         .found_by("power-loss", 60)
         .found_by("rot-swarm", 300);
-    m.planted("ring.hint-dropped").breaks(["nothing-lost"]).found_by("stand-ins", 15).found_by("swarm", 100);
-    m.planted("ring.dots-used-again")
+    m.planted("ring.hint-dropped").breaks(["nothing-lost"]).found_by("hinted-handoff", 15).found_by("swarm", 100);
+    m.planted("ring.dots-reused")
         .breaks(["nothing-lost", "always"])
-        .found_by("stand-ins", 60)
+        .found_by("hinted-handoff", 60)
         .found_by("swarm", 100);
-    m.planted("ring.executes-again").breaks(["replaced-stays-replaced"]).found_by("deletes", 15).found_by("swarm", 100);
-    m.planted("ring.forgets-without-asking")
-        .breaks(["replaced-stays-replaced"])
+    m.planted("ring.executes-again").breaks(["no-resurrection"]).found_by("deletes", 15).found_by("swarm", 100);
+    m.planted("ring.tombstones-purged-early")
+        .breaks(["no-resurrection"])
         .found_by("deletes", 15)
         .found_by("swarm", 300);
-    m.planted("ring.strict-quorum-counts-others")
+    m.planted("ring.strict-quorum-counts-fallbacks")
         .breaks(["fresh-reads"])
         .found_by("strict", 15)
         .found_by("swarm", 1_500);

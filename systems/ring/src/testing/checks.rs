@@ -149,10 +149,10 @@ impl Check for NothingLost {
 }
 
 /// A value that an acknowledged write or delete has replaced is never resurrected.
-pub struct ReplacedStaysReplaced;
+pub struct NoResurrection;
 
-impl Check for ReplacedStaysReplaced {
-    const NAME: &'static str = "replaced-stays-replaced";
+impl Check for NoResurrection {
+    const NAME: &'static str = "no-resurrection";
 
     fn check(run: &Finished) -> Result<Verdict, String> {
         let all = Written::of(run);

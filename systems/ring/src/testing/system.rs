@@ -2,7 +2,7 @@
 
 use sim::{Cluster, DynSystem, Manifest, Phase, System};
 
-use super::checks::{FreshReads, NothingLost, ReplacedStaysReplaced, RingOp, SessionGuarantees};
+use super::checks::{FreshReads, NoResurrection, NothingLost, RingOp, SessionGuarantees};
 use super::metrics::OnOwners;
 use super::{bugs, operator, workload};
 use crate::client::NODE;
@@ -37,7 +37,7 @@ impl System for RingStore {
             .suggest(Phase::Main, "mixed")
             .suggest(Phase::Final, "settle");
         m.check::<NothingLost>()
-            .check::<ReplacedStaysReplaced>()
+            .check::<NoResurrection>()
             .check::<SessionGuarantees>()
             .check::<FreshReads>()
             .consistency::<OnOwners>()

@@ -5,9 +5,12 @@ use sim::{Manifest, System};
 
 pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
     // The decision.
-    m.planted("txn.decides-alone").breaks(["atomic-commit"]).found_by("coordinator-crash", 15).found_by("swarm", 15);
+    m.planted("txn.aborts-unilaterally")
+        .breaks(["atomic-commit"])
+        .found_by("coordinator-crash", 15)
+        .found_by("swarm", 15);
     m.planted("txn.undecided-is-aborted").breaks(["atomic-commit"]).found_by("leaders", 20).found_by("swarm", 15);
-    m.planted("txn.told-before-logged")
+    m.planted("txn.decision-sent-before-logged")
         .breaks(["atomic-commit"])
         .found_by("coordinator-crash", 15)
         .found_by("swarm", 15);
@@ -33,10 +36,7 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .found_by("swarm", 40);
     m.planted("txn.scan-locks-what-it-found").breaks(["isolation"]).found_by("phantoms", 15).found_by("swarm", 300);
     m.planted("txn.own-writes-not-read").breaks(["isolation"]).found_by("wound-wait", 15).found_by("swarm", 20);
-    m.planted("txn.attempts-have-their-own-age")
-        .breaks(["oldest-first"])
-        .found_by("wait-die", 15)
-        .found_by("swarm", 20);
+    m.planted("txn.retry-loses-its-age").breaks(["oldest-first"]).found_by("wait-die", 15).found_by("swarm", 20);
     m.planted("txn.wounded-is-forgotten")
         .breaks(["two-phase-locking"])
         .found_by("late-requests", 20)
@@ -66,7 +66,7 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .found_by("three-phase-swarm", 150);
     m.planted("txn.takeover-commits-at-once")
         .breaks(["non-blocking"])
-        .found_by("half-told", 50)
+        .found_by("partly-pre-committed", 50)
         .found_by("three-phase-swarm", 200);
     m.planted("txn.earlier-coordinator-obeyed")
         .breaks(["non-blocking"])

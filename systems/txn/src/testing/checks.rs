@@ -11,7 +11,7 @@ use sim::history::Op;
 use sim::{NodeId, ensure};
 
 use crate::events::{
-    Aborted, Begun, Collected, Committed, Decided, Ended, GaveWay, PreCommitted, Prepared, Recovering, Refused,
+    Aborted, Begun, Collected, Committed, DeadlockVictim, Decided, Ended, PreCommitted, Prepared, Recovering, Refused,
     Released, TakesOver,
 };
 use crate::notes::Accessed;
@@ -45,7 +45,7 @@ impl Invariant for AtomicCommit {
         on.fold::<Refused>(|this, _, event| {
             this.aborted.insert(event.txn);
         });
-        on.fold::<GaveWay>(|this, _, event| {
+        on.fold::<DeadlockVictim>(|this, _, event| {
             this.aborted.insert(event.txn);
         });
         on.fold::<Aborted>(|this, _, event| {
@@ -126,7 +126,7 @@ impl Invariant for OldestFirst {
     const NAME: &'static str = "oldest-first";
 
     fn subscribe(on: &mut On<Self>) {
-        on.event::<GaveWay>(|_, _, GaveWay { txn, age, to, .. }| {
+        on.event::<DeadlockVictim>(|_, _, DeadlockVictim { txn, age, to, .. }| {
             ensure!(to <= age, "{txn:?} of age {age:?} is aborted in favour of a transaction of age {to:?}");
             Ok(())
         });
@@ -145,7 +145,7 @@ impl Invariant for TwoPhaseLocking {
     const NAME: &'static str = "two-phase-locking";
 
     fn subscribe(on: &mut On<Self>) {
-        on.fold::<GaveWay>(|this, _, event| _ = this.released.entry(event.txn).or_insert(event.index));
+        on.fold::<DeadlockVictim>(|this, _, event| _ = this.released.entry(event.txn).or_insert(event.index));
         on.note::<Accessed>(|this, _, Accessed { index, txn }| {
             ensure!(
                 this.released.get(txn).is_none_or(|at| at > index),

@@ -6,7 +6,7 @@ use sim::event::{Crashed, On};
 use sim::system::Protect;
 use sim::{NodeId, ensure, fs};
 
-use crate::events::{Acked, Applied, Confirmed, Damaged, Dropped, Leads, Leased, Members, Replicas, Verified};
+use crate::events::{Acked, Applied, Confirmed, Damaged, Dropped, HoldsLease, Leased, Members, Replicas, Verified};
 use crate::{CLOCK_DRIFT, Handle, Version};
 
 /// A mutation is acknowledged only when each member has it on its disk: the same bytes at the same offset.
@@ -63,7 +63,7 @@ impl Invariant for OnePrimary {
     const NAME: &'static str = "one-primary";
 
     fn subscribe(on: &mut On<Self>) {
-        on.event::<Leads>(|this, moment, event| {
+        on.event::<HoldsLease>(|this, moment, event| {
             let leaders = this.0.entry(event.handle).or_default();
             // The server's clock may be slow.
             let until = moment.at_ns + (event.left_ns as f64 / (1.0 - CLOCK_DRIFT)) as u64;

@@ -53,18 +53,18 @@ impl Availability {
     }
 
     fn backs_off(&mut self, node: NodeId, backoff: Duration) -> Result<(), Violation> {
-        ensure!(!self.is_open, about = "rest", "gives up a log that has not failed");
+        ensure!(!self.is_open, about = "backoff", "gives up a log that has not failed");
         if self.recovered.take().is_some_and(|since| time::now_on(node) - since > BACKOFF.1) {
             self.backoff = Duration::ZERO;
         }
         (self.backoff, self.has_backed_off) = ((self.backoff * 2).clamp(BACKOFF.0, BACKOFF.1), true);
-        ensure!(backoff == self.backoff, about = "rest", "backs off for {backoff:?} instead of {:?}", self.backoff);
+        ensure!(backoff == self.backoff, about = "backoff", "backs off for {backoff:?} instead of {:?}", self.backoff);
         Ok(())
     }
 }
 
 impl Invariant for Availability {
-    const NAME: &'static str = "answers";
+    const NAME: &'static str = "availability";
 
     fn subscribe(on: &mut On<Self>) {
         on.note::<Params>(|this, _, &Params { max_record, .. }| {
@@ -73,7 +73,7 @@ impl Invariant for Availability {
             Ok(())
         });
         on.event::<Recovering>(|this, _, _| {
-            ensure!(std::mem::take(&mut this.has_backed_off), about = "rest", "recovers again without a backoff");
+            ensure!(std::mem::take(&mut this.has_backed_off), about = "backoff", "recovers again without a backoff");
             Ok(())
         });
         on.event::<Recovered>(|this, moment, _| {

@@ -37,14 +37,14 @@ fn audit(image: &CrashImage, first: u64) -> Result<(), Violation> {
     let firsts: Vec<u64> = files::segments(image).map(|(first, _)| first).collect();
     let names: Vec<&str> = image.paths().collect();
     let needed = firsts.len() + files::snapshots(image).count() + 1;
-    ensure!(names.len() <= needed, about = "draft", "keeps a file that nothing needs among {names:?}");
+    ensure!(names.len() <= needed, about = "leak", "keeps a file that nothing needs among {names:?}");
     let all_count = firsts.windows(2).all(|pair| pair[0].max(first) < pair[1]);
     ensure!(all_count, about = "segment", "needs the records from {first} on, and keeps segments from {firsts:?}");
     Ok(())
 }
 
 impl Invariant for Compaction {
-    const NAME: &'static str = "tidy";
+    const NAME: &'static str = "compaction";
 
     fn subscribe(on: &mut On<Self>) {
         on.note::<Params>(|this, _, params| {

@@ -88,7 +88,7 @@ fn lost_copies(node: NodeId, image: &CrashImage) -> usize {
 }
 
 impl Invariant for DamageClassified {
-    const NAME: &'static str = "findings";
+    const NAME: &'static str = "damage-classified";
 
     fn subscribe(on: &mut On<Self>) {
         on.note::<Params>(|this, _, params| {

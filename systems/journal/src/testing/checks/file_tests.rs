@@ -86,31 +86,31 @@ fn recovered(contents: Contents) {
 #[test]
 fn each_record_needs_two_snapshots_or_the_log() {
     assert_eq!(verdict::<SnapshotRedundancy>(async |open| compact(&open, 4).await), "");
-    assert_eq!(verdict::<SnapshotRedundancy>(async |open| compact(&open, 5).await), "redundant:cut");
+    assert_eq!(verdict::<SnapshotRedundancy>(async |open| compact(&open, 5).await), "snapshot-redundancy:cut");
     let removed = async |open: Open| {
         compact(&open, 4).await;
         open.store.snapshots().remove(3).await;
         observe!(Recovering { attempt: 1 });
     };
-    assert_eq!(verdict::<SnapshotRedundancy>(removed), "redundant:snapshot");
+    assert_eq!(verdict::<SnapshotRedundancy>(removed), "snapshot-redundancy:snapshot");
     let skipped = async |open| {
         snapshot(&open, 3).await;
         observe!(SnapshotSkipped { index: 3 });
     };
-    assert_eq!(verdict::<SnapshotRedundancy>(skipped), "redundant:skipped");
+    assert_eq!(verdict::<SnapshotRedundancy>(skipped), "snapshot-redundancy:skipped");
 }
 
 #[test]
 fn space_is_given_back() {
     assert_eq!(verdict::<Compaction>(async |open| compact(&open, 4).await), "");
-    assert_eq!(verdict::<Compaction>(async |open| compact(&open, 3).await), "tidy:segment");
-    assert_eq!(verdict::<Compaction>(async |open| append(&open, 20).await), "tidy:overdue");
-    assert_eq!(verdict::<Compaction>(async |open| snapshot(&open, 1).await), "tidy:early");
+    assert_eq!(verdict::<Compaction>(async |open| compact(&open, 3).await), "compaction:segment");
+    assert_eq!(verdict::<Compaction>(async |open| append(&open, 20).await), "compaction:overdue");
+    assert_eq!(verdict::<Compaction>(async |open| snapshot(&open, 1).await), "compaction:early");
     let leaked = async |open: Open| {
         open.store.begin(2).await.unwrap();
         compact(&open, 4).await;
     };
-    assert_eq!(verdict::<Compaction>(leaked), "tidy:draft");
+    assert_eq!(verdict::<Compaction>(leaked), "compaction:leak");
 }
 
 #[test]
@@ -137,9 +137,9 @@ fn a_record_is_durable_before_it_is_shown() {
 fn marks_cover_what_is_promised() {
     assert_eq!(verdict::<MarksDurable>(async |open| compact(&open, 4).await), "");
     let unmarked = async |_| observe!(Acked { index: 4, record: 1, path: "".into(), offset: 0, len: 0 });
-    assert_eq!(verdict::<MarksDurable>(unmarked), "marked:acked");
-    assert_eq!(verdict::<MarksDurable>(async |_| observe!(Compacted { first: 2 })), "marked:cut");
-    assert_eq!(verdict::<MarksDurable>(async |_| recovered(invented())), "marked:recovered");
+    assert_eq!(verdict::<MarksDurable>(unmarked), "marks-durable:acked");
+    assert_eq!(verdict::<MarksDurable>(async |_| observe!(Compacted { first: 2 })), "marks-durable:cut");
+    assert_eq!(verdict::<MarksDurable>(async |_| recovered(invented())), "marks-durable:recovered");
 }
 
 /// Empties the segment of a record, which is no fault of the disk.
@@ -156,10 +156,10 @@ fn each_finding_needs_its_cause() {
         })
     };
     assert_eq!(found(3, 3, Finding::Ambiguous { first: 3, last: 3 }), "");
-    assert_eq!(found(2, 3, Finding::Ambiguous { first: 2, last: 2 }), "findings:ambiguous");
-    assert_eq!(found(2, 3, Finding::Corrupt { first: 2, last: 2 }), "findings:corrupt");
-    assert_eq!(found(2, 3, Finding::Corrupt { first: 1, last: 2 }), "findings:intact");
-    assert_eq!(found(3, 2, Finding::Torn { from: 3 }), "findings:torn");
+    assert_eq!(found(2, 3, Finding::Ambiguous { first: 2, last: 2 }), "damage-classified:ambiguous");
+    assert_eq!(found(2, 3, Finding::Corrupt { first: 2, last: 2 }), "damage-classified:corrupt");
+    assert_eq!(found(2, 3, Finding::Corrupt { first: 1, last: 2 }), "damage-classified:intact");
+    assert_eq!(found(3, 2, Finding::Torn { from: 3 }), "damage-classified:torn");
 }
 
 #[test]
@@ -176,13 +176,13 @@ fn an_image_has_no_corrupt_record() {
 fn the_journal_needs_a_reason_not_to_serve() {
     let reply = |answer| note(Replied { copy: Received::now(&record()), answer });
     assert_eq!(verdict::<Availability>(async move |_| reply(Some(Answer::Appended(1)))), "");
-    assert_eq!(verdict::<Availability>(async move |_| reply(Some(Answer::Refused))), "answers:reason");
-    assert_eq!(verdict::<Availability>(async move |_| reply(Some(Answer::TooLarge))), "answers:reason");
-    assert_eq!(verdict::<Availability>(async move |_| reply(None)), "answers:reason");
-    assert_eq!(verdict::<Availability>(async |_| note(Served(None))), "answers:read");
+    assert_eq!(verdict::<Availability>(async move |_| reply(Some(Answer::Refused))), "availability:reason");
+    assert_eq!(verdict::<Availability>(async move |_| reply(Some(Answer::TooLarge))), "availability:reason");
+    assert_eq!(verdict::<Availability>(async move |_| reply(None)), "availability:reason");
+    assert_eq!(verdict::<Availability>(async |_| note(Served(None))), "availability:read");
     assert_eq!(
         verdict::<Availability>(async |_| note(Failed(StorageError::InUse { dir: "log".into() }))),
-        "answers:error"
+        "availability:error"
     );
     let backs_off = |millis: &'static [u64]| {
         verdict::<Availability>(async move |_| {
@@ -191,6 +191,6 @@ fn the_journal_needs_a_reason_not_to_serve() {
         })
     };
     assert_eq!(backs_off(&[5, 10, 20, 40, 80, 160, 320, 320]), "");
-    assert_eq!(backs_off(&[5, 10, 20, 40, 80, 160, 320, 640]), "answers:rest");
-    assert_eq!(backs_off(&[5, 5]), "answers:rest");
+    assert_eq!(backs_off(&[5, 10, 20, 40, 80, 160, 320, 640]), "availability:backoff");
+    assert_eq!(backs_off(&[5, 5]), "availability:backoff");
 }

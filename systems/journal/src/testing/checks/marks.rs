@@ -42,7 +42,7 @@ impl MarksDurable {
 }
 
 impl Invariant for MarksDurable {
-    const NAME: &'static str = "marked";
+    const NAME: &'static str = "marks-durable";
 
     fn subscribe(on: &mut On<Self>) {
         on.note::<Params>(|this, _, params| {

@@ -61,7 +61,7 @@ impl SnapshotRedundancy {
 }
 
 impl Invariant for SnapshotRedundancy {
-    const NAME: &'static str = "redundant";
+    const NAME: &'static str = "snapshot-redundancy";
 
     fn subscribe(on: &mut On<Self>) {
         on.note::<Recovery>(|this, moment, recovery| this.begins_at(moment.node, recovery.first));

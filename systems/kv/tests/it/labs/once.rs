@@ -86,6 +86,6 @@ fn as_many_swaps_succeed_as_the_value_says() {
             assert!(swapped >= 10 && not >= 10, "{swapped} swapped, {not} did not");
         }
     }
-    assert_detects("rsm.replies-anew", &servers(3).unreliable(), count_by_swaps);
+    assert_detects("rsm.reply-recomputed", &servers(3).unreliable(), count_by_swaps);
     assert_detects("kv.swap-in-two-steps", &servers(3), count_by_swaps);
 }

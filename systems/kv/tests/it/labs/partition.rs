@@ -95,7 +95,7 @@ fn a_minority_completes_nothing_until_the_heal() {
     let took = assert_holds(&servers(5), |lab| one_partition(lab, 500));
     println!("{took:?} ms after the heal");
     assert!(took.iter().flatten().all(|&took| took <= 3_000), "{took:?} ms after the heal");
-    for bug in ["rsm.reply-before-commit", "rsm.any-replica-answers", "rsm.leader-answers-unasked"] {
+    for bug in ["rsm.reply-before-commit", "rsm.any-replica-answers", "rsm.leader-skips-read-index"] {
         assert_detects(bug, &servers(5), |lab| one_partition(lab, 500));
     }
 }

@@ -18,7 +18,9 @@ use sim::event::On;
 use sim::{GroupId, ensure};
 
 use crate::config::{Cause, fewest_moves};
-use crate::events::{Adopted, Configured, Forgot, GaveUp, Installed, LoadMoved, ReadServed, Refused, Served, Settled};
+use crate::events::{
+    Adopted, Configured, GarbageCollected, GaveUp, Installed, LoadMoved, ReadServed, Refused, Served, Settled,
+};
 use crate::{ClientId, Gid, ShardId};
 
 /// At most one group executes commands on a shard: with each configuration that moves a shard, its former owner has
@@ -152,7 +154,7 @@ impl Invariant for Handover {
                 }
             }
         });
-        on.event::<Forgot>(|this, _, event| {
+        on.event::<GarbageCollected>(|this, _, event| {
             let has_arrived = this.installed.contains(&(event.config, event.shard));
             ensure!(has_arrived, about = "lost", "deletes shard {}, which has not arrived", event.shard);
             Ok(())

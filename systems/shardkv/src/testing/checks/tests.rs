@@ -88,7 +88,7 @@ fn a_command_that_the_next_owner_executes_again_is_rejected() {
 
 #[test]
 fn a_shard_that_is_lost_changed_or_duplicated_is_rejected() {
-    let forgot = || -> Step { at!(1, Forgot { index: 10, config: 2, shard: 0 }) };
+    let forgot = || -> Step { at!(1, GarbageCollected { index: 10, config: 2, shard: 0 }) };
     assert!(!rejects::<Handover>(vec![gave_up(5), installed(2, 2, 5), forgot()]));
     assert!(rejects::<Handover>(vec![gave_up(5), forgot()]));
     assert!(rejects::<Handover>(vec![gave_up(5), installed(2, 2, 6)]));

@@ -15,7 +15,7 @@ use super::{key, perform};
 use crate::client::Client;
 use crate::config::{Cause, Config};
 use crate::controller::{Answer, Query};
-use crate::events::{Balance, Improved, Rested};
+use crate::events::{Balance, Improved, Stable};
 use crate::{Gid, Params, ShardId, groups, shard_of};
 
 kit::args! {
@@ -29,7 +29,7 @@ kit::args! {
         reads: f64 = 0.4,
         /// After this many milliseconds the clients turn to other keys; 0 is never.
         shift_ms: u64 = 0,
-        /// `shardkv.rested` is observed if no shard moves after this many milliseconds.
+        /// `shardkv.stable` is observed if no shard moves after this many milliseconds.
         rest_ms: u64 = 60_000,
     } paced { think_ms: (5, 40), deadline_ms: 4_000 }
 }
@@ -184,7 +184,7 @@ async fn watch(cx: &sim::Client<Params>, args: &Skewed) {
         observe!(Improved { before, after });
     }
     if (configured..time::now()).contains(&(began + Duration::from_millis(args.rest_ms))) {
-        observe!(Rested { config: offered.config.number });
+        observe!(Stable { config: offered.config.number });
     }
 }
 

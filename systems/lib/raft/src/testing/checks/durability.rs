@@ -7,9 +7,7 @@ use sim::event::{Booted, Crashed, On};
 use sim::fs::{self, Loss};
 use storage::snapshot;
 
-use crate::events::{
-    Acted, Appended, BecameLeader, Committed, Compacted, Forgotten, Installed, Restored, Voted, Wrote,
-};
+use crate::events::{Acted, Appended, BecameLeader, Committed, Compacted, Installed, LogLost, Restored, Voted, Wrote};
 
 /// A server votes for at most one candidate in a term, across all its incarnations (Figure 2, RequestVote RPC), and
 /// restarts with its last vote.
@@ -194,7 +192,7 @@ impl Invariant for Durability {
             }
             Ok(())
         });
-        on.event::<Forgotten>(|this, moment, event| {
+        on.event::<LogLost>(|this, moment, event| {
             if !this.started.contains(&moment.node) {
                 return Ok(());
             }
@@ -293,7 +291,7 @@ mod tests {
 
     #[test]
     fn lost_records_on_an_undamaged_disk_are_a_violation() {
-        let forgot = || at(0, || observe!(Forgotten { first: 1, last: 2 }));
+        let forgot = || at(0, || observe!(LogLost { first: 1, last: 2 }));
         assert_eq!(
             violations_of::<Durability>(vec![at(0, restored(0, None, 0, 0)), forgot()]),
             ["durability:forgotten"]

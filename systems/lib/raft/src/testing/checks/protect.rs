@@ -5,7 +5,7 @@ use sim::event::On;
 use sim::system::Protect;
 use sim::{GroupId, NodeId};
 
-use crate::events::{Forgotten, Members};
+use crate::events::{LogLost, Members};
 
 /// Keeps faults from damaging a majority of the disks. A server with a damaged disk may be lost permanently, and
 /// without a majority the cluster cannot make progress.
@@ -34,7 +34,7 @@ impl Protect for MajorityOfDisks {
                 this.changed |= !event.base || this.voters != event.incoming.iter().copied().collect();
             }
         });
-        on.fold::<Forgotten>(|this, moment, _| {
+        on.fold::<LogLost>(|this, moment, _| {
             this.lost.insert(moment.node);
         });
     }
