@@ -10,9 +10,8 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use super::{Histogram, Visibility};
-use crate::api::event::{Event, Folds, Moment, Scope};
+use crate::api::event::{Event, Folds, Moment, On, Scope};
 use crate::api::history::{self, Ended, History};
-use crate::world;
 
 /// A fold over events and notes that decides when an operation is visible on all required nodes.
 ///
@@ -31,28 +30,19 @@ struct Measured<T> {
 }
 
 /// Subscribes a [`Consistency`]. Its state is `T`.
-pub struct Watch<T> {
-    folds: Folds<Measured<T>>,
-}
+pub struct Watch<T>(On<Measured<T>>);
 
 impl<T: Consistency> Watch<T> {
     /// Calls `step` at each event of type `E`.
     pub fn event<E: Event>(&mut self, step: impl Fn(&mut T, &mut Spans, &Moment, &E) + 'static) -> &mut Self {
-        let folds = self.folds.clone();
-        world::subscribe(E::kind(), OWNER, folds.scope, move |moment, event| {
-            if let Some(event) = event.downcast::<E>() {
-                folds.at(moment, |of| step(&mut of.state, &mut of.spans, moment, event));
-            }
-            Ok(())
-        });
+        self.0.fold(move |of, moment, event| step(&mut of.state, &mut of.spans, moment, event));
         self
     }
 
     /// Calls `step` at each [`note`](crate::event::note) of type `N`.
     pub fn note<N: 'static>(&mut self, step: impl Fn(&mut T, &mut Spans, &Moment, &N) + 'static) -> &mut Self {
-        let folds = self.folds.clone();
-        world::subscribe_to_notes(OWNER, folds.scope, move |moment, note| {
-            folds.at(moment, |of| step(&mut of.state, &mut of.spans, moment, note));
+        self.0.note(move |of, moment, note| {
+            step(&mut of.state, &mut of.spans, moment, note);
             Ok(())
         });
         self
@@ -68,7 +58,7 @@ pub(crate) type Outcomes = Rc<dyn Fn(&History) -> Vec<Visibility>>;
 /// Subscribes `C` to the run that is about to begin.
 pub(crate) fn install<C: Consistency>(scope: Scope) -> Outcomes {
     let folds = Folds::<Measured<C>>::new(scope);
-    C::subscribe(&mut Watch { folds: folds.clone() });
+    C::subscribe(&mut Watch(On::new(folds.clone(), OWNER)));
     Rc::new(move |history| folds.each(|of| of.spans.outcome(history)))
 }
 

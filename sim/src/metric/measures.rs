@@ -33,13 +33,18 @@ impl Work {
         let done: Rc<RefCell<Vec<u64>>> = Rc::default();
         for kind in kinds {
             let done = done.clone();
-            world::subscribe(kind, "work", Scope::System, move |moment, _| {
-                let (at, mut done) = (moment.node.index(), done.borrow_mut());
-                let length = done.len().max(at + 1);
-                done.resize(length, 0);
-                done[at] += 1;
-                Ok(())
-            });
+            world::subscribe(
+                kind,
+                "work",
+                Scope::System,
+                Rc::new(move |moment, _| {
+                    let (at, mut done) = (moment.node.index(), done.borrow_mut());
+                    let length = done.len().max(at + 1);
+                    done.resize(length, 0);
+                    done[at] += 1;
+                    Ok(())
+                }),
+            );
         }
         let names: Vec<&str> = kinds.iter().map(|kind| kind.name).collect();
         Work { name: names.join(" + "), done }

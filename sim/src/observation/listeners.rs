@@ -5,7 +5,7 @@ use std::any::{Any, TypeId};
 use std::rc::Rc;
 
 use super::event::{AnyEvent, EVENTS, EventKind, Moment, dense_id};
-use crate::base::NodeId;
+use crate::base::{NodeId, Violation};
 
 /// The scope of one fold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,17 +16,21 @@ pub(crate) enum Scope {
     Group,
 }
 
-type EventListener = Rc<dyn Fn(&Moment, &dyn AnyEvent)>;
-type NoteListener = Rc<dyn Fn(&Moment, &dyn Any)>;
+pub(crate) type Listener<T> = Rc<dyn Fn(&Moment, &T) -> Result<(), Violation>>;
 type OpListener = Rc<dyn Fn(&Moment, &'static str)>;
 type ExactFaultListener = Rc<dyn Fn(&Moment)>;
 
 /// A listener, and the invariant or selector that it belongs to.
-#[derive(Clone)]
-pub(crate) struct Subscription {
+pub(crate) struct Subscription<T: ?Sized = dyn AnyEvent> {
     pub owner: &'static str,
     pub scope: Scope,
-    pub listener: EventListener,
+    pub listener: Listener<T>,
+}
+
+impl<T: ?Sized> Clone for Subscription<T> {
+    fn clone(&self) -> Self {
+        Subscription { listener: self.listener.clone(), ..*self }
+    }
 }
 
 #[derive(Default)]
@@ -34,7 +38,7 @@ pub(crate) struct Listeners {
     /// By the event's position in the catalogue.
     events: Vec<Option<Rc<Vec<Subscription>>>>,
     /// The listeners for notes, by type of note.
-    pub notes: Rc<Vec<(TypeId, NoteListener)>>,
+    pub notes: Rc<Vec<(TypeId, Subscription<dyn Any>)>>,
     /// Called with the kind of each invoked operation.
     pub ops: Rc<Vec<OpListener>>,
     /// Called at the coordinates of a frozen fault that fires in the middle of a poll.

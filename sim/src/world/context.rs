@@ -91,7 +91,7 @@ pub(crate) struct Entered(());
 /// Begins a run in a new world. The caller is inside madsim's runtime.
 pub(crate) fn enter(config: Config) -> Entered {
     context(|context| {
-        debug_assert!(!context.entered.get(), "one run at a time on a thread");
+        assert!(!context.entered.get(), "one run at a time on a thread");
         context.any_planted.set(!config.planted.is_empty());
         context.world.replace(Some(World::new(config)));
         context.entered.set(true);
@@ -157,10 +157,15 @@ mod tests {
             let _entered = enter(Config { planted: vec!["bug".to_owned()], ..Config::default() });
             with(|world| world.add_node("a", "a", "a"));
             let listener = CallsBack(nodes.clone());
-            subscribe(Booted::kind(), "test", Scope::System, move |_, _| {
-                let _owned = &listener;
-                Ok(())
-            });
+            subscribe(
+                Booted::kind(),
+                "test",
+                Scope::System,
+                Rc::new(move |_, _| {
+                    let _owned = &listener;
+                    Ok(())
+                }),
+            );
             context(|context| context.passthrough.set(true));
             context(|context| context.awaiting.set(Some("x.rs:1".to_owned())));
             assert!(std::panic::catch_unwind(|| panic!("captured, and never reported")).is_err());

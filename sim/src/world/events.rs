@@ -8,7 +8,7 @@ use super::{World, guarded, try_with, with};
 use crate::base::failure;
 use crate::base::{Failure, GroupId, NodeId, Violation};
 use crate::observation::event::{AnyEvent, Event, EventKind, Moment};
-use crate::observation::listeners::{Scope, Subscription};
+use crate::observation::listeners::{Listener, Scope, Subscription};
 use crate::trace::digest::Tag;
 use crate::trace::record::Kind;
 
@@ -109,42 +109,21 @@ pub(crate) fn format_if_shown(kind: Kind, value: &dyn Debug) -> Option<String> {
 
 /// Calls `listener` at each event of a kind. `owner` names the invariant that a violation belongs to. An [`announce`]d
 /// event reaches a listener of scope [`Scope::Group`] once for each group of the node.
-pub(crate) fn subscribe(
-    kind: &'static EventKind,
-    owner: &'static str,
-    scope: Scope,
-    listener: impl Fn(&Moment, &dyn AnyEvent) -> Result<(), Violation> + 'static,
-) {
-    let listener = move |moment: &Moment, event: &dyn AnyEvent| {
-        call_listener(owner, "events", scope, moment, || listener(moment, event));
-    };
-    with(|world| world.listeners.subscribe(kind, Subscription { owner, scope, listener: Rc::new(listener) }));
+pub(crate) fn subscribe(kind: &'static EventKind, owner: &'static str, scope: Scope, listener: Listener<dyn AnyEvent>) {
+    with(|world| world.listeners.subscribe(kind, Subscription { owner, scope, listener }));
 }
 
 /// As [`subscribe`], for the notes of a type.
-pub(crate) fn subscribe_to_notes<N: 'static>(
-    owner: &'static str,
-    scope: Scope,
-    listener: impl Fn(&Moment, &N) -> Result<(), Violation> + 'static,
-) {
-    let listener = move |moment: &Moment, note: &dyn Any| {
-        let note = note.downcast_ref().expect("listeners are kept by type");
-        call_listener(owner, "notes", scope, moment, || listener(moment, note));
-    };
-    with(|world| Rc::make_mut(&mut world.listeners.notes).push((TypeId::of::<N>(), Rc::new(listener))));
+pub(crate) fn subscribe_to_notes(kind: TypeId, owner: &'static str, scope: Scope, listener: Listener<dyn Any>) {
+    with(|world| Rc::make_mut(&mut world.listeners.notes).push((kind, Subscription { owner, scope, listener })));
 }
 
 /// Calls a listener for `kind`, which is "events" or "notes". A violation or a panic fails the run.
-#[inline(always)]
-fn call_listener(
-    owner: &'static str,
-    kind: &str,
-    scope: Scope,
-    moment: &Moment,
-    listener: impl FnOnce() -> Result<(), Violation>,
-) {
-    if let Some(Err(violation)) = guarded(|| format!("`{owner}`, which listens to {kind},"), listener) {
-        fail(owner, scope, moment, &violation);
+#[inline]
+fn call<T: ?Sized>(Subscription { owner, scope, listener }: &Subscription<T>, kind: &str, moment: &Moment, value: &T) {
+    let whose = || format!("`{owner}`, which listens to {kind},");
+    if let Some(Err(violation)) = guarded(whose, || listener(moment, value)) {
+        fail(owner, *scope, moment, &violation);
     }
 }
 
@@ -157,7 +136,7 @@ pub(crate) fn note(group: Option<GroupId>, note: &dyn Any) {
         Some((world.moment(current.node, group), listeners.clone(), first))
     });
     let Some((moment, listeners, first)) = found.flatten() else { return };
-    listeners[first..].iter().filter(|(of, _)| *of == kind).for_each(|(_, listener)| listener(&moment, note));
+    listeners[first..].iter().filter(|(of, _)| *of == kind).for_each(|(_, to)| call(to, "notes", &moment, note));
 }
 
 /// Reports an event of the running node. Does nothing outside of a simulation.
@@ -171,7 +150,7 @@ pub(crate) fn observe(kind: &'static EventKind, group: Option<GroupId>, event: &
     let Some((observation, subscriptions)) = observed.flatten() else { return };
     if let Some(subscriptions) = subscriptions {
         // The world is released, since listeners may resolve selectors and apply faults.
-        subscriptions.iter().for_each(|subscription| (subscription.listener)(&observation.moment, event));
+        subscriptions.iter().for_each(|to| call(to, "events", &observation.moment, event));
     }
     observation.fire_if_due();
 }
@@ -185,10 +164,10 @@ pub(super) fn announce<E: Event>(node: NodeId, event: &E) {
         Some((world.listeners.of(E::kind())?, moment, world.node(node).groups.clone()))
     });
     let Some((subscriptions, moment, groups)) = found else { return };
-    for Subscription { scope, listener, .. } in subscriptions.iter() {
-        match scope {
-            Scope::System => listener(&moment, event),
-            Scope::Group => groups.iter().for_each(|&group| listener(&Moment { group, ..moment }, event)),
+    for to in subscriptions.iter() {
+        match to.scope {
+            Scope::System => call(to, "events", &moment, event),
+            Scope::Group => groups.iter().for_each(|&group| call(to, "events", &Moment { group, ..moment }, event)),
         }
     }
 }

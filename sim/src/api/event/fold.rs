@@ -1,5 +1,6 @@
 //! Folds over events: one for the whole system, or one for each group of nodes.
 
+use std::any::TypeId;
 use std::cell::RefCell;
 use std::rc::Rc;
 
@@ -70,10 +71,15 @@ impl<T: Default + 'static> On<T> {
         step: impl Fn(&mut T, &Moment, &E) -> Result<(), Violation> + 'static,
     ) -> &mut Self {
         let folds = self.folds.clone();
-        subscribe(E::kind(), self.owner, folds.scope, move |moment, event| match event.downcast::<E>() {
-            Some(event) => folds.at(moment, |state| step(state, moment, event)),
-            None => Ok(()),
-        });
+        subscribe(
+            E::kind(),
+            self.owner,
+            folds.scope,
+            Rc::new(move |moment, event| match event.downcast::<E>() {
+                Some(event) => folds.at(moment, |state| step(state, moment, event)),
+                None => Ok(()),
+            }),
+        );
         self
     }
 
@@ -83,21 +89,23 @@ impl<T: Default + 'static> On<T> {
         step: impl Fn(&mut T, &Moment, &N) -> Result<(), Violation> + 'static,
     ) -> &mut Self {
         let folds = self.folds.clone();
-        subscribe_to_notes(self.owner, folds.scope, move |moment, note| {
-            folds.at(moment, |state| step(state, moment, note))
-        });
+        subscribe_to_notes(
+            TypeId::of::<N>(),
+            self.owner,
+            folds.scope,
+            Rc::new(move |moment, note| {
+                let note = note.downcast_ref().expect("listeners are kept by type");
+                folds.at(moment, |state| step(state, moment, note))
+            }),
+        );
         self
     }
 
     /// As [`On::event`], for a `step` that only updates the state and reports no violation.
     pub fn fold<E: Event>(&mut self, step: impl Fn(&mut T, &Moment, &E) + 'static) -> &mut Self {
-        let folds = self.folds.clone();
-        subscribe(E::kind(), self.owner, folds.scope, move |moment, event| {
-            if let Some(event) = event.downcast::<E>() {
-                folds.at(moment, |state| step(state, moment, event));
-            }
+        self.event(move |state, moment, event| {
+            step(state, moment, event);
             Ok(())
-        });
-        self
+        })
     }
 }

@@ -22,12 +22,17 @@ impl Injector {
                 && let Some(kind) = EVENTS.iter().find(|kind| kind.name == name.as_str())
             {
                 let injector = Rc::downgrade(self);
-                world::subscribe(kind, "scenario", Scope::System, move |moment, event| {
-                    if let Some(injector) = injector.upgrade() {
-                        injector.matched(index, moment, Some((kind, event)));
-                    }
-                    Ok(())
-                });
+                world::subscribe(
+                    kind,
+                    "scenario",
+                    Scope::System,
+                    Rc::new(move |moment, event| {
+                        if let Some(injector) = injector.upgrade() {
+                            injector.matched(index, moment, Some((kind, event)));
+                        }
+                        Ok(())
+                    }),
+                );
             }
             ops.extend(when.get_ref().op.clone().map(|op| (index, op)));
         }
