@@ -1,12 +1,14 @@
 //! The static description of a system.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde::Serialize;
 
 use super::planted::PlantedInfo;
 use crate::api::probe::{PROBES, ProbeKind};
 use crate::base::Phase;
+use crate::base::collections::{Map, Set};
+use crate::observation::event::{EVENTS, EventKind};
 
 /// The static description of a system.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -71,6 +73,26 @@ pub struct EventInfo {
 }
 
 impl Description {
+    pub(super) fn add_event(&mut self, kind: &EventKind) {
+        self.events.push(EventInfo { name: kind.name.to_owned(), fields: kind.fields, types: kind.types });
+    }
+
+    pub(super) fn add_events_of(&mut self, module: &str) {
+        // By name, since the order must not depend on the linker.
+        let kinds = EVENTS.iter().filter(|kind| kind.module == module);
+        let kinds: Map<&str, &EventKind> = kinds.map(|kind| (kind.name, kind)).collect();
+        kinds.values().for_each(|kind| self.add_event(kind));
+    }
+
+    /// Suggests the first workload for the main phase if that has none, and sorts the suggestions by phase.
+    pub(super) fn complete_suggestions(&mut self) {
+        if self.suggested.iter().all(|suggested| suggested.phase != Phase::Main) {
+            let first = self.workloads.first().cloned();
+            self.suggested.extend(first.map(|workload| Suggested { phase: Phase::Main, workload, on: None }));
+        }
+        self.suggested.sort_by_key(|suggested| suggested.phase);
+    }
+
     /// The failpoints that belong to the system. The prefix of their names, as in `raft.late-write`, matches the
     /// system, one of its events or one of its planted bugs. Failpoints without a prefix belong to every system.
     pub(super) fn failpoints(&self) -> Vec<&'static str> {
@@ -78,11 +100,11 @@ impl Description {
             name.split_once('.').map(|(prefix, _)| prefix)
         }
         let names = self.events.iter().map(|event| &event.name).chain(self.planted.iter().map(|bug| &bug.name));
-        let mut prefixes = BTreeSet::from([None, Some(self.name.as_str())]);
+        let mut prefixes = Set::from([None, Some(self.name.as_str())]);
         prefixes.extend(names.map(|name| prefix(name)));
         let points = PROBES.iter().filter(|probe| probe.kind == ProbeKind::Buggify).map(|probe| probe.name);
         // Sorted, since the order of the catalogue depends on the linker.
-        let points: BTreeSet<&str> = points.filter(|name| prefixes.contains(&prefix(name))).collect();
+        let points: Set<&str> = points.filter(|name| prefixes.contains(&prefix(name))).collect();
         points.into_iter().collect()
     }
 

@@ -6,8 +6,9 @@ use schemars::{Schema, SchemaGenerator};
 use serde::de::Error as _;
 
 use super::images::Snapshot;
-use super::manifest::{Manifest, NamedCheck, NamedSelector, Protections, Task};
+use super::manifest::{Manifest, NamedCheck, Task};
 use super::read::read;
+use super::shared::{NamedSelector, Protections};
 use super::{Client, Cluster, Description, NodeSpec, OPERATOR, ReadError, System, names};
 use crate::kernel::BoxFuture;
 use crate::metric::Measures;
@@ -94,7 +95,7 @@ pub struct ClientSlot {
 
 impl<S: System> DynSystem for S {
     fn description(&self) -> Description {
-        let description = Manifest::<S>::of().description;
+        let description = Manifest::<S>::of().shared.description;
         Description { buggify: description.failpoints(), ..description }
     }
 
@@ -116,7 +117,7 @@ impl<S: System> DynSystem for S {
             cluster.nodes(OPERATOR, cluster.operators.unwrap_or(1));
         }
         let refused = cluster.refused.take();
-        if let Some(problem) = refused.or_else(|| names::problem(&cluster, &manifest.description)) {
+        if let Some(problem) = refused.or_else(|| names::problem(&cluster, &manifest.shared.description)) {
             return Err(ReadError::custom(problem));
         }
         Ok(Box::new(Typed::<S> { manifest, params, typed: Rc::new(typed), cluster }))
@@ -180,15 +181,15 @@ impl<S: System> Instance for Typed<S> {
     }
 
     fn install_selectors(&self) -> Vec<NamedSelector> {
-        self.manifest.selectors.iter().map(|install| install()).collect()
+        self.manifest.shared.selectors.iter().map(|install| install()).collect()
     }
 
     fn install_protected(&self) -> Vec<Protections> {
-        self.manifest.protected.iter().map(|install| install()).collect()
+        self.manifest.shared.protected.iter().map(|install| install()).collect()
     }
 
     fn install_invariants(&self) {
-        self.manifest.invariants.iter().for_each(|install| install());
+        self.manifest.shared.invariants.iter().for_each(|install| install());
     }
 
     fn install_image_check(self: Rc<Self>, name: &str) -> Option<Snapshot<toml::Table>> {
@@ -200,7 +201,7 @@ impl<S: System> Instance for Typed<S> {
     }
 
     fn install_measures(&self) -> Measures {
-        let spans = self.manifest.consistencies.iter().map(|install| install()).collect();
+        let spans = self.manifest.shared.consistencies.iter().map(|install| install()).collect();
         let recoveries = self.manifest.recoveries.iter().map(|(kind, install)| (*kind, install())).collect();
         Measures::new(spans, recoveries, &self.manifest.work, &self.manifest.shares)
     }

@@ -7,18 +7,18 @@ use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::description::{Description, EventInfo, Suggested};
+use super::description::Suggested;
 use super::images::{self, InstallImageCheck};
 use super::planted::{Planted, PlantedInfo};
 use super::read::{complete, deserialize};
-use super::{Client, OPERATOR, Protect, Protected, ReadError, Selector, System};
-use crate::api::event::{EVENTS, Event, EventKind, Folds, On, Scope};
+use super::shared::{Install, PerGroup, Shared};
+use super::{Client, OPERATOR, Protect, ReadError, Selector, System};
+use crate::api::event::{Event, EventKind, Scope};
 use crate::api::history::Op;
-use crate::base::{NodeId, Phase};
+use crate::base::Phase;
 use crate::check::{Check, Finished, ImageCheck, Invariant, Verdict};
 use crate::kernel::BoxFuture;
 use crate::metric::{self, Consistency, Outcomes};
-use crate::world;
 
 /// The code of a role.
 pub(super) struct Role<P> {
@@ -44,17 +44,6 @@ pub struct NamedCheck {
     pub(crate) name: &'static str,
     pub(crate) check: fn(&Finished) -> Result<Verdict, String>,
 }
-
-/// A [`Selector`] that is subscribed to the events of a run.
-pub struct NamedSelector {
-    pub(crate) name: &'static str,
-    pub(crate) nodes: Rc<dyn Fn() -> Vec<NodeId>>,
-}
-
-/// Queries the current state of a [`Protect`] fold.
-pub(super) type Protections = Rc<dyn Fn() -> Protected>;
-/// Subscribes a fold to the events of the run that is about to begin.
-pub(super) type Install<T> = Rc<dyn Fn() -> T>;
 
 /// Collects the roles, workloads, events, selectors, oracles and planted bugs of a system.
 ///
@@ -98,17 +87,13 @@ pub(super) type Install<T> = Rc<dyn Fn() -> T>;
 /// assert_eq!(description.checks, ["linearizable"]);
 /// ```
 pub struct Manifest<S: System> {
-    pub(super) description: Description,
+    pub(super) shared: Shared,
     pub(super) roles: Vec<Role<S::Params>>,
     pub(super) client_role: Option<String>,
     pub(super) workloads: Vec<Task<S::Params>>,
     pub(super) actions: Vec<Task<S::Params>>,
     pub(super) checks: Vec<NamedCheck>,
     pub(super) image_checks: Vec<(&'static str, InstallImageCheck<S::Params>)>,
-    pub(super) selectors: Vec<Install<NamedSelector>>,
-    pub(super) protected: Vec<Install<Protections>>,
-    pub(super) invariants: Vec<Install<()>>,
-    pub(super) consistencies: Vec<Install<Outcomes>>,
     pub(super) recoveries: Vec<(&'static str, Install<Outcomes>)>,
     pub(super) work: Vec<&'static EventKind>,
     pub(super) shares: Vec<(&'static str, [&'static EventKind; 2])>,
@@ -117,36 +102,27 @@ pub struct Manifest<S: System> {
 impl<S: System> Manifest<S> {
     pub(crate) fn of() -> Manifest<S> {
         let mut manifest = Manifest {
-            description: Description::default(),
+            shared: Shared::default(),
             roles: Vec::new(),
             client_role: None,
             workloads: Vec::new(),
             actions: Vec::new(),
             checks: Vec::new(),
             image_checks: Vec::new(),
-            selectors: Vec::new(),
-            protected: Vec::new(),
-            invariants: Vec::new(),
-            consistencies: Vec::new(),
             recoveries: Vec::new(),
             work: Vec::new(),
             shares: Vec::new(),
         };
         manifest.event::<crate::api::event::Booted>().event::<crate::api::event::Crashed>();
         S::describe(&mut manifest);
-        let Description { suggested, workloads, .. } = &mut manifest.description;
-        if suggested.iter().all(|suggested| suggested.phase != Phase::Main) {
-            let first = workloads.first().cloned();
-            suggested.extend(first.map(|workload| Suggested { phase: Phase::Main, workload, on: None }));
-        }
-        suggested.sort_by_key(|suggested| suggested.phase);
+        manifest.shared.description.complete_suggestions();
         manifest
     }
 
     /// Sets the name in scenario files, and a summary in one sentence.
     pub fn name(&mut self, name: &str, doc: &str) -> &mut Self {
-        self.description.name = name.to_owned();
-        self.description.doc = doc.to_owned();
+        self.shared.description.name = name.to_owned();
+        self.shared.description.doc = doc.to_owned();
         self
     }
 
@@ -156,7 +132,7 @@ impl<S: System> Manifest<S> {
         F: Fn(Rc<S::Params>) -> Fut + 'static,
         Fut: Future<Output = ()> + 'static,
     {
-        self.description.roles.push(name.to_owned());
+        self.shared.description.roles.push(name.to_owned());
         let boot = Rc::new(move |params| Box::pin(boot(params)) as BoxFuture);
         self.roles.push(Role { name: name.to_owned(), boot });
         self
@@ -164,52 +140,45 @@ impl<S: System> Manifest<S> {
 
     /// Declares the role of the nodes on which workloads run.
     pub fn client_role(&mut self, name: &str) -> &mut Self {
-        self.description.roles.push(name.to_owned());
+        self.shared.description.roles.push(name.to_owned());
         self.client_role = Some(name.to_owned());
         self
     }
 
     /// Declares an event, so that it can trigger faults.
     pub fn event<E: Event>(&mut self) -> &mut Self {
-        self.event_kind(E::kind())
+        self.shared.description.add_event(E::kind());
+        self
     }
 
     /// Declares `E` and all other events of its module. If only some of the systems that share a module report an
     /// event, give that event a module of its own, so that no system declares an event that it never reports.
     pub fn events_in_module_of<E: Event>(&mut self) -> &mut Self {
-        let module = E::kind().module;
-        // The order must not depend on the linker.
-        let mut beside: Vec<&EventKind> = EVENTS.iter().filter(|kind| kind.module == module).collect();
-        beside.sort_unstable_by_key(|kind| kind.name);
-        beside.into_iter().fold(self, Self::event_kind)
-    }
-
-    fn event_kind(&mut self, kind: &EventKind) -> &mut Self {
-        self.description.events.push(EventInfo { name: kind.name.to_owned(), fields: kind.fields, types: kind.types });
+        self.shared.description.add_events_of(E::kind().module);
         self
     }
 
     /// Declares the kinds of client operations.
     pub fn ops<O: Op>(&mut self) -> &mut Self {
-        self.description.ops.extend(O::KINDS.iter().map(|&kind| kind.to_owned()));
+        self.shared.description.ops.extend(O::KINDS.iter().map(|&kind| kind.to_owned()));
         self
     }
 
     /// Declares a selector, such as `leader`, which scenarios can use as a target.
     pub fn selector<T: Selector>(&mut self) -> &mut Self {
-        self.add_selector::<T>(Scope::System);
+        self.shared.add_selector::<T>(Scope::System);
         self
     }
 
     /// Declares data that faults must not destroy.
     pub fn protected<T: Protect>(&mut self) -> &mut Self {
-        self.add_protected::<T>(Scope::System);
+        self.shared.add_protected::<T>(Scope::System);
         self
     }
 
     /// Declares folds that are kept for each group of nodes: see [`PerGroup`].
-    pub fn per_group(&mut self) -> PerGroup<'_, S> {
-        PerGroup(self)
+    pub fn per_group(&mut self) -> PerGroup<'_> {
+        PerGroup(&mut self.shared)
     }
 
     /// Declares a workload. Its arguments are the scenario's `args`; use [`NoArgs`](crate::NoArgs) if there are none.
@@ -219,7 +188,7 @@ impl<S: System> Manifest<S> {
         F: Fn(Client<S::Params>, A) -> Fut + 'static,
         Fut: Future<Output = ()> + 'static,
     {
-        self.description.workloads.push(name.to_owned());
+        self.shared.description.workloads.push(name.to_owned());
         self.workloads.push(task(name, start));
         self
     }
@@ -227,13 +196,17 @@ impl<S: System> Manifest<S> {
     /// Declares the default workload of a phase, which runs on all clients with default arguments. Without such a
     /// declaration, the first workload runs in the main phase, and none in the other phases.
     pub fn suggest(&mut self, phase: Phase, workload: &str) -> &mut Self {
-        self.description.suggested.push(Suggested { phase, workload: workload.to_owned(), on: None });
+        self.shared.description.suggested.push(Suggested { phase, workload: workload.to_owned(), on: None });
         self
     }
 
     /// As [`Manifest::suggest`], on the clients that `on` names as in a scenario, such as `client-0`.
     pub fn suggest_on(&mut self, phase: Phase, workload: &str, on: &str) -> &mut Self {
-        self.description.suggested.push(Suggested { phase, workload: workload.to_owned(), on: Some(on.to_owned()) });
+        self.shared.description.suggested.push(Suggested {
+            phase,
+            workload: workload.to_owned(),
+            on: Some(on.to_owned()),
+        });
         self
     }
 
@@ -247,9 +220,9 @@ impl<S: System> Manifest<S> {
         Fut: Future<Output = ()> + 'static,
     {
         if self.actions.is_empty() {
-            self.description.roles.push(OPERATOR.to_owned());
+            self.shared.description.roles.push(OPERATOR.to_owned());
         }
-        self.description.actions.push(name.to_owned());
+        self.shared.description.actions.push(name.to_owned());
         self.actions.push(task(name, start));
         self
     }
@@ -264,7 +237,7 @@ impl<S: System> Manifest<S> {
         Fut: Future<Output = ()> + 'static,
     {
         let roles = roles.iter().map(|&role| role.to_owned()).collect();
-        self.description.group_actions.insert(name.to_owned(), roles);
+        self.shared.description.group_actions.insert(name.to_owned(), roles);
         self.action(name, start)
     }
 
@@ -272,34 +245,34 @@ impl<S: System> Manifest<S> {
     /// Each argument is a number or a list of numbers. A position beyond a group that the action may choose is an error
     /// of the scenario.
     pub fn positions(&mut self, action: &str, args: &[&str]) -> &mut Self {
-        self.description.positions.insert(action.to_owned(), args.iter().map(|&arg| arg.to_owned()).collect());
+        self.shared.description.positions.insert(action.to_owned(), args.iter().map(|&arg| arg.to_owned()).collect());
         self
     }
 
     /// Declares a check, which runs after the run.
     pub fn check<C: Check>(&mut self) -> &mut Self {
-        self.description.checks.push(C::NAME.to_owned());
+        self.shared.description.checks.push(C::NAME.to_owned());
         self.checks.push(NamedCheck { name: C::NAME, check: C::check });
         self
     }
 
     /// Declares a check of the crash images of the nodes of a role.
     pub fn image_check<C: ImageCheck<S::Params>>(&mut self, role: &str) -> &mut Self {
-        self.description.checks.push(C::NAME.to_owned());
-        self.description.image_checks.insert(C::NAME.to_owned(), role.to_owned());
+        self.shared.description.checks.push(C::NAME.to_owned());
+        self.shared.description.image_checks.insert(C::NAME.to_owned(), role.to_owned());
         self.image_checks.push((C::NAME, images::install::<S::Params, C>));
         self
     }
 
     /// Declares an invariant, which is checked at each event that it subscribes to.
     pub fn invariant<I: Invariant>(&mut self) -> &mut Self {
-        self.add_invariant::<I>(Scope::System);
+        self.shared.add_invariant::<I>(Scope::System);
         self
     }
 
     /// Declares when an operation is visible on all required nodes, which enables consistency latency: see [`metric`].
     pub fn consistency<C: Consistency>(&mut self) -> &mut Self {
-        self.add_consistency::<C>(Scope::System);
+        self.shared.add_consistency::<C>(Scope::System);
         self
     }
 
@@ -327,90 +300,9 @@ impl<S: System> Manifest<S> {
     ///
     /// Each system that exposes a bug of a library may declare that bug, with its own scenarios.
     pub fn planted(&mut self, name: &str) -> Planted<'_> {
-        let bugs = &mut self.description.planted;
+        let bugs = &mut self.shared.description.planted;
         bugs.push(PlantedInfo { name: name.to_owned(), ..PlantedInfo::default() });
         Planted::new(bugs.last_mut().expect("one was just added"))
-    }
-}
-
-impl<S: System> Manifest<S> {
-    fn add_selector<T: Selector>(&mut self, scope: Scope) {
-        self.description.selectors.push(T::NAME.to_owned());
-        self.selectors.push(Rc::new(move || {
-            let folds = Folds::<T>::new(scope);
-            T::subscribe(&mut On::new(folds.clone(), T::NAME));
-            let nodes = move || {
-                let mut nodes: Vec<NodeId> = Vec::new();
-                for node in folds.each(T::nodes).into_iter().flatten() {
-                    if !nodes.contains(&node) {
-                        nodes.push(node);
-                    }
-                }
-                nodes
-            };
-            NamedSelector { name: T::NAME, nodes: Rc::new(nodes) }
-        }));
-    }
-
-    fn add_protected<T: Protect>(&mut self, scope: Scope) {
-        self.protected.push(Rc::new(move || {
-            let folds = Folds::<T>::new(scope);
-            T::subscribe(&mut On::new(folds.clone(), "protected"));
-            Rc::new(move || {
-                let flat = |of: fn(&T) -> Vec<Vec<NodeId>>| folds.each(of).into_iter().flatten().collect();
-                Protected { memories: flat(T::memories), disks: flat(T::disks) }
-            })
-        }));
-    }
-
-    fn add_invariant<I: Invariant>(&mut self, scope: Scope) {
-        self.description.checks.push(I::NAME.to_owned());
-        self.description.invariants.push(I::NAME.to_owned());
-        self.invariants.push(Rc::new(move || {
-            if world::with(|world| world.is_checked(I::NAME)) {
-                I::subscribe(&mut On::new(Folds::new(scope), I::NAME));
-            }
-        }));
-    }
-
-    fn add_consistency<C: Consistency>(&mut self, scope: Scope) {
-        self.consistencies.push(Rc::new(move || metric::install::<C>(scope)));
-    }
-}
-
-/// Declares folds with one instance for each [group](mod@crate::group) of nodes, created at the first event of the
-/// group. An invariant of one Raft cluster thus works for many.
-///
-/// A fold sees the events of its group. An event belongs to the observing node's group, unless the node names another
-/// group. The simulator's events ([`Booted`](crate::event::Booted), [`Crashed`](crate::event::Crashed)) reach the
-/// node's home group and all groups in which the node has been seen. A violation names the group; its signature does
-/// not.
-pub struct PerGroup<'m, S: System>(&'m mut Manifest<S>);
-
-impl<S: System> PerGroup<'_, S> {
-    /// As [`Manifest::selector`]. The selector matches the union of its nodes in all groups.
-    pub fn selector<T: Selector>(&mut self) -> &mut Self {
-        self.0.add_selector::<T>(Scope::Group);
-        self
-    }
-
-    /// As [`Manifest::protected`].
-    pub fn protected<T: Protect>(&mut self) -> &mut Self {
-        self.0.add_protected::<T>(Scope::Group);
-        self
-    }
-
-    /// As [`Manifest::invariant`].
-    pub fn invariant<I: Invariant>(&mut self) -> &mut Self {
-        self.0.add_invariant::<I>(Scope::Group);
-        self
-    }
-
-    /// As [`Manifest::consistency`]. Keys of operations are local to a group. A client names the group of its command
-    /// with [`note_of`](crate::event::note_of).
-    pub fn consistency<C: Consistency>(&mut self) -> &mut Self {
-        self.0.add_consistency::<C>(Scope::Group);
-        self
     }
 }
 

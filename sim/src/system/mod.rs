@@ -17,6 +17,7 @@ pub(crate) mod manifest;
 mod names;
 mod planted;
 mod read;
+mod shared;
 pub(crate) mod traits;
 
 pub use crate::base::NodeSpec;
@@ -33,9 +34,10 @@ pub use instance::Schemas;
 #[doc(hidden)]
 pub use instance::{ClientSlot, Instance};
 use manifest::Manifest;
-pub use manifest::PerGroup;
-pub(crate) use manifest::{NamedCheck, NamedSelector};
+pub(crate) use manifest::NamedCheck;
 pub use planted::{Planted, PlantedInfo, Search};
+pub(crate) use shared::NamedSelector;
+pub use shared::PerGroup;
 pub(crate) use traits::Protected;
 use traits::System;
 pub use traits::{Protect, Selector};

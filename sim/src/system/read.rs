@@ -1,8 +1,8 @@
 //! Reads the tables of a scenario that only the system knows: its parameters, and the arguments of its workloads and
 //! actions.
 
-use schemars::JsonSchema;
 use schemars::generate::SchemaSettings;
+use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::Serialize;
 use serde::de::{DeserializeOwned, Error};
 use serde_json::Value as Json;
@@ -18,13 +18,17 @@ use crate::base::document::{self, ReadError, Step, Value};
 pub(super) fn read<T: DeserializeOwned + JsonSchema>(table: toml::Table) -> Result<T, ReadError> {
     let table = document::with_span(table.into(), &(0..0));
     let typed = document::from_value(&table)?;
+    check_schema(table.get_ref(), SchemaGenerator::subschema_for::<T>)?;
+    Ok(typed)
+}
+
+fn check_schema(table: &Value, schema: fn(&mut SchemaGenerator) -> Schema) -> Result<(), ReadError> {
     // Most actions have no arguments, and a schema is expensive.
-    if table.get_ref().as_table().is_some_and(|table| table.is_empty()) {
-        return Ok(typed);
+    if table.as_table().is_some_and(|table| table.is_empty()) {
+        return Ok(());
     }
     let mut generator = SchemaSettings::draft07().with(|it| it.inline_subschemas = true).into_generator();
-    check_bounds(table.get_ref(), generator.subschema_for::<T>().as_value())?;
-    Ok(typed)
+    check_bounds(table, schema(&mut generator).as_value())
 }
 
 /// Reads a table whose bounds were checked before.

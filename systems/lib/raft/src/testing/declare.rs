@@ -1,6 +1,7 @@
 //! The declarations of every system on Raft: events, the selector `leader`, the protection of disks, and the
 //! invariants.
 
+use sim::system::PerGroup;
 use sim::{Manifest, System};
 
 use super::checks::{
@@ -14,7 +15,12 @@ use crate::events::BecameLeader;
 /// [`sim::group`].
 pub fn declare<S: System>(m: &mut Manifest<S>) {
     m.events_in_module_of::<BecameLeader>();
-    m.per_group()
+    declare_folds(&mut m.per_group());
+}
+
+/// Not generic, so it is compiled once.
+fn declare_folds(group: &mut PerGroup<'_>) {
+    group
         .selector::<Leader>()
         .protected::<MajorityOfDisks>()
         .invariant::<ElectionSafety>()

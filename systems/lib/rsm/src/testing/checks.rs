@@ -9,6 +9,7 @@ use raft::{Index, Term};
 use sim::check::Invariant;
 use sim::collections::Map;
 use sim::event::On;
+use sim::system::PerGroup;
 use sim::time::{self, Instant};
 use sim::{Manifest, NodeId, System, ensure};
 
@@ -18,11 +19,12 @@ use crate::notes::{After, Loaded, OutcomeKind, Proposed, Queried, RequestKind, S
 /// Declares these invariants, and all that [`raft::testing::declare`] does.
 pub fn declare<S: System>(m: &mut Manifest<S>) {
     raft::testing::declare(m);
-    m.per_group()
-        .invariant::<SessionRules>()
-        .invariant::<LogTime>()
-        .invariant::<CertainOutcomes>()
-        .invariant::<FreshQueries>();
+    declare_folds(&mut m.per_group());
+}
+
+/// Not generic, so it is compiled once.
+fn declare_folds(group: &mut PerGroup<'_>) {
+    group.invariant::<SessionRules>().invariant::<LogTime>().invariant::<CertainOutcomes>().invariant::<FreshQueries>();
 }
 
 /// Each replica treats each request as a reference model of sessions does (thesis, section 6.3). A command is executed
