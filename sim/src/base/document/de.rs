@@ -1,15 +1,14 @@
 //! Deserializes a borrowed tree. Errors name TOML's types, not Rust's.
 
 use std::collections::btree_map;
-use std::fmt::Display;
 use std::iter::Enumerate;
 use std::marker::PhantomData;
 use std::slice;
 
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{
-    DeserializeOwned, DeserializeSeed, Deserializer, EnumAccess, Error, IntoDeserializer, MapAccess, SeqAccess,
-    VariantAccess, Visitor,
+    DeserializeOwned, DeserializeSeed, Deserializer, EnumAccess, Error, Expected, IntoDeserializer, MapAccess,
+    SeqAccess, Unexpected, VariantAccess, Visitor,
 };
 use serde_spanned::de::{SpannedDeserializer, is_spanned};
 use toml::Spanned;
@@ -31,44 +30,56 @@ pub(crate) fn from_value<T: DeserializeOwned>(value: &Spanned<Value>) -> Result<
 #[derive(Clone, Copy)]
 struct Reader<'t>(&'t Spanned<Value>);
 
-impl Reader<'_> {
+impl<'t> Reader<'t> {
     fn read<'de, S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value> {
         seed.deserialize(self).map_err(|error| error.or_at(self.0.span()))
     }
 
-    /// Visits the value. If it has the wrong type and the visitor rejects it, `wanted` replaces the name of the Rust
-    /// type.
-    fn expect<'de, V: Visitor<'de>>(self, fits: bool, wanted: &dyn Display, visitor: V) -> Result<V::Value> {
-        self.deserialize_any(visitor).map_err(|mut error| {
-            if !fits
-                && error.path.is_empty()
-                && let ErrorKind::Mismatch { expected, .. } = &mut *error.kind
-            {
-                *expected = wanted.to_string();
+    /// The error for a value that is not what is `wanted`.
+    fn mismatch(self, wanted: &dyn Expected) -> ReadError {
+        let found = match self.0.get_ref() {
+            Value::String(text) => Unexpected::Str(text),
+            Value::Integer(number) => {
+                i64::try_from(*number).map_or(Unexpected::Unsigned(*number as u64), Unexpected::Signed)
             }
-            error
-        })
+            Value::Float(number) => Unexpected::Float(*number),
+            Value::Boolean(value) => Unexpected::Bool(*value),
+            Value::Array(_) => Unexpected::Seq,
+            Value::Table(_) => Unexpected::Map,
+        };
+        ReadError::invalid_type(found, wanted)
     }
 
-    fn integer<'de, V: Visitor<'de>>(self, min: i128, max: i128, visitor: V) -> Result<V::Value> {
-        let number = self.0.get_ref().as_integer::<i128>();
-        let fits = number.is_some_and(|number| (min..=max).contains(&number));
-        match number {
-            Some(number) if number > max || min < 0 => self.expect(fits, &format_args!("{min} to {max}"), visitor),
-            _ if min == 0 => self.expect(fits, &"a whole number, zero or more", visitor),
-            _ => self.expect(fits, &"a whole number", visitor),
+    fn integer(self, min: i128, max: i128) -> Result<i128> {
+        match self.0.get_ref().as_integer::<i128>() {
+            Some(number) if (min..=max).contains(&number) => Ok(number),
+            Some(number) if number > max || min < 0 => Err(self.mismatch(&format!("{min} to {max}").as_str())),
+            _ if min == 0 => Err(self.mismatch(&"a whole number, zero or more")),
+            _ => Err(self.mismatch(&"a whole number")),
+        }
+    }
+
+    /// The elements of an array, which must have `len` of them if that is given.
+    fn elements(self, len: Option<usize>) -> Result<Elements<'t>> {
+        let wanted = || len.map_or_else(|| "an array".to_owned(), |len| format!("an array of {len} values"));
+        match self.0.get_ref() {
+            Value::Array(array) if len.is_none_or(|len| len == array.len()) => Ok(Elements(array.iter().enumerate())),
+            Value::Array(array) => Err(Error::invalid_length(array.len(), &wanted().as_str())),
+            Value::Table(_) if len.is_none() => Err(ErrorKind::TableForArray.into()),
+            _ => Err(self.mismatch(&wanted().as_str())),
         }
     }
 }
 
 macro_rules! integers {
-    ($($method:ident: $type:ty),*) => {$(
+    ($visit:ident: $($method:ident: $type:ty),*) => {$(
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-            self.integer(<$type>::MIN.into(), <$type>::MAX.into(), visitor)
+            visitor.$visit(self.integer(<$type>::MIN.into(), <$type>::MAX.into())? as _)
         }
     )*};
 }
 
+// Each method visits only the kind of value that it asks for, so the other methods of a visitor are never compiled.
 impl<'de> Deserializer<'de> for Reader<'_> {
     type Error = ReadError;
 
@@ -86,19 +97,26 @@ impl<'de> Deserializer<'de> for Reader<'_> {
         }
     }
 
-    integers!(deserialize_u8: u8, deserialize_u16: u16, deserialize_u32: u32, deserialize_u64: u64);
-    integers!(deserialize_i8: i8, deserialize_i16: i16, deserialize_i32: i32, deserialize_i64: i64);
+    integers!(visit_u64: deserialize_u8: u8, deserialize_u16: u16, deserialize_u32: u32, deserialize_u64: u64);
+    integers!(visit_i64: deserialize_i8: i8, deserialize_i16: i16, deserialize_i32: i32, deserialize_i64: i64);
 
     fn deserialize_f32<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         self.deserialize_f64(visitor)
     }
 
     fn deserialize_f64<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        self.expect(self.0.get_ref().as_number().is_some(), &"a number", visitor)
+        visitor.visit_f64(self.0.get_ref().as_number().ok_or_else(|| self.mismatch(&"a number"))?)
     }
 
     fn deserialize_bool<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        self.expect(self.0.get_ref().as_bool().is_some(), &"true or false", visitor)
+        visitor.visit_bool(self.0.get_ref().as_bool().ok_or_else(|| self.mismatch(&"true or false"))?)
+    }
+
+    fn deserialize_identifier<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
+        match self.0.get_ref() {
+            Value::String(name) => visitor.visit_str(name),
+            _ => Err(self.mismatch(&visitor)),
+        }
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
@@ -110,18 +128,11 @@ impl<'de> Deserializer<'de> for Reader<'_> {
     }
 
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        match self.0.get_ref() {
-            Value::Table(_) => Err(ErrorKind::TableForArray.into()),
-            value => self.expect(value.as_array().is_some(), &"an array", visitor),
-        }
+        visitor.visit_seq(self.elements(None)?)
     }
 
     fn deserialize_tuple<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value> {
-        let wanted = format_args!("an array of {len} values");
-        match self.0.get_ref().as_array() {
-            Some(array) if array.len() != len => Err(Error::invalid_length(array.len(), &wanted.to_string().as_str())),
-            array => self.expect(array.is_some(), &wanted, visitor),
-        }
+        visitor.visit_seq(self.elements(Some(len))?)
     }
 
     fn deserialize_tuple_struct<V: Visitor<'de>>(self, _: &'static str, len: usize, visitor: V) -> Result<V::Value> {
@@ -129,7 +140,8 @@ impl<'de> Deserializer<'de> for Reader<'_> {
     }
 
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        self.expect(self.0.get_ref().as_table().is_some(), &"a table", visitor)
+        let table = self.0.get_ref().as_table().ok_or_else(|| self.mismatch(&"a table"))?;
+        visitor.visit_map(Entries { rest: table.iter(), current: None })
     }
 
     fn deserialize_struct<V: Visitor<'de>>(
@@ -157,11 +169,11 @@ impl<'de> Deserializer<'de> for Reader<'_> {
                 Some((key, value)) if table.len() == 1 => visitor.visit_enum(Entry { key, value }),
                 _ => Err(ErrorKind::NotOneKey.into()),
             },
-            _ => self.expect(false, &"a name, or a table with one key", visitor),
+            _ => Err(self.mismatch(&"a name, or a table with one key")),
         }
     }
 
-    serde::forward_to_deserialize_any! { i128 u128 char str string bytes byte_buf unit unit_struct identifier ignored_any }
+    serde::forward_to_deserialize_any! { i128 u128 char str string bytes byte_buf unit unit_struct ignored_any }
 }
 
 impl IntoDeserializer<'_, ReadError> for Reader<'_> {
