@@ -23,6 +23,11 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
+/// `#[boxed(?Send)]` makes an `async fn` return a boxed future.
+///
+/// The body of a plain `async fn` is compiled in every crate that awaits it, with all that it awaits in turn. A boxed
+/// one is compiled once, in its own crate. So libraries box their large entry points, for one allocation in each call.
+pub use async_recursion::async_recursion as boxed;
 pub(crate) use blocking::is_blocking;
 pub use blocking::{block_on, blocking};
 

@@ -332,7 +332,7 @@ impl Core {
 
     /// Becomes a follower in `term`, with no known leader.
     pub(super) fn become_follower(&mut self, term: Term) {
-        debug_assert!(term >= self.term, "the term never decreases");
+        assert!(term >= self.term, "the term never decreases");
         if term > self.term {
             self.term = term;
             self.voted_for = None;
@@ -369,7 +369,7 @@ impl Core {
         if buggify!("raft.longest-election-timeout") {
             self.election_timeout = 2 * election - 1;
         }
-        debug_assert!((election..2 * election).contains(&self.election_timeout));
+        assert!((election..2 * election).contains(&self.election_timeout));
     }
 
     /// Appends an entry of the current term to the leader's log.
@@ -431,7 +431,7 @@ impl Core {
 
     /// As [`Core::output`], into an empty output whose memory the core uses again.
     pub fn output_into(&mut self, output: &mut Output) {
-        debug_assert!(output.is_empty(), "the driver has performed the last output");
+        assert!(output.is_empty(), "the driver has performed the last output");
         self.before_output();
         if self.is_unsaved() {
             self.last_write += 1;

@@ -151,7 +151,7 @@ impl Log {
 
     /// Appends an entry after the last one.
     pub fn push(&mut self, entry: Entry) {
-        debug_assert_eq!(entry.index, self.last().index + 1, "a log has no gaps");
+        assert_eq!(entry.index, self.last().index + 1, "a log has no gaps");
         if let Payload::Membership(membership) = &entry.payload {
             self.memberships.push((entry.index, Membership::clone(membership)));
         }
@@ -216,7 +216,7 @@ impl Log {
 
     /// Advances `commitIndex` to `index`. Returns whether it advanced.
     pub fn commit(&mut self, index: Index) -> bool {
-        debug_assert!(index <= self.last().index, "last_applied <= commit_index <= last");
+        assert!(index <= self.last().index, "last_applied <= commit_index <= last");
         let more = index > self.commit_index;
         self.commit_index = self.commit_index.max(index);
         more

@@ -123,7 +123,7 @@ impl Progress {
             ReplicationState::Replicate => {}
             _ => self.state = ReplicationState::Replicate,
         }
-        debug_assert!(self.match_index < self.next_index, "0 <= match_index < next_index");
+        assert!(self.match_index < self.next_index, "0 <= match_index < next_index");
         advanced
     }
 

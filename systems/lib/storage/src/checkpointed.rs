@@ -12,6 +12,8 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::rc::Rc;
 
+use sim::task::boxed;
+
 use crate::snapshot::{KEPT, Skipped, Snapshot, Snapshots, Writer};
 use crate::wal::{Recovery, Wal};
 use crate::{StorageError, wal};
@@ -44,6 +46,7 @@ impl Checkpointed {
     /// # Errors
     ///
     /// Errors of the file system: another attempt may succeed. `InUse` if the log is open already.
+    #[boxed(?Send)]
     pub async fn open(snapshots: &str, log: wal::Options) -> Result<Opened, StorageError> {
         let snapshots = Snapshots::open(snapshots).await?;
         let (snapshot, skipped) = snapshots.latest().await?;
@@ -102,6 +105,7 @@ impl Checkpointed {
     /// # Errors
     ///
     /// As [`Writer::commit`].
+    #[boxed(?Send)]
     pub async fn commit(&self, writer: Writer) -> Result<(), StorageError> {
         let index = writer.index();
         writer.commit().await?;

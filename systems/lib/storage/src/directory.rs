@@ -2,6 +2,7 @@
 
 use sim::fs::{self, File};
 use sim::planted;
+use sim::task::boxed;
 
 use crate::StorageError;
 use crate::error::Context;
@@ -16,6 +17,7 @@ pub(super) const TEMP_SUFFIX: &str = ".tmp";
 /// # Errors
 ///
 /// Errors of the file system. Another attempt may succeed.
+#[boxed(?Send)]
 pub async fn create_dir(dir: &str) -> Result<(), StorageError> {
     fs::create_dir_all(dir).await.context("create", dir)?;
     let mut above = dir.trim_matches('/');
@@ -63,6 +65,7 @@ pub(super) async fn remove(path: &str) -> Result<(), StorageError> {
 /// # Errors
 ///
 /// Errors of the file system. `path` may then be the old file or the new file, with or without a crash.
+#[boxed(?Send)]
 pub async fn replace(file: &File, temp: &str, path: &str) -> Result<(), StorageError> {
     file.sync_all().await.context("sync", temp)?;
     fs::rename(temp, path).await.context("rename", temp)?;

@@ -32,6 +32,7 @@ use serde::de::DeserializeOwned;
 use sim::codec::{self, Chunks};
 use sim::fs::{self, File, OpenOptions};
 use sim::planted;
+use sim::task::boxed;
 
 use crate::directory::{TEMP_SUFFIX, join};
 use crate::error::Context;
@@ -115,6 +116,7 @@ pub struct Skipped {
 impl Snapshots {
     /// Opens the directory, or creates it, and removes temporary files. The snapshots in it are durable from now on:
     /// after a crash of the process alone, their names may be only in the page cache.
+    #[boxed(?Send)]
     pub async fn open(dir: &str) -> Result<Snapshots, StorageError> {
         directory::create_dir(dir).await?;
         directory::list_and_clean(dir).await?;
@@ -123,6 +125,7 @@ impl Snapshots {
     }
 
     /// Begins a snapshot of the state after record `index`.
+    #[boxed(?Send)]
     pub async fn create(&self, index: u64) -> Result<Writer, StorageError> {
         let path = self.path(index);
         let mut temp = format!("{path}.{}{TEMP_SUFFIX}", self.temp_files.replace(self.temp_files.get() + 1));
@@ -155,6 +158,7 @@ impl Snapshots {
     /// # Errors
     ///
     /// Errors of the file system. An unreadable file counts as corrupt.
+    #[boxed(?Send)]
     pub async fn latest(&self) -> Result<(Option<Snapshot>, Vec<Skipped>), StorageError> {
         let mut skipped = Vec::new();
         for index in self.list().await?.into_iter().rev() {
@@ -175,6 +179,7 @@ impl Snapshots {
     /// # Errors
     ///
     /// `Corrupt` if the snapshot is not valid; errors of the file system.
+    #[boxed(?Send)]
     pub async fn open_verified(&self, index: u64) -> Result<Snapshot, StorageError> {
         let mut snapshot = self.open_at(index).await?;
         snapshot.verify().await?;
@@ -186,22 +191,26 @@ impl Snapshots {
     /// # Errors
     ///
     /// Errors of the file system.
+    #[boxed(?Send)]
     pub async fn open_at(&self, index: u64) -> Result<Snapshot, StorageError> {
         Snapshot::open(&self.path(index), index).await
     }
 
     /// Removes the temporary files of snapshots that failed. No snapshot may be in progress. After a failure the next
     /// opening removes them.
+    #[boxed(?Send)]
     pub async fn remove_temp_files(&self) {
         let _ = directory::list_and_clean(&self.dir).await;
     }
 
     /// Removes the file of a corrupt snapshot, if it exists. A failure has no consequences.
+    #[boxed(?Send)]
     pub async fn remove(&self, index: u64) {
         let _ = directory::remove(&self.path(index)).await;
     }
 
     /// The indexes of the snapshots on disk, ascending, including corrupt ones.
+    #[boxed(?Send)]
     pub async fn list(&self) -> Result<Vec<u64>, StorageError> {
         let names = fs::read_dir(&self.dir).await.context("list", &self.dir)?;
         let mut list: Vec<u64> = names.iter().filter_map(|name| parse(name)).collect();
@@ -228,6 +237,7 @@ impl Writer {
     }
 
     /// Appends bytes.
+    #[boxed(?Send)]
     pub async fn write(&mut self, mut bytes: &[u8]) -> Result<(), StorageError> {
         while !bytes.is_empty() {
             let n = bytes.len().min(FRAME - self.buffer.len());
@@ -264,6 +274,7 @@ impl Writer {
     }
 
     /// Writes the remaining data and the last frame. Nothing is durable yet, and nothing can be appended any more.
+    #[boxed(?Send)]
     pub async fn finish(&mut self) -> Result<(), StorageError> {
         if self.finished {
             return Ok(());
@@ -277,12 +288,14 @@ impl Writer {
     }
 
     /// Reads what is written so far, up to the last complete frame.
+    #[boxed(?Send)]
     pub async fn reader(&self) -> Result<Snapshot, StorageError> {
         Snapshot::open(&self.temp, self.index).await
     }
 
     /// Abandons the snapshot and removes its temporary file. A failure has no consequences: the next opening removes
     /// the temporary file.
+    #[boxed(?Send)]
     pub async fn discard(self) {
         let _ = directory::remove(&self.temp).await;
     }
@@ -293,6 +306,7 @@ impl Writer {
     ///
     /// Errors of the file system. The snapshot may then exist or not, and nothing that it would replace may be removed.
     /// Another attempt begins with [`Snapshots::create`].
+    #[boxed(?Send)]
     pub async fn commit(mut self) -> Result<(), StorageError> {
         self.finish().await?;
         directory::replace(&self.file, &self.temp, &self.path).await?;
@@ -379,6 +393,7 @@ impl Snapshot {
     /// # Errors
     ///
     /// `Corrupt` if the data are not those that were written.
+    #[boxed(?Send)]
     pub async fn read(&mut self) -> Result<Option<Vec<u8>>, StorageError> {
         if self.used == self.frame.len() && !self.next_frame().await? {
             return Ok(None);
@@ -425,6 +440,7 @@ impl Snapshot {
     /// # Errors
     ///
     /// As [`Snapshot::read`].
+    #[boxed(?Send)]
     pub async fn read_up_to(&mut self, most: usize) -> Result<Vec<u8>, StorageError> {
         let mut bytes = Vec::with_capacity(most);
         while bytes.len() < most {
@@ -443,6 +459,7 @@ impl Snapshot {
     /// # Errors
     ///
     /// `Corrupt` if there are fewer data; otherwise as [`Snapshot::read`].
+    #[boxed(?Send)]
     pub async fn seek(&mut self, offset: u64) -> Result<(), StorageError> {
         if self.position() == offset {
             return Ok(());

@@ -27,7 +27,7 @@ use sim::collections::Map;
 use sim::net::UdpSocket;
 use sim::sync::watch::{Receiver, Sender, channel};
 use sim::sync::{Notify, mpsc, oneshot};
-use sim::task::JoinHandle;
+use sim::task::{JoinHandle, boxed};
 use sim::{GroupId, observe, planted, rand, task, time};
 pub use snapshots::NewSnapshot;
 use snapshots::{SnapshotFile, Wanted};
@@ -169,6 +169,7 @@ struct State {
 
 impl Raft {
     /// Starts a server from its disk.
+    #[boxed(?Send)]
     pub async fn start(options: Options) -> Result<(Raft, Applies), StartError> {
         let first = SnapshotMeta { membership: options.members.clone(), ..SnapshotMeta::default() };
         let Found { disk, restored, kept, state } =

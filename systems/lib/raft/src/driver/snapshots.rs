@@ -9,6 +9,7 @@
 //! in a received one stops, and restarts from the previous snapshot and its log.
 
 use sim::collections::Map;
+use sim::task::boxed;
 use sim::{always, buggify, observe, planted};
 use storage::StorageError;
 use storage::snapshot::{Snapshot, Writer};
@@ -68,6 +69,7 @@ impl Raft {
     /// # Errors
     ///
     /// Errors of the disk. Pass them to [`Raft::fail`], like errors of the writer.
+    #[boxed(?Send)]
     pub async fn begin_snapshot(&self, index: Index) -> Result<Option<NewSnapshot>, StorageError> {
         let meta = {
             let state = self.0.state.borrow();

@@ -7,6 +7,7 @@ use kit::retry::Backoff;
 use raft::testing::operator;
 use raft::testing::operator::{MembershipArgs, Progress, TransferArgs, group_of};
 use serde::{Deserialize, Serialize};
+use sim::task::boxed;
 use sim::{Addr, Client, GroupId, Manifest, NodeId, System, rpc, time};
 
 use crate::service::{Admin, Reply, Request, Service};
@@ -26,12 +27,14 @@ pub fn declare<S: System>(m: &mut Manifest<S>, system: &str, roles: &'static [&'
 }
 
 /// Transfers leadership of the group that the arguments name, or of a random one of these roles.
+#[boxed(?Send)]
 pub async fn transfer(args: TransferArgs, roles: &[&str]) {
     let group = group_of(&args.group, roles);
     send_to_leader(group, Admin::Transfer(args.drawn(group))).await;
 }
 
 /// Changes the membership of the group that the arguments name, or of a random one of these roles.
+#[boxed(?Send)]
 pub async fn members(args: MembershipArgs, roles: &[&str]) {
     let group = group_of(&args.group, roles);
     let (voters, learners) = args.drawn(group);

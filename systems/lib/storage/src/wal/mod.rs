@@ -33,6 +33,7 @@ pub use reader::Reader;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sim::task;
+use sim::task::boxed;
 
 use crate::StorageError;
 
@@ -155,6 +156,7 @@ impl Wal {
     /// # Errors
     ///
     /// Errors of the file system: another attempt may succeed. `InUse` if the log is open already.
+    #[boxed(?Send)]
     pub async fn open(options: Options) -> Result<(Wal, Recovery), StorageError> {
         let lock = Lock::take(&options.dir).await?;
         let (log, recovery) = recover::open(options).await?;
@@ -219,6 +221,7 @@ impl Wal {
     /// # Errors
     ///
     /// As [`Wal::sync`].
+    #[boxed(?Send)]
     pub async fn truncate_prefix(&self, before: u64) -> Result<(), StorageError> {
         self.shared().usable()?;
         let ticket = self.shared().remove_below(before);

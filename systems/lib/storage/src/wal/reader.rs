@@ -2,6 +2,8 @@
 
 use std::rc::Rc;
 
+use sim::task::boxed;
+
 use super::Read;
 use super::commit::Shared;
 use super::scan::fetch;
@@ -30,6 +32,7 @@ impl Reader {
     ///
     /// `OutOfRange` if the record was removed by [`Wal::truncate_prefix`](super::Wal::truncate_prefix). `Io` if the
     /// file cannot be read at all. A record that stays unreadable is lost.
+    #[boxed(?Send)]
     pub async fn next(&mut self) -> Result<Option<Read>, StorageError> {
         loop {
             let Some(place) = self.seek()? else { return Ok(None) };
