@@ -145,7 +145,7 @@ impl Draw {
     /// Uniform in `low..=high`.
     #[inline]
     pub fn between(self, low: u64, high: u64) -> u64 {
-        debug_assert!(low <= high);
+        assert!(low <= high);
         match (high - low).checked_add(1) {
             Some(span) => low + self.below(span),
             None => self.0,

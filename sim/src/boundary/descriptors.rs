@@ -3,8 +3,8 @@
 //! A node is one process with one disk, whose root `/` is the working directory. A descriptor table ends with its
 //! node's incarnation.
 
+use crate::base::collections::Map;
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::ffi::c_int;
 use std::io;
 use std::ops::Range;
@@ -44,7 +44,7 @@ pub(super) struct Status {
 }
 
 struct Table {
-    open: BTreeMap<c_int, Rc<OpenFile>>,
+    open: Map<c_int, Rc<OpenFile>>,
     next: c_int,
     locks: Rc<Locks>,
     device: u32,
@@ -56,7 +56,7 @@ static DEVICES: AtomicU32 = AtomicU32::new(1);
 
 crate::node_local! {
     static TABLE: RefCell<Table> = RefCell::new(Table {
-        open: BTreeMap::new(),
+        open: Map::new(),
         next: FIRST,
         locks: Rc::default(),
         device: DEVICES.fetch_add(1, Ordering::Relaxed),

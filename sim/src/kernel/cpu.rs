@@ -68,7 +68,7 @@ impl Kernel {
     /// Begins a new incarnation of a node that is down, and returns its number.
     pub(crate) fn start_cpu(&mut self, node: NodeId) -> u32 {
         let cpu = &mut self.cpus[node.index()];
-        debug_assert!(!cpu.up, "booting a node that is up");
+        assert!(!cpu.up, "booting a node that is up");
         cpu.up = true;
         cpu.incarnation += 1;
         cpu.spawned = 0;

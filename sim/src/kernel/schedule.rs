@@ -117,7 +117,7 @@ impl RunQueue {
 impl Kernel {
     /// Sets the policy and the CPU model, before the first node is added.
     pub(crate) fn configure(&mut self, policy: Policy, cpu: CpuModel) {
-        debug_assert!(self.cpus.is_empty(), "a CPU keeps the cost of a poll that it was added with");
+        assert!(self.cpus.is_empty(), "a CPU keeps the cost of a poll that it was added with");
         self.policy = policy;
         self.poll_cost = if policy == Policy::Fifo { 0 } else { cpu.poll.as_nanos() as u64 };
         self.wake_jitter = cpu.wake_jitter.as_nanos() as u64;

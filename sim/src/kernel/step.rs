@@ -128,7 +128,7 @@ impl Kernel {
         let id = ready.task;
         let task = self.tasks.get_mut(id)?;
         let cpu = &mut self.cpus[task.node.index()];
-        debug_assert!(cpu.up && cpu.incarnation == task.incarnation, "a task outlived its incarnation");
+        assert!(cpu.up && cpu.incarnation == task.incarnation, "a task outlived its incarnation");
         if cpu.paused > 0 {
             cpu.stalled.push(ready);
             return Some(Step::Stalled);

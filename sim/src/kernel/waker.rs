@@ -26,7 +26,7 @@ impl Wakers {
     /// The data pointer of a task's waker.
     #[inline]
     pub(crate) fn pack(self, task: TaskId) -> *const () {
-        debug_assert!(u64::from(task.slot()) <= MASK);
+        assert!(u64::from(task.slot()) <= MASK);
         let bits = u64::from(task.slot()) | u64::from(task.generation()) << BITS | u64::from(self.run) << (2 * BITS);
         std::ptr::without_provenance(bits as usize)
     }

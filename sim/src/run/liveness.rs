@@ -1,6 +1,6 @@
 //! Liveness: waiting for clients. A failure lists their operations, the outcomes, and the nodes that answered.
 
-use std::collections::BTreeMap;
+use crate::base::collections::Map;
 
 use super::clients::Running;
 use super::injector::{Injector, deadlock};
@@ -72,7 +72,7 @@ struct Watch {
 struct Tried {
     count: u64,
     /// How many operations ended in each way.
-    outcomes: BTreeMap<&'static str, u64>,
+    outcomes: Map<&'static str, u64>,
     /// When the operation that has not ended was invoked.
     open: Option<u64>,
 }
@@ -112,7 +112,7 @@ impl Watch {
 
     /// `5 put (3 failed, 2 unknown), 1 get (since 12.300000000s)`
     fn tried(&self, client: NodeId) -> String {
-        let mut kinds: BTreeMap<&str, Tried> = BTreeMap::new();
+        let mut kinds: Map<&str, Tried> = Map::new();
         history::peek(|history| {
             let is_of_now = |ended: Option<(u64, Ended)>| ended.is_none_or(|(at, _)| at >= self.since);
             for entry in history.entries().iter().filter(|entry| entry.node == client && is_of_now(entry.ended)) {

@@ -170,7 +170,7 @@ fn record_phase(name: &'static str) {
 
 /// Counts operations: `ops_ok`, `ops_failed`, `ops_unknown`, and `op.KIND.ok`.
 fn count_operations(history: &History, counters: &mut Counters) {
-    let mut counts = std::collections::BTreeMap::<_, u64>::new();
+    let mut counts = crate::base::collections::Map::<_, u64>::new();
     for entry in history.entries() {
         let how = entry.ended.map_or(history::Ended::Unknown, |(_, how)| how);
         *counts.entry((entry.kind, how.name())).or_default() += 1;

@@ -3,7 +3,7 @@
 //! The times, actions and durations of a timed [`Rule`] do not depend on the run. Only the run can tell the targets,
 //! and the times of rules with a trigger.
 
-use std::collections::BTreeMap;
+use crate::base::collections::Map;
 use std::sync::mpsc;
 
 use super::injector::Rule;
@@ -57,7 +57,7 @@ pub fn timeline(plan: &Plan, seed: u64, begins: u64) -> Vec<Planned> {
     let seed = plan.frozen.as_ref().map_or(seed, |frozen| frozen.seed);
     let rules = Rule::all(&plan.faults, Seed(seed));
     let main = plan.run.main.nanos();
-    let mut times: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
+    let mut times: Map<&str, Vec<u64>> = Map::new();
     // A rule may wait for a later rule. One pass for each rule resolves every chain.
     for _ in 0..=rules.len() {
         for rule in &rules {
@@ -81,7 +81,7 @@ pub fn timeline(plan: &Plan, seed: u64, begins: u64) -> Vec<Planned> {
 }
 
 /// The due times of a rule that are known in advance.
-fn known_times(rule: &Rule, main: u64, rules: &[Rule], times: &BTreeMap<&str, Vec<u64>>) -> Vec<u64> {
+fn known_times(rule: &Rule, main: u64, rules: &[Rule], times: &Map<&str, Vec<u64>>) -> Vec<u64> {
     // A skipped occurrence does not count, so the rule may fire at any of its times.
     let may_fire = if rule.rule.during.is_some() { u64::MAX } else { rule.times() };
     let most = usize::try_from(may_fire).unwrap_or(MAX_OCCURRENCES).min(MAX_OCCURRENCES);

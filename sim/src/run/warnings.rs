@@ -1,6 +1,6 @@
 //! Probable mistakes of a system that fail no run.
 
-use std::collections::BTreeSet;
+use crate::base::collections::Set;
 
 use crate::api::history::History;
 use crate::base::Counters;
@@ -8,7 +8,7 @@ use crate::system::{Description, OPERATOR};
 use crate::world;
 
 /// Roles whose code returned on a node that is up and has no other task. Call it before the teardown.
-pub(super) fn returned(client: Option<&str>) -> BTreeSet<String> {
+pub(super) fn returned(client: Option<&str>) -> Set<String> {
     world::with(|world| {
         let own = world.nodes.iter().filter(|node| Some(&*node.role) != client && node.role != OPERATOR);
         let idle = own.filter(|node| world.kernel.is_up(node.id) && world.kernel.tasks_of(node.id).is_empty());
@@ -17,12 +17,7 @@ pub(super) fn returned(client: Option<&str>) -> BTreeSet<String> {
 }
 
 /// All warnings, as sentences without a full stop.
-pub(super) fn all(
-    system: &Description,
-    returned: &BTreeSet<String>,
-    events: &Counters,
-    history: &History,
-) -> Vec<String> {
+pub(super) fn all(system: &Description, returned: &Set<String>, events: &Counters, history: &History) -> Vec<String> {
     let mut warnings: Vec<String> = Vec::new();
     for role in returned {
         warnings.push(format!(
@@ -34,7 +29,7 @@ pub(super) fn all(
             "the event `{name}` is observed but not declared, so no scenario can wait for it: add `event` or `events_in_module_of` to `describe`"
         ));
     }
-    let kinds: BTreeSet<&str> = history.entries().iter().map(|entry| entry.kind).collect();
+    let kinds: Set<&str> = history.entries().iter().map(|entry| entry.kind).collect();
     for kind in kinds.into_iter().filter(|kind| system.ops.iter().all(|known| known != kind)) {
         warnings.push(format!(
             "clients perform operations of the kind `{kind}`, which is not declared, so no scenario can wait for them: add their type with \

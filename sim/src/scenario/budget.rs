@@ -2,7 +2,8 @@
 //!
 //! A selector is resolved when the fault fires, so its nodes are unknown here.
 
-use std::collections::{BTreeMap, BTreeSet};
+use crate::base::collections::Map;
+use crate::base::collections::Set;
 
 use super::max_down::MaxDown;
 use super::plan::Plan;
@@ -49,15 +50,17 @@ impl Cluster {
     }
 
     /// All nodes that a target can match with any draw; `None` if that depends on the state of the run.
-    fn pool(&self, target: &Target) -> Option<BTreeSet<usize>> {
+    fn pool(&self, target: &Target) -> Option<Set<usize>> {
         match target {
             Target::Random { of, .. } if is_zones(of) => {
                 Some(self.roster.zones().into_iter().flat_map(|zone| self.roster.in_zone(zone)).collect())
             }
             Target::Random { of, .. } => self.pool(of),
-            Target::And(terms) => {
-                terms.iter().map(|term| self.pool(term)).reduce(|all, term| Some(&all? & &term?)).flatten()
-            }
+            Target::And(terms) => terms
+                .iter()
+                .map(|term| self.pool(term))
+                .reduce(|all, term| Some(all?.intersection(&term?).copied().collect()))
+                .flatten(),
             plain => self.nodes_of(plain),
         }
     }
@@ -98,7 +101,7 @@ impl Cluster {
     }
 
     /// The nodes that a target always matches; `None` if that depends on the state of the run.
-    pub(super) fn nodes_of(&self, target: &Target) -> Option<BTreeSet<usize>> {
+    pub(super) fn nodes_of(&self, target: &Target) -> Option<Set<usize>> {
         match target {
             Target::All => Some((0..self.len()).collect()),
             Target::Name(name) if self.selectors.contains(name) || name == ZONES => None,
@@ -110,15 +113,15 @@ impl Cluster {
             Target::And(terms) => {
                 let mut terms = terms.iter().map(|term| self.nodes_of(term));
                 let first = terms.next()??;
-                terms.try_fold(first, |all, term| Some(&all & &term?))
+                terms.try_fold(first, |all, term| Some(all.intersection(&term?).copied().collect()))
             }
             Target::Rest | Target::This | Target::Random { .. } => None,
         }
     }
 
     /// The nodes that several targets always match together.
-    pub(super) fn fixed(&self, targets: &Targets) -> Option<BTreeSet<usize>> {
-        targets.0.iter().try_fold(BTreeSet::new(), |mut all, target| {
+    pub(super) fn fixed(&self, targets: &Targets) -> Option<Set<usize>> {
+        targets.0.iter().try_fold(Set::new(), |mut all, target| {
             all.extend(self.nodes_of(target)?);
             Some(all)
         })
@@ -141,11 +144,11 @@ impl Cluster {
 
     /// The reason, if the budget allows none of these nodes to be down.
     pub(super) fn refusal_of_each(&self, targets: &Targets) -> Option<String> {
-        let mut pool = BTreeSet::new();
+        let mut pool = Set::new();
         for target in &targets.0 {
             pool.extend(self.nodes_of(target.base())?);
         }
-        let groups: BTreeSet<&str> = pool.iter().map(|&node| self.node(node).group.as_str()).collect();
+        let groups: Set<&str> = pool.iter().map(|&node| self.node(node).group.as_str()).collect();
         let refused: Option<Vec<String>> = groups
             .into_iter()
             .map(|group| {
@@ -158,8 +161,8 @@ impl Cluster {
 
     /// The reason, if the budget never allows these nodes to be down together.
     pub(super) fn refusal(&self, targets: &Targets) -> Option<String> {
-        let mut least: BTreeMap<&str, usize> = BTreeMap::new();
-        let fixed: BTreeSet<usize> = targets.0.iter().filter_map(|target| self.nodes_of(target)).flatten().collect();
+        let mut least: Map<&str, usize> = Map::new();
+        let fixed: Set<usize> = targets.0.iter().filter_map(|target| self.nodes_of(target)).flatten().collect();
         for node in fixed {
             *least.entry(&self.node(node).group).or_default() += 1;
         }
@@ -192,15 +195,15 @@ impl Cluster {
     }
 
     /// The minimum number of nodes of each group that a target matches.
-    fn least(&self, target: &Target) -> BTreeMap<&str, usize> {
-        let mut by_group: BTreeMap<&str, usize> = BTreeMap::new();
+    fn least(&self, target: &Target) -> Map<&str, usize> {
+        let mut by_group: Map<&str, usize> = Map::new();
         for node in self.nodes_of(target.base()).unwrap_or_default() {
             *by_group.entry(&self.node(node).group).or_default() += 1;
         }
         let Target::Random { count, .. } = target else { return by_group };
         // A draw over several groups may hit any group.
         if by_group.len() != 1 {
-            return BTreeMap::new();
+            return Map::new();
         }
         by_group.values_mut().for_each(|have| *have = count.of(*have));
         by_group

@@ -1,6 +1,6 @@
 //! Names that only the system knows: nodes, roles, selectors, events and their fields, operations, workloads.
 
-use std::collections::BTreeSet;
+use crate::base::collections::Set;
 use std::ops::Range;
 
 use toml::{Table, Value};
@@ -132,7 +132,7 @@ impl Names<'_> {
         within: &Range<usize>,
     ) {
         let place = self.find(within, Item::Text(name));
-        let help = suggest(name, "groups", nodes.map(|node| &*node.group).collect::<BTreeSet<&str>>());
+        let help = suggest(name, "groups", nodes.map(|node| &*node.group).collect::<Set<&str>>());
         let problem = Diagnostic::error(format!("unknown group `{name}`"));
         self.report(problem.at(place).label(format!("not {kind} of `{}`", self.description.name)).help(help));
     }
@@ -240,7 +240,7 @@ impl Names<'_> {
             }
             let all = 0..usize::MAX;
             let place = self.places.find(&all, |item| item == Item::Key(pattern)).unwrap_or(0..0);
-            let groups: BTreeSet<&str> = nodes
+            let groups: Set<&str> = nodes
                 .iter()
                 .filter(|node| node.role != OPERATOR)
                 .flat_map(|node| [&*node.group, &*node.role])

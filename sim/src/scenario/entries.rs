@@ -1,6 +1,6 @@
 //! Prepares `[[fault]]` and `[[workload]]` entries for deserialization: names faults and removes disabled entries.
 
-use std::collections::BTreeSet;
+use crate::base::collections::Set;
 
 use serde::Deserialize;
 use serde::de::value::{Error, StrDeserializer};
@@ -15,7 +15,7 @@ use crate::base::document::{Table, Value};
 pub(super) fn remove_disabled(root: &mut Table) -> Vec<Diagnostic> {
     name_faults(root);
     let mut problems = Vec::new();
-    let mut dropped = BTreeSet::new();
+    let mut dropped = Set::new();
     for list in ["fault", "workload"] {
         retain(root, list, |entry| {
             let enabled = match entry.remove("enabled") {
@@ -53,13 +53,13 @@ pub(super) fn remove_disabled(root: &mut Table) -> Vec<Diagnostic> {
 }
 
 /// The phases whose workloads the file specifies, also by a disabled entry. An empty list specifies all phases.
-pub(super) fn phases(root: &Table) -> BTreeSet<Phase> {
+pub(super) fn phases(root: &Table) -> Set<Phase> {
     match root.get("workload").map(Spanned::get_ref) {
-        None => BTreeSet::new(),
+        None => Set::new(),
         Some(Value::Array(entries)) if !entries.is_empty() => {
             entries.iter().filter_map(|entry| phase(entry.get_ref().as_table()?)).collect()
         }
-        Some(_) => BTreeSet::from([Phase::Setup, Phase::Main, Phase::Final]),
+        Some(_) => Set::from([Phase::Setup, Phase::Main, Phase::Final]),
     }
 }
 

@@ -4,7 +4,7 @@
 //! tree: draws are resolved, disabled entries are removed, and the result is deserialized and validated. A file without
 //! draws is planned only once.
 
-use std::collections::BTreeSet;
+use crate::base::collections::Set;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
@@ -120,7 +120,7 @@ impl Draft {
 /// The tree of a text, and its syntax errors.
 fn parse(text: &str) -> (Table, Vec<Diagnostic>) {
     let (tree, errors) = document::parse(text);
-    let mut lines = BTreeSet::new();
+    let mut lines = Set::new();
     let mut problems: Vec<Diagnostic> = errors.iter().map(translate::syntax).collect();
     problems.retain(|problem| {
         let start = problem.span.as_ref().map_or(0, |span| span.start);

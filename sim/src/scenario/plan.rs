@@ -1,6 +1,6 @@
 //! The plan of one run: a scenario with the draws of one seed.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt;
 
 use schemars::JsonSchema;
@@ -16,6 +16,7 @@ use super::schema;
 use super::target::Targets;
 use crate::api::fs::DiskConfig;
 use crate::api::net::LinkConfig;
+use crate::base::collections::Set;
 use crate::base::{Phase, Time, glob_matches};
 use crate::fault::{Fault, Nemesis};
 use crate::kernel::Policy;
@@ -61,7 +62,7 @@ pub struct Plan {
     pub draws: Vec<(String, String)>,
     /// The phases whose workloads the file specifies, possibly as none.
     #[serde(skip)]
-    pub(crate) phases: BTreeSet<Phase>,
+    pub(crate) phases: Set<Phase>,
 }
 
 fn default_network() -> Spanned<LinkConfig> {

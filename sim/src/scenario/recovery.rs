@@ -7,7 +7,7 @@
 //! Inside a unit, only the wrong value is removed at first, because its neighbours may be wrong too. If the remainder
 //! is incomplete, the whole unit is removed without another error.
 
-use std::collections::BTreeSet;
+use crate::base::collections::Set;
 use std::ops::Range;
 
 use toml::Spanned;
@@ -23,7 +23,7 @@ use crate::base::document::{self, ErrorKind, ReadError, Step, Table};
 pub(super) struct Suppressed {
     spans: Vec<Range<usize>>,
     /// The offsets of the entries that may have lost their trigger.
-    triggers: BTreeSet<usize>,
+    triggers: Set<usize>,
     /// The length of the main phase is unknown.
     pub main: bool,
     /// Some parameters of the system are unknown.
@@ -89,7 +89,7 @@ pub(super) struct Recovery {
     /// The spans of the tables and arrays inside units that have lost a value.
     incomplete: Vec<Range<usize>>,
     /// Keys that were misspelled or removed, with the offset of their table. Their absence is no further error.
-    excused: BTreeSet<(usize, String)>,
+    excused: Set<(usize, String)>,
 }
 
 impl Recovery {

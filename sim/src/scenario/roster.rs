@@ -1,6 +1,7 @@
 //! Resolves the names of nodes in scenarios: node, group, role, zone, glob.
 
-use std::collections::{BTreeMap, BTreeSet};
+use crate::base::collections::Map;
+use crate::base::collections::Set;
 
 use super::target::ZONES;
 use crate::base::glob_matches;
@@ -17,7 +18,7 @@ pub(crate) struct Roster {
 impl Roster {
     /// The n-th node of each group is in zone n modulo `zones`.
     pub(crate) fn new(nodes: Vec<NodeSpec>, zones: u16) -> Roster {
-        let mut seen = BTreeMap::<&str, u16>::new();
+        let mut seen = Map::<&str, u16>::new();
         let mut of = Vec::with_capacity(nodes.len());
         for NodeSpec { role, group, .. } in &nodes {
             let n = seen.entry(group).or_default();
@@ -53,7 +54,7 @@ impl Roster {
     }
 
     /// The zones that have nodes.
-    pub(crate) fn zones(&self) -> BTreeSet<u16> {
+    pub(crate) fn zones(&self) -> Set<u16> {
         self.zones.iter().copied().flatten().collect()
     }
 }
@@ -91,6 +92,6 @@ mod tests {
         assert_eq!(roster.named("zone-0"), [0, 2, 3, 5]);
         assert_eq!(roster.named("zone-1"), [1, 4]);
         assert!(roster.named("zone-2").is_empty());
-        assert_eq!(roster.zones(), BTreeSet::from([0, 1]));
+        assert_eq!(roster.zones(), Set::from([0, 1]));
     }
 }

@@ -3,7 +3,8 @@
 //! A warning must be true of every run, so it is given only if no sample of the scenario refutes it. The samples cover
 //! all alternatives of all draws, and some seeds: `random(5, server)` is fine if some seeds have five servers.
 
-use std::collections::{BTreeMap, BTreeSet};
+use crate::base::collections::Map;
+use crate::base::collections::Set;
 use std::ops::Range;
 
 use toml::Spanned;
@@ -29,9 +30,9 @@ pub(super) struct Warnings<'a> {
     tree: &'a Table,
     places: &'a Places<'a>,
     /// The warning for each span and topic; `None` if a sample has refuted it.
-    found: BTreeMap<(usize, usize, &'static str), Option<Diagnostic>>,
+    found: Map<(usize, usize, &'static str), Option<Diagnostic>>,
     /// The phases that the system suggests a workload for.
-    suggested: BTreeSet<Phase>,
+    suggested: Set<Phase>,
     frozen: bool,
 }
 
@@ -45,7 +46,7 @@ struct Linter<'w, 'a> {
 
 impl<'a> Warnings<'a> {
     pub(super) fn new(tree: &'a Table, places: &'a Places<'a>) -> Warnings<'a> {
-        Warnings { tree, places, found: BTreeMap::new(), suggested: BTreeSet::new(), frozen: false }
+        Warnings { tree, places, found: Map::new(), suggested: Set::new(), frozen: false }
     }
 
     /// Lints one sample of the scenario.
@@ -336,7 +337,7 @@ impl Linter<'_, '_> {
     }
 
     fn partition(&mut self, groups: &[Targets], within: &Range<usize>) {
-        let (mut taken, mut names) = (BTreeSet::new(), BTreeSet::new());
+        let (mut taken, mut names) = (Set::new(), Set::new());
         for (index, group) in groups.iter().enumerate() {
             let all = self.cluster.len();
             let mut is_taken = |target: &Target| match (target, self.cluster.nodes_of(target)) {
@@ -401,7 +402,7 @@ impl Linter<'_, '_> {
         }
     }
 
-    fn expectations(&mut self, table: &str, expected: &BTreeMap<String, Bounds>) {
+    fn expectations(&mut self, table: &str, expected: &std::collections::BTreeMap<String, Bounds>) {
         let mut known: Vec<String> = counted(&self.description.ops);
         known.extend(self.description.events.iter().map(|event| event.name.clone()));
         let plan = self.plan;

@@ -1,6 +1,7 @@
 //! Mutations: planted bugs in the simulated environment.
 
-use std::collections::{BTreeMap, VecDeque};
+use crate::base::collections::Map;
+use std::collections::VecDeque;
 
 use super::World;
 use crate::base::NodeId;
@@ -132,7 +133,7 @@ pub(crate) struct Mutations {
     /// The number of times that a mutation fired.
     pub fired: u64,
     /// The last messages that each node received.
-    received: BTreeMap<NodeId, VecDeque<Message>>,
+    received: Map<NodeId, VecDeque<Message>>,
 }
 
 impl Mutations {

@@ -21,8 +21,8 @@
 //! assert_eq!(run.unwrap().failures, []);
 //! ```
 
+use crate::base::collections::Map;
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::{fmt, io};
@@ -37,7 +37,7 @@ static KEYS: AtomicU64 = AtomicU64::new(0);
 
 crate::node_local! {
     /// The node owns the open files, because a crash runs no destructors of the blocking code.
-    static FILES: RefCell<BTreeMap<u64, super::File>> = RefCell::default();
+    static FILES: RefCell<Map<u64, super::File>> = RefCell::default();
 }
 
 /// An open file. Each method waits for the method of the same name of [`fs::File`](super::File).

@@ -4,8 +4,8 @@
 //! connections are ignored. One timeout detects loss, partition and crash: an end resets the connection when the next
 //! frame in order is late. It then starts a new handshake with a higher id, which resets the peer too.
 
+use crate::base::collections::Map;
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -136,7 +136,7 @@ struct End {
     sent: u64,
     received: u64,
     /// Messages that arrived out of order.
-    out_of_order: BTreeMap<u64, Vec<u8>>,
+    out_of_order: Map<u64, Vec<u8>>,
     /// When the last frame came in order.
     last_received: Instant,
     /// Whether nothing was sent since the last round of keepalives.
@@ -155,7 +155,7 @@ impl End {
             unsent: Vec::new(),
             sent: 0,
             received: 0,
-            out_of_order: BTreeMap::new(),
+            out_of_order: Map::new(),
             last_received: time::now(),
             idle: true,
         }
@@ -165,7 +165,7 @@ impl End {
 struct Port {
     socket: UdpSocket,
     timeout: Duration,
-    ends: RefCell<BTreeMap<Addr, End>>,
+    ends: RefCell<Map<Addr, End>>,
     sender: mpsc::UnboundedSender<ConnectionEvent>,
 }
 

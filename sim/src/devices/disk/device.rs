@@ -7,7 +7,7 @@
 //! stall is active. All durations are in true time, independent of the node's clock. Writes go to the page cache and
 //! are not limited; their bytes use bandwidth when they are synced.
 
-use std::collections::BTreeMap;
+use crate::base::collections::Map;
 use std::io;
 use std::task::Waker;
 
@@ -106,7 +106,7 @@ pub(crate) struct Device {
     /// The number of active stalls.
     pub stalls: u32,
     /// Operations that are queued, transferring or stalled, by number.
-    pub waiting: BTreeMap<u64, Waiting>,
+    pub waiting: Map<u64, Waiting>,
     /// The space limit of each `disk_full` fault, in bytes.
     pub(super) full: Vec<(u32, u64)>,
     /// The number of faults that have damaged data at rest.
@@ -181,7 +181,7 @@ impl Device {
             misdirect: Probability::ZERO,
             busy_until: 0,
             stalls: 0,
-            waiting: BTreeMap::new(),
+            waiting: Map::new(),
             full: Vec::new(),
             damages: 0,
             lied: false,

@@ -3,8 +3,9 @@
 //! Order at one nanosecond: undoing before applying, faults in the order in which they were applied; then supervisors;
 //! then nemeses that are in progress; then rules, in file order.
 
+use crate::base::collections::Map;
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BinaryHeap};
+use std::collections::BinaryHeap;
 
 use super::rule::Rule;
 use crate::api::event::Moment;
@@ -61,8 +62,8 @@ pub(super) struct State {
     pub rules: Vec<Rule>,
     pub agenda: BinaryHeap<Reverse<(u64, Due)>>,
     pub sequence: u64,
-    pub active: BTreeMap<u32, Active>,
-    pub firings: BTreeMap<u32, Firing>,
+    pub active: Map<u32, Active>,
+    pub firings: Map<u32, Firing>,
     pub begun: u32,
     pub injected: Vec<InjectedFault>,
     /// Triggers that matched while a fault was being applied; they fire afterwards.

@@ -1,6 +1,6 @@
 //! The fault budget rejects faults whose damage would not be a bug of the system.
 
-use std::collections::BTreeMap;
+use crate::base::collections::Map;
 
 use super::{Injector, id};
 use crate::base::NodeId;
@@ -19,7 +19,7 @@ impl Injector {
             }
         }
         let nodes = &self.roster.nodes;
-        let mut by_group: BTreeMap<&str, (NodeId, usize)> = BTreeMap::new();
+        let mut by_group: Map<&str, (NodeId, usize)> = Map::new();
         let up = |node: &&NodeId| world::with(|world| world.kernel.is_up(**node));
         for &node in fault.takes_down().iter().filter(up) {
             by_group.entry(&nodes[node.index()].group).or_insert((node, 0)).1 += 1;

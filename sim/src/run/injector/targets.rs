@@ -1,6 +1,6 @@
 //! The targets of a fault: the names in a scenario become nodes when the fault fires.
 
-use std::collections::BTreeSet;
+use crate::base::collections::Set;
 
 use super::rule::slot;
 use super::{Injector, id};
@@ -129,7 +129,7 @@ fn pick<T>(mut pool: Vec<T>, count: Count, draw: Draws<'_>) -> Vec<T> {
 
 /// Restricts a fault to the nodes that it can hit: a crashed node cannot crash or pause, and an empty disk cannot rot.
 pub(super) fn hits(fault: Fault<Vec<NodeId>>) -> Result<Fault<Vec<NodeId>>, String> {
-    let down: std::cell::RefCell<BTreeSet<NodeId>> = std::cell::RefCell::default();
+    let down: std::cell::RefCell<Set<NodeId>> = std::cell::RefCell::default();
     let up = |nodes: Vec<NodeId>| -> Vec<NodeId> {
         let (up, not): (Vec<NodeId>, Vec<NodeId>) =
             world::with(|world| nodes.into_iter().partition(|&node| world.kernel.is_up(node)));

@@ -3,7 +3,8 @@
 
 mod actions;
 
-use std::collections::{BTreeMap, BTreeSet};
+use crate::base::collections::Map;
+use crate::base::collections::Set;
 use std::ops::Range;
 
 use toml::Spanned;
@@ -213,7 +214,7 @@ impl Rules<'_> {
 
     /// Checks that names are unique, and that `after` and `while` refer to other faults.
     fn names(&mut self) {
-        let mut rules: BTreeMap<&str, &FaultRule> = BTreeMap::new();
+        let mut rules: Map<&str, &FaultRule> = Map::new();
         for rule in &self.plan.faults {
             let Some(name) = &rule.name else { continue };
             if rules.insert(name.get_ref(), rule).is_some() {
@@ -410,8 +411,8 @@ fn large_integers(value: &Spanned<Value>, found: &mut Vec<Range<usize>>) {
 }
 
 /// Whether the chain of `after` and `while` from `first` leads back to the fault `name`.
-fn in_cycle(name: &str, first: &str, rules: &BTreeMap<&str, &FaultRule>) -> bool {
-    let (mut seen, mut ahead) = (BTreeSet::new(), vec![first]);
+fn in_cycle(name: &str, first: &str, rules: &Map<&str, &FaultRule>) -> bool {
+    let (mut seen, mut ahead) = (Set::new(), vec![first]);
     while let Some(at) = ahead.pop() {
         if at == name {
             return true;

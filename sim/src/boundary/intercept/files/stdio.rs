@@ -1,7 +1,7 @@
 //! `fopen` and `mkstemp` on the simulated disk. The C library's internal calls cannot be intercepted, so these
 //! functions are reimplemented.
 
-use std::collections::BTreeMap;
+use crate::base::collections::Map;
 
 use super::*;
 use crate::api::rand;
@@ -25,7 +25,7 @@ const FSETLOCKING_BYCALLER: c_int = 2;
 
 crate::node_local! {
     /// The address of the stream of each descriptor.
-    static STREAMS: RefCell<BTreeMap<c_int, usize>> = RefCell::default();
+    static STREAMS: RefCell<Map<c_int, usize>> = RefCell::default();
 }
 
 /// The descriptor in a cookie. At exit the C library flushes the streams of crashed incarnations, which have none.
