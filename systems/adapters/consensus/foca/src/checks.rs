@@ -11,7 +11,7 @@ use crate::Id;
 
 /// The longest exchange of the protocol, an indirect probe, has four messages. Gossip about suspects and new identities
 /// adds some.
-pub const MOST_HOPS: u8 = 50;
+const MOST_HOPS: u8 = 50;
 
 /// A notification about another member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
@@ -88,9 +88,7 @@ impl View {
             "Ack" | "Feed" if self.replaced.contains(&event.to) => ("serves-replaced", "answers a replaced identity"),
             _ => return Ok(()),
         };
-        // Members without automatic renewal take other paths through the crate.
-        let manual = if about == "endless" && !event.to.renews { "-without-renewal" } else { "" };
-        Err(Violation::about(format!("{about}{manual}"), format!("{text}: {event:?}")))
+        Err(Violation::about(about, format!("{text}: {event:?}")))
     }
 }
 
@@ -117,7 +115,7 @@ mod tests {
     use super::Change::{Down, Renamed, Up};
     use super::*;
 
-    const OWN: Id = Id { node: NodeId::new(0), generation: 1, renews: true };
+    const OWN: Id = Id { node: NodeId::new(0), generation: 1 };
     const OLD: Id = Id { node: NodeId::new(1), ..OWN };
     const NEW: Id = Id { generation: 2, ..OLD };
 

@@ -28,7 +28,7 @@ pub fn start(id: Id, params: &Params) -> Foca {
 
 impl Identity for Id {
     fn renew(&self) -> Option<Id> {
-        self.renews.then(|| self.next())
+        Some(self.next())
     }
 
     type Addr = sim::NodeId;
@@ -48,7 +48,6 @@ impl Runtime<Id> for Outbox {
             Notification::MemberUp(id) => self.changes.push(Change::Up(id.to_owned())),
             Notification::MemberDown(id) => self.changes.push(Change::Down(id.to_owned())),
             Notification::Rename(old, new) => self.changes.push(Change::Renamed(old.to_owned(), new.to_owned())),
-            Notification::Defunct => self.defunct = true,
             _ => {}
         }
     }

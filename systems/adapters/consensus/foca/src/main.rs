@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use sim::net::UdpSocket;
 use sim::{Client, Cluster, Manifest, NoArgs, NodeId, Phase, System, node, observe, rpc, select, time};
 
-use checks::{Change, Changed, Failed, MOST_HOPS, Membership, Sent};
+use checks::{Change, Changed, Failed, Membership, Sent};
 
 const GOSSIP: u16 = 1;
 const CALLS: u16 = 2;
@@ -37,13 +37,11 @@ struct Params {
     /// cluster.
     #[schemars(range(min = 28))]
     packet: usize,
-    /// Whether Foca renews an identity that is down. Otherwise the application does so, within five periods.
-    renews: bool,
 }
 
 impl Default for Params {
     fn default() -> Self {
-        Params { members: 3, suspect_periods: 4, packet: 1400, renews: true }
+        Params { members: 3, suspect_periods: 4, packet: 1400 }
     }
 }
 
@@ -52,7 +50,6 @@ struct Id {
     node: NodeId,
     /// Rises with each restart and each renewal.
     generation: u32,
-    renews: bool,
 }
 
 impl Id {
@@ -67,7 +64,6 @@ struct Outbox {
     packets: Vec<(Id, Vec<u8>)>,
     timers: VecDeque<(time::Instant, Timer<Id>)>,
     changes: Vec<Change>,
-    defunct: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -75,15 +71,14 @@ enum Request {
     Look,
     Publish,
     Rename,
-    Leave,
 }
 
 struct Swim;
 
 impl rpc::Service for Swim {
     type Request = Request;
-    /// The member's identity and its active members; nothing if the member has left.
-    type Reply = Option<(Id, BTreeSet<Id>)>;
+    /// The member's identity and its active members.
+    type Reply = (Id, BTreeSet<Id>);
 }
 
 fn random(nodes: &[NodeId]) -> NodeId {
@@ -108,13 +103,13 @@ fn kind(packet: &[u8]) -> &'static str {
 }
 
 async fn member(params: Rc<Params>) {
-    let first = Id { node: node::this(), generation: node::incarnation() * 10_000, renews: params.renews };
+    let first = Id { node: node::this(), generation: node::incarnation() * 10_000 };
     let others: Vec<_> = node::of_role("member").into_iter().filter(|node| *node != first.node).collect();
     let (mut foca, mut out, mut active) = (glue::start(first, &params), Outbox::default(), BTreeSet::new());
     let socket = UdpSocket::bind(GOSSIP).expect("nothing else has the port");
     let mut calls = rpc::Server::<Swim>::bind(CALLS).expect("nothing else has the port");
-    let (mut chores, mut left) = (time::interval(PERIOD * 5), false);
-    while !left {
+    let mut announcements = time::interval(PERIOD * 5);
+    loop {
         let due = out.timers.front().map_or(time::now() + PERIOD * 10, |(due, _)| *due);
         let (result, cause, hops) = select! {
             () = time::sleep_until(due) => {
@@ -122,22 +117,17 @@ async fn member(params: Rc<Params>) {
                 (foca.handle_timer(timer, &mut out), "timer", 0)
             }
             // The application knows all addresses, and keeps knocking: Foca never repeats a first announcement.
-            _ = chores.tick() => match take(&mut out.defunct) {
-                true => (foca.change_identity(foca.identity().next(), &mut out), "call", 0),
-                false => (foca.announce(Id { node: random(&others), generation: 0, ..first }, &mut out), "call", 0),
-            },
+            _ = announcements.tick() => (foca.announce(Id { node: random(&others), generation: 0 }, &mut out), "call", 0),
             datagram = socket.recv_from() => {
                 let (hops, packet) = datagram.payload.split_last().expect("the sender adds the hops");
                 (foca.handle_data(packet, &mut out), kind(packet), hops + 1)
             }
             call = calls.recv() => {
-                call.responder.send(&Some((*foca.identity(), active.clone())));
-                left = matches!(call.request, Request::Leave);
+                call.responder.send(&(*foca.identity(), active.clone()));
                 let result = match call.request {
                     Request::Look => Ok(()),
                     Request::Publish => glue::publish(&mut foca),
                     Request::Rename => foca.change_identity(foca.identity().next(), &mut out),
-                    Request::Leave => foca.leave_cluster(&mut out),
                 };
                 (result, "call", 0)
             }
@@ -155,24 +145,17 @@ async fn member(params: Rc<Params>) {
         }
         for (to, mut packet) in out.packets.drain(..) {
             observe!(Sent { to, kind: kind(&packet), hops });
-            // An endless exchange is cut once it is reported, so that the run can go on.
-            if hops < MOST_HOPS {
-                packet.push(hops);
-                socket.send_to(packet, to.node.port(GOSSIP));
-            }
+            packet.push(hops);
+            socket.send_to(packet, to.node.port(GOSSIP));
         }
-    }
-    drop(socket);
-    loop {
-        calls.recv().await.responder.send(&None);
     }
 }
 
-/// Whether each member that has not left knows exactly all others.
+/// Whether each member knows exactly all others.
 async fn agree() -> Result<bool, rpc::RpcError> {
     let mut views = Vec::new();
     for node in node::of_role("member") {
-        views.extend(rpc::call::<Swim>(node.port(CALLS), &Request::Look, PERIOD).await?);
+        views.push(rpc::call::<Swim>(node.port(CALLS), &Request::Look, PERIOD).await?);
     }
     tracing::debug!("{views:?}");
     let others = |own: Id| views.iter().map(|(id, _)| id).filter(move |id| **id != own);
@@ -216,7 +199,6 @@ impl System for Swim {
             .suggest(Phase::Final, "converge");
         m.action("publish", |_, args| order(args, Request::Publish));
         m.action("rename", |_, args| order(args, Request::Rename));
-        m.action("leave", |_, args| order(args, Request::Leave));
         m.events_in_module_of::<Changed>().invariant::<Membership>();
     }
 

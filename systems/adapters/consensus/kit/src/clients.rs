@@ -81,11 +81,6 @@ pub async fn mixed<P>(cx: Client<P>, args: Mixed) {
     }
 }
 
-/// Ends when a write has succeeded, for which a quorum is enough.
-pub async fn write_once<P>(cx: Client<P>, _: NoArgs) {
-    while ask(&cx, rand::between(1, servers()), false, FINAL_TIMEOUT_MS).await.is_none() {}
-}
-
 /// Ends when a write has succeeded and each member has answered a read, for which the member must have caught up.
 pub async fn read_all<P>(cx: Client<P>, _: NoArgs) {
     let mut answered = Vec::new();

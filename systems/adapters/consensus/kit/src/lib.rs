@@ -176,18 +176,15 @@ impl<R: Replica> System for Log<R> {
         m.name(R::NAME, R::DOC).role("server", server::boot::<R>).client_role("client").ops::<RegisterOp>();
         m.workload("mixed", clients::mixed).suggest(Phase::Main, "mixed");
         m.workload("read-all", clients::read_all).suggest_on(Phase::Final, "read-all", "client-0");
-        m.workload("write-once", clients::write_once);
         m.action("compact", |_, at| clients::order(at, Order::Compact));
         m.action("lead", |_, at| clients::order(at, Order::Lead));
         m.action("resync", |_, at| clients::order(at, Order::Resync));
         m.action("members", clients::members);
         m.events_in_module_of::<State>().selector::<checks::Leaders>().check::<Linearizable<Register>>();
         m.invariant::<checks::Agreement>().invariant::<checks::Leaders>().invariant::<checks::Monotonic>();
-        m.planted("log.no-sync").breaks(["monotonic", "panic"]).found_by("careful", 20);
-        m.planted("log.sends-before-sync")
-            .breaks(["agreement", "one-leader", "monotonic", "panic"])
-            .found_by("careful", 500);
-        m.planted("log.reads-locally").breaks(["linearizable"]).found_by("careful", 20);
+        m.planted("log.no-sync").breaks(["monotonic"]).found_by("swarm", 20);
+        m.planted("log.sends-before-sync").breaks(["agreement", "one-leader", "monotonic"]).found_by("swarm", 500);
+        m.planted("log.reads-locally").breaks(["linearizable"]).found_by("swarm", 20);
     }
 
     fn build(&self, params: &Self::Params, cluster: &mut Cluster) {

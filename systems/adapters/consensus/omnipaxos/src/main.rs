@@ -1,13 +1,11 @@
 //! OmniPaxos under the simulator.
 //!
-//! The crate leaves two things to its user. A stop sign ends an instance, and the user carries the log to the members
-//! of the next instance: here a server sends its `Epoch` to each server that speaks of an older epoch. An error of the
-//! storage is a panic, and the user starts again from the storage.
+//! A stop sign ends an instance, and the crate leaves it to its user to carry the log to the members of the next
+//! instance: here a server sends its `Epoch` to each server that speaks of an older epoch.
 
 mod store;
 
 use std::mem::take;
-use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::process::ExitCode;
 use std::rc::Rc;
 
@@ -83,7 +81,7 @@ struct Server {
     params: Rc<Params<Config>>,
     epoch: Epoch,
     store: Store,
-    /// Absent on a server that is no member, and after an error of the storage.
+    /// Absent on a server that is no member, and before the first tick.
     paxos: Option<OmniPaxos<Entry, Store>>,
     /// The decided log of all epochs: the application's state, which outlives trimming.
     log: Vec<Command>,
@@ -243,15 +241,8 @@ impl Replica for Server {
     }
 
     fn handle(&mut self, input: Input<Message>) {
-        let result = catch_unwind(AssertUnwindSafe(|| {
-            self.dispatch(input);
-            self.learn();
-        }));
-        match (result, take(&mut self.store.0.borrow_mut().failed)) {
-            (Ok(()), _) => {}
-            (Err(_), true) => self.paxos = None,
-            (Err(panic), false) => resume_unwind(panic),
-        }
+        self.dispatch(input);
+        self.learn();
     }
 
     fn step(&mut self) -> Option<Step<Message, Record>> {

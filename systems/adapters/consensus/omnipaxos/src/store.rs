@@ -1,14 +1,14 @@
 //! The crate's `Storage`, in memory. Each write is also a record for the journal, so a crash may fall between any two
 //! writes.
 
-use std::cell::{Cell, Ref, RefCell};
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use consensus_kit::Command;
 use omnipaxos::ballot_leader_election::Ballot;
 use omnipaxos::storage::{self, StopSign, Storage, StorageOp, StorageResult};
 use serde::{Deserialize, Serialize};
-use sim::{always, buggify};
+use sim::always;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Entry(pub Command);
@@ -64,8 +64,6 @@ pub struct Memory {
     snapshot: Option<Snapshot>,
     /// Atomic groups of writes that the journal does not have yet.
     pub unsaved: Vec<Vec<Write>>,
-    /// Whether a call was made to fail.
-    pub failed: bool,
 }
 
 impl Memory {
@@ -112,16 +110,7 @@ impl Memory {
 pub struct Store(pub Rc<RefCell<Memory>>);
 
 impl Store {
-    fn access(&self) -> StorageResult<Ref<'_, Memory>> {
-        if buggify!("omnipaxos.storage-error") {
-            self.0.borrow_mut().failed = true;
-            return Err("an injected error".into());
-        }
-        Ok(self.0.borrow())
-    }
-
     fn write(&self, writes: impl IntoIterator<Item = Write>) -> StorageResult<()> {
-        self.access()?;
         let (mut memory, writes) = (self.0.borrow_mut(), Vec::from_iter(writes));
         writes.iter().for_each(|write| memory.apply(write.clone()));
         memory.unsaved.push(writes);
@@ -175,30 +164,30 @@ impl Storage<Entry> for Store {
         self.write([Write::Snapshot(snapshot)])
     }
     fn get_entries(&self, from: usize, to: usize) -> StorageResult<Vec<Entry>> {
-        Ok(self.access()?.entries(from, Some(to)))
+        Ok(self.0.borrow().entries(from, Some(to)))
     }
     fn get_suffix(&self, from: usize) -> StorageResult<Vec<Entry>> {
-        Ok(self.access()?.entries(from, None))
+        Ok(self.0.borrow().entries(from, None))
     }
     fn get_log_len(&self) -> StorageResult<usize> {
-        Ok(self.access()?.log.len())
+        Ok(self.0.borrow().log.len())
     }
     fn get_promise(&self) -> StorageResult<Option<Ballot>> {
-        Ok(self.access()?.promise)
+        Ok(self.0.borrow().promise)
     }
     fn get_accepted_round(&self) -> StorageResult<Option<Ballot>> {
-        Ok(self.access()?.round)
+        Ok(self.0.borrow().round)
     }
     fn get_decided_idx(&self) -> StorageResult<usize> {
-        Ok(self.access()?.decided)
+        Ok(self.0.borrow().decided)
     }
     fn get_compacted_idx(&self) -> StorageResult<usize> {
-        Ok(self.access()?.compacted)
+        Ok(self.0.borrow().compacted)
     }
     fn get_stopsign(&self) -> StorageResult<Option<StopSign>> {
-        Ok(self.access()?.stop.clone())
+        Ok(self.0.borrow().stop.clone())
     }
     fn get_snapshot(&self) -> StorageResult<Option<Snapshot>> {
-        Ok(self.access()?.snapshot.clone())
+        Ok(self.0.borrow().snapshot.clone())
     }
 }

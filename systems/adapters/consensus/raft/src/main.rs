@@ -20,26 +20,16 @@ use store::{Proto, Store, Write};
 #[derive(Clone, Default, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 struct Config {
-    /// A candidate asks for votes before it raises its term.
-    pre_vote: bool,
     /// A leader without a quorum steps down.
     check_quorum: bool,
-    /// New entries join a message that has not left yet.
-    batch_append: bool,
     /// A new commit index waits for the next message.
     skip_bcast_commit: bool,
     /// One entry per message and per `Ready`, and two messages in flight.
     narrow: bool,
-    /// The number of a server is its priority in elections.
-    priorities: bool,
     /// Reads use `read_index` instead of the log.
     read_index: bool,
-    /// Servers begin in term 0, as in the crate's examples, instead of term 1.
-    term_zero: bool,
     /// A leader that is no voter any more is left to the crate, instead of being made a follower.
     removed_leader_stays: bool,
-    /// Inputs that start an election reach the crate even while a snapshot is on its way to the disk.
-    campaigns_while_installing: bool,
 }
 
 struct Server {
@@ -96,7 +86,7 @@ impl Server {
         self.node.mut_store().applied.push(command);
     }
 
-    /// The crate refuses to hear of an applied snapshot before the snapshot is durable.
+    /// Reports the applied index once it is durable.
     fn report_applied(&mut self) {
         if self.node.store().applied.len() as u64 <= self.node.raft.raft_log.persisted {
             self.node.advance_apply();
@@ -133,18 +123,15 @@ impl Replica for Server {
     fn start(id: ServerId, params: Rc<Params<Config>>, records: Vec<Vec<Write>>) -> Server {
         let (config, mut store) = (params.config.clone(), Store::default());
         store.members.voters = (1..=params.servers).collect();
-        store.hard.term = u64::from(!config.term_zero);
         records.iter().flatten().for_each(|write| store.apply(write));
         let settings = raft::Config {
             id,
             election_tick: 5,
             heartbeat_tick: 2,
             applied: store.applied.len() as u64,
-            pre_vote: config.pre_vote,
+            pre_vote: true,
             check_quorum: config.check_quorum,
-            batch_append: config.batch_append,
             skip_bcast_commit: config.skip_bcast_commit,
-            priority: if config.priorities { id as _ } else { 0 },
             max_size_per_msg: if config.narrow { 0 } else { NO_LIMIT },
             max_committed_size_per_ready: if config.narrow { 0 } else { NO_LIMIT },
             max_inflight_msgs: if config.narrow { 2 } else { 256 },
@@ -158,10 +145,13 @@ impl Replica for Server {
     fn handle(&mut self, input: Input<Proto<Message>>) {
         let node = &mut self.node;
         let installing = node.raft.raft_log.applied + 1 < node.raft.raft_log.first_index();
-        let holds_back = installing && !self.config.campaigns_while_installing;
         match input {
-            Input::Tick | Input::Message(_, Proto(Message { msg_type: MessageType::MsgTimeoutNow, .. }))
-                if holds_back => {}
+            Input::Persisted => {
+                self.persisted += 1;
+                node.on_persist_ready(self.persisted);
+                self.report_applied();
+            }
+            _ if installing => {}
             Input::Tick => {
                 self.snapshots.drain(..).for_each(|to| node.report_snapshot(to, SnapshotStatus::Finish));
                 node.tick();
@@ -173,11 +163,6 @@ impl Replica for Server {
             Input::Order(Order::Lead) => node.transfer_leader(node.raft.id),
             Input::Order(Order::Resync) => _ = node.request_snapshot(),
             Input::Order(Order::Members(voters)) => self.change_members(&voters),
-            Input::Persisted => {
-                self.persisted += 1;
-                node.on_persist_ready(self.persisted);
-                self.report_applied();
-            }
             Input::Disconnected(peer) => node.report_unreachable(peer),
             Input::Reconnected(_) => {}
         }
