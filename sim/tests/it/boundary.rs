@@ -353,8 +353,8 @@ fn aborts() {
 }
 
 #[test]
-fn a_clock_of_cpu_time_names_its_caller() {
-    let (output, text) = alone("boundary::reads_cpu_time");
+fn a_refused_clock_names_its_caller() {
+    let (output, text) = alone("boundary::reads_a_refused_clock");
     assert!(!output.status.success());
     assert!(text.contains("fatal[process:boundary:clock_gettime:sim/tests/it/boundary.rs] server-1"), "{text}");
     assert!(text.contains("use `sim::time::Instant::now`"), "{text}");
@@ -362,13 +362,20 @@ fn a_clock_of_cpu_time_names_its_caller() {
 
 #[test]
 #[ignore = "ends its process"]
-#[allow(unsafe_code)]
-fn reads_cpu_time() {
+fn reads_a_refused_clock() {
     on_a_node(1, || {
-        let mut into = libc::timespec { tv_sec: 0, tv_nsec: 0 };
-        // SAFETY: the result pointer is valid.
-        unsafe { libc::clock_gettime(libc::CLOCK_PROCESS_CPUTIME_ID, &raw mut into) };
+        crate::vendor::clocks::refuse();
+        unreachable!("the process has ended");
     });
+}
+
+#[test]
+fn the_stand_in_for_clocks_has_the_path_of_the_original() {
+    let mut files = Vec::new();
+    // `resolve` expects a return address, and looks one byte before it.
+    let inside = (libc::clock_gettime as *mut std::ffi::c_void).wrapping_byte_add(1);
+    backtrace::resolve(inside, |symbol| files.extend(symbol.filename().map(|file| file.display().to_string())));
+    assert!(files.iter().any(|file| file.contains("madsim") && file.ends_with("/time/system_time.rs")), "{files:?}");
 }
 
 #[test]

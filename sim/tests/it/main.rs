@@ -27,3 +27,4 @@ mod rpc;
 mod scenario;
 mod sync;
 mod time;
+mod vendor;

@@ -77,7 +77,7 @@ pub(super) const UNITS: [(&str, u64); 6] = [
     ("h", 3600 * 1_000_000_000),
 ];
 
-/// Not humantime's parser: that takes `M` for a month and panics at some sums.
+/// Not humantime's parser: that takes `M` for a month.
 fn parse(text: &str) -> Result<Time, String> {
     let wrong = |why: &str| format!("{text:?}: {why}");
     let mut nanos = 0_u64;
@@ -250,7 +250,7 @@ mod tests {
             ("1sec", "`sec` is not one of the units"),
             ("1y", "`y` is not one of the units"),
             ("99999999999999999999s", "more than 584 years"),
-            ("18446744073709551615s 1000000000ns", "more than 584 years"),
+            ("18446744074s", "more than 584 years"),
             ("18446744073s 999999999ns", "more than 584 years"),
         ] {
             let error = text.parse::<Time>().unwrap_err();

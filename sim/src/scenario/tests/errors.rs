@@ -130,10 +130,7 @@ fn triggers() {
         ("an interval that is too short", "every = \"1ns\"\ndo = { crash = \"primary\" }"),
         ("an interval in months", "every = \"1M\"\ndo = { crash = \"primary\" }"),
         ("an interval in words", "every = \"1sec\"\ndo = { crash = \"primary\" }"),
-        (
-            "an interval that is too long",
-            "every = \"18446744073709551615s 1000000000ns\"\ndo = { crash = \"primary\" }",
-        ),
+        ("an interval that is too long", "every = \"18446744074s\"\ndo = { crash = \"primary\" }"),
         ("an interval that is a number", "every = 2\ndo = { crash = \"primary\" }"),
         ("an interval by choice", "every = { one_of = [\"1s\", \"2s\"] }\ndo = { crash = \"primary\" }"),
         ("an interval of wrong order", "every = { draw = [\"4s\", \"1s\"] }\ndo = { crash = \"primary\" }"),

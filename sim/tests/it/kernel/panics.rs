@@ -62,11 +62,11 @@ fn a_panic_in_a_destructor_on_a_live_node_is_never_lost() {
 #[test]
 fn a_panic_in_a_dependency_has_a_backtrace() {
     let run = simulate(1, |sim| {
-        sim.node("a", || task::blocking(|| drop(bytes::Bytes::new().split_to(1))));
+        sim.node("a", || task::blocking(|| assert!(crate::vendor::fragile::call())));
         sim.run_for(ms(1));
     })
     .unwrap();
     let failure = only_failure(&run);
-    assert!(failure.signature.starts_with("panic:bytes-"), "{}", failure.signature);
+    assert_eq!(failure.signature, "panic:fragile/src/lib.rs:the dependency fails");
     assert!(failure.explanation.contains("\n  at sim/tests/it/kernel/panics.rs:"), "{}", failure.explanation);
 }
