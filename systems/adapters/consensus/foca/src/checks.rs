@@ -1,4 +1,4 @@
-//! What must hold of each step of a member. All members are honest, and the network alters no packet.
+//! The invariants of a member. No member is Byzantine, and the network corrupts no packet.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use crate::Id;
 
 /// The longest exchange of the protocol, an indirect probe, has four messages. Gossip about suspects and new identities
 /// adds some.
-const MOST_HOPS: u8 = 50;
+const MAX_HOPS: u8 = 50;
 
 /// A notification about another member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
@@ -47,7 +47,7 @@ event! {
     }
 }
 
-/// One incarnation's view of the others, as its notifications tell it.
+/// One incarnation's view of the others, according to its notifications.
 #[derive(Default)]
 struct View {
     active: BTreeSet<Id>,
@@ -57,9 +57,9 @@ struct View {
 
 impl View {
     fn change(&mut self, node: NodeId, event: &Changed) -> Result<(), Violation> {
-        let mut fit = true;
+        let mut consistent = true;
         for change in &event.changes {
-            fit &= match *change {
+            consistent &= match *change {
                 Change::Up(id) => self.active.insert(id),
                 Change::Down(id) => self.active.remove(&id) && self.down.insert(id),
                 Change::Renamed(old, new) => {
@@ -67,12 +67,12 @@ impl View {
                 }
             };
         }
-        let (about, text) = if !fit || self.active != event.active {
+        let (about, text) = if !consistent || self.active != event.active {
             ("notifications", "has other members than its notifications say")
         } else if self.active.iter().any(|id| id.node == node) {
-            ("own-address", "takes an identity of its own address for another member")
+            ("own-address", "lists an identity with its own address as another member")
         } else if !self.active.is_disjoint(&self.down) || !self.active.is_disjoint(&self.replaced) {
-            ("revived", "takes an identity back that was down or replaced")
+            ("resurrected", "resurrects an identity that was down or replaced")
         } else {
             return Ok(());
         };
@@ -81,18 +81,18 @@ impl View {
 
     fn send(&self, event: &Sent) -> Result<(), Violation> {
         let (about, text) = match event.kind {
-            _ if event.hops >= MOST_HOPS => ("endless", "keeps up an exchange that does not end"),
+            _ if event.hops >= MAX_HOPS => ("message-storm", "continues an unbounded exchange of messages"),
             "TurnUndead" if self.active.contains(&event.to) => {
-                ("active-told-down", "tells an active member that it is down")
+                ("active-declared-down", "tells an active member that it is down")
             }
-            "Ack" | "Feed" if self.replaced.contains(&event.to) => ("serves-replaced", "answers a replaced identity"),
+            "Ack" | "Feed" if self.replaced.contains(&event.to) => ("answers-replaced", "answers a replaced identity"),
             _ => return Ok(()),
         };
         Err(Violation::about(about, format!("{text}: {event:?}")))
     }
 }
 
-/// Notifications, members and packets fit together, and no call fails.
+/// Notifications, members and packets are consistent, and no call fails.
 #[derive(Default)]
 pub struct Membership(BTreeMap<(NodeId, u32), View>);
 
@@ -130,7 +130,7 @@ mod tests {
         assert_eq!(view(&[Up(OLD)], NEW).err().unwrap(), "notifications");
         assert_eq!(view(&[Down(OLD), Up(NEW)], NEW).err().unwrap(), "notifications");
         assert_eq!(view(&[Up(OWN)], OWN).err().unwrap(), "own-address");
-        assert_eq!(view(&[Up(OLD), Down(OLD), Up(OLD)], OLD).err().unwrap(), "revived");
+        assert_eq!(view(&[Up(OLD), Down(OLD), Up(OLD)], OLD).err().unwrap(), "resurrected");
     }
 
     #[test]
@@ -138,8 +138,8 @@ mod tests {
         let view = view(&[Up(OLD), Renamed(OLD, NEW)], NEW).unwrap();
         let about = |to, kind, hops| view.send(&Sent { to, kind, hops }).err().map(|found| found.about);
         assert_eq!([about(NEW, "Ack", 1), about(OLD, "TurnUndead", 1)], [None, None]);
-        assert_eq!(about(NEW, "Ack", MOST_HOPS).unwrap(), "endless");
-        assert_eq!(about(NEW, "TurnUndead", 0).unwrap(), "active-told-down");
-        assert_eq!(about(OLD, "Ack", 1).unwrap(), "serves-replaced");
+        assert_eq!(about(NEW, "Ack", MAX_HOPS).unwrap(), "message-storm");
+        assert_eq!(about(NEW, "TurnUndead", 0).unwrap(), "active-declared-down");
+        assert_eq!(about(OLD, "Ack", 1).unwrap(), "answers-replaced");
     }
 }

@@ -11,7 +11,7 @@ use rand::rngs::SmallRng;
 use crate::checks::Change;
 use crate::{Id, Outbox, PERIOD, Params};
 
-pub type Foca = foca::Foca<Id, PostcardCodec, SmallRng, News>;
+pub type Foca = foca::Foca<Id, PostcardCodec, SmallRng, Broadcasts>;
 
 /// The crate's settings for a local network, ten times as fast, with less gossip and more announcements.
 pub fn start(id: Id, params: &Params) -> Foca {
@@ -23,7 +23,7 @@ pub fn start(id: Id, params: &Params) -> Foca {
     config.periodic_announce.iter_mut().for_each(|task| task.frequency = PERIOD * 5);
     config.periodic_announce_to_down_members.iter_mut().for_each(|task| task.frequency = PERIOD * 7);
     let random = SmallRng::seed_from_u64(sim::rand::below(u64::MAX));
-    Foca::with_custom_broadcast(id, config, random, PostcardCodec, News::default())
+    Foca::with_custom_broadcast(id, config, random, PostcardCodec, Broadcasts::default())
 }
 
 impl Identity for Id {
@@ -64,7 +64,7 @@ impl Runtime<Id> for Outbox {
 
 /// The latest version of each topic. A custom broadcast is the byte of its topic, and then its version.
 #[derive(Default)]
-pub struct News(BTreeMap<u8, Vec<u8>>);
+pub struct Broadcasts(BTreeMap<u8, Vec<u8>>);
 
 pub struct Topic(u8);
 
@@ -74,7 +74,7 @@ impl Invalidates for Topic {
     }
 }
 
-impl BroadcastHandler<Id> for News {
+impl BroadcastHandler<Id> for Broadcasts {
     type Key = Topic;
     type Error = Infallible;
 

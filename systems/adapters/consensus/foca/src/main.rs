@@ -1,7 +1,7 @@
 //! Foca, an implementation of SWIM, under the simulator.
 //!
-//! Membership has no log and no disk, so the adapter does without the kit. `checks` judges each step. After the heal,
-//! each member must come to know exactly the present identities of all others.
+//! Membership has no log and no disk, so the adapter does without the kit. `checks` judges each step. After the faults
+//! end, each member must come to know exactly the present identities of all others.
 
 mod checks;
 mod glue;
@@ -68,7 +68,7 @@ struct Outbox {
 
 #[derive(Serialize, Deserialize)]
 enum Request {
-    Look,
+    View,
     Publish,
     Rename,
 }
@@ -106,8 +106,8 @@ async fn member(params: Rc<Params>) {
     let first = Id { node: node::this(), generation: node::incarnation() * 10_000 };
     let others: Vec<_> = node::of_role("member").into_iter().filter(|node| *node != first.node).collect();
     let (mut foca, mut out, mut active) = (glue::start(first, &params), Outbox::default(), BTreeSet::new());
-    let socket = UdpSocket::bind(GOSSIP).expect("nothing else has the port");
-    let mut calls = rpc::Server::<Swim>::bind(CALLS).expect("nothing else has the port");
+    let socket = UdpSocket::bind(GOSSIP).expect("the port is free");
+    let mut calls = rpc::Server::<Swim>::bind(CALLS).expect("the port is free");
     let mut announcements = time::interval(PERIOD * 5);
     loop {
         let due = out.timers.front().map_or(time::now() + PERIOD * 10, |(due, _)| *due);
@@ -116,7 +116,8 @@ async fn member(params: Rc<Params>) {
                 let Some((_, timer)) = out.timers.pop_front() else { continue };
                 (foca.handle_timer(timer, &mut out), "timer", 0)
             }
-            // The application knows all addresses, and keeps knocking: Foca never repeats a first announcement.
+            // The application knows all addresses, and keeps announcing itself: Foca never repeats a first
+            // announcement.
             _ = announcements.tick() => (foca.announce(Id { node: random(&others), generation: 0 }, &mut out), "call", 0),
             datagram = socket.recv_from() => {
                 let (hops, packet) = datagram.payload.split_last().expect("the sender adds the hops");
@@ -125,7 +126,7 @@ async fn member(params: Rc<Params>) {
             call = calls.recv() => {
                 call.responder.send(&(*foca.identity(), active.clone()));
                 let result = match call.request {
-                    Request::Look => Ok(()),
+                    Request::View => Ok(()),
                     Request::Publish => glue::publish(&mut foca),
                     Request::Rename => foca.change_identity(foca.identity().next(), &mut out),
                 };
@@ -155,7 +156,7 @@ async fn member(params: Rc<Params>) {
 async fn agree() -> Result<bool, rpc::RpcError> {
     let mut views = Vec::new();
     for node in node::of_role("member") {
-        views.push(rpc::call::<Swim>(node.port(CALLS), &Request::Look, PERIOD).await?);
+        views.push(rpc::call::<Swim>(node.port(CALLS), &Request::View, PERIOD).await?);
     }
     tracing::debug!("{views:?}");
     let others = |own: Id| views.iter().map(|(id, _)| id).filter(move |id| **id != own);
@@ -183,8 +184,8 @@ async fn converge(cx: Client<Params>, _: NoArgs) {
     call.ok(());
 }
 
-/// Gives an order to a random member.
-async fn order(_: NoArgs, request: Request) {
+/// Sends a request to a random member.
+async fn admin(_: NoArgs, request: Request) {
     rpc::send::<Swim>(random(&node::of_role("member")).port(CALLS), &request).expect("requests are small");
 }
 
@@ -197,8 +198,8 @@ impl System for Swim {
             .workload("converge", converge)
             .suggest(Phase::Main, "converge")
             .suggest(Phase::Final, "converge");
-        m.action("publish", |_, args| order(args, Request::Publish));
-        m.action("rename", |_, args| order(args, Request::Rename));
+        m.action("publish", |_, args| admin(args, Request::Publish));
+        m.action("rename", |_, args| admin(args, Request::Rename));
         m.events_in_module_of::<Changed>().invariant::<Membership>();
     }
 

@@ -1,5 +1,4 @@
-//! What must hold of any replicated log. These invariants object at the step that goes wrong, long before a client can
-//! notice.
+//! The safety invariants of a replicated log. They fail at the step that goes wrong, long before a client can notice.
 
 use std::collections::BTreeMap;
 
@@ -27,26 +26,26 @@ event! {
         pub accepted: u64,
         /// The length of the decided log.
         pub decided: u64,
-        /// The length of the discarded log.
+        /// The length of the compacted log.
         pub compacted: u64,
         /// Whether the replica leads the promised round.
-        pub leads: bool,
+        pub is_leader: bool,
     }
-    /// A replica gives out a part of the decided log.
+    /// A replica delivers a part of the decided log.
     "log.decided" => pub struct Decided {
         /// The position of the first command, from 0.
         pub from: u64,
         /// The commands.
         pub commands: Vec<Command>,
     }
-    /// A replica begins to lead.
+    /// A replica becomes the leader.
     "log.elected" => pub struct Elected {
         /// Its round.
         pub round: Round,
     }
 }
 
-/// All replicas decide the same command at each position, and leave no position out.
+/// All replicas decide the same command at each position, without gaps.
 #[derive(Default)]
 pub struct Agreement(Vec<Command>);
 
@@ -75,7 +74,7 @@ impl Invariant for Agreement {
     }
 }
 
-/// A round is won once at most. As a selector: the winner of the highest round.
+/// Election safety: a round has at most one leader. As a selector: the leader of the highest round.
 #[derive(Default)]
 pub struct Leaders(BTreeMap<Round, NodeId>);
 
@@ -108,8 +107,8 @@ impl Selector for Leaders {
     }
 }
 
-/// A replica takes nothing back, not even in a crash: no promise, no vote, no decision, and no entry of the promised
-/// round. It decides only accepted entries, and discards only decided entries.
+/// Durable state never regresses, not even in a crash: the promise, the vote, the decided length, and the entries of
+/// the promised round. A replica decides only accepted entries, and compacts only decided entries.
 #[derive(Default)]
 pub struct Monotonic(BTreeMap<NodeId, State>);
 
@@ -168,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_higher_round_takes_votes_and_entries_back() {
+    fn only_a_higher_round_overwrites_votes_and_entries() {
         let old = State {
             promise: (0, 2, 0),
             vote: 1,
@@ -176,7 +175,7 @@ mod tests {
             accepted: 5,
             decided: 3,
             compacted: 1,
-            leads: false,
+            is_leader: false,
         };
         let about = |new| Monotonic([(NODE, old.clone())].into()).judge(NODE, &new).err().map(|found| found.about);
         assert_eq!(about(State { promise: (0, 3, 0), vote: 2, accepted: 4, ..old }), None);

@@ -9,7 +9,7 @@ use sim::models::{RegisterOp, RegisterRet};
 use sim::{Client, NoArgs, OpError, node, rand, rpc, time};
 
 use crate::links::node_of;
-use crate::{Order, ServerId};
+use crate::{Admin, ServerId};
 
 pub const PORT: u16 = 2;
 const FINAL_TIMEOUT_MS: u64 = 100;
@@ -18,7 +18,7 @@ const FINAL_TIMEOUT_MS: u64 = 100;
 pub enum Request {
     Write(i64),
     Read,
-    Order(Order),
+    Admin(Admin),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -60,9 +60,9 @@ pub struct Mixed {
     /// The share of reads.
     #[schemars(range(min = 0, max = 1))]
     reads: f64,
-    /// The longest pause between two operations, in milliseconds.
+    /// The longest think time between two operations, in milliseconds.
     think_ms: u64,
-    /// The longest wait for an answer, in milliseconds.
+    /// The timeout of an operation, in milliseconds.
     #[schemars(range(min = 1))]
     timeout_ms: u64,
 }
@@ -97,31 +97,31 @@ pub async fn read_all<P>(cx: Client<P>, _: NoArgs) {
     }
 }
 
-/// Gives an order to a random server.
-pub async fn order(_: NoArgs, order: Order) {
+/// Sends an administrative command to a random server.
+pub async fn admin(_: NoArgs, command: Admin) {
     let server = node_of(rand::between(1, servers()));
-    rpc::send::<Calls>(server.port(PORT), &Request::Order(order)).expect("orders are small");
+    rpc::send::<Calls>(server.port(PORT), &Request::Admin(command)).expect("commands are small");
 }
 
-/// Asks for a random set of members.
+/// Reconfigures the cluster to a random set of members.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
-pub struct Members {
+pub struct Reconfigure {
     /// The size of the smallest set.
     #[schemars(range(min = 1))]
-    least: u64,
+    min: u64,
 }
 
-impl Default for Members {
+impl Default for Reconfigure {
     fn default() -> Self {
-        Members { least: 2 }
+        Reconfigure { min: 2 }
     }
 }
 
-pub async fn members<P>(_: Client<P>, args: Members) {
+pub async fn reconfigure<P>(_: Client<P>, args: Reconfigure) {
     let mut members: Vec<ServerId> = (1..=servers()).collect();
-    for _ in 0..rand::between(0, servers().saturating_sub(args.least)) {
+    for _ in 0..rand::between(0, servers().saturating_sub(args.min)) {
         members.remove(rand::below(members.len() as u64) as usize);
     }
-    order(NoArgs {}, Order::Members(members)).await;
+    admin(NoArgs {}, Admin::Reconfigure(members)).await;
 }

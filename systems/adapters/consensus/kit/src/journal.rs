@@ -1,4 +1,4 @@
-//! One file of records, each behind its length and checksum. The first record that is not whole ends the file: it was
+//! One file of records, each behind its length and checksum. The first torn record ends the file: it was
 //! never synced.
 
 use std::io;
@@ -45,7 +45,7 @@ fn encode<R: Serialize>(start: usize, records: impl IntoIterator<Item = R>) -> V
     bytes
 }
 
-/// The whole records at the beginning, and their length in bytes.
+/// The intact records at the beginning, and their length in bytes.
 fn decode<R: DeserializeOwned>(bytes: &[u8]) -> (Vec<R>, usize) {
     let (mut records, mut left) = (Vec::new(), bytes);
     while let Some((length, rest)) = left.split_first_chunk()

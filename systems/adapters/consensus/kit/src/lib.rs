@@ -45,7 +45,7 @@ pub trait Replica: 'static {
     type Config: Serialize + DeserializeOwned + JsonSchema + Clone + Default;
     /// A message between replicas.
     type Message: Serialize + DeserializeOwned + Debug;
-    /// A write to storage. A crash keeps a record whole or not at all, and keeps no record behind a lost record.
+    /// A write to storage. A crash keeps a prefix of the records, and tears none.
     type Record: Serialize + DeserializeOwned;
 
     /// Starts a replica from the records of its earlier incarnations.
@@ -57,7 +57,7 @@ pub trait Replica: 'static {
     /// Takes the crate's output since the last step, if there is any.
     fn step(&mut self) -> Option<Step<Self::Message, Self::Record>>;
 
-    /// The servers that the replica takes for members.
+    /// The members in the replica's current configuration.
     fn members(&self) -> Vec<ServerId>;
 }
 
@@ -68,7 +68,8 @@ pub enum Command {
     Write(i64),
     /// Reads the register for the request of this unique number.
     Read(u64),
-    /// An entry of the protocol, such as a change of members, with a number that tells it from its rivals.
+    /// An entry of the protocol, such as a change of members, with a number that distinguishes it from other such
+    /// entries.
     Internal(u64),
 }
 
@@ -81,8 +82,8 @@ pub enum Input<M> {
     Message(ServerId, M),
     /// A client asks for a command. The replica may drop it.
     Propose(Command),
-    /// The operator asks for something. The replica may refuse it.
-    Order(Order),
+    /// An administrative command. The replica may refuse it.
+    Admin(Admin),
     /// One more step is durable.
     Persisted,
     /// The connection to that server has broken.
@@ -91,17 +92,17 @@ pub enum Input<M> {
     Reconnected(ServerId),
 }
 
-/// What the operator asks of a replica.
+/// An administrative command of the operator.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub enum Order {
-    /// Discard the decided part of the log.
+pub enum Admin {
+    /// Compact the decided part of the log.
     Compact,
-    /// Become the leader.
-    Lead,
-    /// Fetch the leader's state again.
-    Resync,
+    /// Take over the leadership.
+    TransferLeader,
+    /// Request a snapshot from the leader.
+    RequestSnapshot,
     /// Make these servers the members.
-    Members(Vec<ServerId>),
+    Reconfigure(Vec<ServerId>),
 }
 
 /// The output of a replica. All but `early` takes effect when the records of this step and of all earlier steps are
@@ -128,16 +129,16 @@ pub struct Params<C: Default> {
     /// The number of members at the beginning.
     #[schemars(range(min = 2, max = 9))]
     pub servers: u64,
-    /// The number of further servers, which the action `members` may add.
+    /// The number of further servers, which the action `reconfigure` may add.
     #[schemars(range(max = 9))]
     pub spares: u64,
     /// The number of clients.
     #[schemars(range(min = 1, max = 9))]
     pub clients: usize,
-    /// Whether servers talk over connections, which keep the order and tell both ends of each loss. Otherwise they send
-    /// datagrams.
+    /// Whether servers talk over connections, which keep the order and report each loss to both ends. Otherwise they
+    /// send datagrams.
     pub connections: bool,
-    /// The most inputs of one step.
+    /// The maximum number of inputs in one step.
     #[schemars(range(min = 1))]
     pub inputs: usize,
     /// Whether a server takes further inputs while it waits for its disk.
@@ -176,10 +177,10 @@ impl<R: Replica> System for Log<R> {
         m.name(R::NAME, R::DOC).role("server", server::boot::<R>).client_role("client").ops::<RegisterOp>();
         m.workload("mixed", clients::mixed).suggest(Phase::Main, "mixed");
         m.workload("read-all", clients::read_all).suggest_on(Phase::Final, "read-all", "client-0");
-        m.action("compact", |_, at| clients::order(at, Order::Compact));
-        m.action("lead", |_, at| clients::order(at, Order::Lead));
-        m.action("resync", |_, at| clients::order(at, Order::Resync));
-        m.action("members", clients::members);
+        m.action("compact", |_, at| clients::admin(at, Admin::Compact));
+        m.action("transfer-leader", |_, at| clients::admin(at, Admin::TransferLeader));
+        m.action("request-snapshot", |_, at| clients::admin(at, Admin::RequestSnapshot));
+        m.action("reconfigure", clients::reconfigure);
         m.events_in_module_of::<State>().selector::<checks::Leaders>().check::<Linearizable<Register>>();
         m.invariant::<checks::Agreement>().invariant::<checks::Leaders>().invariant::<checks::Monotonic>();
         m.planted("log.no-sync").breaks(["monotonic"]).found_by("swarm", 20);

@@ -41,7 +41,7 @@ impl Links {
             true => Connections::bind(PORT, TIMEOUT).map(Port::Connections),
             false => UdpSocket::bind(PORT).map(Port::Datagrams),
         };
-        Links { port: port.expect("nothing else has the port"), broken: BTreeSet::new() }
+        Links { port: port.expect("the port is free"), broken: BTreeSet::new() }
     }
 
     pub fn send<M: Serialize + Debug>(&self, messages: Vec<(ServerId, M)>) {

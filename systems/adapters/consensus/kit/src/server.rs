@@ -43,7 +43,7 @@ pub async fn boot<R: Replica>(params: Rc<Params<R::Config>>) {
     let mut server = Server {
         replica: R::start(id, params.clone(), records),
         links: Links::bind(params.connections),
-        calls: rpc::Server::bind(PORT).expect("nothing else has the port"),
+        calls: rpc::Server::bind(PORT).expect("the port is free"),
         ticks: time::interval(TICK),
         steps: VecDeque::new(),
         state: None,
@@ -76,10 +76,10 @@ pub async fn boot<R: Replica>(params: Rc<Params<R::Config>>) {
 }
 
 impl<R: Replica> Server<R> {
-    /// Waits for an input, adds waiting inputs up to `most`, and takes a step. Cancel-safe.
-    async fn serve(&mut self, most: usize) {
+    /// Waits for an input, adds waiting inputs up to `max`, and takes a step. Cancel-safe.
+    async fn serve(&mut self, max: usize) {
         self.handle_input().await;
-        for _ in 1..most {
+        for _ in 1..max {
             select! {
                 () = self.handle_input() => {}
                 () = std::future::ready(()) => break,
@@ -100,7 +100,7 @@ impl<R: Replica> Server<R> {
 
     fn accept(&mut self, call: rpc::Incoming<Calls>) -> Input<R::Message> {
         let command = match call.request {
-            Request::Order(order) => return Input::Order(order),
+            Request::Admin(command) => return Input::Admin(command),
             Request::Write(value) => Command::Write(value),
             Request::Read => {
                 self.last_read += 1;
@@ -130,7 +130,7 @@ impl<R: Replica> Server<R> {
         if before.as_ref() != Some(&state) {
             observe!(state.clone());
         }
-        if state.leads && !before.is_some_and(|before| before.leads && before.promise == state.promise) {
+        if state.is_leader && !before.is_some_and(|before| before.is_leader && before.promise == state.promise) {
             observe!(Elected { round: state.promise });
         }
         self.links.send(messages);

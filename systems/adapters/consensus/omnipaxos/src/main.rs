@@ -1,7 +1,7 @@
 //! OmniPaxos under the simulator.
 //!
 //! A stop sign ends an instance, and the crate leaves it to its user to carry the log to the members of the next
-//! instance: here a server sends its `Epoch` to each server that speaks of an older epoch.
+//! instance: here a server sends its `Epoch` to each server that sends a message of an older epoch.
 
 mod store;
 
@@ -9,7 +9,7 @@ use std::mem::take;
 use std::process::ExitCode;
 use std::rc::Rc;
 
-use consensus_kit::{Command, Decided, Input, Order, Params, Replica, ServerId, State, Step};
+use consensus_kit::{Admin, Command, Decided, Input, Params, Replica, ServerId, State, Step};
 use omnipaxos::ballot_leader_election::Ballot;
 use omnipaxos::util::{FlexibleQuorum, LogEntry};
 use omnipaxos::{ClusterConfig, OmniPaxos, ServerConfig};
@@ -32,14 +32,14 @@ struct Config {
     #[schemars(range(min = 1))]
     batch: usize,
     /// Whether two members are a write quorum, from four members on.
-    flexible: bool,
+    flexible_quorum: bool,
     /// Whether entries have snapshots. Otherwise the action `compact` trims.
     snapshots: bool,
 }
 
 impl Default for Config {
     fn default() -> Self {
-        Config { election_ticks: 3, resend_ticks: 5, batch: 1, flexible: false, snapshots: false }
+        Config { election_ticks: 3, resend_ticks: 5, batch: 1, flexible_quorum: false, snapshots: false }
     }
 }
 
@@ -48,7 +48,7 @@ impl Config {
         let quorum = FlexibleQuorum { read_quorum_size: nodes.len() - 1, write_quorum_size: 2 };
         ClusterConfig {
             configuration_id,
-            flexible_quorum: (self.flexible && nodes.len() >= 4).then_some(quorum),
+            flexible_quorum: (self.flexible_quorum && nodes.len() >= 4).then_some(quorum),
             nodes,
         }
     }
@@ -139,8 +139,11 @@ impl Server {
             buffer_size: 16,
             ..ServerConfig::default()
         };
-        self.paxos =
-            Some(self.epoch.cluster.clone().build_for_server(config, self.store.clone()).expect("it is valid"));
+        let mut paxos = self.epoch.cluster.clone().build_for_server(config, self.store.clone()).expect("it is valid");
+        if paxos.get_promise().pid == self.id {
+            paxos.try_become_leader();
+        }
+        self.paxos = Some(paxos);
         self.read = (0, 0);
     }
 
@@ -162,13 +165,13 @@ impl Server {
             }
             (Input::Reconnected(peer), Some(paxos)) if is_member(peer) => paxos.reconnected(peer),
             (Input::Propose(command), Some(paxos)) => _ = paxos.append(Entry(command)),
-            (Input::Order(order), Some(paxos)) => match order {
-                Order::Compact if config.snapshots => _ = paxos.snapshot(None, rand::chance(0.5)),
-                Order::Compact => _ = paxos.trim(None),
-                Order::Lead => paxos.try_become_leader(),
-                Order::Members(nodes) => _ = paxos.reconfigure(config.cluster(epoch + 1, nodes), None),
+            (Input::Admin(command), Some(paxos)) => match command {
+                Admin::Compact if config.snapshots => _ = paxos.snapshot(None, rand::chance(0.5)),
+                Admin::Compact => _ = paxos.trim(None),
+                Admin::TransferLeader => paxos.try_become_leader(),
+                Admin::Reconfigure(nodes) => _ = paxos.reconfigure(config.cluster(epoch + 1, nodes), None),
                 // The crate has no call for it.
-                Order::Resync => {}
+                Admin::RequestSnapshot => {}
             },
             _ => {}
         }
@@ -187,7 +190,11 @@ impl Server {
                 LogEntry::Trimmed(index) => from += index,
                 LogEntry::Snapshotted(entry) => {
                     let (has, covers) = (entry.snapshot.0.len(), entry.trimmed_idx);
-                    always!(has == covers, "omnipaxos.snapshot-is-whole", "{has} commands in a snapshot of {covers}");
+                    always!(
+                        has == covers,
+                        "omnipaxos.snapshot-is-complete",
+                        "{has} commands in a snapshot of {covers}"
+                    );
                     commands.extend(entry.snapshot.0);
                 }
                 LogEntry::StopSign(stop, true) => {
@@ -197,8 +204,8 @@ impl Server {
                 LogEntry::Undecided(_) | LogEntry::StopSign(_, false) => {}
             }
         }
-        let whole = from <= self.log.len() && from + commands.len() == self.epoch.before.len() + self.read.1;
-        always!(whole, "omnipaxos.decided-is-readable", "{} commands in {start}..{}", commands.len(), self.read.1);
+        let complete = from <= self.log.len() && from + commands.len() == self.epoch.before.len() + self.read.1;
+        always!(complete, "omnipaxos.decided-is-readable", "{} commands in {start}..{}", commands.len(), self.read.1);
         self.record(Record::Learned(commands.iter().skip(self.log.len().saturating_sub(from)).copied().collect()));
         self.decided.push(Decided { from: from as u64, commands });
         if let Some(cluster) = next {
@@ -218,7 +225,7 @@ impl Server {
             accepted: base + paxos.map_or(0, OmniPaxos::get_accepted_idx) as u64,
             decided: base + paxos.map_or(0, OmniPaxos::get_decided_idx) as u64,
             compacted: base + paxos.map_or(0, OmniPaxos::get_compacted_idx) as u64,
-            leads: paxos.and_then(OmniPaxos::get_current_leader) == Some((self.id, true)),
+            is_leader: paxos.and_then(OmniPaxos::get_current_leader) == Some((self.id, true)),
         }
     }
 }

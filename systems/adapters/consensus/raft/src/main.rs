@@ -7,7 +7,7 @@ use std::mem::take;
 use std::process::ExitCode;
 use std::rc::Rc;
 
-use consensus_kit::{Command, Decided, Input, Order, Params, Replica, ServerId, State, Step};
+use consensus_kit::{Admin, Command, Decided, Input, Params, Replica, ServerId, State, Step};
 use protobuf::Message as _;
 use raft::prelude::{ConfChangeSingle, ConfChangeType, ConfChangeV2, Entry, EntryType, Message, MessageType};
 use raft::{NO_LIMIT, RawNode, SnapshotStatus, StateRole};
@@ -22,13 +22,13 @@ use store::{Proto, Store, Write};
 struct Config {
     /// A leader without a quorum steps down.
     check_quorum: bool,
-    /// A new commit index waits for the next message.
+    /// A new commit index is piggybacked on the next message.
     skip_bcast_commit: bool,
     /// One entry per message and per `Ready`, and two messages in flight.
-    narrow: bool,
+    small_batches: bool,
     /// Reads use `read_index` instead of the log.
     read_index: bool,
-    /// A leader that is no voter any more is left to the crate, instead of being made a follower.
+    /// A leader that is no longer a voter is left to the crate, instead of being made to step down.
     removed_leader_stays: bool,
 }
 
@@ -37,7 +37,7 @@ struct Server {
     node: RawNode<Store>,
     /// The number of the last durable `Ready`.
     persisted: u64,
-    /// Whether the next step gives out the whole state machine.
+    /// Whether the next step delivers the whole state machine.
     restored: bool,
     /// Whether the next step compacts the log.
     compacts: bool,
@@ -108,7 +108,7 @@ impl Server {
             accepted: log.last_index(),
             decided: log.committed,
             compacted: log.first_index() - 1,
-            leads: raft.state == StateRole::Leader,
+            is_leader: raft.state == StateRole::Leader,
         }
     }
 }
@@ -132,9 +132,9 @@ impl Replica for Server {
             pre_vote: true,
             check_quorum: config.check_quorum,
             skip_bcast_commit: config.skip_bcast_commit,
-            max_size_per_msg: if config.narrow { 0 } else { NO_LIMIT },
-            max_committed_size_per_ready: if config.narrow { 0 } else { NO_LIMIT },
-            max_inflight_msgs: if config.narrow { 2 } else { 256 },
+            max_size_per_msg: if config.small_batches { 0 } else { NO_LIMIT },
+            max_committed_size_per_ready: if config.small_batches { 0 } else { NO_LIMIT },
+            max_inflight_msgs: if config.small_batches { 2 } else { 256 },
             ..raft::Config::default()
         };
         let node =
@@ -159,10 +159,10 @@ impl Replica for Server {
             Input::Message(_, Proto(message)) => _ = node.step(message),
             Input::Propose(read @ Command::Read(_)) if self.config.read_index => node.read_index(encode(read)),
             Input::Propose(command) => _ = node.propose(Vec::new(), encode(command)),
-            Input::Order(Order::Compact) => self.compacts = true,
-            Input::Order(Order::Lead) => node.transfer_leader(node.raft.id),
-            Input::Order(Order::Resync) => _ = node.request_snapshot(),
-            Input::Order(Order::Members(voters)) => self.change_members(&voters),
+            Input::Admin(Admin::Compact) => self.compacts = true,
+            Input::Admin(Admin::TransferLeader) => node.transfer_leader(node.raft.id),
+            Input::Admin(Admin::RequestSnapshot) => _ = node.request_snapshot(),
+            Input::Admin(Admin::Reconfigure(voters)) => self.change_members(&voters),
             Input::Disconnected(peer) => node.report_unreachable(peer),
             Input::Reconnected(_) => {}
         }

@@ -87,12 +87,12 @@ impl Storage for Store {
         &self,
         low: u64,
         high: u64,
-        most: impl Into<Option<u64>>,
+        max_size: impl Into<Option<u64>>,
         _: raft::GetEntriesContext,
     ) -> Result<Vec<Entry>> {
         let from = low.checked_sub(self.base.0 + 1).ok_or(StorageError::Compacted)?;
         let mut entries = self.entries[from as usize..][..(high - low) as usize].to_vec();
-        raft::util::limit_size(&mut entries, most.into());
+        raft::util::limit_size(&mut entries, max_size.into());
         Ok(entries)
     }
 
@@ -111,8 +111,8 @@ impl Storage for Store {
         Ok(self.base.0 + self.entries.len() as u64)
     }
 
-    fn snapshot(&self, least: u64, _to: u64) -> Result<Snapshot> {
-        if (self.applied.len() as u64) < least || buggify!("raft.snapshot-is-not-ready") {
+    fn snapshot(&self, min_index: u64, _to: u64) -> Result<Snapshot> {
+        if (self.applied.len() as u64) < min_index || buggify!("raft.snapshot-is-not-ready") {
             return Err(StorageError::SnapshotTemporarilyUnavailable.into());
         }
         Ok(self.capture())

@@ -1,4 +1,4 @@
-//! The client and its workloads. It keeps the database busy, so nearly every fault strikes inside the engine.
+//! The client and its workloads. It keeps the database busy, so nearly every fault hits inside the engine.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -53,7 +53,7 @@ sim::node_local! {
 }
 
 /// The reply of the database, if it gives one.
-async fn ask<P>(cx: &Client<P>, request: Request) -> Option<bool> {
+async fn send<P>(cx: &Client<P>, request: Request) -> Option<bool> {
     let database = node::lookup("database-0").expect("the cluster has a database").port(PORT);
     let resets = RESETS.with(Clone::clone);
     let call = cx.invoke(request.clone());
@@ -75,7 +75,7 @@ pub struct Mix {
     /// The number of keys.
     #[schemars(range(min = 1, max = 1_000_000))]
     keys: u64,
-    /// The most values that a transaction writes or removes.
+    /// The maximum number of values that a transaction writes or removes.
     changes: u64,
     /// The longest value, in bytes.
     bytes: u64,
@@ -91,14 +91,23 @@ pub struct Mix {
     /// The probability of a clean close and an open.
     #[schemars(range(min = 0, max = 1))]
     reopen: f64,
-    /// The probability that the client goes on after an error. Otherwise it reopens the database.
+    /// The probability that the client continues after an error. Otherwise it reopens the database.
     #[schemars(range(min = 0, max = 1))]
-    go_on: f64,
+    continue_after_error: f64,
 }
 
 impl Default for Mix {
     fn default() -> Self {
-        Mix { keys: 30, changes: 4, bytes: 1000, unsynced: 0.0, read: 0.05, maintain: 0.0, reopen: 0.05, go_on: 0.0 }
+        Mix {
+            keys: 30,
+            changes: 4,
+            bytes: 1000,
+            unsynced: 0.0,
+            read: 0.05,
+            maintain: 0.0,
+            reopen: 0.05,
+            continue_after_error: 0.0,
+        }
     }
 }
 
@@ -119,19 +128,19 @@ impl Mix {
 pub async fn mixed<P>(cx: Client<P>, mix: Mix) {
     let mut has_failed = false;
     while cx.running() {
-        let request = if has_failed && !rand::chance(mix.go_on) { Request::Reopen } else { mix.draw() };
-        has_failed = ask(&cx, request).await == Some(false);
+        let request = if has_failed && !rand::chance(mix.continue_after_error) { Request::Reopen } else { mix.draw() };
+        has_failed = send(&cx, request).await == Some(false);
     }
 }
 
-/// Creates the database before the faults begin. Without this workload they strike the creation too.
+/// Creates the database before the faults begin. Without this workload they also hit the creation.
 pub async fn create<P>(cx: Client<P>, _: NoArgs) {
-    while ask(&cx, Request::Read).await.is_none() {}
+    while send(&cx, Request::Read).await.is_none() {}
 }
 
 /// After the faults the database must open, commit and read. The invariant judges an error.
 pub async fn finish<P>(cx: Client<P>, _: NoArgs) {
-    while ask(&cx, Request::Reopen).await.is_none() {}
-    while ask(&cx, Mix::default().commit()).await.is_none() {}
-    while ask(&cx, Request::Read).await.is_none() {}
+    while send(&cx, Request::Reopen).await.is_none() {}
+    while send(&cx, Mix::default().commit()).await.is_none() {}
+    while send(&cx, Request::Read).await.is_none() {}
 }

@@ -2,7 +2,7 @@
 //! and the checks.
 //!
 //! The crate stays as it is. Its calls of `std::fs` and of the C library reach a simulated disk, which loses power,
-//! fails and runs full in the middle of a commit.
+//! fails and fills up in the middle of a commit.
 //!
 //! # A first sweep
 //!
@@ -10,12 +10,12 @@
 //!
 //!    ```toml
 //!    [dependencies]
-//!    storage-kit = { package = "seedbed-adapter-storage-kit", path = "PATH/TO/systems/adapters/storage/kit" }
+//!    seedbed-adapter-storage-kit = { path = "PATH/TO/systems/adapters/storage/kit" }
 //!    serde = { version = "1", features = ["derive"] }
 //!    schemars = "1"
 //!
 //!    [profile.dev]
-//!    opt-level = 1
+//!    opt-level = "s"
 //!    debug = "line-tables-only"
 //!    lto = "off"
 //!
@@ -30,7 +30,7 @@
 //!    rustflags = ["--cfg", "madsim"]
 //!
 //!    [alias]
-//!    dst = "run --quiet --"
+//!    dst = "run --"
 //!    ```
 //!
 //! 3. Copy the kit's `scenarios/*.toml` to `scenarios`, and the kit's `src/main.rs`, shown below, to `src/main.rs`.
@@ -46,22 +46,23 @@
 //!
 //! # The checks
 //!
-//! Each transaction changes some values, and adds a line that lists these changes under a key of its own. So the lines
-//! tell what all other values must be. The kit reads everything after each open, now and then between commits, and at
-//! the end.
+//! Each transaction changes some values, and adds a commit record that lists these changes under a key of its own. So
+//! the commit records determine what all other values must be. The kit reads everything after each open, now and then
+//! between commits, and at the end.
 //!
 //! | signature | meaning |
 //! |---|---|
-//! | `kept:lost` | an acknowledged transaction is missing; or the crate has swallowed a read error |
-//! | `kept:order` | a transaction is there without its predecessor |
-//! | `kept:whole` | the values disagree with the lines: a part of a transaction is there, or bytes are wrong |
-//! | `kept:invented` | a transaction is there that never began |
-//! | `kept:open:TEXT`, and so for `commit`, `read`, `maintain` | the call failed, though no disk operation has failed since the open began |
-//! | `kept:after-failed-sync:...` | one of the above, in a run with a failed sync; few engines promise anything then, but the cause may be another |
-//! | `recovers:...` | one of the above, in a crash image |
+//! | `durability:lost` | an acknowledged transaction is missing; or the crate has swallowed a read error |
+//! | `durability:order` | a transaction is present without its predecessor |
+//! | `durability:atomicity` | the values disagree with the commit records: a transaction is partial, or bytes are corrupt |
+//! | `durability:phantom` | a transaction is present that never began |
+//! | `durability:open:TEXT`, and so for `commit`, `read`, `maintain` | the call failed, though no disk operation has failed since the open began |
+//! | `durability:after-failed-sync:...` | one of the above, in a run with a failed sync; few engines promise anything then, but the cause may be another |
+//! | `recovery:...` | one of the above, in a crash image |
 //! | `liveness:final` | the database does not answer after the faults have ended |
 //!
-//! A failed commit may be there or not, but only whole. A disk that has rotted or lied excuses everything but a panic.
+//! A failed commit may or may not take effect, but only atomically. After injected corruption or a lost write, only a
+//! panic is a failure.
 //!
 //! # If the crate does not fit
 //!
@@ -92,7 +93,7 @@ use sim::{Cluster, Manifest, Phase, System};
 
 pub use transaction::{Batch, Contents};
 
-/// Any error will do. The kit asks the disk whether the error has a cause there.
+/// Any error will do. The kit checks whether an injected disk fault explains it.
 pub type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error>>;
 
 /// A storage engine. The fields of the type are its settings, and the keys of `[system]` in scenarios.
@@ -137,7 +138,7 @@ pub fn create_once(path: &str, create: impl FnOnce(&str) -> Result) -> Result {
         create(&temporary)?;
         fs::rename(&temporary, path)?;
     }
-    // Also if the path exists: an earlier process may have died just before this sync.
+    // Also if the path exists: an earlier process may have been killed just before this sync.
     Ok(File::open(Path::new("/").join(path).parent().ok_or("the path is the root")?)?.sync_all()?)
 }
 
@@ -149,7 +150,7 @@ impl<E: Engine> System for Store<E> {
     fn describe(m: &mut Manifest<Self>) {
         m.name(E::NAME, "A storage engine on one node").role("database", server::serve::<E>).client_role("client");
         m.ops::<client::Request>().events_in_module_of::<checks::Opening>();
-        m.invariant::<checks::Kept>().image_check::<checks::Kept>("database");
+        m.invariant::<checks::Durability>().image_check::<checks::Durability>("database");
         m.workload("create", client::create).workload("mixed", client::mixed).workload("finish", client::finish);
         m.suggest(Phase::Setup, "create").suggest(Phase::Main, "mixed").suggest(Phase::Final, "finish");
     }

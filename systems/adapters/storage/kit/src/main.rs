@@ -9,7 +9,7 @@ use storage_kit::{Batch, Contents, Engine, Result, sim::codec};
 #[serde(default, deny_unknown_fields)]
 struct Store {
     /// A bug: a commit does not sync the directory.
-    careless: bool,
+    skip_dir_sync: bool,
 }
 
 impl Engine for Store {
@@ -30,7 +30,7 @@ impl Engine for Store {
         fs::write("/next", codec::encode(database)?)?;
         File::open("/next")?.sync_all()?;
         fs::rename("/next", "/data")?;
-        if !self.careless {
+        if !self.skip_dir_sync {
             File::open("/")?.sync_all()?;
         }
         Ok(())

@@ -18,7 +18,7 @@ pub async fn serve<E: Engine>(engine: Rc<E>) {
         UdpSocket::bind(RESET_PORT).expect("the port is free").send_to([], client.port(RESET_PORT));
     }
     blocking(move || {
-        let mut server = Server { engine, database: None, watch: Watch::default(), newest: 0 };
+        let mut server = Server { engine, database: None, monitor: Monitor::default(), newest: 0 };
         loop {
             let call = block_on(calls.recv());
             call.responder.send(&server.handle(&call.request).is_some());
@@ -30,7 +30,7 @@ pub async fn serve<E: Engine>(engine: Rc<E>) {
 struct Server<E: Engine> {
     engine: Rc<E>,
     database: Option<E::Database>,
-    watch: Watch,
+    monitor: Monitor,
     /// The largest number of a transaction so far.
     newest: u64,
 }
@@ -51,13 +51,13 @@ impl<E: Engine> Server<E> {
             Request::Commit(transaction) => {
                 self.newest = transaction.number;
                 observe!(Attempt { number: transaction.number });
-                self.watch.call("commit", || {
+                self.monitor.call("commit", || {
                     self.engine.commit(database, &transaction.batch())?;
                     observe!(Committed { number: transaction.number, sync: transaction.sync });
                     Ok(())
                 })?;
             }
-            Request::Maintain => self.watch.call("maintain", || self.engine.maintain(database))?,
+            Request::Maintain => self.monitor.call("maintain", || self.engine.maintain(database))?,
             Request::Read => self.read()?,
             Request::Reopen => {}
         }
@@ -66,21 +66,21 @@ impl<E: Engine> Server<E> {
 
     fn open(&mut self) -> Option<()> {
         observe!(Opening {});
-        self.watch = Watch { failed_before: fs::failed_operations() };
-        self.database = self.watch.call("open", || self.engine.open());
+        self.monitor = Monitor { failed_before: fs::failed_operations() };
+        self.database = self.monitor.call("open", || self.engine.open());
         self.read()
     }
 
     fn read(&mut self) -> Option<()> {
         let database = self.database.as_mut()?;
-        let read = Read::of(&self.watch.call("read", || self.engine.read(database))?);
+        let read = Read::of(&self.monitor.call("read", || self.engine.read(database))?);
         self.newest = self.newest.max(read.numbers.last().copied().unwrap_or(0));
         sim::event::observe(read);
         Some(())
     }
 
     fn close(&mut self) {
-        self.watch.call("close", || {
+        self.monitor.call("close", || {
             self.database = None;
             Ok(())
         });
@@ -89,18 +89,18 @@ impl<E: Engine> Server<E> {
 
 /// Reports the errors of the engine together with those of the disk.
 #[derive(Default)]
-struct Watch {
+struct Monitor {
     /// The number of failed disk operations before the open. An engine may refuse all work after a later one.
     failed_before: u64,
 }
 
-impl Watch {
+impl Monitor {
     fn call<T>(&self, name: &str, call: impl FnOnce() -> Result<T>) -> Option<T> {
         let failed_syncs = fs::failed_syncs();
         let result = call();
         if let Err(error) = &result {
-            let excused = fs::failed_operations() > self.failed_before;
-            observe!(Failed { call: name.to_owned(), text: error.to_string(), excused });
+            let injected = fs::failed_operations() > self.failed_before;
+            observe!(Failed { call: name.to_owned(), text: error.to_string(), injected });
         }
         if fs::failed_syncs() > failed_syncs {
             observe!(SyncFailed {});

@@ -8,8 +8,8 @@ use sim::codec;
 /// All keys of a database, with their values.
 pub type Contents = BTreeMap<u64, Vec<u8>>;
 
-/// The line of transaction `n` has the key `LINES + n`. Other keys are smaller.
-const LINES: u64 = 1 << 32;
+/// The commit record of transaction `n` has the key `RECORDS + n`. Other keys are smaller.
+const RECORDS: u64 = 1 << 32;
 
 /// The changes of one transaction.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -38,7 +38,7 @@ impl Batch {
     }
 }
 
-/// A batch in short: the request of the client, and the line in the database.
+/// A batch in short: the request of the client, and the commit record in the database.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Transaction {
     /// Later transactions have larger numbers.
@@ -50,13 +50,13 @@ pub struct Transaction {
 
 impl Transaction {
     pub fn batch(&self) -> Batch {
-        let line = (LINES + self.number, Some(codec::encode(self).expect("numbers can be encoded")));
+        let record = (RECORDS + self.number, Some(codec::encode(self).expect("numbers can be encoded")));
         let values = self.changes.iter().map(|&(key, length)| (key, length.map(|n| value(self.number, key, n))));
-        Batch { changes: values.chain([line]).collect(), sync: self.sync }
+        Batch { changes: values.chain([record]).collect(), sync: self.sync }
     }
 }
 
-/// The value that a transaction gives a key. Each word differs, so a stale or misplaced sector shows.
+/// The value that a transaction gives a key. Each word differs, so a stale or misdirected sector shows.
 fn value(number: u64, key: u64, length: u64) -> Vec<u8> {
     let mut word = (number << 32 | key).wrapping_mul(0x9E37_79B9_7F4A_7C15);
     let mut bytes = Vec::with_capacity(length as usize + 8);
@@ -68,18 +68,18 @@ fn value(number: u64, key: u64, length: u64) -> Vec<u8> {
     bytes
 }
 
-/// The numbers of the transactions whose lines are there, ascending.
+/// The numbers of the transactions whose commit records are present, ascending.
 pub fn numbers(contents: &Contents) -> Vec<u64> {
-    contents.range(LINES..).map(|(key, _)| key - LINES).collect()
+    contents.range(RECORDS..).map(|(key, _)| key - RECORDS).collect()
 }
 
-/// The first disagreement between the lines and the values.
-pub fn problem(contents: &Contents) -> Option<String> {
+/// The first disagreement between the commit records and the values.
+pub fn mismatch(contents: &Contents) -> Option<String> {
     let mut expected = BTreeMap::new();
-    for (key, line) in contents.range(LINES..) {
-        let number = key - LINES;
-        let Some(transaction) = codec::decode::<Transaction>(line).ok().filter(|found| found.number == number) else {
-            return Some(format!("the line of transaction {number} cannot be read"));
+    for (key, record) in contents.range(RECORDS..) {
+        let number = key - RECORDS;
+        let Some(transaction) = codec::decode::<Transaction>(record).ok().filter(|found| found.number == number) else {
+            return Some(format!("the commit record of transaction {number} cannot be read"));
         };
         expected.extend(transaction.changes.into_iter().map(|(key, length)| (key, (number, length))));
     }
@@ -88,31 +88,37 @@ pub fn problem(contents: &Contents) -> Option<String> {
             return Some(format!("key {key} is not as transaction {number} left it"));
         }
     }
-    let (key, _) = contents.range(..LINES).find(|(key, _)| !expected.contains_key(key))?;
-    Some(format!("key {key} has a value that no line mentions"))
+    let (key, _) = contents.range(..RECORDS).find(|(key, _)| !expected.contains_key(key))?;
+    Some(format!("key {key} has a value that no commit record mentions"))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn problem_after(damage: fn(&mut Contents) -> Option<Vec<u8>>) -> String {
+    fn mismatch_after(damage: fn(&mut Contents) -> Option<Vec<u8>>) -> String {
         let mut contents = Contents::new();
         let first = (7, vec![(1, Some(20)), (2, Some(9)), (4, Some(1))]);
         for (number, changes) in [first, (9, vec![(2, None), (3, Some(0)), (1, None), (1, Some(20))])] {
             Batch::apply(&Transaction { number, changes, sync: true }.batch().encode(), &mut contents).unwrap();
         }
-        assert_eq!((problem(&contents), numbers(&contents)), (None, vec![7, 9]));
+        assert_eq!((mismatch(&contents), numbers(&contents)), (None, vec![7, 9]));
         damage(&mut contents);
-        problem(&contents).unwrap()
+        mismatch(&contents).unwrap()
     }
 
     #[test]
-    fn a_part_of_a_transaction_is_a_problem() {
-        assert_eq!(problem_after(|all| all.insert(1, value(7, 1, 20))), "key 1 is not as transaction 9 left it");
-        assert_eq!(problem_after(|all| all.insert(2, value(7, 2, 9))), "key 2 is not as transaction 9 left it");
-        assert_eq!(problem_after(|all| all.remove(&3)), "key 3 is not as transaction 9 left it");
-        assert_eq!(problem_after(|all| all.remove(&(LINES + 7))), "key 4 has a value that no line mentions");
-        assert_eq!(problem_after(|all| all.insert(LINES + 9, vec![9])), "the line of transaction 9 cannot be read");
+    fn a_partial_transaction_is_a_mismatch() {
+        assert_eq!(mismatch_after(|all| all.insert(1, value(7, 1, 20))), "key 1 is not as transaction 9 left it");
+        assert_eq!(mismatch_after(|all| all.insert(2, value(7, 2, 9))), "key 2 is not as transaction 9 left it");
+        assert_eq!(mismatch_after(|all| all.remove(&3)), "key 3 is not as transaction 9 left it");
+        assert_eq!(
+            mismatch_after(|all| all.remove(&(RECORDS + 7))),
+            "key 4 has a value that no commit record mentions"
+        );
+        assert_eq!(
+            mismatch_after(|all| all.insert(RECORDS + 9, vec![9])),
+            "the commit record of transaction 9 cannot be read"
+        );
     }
 }

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use storage_kit::sim::rand;
 use storage_kit::{Batch, Contents, Engine, Result, create_once};
 
-const FOLDER: &str = "/data";
+const DIRECTORY: &str = "/data";
 /// Small tables let a short run reach compactions of several tables.
 const TABLE_BYTES: u64 = 8192;
 
@@ -20,7 +20,7 @@ const TABLE_BYTES: u64 = 8192;
 struct LsmTree {
     /// Whether large values are in blob files.
     blobs: bool,
-    /// Whether the adapter syncs the folder before each open. That avoids a bug of the recovery: see `FOUND.md`.
+    /// Whether the adapter syncs the directory before each open. That avoids a bug of the recovery: see `FOUND.md`.
     sync_before_open: bool,
 }
 
@@ -47,11 +47,11 @@ impl Engine for LsmTree {
     fn open(&self) -> Result<Database> {
         // Otherwise the names of temporary files depend on the number of the run's thread.
         fastrand::seed(rand::below(u64::MAX));
-        create_once(FOLDER, |path| self.open_at(path).map(drop))?;
+        create_once(DIRECTORY, |path| self.open_at(path).map(drop))?;
         if self.sync_before_open {
-            std::fs::File::open(FOLDER)?.sync_all()?;
+            std::fs::File::open(DIRECTORY)?.sync_all()?;
         }
-        self.open_at(FOLDER)
+        self.open_at(DIRECTORY)
     }
 
     fn commit(&self, Database { tree, sequence }: &mut Database, batch: &Batch) -> Result {

@@ -33,7 +33,7 @@ enum Version {
 trait Release {
     fn commit(&self, program: &Program, batch: &Batch) -> Result;
     fn read(&self) -> Result<Contents>;
-    fn is_sound(&mut self) -> Result<bool>;
+    fn passes_integrity_check(&mut self) -> Result<bool>;
 }
 
 /// The program's source is the same for both releases.
@@ -69,7 +69,7 @@ macro_rules! release {
                 entries.map(|entry| Ok(entry.map(|(key, value)| (key.value(), value.value().to_vec()))?)).collect()
             }
 
-            fn is_sound(&mut self) -> Result<bool> {
+            fn passes_integrity_check(&mut self) -> Result<bool> {
                 Ok(self.check_integrity()?)
             }
         }
@@ -106,7 +106,11 @@ impl Engine for Program {
     }
 
     fn maintain(&self, database: &mut Self::Database) -> Result {
-        if database.is_sound()? { Ok(()) } else { Err("the integrity check has repaired the database".into()) }
+        if database.passes_integrity_check()? {
+            Ok(())
+        } else {
+            Err("the integrity check has repaired the database".into())
+        }
     }
 }
 

@@ -20,7 +20,7 @@ struct Sqlite {
     cache: u32,
     /// The size of a page, in bytes.
     page: u32,
-    /// Whether each commit gives free pages back to the file system.
+    /// Whether each commit returns free pages to the file system.
     auto_vacuum: bool,
     /// Whether SQLite locks its files. Each crash then leaves an entry in a static list, and long sweeps get slower and
     /// slower.
@@ -59,10 +59,10 @@ impl Default for Sqlite {
     }
 }
 
-/// SQLite keeps the state of its random numbers for the life of the process. Nothing of an earlier run may reach this
+/// SQLite keeps the state of its PRNG for the life of the process. Nothing of an earlier run may reach this
 /// one.
 #[allow(unsafe_code)]
-fn forget_random_numbers() {
+fn reset_prng() {
     // SAFETY: a call without a buffer only resets the state, and SQLite takes its own lock for that.
     unsafe { ffi::sqlite3_randomness(0, std::ptr::null_mut()) };
 }
@@ -72,7 +72,7 @@ impl Engine for Sqlite {
     type Database = Connection;
 
     fn open(&self) -> Result<Connection> {
-        forget_random_numbers();
+        reset_prng();
         let Sqlite { journal, synchronous, cache, page, auto_vacuum, locks } = *self;
         let vfs = if locks { "unix" } else { "unix-none" };
         let database = Connection::open_with_flags_and_vfs("/data.sqlite", Default::default(), vfs)?;
@@ -86,7 +86,7 @@ impl Engine for Sqlite {
         if auto_vacuum && database.pragma_query_value(None, "page_count", |row| row.get::<_, i64>(0))? == 0 {
             database.pragma_update(None, "auto_vacuum", "full")?;
         }
-        // The change commits after its row, so only the end of the rows tells an error.
+        // The change commits after its row, so only the end of the rows reports an error.
         database.pragma(None, "journal_mode", format!("{journal:?}"), |_| Ok(()))?;
         database.execute_batch("CREATE TABLE IF NOT EXISTS entries (key INTEGER PRIMARY KEY, value BLOB NOT NULL)")?;
         Ok(database)
@@ -94,7 +94,7 @@ impl Engine for Sqlite {
 
     fn commit(&self, database: &mut Connection, batch: &Batch) -> Result {
         if self.journal == Journal::Wal {
-            // Only a write-ahead log promises whole transactions without a sync.
+            // Only a write-ahead log guarantees atomicity without a sync.
             let level = if batch.sync { self.synchronous } else { Synchronous::Normal };
             database.pragma_update(None, "synchronous", format!("{level:?}"))?;
         }
