@@ -155,7 +155,7 @@ async fn mixed(cx: Client<Params>, _: sim::NoArgs) {
         cx.invoke(Op::Write { value }).ok(Ret::Done);
         compute(params.work);
         let _ = planted!("misbehaving.harmless");
-        assert!(!planted!("misbehaving.panics"), "a known bug");
+        assert!(!planted!("misbehaving.panics"), "a planted bug");
         if planted!("misbehaving.forgets") && seed == 2 {
             cx.invoke(Op::Read).ok(Ret::Value(None));
         }

@@ -3,7 +3,7 @@
 //! # A `dst` of your own
 //!
 //! `cargo dst new system NAME` writes a complete crate of about 200 lines to start from: a lock service with clients,
-//! an invariant, scenarios and a known bug. The rest of this section explains its parts.
+//! an invariant, scenarios and a planted bug. The rest of this section explains its parts.
 //!
 //! A system implements [`sim::System`]. A binary that passes the system to [`main()`] has all commands:
 //!

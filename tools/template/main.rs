@@ -1,7 +1,8 @@
 //! A lock service to start from: one server grants a lock for a lease, and clients take it in turns.
 //!
-//! Each grant has a *fencing token*. What the lock protects refuses a token that is smaller than one that it has seen,
-//! so tokens must ascend for ever, also over crashes of the server. That is the invariant; the known bug breaks it.
+//! Each grant has a *fencing token*. The protected resource rejects a token that is smaller than one that it has seen,
+//! so tokens must increase monotonically, also across crashes of the server. That is the invariant; the planted bug
+//! breaks it.
 
 use std::io;
 use std::process::ExitCode;
@@ -16,12 +17,12 @@ use sim::history::Op;
 use sim::{Client, Cluster, Manifest, NoArgs, System, event, fs, node, observe, planted, rand, rpc, time};
 
 const PORT: u16 = 1;
-/// A lock is free again when its lease is over: a holder that crashes does not block it for ever.
+/// A lock is free again when its lease expires: a holder that crashes does not block it for ever.
 const LEASE: Duration = Duration::from_millis(200);
 /// The file with the last token.
 const TOKEN: &str = "token";
 
-/// What clients ask. It is also the operation that reports count.
+/// A request of a client. It is also the operation in the history.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 enum Request {
     Acquire,
@@ -59,7 +60,7 @@ impl rpc::Service for Locks {
 async fn server(_: Rc<Params>) {
     let mut calls = rpc::Server::<Locks>::bind(PORT).expect("nothing else has the port");
     let mut last = last_token().await.expect("no scenario damages the disk");
-    // A client may count on a lease that an earlier incarnation of this server granted.
+    // A client may still hold a lease that an earlier incarnation of this server granted.
     let mut free_at = time::now() + LEASE;
     loop {
         let call = calls.recv().await;
@@ -67,7 +68,7 @@ async fn server(_: Rc<Params>) {
             Request::Acquire if time::now() < free_at => Reply::Held,
             Request::Acquire => {
                 last += 1;
-                // A known bug, off by default: see `describe`.
+                // A planted bug, off by default: see `describe`.
                 if !planted!("first_lock.token-in-memory") {
                     persist(last).await.expect("no scenario fails the disk");
                 }
@@ -93,7 +94,7 @@ async fn last_token() -> io::Result<u64> {
     }
 }
 
-/// When this returns, the token survives any crash: first the bytes, then the name.
+/// Replaces the file atomically and durably: write, fsync, rename, fsync of the directory.
 async fn persist(token: u64) -> io::Result<()> {
     let file = fs::File::create("token.new").await?;
     file.write_all_at(&token.to_le_bytes(), 0).await?;
@@ -113,7 +114,7 @@ async fn client(cx: Client<Params>, _: NoArgs) {
                 call.ok(reply.clone());
                 Some(reply)
             }
-            // Nobody knows whether the server did it.
+            // The outcome is indeterminate: the server may have executed the request.
             Err(_) => {
                 call.unknown();
                 None
@@ -138,7 +139,7 @@ async fn client(cx: Client<Params>, _: NoArgs) {
 // ---- the check ----------------------------------------------------------------------------------------------------
 
 event! {
-    /// A client counts on the lock.
+    /// A client believes that it holds the lock.
     "first_lock.acquired" => struct Acquired {
         /// The fencing token.
         token: u64,

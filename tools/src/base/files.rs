@@ -65,7 +65,7 @@ pub(crate) fn create(file: &Path, content: impl AsRef<[u8]>, force: bool, what: 
 }
 
 fn taken(file: &Path) -> anyhow::Error {
-    BadInput::error(format!("`{}` is there already", file.display()), "choose another name, or replace it with --force")
+    BadInput::error(format!("`{}` already exists", file.display()), "choose another name, or replace it with --force")
 }
 
 /// The folder that a file is in.
@@ -85,22 +85,22 @@ fn beside(file: &Path) -> io::Result<NamedTempFile> {
 
 /// A file that will be written, or replaced, later.
 #[derive(Clone, Debug)]
-pub(crate) struct Place(PathBuf);
+pub(crate) struct Destination(PathBuf);
 
-impl Place {
+impl Destination {
     /// Makes sure that the file can be written, before anything runs for hours. Leaves nothing behind.
     ///
     /// # Errors
     ///
     /// If the file cannot be written.
-    pub(crate) fn check(file: &Path) -> Result<Place> {
+    pub(crate) fn check(file: &Path) -> Result<Destination> {
         let name = file.display();
         if file.is_dir() {
             return Err(BadInput::error(format!("`{name}` is a folder"), "name a file in it"));
         }
         if file.exists() && !file.is_file() {
-            let help = "name a file: it is written beside its place and renamed";
-            return Err(BadInput::error(format!("`{name}` is no ordinary file, and would be replaced"), help));
+            let help = "name a file: it is replaced atomically, by a rename";
+            return Err(BadInput::error(format!("`{name}` is not a regular file, and would be replaced"), help));
         }
         let folder = folder(file);
         if !folder.is_dir() {
@@ -108,7 +108,7 @@ impl Place {
             return Err(BadInput::error(title, "create it first"));
         }
         match beside(file) {
-            Ok(_) => Ok(Place(file.to_owned())),
+            Ok(_) => Ok(Destination(file.to_owned())),
             Err(error) => Err(BadInput::error(format!("cannot write `{name}`: {error}"), "name another place")),
         }
     }

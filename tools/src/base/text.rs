@@ -23,7 +23,7 @@ pub(crate) fn replay_line(scenario: &str, seed: u64, planted: &[String]) -> Stri
     format!("cargo dst replay {} {seed}{}", quoted(scenario), planted_flags(planted))
 }
 
-/// The flags that switch known bugs on, each with a space before it.
+/// The flags that switch planted bugs on, each with a space before it.
 pub(crate) fn planted_flags(planted: &[String]) -> String {
     planted.iter().map(|name| format!(" --planted {}", quoted(name))).collect()
 }

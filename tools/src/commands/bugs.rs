@@ -17,7 +17,7 @@ use crate::commands::flags::Parallel;
 use crate::report::table;
 use crate::runner::batch::Batch;
 use crate::runner::corpus::search as declared;
-use crate::runner::detection::{MAX_SEEDS, reject_frozen, search, struck};
+use crate::runner::detection::{MAX_SEEDS, is_reached, reject_frozen, search};
 use crate::runner::registry::{Entry, Registry};
 use crate::runner::scenarios;
 use crate::runner::sweep::planted::shown_by;
@@ -179,7 +179,7 @@ fn measure(Pair { bug, target }: &Pair<'_>, args: &BugsArgs, batch: &Batch) -> R
     for start in (0..args.starts).map(|n| n * MAX_SEEDS) {
         let before = cpu::used();
         seeds.push(search(batch, &task, start..start + args.seeds, |report: &Report| {
-            reached |= struck(report);
+            reached |= is_reached(report);
             // A declared failure happens without the bug, too.
             let failure = shown_by(bug, report).filter(|_| report.declared.is_none() || args.scenario.is_none())?;
             signature.get_or_insert_with(|| failure.signature.clone());

@@ -47,7 +47,7 @@ pub(crate) enum Model {
     RwRegister,
     /// One register: `:read`, `:write` and `:cas`
     Register,
-    /// Keys with texts: `:get`, `:put` and `:append`, with `:key` and `:value`
+    /// A key/value store of strings: `:get`, `:put` and `:append`, with `:key` and `:value`
     Kv,
     /// One counter: `:read` and `:add`
     Counter,

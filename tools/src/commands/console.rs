@@ -49,8 +49,8 @@ impl Console {
         let (out, err) = (io::stdout(), io::stderr());
         let (out_color, err_color) = (AutoStream::choice(&out), AutoStream::choice(&err));
         let live = err.is_terminal();
-        let own = File::from(out.as_fd().try_clone_to_owned().context("cannot keep stdout apart")?);
-        nix::unistd::dup2_stdout(&err).context("cannot keep stdout apart")?;
+        let own = File::from(out.as_fd().try_clone_to_owned().context("cannot redirect stdout")?);
+        nix::unistd::dup2_stdout(&err).context("cannot redirect stdout")?;
         let (out_columns, err_columns) = (columns_of(&own), columns_of(&err));
         Ok(Console {
             live,

@@ -35,7 +35,7 @@ pub(crate) struct RunArgs {
 /// `--planted`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Planted {
-    /// Switch on a planted bug
+    /// Enable a planted bug
     #[arg(id = "planted", long = "planted", value_name = "NAME")]
     pub names: Vec<String>,
 }
@@ -43,7 +43,7 @@ pub(crate) struct Planted {
 /// `--known`
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct Known {
-    /// Count failures with this signature, and go on: as `known` in `[expect]`
+    /// Tolerate failures with this signature, and count them: as `known` in `[expect]`
     #[arg(id = "known", long = "known", value_name = "SIGNATURE")]
     pub signatures: Vec<String>,
 }

@@ -1,6 +1,6 @@
 //! `dst merge`: merges the shards of a sweep into the summary of the whole sweep.
 //!
-//! Shards are written on different machines and at different times, so nothing is taken on trust: a shard that is
+//! Shards are written on different machines and at different times, so everything is validated: a shard that is
 //! missing, is there twice, or comes from another build, other seeds, scenarios or planted bugs is refused.
 
 use std::fs;
@@ -58,7 +58,7 @@ pub(crate) fn run(args: &MergeArgs, registry: &Registry<'_>, console: &Console) 
     check(&parts)?;
     parts.sort_by_key(|part| part.shard.index);
     let unfinished: Vec<String> = parts.iter().filter_map(Part::unfinished).collect();
-    let summary = Summary::merge(parts.into_iter().map(|part| part.summary).collect()).context("no shard to add up")?;
+    let summary = Summary::merge(parts.into_iter().map(|part| part.summary).collect()).context("no shard to merge")?;
     if args.expect_found && summary.planted.is_empty() {
         let help = "give each shard `--planted NAME`, or leave out --expect-found";
         return Err(BadInput::error("these shards searched for no planted bug", help));
@@ -109,7 +109,7 @@ impl Part {
         }
         let summary = Summary::deserialize(last)
             .map_err(|error| bad(format!("expected a summary of this version, found another: {error}")))?;
-        let shard = summary.shard.ok_or_else(|| bad("expected a part of a sweep, found a whole one".to_owned()))?;
+        let shard = summary.shard.ok_or_else(|| bad("expected a shard, found a whole sweep".to_owned()))?;
         if let Some(row) = summary.scenarios.iter().find(|row| row.histograms.is_none()) {
             return Err(bad(format!("expected `histograms` in the row of `{}`, found none", row.path)));
         }

@@ -1,4 +1,4 @@
-//! `dst mutate`: weakens the world, one [`Mutation`] at a time, and reports whether a scenario notices.
+//! `dst mutate`: mutates the environment, one [`Mutation`] at a time, and reports whether a scenario notices.
 
 use std::path::PathBuf;
 
@@ -13,7 +13,7 @@ use crate::commands::console::Console;
 use crate::commands::flags::Parallel;
 use crate::report::table;
 use crate::runner::batch::Batch;
-use crate::runner::detection::{MAX_SEEDS, reject_frozen, search, struck};
+use crate::runner::detection::{MAX_SEEDS, is_reached, reject_frozen, search};
 use crate::runner::registry::Registry;
 use crate::runner::scenarios::{self, Loaded};
 use crate::runner::sweep::planted::shown_by;
@@ -43,7 +43,7 @@ Examples:
   # a mutation is switched on like a planted bug, in every command
   cargo dst sweep scenarios/kv/power-loss.toml --seeds 20 --planted world.sync-does-nothing
 
-Each mutation breaks one assumption about disks, network or time, until the heal. If the system relies on an assumption and its \
+Each mutation breaks one assumption about disks, network or time, until the faults heal. If the system relies on an assumption and its \
 mutation goes unnoticed, the scenario lacks a fault or the system lacks a check. The exit code is 1 only if the scenario fails \
 without any mutation.";
 
@@ -96,7 +96,7 @@ pub(crate) fn run(args: &MutateArgs, registry: &Registry<'_>, console: &Console,
     reject_frozen(&loaded)?;
     let batch = args.parallel.batch(workers, console).interruptible()?;
 
-    // Every mutation would get the credit for a failure of the unchanged world.
+    // Every mutation would get the credit for a failure of the unmutated environment.
     let baseline = Task::new(loaded.scenario.clone(), loaded.entry.system, Vec::new());
     let failed = |report: &Report| Some(FailedRun::new(&baseline, report, report.failure.as_ref()?));
     if let Some(FailedRun { signature, replay, .. }) = search(&batch, &baseline, 0..args.seeds, failed)? {
@@ -131,7 +131,7 @@ fn try_mutation(mutation: Mutation, loaded: &Loaded<'_>, seeds: u64, batch: &Bat
                 (Verdict::LivenessOnly, Some(failure))
             }
             (Some(failure), None) => (Verdict::Inconclusive, Some(failure)),
-            (None, _) if struck(report) => (Verdict::Unnoticed, None),
+            (None, _) if is_reached(report) => (Verdict::Unnoticed, None),
             (None, _) => (Verdict::NotReached, None),
         };
         if verdict > row.verdict {

@@ -35,7 +35,7 @@ pub(crate) fn death(task: Task<'_>, seed: u64, (workers, limits): (Workers, Limi
     if let Some(memory) = std::env::var_os(COPY) {
         let limit = memory.to_str().and_then(|bytes| bytes.parse().ok()).unwrap_or(0);
         if limit > 0 {
-            let (_, hard) = getrlimit(Resource::RLIMIT_AS).context("cannot ask for the limit of memory")?;
+            let (_, hard) = getrlimit(Resource::RLIMIT_AS).context("cannot read the memory limit")?;
             setrlimit(Resource::RLIMIT_AS, limit.min(hard), hard).context("cannot limit the memory")?;
         }
         return Ok(None);

@@ -20,7 +20,7 @@ pub(crate) const FILES: [&str; 5] = ["trace.txt", "history.jsonl", "frozen.toml"
 /// The page that shows the run.
 pub(crate) const PAGE: &str = "run.html";
 
-/// The smallest scenario that fails alike.
+/// The smallest scenario with the same failure.
 pub(crate) const MINIMAL: &str = "minimal.toml";
 
 /// A file that only runs have whose failure is known in detail.

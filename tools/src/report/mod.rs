@@ -1,5 +1,5 @@
-//! Turns runs and results into text, JSON, JUnit, Markdown, pages and the formats of other tools. Nothing here prints or
-//! knows the command line.
+//! Turns runs and results into text, JSON, JUnit, Markdown, pages and the formats of other tools. Nothing here prints
+//! or knows the command line.
 //!
 //! | module | contents |
 //! |---|---|

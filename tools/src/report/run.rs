@@ -37,7 +37,7 @@ pub(crate) fn header(loaded: &Loaded<'_>, seed: u64, planted: &[String], draws: 
 pub(crate) fn ending(report: &Report) -> String {
     let mut text = String::new();
     if report.faults.is_empty() {
-        text += &format!("{}\n", "no fault happened".bold());
+        text += &format!("{}\n", "no faults injected".bold());
     } else {
         text += &format!("{}\n", "faults".bold());
     }
@@ -45,7 +45,7 @@ pub(crate) fn ending(report: &Report) -> String {
         text += &format!("  {fault}\n");
     }
     if !report.skipped_faults.is_empty() {
-        text += &format!("\n{}\n", "faults that did not happen".bold());
+        text += &format!("\n{}\n", "skipped faults".bold());
     }
     for skipped in &report.skipped_faults {
         text += &format!("  {skipped}\n");

@@ -104,8 +104,8 @@ impl Pipeline<RunResult> for ListPipeline<'_> {
     fn is_idle(&self) -> bool {
         self.lane.is_idle()
     }
-    fn has_room(&self) -> bool {
-        self.lane.has_room()
+    fn has_capacity(&self) -> bool {
+        self.lane.has_capacity()
     }
     fn begin(&mut self, job: Job) {
         self.lane.begin(Job { run: self.runs[job.index as usize], ..job });

@@ -1,4 +1,4 @@
-//! Measures how well scenarios detect bugs: the planted bugs of a system (`dst bugs`), and mutations of the world
+//! Measures how well scenarios detect bugs: the planted bugs of a system (`dst bugs`), and mutations of the environment
 //! (`dst mutate`).
 
 use std::ops::{ControlFlow, Range};
@@ -53,7 +53,7 @@ pub(crate) fn reject_frozen(loaded: &Loaded<'_>) -> Result<()> {
     Err(BadInput::error(title, format!("use its original, `{}`", frozen.scenario)))
 }
 
-/// Whether a planted bug or a mutation struck in a run.
-pub(crate) fn struck(report: &Report) -> bool {
+/// Whether a run reached a planted bug or a mutation.
+pub(crate) fn is_reached(report: &Report) -> bool {
     report.counters.contains_key("planted")
 }

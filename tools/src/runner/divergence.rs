@@ -100,7 +100,7 @@ impl Divergence {
 
     /// The divergence as text.
     pub(crate) fn text(&self) -> String {
-        let mut text = format!("the first event that differs is the one after {} others", self.same);
+        let mut text = format!("the traces diverge after {} common events", self.same);
         text += &self.place.as_ref().map_or(":\n".to_owned(), |place| format!(", on {place}:\n"));
         for (title, lines) in [("both  ", &self.both), ("first ", &self.first), ("second", &self.second)] {
             for line in lines {

@@ -17,7 +17,7 @@ pub(crate) struct Entry<'a> {
     pub system: &'a dyn DynSystem,
     /// The system's roles, workloads, events and so on.
     pub description: Description,
-    /// The mutations of the world, as planted bugs of this system.
+    /// The mutations of the environment, as planted bugs of this system.
     mutations: Vec<PlantedInfo>,
 }
 
@@ -43,7 +43,7 @@ impl<'a> Registry<'a> {
         self.entries.iter().map(|entry| entry.description.name.as_str())
     }
 
-    /// Refuses names of known bugs that no system has.
+    /// Refuses names of planted bugs that no system has.
     ///
     /// # Errors
     ///
@@ -68,7 +68,7 @@ impl<'a> Registry<'a> {
 impl<'a> Entry<'a> {
     fn new(system: &'a dyn DynSystem) -> Entry<'a> {
         let description = system.description();
-        // A weaker world may stop any system, so liveness does not count.
+        // A mutation may stop any system, so liveness does not count.
         let breaks = [&description.checks[..], &["always".to_owned(), "panic".to_owned()]].concat();
         let as_bug = |mutation: &Mutation| PlantedInfo {
             name: mutation.name().to_owned(),
@@ -83,7 +83,7 @@ impl<'a> Entry<'a> {
         names.iter().filter(|name| self.planted_info(name).is_some()).cloned().collect()
     }
 
-    /// Refuses names that are no known bugs of this system.
+    /// Refuses names that are no planted bugs of this system.
     ///
     /// # Errors
     ///
@@ -108,7 +108,7 @@ impl<'a> Entry<'a> {
         })
     }
 
-    /// The known bug or the mutation of that name.
+    /// The planted bug or the mutation of that name.
     pub(crate) fn planted_info(&self, name: &str) -> Option<&PlantedInfo> {
         self.description.planted.iter().chain(&self.mutations).find(|planted| planted.name == name)
     }

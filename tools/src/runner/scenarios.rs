@@ -1,4 +1,4 @@
-//! Which scenario files are meant, read and compared with their systems.
+//! Finds scenario files, reads them, and validates them against their systems.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -20,9 +20,9 @@ pub(crate) const FOLDER: &str = "scenarios";
 /// The name of folders with scenarios whose runs are large.
 const LARGE: &str = "large";
 
-/// Which of the scenarios below a folder are meant.
+/// Which of the scenarios below a folder to include.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Below {
+pub(crate) enum Scope {
     /// All scenarios.
     All,
     /// The scenarios outside subfolders named `large`.
@@ -52,7 +52,7 @@ pub(crate) struct Loaded<'a> {
 }
 
 impl Loaded<'_> {
-    /// Tells two versions of the scenario apart: XXH3-128 of its text, in hexadecimal.
+    /// Identifies the version of the scenario: XXH3-128 of its text, in hexadecimal.
     pub(crate) fn hash(&self) -> String {
         format!(
             "{:032x}",
@@ -67,7 +67,7 @@ impl Loaded<'_> {
 /// # Errors
 ///
 /// If something is not there, a folder holds no scenario, or it cannot be read.
-pub(crate) fn find(named: &[PathBuf], below: Below) -> Result<Vec<PathBuf>> {
+pub(crate) fn find(named: &[PathBuf], scope: Scope) -> Result<Vec<PathBuf>> {
     let default = [PathBuf::from(FOLDER)];
     let mut found = BTreeSet::new();
     for path in if named.is_empty() { &default } else { named } {
@@ -75,7 +75,7 @@ pub(crate) fn find(named: &[PathBuf], below: Below) -> Result<Vec<PathBuf>> {
         let path = path.strip_prefix(".").ok().filter(|rest| !rest.as_os_str().is_empty()).unwrap_or(path);
         if path.is_dir() {
             let before = found.len();
-            walk(path, below, &mut found)?;
+            walk(path, scope, &mut found)?;
             if found.len() == before && named.len() < 2 {
                 let title = format!("no scenario in the folder `{}`", path.display());
                 return Err(BadInput::error(title, "scenarios are files whose names end in `.toml`"));
@@ -104,20 +104,20 @@ pub(crate) fn find(named: &[PathBuf], below: Below) -> Result<Vec<PathBuf>> {
 pub(crate) fn are_here() -> Result<bool> {
     let (folder, mut found) = (Path::new(FOLDER), BTreeSet::new());
     if folder.is_dir() {
-        walk(folder, Below::All, &mut found)?;
+        walk(folder, Scope::All, &mut found)?;
     }
     Ok(!found.is_empty())
 }
 
-fn walk(folder: &Path, below: Below, found: &mut BTreeSet<PathBuf>) -> Result<()> {
+fn walk(folder: &Path, scope: Scope, found: &mut BTreeSet<PathBuf>) -> Result<()> {
     let cannot = || format!("cannot read the folder `{}`", folder.display());
     for entry in fs::read_dir(folder).with_context(cannot)? {
         let entry = entry.with_context(cannot)?;
         let path = entry.path();
         // A link to a folder is not followed: it may lead back here.
         if entry.file_type().with_context(cannot)?.is_dir() {
-            if below == Below::All || path.file_name().is_none_or(|name| name != LARGE) {
-                walk(&path, below, found)?;
+            if scope == Scope::All || path.file_name().is_none_or(|name| name != LARGE) {
+                walk(&path, scope, found)?;
             }
         } else if path.extension().is_some_and(|extension| extension == "toml") && path.is_file() {
             // Reading anything else, such as a pipe, might never end.
@@ -127,7 +127,7 @@ fn walk(folder: &Path, below: Below, found: &mut BTreeSet<PathBuf>) -> Result<()
     Ok(())
 }
 
-/// Reads scenario files and compares each with its system.
+/// Reads scenario files and validates each against its system.
 ///
 /// # Errors
 ///
@@ -144,7 +144,7 @@ pub(crate) fn load<'a>(paths: &[PathBuf], registry: &'a Registry<'_>) -> Result<
     if errors.is_empty() { Ok(loaded) } else { Err(BadScenarios(errors)) }
 }
 
-/// Reads a scenario file and compares it with its system.
+/// Reads a scenario file and validates it against its system.
 ///
 /// # Errors
 ///
@@ -223,9 +223,9 @@ mod tests {
             fs::write(at(path), "").unwrap();
         }
         let find = |path: &str, below| find(&[at(path)], below).unwrap();
-        assert_eq!(find("", Below::All), [at("kv/crash.toml"), at("large/kv/many.toml")]);
-        assert_eq!(find("", Below::Ordinary), [at("kv/crash.toml")]);
-        assert_eq!(find("large", Below::Ordinary), [at("large/kv/many.toml")]);
-        assert_eq!(find("large/kv/many.toml", Below::Ordinary), [at("large/kv/many.toml")]);
+        assert_eq!(find("", Scope::All), [at("kv/crash.toml"), at("large/kv/many.toml")]);
+        assert_eq!(find("", Scope::Ordinary), [at("kv/crash.toml")]);
+        assert_eq!(find("large", Scope::Ordinary), [at("large/kv/many.toml")]);
+        assert_eq!(find("large/kv/many.toml", Scope::Ordinary), [at("large/kv/many.toml")]);
     }
 }

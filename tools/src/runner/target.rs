@@ -4,7 +4,7 @@ use crate::base::text;
 use crate::runner::scenarios::Loaded;
 use crate::runner::worker::task::Task;
 
-/// A scenario, and the known bugs that are on in its runs.
+/// A scenario, and the planted bugs that are on in its runs.
 pub(crate) struct Target<'a> {
     pub loaded: Loaded<'a>,
     pub planted: Vec<String>,
@@ -17,7 +17,7 @@ impl<'a> Target<'a> {
         Task::new(scenario.clone(), entry.system, planted.clone())
     }
 
-    /// The command that replays one of its runs. A frozen run brings its seed and known bugs.
+    /// The command that replays one of its runs. A frozen run brings its seed and planted bugs.
     pub(crate) fn replay_line(&self, seed: u64) -> String {
         let path = self.loaded.scenario.path();
         let line = match self.loaded.frozen {

@@ -281,7 +281,7 @@ fn run(folder: &Path, args: &[String], shown: &str) -> Vec<u8> {
     let may_fail = ["sweep", "replay", "merge", "bugs"].contains(&args.first().map_or("", String::as_str));
     let code = output.status.code();
     let has = |flag: &str| args.iter().any(|arg| arg == flag);
-    // A seed that is shown with a known bug has it.
+    // A seed that is shown with a planted bug has it.
     let must_fail = args[0] == "replay" && has("--planted") && !has("--reseed-at") && args[1].starts_with("scenarios/");
     assert!(
         (code == Some(0) && !must_fail) || (may_fail && code == Some(1)),

@@ -37,7 +37,7 @@ fn a_new_scenario_is_right_and_runs_green_and_its_fault_happens() {
         for next in ["check", "replay", "sweep"] {
             assert!(said.contains(&format!("cargo dst {next} {path}")), "{said}");
         }
-        assert_eq!(ended(folder, &format!("check {path} --deny-warnings"), 0), "1 scenario: all right\n");
+        assert_eq!(ended(folder, &format!("check {path} --deny-warnings"), 0), "1 scenario: no problems\n");
         let swept = ended(folder, &format!("sweep {path} --seeds 10 --json"), 0);
         // On a slow machine, lines about its progress follow.
         let summary = swept.lines().rfind(|line| line.starts_with('{')).unwrap();
@@ -64,14 +64,14 @@ fn the_ideas_in_its_comments_are_right_too() {
             .flat_map(|line| [line, "\n"])
             .collect();
         fs::write(&path, all).unwrap();
-        assert_eq!(ended(folder, &format!("check {named} --deny-warnings"), 0), "1 scenario: all right\n");
+        assert_eq!(ended(folder, &format!("check {named} --deny-warnings"), 0), "1 scenario: no problems\n");
     }
 }
 
 #[test]
 fn the_shipped_scenarios_have_no_warnings() {
     let root = crate::root();
-    assert!(ended(root, "check --deny-warnings", 0).ends_with("scenarios: all right\n"));
+    assert!(ended(root, "check --deny-warnings", 0).ends_with("scenarios: no problems\n"));
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn it_replaces_nothing_and_writes_nowhere_else() {
     let path = folder.join("scenarios/primary_backup/first.toml");
     fs::write(&path, "mine").unwrap();
     for name in ["first", "first.toml"] {
-        assert!(ended(folder, &format!("new scenario primary_backup {name}"), 2).contains("is there already"));
+        assert!(ended(folder, &format!("new scenario primary_backup {name}"), 2).contains("already exists"));
     }
     assert_eq!(fs::read_to_string(&path).unwrap(), "mine");
     for name in ["../x", "a/b", ".hidden", ".toml", "x\\y"] {
@@ -107,7 +107,7 @@ fn first_lock(line: &str) -> (Option<i32>, String) {
 
 #[test]
 fn the_system_of_a_new_crate_holds_and_its_known_bug_is_found() {
-    assert_eq!(first_lock("check --deny-warnings scenarios"), (Some(0), "2 scenarios: all right\n".to_owned()));
+    assert_eq!(first_lock("check --deny-warnings scenarios"), (Some(0), "2 scenarios: no problems\n".to_owned()));
     let (code, out) = first_lock("sweep --seeds 50");
     assert_eq!(code, Some(0), "{out}");
     let (code, out) = first_lock("sweep --seeds 20 --planted first_lock.token-in-memory");
@@ -142,7 +142,7 @@ fn a_new_system_replaces_nothing_and_has_a_name_of_a_crate() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
     fs::create_dir(folder.join("there")).unwrap();
-    assert!(ended(folder, "new system there", 2).contains("`there` is there already"));
+    assert!(ended(folder, "new system there", 2).contains("`there` already exists"));
     for name in ["My", "self", "a-b", "../x"] {
         assert!(ended(folder, &format!("new system {name}"), 2).contains("cannot be the name of a system"));
     }

@@ -16,7 +16,7 @@ pub(crate) fn mistakes(registry: &Registry<'_>) -> Vec<ScenarioError> {
     registry.entries().iter().filter_map(of_system).chain(of_sites(registry)).collect()
 }
 
-/// Planted lines that nothing can switch on: no system declares a bug of their name. Crates of which no line is
+/// `planted!` sites that nothing can enable: no system declares a bug of their name. Crates of which no line is
 /// declared have their systems in another program.
 fn of_sites(registry: &Registry<'_>) -> Option<ScenarioError> {
     let declared = registry.entries().iter().flat_map(|entry| &entry.description.planted);

@@ -17,7 +17,7 @@ use crate::base::exit::Exit;
 use crate::base::text;
 use crate::commands::console::Console;
 use crate::runner::registry::Registry;
-use crate::runner::scenarios::{self, Below};
+use crate::runner::scenarios::{self, Scope};
 
 /// `dst check`
 #[derive(Debug, Args)]
@@ -66,7 +66,7 @@ pub(crate) fn run(args: &CheckArgs, registry: &Registry<'_>, console: &Console) 
     if args.plan {
         return plan::run(&args.scenarios, args.seed.unwrap_or(0), args.json, registry, console);
     }
-    let paths = scenarios::find(&args.scenarios, Below::All)?;
+    let paths = scenarios::find(&args.scenarios, Scope::All)?;
     let mut totals = Totals { scenarios: paths.len(), ..Totals::default() };
     // Declarations belong to no scenario, so only a check of all scenarios includes them.
     let declared = if args.scenarios.is_empty() { declared::mistakes(registry) } else { Vec::new() };
@@ -116,7 +116,7 @@ impl Totals {
             |n: usize, one: &str, files: usize| (n > 0).then(|| format!("{} in {files}", text::count(n as u64, one)));
         let parts = [part(self.errors, "error", self.with_errors), part(self.warnings, "warning", self.with_warnings)];
         let parts: Vec<String> = parts.into_iter().flatten().collect();
-        let said = if parts.is_empty() { "all right".to_owned() } else { parts.join(", ") };
+        let said = if parts.is_empty() { "no problems".to_owned() } else { parts.join(", ") };
         format!("{}: {said}", text::count(self.scenarios as u64, "scenario"))
     }
 

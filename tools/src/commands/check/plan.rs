@@ -14,7 +14,7 @@ use crate::base::exit::{BadInput, BadScenarios, Exit};
 use crate::commands::console::Console;
 use crate::report::run;
 use crate::runner::registry::Registry;
-use crate::runner::scenarios::{self, Below, Loaded};
+use crate::runner::scenarios::{self, Loaded, Scope};
 
 /// Prints the plan of a seed.
 ///
@@ -28,7 +28,7 @@ pub(crate) fn run(
     registry: &Registry<'_>,
     console: &Console,
 ) -> Result<Exit> {
-    let [path] = &scenarios::find(paths, Below::All)?[..] else {
+    let [path] = &scenarios::find(paths, Scope::All)?[..] else {
         let help = "name one scenario: cargo dst check --plan scenarios/kv/crash.toml --seed 17";
         return Err(BadInput::error("--plan is about one scenario", help));
     };

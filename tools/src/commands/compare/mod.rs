@@ -3,11 +3,11 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | `cuts` | when the network was partitioned, and which clients were on which side |
+//! | `partitions` | when the network was partitioned, and which clients were on which side |
 //! | `reads` | which reads were stale, and which writes are lost |
 //! | `table` | the result, for a terminal |
 
-mod cuts;
+mod partitions;
 mod reads;
 mod table;
 
@@ -26,7 +26,7 @@ use crate::commands::console::Console;
 use crate::runner::registry::Registry;
 use crate::runner::scenarios::{self, Loaded};
 use crate::runner::worker::task::{self, Task};
-use cuts::{Cuts, Place};
+use partitions::{Partitions, Place};
 
 /// `dst compare`
 #[derive(Debug, Args)]
@@ -77,7 +77,7 @@ pub(crate) struct Stats {
     pub latency_ns: Histogram,
     /// Reads that returned only values which had been replaced before.
     pub stale: u64,
-    /// Acknowledged writes of which nothing is left.
+    /// Acknowledged writes that were lost.
     pub lost: u64,
 }
 
@@ -119,15 +119,15 @@ fn measure(loaded: &Loaded<'_>, seeds: u64) -> Result<Side> {
     let task = Task::new(loaded.scenario.clone(), loaded.entry.system, Vec::new());
     let mut side = Side { system: loaded.entry.description.name.clone(), failed: 0, seen: BTreeMap::new() };
     for seed in 0..seeds {
-        let (cuts, recorder) = Cuts::recorder();
+        let (partitions, recorder) = Partitions::recorder();
         let options = RunOptions { recorder: Some(recorder), history: true, ..RunOptions::default() };
         let report = task::run(&task, seed, options).into_report()?;
         side.failed += u64::from(report.outcome != Outcome::Pass);
         let history = report.history.unwrap_or_default();
-        let cuts = cuts.take();
+        let partitions = partitions.take();
         let wrong = reads::wrong(&history);
         for (at, line) in history.iter().enumerate().filter(|(_, line)| reads::key(line).is_some()) {
-            let seen = side.seen.entry(cuts.place(line, &history)).or_default();
+            let seen = side.seen.entry(partitions.place(line, &history)).or_default();
             seen.ops += 1;
             if let (Some(Ended::Ok), Some(ended)) = (line.outcome, line.ended_ns) {
                 seen.ok += 1;

@@ -3,7 +3,7 @@
 use comfy_table::{CellAlignment, Table, presets};
 use serde_json::{Value, json};
 
-use super::cuts::Place;
+use super::partitions::Place;
 use super::{CompareArgs, Side, Stats};
 use crate::base::text::{count, short};
 use crate::report::table;

@@ -11,7 +11,7 @@ use owo_colors::OwoColorize;
 use sim::Report;
 
 use crate::base::exit::{BadInput, BadScenarios, Exit};
-use crate::base::files::{Place, Written};
+use crate::base::files::{Destination, Written};
 use crate::base::stop::Stop;
 use crate::base::text;
 use crate::commands::console::Console;
@@ -58,12 +58,12 @@ const EXAMPLES: &str = "\
 Examples:
   # a run that once failed and must hold from now on
   cargo dst corpus add scenarios/kv/crash.toml 17 --note \"lost a write until the log was synced\"
-  # a run that shows a known bug
+  # a run that shows a planted bug
   cargo dst corpus add scenarios/kv/crash.toml 28 --planted rsm.executes-again
   # after an intended change of behaviour
   cargo dst corpus add --refresh seeds/primary-backup-new-backup-776.toml";
 
-/// Makes the run, and writes down how it ended.
+/// Makes the run, and records its outcome.
 pub(crate) fn run(args: &AddArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
     let (Some(scenario), Some(seed)) = (&args.scenario, args.seed) else {
         return Err(BadInput::error("no run given", "name a scenario and a seed"));
@@ -90,7 +90,7 @@ pub(crate) fn run(args: &AddArgs, registry: &Registry<'_>, console: &Console, wo
     if args.into == Path::new(corpus::FOLDER) {
         fs::create_dir_all(&args.into).with_context(|| format!("cannot make the folder `{}`", corpus::FOLDER))?;
     }
-    let place = Place::check(&file)?;
+    let place = Destination::check(&file)?;
     let target = Target { loaded, planted };
     let (tasks, stop) = ([target.task()], Stop::default());
     let runners = Runners::new(workers, &tasks, Limits::default(), Arc::new(console.clone()))?;
@@ -99,8 +99,8 @@ pub(crate) fn run(args: &AddArgs, registry: &Registry<'_>, console: &Console, wo
     let report = worker::report(&mut *runner, Run { scenario: 0, seed })?;
     let ending = check::ending(&report);
     if death::is_death(&report) {
-        let title = format!("the run ends with {ending}, and has no digest to be known by");
-        return Err(BadInput::error(title, "add it once it ends by itself"));
+        let title = format!("the run ends with {ending}, and has no digest");
+        return Err(BadInput::error(title, "add it once it finishes normally"));
     }
     let text = write(args, &scenario, &target.planted, &report);
     if place.write(&text, args.force)? == Written::Taken {
@@ -111,7 +111,7 @@ pub(crate) fn run(args: &AddArgs, registry: &Registry<'_>, console: &Console, wo
     Ok(Exit::Passed)
 }
 
-/// Writes down the present digests of entries that have drifted.
+/// Records the current digests of entries that have drifted.
 pub(crate) fn refresh(files: &[PathBuf], registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
     let mut exit = Exit::Passed;
     for entry in corpus::load(&corpus::find(files)?)? {
@@ -129,7 +129,7 @@ pub(crate) fn refresh(files: &[PathBuf], registry: &Registry<'_>, console: &Cons
                 for (span, value) in places {
                     text.replace_range(span, &quoted(value));
                 }
-                Place::check(Path::new(&entry.path))?.write(&text, true)?;
+                Destination::check(Path::new(&entry.path))?.write(&text, true)?;
                 "refreshed".yellow().bold().to_string()
             }
             (Status::Broken, _) => {
@@ -151,17 +151,17 @@ fn from_here(path: &Path) -> PathBuf {
 }
 
 fn taken(file: &Path) -> anyhow::Error {
-    BadInput::error(
-        format!("`{}` is there already", file.display()),
-        "choose another --name, or replace it with --force",
-    )
+    BadInput::error(format!("`{}` already exists", file.display()), "choose another --name, or replace it with --force")
 }
 
 /// A name of a file in the folder, and not of one elsewhere.
 fn plain(name: &str) -> Result<String> {
     let name = name.strip_suffix(".toml").unwrap_or(name);
     if name.is_empty() || name.starts_with('.') || name.contains(['/', '\\']) {
-        return Err(BadInput::error(format!("`{name}` is no name for an entry"), "give a name such as lost-write"));
+        return Err(BadInput::error(
+            format!("`{name}` is not a valid name for an entry"),
+            "give a name such as lost-write",
+        ));
     }
     Ok(name.to_owned())
 }

@@ -44,14 +44,14 @@ const DRIFTED: &str = "drifted";
 /// Lists obsolete entries, and deletes them with `--yes`.
 pub(crate) fn run(args: &PruneArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
     let entries = corpus::load(&corpus::find(&args.entries)?)?;
-    let mut useless: BTreeMap<String, String> = BTreeMap::new();
+    let mut obsolete: BTreeMap<String, String> = BTreeMap::new();
     let (mut ready, mut errors) = (Vec::new(), Vec::new());
     for entry in entries {
         match entry.ready(registry) {
             Ok(target) => ready.push((Case::Run(entry), target)),
             Err(Unready::Gone(_)) => {
                 let why = format!("its scenario `{}` is gone", entry.scenario());
-                useless.insert(entry.path, why);
+                obsolete.insert(entry.path, why);
             }
             Err(Unready::Wrong(error)) => errors.push(error),
         }
@@ -64,7 +64,7 @@ pub(crate) fn run(args: &PruneArgs, registry: &Registry<'_>, console: &Console, 
         let (path, checked) = (case.name(), checked?);
         match checked.status {
             Status::Held => {}
-            Status::Drifted => drop(useless.insert(path, format!("{DRIFTED}: {}", checked.what))),
+            Status::Drifted => drop(obsolete.insert(path, format!("{DRIFTED}: {}", checked.what))),
             Status::Broken => broken.push(format!("{path}  {}", checked.what)),
         }
         Ok(())
@@ -75,28 +75,28 @@ pub(crate) fn run(args: &PruneArgs, registry: &Registry<'_>, console: &Console, 
         Case::Run(entry) => Some(entry),
         Case::Search(_) => None,
     });
-    for entry in entries.filter(|entry| !useless.contains_key(&entry.path)).collect::<Vec<_>>() {
+    for entry in entries.filter(|entry| !obsolete.contains_key(&entry.path)).collect::<Vec<_>>() {
         match kept.iter().find(|earlier| is_duplicate(earlier, entry)) {
             Some(earlier) => duplicates.push((entry.path.clone(), format!("duplicate of {}", earlier.path))),
             None => kept.push(entry),
         }
     }
-    useless.extend(duplicates);
-    for (path, why) in &useless {
+    obsolete.extend(duplicates);
+    for (path, why) in &obsolete {
         if args.yes {
             fs::remove_file(path).with_context(|| format!("cannot delete `{path}`"))?;
         }
-        let word = if args.yes { "deleted" } else { "useless" };
+        let word = if args.yes { "deleted" } else { "obsolete" };
         console.print(&format!("{}  {path}  {why}\n", word.yellow().bold()))?;
     }
     for line in &broken {
         console.print(&format!("{}   {line}: not deleted, because its check failed\n", "broken".red().bold()))?;
     }
-    if useless.values().any(|why| why.starts_with(DRIFTED)) {
+    if obsolete.values().any(|why| why.starts_with(DRIFTED)) {
         console.print("to update drifted entries instead: cargo dst corpus add --refresh FILE...\n")?;
     }
-    let found = if useless.len() == 1 { "1 entry".to_owned() } else { format!("{} entries", useless.len()) };
-    let hint = if args.yes || useless.is_empty() { "" } else { "; to delete them: cargo dst corpus prune --yes" };
+    let found = if obsolete.len() == 1 { "1 entry".to_owned() } else { format!("{} entries", obsolete.len()) };
+    let hint = if args.yes || obsolete.is_empty() { "" } else { "; to delete them: cargo dst corpus prune --yes" };
     console.print(&format!("{found} to prune{hint}\n"))?;
     Ok(Exit::Passed)
 }

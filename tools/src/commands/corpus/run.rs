@@ -10,7 +10,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use crate::base::exit::{BadInput, BadScenarios, Exit};
-use crate::base::files::Place;
+use crate::base::files::Destination;
 use crate::base::text;
 use crate::commands::console::Console;
 use crate::commands::error;
@@ -52,7 +52,7 @@ Examples:
   cargo dst corpus run seeds --strict
   # one run
   cargo dst corpus run seeds/primary-backup-new-backup-776.toml --json
-  # the searches for one known bug
+  # the searches for one planted bug
   cargo dst corpus run rsm.executes-again
   # after a change of behaviour: let searches begin where they end now
   cargo dst corpus run --record
@@ -83,7 +83,7 @@ pub(crate) fn run(args: &RunArgs, registry: &Registry<'_>, console: &Console, wo
     let mut found = if searches.is_empty() { Found::default() } else { Found::load()? };
     for mut search in searches {
         let target = search.ready(registry)?;
-        search.known = found.seed(&search);
+        search.recorded = found.seed(&search);
         ready.push((Case::Search(search), target));
     }
     let (mut counts, mut worst) = (Counts { entries: ready.len() as u64, ..Counts::default() }, Exit::Passed);
@@ -120,7 +120,7 @@ pub(crate) fn run(args: &RunArgs, registry: &Registry<'_>, console: &Console, wo
 }
 
 /// Where the seeds that these searches find will be recorded.
-fn place_for(searches: &[Search<'_>]) -> Result<Place> {
+fn place_for(searches: &[Search<'_>]) -> Result<Destination> {
     if searches.is_empty() {
         let help = "name a planted bug, or nothing at all: then all are searched for";
         return Err(BadInput::error(
@@ -129,7 +129,7 @@ fn place_for(searches: &[Search<'_>]) -> Result<Place> {
         ));
     }
     fs::create_dir_all(corpus::FOLDER).with_context(|| format!("cannot make the folder `{}`", corpus::FOLDER))?;
-    Place::check(&Found::path())
+    Destination::check(&Found::path())
 }
 
 /// Interprets the arguments: files and folders are entries, and other names are planted bugs.
@@ -140,7 +140,7 @@ fn named<'a>(args: &RunArgs, registry: &'a Registry<'_>, console: &Console) -> R
             let folder = scenarios::FOLDER;
             console.say(&format!("`{system}` is left out: there is no folder `{folder}/{system}` here\n"));
         }
-        // A project may have known bugs and keep no runs.
+        // A project may have planted bugs and keep no runs.
         let folder = Path::new(corpus::FOLDER);
         let has_none = !searches.is_empty() && (!folder.is_dir() || corpus::entries_in(folder)?.is_empty());
         let entries = if has_none { Vec::new() } else { corpus::load(&corpus::find(&[])?)? };
@@ -180,7 +180,7 @@ impl Counts {
             Status::Broken => self.broken += 1,
         }
         match case {
-            Case::Search(search) if checked.seed.is_some() => match checked.seed == search.known {
+            Case::Search(search) if checked.seed.is_some() => match checked.seed == search.recorded {
                 true => self.found_as_recorded += 1,
                 false => self.found_by_search += 1,
             },
@@ -222,7 +222,7 @@ fn last_lines(counts: &Counts, exit: Exit, has_recorded: bool) -> String {
     let Counts { entries, held, drifted, broken, errors, found_as_recorded, found_by_search } = *counts;
     let mut text = String::new();
     if drifted > 0 {
-        text += "\nWhat has drifted is another run than was kept. If that was meant to be: cargo dst corpus add \
+        text += "\nThe digests of drifted entries have changed. If that is intended: cargo dst corpus add \
                  --refresh FILE...\n";
     }
     if found_as_recorded + found_by_search > 0 {
@@ -280,7 +280,7 @@ fn object(case: &Case<'_>, checked: &Checked) -> serde_json::Value {
             "planted": [search.bug.name],
             "expect": null,
             "within": search.within,
-            "recorded_seed": search.known,
+            "recorded_seed": search.recorded,
             "note": "",
         }),
     };

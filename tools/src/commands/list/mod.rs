@@ -18,7 +18,7 @@ use crate::base::text;
 use crate::commands::console::Console;
 use crate::commands::error;
 use crate::runner::registry::Registry;
-use crate::runner::scenarios::{self, Below};
+use crate::runner::scenarios::{self, Scope};
 use settings::{Setting, Settings};
 
 /// `dst list`
@@ -72,7 +72,7 @@ struct ScenarioLine {
 pub(crate) fn run(args: &ListArgs, registry: &Registry<'_>, console: &Console) -> Result<Exit> {
     // A project without scenarios has systems to list all the same.
     let nothing_here = args.scenarios.is_empty() && !scenarios::are_here()?;
-    let paths = if nothing_here { Vec::new() } else { scenarios::find(&args.scenarios, Below::All)? };
+    let paths = if nothing_here { Vec::new() } else { scenarios::find(&args.scenarios, Scope::All)? };
     let mut errors = Vec::new();
     let mut lines = Vec::new();
     for path in paths {

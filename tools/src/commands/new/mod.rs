@@ -32,7 +32,7 @@ pub(crate) enum NewWhat {
     /// A complete scenario, with comments on further settings
     #[command(after_help = EXAMPLES)]
     Scenario(NewScenarioArgs),
-    /// A crate with a small system, its scenarios and a known bug, to make a system of your own from
+    /// A crate with a small system, its scenarios and a planted bug, as a template for your own system
     #[command(after_help = EXAMPLES)]
     System(NewSystemArgs),
 }
@@ -100,7 +100,7 @@ fn scenario(args: &NewScenarioArgs, registry: &Registry<'_>, console: &Console) 
     let cannot = || format!("cannot write `{path}`");
     fs::create_dir_all(files::folder(&file)).with_context(cannot)?;
     if files::write(&file, &text, false).with_context(cannot)? == Written::Taken {
-        return Err(BadInput::error(format!("`{path}` is there already"), "choose another name"));
+        return Err(BadInput::error(format!("`{path}` already exists"), "choose another name"));
     }
     let path = text::quoted(&path);
     console.print(&format!(
@@ -131,7 +131,7 @@ fn system(args: &NewSystemArgs, console: &Console) -> Result<Exit> {
     let cannot = || format!("cannot write `{shown}`");
     if place.exists() {
         return Err(BadInput::error(
-            format!("`{shown}` is there already"),
+            format!("`{shown}` already exists"),
             "choose another name, or a folder with --into",
         ));
     }
@@ -147,7 +147,7 @@ fn system(args: &NewSystemArgs, console: &Console) -> Result<Exit> {
     let folder = text::quoted(&shown);
     console.print(&format!(
         "wrote {folder}\n\n\
-         it is complete, and has a known bug to be found:\n  \
+         it is complete, and has a planted bug to find:\n  \
          cd {folder}\n  \
          cargo dst sweep --seeds 200\n  \
          cargo dst sweep --seeds 20 --planted {name}.token-in-memory\n\n\

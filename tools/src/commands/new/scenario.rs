@@ -41,7 +41,7 @@ pub(crate) fn text(entry: &Entry<'_>, name: &str) -> Result<String> {
     text += &workloads(description);
     text += &faults(description, instance.as_ref(), &target);
     text += "# How often something must happen in a run, and in a whole sweep: counts of faults, events and operations. A number is the\n\
-             # least; a table may have a most, too: { least = 1, most = 3 }, and { most = 0 } for what must never happen.\n\
+             # minimum; a table may have a maximum too: { least = 1, most = 3 }, and { most = 0 } for what must never happen.\n\
              [expect.run]\nops_ok = 1\n\n[expect.sweep]\ncrash = 1\n";
     Ok(text)
 }

@@ -57,7 +57,7 @@ impl Judgement {
         match status {
             Status::Held => format!("\n{} {entry}: {what}\n", "held".green().bold()),
             Status::Drifted => format!(
-                "\n{} {entry}: {what}\n  if that was meant to be: cargo dst corpus add --refresh {entry}\n",
+                "\n{} {entry}: {what}\n  if that is intended: cargo dst corpus add --refresh {entry}\n",
                 "DRIFTED".yellow().bold()
             ),
             Status::Broken => format!("\n{} {entry}: {what}\n", "BROKEN".red().bold()),

@@ -290,7 +290,7 @@ fn seed(args: &ReplayArgs, loaded: &Loaded<'_>) -> Result<u64> {
 
 fn check_planted(args: &ReplayArgs, loaded: &Loaded<'_>) -> Result<()> {
     if loaded.frozen.is_some() && !args.planted.names.is_empty() {
-        let help = "its `planted` key says which known bugs are on; freeze another run for others";
+        let help = "its `planted` key says which planted bugs are on; freeze another run for others";
         return Err(BadInput::error("a frozen run takes no --planted", help));
     }
     loaded.entry.check_planted(&args.planted.names)

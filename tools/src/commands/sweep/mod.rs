@@ -29,7 +29,7 @@ use crate::runner::pool::shard::Shard;
 use crate::runner::pool::verify::Pair;
 use crate::runner::pool::{self, Done};
 use crate::runner::registry::Registry;
-use crate::runner::scenarios::{self, Below, Loaded};
+use crate::runner::scenarios::{self, Loaded, Scope};
 use crate::runner::sweep::confirm;
 use crate::runner::sweep::summary::{Cost, Summary};
 use crate::runner::sweep::tally::{StopAfter, Tally};
@@ -67,7 +67,7 @@ pub(crate) struct SweepArgs {
     /// Stop as soon as every bug of --planted is found; the exit code is 0 if each is, 1 if one is not
     #[arg(long, requires = "planted", conflicts_with_all = ["fail_fast", "max_failures", "shard"])]
     pub expect_found: bool,
-    /// Run every seed twice, the second time in another process that differs in all that must not matter, and compare
+    /// Run every seed twice, the second time in another process and environment, to detect nondeterminism
     #[arg(long)]
     pub verify: bool,
     /// Stop at the first run that does not pass
@@ -94,13 +94,13 @@ Examples:
   cargo dst sweep scenarios/kv --seeds 1000
   # one scenario, with as many seeds as ten minutes allow
   cargo dst sweep scenarios/kv/crash.toml --for 10m
-  # how many seeds does it take to find this known bug?
+  # how many seeds does it take to find this planted bug?
   cargo dst sweep scenarios/kv --planted rsm.executes-again --fail-fast
   # in CI: fail unless it is found within 200 seeds
   cargo dst sweep scenarios/kv --planted rsm.executes-again --seeds 200 --expect-found
   # with every scenario, counter, percentile and probe
   cargo dst sweep scenarios/kv --seeds 200 --verbose
-  # look behind a failure that ends most runs
+  # tolerate a failure that masks others
   cargo dst sweep scenarios/kv/crash.toml --seeds 100 --known liveness:final
   # a system with long runs that need much memory
   cargo dst sweep scenarios/kv --timeout 10m --memory 16GiB
@@ -110,6 +110,8 @@ Examples:
   cargo dst sweep --seeds 200 --markdown summary.md --junit report.xml --out bugs
   # half of the runs; see `cargo dst merge --help`
   cargo dst sweep --seeds 1000 --shard slice:1/2 --json > 1.json
+
+With --planted, the sweep skips the systems without that bug, and reports whether it is found.
 
 A sweep runs seed 0 of every scenario, then seed 1, and so on. With --for, the scenario with the \
 least time so far is next. With --for and without --seeds, unmet `[expect.sweep]` expectations do \
@@ -181,7 +183,7 @@ pub(crate) fn run(args: &SweepArgs, registry: &Registry<'_>, console: &Console, 
     written?;
     confirm::confirm(&mut tally, &runners, &stop.renewed());
 
-    let bad_scenario = tally.bad_scenario.as_ref().map(|(fault, error)| (fault.seed, error.clone()));
+    let bad_scenario = tally.bad_scenario.as_ref().map(|(run, error)| (run.seed, error.clone()));
     // A signal that came after the last run has interrupted nothing.
     let interrupted = stop.is_interrupted() && tally.counts.runs + tally.broken.count < plan.total();
     let cost = Cost { jobs, cpu: cpu::used().saturating_sub(cpu_before), interrupted };
@@ -251,7 +253,7 @@ fn targets<'a>(
     registry: &'a Registry<'_>,
     console: &Console,
 ) -> Result<Vec<Target<'a>>> {
-    let loaded = scenarios::load(&scenarios::find(&args.scenarios, Below::Ordinary)?, registry)?;
+    let loaded = scenarios::load(&scenarios::find(&args.scenarios, Scope::Ordinary)?, registry)?;
     let all = loaded.len();
     let target = |mut loaded: Loaded<'a>| {
         loaded.scenario.add_known(&args.known.signatures);

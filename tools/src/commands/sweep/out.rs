@@ -186,10 +186,10 @@ fn bundle(
             let note = match worker {
                 Some(mut worker) => {
                     worker.write_partial(Run { scenario: 0, seed }, run.path());
-                    "The run ends or stops its process: its trace and its history are what was there by then."
+                    "The run crashes or hangs its process: its trace and its history are partial."
                 }
                 None => {
-                    "The run ends or stops its process, so it was not made again here: there is no trace, no history \
+                    "The run crashes or hangs its process, so it was not repeated here: there is no trace, no history \
                           and no frozen run."
                 }
             };
@@ -201,7 +201,7 @@ fn bundle(
             (Some(note.to_owned()), false)
         }
         Some(seed) => match write_run(worker, &tasks[0], seed, run.path()) {
-            Err(error) => (Some(format!("The run could not be made again: {error}")), false),
+            Err(error) => (Some(format!("The run could not be repeated: {error}")), false),
             Ok(report) => {
                 for file in FILES {
                     fs::rename(run.path().join(file), folder.join(file))?;
@@ -241,7 +241,7 @@ fn difference(failure: &Failure, report: &Report) -> Option<String> {
         return None;
     };
     Some(format!(
-        "In the sweep this was `{}`, but when it was made again {what}: it depends on more than its seed.",
+        "In the sweep this was `{}`, but when it was repeated {what}: it depends on more than its seed.",
         failure.signature
     ))
 }
@@ -256,11 +256,11 @@ fn readme(failure: &Failure, place: &Path, folder: &Path, note: Option<&str>, ha
     }
     text += "| file | what |\n|---|---|\n| `scenario.toml` | the scenario as it was run |\n";
     if let Some(minimal) = &failure.minimal {
-        text += &format!("| `{MINIMAL}` | the smallest scenario that fails alike: `{minimal}` |\n");
+        text += &format!("| `{MINIMAL}` | the smallest scenario with the same failure: `{minimal}` |\n");
     }
     let files = [
         ("trace.txt", "every event, one line each: time, node, kind"),
-        ("history.jsonl", "what clients invoked and were answered, one operation a line"),
+        ("history.jsonl", "the invocations and responses of clients, one operation per line"),
     ];
     for (file, what) in files.iter().filter(|(file, _)| folder.join(file).exists()) {
         text += &format!("| `{file}` | {what} |\n");
@@ -270,8 +270,8 @@ fn readme(failure: &Failure, place: &Path, folder: &Path, note: Option<&str>, ha
             "| `{PAGE}` | the run for a browser: the story of the failure, and every event with its causes |\n"
         );
         let frozen = text::quoted(&place.join("frozen.toml").display().to_string());
-        text += &format!("| `frozen.toml` | the run alone, nothing random: `cargo dst replay {frozen}` |\n");
-        text += "| `report.json` | verdict, digests, faults and dose |\n";
+        text += &format!("| `frozen.toml` | the run with all draws fixed: `cargo dst replay {frozen}` |\n");
+        text += "| `report.json` | verdict, digests, faults and counters |\n";
     }
     if folder.join(DETAILS).exists() {
         text += &format!("| `{DETAILS}` | what is not linearizable, as data |\n");
@@ -299,7 +299,7 @@ fn replace(new: TempDir, place: &Path, out: &Path) -> io::Result<()> {
         let had_old = match fs::rename(place, &old) {
             Ok(()) if mark_of(&old).is_none() => {
                 fs::rename(&old, place)?;
-                let why = format!("`{}` is there already, and no sweep made it", place.display());
+                let why = format!("`{}` already exists, and is not a bundle", place.display());
                 return Err(io::Error::new(ErrorKind::AlreadyExists, why));
             }
             Ok(()) => true,
@@ -390,7 +390,7 @@ mod tests {
         files.sort();
         assert_eq!(files, [MARK, "README.md", "scenario.toml"]);
         let readme = fs::read_to_string(place.join("README.md")).unwrap();
-        for text in ["cargo dst replay x.toml 3", "it was not made again here", "last words"] {
+        for text in ["cargo dst replay x.toml 3", "it was not repeated here", "last words"] {
             assert!(readme.contains(text), "{readme}");
         }
     }

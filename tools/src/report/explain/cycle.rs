@@ -1,7 +1,7 @@
-//! The picture of transactions that no order explains, as a part of the page.
+//! The picture of a dependency cycle of transactions, as a part of the page.
 //!
 //! A lane for each transaction, with a bar from its beginning to its commit, and an arrow to each one that must come
-//! after it. Time is not to scale. Below is the reason for each arrow.
+//! after it. Time is not to scale. Scope is the reason for each arrow.
 
 use std::fmt::Write as _;
 
@@ -25,7 +25,7 @@ pub(crate) fn html(cycle: &Cycle) -> String {
     let is_cycle = cycle.transactions.iter().any(|one| one.why.is_some());
     html += match is_cycle {
         true => {
-            " Each transaction must come before the one that its arrow points to, so there is no order of them all.</p>\n"
+            " Each transaction must come before the one that its arrow points to, so the dependencies form a cycle, and no serial order exists.</p>\n"
         }
         false => "</p>\n",
     };

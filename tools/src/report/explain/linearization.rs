@@ -27,7 +27,7 @@ pub(crate) fn html(explanation: &Explanation) -> String {
     let Explanation { model, part, placed, unplaced, hidden, .. } = explanation;
     let from = if explanation.at_is_exact { "from" } else { "at the latest from" };
     let mut html = format!(
-        "<p><b>{}.</b> There is no order that explains what was known {from} {}. The longest has {placed} of the {} operations \
+        "<p><b>{}.</b> No linearization explains the history {from} {}. The longest linearizable prefix has {placed} of the {} operations \
          completed by then; what has no place in it is red.",
         escaped(&format!("{model}: the operations on {part} are not linearizable")),
         Stamp(explanation.at_ns),
@@ -39,8 +39,8 @@ pub(crate) fn html(explanation: &Explanation) -> String {
             .ok();
     }
     html += "</p>\n<p>A lane is a process, a bar an operation from invocation to completion; dashed ones had not completed, and \
-             are assumed to have taken effect. A numbered point is where one takes effect. Time is not to scale: each beginning \
-             and end has its column.</p>\n";
+             are assumed to have taken effect. A numbered point is a linearization point. Time is not to scale: each invocation \
+             and response has its column.</p>\n";
     html += &drawing(&explanation.operations);
     html + &table(explanation)
 }
@@ -173,7 +173,7 @@ pub(crate) fn escaped(text: &str) -> String {
             '>' => escaped += "&gt;",
             '"' => escaped += "&quot;",
             '\'' => escaped += "&#39;",
-            // Not allowed in XML, and nothing to see.
+            // Control characters are not allowed in XML.
             c if c.is_control() && c != '\n' => escaped.push('\u{fffd}'),
             c => escaped.push(c),
         }

@@ -34,18 +34,18 @@ pub(crate) fn report(summary: &Summary) -> Result<String> {
 fn case(row: &ScenarioRow, summary: &Summary) -> TestCase {
     let failures: Vec<&Failure> =
         summary.failures.iter().filter(|failure| failure.scenarios.contains_key(&row.path)).collect();
-    let harness: Vec<&Harness> = summary.harness.iter().filter(|harness| harness.fault.scenario == row.path).collect();
+    let harness: Vec<&Harness> = summary.harness.iter().filter(|harness| harness.error.scenario == row.path).collect();
     let mut texts: Vec<String> = failures.iter().map(|failure| bug(failure, row)).collect();
     texts.extend(harness.iter().map(|harness| {
-        let fault = &harness.fault;
-        format!("the harness failed: seed {}: {}\n  {}\n", fault.seed, fault.what, fault.replay)
+        let error = &harness.error;
+        format!("the harness failed: seed {}: {}\n  {}\n", error.seed, error.what, error.replay)
     }));
     let wrong = summary.bad_scenario.as_ref().filter(|wrong| wrong.scenario == row.path);
     texts.extend(
         wrong.map(|wrong| format!("seed {}:\n{}  {}\n", wrong.seed, text::indented(&wrong.what), wrong.replay)),
     );
     let status = if let Some(wrong) = wrong {
-        let message = format!("the scenario is wrong with seed {}, and the sweep ended there", wrong.seed);
+        let message = format!("the scenario is invalid with seed {}, and the sweep ended there", wrong.seed);
         failed(NonSuccessKind::Error, "bad-scenario", &message, &texts)
     } else if row.harness_failures > 0 {
         let what = count(row.harness_failures, "run");
@@ -96,7 +96,7 @@ fn bug(failure: &Failure, row: &ScenarioRow) -> String {
                 more => format!(" and {more} of other scenarios"),
             };
             let runs = count(here, "run");
-            format!("in {runs}{elsewhere}; the cheapest is {scenario} seed {seed}{}", at(failure))
+            format!("in {runs}{elsewhere}; the shortest is {scenario} seed {seed}{}", at(failure))
         }
         None => "the sweep as a whole".to_owned(),
     };

@@ -7,7 +7,7 @@ use crate::base::text::{self, count};
 use crate::report::metrics::COLUMNS;
 use crate::runner::sweep::failure::Failure;
 use crate::runner::sweep::summary::{ScenarioRow, Summary};
-use crate::runner::sweep::tally::Fault;
+use crate::runner::sweep::tally::RunError;
 
 /// How many lines of an explanation are shown; the bundle has all.
 const MAX_LINES: usize = 40;
@@ -15,9 +15,9 @@ const MAX_LINES: usize = 40;
 /// The whole page.
 pub(crate) fn page(summary: &Summary) -> String {
     let word = match summary.exit() {
-        Exit::Passed => "All held",
+        Exit::Passed => "Passed",
         Exit::BugFound => "A bug was found",
-        Exit::BadInput => "A scenario is wrong",
+        Exit::BadInput => "A scenario is invalid",
         Exit::HarnessFailed if summary.nondeterministic + summary.harness_failures == 0 => "Interrupted: no verdict",
         Exit::HarnessFailed => "The harness failed",
     };
@@ -34,15 +34,23 @@ pub(crate) fn page(summary: &Summary) -> String {
     page += &table("Counted as passed", ["scenario", "runs"], declared);
     page += &planted(summary);
     page += &metrics(summary);
-    page += &table("Dose", ["what", "times"], summary.dose.iter().map(|(name, times)| [code(name), times.to_string()]));
+    page += &table(
+        "Counters",
+        ["counter", "count"],
+        summary.counters.iter().map(|(name, times)| [code(name), times.to_string()]),
+    );
     let never = summary.never.iter().map(|never| [format!("{}!", never.kind), code(&never.name), code(&never.at)]);
-    page += &table("Never held", ["probe", "name", "where"], never);
+    page += &table("Probes that never held", ["probe", "name", "where"], never);
     let warnings = summary.warnings.iter().map(|warning| [code(&warning.system), warning.text.clone()]);
-    page += &table("Probably not meant", ["system", "what it does"], warnings);
+    page += &table("Warnings", ["system", "warning"], warnings);
     let not_yet = summary.not_yet.iter();
     let not_yet = not_yet
         .map(|unmet| [code(&unmet.scenario), code(&unmet.name), unmet.expected.to_string(), unmet.found.to_string()]);
-    page + &table("Expected of a whole sweep, and not met so far", ["scenario", "what", "expected", "found"], not_yet)
+    page + &table(
+        "Expectations on the whole sweep, not met so far",
+        ["scenario", "counter", "expected", "found"],
+        not_yet,
+    )
 }
 
 fn bugs(summary: &Summary) -> String {
@@ -55,7 +63,7 @@ fn bugs(summary: &Summary) -> String {
         let place = match failure.seed {
             Some(seed) => {
                 let runs = count(failure.count, "run");
-                format!("{runs}; the cheapest is {} seed {seed}{}", code(scenario), at(failure))
+                format!("{runs}; the shortest is {} seed {seed}{}", code(scenario), at(failure))
             }
             None => format!("the sweep of {} as a whole", code(scenario)),
         };
@@ -66,7 +74,7 @@ fn bugs(summary: &Summary) -> String {
         let lines: Vec<&str> = explanation.lines().take(MAX_LINES).chain(cut.then_some("...")).collect();
         text += &format!("\n{}", block("text", &lines.join("\n")));
         if let Some(bundle) = &failure.bundle {
-            text += &format!("\nEverything about that run is in {}.\n", code(bundle));
+            text += &format!("\nThe bundle of that run is {}.\n", code(bundle));
         }
         text.extend(attachments(failure).iter().map(|file| format!("- [{}](<{file}>)\n", code(file))));
     }
@@ -74,29 +82,29 @@ fn bugs(summary: &Summary) -> String {
 }
 
 fn bad_scenario(summary: &Summary) -> String {
-    let Some(Fault { scenario, seed, what, replay }) = &summary.bad_scenario else { return String::new() };
-    let title = format!("\n## {} is wrong with seed {seed}, and the sweep ended there\n\n", code(scenario));
+    let Some(RunError { scenario, seed, what, replay }) = &summary.bad_scenario else { return String::new() };
+    let title = format!("\n## {} is invalid with seed {seed}, and the sweep ended there\n\n", code(scenario));
     title + &block("console", replay) + "\n" + &block("text", what)
 }
 
 fn harness(summary: &Summary) -> String {
     let mut text = String::new();
     for (n, what) in
-        [(summary.nondeterministic, "ran differently the second time"), (summary.harness_failures, "could not be run")]
+        [(summary.nondeterministic, "ran nondeterministically"), (summary.harness_failures, "could not be run")]
     {
         if n > 0 {
             text += &format!("\n## The harness failed: {} {what}\n", count(n, "seed"));
         }
     }
     for harness in &summary.harness {
-        let fault = &harness.fault;
+        let error = &harness.error;
         text += &format!(
             "\n{} seed {}: {}\n\n",
-            code(&fault.scenario),
-            fault.seed,
-            text::one_line(text::WIDTH, &fault.what)
+            code(&error.scenario),
+            error.seed,
+            text::one_line(text::WIDTH, &error.what)
         );
-        text += &block("console", &fault.replay);
+        text += &block("console", &error.replay);
     }
     text
 }

@@ -8,15 +8,15 @@ use std::path::Path;
 
 use anyhow::Result;
 
-use crate::base::files::Place;
+use crate::base::files::Destination;
 use crate::report::bundle::{MINIMAL, PAGE};
 use crate::runner::sweep::failure::Failure;
 use crate::runner::sweep::summary::Summary;
 
 /// The destinations of the requested reports.
 pub(crate) struct Files {
-    junit: Option<Place>,
-    markdown: Option<Place>,
+    junit: Option<Destination>,
+    markdown: Option<Destination>,
 }
 
 impl Files {
@@ -26,7 +26,7 @@ impl Files {
     ///
     /// If a file cannot be written.
     pub(crate) fn check(junit: Option<&Path>, markdown: Option<&Path>) -> Result<Files> {
-        let place = |file: Option<&Path>| file.map(Place::check).transpose();
+        let place = |file: Option<&Path>| file.map(Destination::check).transpose();
         Ok(Files { junit: place(junit)?, markdown: place(markdown)? })
     }
 

@@ -86,12 +86,12 @@ pub(crate) fn run(entry: &Entry, task: usize, runner: &mut dyn Runner) -> Result
 
 fn search(search: &Search<'_>, task: usize, runner: &mut dyn Runner) -> Result<Checked> {
     let mut others: Vec<String> = Vec::new();
-    let others_than_known = (0..search.within).filter(|&seed| Some(seed) != search.known);
-    for seed in search.known.into_iter().chain(others_than_known) {
+    let unrecorded = (0..search.within).filter(|&seed| Some(seed) != search.recorded);
+    for seed in search.recorded.into_iter().chain(unrecorded) {
         let report = worker::report(runner, Run { scenario: task, seed })?;
         let found = planted::shown_by(search.bug, &report);
         if let Some(signature) = found.map(|failure| failure.signature.clone()) {
-            let how = match search.known == Some(seed) {
+            let how = match search.recorded == Some(seed) {
                 true => format!("with seed {seed}, as recorded"),
                 false => format!("after {} of {}", text::count(seed + 1, "seed"), search.within),
             };

@@ -95,7 +95,7 @@ impl Entry {
             if text.get_ref().len() != 32 || !text.get_ref().bytes().all(|byte| byte.is_ascii_hexdigit()) {
                 let problem = Diagnostic::error("not a digest").at(text.span());
                 let problem = problem.label("expected 32 hexadecimal digits").help(
-                    "the run's own, as `cargo dst replay SCENARIO SEED` prints it; `cargo dst corpus add` writes it down",
+                    "the run's own, as `cargo dst replay SCENARIO SEED` prints it; `cargo dst corpus add` records it",
                 );
                 return Err(ScenarioError::new(Source::new(path, source), vec![problem]));
             }
@@ -109,7 +109,7 @@ impl Entry {
         self.scenario.get_ref()
     }
 
-    /// The known bugs that are on.
+    /// The planted bugs that are on.
     pub(crate) fn planted(&self) -> Vec<String> {
         self.planted.iter().map(|name| name.get_ref().clone()).collect()
     }

@@ -11,7 +11,7 @@ use sim::scenario;
 
 use super::search::Search;
 use crate::base::exit::BadScenarios;
-use crate::base::files::Place;
+use crate::base::files::Destination;
 
 /// The file's name in the corpus folder. The file is generated and committed like `Cargo.lock`.
 const NAME: &str = "found.lock";
@@ -75,7 +75,7 @@ impl Found {
     /// # Errors
     ///
     /// If the file cannot be written.
-    pub(crate) fn write(&self, place: &Place) -> Result<()> {
+    pub(crate) fn write(&self, place: &Destination) -> Result<()> {
         let known: BTreeMap<_, _> = self.0.iter().filter(|(_, bugs)| !bugs.is_empty()).collect();
         place.write(&format!("{HEAD}\n{}", toml::to_string(&known)?), true)?;
         Ok(())

@@ -23,7 +23,7 @@ pub(crate) struct Search<'a> {
     /// The number of seeds to try, from seed 0.
     pub within: u64,
     /// The cached seed, which is tried first.
-    pub known: Option<u64>,
+    pub recorded: Option<u64>,
 }
 
 /// The searches of the systems that have a scenario folder here, and the names of the other systems.
@@ -45,7 +45,7 @@ pub(crate) fn all<'a>(registry: &'a Registry<'_>) -> Vec<Search<'a>> {
             bug,
             scenario: scenarios::of(&entry.description.name, scenario).display().to_string(),
             within: *within,
-            known: None,
+            recorded: None,
         })
     })
     .collect()

@@ -37,11 +37,11 @@ impl Pipeline<RunResult> for Lane<'_> {
         }
     }
 
-    fn has_room(&self) -> bool {
+    fn has_capacity(&self) -> bool {
         match self {
-            Lane::Pipelined(remote, _) => remote.has_room(),
+            Lane::Pipelined(remote, _) => remote.has_capacity(),
             Lane::Sequential(_, job) => job.is_none(),
-            Lane::Compared(pair) => pair.has_room(),
+            Lane::Compared(pair) => pair.has_capacity(),
         }
     }
 

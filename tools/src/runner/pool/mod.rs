@@ -43,7 +43,7 @@ pub(crate) trait Pipeline<R> {
     /// Whether no job is in flight.
     fn is_idle(&self) -> bool;
     /// Whether the pipeline accepts another job now.
-    fn has_room(&self) -> bool;
+    fn has_capacity(&self) -> bool;
     /// Takes a job.
     fn begin(&mut self, job: Job);
     /// Waits until the oldest job is done. None if there is none, or if jobs under way are to be dropped.
@@ -145,7 +145,7 @@ impl<'a> Gate<'a> {
 
     /// Gives the runner as many jobs as it takes, and waits for its next result. None at the end.
     fn work<R>(&self, runner: &mut impl Pipeline<R>) -> Option<Done<R>> {
-        while runner.has_room() {
+        while runner.has_capacity() {
             let Some(job) = self.next_job(runner.is_idle()) else { break };
             runner.begin(job);
         }
@@ -213,7 +213,7 @@ mod tests {
         fn is_idle(&self) -> bool {
             self.0.is_empty()
         }
-        fn has_room(&self) -> bool {
+        fn has_capacity(&self) -> bool {
             self.0.len() < 2
         }
         fn begin(&mut self, job: Job) {

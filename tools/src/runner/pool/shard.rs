@@ -35,7 +35,7 @@ impl FromStr for Shard {
         let numbers = parts.and_then(|(index, of)| Some((index.parse().ok()?, of.parse().ok()?)));
         match numbers {
             Some((index, of)) if (1..=of).contains(&index) => Ok(Shard { index, of }),
-            Some((index, of)) => Err(format!("there is no part {index} of {of}: parts are counted from 1")),
+            Some((index, of)) => Err(format!("there is no shard {index} of {of}: shards are counted from 1")),
             None => Err("expected slice:I/N, such as slice:1/4".to_owned()),
         }
     }

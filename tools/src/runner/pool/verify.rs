@@ -42,7 +42,7 @@ impl<'a> Pair<'a> {
     }
 
     /// Whether the batch takes one more.
-    pub(crate) fn has_room(&self) -> bool {
+    pub(crate) fn has_capacity(&self) -> bool {
         self.done.is_empty() && self.jobs.len() < BATCH
     }
 
@@ -115,25 +115,25 @@ fn signature(report: &Report) -> &str {
 /// The differences between two reports of the same seed, the most informative first.
 fn difference(one: &Report, other: &Report) -> String {
     if death::is_death(one) || death::is_death(other) {
-        return format!("it did not end in the same way: {}, then {}", signature(one), signature(other));
+        return format!("the outcome differs: {}, then {}", signature(one), signature(other));
     }
     let what = if one.world != other.world {
-        ("what happened", &one.world, &other.world)
+        ("the execution", &one.world, &other.world)
     } else if one.digest != other.digest {
-        ("what was planned", &one.digest, &other.digest)
+        ("the plan", &one.digest, &other.digest)
     } else {
-        return "what happened is the same, but it was judged or counted differently".to_owned();
+        return "the execution is the same, but the verdict or the counters differ".to_owned();
     };
-    format!("{} is not the same: digest {}, then {}", what.0, what.1, what.2)
+    format!("{} differs: digest {}, then {}", what.0, what.1, what.2)
 }
 
-/// Makes the run once more on both sides and shows where they part.
+/// Makes the run once more on both sides and shows where they diverge.
 ///
 /// # Errors
 ///
 /// An explanation, if the first differing event cannot be found.
 pub(crate) fn first_event(first: &mut dyn Runner, second: &mut dyn Runner, run: Run) -> Result<String, String> {
-    let cannot = |why: String| format!("which event differs is not known: {why}");
+    let cannot = |why: String| format!("the first divergent event is unknown: {why}");
     let mut one = Trace::record(first, run).map_err(cannot)?;
     let mut other = Trace::record(second, run).map_err(cannot)?;
     if one.is_same(&other) {

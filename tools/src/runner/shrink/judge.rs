@@ -28,7 +28,7 @@ const PATH: &str = "candidate.toml";
 pub(crate) struct Judge<'a> {
     /// The system.
     pub entry: &'a Entry<'a>,
-    /// The known bugs that are on.
+    /// The planted bugs that are on.
     pub planted: &'a [String],
     /// The signature of the original failure.
     pub signature: &'a str,

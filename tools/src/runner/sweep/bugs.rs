@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use sim::Report;
 
-/// A bug, and the cheapest run that shows it.
+/// A bug, and the shortest run that shows it.
 pub(crate) struct Bug {
     /// In how many runs it was the earliest violation.
     pub count: u64,

@@ -47,7 +47,7 @@ fn differs(signature: &str, best: &Example, run: Run, runners: &Runners<'_>, sto
         }
         RunResult::BadScenario(_) => "its scenario was invalid".to_owned(),
     };
-    Some(format!("it does not repeat: in the sweep it failed with {signature}; in a fresh process {what}"))
+    Some(format!("it is not reproducible: in the sweep it failed with {signature}; in a fresh process {what}"))
 }
 
 /// Whether the run's process was killed from outside, which cannot be reproduced.
@@ -68,10 +68,10 @@ fn compare(signature: &str, best: &Example, again: &Report) -> Option<String> {
 
 /// The first event that differs between a process that made other runs before and a fresh one.
 fn first_event(fresh: &mut dyn Runner, run: Run, runners: &Runners<'_>, stop: &Stop) -> Result<String, String> {
-    let mut worn = runners.runner_on(Side::First, stop);
+    let mut warm = runners.runner_on(Side::First, stop);
     for before in 1..=WARM_UP_RUNS {
         let seed = run.seed.checked_sub(before).unwrap_or(run.seed.saturating_add(before));
-        worn.run(Run { seed, ..run }).ok_or("the sweep has ended")?;
+        warm.run(Run { seed, ..run }).ok_or("the sweep has ended")?;
     }
-    verify::first_event(&mut *worn, fresh, run)
+    verify::first_event(&mut *warm, fresh, run)
 }

@@ -17,7 +17,7 @@ pub(crate) struct Failure {
     pub system: String,
     /// The number of runs with the bug.
     pub count: u64,
-    /// The scenario of the cheapest run with the bug: the run with the fewest events.
+    /// The scenario of the shortest run with the bug: the run with the fewest events.
     pub scenario: String,
     /// The seed of that run; `None` for a failure of the whole sweep.
     pub seed: Option<u64>,
@@ -29,7 +29,7 @@ pub(crate) struct Failure {
     pub explanation: String,
     /// The command that replays that run.
     pub replay: String,
-    /// Whether the run was the same when it was made again in a fresh process. If not, it depends on more than its
+    /// Whether the run was the same when it was repeated in a fresh process. If not, it depends on more than its
     /// seed, and `harness` has the difference.
     #[serde(default = "yes")]
     pub repeats: bool,
@@ -39,7 +39,7 @@ pub(crate) struct Failure {
     pub examples: Vec<Example>,
     /// The folder with everything about that run, if bundles were asked for.
     pub bundle: Option<String>,
-    /// The command that replays the smallest scenario that fails alike, if there is one in the bundle.
+    /// The command that replays the smallest scenario with the same failure, if there is one in the bundle.
     #[serde(default)]
     pub minimal: Option<String>,
 }
@@ -66,7 +66,7 @@ impl Failure {
         if self.repeats {
             &self.replay
         } else {
-            "it does not repeat in a fresh process: the harness failures say how it differs"
+            "it is not reproducible in a fresh process: the harness failures say how it differs"
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Merges the summaries of shards.
 //!
 //! The merged summary equals that of an
-//! unsharded sweep: counts are added, the cheapest or first examples are kept, and expectations on the whole sweep are
+//! unsharded sweep: counts are added, the shortest or first examples are kept, and expectations on the whole sweep are
 //! evaluated last.
 
 use std::collections::BTreeMap;
@@ -10,8 +10,8 @@ use std::ops::AddAssign;
 use super::bugs::EXAMPLES;
 use super::failure::Failure;
 use super::planted::Search;
-use super::summary::{Harness, HarnessKind, Later, ScenarioRow, Summary, seconds};
-use super::tally::{Counts, Fault, KEPT};
+use super::summary::{Harness, HarnessKind, ScenarioRow, Secondary, Summary, seconds};
+use super::tally::{Counts, KEPT, RunError};
 
 impl AddAssign for Counts {
     fn add_assign(&mut self, other: Counts) {
@@ -31,7 +31,7 @@ impl Summary {
             sum.add(shard);
         }
         let known = &sum.failures;
-        let is_first = |later: &Later| known.iter().any(|bug| bug.is(&later.system, &later.signature));
+        let is_first = |later: &Secondary| known.iter().any(|bug| bug.is(&later.system, &later.signature));
         sum.only_later.retain(|later| !is_first(later));
         sum.only_later.sort_by(|a, b| (&a.system, &a.signature).cmp(&(&b.system, &b.signature)));
         let held = &sum.sometimes;
@@ -63,7 +63,7 @@ impl Summary {
             complete,
             failures,
             only_later,
-            dose,
+            counters,
             sometimes,
             never,
             warnings,
@@ -97,13 +97,13 @@ impl Summary {
             search.add(other, &order);
         }
         for later in only_later {
-            let is_it = |known: &&mut Later| known.system == later.system && known.signature == later.signature;
+            let is_it = |known: &&mut Secondary| known.system == later.system && known.signature == later.signature;
             match self.only_later.iter_mut().find(is_it) {
                 Some(known) => known.count += later.count,
                 None => self.only_later.push(later),
             }
         }
-        add(&mut self.dose, dose);
+        add(&mut self.counters, counters);
         add(&mut self.sometimes, sometimes);
         self.never.extend(never);
         self.warnings.extend(warnings);
@@ -113,13 +113,13 @@ impl Summary {
     }
 
     /// Keeps the harness failures and the invalid scenario that an unsharded sweep would have met first.
-    fn add_harness_failures(&mut self, harness: Vec<Harness>, bad_scenario: Option<Fault>) {
+    fn add_harness_failures(&mut self, harness: Vec<Harness>, bad_scenario: Option<RunError>) {
         let order: Vec<&str> = self.scenarios.iter().map(|row| row.path.as_str()).collect();
         self.harness.extend(harness);
         let place = |path: &str, seed: u64| (seed, order.iter().position(|known| *known == path));
         let wrong = self.bad_scenario.take().into_iter().chain(bad_scenario);
         self.bad_scenario = wrong.min_by_key(|wrong| place(&wrong.scenario, wrong.seed));
-        self.harness.sort_by_key(|harness| (harness.kind, place(&harness.fault.scenario, harness.fault.seed)));
+        self.harness.sort_by_key(|harness| (harness.kind, place(&harness.error.scenario, harness.error.seed)));
         for kind in [HarnessKind::Nondeterministic, HarnessKind::Broken] {
             let mut kept = 0;
             self.harness.retain(|harness| {
@@ -138,7 +138,7 @@ impl ScenarioRow {
         self.virtual_ns += other.virtual_ns;
         self.virtual_seconds = seconds(self.virtual_ns);
         self.run_seconds += other.run_seconds;
-        add(&mut self.dose, other.dose);
+        add(&mut self.counters, other.counters);
         if let Some(other) = &other.coverage {
             self.coverage.get_or_insert_default().merge(other);
         }
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn the_cheapest_run_stands_for_a_bug_and_on_a_tie_the_first() {
+    fn the_shortest_run_stands_for_a_bug_and_on_a_tie_the_first() {
         let one = serde_json::json!({ "failures": [failure("x", "a.toml", 7, 10), failure("y", "a.toml", 7, 10)] });
         let two = serde_json::json!({ "failures": [failure("x", "b.toml", 7, 10), failure("y", "b.toml", 3, 11)] });
         for sum in [sum(one.clone(), two.clone()), sum(two, one)] {
@@ -274,7 +274,7 @@ mod tests {
         let one = [harness(&[2, 4, 6, 8, 10], "nondeterministic"), harness(&[1], "broken")].concat();
         let two = [harness(&[1, 3, 5], "nondeterministic"), harness(&[0], "broken")].concat();
         let sum = sum(serde_json::json!({ "harness": one }), serde_json::json!({ "harness": two }));
-        let kept: Vec<u64> = sum.harness.iter().map(|harness| harness.fault.seed).collect();
+        let kept: Vec<u64> = sum.harness.iter().map(|harness| harness.error.seed).collect();
         assert_eq!(kept, [1, 2, 3, 4, 5, 0, 1]);
     }
 }

@@ -1,4 +1,4 @@
-//! Known bugs that were switched on: whether the sweep found them, and how soon.
+//! Planted bugs that were switched on: whether the sweep found them, and how soon.
 
 use serde::{Deserialize, Serialize};
 use sim::system::PlantedInfo;
@@ -11,7 +11,7 @@ use crate::runner::worker::{Run, death};
 /// The result of the search for one planted bug.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Search {
-    /// The known bug.
+    /// The planted bug.
     pub name: String,
     /// Whether an oracle in the bug's `breaks` reported a failure.
     pub found: bool,

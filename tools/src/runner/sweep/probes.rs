@@ -9,7 +9,7 @@ use crate::runner::target::Target;
 
 /// A site that never held.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct Never {
+pub(crate) struct MissedProbe {
     /// The probe's name.
     pub name: String,
     /// `sometimes` or `reachable`.
@@ -20,13 +20,13 @@ pub(crate) struct Never {
 
 /// The `sometimes!` and `reachable!` sites that never held, although a swept scenario may reach them. `held` has the
 /// names that held, and `known` has all systems.
-pub(crate) fn never(held: &BTreeMap<String, u64>, targets: &[Target<'_>], known: &BTreeSet<&str>) -> Vec<Never> {
+pub(crate) fn never(held: &BTreeMap<String, u64>, targets: &[Target<'_>], known: &BTreeSet<&str>) -> Vec<MissedProbe> {
     let lines = sites().filter(|probe| !held.contains_key(probe.name)).filter(|probe| {
         let reaching = targets.iter().filter(|target| !target.loaded.expect.is_unreachable(probe.name));
         let swept: BTreeSet<&str> = reaching.map(|target| target.loaded.scenario.system()).collect();
         !swept.is_empty() && belongs(probe, held, &swept, known)
     });
-    let lines = lines.map(|probe| Never {
+    let lines = lines.map(|probe| MissedProbe {
         name: probe.name.to_owned(),
         kind: if probe.kind == ProbeKind::Sometimes { "sometimes" } else { "reachable" }.to_owned(),
         at: format!("{}:{}", probe.file, probe.line),
@@ -38,7 +38,7 @@ fn sites() -> impl Iterator<Item = &'static Probe> {
     PROBES.iter().filter(|probe| matches!(probe.kind, ProbeKind::Sometimes | ProbeKind::Reachable))
 }
 
-/// A module's path tells its system if a segment of it is the system's name. Other modules are shared: they belong to
+/// A module belongs to a system if a segment of it is the system's name. Other modules are shared: they belong to
 /// the sweep if all systems were swept, or if another of their sites held.
 fn belongs(probe: &Probe, held: &BTreeMap<String, u64>, swept: &BTreeSet<&str>, known: &BTreeSet<&str>) -> bool {
     let mut segments = probe.module.split("::");

@@ -11,9 +11,9 @@ use sim::scenario::{DECLARED, KNOWN};
 
 use super::failure::{Failure, failure};
 use super::planted::Search;
-use super::probes::{self, Never};
+use super::probes::{self, MissedProbe};
 use super::saturation::{Coverage, Saturation};
-use super::tally::{Counts, Fault, Row, Tally, Warning};
+use super::tally::{Counts, Row, RunError, Tally, Warning};
 use crate::base::build::Build;
 use crate::base::exit::Exit;
 use crate::base::text;
@@ -63,13 +63,14 @@ pub(crate) struct Summary {
     /// Distinct bugs, by the scenario and seed that show them best.
     pub failures: Vec<Failure>,
     /// Violations that came only after another one of the same run.
-    pub only_later: Vec<Later>,
+    pub only_later: Vec<Secondary>,
     /// The counters, summed over the runs.
-    pub dose: Counters,
+    #[serde(rename = "dose")]
+    pub counters: Counters,
     /// In how many runs each `sometimes!` and `reachable!` held.
     pub sometimes: BTreeMap<String, u64>,
     /// The probes that never held.
-    pub never: Vec<Never>,
+    pub never: Vec<MissedProbe>,
     /// Suspicious behaviour of systems that fails no run.
     #[serde(default)]
     pub warnings: BTreeSet<Warning>,
@@ -80,23 +81,23 @@ pub(crate) struct Summary {
     pub scenarios: Vec<ScenarioRow>,
     /// The metrics of each system, by name.
     pub systems: BTreeMap<String, SystemRow>,
-    /// Known bugs that were switched on.
+    /// Planted bugs that were switched on.
     pub planted: Vec<Search>,
-    /// How many seeds ran differently the second time.
+    /// How many seeds ran nondeterministically.
     pub nondeterministic: u64,
     /// How many runs the harness could not make.
     pub harness_failures: u64,
     /// The first few of either.
     pub harness: Vec<Harness>,
     /// The scenario that turned out to be wrong, with the seed that showed it: the sweep ended there.
-    pub bad_scenario: Option<Fault>,
+    pub bad_scenario: Option<RunError>,
 }
 
 /// How the harness failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum HarnessKind {
-    /// A seed ran differently the second time.
+    /// A seed ran nondeterministically.
     Nondeterministic,
     /// A run could not be made.
     Broken,
@@ -109,7 +110,7 @@ pub(crate) struct Harness {
     pub kind: HarnessKind,
     /// The run and the error.
     #[serde(flatten)]
-    pub fault: Fault,
+    pub error: RunError,
 }
 
 /// The resources that a sweep used.
@@ -124,7 +125,7 @@ pub(crate) struct Cost {
 
 /// A violation that was never a run's earliest.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Later {
+pub(crate) struct Secondary {
     /// The system.
     pub system: String,
     /// The violation.
@@ -155,7 +156,7 @@ pub(crate) struct ScenarioRow {
     pub hash: String,
     /// The system.
     pub system: String,
-    /// The known bugs that were on.
+    /// The planted bugs that were on.
     pub planted: Vec<String>,
     /// The number of runs by outcome.
     #[serde(flatten)]
@@ -169,7 +170,8 @@ pub(crate) struct ScenarioRow {
     /// The total real time of the runs.
     pub run_seconds: f64,
     /// The counters, summed over the runs.
-    pub dose: Counters,
+    #[serde(rename = "dose")]
+    pub counters: Counters,
     /// The metrics of the system.
     pub metrics: Figures,
     /// The metrics in mergeable form. A finished summary has them only if it is a shard.
@@ -206,7 +208,7 @@ impl Summary {
         registry: &Registry<'_>,
         cost: &Cost,
     ) -> Summary {
-        let only_later = tally.bugs.only_later().map(|((system, signature), count)| Later {
+        let only_later = tally.bugs.only_later().map(|((system, signature), count)| Secondary {
             system: system.clone(),
             signature: signature.clone(),
             count,
@@ -218,12 +220,12 @@ impl Summary {
             Failure { repeats, ..failure(system, signature, bug, targets) }
         });
         let failures = failures.collect();
-        let mut dose = Counters::new();
-        for (name, count) in tally.rows.iter().flat_map(|row| &row.dose) {
-            *dose.entry(name.clone()).or_default() += count;
+        let mut counters = Counters::new();
+        for (name, count) in tally.rows.iter().flat_map(|row| &row.counters) {
+            *counters.entry(name.clone()).or_default() += count;
         }
         let virtual_ns = nanos(tally.rows.iter().map(|row| row.virtual_ns).sum());
-        let harness = |kind| move |fault| Harness { kind, fault };
+        let harness = |kind| move |error| Harness { kind, error };
         let differing = tally.differing.first.into_iter().map(harness(HarnessKind::Nondeterministic));
         let broken = tally.broken.first.into_iter().map(harness(HarnessKind::Broken));
         let mut summary = Summary {
@@ -244,7 +246,7 @@ impl Summary {
                 && tally.counts.runs + tally.broken.count == plan.total(),
             failures,
             only_later,
-            dose,
+            counters,
             never: probes::never(&tally.sometimes, targets, &registry.names().collect()),
             sometimes: tally.sometimes,
             warnings: tally.warnings,
@@ -255,7 +257,7 @@ impl Summary {
             nondeterministic: tally.differing.count,
             harness_failures: tally.broken.count,
             harness: differing.chain(broken).collect(),
-            bad_scenario: tally.bad_scenario.map(|(fault, _)| fault),
+            bad_scenario: tally.bad_scenario.map(|(error, _)| error),
         };
         summary.judge();
         summary
@@ -356,16 +358,16 @@ impl Summary {
 impl ScenarioRow {
     /// The runs that passed in spite of a declared or known failure.
     pub(crate) fn declared(&self) -> Option<String> {
-        let runs = text::count(self.dose.get(DECLARED).copied().unwrap_or(0), "run");
+        let runs = text::count(self.counters.get(DECLARED).copied().unwrap_or(0), "run");
         let declared =
             (!self.fails.is_empty()).then(|| format!("{runs} failed as declared: {}", self.fails.join(", ")));
-        let known = self.dose.iter().filter_map(|(name, &runs)| Some((name.strip_prefix(KNOWN)?, runs)));
+        let known = self.counters.iter().filter_map(|(name, &runs)| Some((name.strip_prefix(KNOWN)?, runs)));
         let known = known.map(|(signature, runs)| format!("{} with the known {signature}", text::count(runs, "run")));
         declared.into_iter().chain(known).reduce(|all, next| format!("{all}; {next}"))
     }
 
     fn unmet(&self) -> impl Iterator<Item = Unmet> {
-        let found = |name: &str| self.dose.get(name).copied().unwrap_or(0);
+        let found = |name: &str| self.counters.get(name).copied().unwrap_or(0);
         self.expect.iter().filter(move |(name, bounds)| !bounds.hold(found(name))).map(move |(name, bounds)| Unmet {
             scenario: self.path.clone(),
             name: name.clone(),
@@ -376,16 +378,16 @@ impl ScenarioRow {
 
     /// The known reasons for a low count.
     fn why(&self) -> String {
-        let faults = self.dose.iter().filter(|(name, _)| sim::fault::Fault::<()>::NAMES.contains(&name.as_str()));
+        let faults = self.counters.iter().filter(|(name, _)| sim::fault::Fault::<()>::NAMES.contains(&name.as_str()));
         let faults: Vec<String> = faults.map(|(name, times)| format!("{name} {times}")).collect();
         let runs = text::count(self.counts.runs, "run");
         let mut why = match faults.is_empty() {
-            true => format!("no fault happened in {runs}"),
+            true => format!("no fault was injected in {runs}"),
             false => format!("the faults in {runs} were: {}", faults.join(", ")),
         };
         for (name, what) in [("fault.refused", "were refused by the fault budget"), ("fault.missed", "matched no node")]
         {
-            if let Some(times) = self.dose.get(name) {
+            if let Some(times) = self.counters.get(name) {
                 why += &format!("; {times} {what}");
             }
         }
@@ -441,7 +443,7 @@ fn scenario_row(target: &Target<'_>, row: Row) -> ScenarioRow {
         virtual_seconds: seconds(virtual_ns),
         virtual_ns,
         run_seconds: row.took.as_secs_f64(),
-        dose: row.dose,
+        counters: row.counters,
         metrics: Figures::default(),
         histograms: Some(row.metrics),
         saturation: None,

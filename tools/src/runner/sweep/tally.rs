@@ -57,7 +57,7 @@ pub(crate) struct Row {
     /// The total real time of the runs.
     pub took: Duration,
     /// The counters, summed over the runs.
-    pub dose: Counters,
+    pub counters: Counters,
     /// The metrics of the system.
     pub metrics: Metrics,
     /// The situations that the runs reached.
@@ -78,9 +78,9 @@ impl Row {
         self.metrics.add(&report.metrics);
         self.coverage.add_run(seed, report.coverage.as_deref().unwrap_or_default());
         for (name, count) in &report.counters {
-            match self.dose.get_mut(name) {
+            match self.counters.get_mut(name) {
                 Some(sum) => *sum += count,
-                None => drop(self.dose.insert(name.clone(), *count)),
+                None => drop(self.counters.insert(name.clone(), *count)),
             }
         }
         self.hangs += u64::from(report.failure.as_ref().is_some_and(|failure| failure.matches("process:hang")));
@@ -94,7 +94,7 @@ impl Row {
 
 /// A run in which the harness failed, so that it has no verdict on the system.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Fault {
+pub(crate) struct RunError {
     /// The scenario.
     pub scenario: String,
     /// The seed.
@@ -107,27 +107,27 @@ pub(crate) struct Fault {
 
 /// Harness failures: how many, and the first few.
 #[derive(Default)]
-pub(crate) struct Faults {
+pub(crate) struct RunErrors {
     /// The number of failures.
     pub count: u64,
     /// The first few.
-    pub first: Vec<Fault>,
+    pub first: Vec<RunError>,
 }
 
 /// How many harness failures of a sort are kept.
 pub(crate) const KEPT: usize = 5;
 
-impl Faults {
+impl RunErrors {
     fn add(&mut self, target: &Target<'_>, seed: u64, what: String) {
         self.count += 1;
         if self.first.len() < KEPT {
-            self.first.push(fault(target, seed, what));
+            self.first.push(run_error(target, seed, what));
         }
     }
 }
 
-fn fault(target: &Target<'_>, seed: u64, what: String) -> Fault {
-    Fault { scenario: target.loaded.scenario.path().to_owned(), seed, what, replay: target.replay_line(seed) }
+fn run_error(target: &Target<'_>, seed: u64, what: String) -> RunError {
+    RunError { scenario: target.loaded.scenario.path().to_owned(), seed, what, replay: target.replay_line(seed) }
 }
 
 /// Everything that a sweep adds up.
@@ -145,16 +145,16 @@ pub(crate) struct Tally<'a> {
     pub sometimes: BTreeMap<String, u64>,
     /// Suspicious behaviour of systems that fails no run.
     pub warnings: BTreeSet<Warning>,
-    /// The known bugs that are on.
+    /// The planted bugs that are on.
     pub searches: Vec<Search>,
-    /// Seeds that ran differently the second time.
-    pub differing: Faults,
+    /// Seeds that ran nondeterministically.
+    pub differing: RunErrors,
     /// The nondeterministic runs by scenario and seed, so that none is counted twice.
     pub unrepeated: BTreeSet<(usize, u64)>,
     /// Runs that the harness could not make.
-    pub broken: Faults,
+    pub broken: RunErrors,
     /// The scenario that turned out to be wrong, with the seed that showed it. The sweep ends there.
-    pub bad_scenario: Option<(Fault, Box<ScenarioError>)>,
+    pub bad_scenario: Option<(RunError, Box<ScenarioError>)>,
     /// Whether as many runs failed as were allowed to.
     pub enough_failures: bool,
 }
@@ -188,15 +188,15 @@ impl<'a> Tally<'a> {
             sometimes: BTreeMap::new(),
             warnings: BTreeSet::new(),
             searches: planted.iter().map(|name| Search::new(name)).collect(),
-            differing: Faults::default(),
+            differing: RunErrors::default(),
             unrepeated: BTreeSet::new(),
-            broken: Faults::default(),
+            broken: RunErrors::default(),
             bad_scenario: None,
             enough_failures: false,
         }
     }
 
-    /// Takes that a run is another one each time. The first word on a run is enough.
+    /// Records a nondeterministic run, once.
     pub(crate) fn add_differing(&mut self, run: Run, how: String) {
         if self.unrepeated.insert((run.scenario, run.seed)) {
             self.differing.add(&self.targets[run.scenario], run.seed, how);
@@ -236,7 +236,7 @@ impl<'a> Tally<'a> {
                 return ControlFlow::Break(());
             }
             RunResult::BadScenario(error) => {
-                self.bad_scenario = Some((fault(target, seed, error.render(false)), error));
+                self.bad_scenario = Some((run_error(target, seed, error.render(false)), error));
                 return ControlFlow::Break(());
             }
         };
@@ -269,7 +269,7 @@ impl<'a> Tally<'a> {
     }
 }
 
-/// Something that a system does, and that was probably not meant.
+/// Suspicious behaviour of a system.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Warning {
     /// The system.

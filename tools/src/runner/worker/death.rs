@@ -49,7 +49,7 @@ pub(crate) fn failure(death: Death, output: &[String]) -> Failure {
             Some(_) if says(OVERFLOW) => ("stack-overflow".to_owned(), "the run overflowed its stack".to_owned()),
             Some((_, Ok(Signal::SIGABRT))) if says(NO_MEMORY) => {
                 let help = "--memory sets the limit";
-                ("out-of-memory".to_owned(), format!("the run took more memory than it may; {help}"))
+                ("out-of-memory".to_owned(), format!("the run exceeded its memory limit; {help}"))
             }
             Some((_, Ok(Signal::SIGABRT))) => ("abort".to_owned(), "the run aborted its process".to_owned()),
             Some((number, signal)) => {

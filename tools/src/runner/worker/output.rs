@@ -110,7 +110,7 @@ fn keep(line: &[u8], tail: &mut VecDeque<String>, shown: &Shown) {
     }
 }
 
-/// Cuts bytes into lines of a bounded length.
+/// Partitions bytes into lines of a bounded length.
 #[derive(Default)]
 struct Splitter {
     line: Vec<u8>,

@@ -121,8 +121,8 @@ pub(crate) enum Received {
     TimedOut,
     /// The sweep ended.
     Stopped,
-    /// No answer that makes sense.
-    Nonsense(String),
+    /// A reply that cannot be decoded.
+    Malformed(String),
 }
 
 /// The memory of a process, in bytes.
@@ -150,8 +150,8 @@ impl Process {
             Received::Reply(Reply::Ready) => return Ok(Some(process)),
             Received::Stopped => return Ok(None),
             Received::Reply(Reply::Cannot(why)) => why,
-            Received::Reply(_) => "it answers what nobody asked".to_owned(),
-            Received::Nonsense(why) => why,
+            Received::Reply(_) => "it sent an unexpected reply".to_owned(),
+            Received::Malformed(why) => why,
             Received::TimedOut => format!("it was not ready within {}", humantime::format_duration(START_TIMEOUT)),
             Received::Closed => {
                 let (status, lines) = process.end().map_err(failed)?;
@@ -159,7 +159,7 @@ impl Process {
                 format!("it ended with {status}{lines}")
             }
         };
-        Err(format!("a worker process did not begin to work: {why}"))
+        Err(format!("a worker process failed to start: {why}"))
     }
 
     /// Sends a request. If the worker is gone, [`Process::receive`] reports that.
@@ -173,7 +173,7 @@ impl Process {
             match self.inbox.next() {
                 Ok(Some(reply)) => return Received::Reply(reply),
                 Ok(None) => {}
-                Err(why) => return Received::Nonsense(why),
+                Err(why) => return Received::Malformed(why),
             }
             if stop.drops_runs() {
                 return Received::Stopped;

@@ -29,7 +29,7 @@ pub(crate) struct TaskText {
     pub path: String,
     /// The text of the scenario.
     pub scenario: String,
-    /// The known bugs that are on.
+    /// The planted bugs that are on.
     pub planted: Vec<String>,
     /// As in the task.
     pub reseed: Option<(u64, Reseed)>,
@@ -44,28 +44,28 @@ pub(crate) struct TaskText {
 pub(crate) enum Request {
     /// The first request; the reply is `Ready`.
     Setup(Setup),
-    /// Make a run; the answer is `RunResult`.
+    /// Make a run; the reply is `RunResult`.
     Run {
         /// The task, by its index.
         task: usize,
         /// The seed.
         seed: u64,
     },
-    /// Make a run and keep its trace; the answer is `Hashes`.
+    /// Make a run and keep its trace; the reply is `Hashes`.
     Record {
         /// The task, by its index.
         task: usize,
         /// The seed.
         seed: u64,
     },
-    /// Make a run and freeze it; the answer is `Report`.
+    /// Make a run and freeze it; the reply is `Report`.
     Freeze {
         /// The task, by its index.
         task: usize,
         /// The seed.
         seed: u64,
     },
-    /// Make a run and write its bundle to a folder; the answer is `Report`.
+    /// Make a run and write its bundle to a folder; the reply is `Report`.
     WriteBundle {
         /// The task, by its index.
         task: usize,
@@ -83,7 +83,7 @@ pub(crate) enum Request {
         /// The bytes of the folder's path.
         folder: Vec<u8>,
     },
-    /// Show lines of the trace that was kept last; the answer is `Lines`.
+    /// Show lines of the trace that was kept last; the reply is `Lines`.
     Lines(Range<usize>),
 }
 

@@ -49,8 +49,8 @@ pub(crate) struct Remote<'a> {
     /// Whether the worker is to be replaced before the next run.
     needs_replacement: bool,
     /// Whether the oldest is made a second time.
-    is_again: bool,
-    nonsense: u32,
+    is_retry: bool,
+    protocol_errors: u32,
 }
 
 impl<'a> Remote<'a> {
@@ -67,13 +67,13 @@ impl<'a> Remote<'a> {
             last: Duration::ZERO,
             made: 0,
             needs_replacement: false,
-            is_again: false,
-            nonsense: 0,
+            is_retry: false,
+            protocol_errors: 0,
         }
     }
 
     /// Whether to ask for one more run: two are on their way, so that the worker need not wait for the next.
-    pub(crate) fn has_room(&self) -> bool {
+    pub(crate) fn has_capacity(&self) -> bool {
         match self.asked.len() {
             0 => true,
             1 => self.last < SHORT_RUN && !self.needs_replacement,
@@ -103,7 +103,7 @@ impl<'a> Remote<'a> {
         self.asked.pop_front();
         self.since = Instant::now();
         self.last = took;
-        self.is_again = false;
+        self.is_retry = false;
         self.needs_replacement = self.made + 1 >= MAX_RUNS
             || self.needs_replacement
             || self.made.is_multiple_of(MEASURE_EVERY) && self.has_grown();
@@ -140,15 +140,15 @@ impl<'a> Remote<'a> {
         let ran = match received {
             Received::Reply(Reply::Ran { seed, took_ns, end }) if seed == run.seed => {
                 self.made += 1;
-                self.nonsense = 0;
+                self.protocol_errors = 0;
                 return Some((self.ran(run, end), Duration::from_nanos(took_ns)));
             }
             Received::Stopped => return None,
             Received::Closed => match self.process.take()?.end() {
                 Ok((status, output)) => {
                     let failure = death::failure(Death::Ended(status), &output);
-                    if !self.is_again && self.may_have_external_cause(&failure) {
-                        self.is_again = true;
+                    if !self.is_retry && self.may_have_external_cause(&failure) {
+                        self.is_retry = true;
                         return self.wait(run);
                     }
                     died(failure)
@@ -157,8 +157,8 @@ impl<'a> Remote<'a> {
             },
             Received::TimedOut => died(death::failure(Death::Hung(limit), &self.process.take()?.kill())),
             Received::Reply(Reply::Cannot(why)) => self.protocol_error(&why),
-            Received::Reply(_) => self.protocol_error("an answer to another question"),
-            Received::Nonsense(why) => self.protocol_error(&why),
+            Received::Reply(_) => self.protocol_error("an unexpected reply"),
+            Received::Malformed(why) => self.protocol_error(&why),
         };
         Some((ran, since.elapsed()))
     }
@@ -193,9 +193,9 @@ impl<'a> Remote<'a> {
     /// Discards a worker after a protocol error. Repeated errors end the sweep.
     fn protocol_error(&mut self, what: &str) -> RunResult {
         self.process = None;
-        self.nonsense += 1;
-        let why = format!("the answer of a worker process makes no sense: {what}");
-        if self.nonsense < MAX_PROTOCOL_ERRORS { RunResult::Broken(why) } else { RunResult::NoWorker(why) }
+        self.protocol_errors += 1;
+        let why = format!("protocol error of a worker process: {what}");
+        if self.protocol_errors < MAX_PROTOCOL_ERRORS { RunResult::Broken(why) } else { RunResult::NoWorker(why) }
     }
 
     /// Repeats a run, and writes its files to a folder.
@@ -221,7 +221,7 @@ impl<'a> Remote<'a> {
         match self.ask(request)? {
             Reply::Report(report) => Ok(report),
             Reply::Cannot(why) => Err(why),
-            _ => Err("an answer to another question".to_owned()),
+            _ => Err("an unexpected reply".to_owned()),
         }
     }
 
@@ -239,7 +239,7 @@ impl<'a> Remote<'a> {
             Received::Closed => "the worker died".to_owned(),
             Received::TimedOut => format!("it took longer than {}", humantime::format_duration(limit)),
             Received::Stopped => "the sweep has ended".to_owned(),
-            Received::Nonsense(why) => why,
+            Received::Malformed(why) => why,
         };
         self.process = None;
         Err(why)
@@ -256,7 +256,7 @@ impl Runner for Remote<'_> {
         match self.ask(&Request::Record { task: run.scenario, seed: run.seed })? {
             Reply::Hashes(hashes) => Ok(hashes),
             Reply::Cannot(why) => Err(why),
-            _ => Err("an answer to another question".to_owned()),
+            _ => Err("an unexpected reply".to_owned()),
         }
     }
 
@@ -268,7 +268,7 @@ impl Runner for Remote<'_> {
         match self.ask(&Request::Lines(range))? {
             Reply::Lines(lines) => Ok(lines),
             Reply::Cannot(why) => Err(why),
-            _ => Err("an answer to another question".to_owned()),
+            _ => Err("an unexpected reply".to_owned()),
         }
     }
 }

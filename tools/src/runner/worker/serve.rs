@@ -43,10 +43,10 @@ pub(crate) fn run(registry: &Registry<'_>, writers: &Writers) -> Result<Exit> {
     let stream = connection()?;
     #[cfg(target_os = "linux")]
     nix::sys::prctl::set_pdeathsig(nix::sys::signal::Signal::SIGKILL).context("cannot tie the worker to its parent")?;
-    sim::boundary::report_hangs_on(NAME_HANG as i32).context("cannot catch the signal that asks for a hang")?;
+    sim::boundary::report_hangs_on(NAME_HANG as i32).context("cannot catch the signal that locates a hang")?;
     let requests = read_requests(stream.try_clone()?);
     let Ok(Request::Setup(setup)) = requests.recv() else {
-        return Err(anyhow!("the worker was asked to run before it knew what"));
+        return Err(anyhow!("the worker got a request before its setup"));
     };
     let tasks = match tasks(&setup, registry) {
         Ok(tasks) => tasks,
@@ -89,11 +89,11 @@ const IDLE_BYTES: usize = 100_000;
 
 /// Takes the socket that the parent passed as stdin. Stdin is empty afterwards, so a system cannot consume requests.
 fn connection() -> Result<UnixStream> {
-    let not_for_people =
+    let not_a_worker =
         || BadInput::error("`dst worker` is started by `dst sweep`", "to run scenarios: cargo dst sweep");
     let stream = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
-    stream.local_addr().map_err(|_| not_for_people())?;
-    nix::unistd::dup2_stdin(File::open("/dev/null")?).context("cannot put stdin aside")?;
+    stream.local_addr().map_err(|_| not_a_worker())?;
+    nix::unistd::dup2_stdin(File::open("/dev/null")?).context("cannot redirect stdin")?;
     Ok(stream)
 }
 
@@ -116,7 +116,7 @@ fn read_requests(stream: UnixStream) -> Receiver<Request> {
 
 fn tasks<'a>(setup: &Setup, registry: &'a Registry<'_>) -> Result<Vec<Task<'a>>> {
     if let Some(memory) = setup.memory {
-        let (_, hard) = getrlimit(Resource::RLIMIT_AS).context("cannot ask for the limit of memory")?;
+        let (_, hard) = getrlimit(Resource::RLIMIT_AS).context("cannot read the memory limit")?;
         let limit = memory.min(hard);
         setrlimit(Resource::RLIMIT_AS, limit, limit).context("cannot limit the worker's memory")?;
     }
@@ -132,15 +132,15 @@ fn tasks<'a>(setup: &Setup, registry: &'a Registry<'_>) -> Result<Vec<Task<'a>>>
             checks: text.checks.clone(),
         })
     };
-    // A run that dies is replayed from its seed: a core of each would only fill the disk.
-    let (_, hard) = getrlimit(Resource::RLIMIT_CORE).context("cannot ask for the limit of cores")?;
-    setrlimit(Resource::RLIMIT_CORE, 0, hard).context("cannot switch cores off")?;
+    // A run that dies is replayed from its seed: a core dump of each would only fill the disk.
+    let (_, hard) = getrlimit(Resource::RLIMIT_CORE).context("cannot read the limit on core dumps")?;
+    setrlimit(Resource::RLIMIT_CORE, 0, hard).context("cannot disable core dumps")?;
     setup.tasks.iter().map(task).collect()
 }
 
 fn answer(request: Request, runner: &mut InProcess<'_>, tasks: &[Task<'_>], writers: &Writers) -> Reply {
     match request {
-        Request::Setup(_) => Reply::Cannot("the worker knows already what to run".to_owned()),
+        Request::Setup(_) => Reply::Cannot("the worker is already set up".to_owned()),
         Request::Run { task, seed } => {
             mark();
             let made = runner.run(Run { scenario: task, seed });
@@ -187,7 +187,7 @@ fn mark() {
 }
 
 fn too_large(reply: &Reply, error: &str) -> Reply {
-    let why = format!("the answer cannot be sent: {error}");
+    let why = format!("the reply cannot be sent: {error}");
     match reply {
         Reply::Ran { seed, took_ns, .. } => Reply::Ran { seed: *seed, took_ns: *took_ns, end: End::Broken(why) },
         _ => Reply::Cannot(why),

@@ -13,7 +13,7 @@ pub(crate) struct Task<'a> {
     pub scenario: Scenario,
     /// The system under test.
     pub system: &'a dyn DynSystem,
-    /// The known bugs that are on.
+    /// The planted bugs that are on.
     pub planted: Vec<String>,
     /// Branches the runs from this base seed: the draws differ from a given moment on, and the seed of a run selects
     /// the branch.
@@ -29,7 +29,7 @@ impl<'a> Task<'a> {
     }
 }
 
-/// Runs a seed, with the known bugs of the task on.
+/// Runs a seed, with the planted bugs of the task on.
 pub(crate) fn run(task: &Task<'_>, seed: u64, options: RunOptions) -> RunResult {
     let (seed, reseed) = match task.reseed {
         Some((original, reseed)) => (original, Some(Reseed { number: seed, ..reseed })),

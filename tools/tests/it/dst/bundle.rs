@@ -40,7 +40,7 @@ fn a_bundle_has_all_about_the_run() {
     }
     assert!(text("README.md").contains(&format!("cargo dst {frozen}")), "{}", text("README.md"));
 
-    // The smallest scenario that fails alike, with the line that the summary names.
+    // The smallest scenario with the same failure, with the line that the summary names.
     let minimal = failure["minimal"].as_str().unwrap();
     assert!(text("minimal.toml").contains(minimal) && text("README.md").contains(minimal), "{minimal}");
     let again = dst(&format!("{} --json", minimal.strip_prefix("cargo dst ").unwrap())).expect(Exit::BugFound).last();
@@ -80,7 +80,7 @@ fn a_bundle_has_all_about_the_run() {
     let before: Vec<String> = files(&bundle).iter().map(|name| text(name)).collect();
     fs::write(bundle.join("stale"), "").unwrap();
     let ended = dst(&line).expect(Exit::BugFound);
-    assert!(ended.out.contains(&format!("everything about it: {}", bundle.display())), "{}", ended.out);
+    assert!(ended.out.contains(&format!("bundle: {}", bundle.display())), "{}", ended.out);
     assert_eq!(files(&bundle).iter().map(|name| text(name)).collect::<Vec<_>>(), before);
     assert_eq!(files(&dir).len(), 1);
 }
@@ -117,7 +117,7 @@ fn a_run_that_does_not_fail_again_is_the_harness_failing() {
     let out = tempfile::tempdir().unwrap();
     let line = format!("sweep tests/others/once.toml --seeds 1 --out {}", out.path().display());
     let ended = dst(&line).expect(Exit::HarnessFailed);
-    assert!(ended.err.contains("when it was made again the run did not fail"), "{}", ended.err);
+    assert!(ended.err.contains("when it was repeated the run did not fail"), "{}", ended.err);
     let bundle = fs::read_dir(out.path()).unwrap().next().unwrap().unwrap().path();
     let readme = fs::read_to_string(bundle.join("README.md")).unwrap();
     assert!(readme.contains("it depends on more than its seed"), "{readme}");
@@ -152,7 +152,7 @@ fn what_an_earlier_sweep_made_is_removed_and_nothing_else() {
     fs::create_dir(&bundle).unwrap();
     fs::write(bundle.join("notes.txt"), "mine").unwrap();
     let ended = sweep("scenarios/crash.toml").expect(Exit::HarnessFailed);
-    assert!(ended.err.contains("is there already, and no sweep made it"), "{}", ended.err);
+    assert!(ended.err.contains("already exists, and is not a bundle"), "{}", ended.err);
     assert_eq!(files(&bundle), BTreeSet::from(["notes.txt".to_owned()]));
 }
 

@@ -84,7 +84,7 @@ fn an_entry_is_only_replaced_by_force() {
     let file = folder.path().join("forgetful-calm-7.toml");
     fs::write(&file, "mine").unwrap();
     let ended = dst(&line).expect(Exit::BadInput);
-    assert!(ended.err.contains("is there already"), "{}", ended.err);
+    assert!(ended.err.contains("already exists"), "{}", ended.err);
     assert_eq!(fs::read_to_string(&file).unwrap(), "mine");
     dst(&format!("{line} --force")).expect(Exit::Passed);
     assert_ne!(fs::read_to_string(&file).unwrap(), "mine");
@@ -248,7 +248,7 @@ fn what_is_no_corpus_is_bad_input() {
         ("corpus run forgetful.stal", "did you mean `forgetful.stale`?"),
         ("corpus run forgetful.stale", "no scenario is declared to find the planted bug `forgetful.stale`"),
         ("corpus add tests/scenarios/calm.toml 1 --refresh x", "cannot be used with"),
-        ("corpus add tests/scenarios/calm.toml 1 --name ../x", "is no name for an entry"),
+        ("corpus add tests/scenarios/calm.toml 1 --name ../x", "is not a valid name for an entry"),
         ("corpus add tests/scenarios/calm.toml 1 --into tests/nowhere", "there is no folder"),
         ("corpus add tests/scenarios/calm.toml 1 --planted forgetful.stal", "did you mean `forgetful.stale`?"),
         ("corpus add tests/scenarios/plain.toml 1 --planted forgetful.stale", "`plain` has no planted bug"),

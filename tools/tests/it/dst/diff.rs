@@ -15,7 +15,7 @@ fn failing() -> u64 {
 #[test]
 fn two_seeds_diverge_where_their_first_draws_differ() {
     let ended = dst("diff tests/scenarios/crash.toml 1 2").expect(Exit::Passed);
-    assert!(ended.out.contains("the first event that differs is the one after "), "{}", ended.out);
+    assert!(ended.out.contains("the traces diverge after "), "{}", ended.out);
     let found = dst("diff tests/scenarios/crash.toml 1 2 --json").expect(Exit::Passed).last();
     assert!(found["parting"]["place"].as_str().unwrap().contains("in the task spawned at"), "{found}");
     let same = dst("diff tests/scenarios/crash.toml 1 1").expect(Exit::Passed);

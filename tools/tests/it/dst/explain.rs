@@ -47,7 +47,7 @@ fn a_page_is_one_file_and_the_same_each_time() {
     fs::write(&file, "mine").unwrap();
     let line = format!("explain {} -o {}", crash(), file.display());
     let ended = dst(&line).expect(Exit::BadInput);
-    assert!(ended.err.contains("is there already"), "{}", ended.err);
+    assert!(ended.err.contains("already exists"), "{}", ended.err);
     assert_eq!(fs::read_to_string(&file).unwrap(), "mine");
     dst(&format!("{line} --force")).expect(Exit::Passed);
     assert_eq!(fs::read_to_string(&file).unwrap(), text);

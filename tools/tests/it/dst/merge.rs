@@ -130,7 +130,7 @@ fn shards_that_do_not_belong_together_are_refused() {
         (|sum| sum["build"]["commit"] = json!("c0ffee"), "it comes from another build"),
         (|sum| sum["seeds"] = json!([0, 5]), "expected seeds 0..4"),
         (|sum| sum["shard"]["of"] = json!(3), "expected one of 2 shards"),
-        (|sum| sum["shard"] = Value::Null, "expected a part of a sweep, found a whole one"),
+        (|sum| sum["shard"] = Value::Null, "expected a shard, found a whole sweep"),
         (|sum| sum["scenarios"][1]["path"] = json!("a.toml"), "expected the scenario `tests/scenarios/crash.toml`"),
         (|sum| drop(sum["scenarios"].as_array_mut().unwrap().pop()), "expected the scenario `tests/scenarios/crash"),
         (|sum| sum["scenarios"][0]["hash"] = json!("00"), "expected `tests/scenarios/calm.toml` with the hash"),

@@ -50,14 +50,14 @@ fn a_sweep_in_which_the_harness_failed() {
     assert!(junit.contains("errors=\"1\" failures=\"0\""), "{junit}");
     assert!(junit.contains("cargo dst replay tests/others/leaky.toml 0\n"), "{junit}");
     assert!(markdown.starts_with("# The harness failed\n"), "{markdown}");
-    assert!(markdown.contains("3 seeds ran differently the second time"), "{markdown}");
+    assert!(markdown.contains("3 seeds ran nondeterministically"), "{markdown}");
 }
 
 #[test]
 fn a_scenario_that_turns_out_to_be_wrong_is_an_error() {
     let (junit, markdown) = pages("tests/others/seldom-wrong.toml --seeds 100", Exit::BadInput);
     assert!(junit.contains("errors=\"1\" failures=\"0\"") && junit.contains("type=\"bad-scenario\""), "{junit}");
-    assert!(markdown.starts_with("# A scenario is wrong\n") && markdown.contains("`writes`"), "{markdown}");
+    assert!(markdown.starts_with("# A scenario is invalid\n") && markdown.contains("`writes`"), "{markdown}");
 }
 
 #[test]
@@ -88,7 +88,7 @@ fn a_place_that_cannot_be_written_is_bad_input_before_anything_runs() {
         (format!("--junit {nowhere}"), "there is no folder"),
         (format!("--markdown {nowhere}"), "there is no folder"),
         (format!("--markdown {is_folder}"), "is a folder"),
-        ("--junit /dev/null".to_owned(), "is no ordinary file"),
+        ("--junit /dev/null".to_owned(), "is not a regular file"),
     ] {
         let ended = dst(&format!("sweep tests/scenarios --seeds 1000000 {flags}")).expect(Exit::BadInput);
         assert!(ended.err.contains(says), "{}", ended.err);

@@ -37,7 +37,7 @@ fn it_shows_header_faults_verdict_and_digests() {
 #[test]
 fn a_trace_has_one_aligned_line_for_each_event() {
     let ended = dst("replay tests/scenarios/plain.toml 7 --trace --until 60ms").expect(Exit::Passed);
-    let (trace, _) = ended.out.split_once("\n\nno fault happened").unwrap();
+    let (trace, _) = ended.out.split_once("\n\nno faults injected").unwrap();
     insta::assert_snapshot!(trace);
 }
 
@@ -201,7 +201,7 @@ fn a_file_is_only_replaced_by_force() {
     let text = fs::read_to_string(&file).unwrap();
     fs::write(&file, "mine").unwrap();
     let ended = dst(&format!("replay tests/scenarios/crash.toml {} --freeze {file}", failing())).expect(Exit::BadInput);
-    assert!(ended.err.contains("is there already"), "{}", ended.err);
+    assert!(ended.err.contains("already exists"), "{}", ended.err);
     assert_eq!(ended.out, "", "it said so before it ran");
     assert_eq!(fs::read_to_string(&file).unwrap(), "mine");
     frozen(folder.path(), "--force");

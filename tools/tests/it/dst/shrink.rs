@@ -126,7 +126,7 @@ fn bad_input_gives_one_error() {
     refused(&scenario, "which seed?");
     refused(&folder.path().display().to_string(), "has no `frozen.toml`");
     refused("tests/scenarios/nowhere.toml 1", "nowhere.toml");
-    refused(&format!("{scenario} 5 -o {scenario}"), "is there already");
+    refused(&format!("{scenario} 5 -o {scenario}"), "already exists");
 
     // A bundle of another build: its run is another one now.
     let frozen = folder.path().join("frozen.toml");

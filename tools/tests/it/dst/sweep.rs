@@ -63,13 +63,13 @@ fn the_summary_keeps_its_contract() {
     assert_eq!(failure["scenario"], "tests/scenarios/crash.toml");
     assert_eq!(failure["count"], count("failed"));
     assert!(failure["seed"].is_u64() && failure["at_ns"].is_u64());
-    // Each failing run has a line of its own, in order, and the best example is the cheapest of them.
+    // Each failing run has a line of its own, in order, and the best example is the shortest of them.
     let failures = &lines[..lines.len() - 1];
     assert_eq!(failures.len() as u64, count("failed"));
     assert!(failures.iter().all(|line| line["type"] == "failure"));
     assert!(failures.is_sorted_by_key(|line| line["seed"].as_u64()));
-    let cheapest = failures.iter().min_by_key(|line| line["events"].as_u64()).unwrap();
-    assert_eq!(cheapest["seed"], failure["seed"]);
+    let shortest = failures.iter().min_by_key(|line| line["events"].as_u64()).unwrap();
+    assert_eq!(shortest["seed"], failure["seed"]);
 }
 
 #[test]
@@ -232,7 +232,7 @@ fn a_planted_bug_that_another_check_reports_is_not_found() {
     let flags = "--planted forgetful.panics --planted forgetful.harmless --planted forgetful.harmless";
     let ended = dst(&format!("sweep tests/scenarios --seeds 2 {flags}")).expect(Exit::BugFound);
     assert!(ended.err.contains("1 scenario left out"), "{}", ended.err);
-    assert!(ended.out.contains("forgetful.panics    NOT FOUND as itself, only panic:"), "{}", ended.out);
+    assert!(ended.out.contains("forgetful.panics    NOT FOUND by its own checks, only panic:"), "{}", ended.out);
     let ended = dst("sweep tests/scenarios/calm.toml --seeds 2 --planted forgetful.harmless").expect(Exit::Passed);
     assert!(ended.out.contains("forgetful.harmless  NOT FOUND: no run failed"), "{}", ended.out);
 }
@@ -263,9 +263,9 @@ fn planted_bugs_whose_declaration_is_wrong_are_refused() {
 #[test]
 fn what_depends_on_more_than_the_seed_is_the_harness_failing() {
     let ended = dst("sweep tests/others/leaky.toml --seeds 9 --verify").expect(Exit::HarnessFailed);
-    assert!(ended.out.contains("9 seeds ran differently the second time"), "{}", ended.out);
+    assert!(ended.out.contains("9 seeds ran nondeterministically"), "{}", ended.out);
     assert!(ended.out.contains("cargo dst replay tests/others/leaky.toml 0\n"), "{}", ended.out);
-    assert!(ended.out.contains("the first event that differs is the one after "), "{}", ended.out);
+    assert!(ended.out.contains("the traces diverge after "), "{}", ended.out);
     let ended = dst("sweep tests/others/leaky.toml --seeds 9 --verify --json").expect(Exit::HarnessFailed);
     assert_eq!(ended.last()["nondeterministic"], 9);
     assert_eq!(ended.last()["harness"].as_array().unwrap().len(), 5);

@@ -13,7 +13,7 @@ use sim::{Client, Cluster, DynSystem, Manifest, System, node, planted, rand, rpc
 /// Forgets everything in a crash.
 pub struct Forgetful;
 
-/// The same, without known bugs.
+/// The same, without planted bugs.
 struct Plain;
 
 pub fn all() -> Vec<Box<dyn DynSystem>> {
@@ -56,7 +56,7 @@ impl System for Forgetful {
 impl System for Plain {
     type Params = Params;
     fn describe(m: &mut Manifest<Self>) {
-        m.name("plain", "A register in memory, without known bugs.");
+        m.name("plain", "A register in memory, without planted bugs.");
         describe(m);
     }
     fn build(&self, params: &Params, cluster: &mut Cluster) {

@@ -55,7 +55,7 @@ fn what_is_no_command_is_bad_input() {
         ("sweep --max-failures 0", "--max-failures"),
         ("sweep --fail-fast --max-failures 2", "cannot be used with"),
         ("sweep --seeds 4 --shard 1/2", "expected slice:I/N"),
-        ("sweep --seeds 4 --shard slice:3/2", "there is no part 3 of 2"),
+        ("sweep --seeds 4 --shard slice:3/2", "there is no shard 3 of 2"),
         ("sweep --shard slice:1/2", "--seeds"),
         ("sweep --seeds 4 --for 1s --shard slice:1/2", "cannot be used with"),
         ("merge", "<FILE>..."),

@@ -39,7 +39,7 @@ fn costs_one_seed(params: &str, flags: &str, signature: &str) -> Value {
         assert_eq!(summary["interrupted"], false);
         assert_eq!(summary["harness_failures"], 0);
         let ops = |summary: &Value| summary["dose"]["ops_ok"].as_u64().unwrap();
-        assert_eq!(ops(&summary), ops(&reference) / 10 * 9, "the dose of the other nine");
+        assert_eq!(ops(&summary), ops(&reference) / 10 * 9, "the counters of the other nine");
     }
     assert_eq!(failure["at_ns"], Value::Null, "nobody saw when");
     failure
@@ -277,7 +277,7 @@ fn without_a_worker_the_sweep_ends_as_the_harness_failing() {
         let summary = ended.summary();
         assert_eq!((&summary["runs"], &summary["harness_failures"]), (&0.into(), &1.into()), "{workers}");
         let what = summary["harness"][0]["what"].as_str().unwrap();
-        assert!(what.contains("a worker process did not begin to work") && what.contains(why), "{what}");
+        assert!(what.contains("a worker process failed to start") && what.contains(why), "{what}");
     }
 }
 

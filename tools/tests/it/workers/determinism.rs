@@ -37,8 +37,8 @@ fn what_depends_on_the_process_is_found_and_named() {
     assert_eq!(harness["seed"], 3);
     assert_eq!(harness["replay"], "cargo dst replay ./s.toml 3");
     let what: Vec<&str> = harness["what"].as_str().unwrap().lines().collect();
-    assert!(what[0].starts_with("what happened is not the same: digest "), "{what:#?}");
-    assert!(what[1].starts_with("the first event that differs is the one after "), "{what:#?}");
+    assert!(what[0].starts_with("the execution differs: digest "), "{what:#?}");
+    assert!(what[1].starts_with("the traces diverge after "), "{what:#?}");
     // The last events of both, then the one that each has alone.
     let is = |line: &str, side: &str, op: &str| line.starts_with(side) && line.contains(op);
     assert!(what[2..what.len() - 2].iter().all(|line| line.starts_with("  both    ")), "{what:#?}");
@@ -90,12 +90,12 @@ fn a_failing_seed_that_does_not_repeat_in_a_fresh_process_has_no_replay_line() {
     let repeats: Vec<_> = summary["failures"].as_array().unwrap().iter().map(|failure| &failure["repeats"]).collect();
     assert_eq!(repeats, [true, false]);
     let what = summary["harness"][0]["what"].as_str().unwrap();
-    assert!(what.starts_with("it does not repeat: in the sweep it failed with panic:"), "{what}");
+    assert!(what.starts_with("it is not reproducible: in the sweep it failed with panic:"), "{what}");
     assert!(what.contains("in a fresh process it passed\nthe first event that differs"), "{what}");
 
     let screen = sweep(&folder, "--seeds 5 --jobs 1").end().expect(3).out;
     assert!(screen.contains("dst replay ./s.toml 1"), "{screen}");
-    assert!(screen.contains("    it does not repeat in a fresh process"), "{screen}");
+    assert!(screen.contains("    it is not reproducible in a fresh process"), "{screen}");
 }
 
 #[test]

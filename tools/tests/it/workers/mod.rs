@@ -4,10 +4,10 @@
 #![cfg(target_os = "linux")]
 
 mod analysis;
+mod corpus;
 mod deaths;
 mod determinism;
 mod interruption;
-mod kept;
 mod throughput;
 
 use std::collections::BTreeSet;

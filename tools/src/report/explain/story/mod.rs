@@ -30,7 +30,7 @@ use message::{body, numbers, truncated};
 const MAX_SENTENCES: usize = 36;
 /// Lines of the check's explanation that are repeated.
 const MAX_EXPLANATION_LINES: usize = 9;
-/// The description of one event. The heaviest sentences make up the story.
+/// The description of one event. The most important sentences make up the story.
 #[derive(Debug)]
 struct Sentence {
     text: String,
@@ -53,7 +53,7 @@ impl Story {
         let report = &run.report;
         let of = format!("{} seed {}", report.scenario, report.seed);
         let (Some(failure), Some(at)) = (run.failure(), run.failed_at()) else {
-            let end = "Every check held, so there is no failure to explain. The page shows the run.".to_owned();
+            let end = "The run passed, so there is no failure to explain. The page shows the run.".to_owned();
             return Story { title: format!("PASS: {of}"), explanation: Vec::new(), sentences: Vec::new(), end };
         };
         let lines: Vec<String> = failure.explanation.lines().map(str::to_owned).collect();
@@ -145,7 +145,7 @@ impl<'a> Narrator<'a> {
         Narrator { run, history, at, node, in_cone, fates, sentences: BTreeMap::new() }
     }
 
-    /// The heaviest sentences, in order of time.
+    /// The most important sentences, in order of time.
     fn chosen(self) -> Vec<(usize, u64, Sentence)> {
         let Narrator { run, sentences, .. } = self;
         let mut sentences: Vec<_> = sentences.into_iter().collect();

@@ -73,7 +73,7 @@ impl<'a> Narrator<'a> {
         let (client, input) = (&line.node, &line.input);
         for (event, record) in self.during(op).filter(|(_, record)| record.kind == Kind::Op) {
             if record.at_ns == line.invoked_ns && record.text.starts_with("invoke") {
-                let note = if self.is_blamed(line) { ", which has no place in any legal order" } else { "" };
+                let note = if self.is_blamed(line) { ", which cannot be linearized" } else { "" };
                 self.add(event, weight, format!("{client} begins {input}{note}"));
             } else if Some(record.at_ns) == line.ended_ns {
                 let text = match (&line.output, line.outcome) {

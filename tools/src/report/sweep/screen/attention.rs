@@ -3,7 +3,7 @@
 use owo_colors::OwoColorize;
 
 use crate::base::text::count;
-use crate::runner::sweep::summary::{Later, Summary, Unmet};
+use crate::runner::sweep::summary::{Secondary, Summary, Unmet};
 use crate::runner::sweep::tally::MAX_HANGS;
 
 /// Without `--verbose`, a longer list is only counted.
@@ -43,7 +43,7 @@ fn topics(summary: &Summary) -> [Topic; 7] {
     let abandoned = rows().filter(|row| row.abandoned);
     let abandoned = abandoned.map(|row| format!("{}: abandoned after {MAX_HANGS} runs that hung", row.path));
     let warnings = summary.warnings.iter().map(|warning| format!("warning: {}: {}", warning.system, warning.text));
-    let later = summary.only_later.iter().map(|Later { system, signature, count: runs }| {
+    let later = summary.only_later.iter().map(|Secondary { system, signature, count: runs }| {
         format!("{system}: {signature} in {}, each time after another violation", count(*runs, "run"))
     });
     let declared = rows().filter_map(|row| Some(format!("{}: {} (counted as passed)", row.path, row.declared()?)));

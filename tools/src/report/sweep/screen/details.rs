@@ -45,7 +45,7 @@ fn counters(summary: &Summary, registry: &Registry<'_>, width: usize) -> String 
     let events: BTreeSet<&str> =
         descriptions.flat_map(|description| &description.events).map(|event| event.name.as_str()).collect();
     let mut groups = [("faults", vec![]), ("effects", vec![]), ("operations", vec![]), ("events", vec![])];
-    for (name, times) in &summary.dose {
+    for (name, times) in &summary.counters {
         let group = match name.as_str() {
             name if Kind::<()>::NAMES.contains(&name) => 0,
             name if events.contains(name) => 3,

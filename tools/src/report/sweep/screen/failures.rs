@@ -7,7 +7,7 @@ use crate::base::text::{self, count};
 use crate::runner::sweep::failure::Failure;
 use crate::runner::sweep::planted::Search;
 use crate::runner::sweep::summary::{Harness, Summary};
-use crate::runner::sweep::tally::Fault;
+use crate::runner::sweep::tally::RunError;
 
 /// Without `--verbose`, this many bugs are shown in full.
 const FULL_BUGS: usize = 2;
@@ -57,7 +57,7 @@ fn bug(failure: &Failure, width: usize) -> String {
     let Failure { signature, scenario, .. } = failure;
     let place = failure.seed.map_or(scenario.clone(), |seed| {
         let at = failure.at_ns.map_or(String::new(), |at_ns| format!(" at {}", Stamp(at_ns)));
-        format!("{}{scenario} seed {seed}{at}", if failure.count > 1 { "cheapest: " } else { "" })
+        format!("{}{scenario} seed {seed}{at}", if failure.count > 1 { "shortest: " } else { "" })
     });
     // The reason for an unmet expectation is at the end, so the text is not truncated.
     let explanation = match signature.starts_with("expect:") {
@@ -70,7 +70,7 @@ fn bug(failure: &Failure, width: usize) -> String {
         text += &format!("    {}\n", next.cyan());
     }
     if let Some(bundle) = &failure.bundle {
-        text += &format!("    everything about it: {bundle}\n");
+        text += &format!("    bundle: {bundle}\n");
     }
     text
 }
@@ -91,7 +91,7 @@ fn planted(searches: &[Search]) -> String {
             }
             (_, Some(hit)) => {
                 let why = format!("only {} in {} seed {}", hit.signature, hit.scenario, hit.seed);
-                format!("  {name}  {} as itself, {why}\n", "NOT FOUND".red().bold())
+                format!("  {name}  {} by its own checks, {why}\n", "NOT FOUND".red().bold())
             }
             (_, None) => format!("  {name}  {}: no run failed\n", "NOT FOUND".red().bold()),
         };
@@ -101,22 +101,22 @@ fn planted(searches: &[Search]) -> String {
 
 fn harness(summary: &Summary, most: usize) -> String {
     let mut text = String::new();
-    if let Some(Fault { scenario, seed, replay, .. }) = &summary.bad_scenario {
-        let title = format!("{scenario} is wrong with seed {seed}, and the sweep ended there");
+    if let Some(RunError { scenario, seed, replay, .. }) = &summary.bad_scenario {
+        let title = format!("{scenario} is invalid with seed {seed}, and the sweep ended there");
         text += &format!("{}\n  {}\n", title.red().bold(), replay.cyan());
     }
     for (n, what) in
-        [(summary.nondeterministic, "ran differently the second time"), (summary.harness_failures, "could not be run")]
+        [(summary.nondeterministic, "ran nondeterministically"), (summary.harness_failures, "could not be run")]
     {
         if n > 0 {
             let title = format!("the harness failed: {} {what}", count(n, "seed"));
             text += &format!("{}\n", title.red().bold());
         }
     }
-    for Harness { fault, .. } in summary.harness.iter().take(most) {
-        let place = format!("{} seed {}", fault.scenario, fault.seed);
-        let what = fault.what.replace('\n', "\n    ");
-        text += &format!("\n  {place}\n    {what}\n    {}\n", fault.replay.cyan());
+    for Harness { error, .. } in summary.harness.iter().take(most) {
+        let place = format!("{} seed {}", error.scenario, error.seed);
+        let what = error.what.replace('\n', "\n    ");
+        text += &format!("\n  {place}\n    {what}\n    {}\n", error.replay.cyan());
     }
     if summary.harness.len() > most {
         text += "  --verbose shows more\n";

@@ -48,14 +48,14 @@ fn systems(summary: &Summary, width: usize) -> String {
 
 /// The injected faults. A restart only ends a fault.
 fn faults(row: &ScenarioRow) -> u64 {
-    Kind::<()>::NAMES.iter().filter(|name| **name != "restart").filter_map(|name| row.dose.get(*name)).sum()
+    Kind::<()>::NAMES.iter().filter(|name| **name != "restart").filter_map(|name| row.counters.get(*name)).sum()
 }
 
 /// The counters of client operations, by outcome.
 const OPERATIONS: [&str; 3] = ["ops_ok", "ops_failed", "ops_unknown"];
 
 fn operations(row: &ScenarioRow) -> u64 {
-    OPERATIONS.iter().filter_map(|name| row.dose.get(*name)).sum()
+    OPERATIONS.iter().filter_map(|name| row.counters.get(*name)).sum()
 }
 
 /// A count that has a colour unless it is zero.

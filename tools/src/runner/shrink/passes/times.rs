@@ -1,4 +1,4 @@
-//! Times and numbers that a person would write.
+//! Rounds times and numbers.
 
 use toml::{Table, Value};
 

@@ -1,4 +1,4 @@
-//! Less work: fewer workloads and operations, and a shorter run.
+//! Fewer workloads and operations, and a shorter run.
 
 use toml::{Table, Value};
 

@@ -20,7 +20,7 @@ pub(crate) enum Place {
 
 /// The partitions of a run.
 #[derive(Default)]
-pub(crate) struct Cuts(Vec<Cut>);
+pub(crate) struct Partitions(Vec<Cut>);
 
 struct Cut {
     text: String,
@@ -30,23 +30,23 @@ struct Cut {
 
 /// Collects the partitions of a run.
 #[derive(Clone, Default)]
-pub(crate) struct CutRecorder(Arc<Mutex<Cuts>>);
+pub(crate) struct CutRecorder(Arc<Mutex<Partitions>>);
 
 impl CutRecorder {
     /// Takes the partitions after the run.
-    pub(crate) fn take(&self) -> Cuts {
+    pub(crate) fn take(&self) -> Partitions {
         mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }
 
-impl Cuts {
+impl Partitions {
     /// A collector, and the recorder that feeds it.
     pub(crate) fn recorder() -> (CutRecorder, Recorder) {
         let heard = CutRecorder::default();
-        let cuts = heard.clone();
+        let partitions = heard.clone();
         let sink = move |record: Record| {
             if record.node.is_none() {
-                cuts.0.lock().unwrap_or_else(PoisonError::into_inner).note(record.at_ns, &record.text);
+                partitions.0.lock().unwrap_or_else(PoisonError::into_inner).note(record.at_ns, &record.text);
             }
         };
         (heard, Recorder::new(Box::new(sink)).only([Kind::Fault]))
@@ -91,10 +91,10 @@ mod tests {
 
     #[test]
     fn operations_belong_to_the_side_of_their_client() {
-        let mut cuts = Cuts::default();
-        cuts.note(5, "crash node-0");
-        cuts.note(10, "partition {node-0 client-0 | node-1 client-1 client-2}");
-        cuts.note(20, "undo partition {node-0 client-0 | node-1 client-1 client-2}");
+        let mut partitions = Partitions::default();
+        partitions.note(5, "crash node-0");
+        partitions.note(10, "partition {node-0 client-0 | node-1 client-1 client-2}");
+        partitions.note(20, "undo partition {node-0 client-0 | node-1 client-1 client-2}");
         let line = |node: &str, invoked_ns| Line { node: node.to_owned(), invoked_ns, ..Line::default() };
         let history = [
             line("client-0", 9),
@@ -103,7 +103,7 @@ mod tests {
             line("client-0", 19),
             line("client-0", 20),
         ];
-        let places: Vec<Place> = history.iter().map(|line| cuts.place(line, &history)).collect();
+        let places: Vec<Place> = history.iter().map(|line| partitions.place(line, &history)).collect();
         let side = |clients: &[&str]| Place::During(clients.iter().map(|client| (*client).to_owned()).collect());
         let two = side(&["client-1", "client-2"]);
         assert_eq!(places, [Place::Before, two.clone(), two, side(&["client-0"]), Place::After]);

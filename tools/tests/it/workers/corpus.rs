@@ -78,8 +78,8 @@ fn a_run_that_dies_when_it_is_made_again_costs_its_trace_alone() {
     assert_eq!(all, expected);
     let (some, readme) = files("only after other runs");
     assert_eq!(some, [".dst-bundle", "README.md", "scenario.toml"]);
-    assert!(readme.contains("The run could not be made again: the worker died"), "{readme}");
-    assert!(ended.err.iter().any(|line| line.contains("could not be made again")), "{:?}", ended.err);
+    assert!(readme.contains("The run could not be repeated: the worker died"), "{readme}");
+    assert!(ended.err.iter().any(|line| line.contains("could not be repeated")), "{:?}", ended.err);
     assert_eq!(fs::read_dir(folder.path().join("bugs")).unwrap().count(), 3, "nothing is left beside the bundles");
 }
 
@@ -95,7 +95,7 @@ fn after_an_interruption_there_are_still_bundles() {
     assert!(fs::metadata(bundle.join("trace.txt")).unwrap().len() > 0);
 }
 
-/// A folder in which the scenario is that finds the known bugs, unless its system is another.
+/// A folder in which the scenario is that finds the planted bugs, unless its system is another.
 fn with_known_bugs(system: &str) -> TempDir {
     let folder = scenarios(&[("s", "seeds = {}")]);
     let own = folder.path().join("scenarios/misbehaving");
@@ -189,7 +189,7 @@ fn a_search_that_cannot_be_made_is_bad_input() {
         let ended = dst(&folder, &format!("corpus run {line}")).end().expect(2);
         assert!(ended.err.iter().any(|text| text.contains(says)), "{line}: {:?}", ended.err);
     }
-    assert!(dst(&folder, "check").end().expect(0).out.contains("1 scenario: all right"));
+    assert!(dst(&folder, "check").end().expect(0).out.contains("1 scenario: no problems"));
 
     fs::rename(
         folder.path().join("scenarios/misbehaving/calm.toml"),
