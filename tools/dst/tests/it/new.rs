@@ -37,7 +37,7 @@ fn a_new_scenario_is_right_and_runs_green_and_its_fault_happens() {
         for next in ["check", "replay", "sweep"] {
             assert!(said.contains(&format!("cargo dst {next} {path}")), "{said}");
         }
-        assert_eq!(ended(folder, &format!("check {path} --deny-warnings"), 0), "1 scenario: no problems\n");
+        assert_eq!(ended(folder, &format!("check {path} --deny-warnings"), 0), "1 scenario: all right\n");
         let swept = ended(folder, &format!("sweep {path} --seeds 10 --json"), 0);
         // On a slow machine, lines about its progress follow.
         let summary = swept.lines().rfind(|line| line.starts_with('{')).unwrap();
@@ -64,14 +64,14 @@ fn the_ideas_in_its_comments_are_right_too() {
             .flat_map(|line| [line, "\n"])
             .collect();
         fs::write(&path, all).unwrap();
-        assert_eq!(ended(folder, &format!("check {named} --deny-warnings"), 0), "1 scenario: no problems\n");
+        assert_eq!(ended(folder, &format!("check {named} --deny-warnings"), 0), "1 scenario: all right\n");
     }
 }
 
 #[test]
 fn the_shipped_scenarios_have_no_warnings() {
     let root = crate::root();
-    assert!(ended(root, "check --deny-warnings", 0).ends_with("scenarios: no problems\n"));
+    assert!(ended(root, "check --deny-warnings", 0).ends_with("scenarios: all right\n"));
 }
 
 #[test]
@@ -107,7 +107,7 @@ fn first_lock(line: &str) -> (Option<i32>, String) {
 
 #[test]
 fn the_system_of_a_new_crate_holds_and_its_known_bug_is_found() {
-    assert_eq!(first_lock("check --deny-warnings scenarios"), (Some(0), "2 scenarios: no problems\n".to_owned()));
+    assert_eq!(first_lock("check --deny-warnings scenarios"), (Some(0), "2 scenarios: all right\n".to_owned()));
     let (code, out) = first_lock("sweep --seeds 50");
     assert_eq!(code, Some(0), "{out}");
     let (code, out) = first_lock("sweep --seeds 20 --planted first_lock.token-in-memory");

@@ -116,7 +116,7 @@ impl Totals {
             |n: usize, one: &str, files: usize| (n > 0).then(|| format!("{} in {files}", text::count(n as u64, one)));
         let parts = [part(self.errors, "error", self.with_errors), part(self.warnings, "warning", self.with_warnings)];
         let parts: Vec<String> = parts.into_iter().flatten().collect();
-        let said = if parts.is_empty() { "no problems".to_owned() } else { parts.join(", ") };
+        let said = if parts.is_empty() { "all right".to_owned() } else { parts.join(", ") };
         format!("{}: {said}", text::count(self.scenarios as u64, "scenario"))
     }
 

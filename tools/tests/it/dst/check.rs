@@ -7,7 +7,7 @@ use super::dst;
 #[test]
 fn what_is_right_is_one_line() {
     let ended = dst("check tests/scenarios").expect(Exit::Passed);
-    assert_eq!((ended.out.as_str(), ended.err.as_str()), ("3 scenarios: no problems\n", ""));
+    assert_eq!((ended.out.as_str(), ended.err.as_str()), ("3 scenarios: all right\n", ""));
     let ended = dst("check tests/scenarios/calm.toml --json").expect(Exit::Passed);
     assert_eq!(ended.json().len(), 1);
 }
@@ -111,7 +111,7 @@ fn a_pipe_in_a_folder_is_not_read() {
     std::fs::write(folder.path().join("calm.toml"), include_str!("../../scenarios/calm.toml")).unwrap();
     nix::unistd::mkfifo(&folder.path().join("pipe.toml"), nix::sys::stat::Mode::S_IRWXU).unwrap();
     let ended = dst(&format!("check {}", folder.path().display())).expect(Exit::Passed);
-    assert_eq!(ended.out, "1 scenario: no problems\n");
+    assert_eq!(ended.out, "1 scenario: all right\n");
 }
 
 #[test]

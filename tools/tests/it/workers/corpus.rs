@@ -189,7 +189,7 @@ fn a_search_that_cannot_be_made_is_bad_input() {
         let ended = dst(&folder, &format!("corpus run {line}")).end().expect(2);
         assert!(ended.err.iter().any(|text| text.contains(says)), "{line}: {:?}", ended.err);
     }
-    assert!(dst(&folder, "check").end().expect(0).out.contains("1 scenario: no problems"));
+    assert!(dst(&folder, "check").end().expect(0).out.contains("1 scenario: all right"));
 
     fs::rename(
         folder.path().join("scenarios/misbehaving/calm.toml"),
