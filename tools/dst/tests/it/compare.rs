@@ -36,13 +36,6 @@ fn one_store_stays_available_and_the_other_one_consistent() {
 }
 
 #[test]
-fn the_readme_shows_what_it_prints() {
-    let readme = std::fs::read_to_string(root().join("README.md")).unwrap();
-    let printed = String::from_utf8(compare("scenarios/ring/cap.toml --with kv").stdout).unwrap();
-    assert!(readme.contains(printed.trim_end()), "the README does not show:\n{printed}");
-}
-
-#[test]
 fn a_scenario_must_fit_both_systems_and_have_a_partition() {
     let folder = tempfile::tempdir().unwrap();
     let calm = folder.path().join("calm.toml");

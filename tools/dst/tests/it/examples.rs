@@ -3,11 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use std::sync::LazyLock;
 
-use crate::root;
+use crate::{files, guide, root, scratch};
 
 /// What stands for something of the reader's, and an example of that.
 const PLACEHOLDERS: [(&str, &str); 8] = [
@@ -41,7 +41,12 @@ static HELP: LazyLock<BTreeMap<Vec<String>, String>> = LazyLock::new(|| {
         let help = String::from_utf8(output.stdout).unwrap();
         let rows = help.lines().take_while(|line| *line != "Options:").filter_map(|line| line.strip_prefix("  "));
         let names = rows.filter(|row| row.starts_with(char::is_lowercase)).filter_map(|row| row.split(' ').next());
-        open.extend(names.filter(|name| *name != "help").map(|name| [&words[..], &[name.to_owned()]].concat()));
+        // A long usage has a line of its own.
+        open.extend(
+            names
+                .filter(|name| !["help", "cargo"].contains(name))
+                .map(|name| [&words[..], &[name.to_owned()]].concat()),
+        );
         all.insert(words, help);
     }
     all
@@ -57,17 +62,29 @@ fn of_help_texts() {
 
 #[test]
 fn of_readmes() {
-    for (readme, least) in [("README.md", 10), ("seeds/README.md", 7), ("scenarios/README.md", 6)] {
+    for (readme, least) in [("seeds/README.md", 7), ("scenarios/README.md", 6), (".github/CONTRIBUTING.md", 3)] {
         let text = fs::read_to_string(root().join(readme)).unwrap();
         let commands = run_all(&text, text.lines().flat_map(in_markdown));
         assert!(commands >= least, "{readme}: {commands}");
     }
 }
 
-/// The small scenarios of the format's reference find the bugs that they are about.
+/// The commands in prose and in `sh` blocks. [`guide`] runs the `console` blocks, exactly as they are.
+#[test]
+fn of_the_guide() {
+    let mut commands = 0;
+    for page in guide::pages() {
+        let text = fs::read_to_string(page).unwrap();
+        let parts = text.split("```").filter(|part| !part.starts_with("console\n"));
+        commands += run_all(&text, parts.flat_map(str::lines).flat_map(in_markdown));
+    }
+    assert!(commands >= 10, "{commands}");
+}
+
+/// The small scenarios of the guide find the bugs that they are about.
 #[test]
 fn of_small_scenarios() {
-    let text = fs::read_to_string(root().join("scenarios/README.md")).unwrap();
+    let text = fs::read_to_string(root().join("sim/guide/small-scenarios.md")).unwrap();
     let blocks = text.split("```toml\n").filter_map(|block| block.split("```").next());
     let commands = blocks.filter_map(|block| Some((block, block.strip_prefix("# cargo dst ")?.lines().next()?)));
     let folder = tempfile::tempdir().unwrap();
@@ -84,12 +101,9 @@ fn of_small_scenarios() {
 
 #[test]
 fn of_docs() {
-    let mut files = Vec::new();
-    for folder in ["sim/src", "sim/check/src", "systems", "tools/src"] {
-        rust_files(&root().join(folder), &mut files);
-    }
+    let folders = ["sim/src", "sim/check/src", "systems", "tools/src"];
     let mut commands = 0;
-    for file in files {
+    for file in folders.iter().flat_map(|folder| files(&root().join(folder), "rs")) {
         let text = fs::read_to_string(file).unwrap();
         let docs = text.lines().filter_map(|line| {
             let line = line.trim_start();
@@ -100,22 +114,11 @@ fn of_docs() {
     assert!(commands >= 3, "{commands}");
 }
 
-fn rust_files(folder: &Path, files: &mut Vec<PathBuf>) {
-    let mut entries: Vec<PathBuf> = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()).collect();
-    entries.sort();
-    for path in entries {
-        if path.is_dir() {
-            rust_files(&path, files);
-        } else if path.extension().is_some_and(|extension| extension == "rs") {
-            files.push(path);
-        }
-    }
-}
-
 /// The command that a line of a help text or of a console consists of. What comes two spaces after it explains it. A
 /// `cd` stays before it.
 fn command_line(line: &str) -> Option<String> {
     let (before, words) = line.trim_start().trim_start_matches("$ ").split_once("cargo dst")?;
+    let words = words.strip_prefix("-release").unwrap_or(words);
     let is_command = before.is_empty() || (before.starts_with("cd ") && before.ends_with(" && "));
     is_command.then(|| before.to_owned() + words.split("  ").next().unwrap_or_default().trim())
 }
@@ -136,10 +139,7 @@ fn run_all(text: &str, commands: impl Iterator<Item = String>) -> usize {
     if commands.is_empty() {
         return 0;
     }
-    let folder = tempfile::tempdir().unwrap();
-    for name in ["scenarios", "seeds"] {
-        copy(&root().join(name), &folder.path().join(name));
-    }
+    let folder = scratch();
     // Of another program.
     let written = "{:process 0, :type :invoke, :f :write, :value 3}\n{:process 0, :type :ok, :f :write, :value 3}\n";
     fs::write(folder.path().join("etcd.edn"), written).unwrap();
@@ -166,18 +166,6 @@ fn run_all(text: &str, commands: impl Iterator<Item = String>) -> usize {
         }
     }
     commands.len()
-}
-
-fn copy(from: &Path, to: &Path) {
-    fs::create_dir_all(to).unwrap();
-    for entry in fs::read_dir(from).unwrap().map(Result::unwrap) {
-        let target = to.join(entry.file_name());
-        if entry.path().is_dir() {
-            copy(&entry.path(), &target);
-        } else {
-            fs::copy(entry.path(), target).unwrap();
-        }
-    }
 }
 
 /// A command as it is shown, as far as it is `dst`'s.

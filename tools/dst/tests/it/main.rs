@@ -6,7 +6,7 @@
 //! | [`minimal`] | shrinking of the planted bugs |
 //! | [`schema`] | the schema of scenarios, over all scenario files |
 //! | [`examples`] | the commands in help texts, READMEs and docs |
-//! | [`readme`] | the output that the README shows |
+//! | [`guide`] | the output, scenarios and code that the README and the guide show; links |
 
 #![allow(clippy::disallowed_methods, reason = "the tests start processes, and read and write the machine's own files")]
 
@@ -15,14 +15,45 @@ mod compare;
 mod corpus;
 mod detection;
 mod examples;
+mod guide;
 mod minimal;
 mod new;
-mod readme;
 mod schema;
 
-use std::path::Path;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use tempfile::TempDir;
 
 /// The root of the repository.
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).unwrap()
+}
+
+/// The files with this extension below a folder, in order, without those of builds and of git.
+fn files(folder: &Path, extension: &str) -> Vec<PathBuf> {
+    let mut found = Vec::new();
+    for entry in fs::read_dir(folder).unwrap().map(Result::unwrap) {
+        let path = entry.path();
+        if entry.file_type().unwrap().is_dir() && !path.ends_with("target") && !path.ends_with(".git") {
+            found.extend(files(&path, extension));
+        } else if path.extension().is_some_and(|own| own == extension) {
+            found.push(path);
+        }
+    }
+    found.sort();
+    found
+}
+
+/// A folder with copies of the scenarios and the corpus, for commands that write.
+fn scratch() -> TempDir {
+    let folder = tempfile::tempdir().unwrap();
+    for (name, extension) in [("scenarios", "toml"), ("seeds", "toml"), ("seeds", "lock")] {
+        for file in files(&root().join(name), extension) {
+            let copy = folder.path().join(file.strip_prefix(root()).unwrap());
+            fs::create_dir_all(copy.parent().unwrap()).unwrap();
+            fs::copy(file, copy).unwrap();
+        }
+    }
+    folder
 }

@@ -1,0 +1,130 @@
+//! What the README and the guide show is real. The blocks of a page are taken in order, in one folder:
+//!
+//! | block | test |
+//! |---|---|
+//! | `console` | each `$` command is run as it is, and prints the shown lines in order; it fails if they say `FAIL` |
+//! | `toml` | is written to the file that its first line names, for later commands |
+//! | `rust` | is an excerpt of the template of `dst new system` |
+//! | `sh` | takes too long as it is: [`crate::examples`] runs it with fewer seeds |
+//!
+//! A line `...` stands for omitted lines, and a final `…` for the rest of a line.
+
+use std::fs;
+use std::io::{Write, stderr};
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use crate::{files, root, scratch};
+
+pub fn pages() -> Vec<PathBuf> {
+    [vec![root().join("README.md")], files(&root().join("sim/guide"), "md")].concat()
+}
+
+#[test]
+fn every_block_is_real() {
+    let commands: usize = pages().iter().map(|page| check_page(&fs::read_to_string(page).unwrap())).sum();
+    assert!(commands >= 20, "{commands}");
+}
+
+/// Returns the number of commands.
+fn check_page(text: &str) -> usize {
+    let folder = scratch();
+    let mut commands = 0;
+    for block in text.split("```").skip(1).step_by(2) {
+        match block.split_once('\n').unwrap() {
+            ("console", _) => {
+                for step in block.split("\n$ ").skip(1) {
+                    let (command, shown) = step.split_once('\n').unwrap_or((step, ""));
+                    check_command(folder.path(), command, shown);
+                    commands += 1;
+                }
+            }
+            // A small scenario, which `examples` sweeps.
+            ("toml", body) if body.starts_with("# cargo dst ") => {}
+            ("toml", body) => {
+                let file = body.lines().next().unwrap().strip_prefix("# ").expect("the name of the file");
+                assert!(text.contains(&format!("$ cargo dst sweep {file}")), "no command sweeps {file}");
+                assert!(body.lines().filter(|line| !line.is_empty()).count() <= 15, "{file} is not short");
+                fs::write(folder.path().join(file), body).unwrap();
+            }
+            ("rust", body) => {
+                let template = fs::read_to_string(root().join("tools/template/main.rs")).unwrap();
+                assert_shows("the template", &template, body, |line| line.trim().to_owned());
+            }
+            ("sh", _) => {}
+            (kind, _) => panic!("no test for a block of the kind `{kind}`"),
+        }
+    }
+    commands
+}
+
+fn check_command(folder: &Path, command: &str, shown: &str) {
+    // An adapter is a program of its own: `.ci/adapters` runs these.
+    if command.starts_with("cd systems/adapters/") {
+        return;
+    }
+    let is_gdb = command.starts_with("gdb ");
+    if is_gdb && Command::new("gdb").arg("--version").output().is_err() {
+        // The test harness would capture `eprintln`.
+        return stderr().write_all(b"the guide's debugger session: skipped, because no gdb is installed\n").unwrap();
+    }
+    let script = command.replace("cargo dst", "\"$0\"").replace("target/debug/dst", "\"$0\"") + " 2>&1";
+    let output =
+        Command::new("sh").args(["-c", &script, env!("CARGO_BIN_EXE_dst")]).current_dir(folder).output().unwrap();
+    let printed = String::from_utf8_lossy(&output.stdout).replace(&format!("{}/", root().display()), "");
+    let fails = shown.lines().any(|line| line.starts_with("FAIL"));
+    assert_eq!(output.status.code(), Some(i32::from(fails)), "the exit code of `{command}`\n{printed}");
+    if is_gdb {
+        // Line numbers change with every edit of the system, and the alignment changes with them.
+        assert_shows(command, &printed, shown, |line| line.replace(|c: char| c.is_ascii_digit() || c == ' ', ""));
+    } else {
+        assert_shows(command, &printed, shown, str::to_owned);
+    }
+}
+
+fn assert_shows(source: &str, real: &str, shown: &str, normalize: fn(&str) -> String) {
+    let mut lines = real.lines().map(normalize);
+    for line in shown.lines().filter(|line| line.trim() != "...").map(normalize) {
+        let found = match line.strip_suffix('…') {
+            Some(start) => lines.any(|real| real.starts_with(start)),
+            None => lines.any(|real| real == line),
+        };
+        assert!(found, "`{source}` does not have the line\n{line}\nbut\n{real}");
+    }
+}
+
+#[test]
+#[should_panic(expected = "does not have the line\nfirst")]
+fn lines_out_of_order_are_noticed() {
+    check_page("```console\n$ printf 'first\\nsecond\\n'\nsec…\n...\nfirst\n```");
+}
+
+#[test]
+fn the_readme_has_at_most_150_lines() {
+    let lines = fs::read_to_string(root().join("README.md")).unwrap().lines().count();
+    assert!(lines <= 150, "{lines}");
+}
+
+#[test]
+fn relative_links_resolve() {
+    let mut links = 0;
+    for page in files(root(), "md") {
+        let text = fs::read_to_string(&page).unwrap();
+        let targets = text.split("](").skip(1).filter_map(|rest| rest.split(')').next());
+        for target in targets.filter(|target| !target.contains("://")) {
+            let (path, anchor) = target.split_once('#').unwrap_or((target, ""));
+            let file = if path.is_empty() { page.clone() } else { page.parent().unwrap().join(path) };
+            assert!(file.exists() && (anchor.is_empty() || has_heading(&file, anchor)), "{}: {target}", page.display());
+            links += 1;
+        }
+    }
+    assert!(links > 100, "{links}");
+}
+
+/// A heading's anchor is its words in lower case, with hyphens between them.
+fn has_heading(file: &Path, anchor: &str) -> bool {
+    fs::read_to_string(file).unwrap().lines().filter(|line| line.starts_with('#')).any(|heading| {
+        let words = heading.replace(|c: char| !c.is_alphanumeric() && !" -_".contains(c), "");
+        words.trim().replace(' ', "-").to_lowercase() == anchor
+    })
+}
