@@ -85,6 +85,6 @@ impl<N> Nemesis<N> {
 fn in_flight_note(in_flight: InFlight) -> &'static str {
     match in_flight {
         InFlight::Drop => "",
-        InFlight::Deliver => ", what is under way arrives",
+        InFlight::Deliver => ", messages in flight arrive",
     }
 }
