@@ -101,8 +101,6 @@
 //! | 1 | `trace` | digest and recorder |
 //! | 0 | `base` | basic types |
 
-#![warn(unreachable_pub)]
-
 #[cfg(not(madsim))]
 compile_error!(
     "`sim` needs `--cfg madsim`. The workspace's .cargo/config.toml sets it, but RUSTFLAGS in the environment replaces \

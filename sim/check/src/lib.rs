@@ -1,6 +1,4 @@
 #![doc = include_str!("../README.md")]
-#![warn(unreachable_pub)]
-
 mod error;
 mod hash;
 mod history;

@@ -74,7 +74,9 @@ impl<'a, O: Object> SpaceOf<'a, O> {
 impl<O: Object> Space for SpaceOf<'_, O> {
     fn is_legal(&self, state: StateId, number: usize) -> bool {
         let Some(after) = self.object.step(self.get(state), number) else { return false };
-        debug_assert!(after == *self.get(state), "operation {number} is read-only and changed the state");
+        if cfg!(any(test, debug_assertions)) {
+            assert!(after == *self.get(state), "operation {number} is read-only and changed the state");
+        }
         true
     }
 
