@@ -67,8 +67,6 @@
 
 // `.clippy.toml` forbids these methods for code inside a run.
 #![allow(clippy::disallowed_methods, reason = "the tools run on the machine's own clock and files")]
-#![warn(unreachable_pub)]
-
 mod base;
 mod commands;
 mod report;

@@ -59,7 +59,7 @@ event! {
 
     /// A replica does not serve a shard any more, which another group owns now. From here on its contents do not
     /// change.
-    "shardkv.gave_up" => pub struct GaveUp {
+    "shardkv.released" => pub struct Released {
         /// The index of the entry.
         pub index: u64,
         /// The number of the configuration by which it moves.
@@ -92,7 +92,7 @@ event! {
         pub config: u64,
         /// The shard.
         pub shard: ShardId,
-        /// A hash of its contents, as in `shardkv.gave_up`; 0 for a shard that nobody owned before, which is empty.
+        /// A hash of its contents, as in `shardkv.released`; 0 for a shard that nobody owned before, which is empty.
         pub hash: u64,
     }
 

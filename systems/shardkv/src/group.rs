@@ -11,7 +11,7 @@ use sim::event::note;
 use sim::{always, observe, planted, reachable};
 
 use crate::config::Config;
-use crate::events::{Adopted, ChunkInstalled, GarbageCollected, GaveUp, Installed, ReadServed, Refused, Served};
+use crate::events::{Adopted, ChunkInstalled, GarbageCollected, Installed, ReadServed, Refused, Released, Served};
 use crate::notes::GroupStep;
 use crate::shard::{Chunk, Cursor, Limits, Outcome, Shard};
 use crate::{ClientId, Gid, ShardId, notes, shard_of};
@@ -270,7 +270,7 @@ impl Group {
 
     fn give_up(&mut self, at: &At, shard: ShardId, to: Option<Gid>, config: u64) {
         let (Some(to), Some(Held::Serving(contents))) = (to, self.held.remove(&shard)) else { return };
-        observe!(GaveUp { index: at.index, config, shard, to, hash: contents.hash() });
+        observe!(Released { index: at.index, config, shard, to, hash: contents.hash() });
         self.held.insert(shard, Held::Leaving(contents, to));
     }
 

@@ -82,7 +82,7 @@ fn rsm<S: System>(m: &mut Manifest<S>) {
         .breaks(["always:rsm.applies-while-raft-runs"])
         .found_by("slow-loads", 15)
         .found_by("swarm", 400);
-    m.planted("rsm.snapshot-older-than-it-says")
+    m.planted("rsm.stale-snapshot-state")
         .breaks(["session-rules", "same-state", "linearizable"])
         .found_by("snapshots", 15)
         .found_by("swarm", 15);

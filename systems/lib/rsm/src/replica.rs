@@ -318,7 +318,7 @@ impl<S: StateMachine> Replica<S> {
 
     async fn apply_until_it_fails(&self, applies: &mut Applies) -> Result<(), StorageError> {
         while let Some(apply) = applies.recv().await {
-            let older = planted!("rsm.snapshot-older-than-it-says").then(|| self.0.state.borrow().clone());
+            let older = planted!("rsm.stale-snapshot-state").then(|| self.0.state.borrow().clone());
             self.apply(apply).await?;
             while let Ok(apply) = applies.try_recv() {
                 self.apply(apply).await?;

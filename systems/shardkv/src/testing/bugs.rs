@@ -74,7 +74,10 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .found_by("swarm", 200);
     m.planted("shardkv.pins-outlive-join").breaks(["balanced"]).found_by("operators", 15).found_by("swarm", 15);
     // Clients.
-    m.planted("shardkv.refusal-empties-cache").breaks(["clerks"]).found_by("stale-cache", 15).found_by("swarm", 15);
+    m.planted("shardkv.refusal-empties-cache")
+        .breaks(["client-rules"])
+        .found_by("stale-cache", 15)
+        .found_by("swarm", 15);
     // Members.
     m.planted("rsm.spare-founds-a-cluster")
         .breaks(["election-safety", "quorums"])
@@ -87,7 +90,7 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .found_by("sessions", 15)
         .found_by("swarm", 40);
     m.planted("shardkv.new-session-elsewhere")
-        .breaks(["clerks", "linearizable"])
+        .breaks(["client-rules", "linearizable"])
         .found_by("lost-replies", 15)
         .found_by("swarm", 65);
     m.planted("shardkv.ended-session-comes-back")

@@ -11,7 +11,7 @@ use sim::event::Moment;
 use sim::metric::{Consistency, Spans, Watch};
 
 use crate::ShardId;
-use crate::events::{GaveUp, Installed, ReadServed, Served};
+use crate::events::{Installed, ReadServed, Released, Served};
 use crate::notes::{Begun, Executes};
 
 /// The consistency latency of commands.
@@ -54,7 +54,7 @@ fn key_of(config: u64, shard: ShardId) -> u64 {
 
 impl Consistency for NotServed {
     fn subscribe(on: &mut Watch<Self>) {
-        on.event::<GaveUp>(|this, spans, moment, event| {
+        on.event::<Released>(|this, spans, moment, event| {
             if !this.moved.contains(&(event.config, event.shard)) {
                 spans.begin(moment, key_of(event.config, event.shard));
             }
@@ -92,7 +92,7 @@ impl Consistency for NotSeen {
     fn subscribe(on: &mut Watch<Self>) {
         on.event::<Served>(|this, spans, moment, event| this.served(spans, moment, event.config, event.shard));
         on.event::<ReadServed>(|this, spans, moment, event| this.served(spans, moment, event.config, event.shard));
-        on.event::<GaveUp>(|this, spans, _, event| {
+        on.event::<Released>(|this, spans, _, event| {
             // A shard that no client uses is not missed.
             let Some((_, last)) = this.served.get(&event.shard) else { return };
             if this.moved.insert((event.config, event.shard)) && !this.given_up.contains_key(&event.shard) {

@@ -11,7 +11,7 @@ fn a_move_is_measured_from_the_entry_that_gives_the_shard_up() {
     let report =
         sim::run(&*shardkv::system(), &scenario, 1, RunOptions::default()).unwrap_or_else(|error| panic!("{error}"));
     let of = |kind: &str| report.metrics.recovery[kind].clone();
-    let given_up = report.counters["shardkv.gave_up"];
+    let given_up = report.counters["shardkv.released"];
     // Each of three replicas observes it.
     assert_eq!(of("move").time_ns.count() * 3, given_up);
     assert_eq!((of("move").unrecovered, of("move-gap").unrecovered), (0, 0));

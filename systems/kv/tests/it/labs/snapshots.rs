@@ -78,7 +78,7 @@ fn who_was_away_gets_a_snapshot() {
         assert!(seen.behind > 0, "nobody needed a snapshot: {seen:?}");
         assert!(seen.log_at_end <= 2 * LIMIT, "{seen:?}");
     }
-    for bug in ["rsm.installed-state-ignored", "rsm.snapshot-older-than-it-says"] {
+    for bug in ["rsm.installed-state-ignored", "rsm.stale-snapshot-state"] {
         assert_detects(bug, &servers(3).limit(LIMIT), one_is_away);
     }
 }

@@ -70,7 +70,7 @@ impl ClientState {
 }
 
 impl Invariant for ClientRules {
-    const NAME: &'static str = "clerks";
+    const NAME: &'static str = "client-rules";
 
     fn subscribe(on: &mut On<Self>) {
         on.note::<ClientStep>(|this, _, step| match *step {

@@ -19,7 +19,7 @@ use sim::{GroupId, ensure};
 
 use crate::config::{Cause, fewest_moves};
 use crate::events::{
-    Adopted, Configured, GarbageCollected, GaveUp, Installed, LoadMoved, ReadServed, Refused, Served, Settled,
+    Adopted, Configured, GarbageCollected, Installed, LoadMoved, ReadServed, Refused, Released, Served, Settled,
 };
 use crate::{ClientId, Gid, ShardId};
 
@@ -86,7 +86,7 @@ impl Invariant for ServedByOwner {
         on.fold::<Installed>(|this, moment, event| {
             this.changes.insert((moment.group, event.shard, event.config), true);
         });
-        on.fold::<GaveUp>(|this, moment, event| {
+        on.fold::<Released>(|this, moment, event| {
             this.changes.insert((moment.group, event.shard, event.config), false);
         });
         on.event::<Served>(|this, moment, event| this.serves(moment.group, event.shard, event.config));
@@ -134,7 +134,7 @@ impl Invariant for Handover {
     const NAME: &'static str = "handover";
 
     fn subscribe(on: &mut On<Self>) {
-        on.event::<GaveUp>(|this, _, event| {
+        on.event::<Released>(|this, _, event| {
             let hash = *this.given_up.entry((event.config, event.shard)).or_insert(event.hash);
             ensure!(hash == event.hash, about = "contents", "replicas give up other contents of {}", event.shard);
             Ok(())

@@ -52,7 +52,7 @@ fn installed(gid: usize, config: u64, hash: u64) -> Step {
 
 /// The first group gives the shard to the second by configuration 2.
 fn gave_up(hash: u64) -> Step {
-    at!(1, GaveUp { index: 9, config: 2, shard: 0, to: 2, hash })
+    at!(1, Released { index: 9, config: 2, shard: 0, to: 2, hash })
 }
 
 fn configured(number: u64, cause: Cause, owners: [Gid; 4], pinned: &[ShardId]) -> Step {
