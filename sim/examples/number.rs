@@ -9,13 +9,13 @@ use sim::{Client, Cluster, Manifest, NoArgs, RunOptions, Scenario, System, node,
 mod under_test {
     use std::{fs, io};
 
-    pub fn keep(number: i64) -> io::Result<()> {
+    pub(crate) fn keep(number: i64) -> io::Result<()> {
         fs::write("/number.new", number.to_string())?;
         // Neither the file nor its directory is synced.
         fs::rename("/number.new", "/number")
     }
 
-    pub fn number() -> Option<i64> {
+    pub(crate) fn number() -> Option<i64> {
         fs::read_to_string("/number").ok()?.parse().ok()
     }
 }

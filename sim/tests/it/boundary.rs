@@ -317,7 +317,7 @@ fn the_host_program_may_read_a_file() {
 }
 
 /// Runs an ignored test, by its whole name, in a process of its own, which may end in any way.
-pub fn alone(test: &str) -> (Output, String) {
+pub(crate) fn alone(test: &str) -> (Output, String) {
     let program = std::env::current_exe().unwrap();
     let output =
         Command::new(program).args(["--exact", test, "--ignored", "--nocapture", "--test-threads=1"]).output().unwrap();

@@ -19,12 +19,12 @@ const PROGRAMS: [&str; 4] = ["chromium", "chromium-browser", "google-chrome", "c
 
 /// Says that a test needs a program that is not installed. Not by `eprintln`, which a test that passes does not show.
 #[allow(clippy::explicit_write)]
-pub fn skipped(test: &str, program: &str) {
+pub(crate) fn skipped(test: &str, program: &str) {
     writeln!(stderr(), "{test}: skipped, because no {program} is installed").unwrap();
 }
 
 /// A browser with one page. It ends when it is dropped.
-pub struct Browser {
+pub(crate) struct Browser {
     process: Child,
     to: ChildStdin,
     from: Receiver<Value>,
@@ -37,7 +37,7 @@ pub struct Browser {
 
 impl Browser {
     /// Starts one, or says on stderr why not: there may be none on this machine.
-    pub fn start(test: &str) -> Option<Browser> {
+    pub(crate) fn start(test: &str) -> Option<Browser> {
         let is_there = |program: &&&str| {
             Command::new(program).arg("--version").stdout(Stdio::null()).stderr(Stdio::null()).status().is_ok()
         };
@@ -79,7 +79,7 @@ impl Browser {
 
     /// Calls a method of the protocol.
     #[track_caller]
-    pub fn ask(&mut self, method: &str, params: Value) -> Value {
+    pub(crate) fn ask(&mut self, method: &str, params: Value) -> Value {
         self.asked += 1;
         let mut message = json!({ "id": self.asked, "method": method, "params": params });
         if let Some(session) = &self.session {
@@ -115,7 +115,7 @@ impl Browser {
 
     /// Opens a page in a window of that size, with a colour scheme.
     #[track_caller]
-    pub fn open(&mut self, url: &str, (width, height): (u32, u32), scheme: &str) {
+    pub(crate) fn open(&mut self, url: &str, (width, height): (u32, u32), scheme: &str) {
         let size = json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": false });
         self.ask("Emulation.setDeviceMetricsOverride", size);
         let features = json!([{ "name": "prefers-color-scheme", "value": scheme }]);
@@ -128,7 +128,7 @@ impl Browser {
 
     /// The value of an expression, also if it is promised.
     #[track_caller]
-    pub fn value(&mut self, expression: &str) -> Value {
+    pub(crate) fn value(&mut self, expression: &str) -> Value {
         let params = json!({ "expression": expression, "awaitPromise": true, "returnByValue": true });
         let result = self.ask("Runtime.evaluate", params);
         assert!(result.get("exceptionDetails").is_none(), "{expression}: {result}");
@@ -137,7 +137,7 @@ impl Browser {
 
     /// Presses a key.
     #[track_caller]
-    pub fn press(&mut self, key: &str) {
+    pub(crate) fn press(&mut self, key: &str) {
         let text = if key.chars().count() == 1 { key } else { "" };
         for kind in ["keyDown", "keyUp"] {
             let text = if kind == "keyDown" { text } else { "" };
@@ -147,7 +147,7 @@ impl Browser {
 
     /// Writes what the page looks like to a PNG file.
     #[track_caller]
-    pub fn screenshot(&mut self, file: &Path) {
+    pub(crate) fn screenshot(&mut self, file: &Path) {
         let image = self.ask("Page.captureScreenshot", json!({ "format": "png" }));
         std::fs::write(file, STANDARD.decode(image["data"].as_str().unwrap()).unwrap()).unwrap();
     }

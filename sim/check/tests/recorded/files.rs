@@ -10,7 +10,7 @@ use check::linearizable::{Operation, Outcome};
 use check::models::{KvOp, KvRet, RegisterOp, RegisterRet};
 
 /// A row of the table in the folder's README: `| file | mode | verdict | reference ms |`.
-pub struct Row {
+pub(crate) struct Row {
     /// The file, relative to the folder.
     pub file: String,
     /// How it is checked.
@@ -22,12 +22,12 @@ pub struct Row {
 }
 
 /// The folder that `DST_HISTORIES` names.
-pub fn folder() -> Option<PathBuf> {
+pub(crate) fn folder() -> Option<PathBuf> {
     std::env::var_os("DST_HISTORIES").map(PathBuf::from)
 }
 
 /// The rows of the table.
-pub fn table(folder: &Path) -> Vec<Row> {
+pub(crate) fn table(folder: &Path) -> Vec<Row> {
     let row = |line: &str| {
         let cells: Vec<&str> = line.split('|').map(str::trim).collect();
         let &[_, file, mode, verdict, reference, _] = cells.as_slice() else { return None };
@@ -43,12 +43,12 @@ pub fn table(folder: &Path) -> Vec<Row> {
 }
 
 /// The history in a file of the `etcd` folder.
-pub fn etcd(path: &Path) -> Vec<Operation<RegisterOp, RegisterRet>> {
+pub(crate) fn etcd(path: &Path) -> Vec<Operation<RegisterOp, RegisterRet>> {
     pair(read(path).lines().map(parse_etcd_line))
 }
 
 /// The history in a file of the `kv` folder.
-pub fn kv(path: &Path) -> Vec<Operation<KvOp, KvRet>> {
+pub(crate) fn kv(path: &Path) -> Vec<Operation<KvOp, KvRet>> {
     pair(read(path).lines().map(parse_kv_line))
 }
 

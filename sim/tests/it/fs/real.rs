@@ -14,10 +14,10 @@ use proptest::prelude::*;
 use sim::fs::{self, File, OpenOptions};
 use sim::simulate;
 
-pub const SLOTS: usize = 3;
+pub(crate) const SLOTS: usize = 3;
 
 #[derive(Clone, Debug)]
-pub enum Step {
+pub(crate) enum Step {
     /// read, write, truncate, create, create_new.
     Open(usize, String, [bool; 5]),
     Close(usize),
@@ -40,7 +40,7 @@ pub enum Step {
     SyncDir(String),
 }
 
-pub fn path() -> impl Strategy<Value = String> {
+pub(crate) fn path() -> impl Strategy<Value = String> {
     let name = || prop::sample::select(vec!["a", "b", "c"]);
     prop_oneof![
         4 => name().prop_map(str::to_owned),
@@ -53,14 +53,14 @@ pub fn path() -> impl Strategy<Value = String> {
     ]
 }
 
-pub fn bytes() -> impl Strategy<Value = Vec<u8>> {
+pub(crate) fn bytes() -> impl Strategy<Value = Vec<u8>> {
     prop_oneof![
         4 => prop::collection::vec(any::<u8>(), 0..40),
         1 => (any::<u8>(), 0..2_000usize).prop_map(|(byte, n)| vec![byte; n]),
     ]
 }
 
-pub fn step() -> impl Strategy<Value = Step> {
+pub(crate) fn step() -> impl Strategy<Value = Step> {
     let slot = || 0..SLOTS;
     let offset = || prop_oneof![3 => 0..60u64, 2 => 0..3_000u64];
     prop_oneof![
@@ -91,7 +91,7 @@ pub fn step() -> impl Strategy<Value = Step> {
 }
 
 /// What came of it, with an error's number.
-pub fn said<T: std::fmt::Debug>(result: io::Result<T>) -> String {
+pub(crate) fn said<T: std::fmt::Debug>(result: io::Result<T>) -> String {
     match result {
         Ok(value) => format!("{value:?}"),
         // Some of std's own have no number.
@@ -100,7 +100,7 @@ pub fn said<T: std::fmt::Debug>(result: io::Result<T>) -> String {
     }
 }
 
-pub fn really(root: &Path, slots: &mut [Option<real::File>], step: &Step) -> Option<String> {
+pub(crate) fn really(root: &Path, slots: &mut [Option<real::File>], step: &Step) -> Option<String> {
     let at = |path: &str| root.join(path);
     let is_dir = |path: &str| at(path).is_dir();
     Some(match step {

@@ -14,7 +14,7 @@ use sim::{Simulated, simulate, task, time};
 use super::real::{SLOTS, Step, bytes, path, really, said, step};
 
 /// What code says that blocks on a node.
-pub fn on_a_node<R: Send + 'static>(code: impl Fn() -> R + Send + Clone + 'static) -> Simulated<R> {
+pub(crate) fn on_a_node<R: Send + 'static>(code: impl Fn() -> R + Send + Clone + 'static) -> Simulated<R> {
     simulate(1, move |sim| {
         let said = Rc::new(RefCell::new(None));
         let log = said.clone();

@@ -10,12 +10,12 @@ use sim::net::LinkConfig;
 use sim::rpc::{Server, Service};
 use sim::{Latency, NodeId, Sim, Simulation, Time, task, time};
 
-pub fn ms(n: u64) -> Duration {
+pub(crate) fn ms(n: u64) -> Duration {
     Duration::from_millis(n)
 }
 
 /// A service that counts how often each request is executed, and answers with the request.
-pub struct Count;
+pub(crate) struct Count;
 
 impl Service for Count {
     type Request = Request;
@@ -23,16 +23,16 @@ impl Service for Count {
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub enum Request {
+pub(crate) enum Request {
     Plain(u64),
     /// The answer comes this many milliseconds later.
     Slow(u64, u64),
 }
 
 /// How often each number was executed, over all incarnations of the server: test scaffolding, outside of the world.
-pub type Executed = Rc<RefCell<BTreeMap<u64, u32>>>;
+pub(crate) type Executed = Rc<RefCell<BTreeMap<u64, u32>>>;
 
-pub fn server(sim: &Sim, executed: &Executed) -> NodeId {
+pub(crate) fn server(sim: &Sim, executed: &Executed) -> NodeId {
     let executed = executed.clone();
     sim.node("server", move || {
         let executed = executed.clone();
@@ -59,7 +59,7 @@ pub fn server(sim: &Sim, executed: &Executed) -> NodeId {
 }
 
 /// A server and a client that runs `program`; the client's result.
-pub fn with_client<R, F>(
+pub(crate) fn with_client<R, F>(
     seed: u64,
     network: LinkConfig,
     program: impl Fn(NodeId) -> F + Send + 'static,
@@ -95,12 +95,12 @@ where
     run.value
 }
 
-pub fn lan() -> LinkConfig {
+pub(crate) fn lan() -> LinkConfig {
     LinkConfig::default()
 }
 
 /// Loses 10 % and duplicates, reorders and delays much: the classic lab's unreliable network, and worse.
-pub fn unreliable() -> LinkConfig {
+pub(crate) fn unreliable() -> LinkConfig {
     LinkConfig {
         latency: Latency::Uniform(Time::new(ms(0)), Time::new(ms(26))),
         loss: 0.1,

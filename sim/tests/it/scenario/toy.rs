@@ -16,11 +16,11 @@ use sim::{
     rpc, task, time,
 };
 
-pub struct Toy;
+pub(crate) struct Toy;
 
 #[derive(Clone, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(default, deny_unknown_fields)]
-pub struct Params {
+pub(crate) struct Params {
     pub servers: usize,
     pub clients: usize,
     /// How many servers hold something that must not be lost.
@@ -51,14 +51,14 @@ sim::event! {
 }
 
 #[derive(Clone, Debug, PartialEq, Hash, Serialize, Deserialize)]
-pub enum Ask {
+pub(crate) enum Ask {
     Put { value: u64 },
     Ping,
     Gossip { round: u64 },
 }
 
 #[derive(Clone, Debug, PartialEq, Hash, Serialize, Deserialize)]
-pub enum Answer {
+pub(crate) enum Answer {
     Put { value: u64 },
     Pong { wall: i64, batch: u64 },
 }
@@ -104,7 +104,7 @@ impl System for Toy {
 
 static NOTES: Mutex<BTreeMap<u64, Vec<String>>> = Mutex::new(BTreeMap::new());
 
-pub fn notes_of(run: u64) -> Vec<String> {
+pub(crate) fn notes_of(run: u64) -> Vec<String> {
     NOTES.lock().unwrap().get(&run).cloned().unwrap_or_default()
 }
 
@@ -270,7 +270,7 @@ impl Invariant for RoundsRise {
 // ---- running it --------------------------------------------------------------------------------------------------
 
 /// A scenario of three seconds with these lines of `[run]` and these rules.
-pub fn scenario(system: &str, run: &str, rules: &str) -> Scenario {
+pub(crate) fn scenario(system: &str, run: &str, rules: &str) -> Scenario {
     let text = format!(
         "[system]\nname = \"toy\"\n{system}\n[run]\nmain = \"3s\"\nquiet = \"5s\"\n{run}\n\
          [[workload]]\nname = \"load\"\n[[workload]]\nname = \"probe\"\nphase = \"final\"\non = \"client-0\"\n{rules}\n"
@@ -278,12 +278,12 @@ pub fn scenario(system: &str, run: &str, rules: &str) -> Scenario {
     Scenario::parse("toy.toml", &text).unwrap_or_else(|error| panic!("{error}"))
 }
 
-pub fn run(scenario: &Scenario, seed: u64, options: RunOptions) -> Report {
+pub(crate) fn run(scenario: &Scenario, seed: u64, options: RunOptions) -> Report {
     sim::run(&Toy, scenario, seed, options).unwrap_or_else(|error| panic!("{error}"))
 }
 
 /// The report of a run that passed, under rules.
-pub fn passed(rules: &str, seed: u64) -> Report {
+pub(crate) fn passed(rules: &str, seed: u64) -> Report {
     let report = run(&scenario("", "", rules), seed, RunOptions::default());
     assert_eq!(report.failure, None);
     report

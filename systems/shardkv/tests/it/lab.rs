@@ -18,20 +18,20 @@ use sim::net::LinkConfig;
 use sim::{Job, NodeId, Sim, Simulated, fs, time};
 use testkit::experiments;
 use testkit::experiments::Clients;
-pub use testkit::experiments::{ms, unreliable};
+pub(crate) use testkit::experiments::{ms, unreliable};
 
 /// How long a client tries before it gives up: longer than any single fault here takes to be repaired.
-pub const PATIENCE: Duration = Duration::from_secs(20);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
 /// How many seeds each behaviour is shown with.
-pub const SEEDS: std::ops::Range<u64> = 0..4;
+pub(crate) const SEEDS: std::ops::Range<u64> = 0..4;
 
 /// Ten shards, as in the lab; the first group owns them all.
-pub fn params(groups: Gid) -> Params {
+pub(crate) fn params(groups: Gid) -> Params {
     Params { groups, joined: 1, shards: 10, snapshot_bytes: 0, poll_ms: 20, attempt_ms: 200, ..Params::default() }
 }
 
 /// A controller and groups.
-pub struct Lab<'a> {
+pub(crate) struct Lab<'a> {
     pub sim: &'a Sim,
     pub params: Params,
     pub controller: Vec<NodeId>,
@@ -70,68 +70,68 @@ impl<'a> Lab<'a> {
     }
 
     /// The servers of the controller but one.
-    pub fn controller_but(&self, at: usize) -> Vec<NodeId> {
+    pub(crate) fn controller_but(&self, at: usize) -> Vec<NodeId> {
         self.controller.iter().copied().filter(|node| *node != self.controller[at]).collect()
     }
 
     /// The servers of a group.
-    pub fn group(&self, gid: Gid) -> &[NodeId] {
+    pub(crate) fn group(&self, gid: Gid) -> &[NodeId] {
         &self.groups[&gid]
     }
 
-    pub fn crash_group(&self, gid: Gid) {
+    pub(crate) fn crash_group(&self, gid: Gid) {
         self.group(gid).iter().for_each(|node| self.sim.crash(*node));
     }
 
-    pub fn boot_group(&self, gid: Gid) {
+    pub(crate) fn boot_group(&self, gid: Gid) {
         self.group(gid).iter().for_each(|node| self.sim.boot(*node));
     }
 
     /// Starts a script on a node of its own.
-    pub fn start<T: 'static>(&self, script: impl AsyncFnOnce(Rc<Params>) -> T + 'static) -> Job<T> {
+    pub(crate) fn start<T: 'static>(&self, script: impl AsyncFnOnce(Rc<Params>) -> T + 'static) -> Job<T> {
         let params = self.params.clone();
         self.clients.start(async move { script(Rc::new(params)).await })
     }
 
     /// Starts a client's script.
-    pub fn client<T: 'static>(&self, script: impl AsyncFnOnce(&mut Client) -> T + 'static) -> Job<T> {
+    pub(crate) fn client<T: 'static>(&self, script: impl AsyncFnOnce(&mut Client) -> T + 'static) -> Job<T> {
         self.start(async move |params| script(&mut Client::new(params)).await)
     }
 
-    pub fn wait<T>(&self, job: Job<T>, most: Duration) -> Option<T> {
+    pub(crate) fn wait<T>(&self, job: Job<T>, most: Duration) -> Option<T> {
         self.clients.wait(job, most)
     }
 
     /// Has a change made by an operator of its own.
-    pub fn change(&self, change: Change) -> Option<Reply> {
+    pub(crate) fn change(&self, change: Change) -> Option<Reply> {
         self.wait(self.start(async move |params| configure(&params, change).await), PATIENCE)?
     }
 
-    pub fn join(&self, gids: &[Gid]) -> Option<u64> {
+    pub(crate) fn join(&self, gids: &[Gid]) -> Option<u64> {
         number(self.change(joining(gids))?)
     }
 
-    pub fn leave(&self, gids: &[Gid]) -> Option<u64> {
+    pub(crate) fn leave(&self, gids: &[Gid]) -> Option<u64> {
         number(self.change(leaving(gids))?)
     }
 
     /// A configuration, as the controller answers.
-    pub fn config(&self, query: Query) -> Option<Config> {
+    pub(crate) fn config(&self, query: Query) -> Option<Config> {
         self.wait(self.start(async move |params| ask(&params, query).await), PATIENCE)?
     }
 
-    pub fn latest(&self) -> Option<Config> {
+    pub(crate) fn latest(&self) -> Option<Config> {
         self.config(Query::Latest)
     }
 
     /// Waits until all groups have adopted the latest configuration, with all shards where they belong.
-    pub fn settle(&self) -> Option<()> {
+    pub(crate) fn settle(&self) -> Option<()> {
         let job = self.start(async |params| workload::settled(&params).await);
         self.wait(job, PATIENCE)
     }
 
     /// Gives each of so many keys its number as its value.
-    pub fn put_all(&self, keys: usize) -> Option<()> {
+    pub(crate) fn put_all(&self, keys: usize) -> Option<()> {
         let script = async move |client: &mut Client| {
             for i in 0..keys {
                 put(client, &key(i), &i.to_string()).await?;
@@ -142,7 +142,7 @@ impl<'a> Lab<'a> {
     }
 
     /// The keys that do not have their number as their value.
-    pub fn wrong(&self, keys: usize) -> Option<Vec<usize>> {
+    pub(crate) fn wrong(&self, keys: usize) -> Option<Vec<usize>> {
         let script = async move |client: &mut Client| {
             let mut wrong = Vec::new();
             for i in 0..keys {
@@ -156,7 +156,7 @@ impl<'a> Lab<'a> {
     }
 
     /// The lengths of all files of the groups' servers.
-    pub fn bytes_on_disk(&self) -> Option<u64> {
+    pub(crate) fn bytes_on_disk(&self) -> Option<u64> {
         let walk = async || {
             let (mut paths, mut bytes) = (vec!["shard".to_owned()], 0);
             while let Some(path) = paths.pop() {
@@ -175,37 +175,37 @@ impl<'a> Lab<'a> {
     }
 
     /// The owner of a key by the latest configuration.
-    pub fn owner(&self, key: &str) -> Option<Gid> {
+    pub(crate) fn owner(&self, key: &str) -> Option<Gid> {
         self.latest()?.owner(shard_of(key, self.params.shards))
     }
 }
 
-pub fn key(i: usize) -> String {
+pub(crate) fn key(i: usize) -> String {
     format!("key{i}")
 }
 
-pub fn joining(gids: &[Gid]) -> Change {
+pub(crate) fn joining(gids: &[Gid]) -> Change {
     Change::Join(gids.iter().map(|gid| (*gid, 1)).collect())
 }
 
-pub fn leaving(gids: &[Gid]) -> Change {
+pub(crate) fn leaving(gids: &[Gid]) -> Change {
     Change::Leave(gids.iter().copied().collect())
 }
 
 /// The number of the configuration that was made.
-pub fn number(reply: Reply) -> Option<u64> {
+pub(crate) fn number(reply: Reply) -> Option<u64> {
     match reply {
         Reply::Configured(number) => Some(number),
         _ => None,
     }
 }
 
-pub async fn configure(params: &Params, change: Change) -> Option<Reply> {
+pub(crate) async fn configure(params: &Params, change: Change) -> Option<Reply> {
     let command = Command::Change { change, after: None };
     groups::controller_client(params).execute(command, time::now() + PATIENCE).await.ok()
 }
 
-pub async fn ask(params: &Params, query: Query) -> Option<Config> {
+pub(crate) async fn ask(params: &Params, query: Query) -> Option<Config> {
     match groups::controller_client(params).query(query, time::now() + PATIENCE).await {
         Ok(Answer::Config(config)) => config,
         _ => None,
@@ -213,25 +213,25 @@ pub async fn ask(params: &Params, query: Query) -> Option<Config> {
 }
 
 /// The value of a key; the empty one if the key is not there.
-pub async fn get(client: &mut Client, key: &str) -> Option<String> {
+pub(crate) async fn get(client: &mut Client, key: &str) -> Option<String> {
     match client.perform(StoreOp::Get { key: key.to_owned() }, false, PATIENCE).await {
         Ok(StoreRet::Value(value)) => Some(value.unwrap_or_default()),
         _ => None,
     }
 }
 
-pub async fn put(client: &mut Client, key: &str, value: &str) -> Option<()> {
+pub(crate) async fn put(client: &mut Client, key: &str, value: &str) -> Option<()> {
     let op = StoreOp::Put { key: key.to_owned(), value: value.to_owned() };
     client.perform(op, false, PATIENCE).await.ok().map(drop)
 }
 
-pub async fn append(client: &mut Client, key: &str, value: &str) -> Option<()> {
+pub(crate) async fn append(client: &mut Client, key: &str, value: &str) -> Option<()> {
     let op = StoreOp::Append { key: key.to_owned(), value: value.to_owned() };
     client.perform(op, false, PATIENCE).await.ok().map(drop)
 }
 
 /// Runs an experiment, with a planted bug or without.
-pub fn run<R: Send>(
+pub(crate) fn run<R: Send>(
     seed: u64,
     bug: Option<&str>,
     network: LinkConfig,
@@ -242,7 +242,7 @@ pub fn run<R: Send>(
 }
 
 /// Asserts that an experiment ends as it should, with every seed.
-pub fn assert_holds<R: Send + PartialEq + Debug>(
+pub(crate) fn assert_holds<R: Send + PartialEq + Debug>(
     network: LinkConfig,
     params: &Params,
     expected: &R,
@@ -252,7 +252,7 @@ pub fn assert_holds<R: Send + PartialEq + Debug>(
 }
 
 /// Asserts that an experiment detects a planted bug: with some seed it does not end as it should.
-pub fn assert_detects<R: Send + PartialEq + Debug>(
+pub(crate) fn assert_detects<R: Send + PartialEq + Debug>(
     bug: &str,
     network: LinkConfig,
     params: &Params,

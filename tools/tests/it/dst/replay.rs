@@ -10,7 +10,7 @@ use tools::Exit;
 use super::dst;
 
 /// The first seed with which the crash in `crash.toml` shows.
-pub fn failing() -> u64 {
+pub(crate) fn failing() -> u64 {
     static SEED: LazyLock<u64> = LazyLock::new(|| {
         let ended = dst("sweep tests/scenarios/crash.toml --seeds 100 --fail-fast --json").expect(Exit::BugFound);
         ended.last()["failures"][0]["seed"].as_u64().unwrap()

@@ -10,7 +10,7 @@ use super::system::Misdeclared;
 use super::{Ended, dst, dst_of};
 
 /// The summary without what depends on the machine.
-pub fn lasting(ended: &Ended) -> Value {
+pub(crate) fn lasting(ended: &Ended) -> Value {
     let mut summary = ended.last();
     for field in ["wall_seconds", "cpu_seconds", "jobs"] {
         assert!(summary.as_object_mut().unwrap().remove(field).is_some());

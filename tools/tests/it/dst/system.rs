@@ -11,18 +11,18 @@ use sim::models::{Register, RegisterOp as Op, RegisterRet as Ret};
 use sim::{Client, Cluster, DynSystem, Manifest, System, node, planted, rand, rpc, sometimes, time};
 
 /// Forgets everything in a crash.
-pub struct Forgetful;
+pub(crate) struct Forgetful;
 
 /// The same, without planted bugs.
 struct Plain;
 
-pub fn all() -> Vec<Box<dyn DynSystem>> {
+pub(crate) fn all() -> Vec<Box<dyn DynSystem>> {
     vec![Box::new(Forgetful), Box::new(Plain)]
 }
 
 #[derive(Clone, Serialize, Deserialize, schemars::JsonSchema)]
 #[serde(deny_unknown_fields)]
-pub struct Params {
+pub(crate) struct Params {
     /// How many clients there are.
     clients: usize,
 }
@@ -144,7 +144,7 @@ async fn operate(cx: &Client<Params>, op: Op) {
 }
 
 /// The same, with mistakes in what it declares: a bug without a line, and a bug that breaks no check.
-pub struct Misdeclared;
+pub(crate) struct Misdeclared;
 
 impl System for Misdeclared {
     type Params = Params;

@@ -9,7 +9,7 @@ const SECTOR: usize = 512;
 
 /// What a crash may do.
 #[derive(Clone, Copy, Debug)]
-pub struct Rules {
+pub(crate) struct Rules {
     pub lengths: Lengths,
     pub atomic: usize,
 }
@@ -41,13 +41,13 @@ impl State {
 
 /// What a file may be after a crash.
 #[derive(Clone, Debug)]
-pub struct Bytes {
+pub(crate) struct Bytes {
     /// The durable state first, the cached one last.
     states: Vec<State>,
 }
 
 impl Bytes {
-    pub fn durable(bytes: &[u8]) -> Bytes {
+    pub(crate) fn durable(bytes: &[u8]) -> Bytes {
         Bytes { states: vec![State { bytes: bytes.to_vec(), written: None }] }
     }
 
@@ -55,14 +55,14 @@ impl Bytes {
         self.states.last().expect("there is always one")
     }
 
-    pub fn write(&mut self, at: usize, data: &[u8]) {
+    pub(crate) fn write(&mut self, at: usize, data: &[u8]) {
         let mut bytes = self.cached().bytes.clone();
         bytes.resize(bytes.len().max(at + data.len()), 0);
         bytes[at..at + data.len()].copy_from_slice(data);
         self.states.push(State { bytes, written: Some(at..at + data.len()) });
     }
 
-    pub fn set_len(&mut self, len: usize) {
+    pub(crate) fn set_len(&mut self, len: usize) {
         let mut bytes = self.cached().bytes.clone();
         if len != bytes.len() {
             bytes.resize(len, 0);
@@ -70,7 +70,7 @@ impl Bytes {
         }
     }
 
-    pub fn sync(&mut self) {
+    pub(crate) fn sync(&mut self) {
         self.states.drain(..self.states.len() - 1);
     }
 
@@ -84,7 +84,7 @@ impl Bytes {
     }
 
     /// What is wrong with these bytes after a crash, or which kinds of outcomes they show.
-    pub fn judge(&self, found: &[u8], rules: Rules) -> Result<Vec<&'static str>, String> {
+    pub(crate) fn judge(&self, found: &[u8], rules: Rules) -> Result<Vec<&'static str>, String> {
         let last = self.states.len() - 1;
         let mut why = format!("{} bytes, of {:?}", found.len(), (0..=last).map(|i| self.len(i)).collect::<Vec<_>>());
         for moment in (0..=last).rev() {

@@ -12,7 +12,7 @@ use super::lab::{ELECTION, Lab, Result, ensure, ms};
 
 /// What happens.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Generic {
+pub(crate) struct Generic {
     pub clients: u64,
     /// After the first second servers are divided anew each 1 to 1.2 s.
     pub partitions: bool,
@@ -24,7 +24,7 @@ pub struct Generic {
 
 /// What was seen.
 #[derive(Debug, Default)]
-pub struct Seen {
+pub(crate) struct Seen {
     /// Operations that were completed, and the least of one client's in one round.
     pub ops: usize,
     pub least: u64,
@@ -47,7 +47,7 @@ pub struct Seen {
 
 /// Until it is done, a client appends every other time and reads otherwise, and knows what it will read. With any key
 /// it puts now and then; what it reads then, the judge of the whole history knows. How often it wrote.
-pub async fn client(handle: &mut ClientHandle, me: u64, generic: Generic, done: Rc<Cell<bool>>) -> Result<u64> {
+pub(crate) async fn client(handle: &mut ClientHandle, me: u64, generic: Generic, done: Rc<Cell<bool>>) -> Result<u64> {
     let key = |of: u64| format!("{of}");
     let (mut expected, mut writes) = (String::new(), 0);
     if !generic.any_key {
@@ -79,7 +79,7 @@ pub async fn client(handle: &mut ClientHandle, me: u64, generic: Generic, done: 
 }
 
 /// The whole of it.
-pub fn generic(lab: &Lab, what: Generic) -> Result<Seen> {
+pub(crate) fn generic(lab: &Lab, what: Generic) -> Result<Seen> {
     let mut seen = Seen { least: u64::MAX, ..Seen::default() };
     for _ in 0..3 {
         let done = Rc::new(Cell::new(false));
@@ -127,7 +127,7 @@ pub fn generic(lab: &Lab, what: Generic) -> Result<Seen> {
 }
 
 /// All servers come to the same state.
-pub fn agree(lab: &Lab) -> Result {
+pub(crate) fn agree(lab: &Lab) -> Result {
     let same = || {
         let up = lab.up();
         let states: Vec<_> = up.iter().map(|(_, replica)| (replica.applied(), replica.peek(Clone::clone))).collect();

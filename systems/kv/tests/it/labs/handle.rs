@@ -16,9 +16,9 @@ use super::lab::Result;
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// What all clients did.
-pub type History = Rc<RefCell<Vec<Operation<StoreOp, StoreRet>>>>;
+pub(crate) type History = Rc<RefCell<Vec<Operation<StoreOp, StoreRet>>>>;
 
-pub struct ClientHandle {
+pub(crate) struct ClientHandle {
     client: Client,
     process: u32,
     history: History,
@@ -26,7 +26,7 @@ pub struct ClientHandle {
 }
 
 impl ClientHandle {
-    pub fn new(client: Client, process: u32, history: History, transcript: Option<Transcript>) -> ClientHandle {
+    pub(crate) fn new(client: Client, process: u32, history: History, transcript: Option<Transcript>) -> ClientHandle {
         ClientHandle { client, process, history, transcript }
     }
 
@@ -37,7 +37,7 @@ impl ClientHandle {
     }
 
     /// Performs an operation, however it ends.
-    pub async fn attempt(&mut self, op: StoreOp, within: Duration) -> Result<StoreRet, OpError> {
+    pub(crate) async fn attempt(&mut self, op: StoreOp, within: Duration) -> Result<StoreRet, OpError> {
         let call = models::Store::describe(&op, None);
         self.say(&call);
         let invoked = time::now().as_nanos();
@@ -67,16 +67,16 @@ impl ClientHandle {
         }
     }
 
-    pub async fn put(&mut self, key: &str, value: &str) -> Result {
+    pub(crate) async fn put(&mut self, key: &str, value: &str) -> Result {
         self.perform(StoreOp::Put { key: key.to_owned(), value: value.to_owned() }).await.map(drop)
     }
 
-    pub async fn append(&mut self, key: &str, value: &str) -> Result {
+    pub(crate) async fn append(&mut self, key: &str, value: &str) -> Result {
         self.perform(StoreOp::Append { key: key.to_owned(), value: value.to_owned() }).await.map(drop)
     }
 
     /// The value; nothing if the key is not there.
-    pub async fn get(&mut self, key: &str) -> Result<String> {
+    pub(crate) async fn get(&mut self, key: &str) -> Result<String> {
         match self.perform(StoreOp::Get { key: key.to_owned() }).await? {
             StoreRet::Value(value) => Ok(value.unwrap_or_default()),
             other => Err(format!("a get returned {other:?}")),
@@ -84,7 +84,7 @@ impl ClientHandle {
     }
 
     /// Whether it had the expected value, and has the new one.
-    pub async fn swap(&mut self, key: &str, expected: Option<&str>, new: &str) -> Result<bool> {
+    pub(crate) async fn swap(&mut self, key: &str, expected: Option<&str>, new: &str) -> Result<bool> {
         let (key, expected, new) = (key.to_owned(), expected.map(str::to_owned), new.to_owned());
         match self.perform(StoreOp::Cas { key, expected, new }).await? {
             StoreRet::Swapped(swapped) => Ok(swapped),
@@ -93,7 +93,7 @@ impl ClientHandle {
     }
 
     /// Whether the key was there.
-    pub async fn delete(&mut self, key: &str) -> Result<bool> {
+    pub(crate) async fn delete(&mut self, key: &str) -> Result<bool> {
         match self.perform(StoreOp::Delete { key: key.to_owned() }).await? {
             StoreRet::Deleted(was_there) => Ok(was_there),
             other => Err(format!("a delete returned {other:?}")),
@@ -101,7 +101,7 @@ impl ClientHandle {
     }
 
     /// The key must have that value.
-    pub async fn expect(&mut self, key: &str, value: &str) -> Result {
+    pub(crate) async fn expect(&mut self, key: &str, value: &str) -> Result {
         let found = self.get(key).await?;
         if found == value { Ok(()) } else { Err(format!("{key} is {found:?}, and not {value:?}")) }
     }

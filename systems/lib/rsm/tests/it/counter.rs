@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 /// Counts, and remembers what it counted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Counter {
+pub(crate) struct Counter {
     /// The sum of the commands.
     pub sum: u64,
     /// How many there were.

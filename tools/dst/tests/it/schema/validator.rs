@@ -5,7 +5,7 @@ use regex_lite::Regex;
 use serde_json::Value;
 
 /// What is wrong with a value, with its place before it.
-pub fn problem(schema: &Value, value: &Value) -> Option<String> {
+pub(crate) fn problem(schema: &Value, value: &Value) -> Option<String> {
     check(schema, schema, value, "").err()
 }
 

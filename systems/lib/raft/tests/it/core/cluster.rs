@@ -11,25 +11,25 @@ use sim::collections::{Map, Set};
 use sim::seed::{Seed, Sequence};
 
 /// The random choices of one run, from its seed alone.
-pub struct Rng(Sequence);
+pub(crate) struct Rng(Sequence);
 
 impl Rng {
-    pub fn new(seed: u64) -> Rng {
+    pub(crate) fn new(seed: u64) -> Rng {
         Rng(Sequence::of(Seed(seed)))
     }
 
-    pub fn below(&mut self, n: u64) -> u64 {
+    pub(crate) fn below(&mut self, n: u64) -> u64 {
         self.0.draw().below(n)
     }
 
-    pub fn chance(&mut self, percent: u64) -> bool {
+    pub(crate) fn chance(&mut self, percent: u64) -> bool {
         self.below(100) < percent
     }
 }
 
 /// What survives a crash.
 #[derive(Clone, Default)]
-pub struct Disk {
+pub(crate) struct Disk {
     pub hard_state: HardState,
     pub snapshot: SnapshotMeta,
     pub state: Vec<u8>,
@@ -48,7 +48,7 @@ impl Disk {
     }
 }
 
-pub struct Server {
+pub(crate) struct Server {
     pub core: Option<Core>,
     pub disk: Disk,
     writing: VecDeque<Persist>,
@@ -58,7 +58,7 @@ pub struct Server {
     pub reads: Map<u64, Option<Index>>,
 }
 
-pub struct Cluster {
+pub(crate) struct Cluster {
     pub config: Config,
     pub servers: Map<Id, Server>,
     pub network: Vec<Message>,
@@ -78,7 +78,7 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    pub fn new(n: u64, config: Config, seed: u64) -> Cluster {
+    pub(crate) fn new(n: u64, config: Config, seed: u64) -> Cluster {
         let ids: Vec<Id> = (1..=n).map(Id).collect();
         let snapshot = SnapshotMeta { last: Position::default(), membership: Membership::of(ids.iter().copied()) };
         let mut cluster = Cluster {
@@ -102,7 +102,7 @@ impl Cluster {
         cluster
     }
 
-    pub fn add(&mut self, id: Id, snapshot: SnapshotMeta) {
+    pub(crate) fn add(&mut self, id: Id, snapshot: SnapshotMeta) {
         let disk = Disk { snapshot, ..Disk::default() };
         let server = Server {
             core: None,
@@ -116,7 +116,7 @@ impl Cluster {
         self.boot(id);
     }
 
-    pub fn boot(&mut self, id: Id) {
+    pub(crate) fn boot(&mut self, id: Id) {
         let config = self.config.clone();
         let mut rng = Rng::new(self.rng.below(u64::MAX));
         let server = self.servers.get_mut(&id).unwrap();
@@ -128,23 +128,23 @@ impl Cluster {
         server.core = Some(Core::new(id, config, restored, Box::new(move |n| rng.below(n))));
     }
 
-    pub fn crash(&mut self, id: Id) {
+    pub(crate) fn crash(&mut self, id: Id) {
         let server = self.servers.get_mut(&id).unwrap();
         server.core = None;
         server.writing.clear();
     }
 
-    pub fn core(&mut self, id: Id) -> &mut Core {
+    pub(crate) fn core(&mut self, id: Id) -> &mut Core {
         self.servers.get_mut(&id).unwrap().core.as_mut().expect("it is up")
     }
 
-    pub fn leader(&self) -> Option<Id> {
+    pub(crate) fn leader(&self) -> Option<Id> {
         let leads =
             |server: &Server| server.core.as_ref().filter(|core| core.is_leader()).map(|core| (core.term(), core.id()));
         self.servers.values().filter_map(leads).max().map(|(_, id)| id)
     }
 
-    pub fn partition(&mut self, side: &[Id]) {
+    pub(crate) fn partition(&mut self, side: &[Id]) {
         let all: Vec<Id> = self.servers.keys().copied().collect();
         for &a in &all {
             for &b in &all {
@@ -156,7 +156,7 @@ impl Cluster {
     }
 
     /// A tick on every server, and some of what is in progress.
-    pub fn step(&mut self) {
+    pub(crate) fn step(&mut self) {
         let ids: Vec<Id> = self.servers.keys().copied().collect();
         for &id in &ids {
             if let Some(core) = &mut self.servers.get_mut(&id).unwrap().core {
@@ -172,7 +172,7 @@ impl Cluster {
         self.deliver();
     }
 
-    pub fn finish_write(&mut self, id: Id) {
+    pub(crate) fn finish_write(&mut self, id: Id) {
         let server = self.servers.get_mut(&id).unwrap();
         let Some(persist) = server.writing.pop_front() else { return };
         let number = persist.number;
@@ -183,7 +183,7 @@ impl Cluster {
         self.take(id);
     }
 
-    pub fn deliver(&mut self) {
+    pub(crate) fn deliver(&mut self) {
         let mut queue = std::mem::take(&mut self.network);
         // A few rounds within one step, so that a tick is longer than a round trip.
         for _ in 0..4 {
@@ -225,7 +225,7 @@ impl Cluster {
     }
 
     /// Does what a core wants done.
-    pub fn take(&mut self, id: Id) {
+    pub(crate) fn take(&mut self, id: Id) {
         loop {
             let server = self.servers.get_mut(&id).unwrap();
             let Some(core) = &mut server.core else { return };
@@ -288,7 +288,7 @@ impl Cluster {
         }
     }
 
-    pub fn heal(&mut self) {
+    pub(crate) fn heal(&mut self) {
         self.cut.clear();
         (self.lost, self.duplicated, self.delivered, self.written) = (0, 0, 100, 100);
         for id in self.servers.keys().copied().collect::<Vec<_>>() {
@@ -299,7 +299,7 @@ impl Cluster {
     }
 
     /// Steps until `done`, at most so many times.
-    pub fn until(&mut self, steps: usize, mut done: impl FnMut(&mut Cluster) -> bool) -> bool {
+    pub(crate) fn until(&mut self, steps: usize, mut done: impl FnMut(&mut Cluster) -> bool) -> bool {
         for _ in 0..steps {
             if done(self) {
                 return true;
@@ -310,7 +310,7 @@ impl Cluster {
     }
 
     /// Proposes until it is committed everywhere.
-    pub fn agree(&mut self, command: &'static [u8], steps: usize) -> bool {
+    pub(crate) fn agree(&mut self, command: &'static [u8], steps: usize) -> bool {
         let mut at = None;
         self.until(steps, |cluster| {
             let lost = at.is_none_or(|(index, term)| {

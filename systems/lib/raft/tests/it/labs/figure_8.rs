@@ -8,7 +8,7 @@ use super::tester::{Result, ensure, ms};
 
 /// What the leader does when the old entry is on a majority.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Then {
+pub(crate) enum Then {
     /// It crashes: (d) in the figure.
     Crashes,
     /// It commits an entry of its own term, and then crashes: (e).
@@ -16,7 +16,7 @@ pub enum Then {
 }
 
 /// The figure's servers S1 to S5 are named by what they do.
-pub fn figure_8(lab: &Lab, then: Then) -> Result {
+pub(crate) fn figure_8(lab: &Lab, then: Then) -> Result {
     let applied = |command: &[u8]| lab.servers.record.borrow().has(command);
     lab.agree(5)?;
     let s1 = lab.leader()?;

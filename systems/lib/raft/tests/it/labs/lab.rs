@@ -18,7 +18,7 @@ use super::server::{Setup, Status};
 use super::tester::{Result, Servers, ensure, ms};
 
 /// How many seeds each behaviour is shown with, by each kind of server.
-pub const SEEDS: std::ops::Range<u64> = 0..4;
+pub(crate) const SEEDS: std::ops::Range<u64> = 0..4;
 
 /// How many seeds a planted bug is searched with.
 const SEARCHED: u64 = 30;
@@ -30,7 +30,7 @@ const HEARTBEAT_TICKS: u64 = 5;
 
 /// What servers can do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub(crate) enum Kind {
     /// What is in Figure 2: a new leader appends nothing of its own, so the first command is entry 1.
     Paper,
     /// All that the thesis adds: pre-votes, leaders that step down without a quorum, servers that stick to their
@@ -59,7 +59,7 @@ impl Kind {
 
 /// What an experiment needs.
 #[derive(Clone, Copy, Debug)]
-pub struct LabConfig {
+pub(crate) struct LabConfig {
     pub servers: usize,
     /// How many of them vote at the beginning: all, but where the membership changes.
     pub voters: usize,
@@ -70,7 +70,7 @@ pub struct LabConfig {
 }
 
 /// So many servers on a good network.
-pub fn servers(servers: usize) -> LabConfig {
+pub(crate) fn servers(servers: usize) -> LabConfig {
     LabConfig {
         servers,
         voters: servers,
@@ -82,7 +82,7 @@ pub fn servers(servers: usize) -> LabConfig {
 }
 
 /// A host's handle on servers and tester.
-pub struct Lab<'a> {
+pub(crate) struct Lab<'a> {
     pub sim: &'a Sim,
     pub kind: Kind,
     pub servers: Rc<Servers>,
@@ -96,7 +96,7 @@ pub struct Lab<'a> {
 }
 
 impl<'a> Lab<'a> {
-    pub fn new(sim: &'a Sim, kind: Kind, config: &LabConfig, seed: u64) -> Lab<'a> {
+    pub(crate) fn new(sim: &'a Sim, kind: Kind, config: &LabConfig, seed: u64) -> Lab<'a> {
         let n = config.servers;
         let record = Rc::new(RefCell::new(Record::new(n)));
         let raft = kind.config(config.heartbeat_ticks);
@@ -129,38 +129,38 @@ impl<'a> Lab<'a> {
         }
     }
 
-    pub fn now(&self) -> Duration {
+    pub(crate) fn now(&self) -> Duration {
         Duration::from_nanos(self.sim.now_ns())
     }
 
     /// Says what the experiment does, where that is told.
-    pub fn say(&self, what: &str) {
+    pub(crate) fn say(&self, what: &str) {
         if let Some(transcript) = &*self.transcript.borrow() {
             transcript.note(self.sim.now_ns(), what);
         }
     }
 
-    pub fn sleep(&self, duration: Duration) {
+    pub(crate) fn sleep(&self, duration: Duration) {
         self.sim.run_for(duration);
     }
 
     /// A number below `n`: what the experiment does at random.
-    pub fn below(&self, n: u64) -> u64 {
+    pub(crate) fn below(&self, n: u64) -> u64 {
         self.draws.borrow_mut().draw().below(n)
     }
 
-    pub fn any(&self) -> usize {
+    pub(crate) fn any(&self) -> usize {
         self.below(self.servers.len() as u64) as usize
     }
 
     /// Has the tester begin something.
-    pub fn begin<T: 'static>(&self, job: impl AsyncFnOnce(Rc<Servers>) -> T + 'static) -> Job<T> {
+    pub(crate) fn begin<T: 'static>(&self, job: impl AsyncFnOnce(Rc<Servers>) -> T + 'static) -> Job<T> {
         let servers = self.servers.clone();
         self.sim.spawn(self.tester, async move { job(servers).await })
     }
 
     /// Waits for what the tester has begun.
-    pub fn end<T>(&self, job: Job<T>) -> Result<T> {
+    pub(crate) fn end<T>(&self, job: Job<T>) -> Result<T> {
         self.sim.wait(job, LONGEST).map_err(|error| error.to_string())
     }
 
@@ -170,25 +170,25 @@ impl<'a> Lab<'a> {
 
     // ---- what the tester asks ---------------------------------------------------------------------------------
 
-    pub fn leader(&self) -> Result<usize> {
+    pub(crate) fn leader(&self) -> Result<usize> {
         self.run(async |servers| servers.leader().await)?
     }
 
-    pub fn term(&self) -> Result<Term> {
+    pub(crate) fn term(&self) -> Result<Term> {
         self.run(async |servers| servers.term().await)?
     }
 
-    pub fn status(&self, server: usize) -> Result<Status> {
+    pub(crate) fn status(&self, server: usize) -> Result<Status> {
         self.answer(server)?.ok_or_else(|| format!("server {server} does not answer"))
     }
 
     /// How a server is that may still be starting.
-    pub fn answer(&self, server: usize) -> Result<Option<Status>> {
+    pub(crate) fn answer(&self, server: usize) -> Result<Option<Status>> {
         self.run(async move |servers| servers.status(server).await)
     }
 
     /// No connected server takes itself for the leader.
-    pub fn no_leader(&self) -> Result {
+    pub(crate) fn no_leader(&self) -> Result {
         for server in self.servers.connected() {
             ensure(!self.status(server)?.leads, || format!("server {server} leads without a quorum"))?;
         }
@@ -196,19 +196,19 @@ impl<'a> Lab<'a> {
     }
 
     /// Gives a command to one server. Its index, if it says that it leads.
-    pub fn start(&self, server: usize, command: Vec<u8>) -> Result<Option<Index>> {
+    pub(crate) fn start(&self, server: usize, command: Vec<u8>) -> Result<Option<Index>> {
         Ok(self.run(async move |servers| servers.start(server, command).await)?.map(|(index, _)| index))
     }
 
     /// Gives a new command to a server that must say that it leads.
-    pub fn start_at(&self, leader: usize) -> Result<(Index, Vec<u8>)> {
+    pub(crate) fn start_at(&self, leader: usize) -> Result<(Index, Vec<u8>)> {
         let command = self.servers.fresh();
         let index = self.start(leader, command.clone())?;
         Ok((index.ok_or_else(|| format!("server {leader} does not lead any more"))?, command))
     }
 
     /// Gives a new command to everybody. The command, and the last of those that took it and are connected.
-    pub fn start_everywhere(&self) -> Result<(Vec<u8>, Option<usize>)> {
+    pub(crate) fn start_everywhere(&self) -> Result<(Vec<u8>, Option<usize>)> {
         let command = self.servers.fresh();
         let given = command.clone();
         let took = self.run(async move |servers| servers.start_everywhere(given).await)?;
@@ -217,34 +217,34 @@ impl<'a> Lab<'a> {
     }
 
     /// A new command, on which so many are to agree.
-    pub fn agree(&self, by: usize) -> Result<Index> {
+    pub(crate) fn agree(&self, by: usize) -> Result<Index> {
         self.run(async move |servers| servers.agree(by).await)?
     }
 
     /// As [`Lab::agree`], at the first attempt.
-    pub fn agree_at_once(&self, by: usize) -> Result<Index> {
+    pub(crate) fn agree_at_once(&self, by: usize) -> Result<Index> {
         self.run(async move |servers| servers.one(&servers.fresh(), by, false).await)?
     }
 
     /// Changes the membership. The index of the entry, if that is begun.
-    pub fn change_members(&self, leader: usize, voters: &[u64], learners: &[u64]) -> Result<Index> {
+    pub(crate) fn change_members(&self, leader: usize, voters: &[u64], learners: &[u64]) -> Result<Index> {
         let (voters, learners) = (voters.to_vec(), learners.to_vec());
         let index = self.run(async move |servers| servers.change_members(leader, voters, learners).await)?;
         index.ok_or_else(|| format!("server {leader} does not change the membership"))
     }
 
     /// So many different commands were applied, in all.
-    pub fn expect_commands(&self, expected: u64) -> Result {
+    pub(crate) fn expect_commands(&self, expected: u64) -> Result {
         let commands = self.servers.record.borrow().different_commands();
         ensure(commands == expected, || format!("{commands} commands of {expected}"))
     }
 
-    pub fn wait(&self, index: Index, by: usize, term: Option<Term>) -> Result<Option<Vec<u8>>> {
+    pub(crate) fn wait(&self, index: Index, by: usize, term: Option<Term>) -> Result<Option<Vec<u8>>> {
         self.run(async move |servers| servers.wait(index, by, term).await)?
     }
 
     /// The bytes and messages that those who run have sent in their present lives.
-    pub fn traffic(&self) -> Result<(u64, u64)> {
+    pub(crate) fn traffic(&self) -> Result<(u64, u64)> {
         let mut sum = (0, 0);
         for server in self.servers.running() {
             let status = self.status(server)?;
@@ -256,17 +256,17 @@ impl<'a> Lab<'a> {
     // ---- what is done to servers ------------------------------------------------------------------------------
 
     /// The server reaches no other, and the others do not reach it.
-    pub fn cut(&self, server: usize) {
+    pub(crate) fn cut(&self, server: usize) {
         self.connect_only(|of| of != server && self.servers.connected.borrow()[of]);
     }
 
     /// The server reaches again those that reach each other.
-    pub fn join(&self, server: usize) {
+    pub(crate) fn join(&self, server: usize) {
         self.connect_only(|of| of == server || self.servers.connected.borrow()[of]);
     }
 
     /// Only these reach each other.
-    pub fn only(&self, servers: &[usize]) {
+    pub(crate) fn only(&self, servers: &[usize]) {
         self.connect_only(|of| servers.contains(&of));
     }
 
@@ -286,34 +286,34 @@ impl<'a> Lab<'a> {
         }
     }
 
-    pub fn crash(&self, server: usize) {
+    pub(crate) fn crash(&self, server: usize) {
         self.sim.crash(self.servers.nodes[server]);
         self.servers.up.borrow_mut()[server] = false;
         self.servers.record.borrow_mut().forget(server);
     }
 
     /// The server starts with what is on its disk.
-    pub fn boot(&self, server: usize) {
+    pub(crate) fn boot(&self, server: usize) {
         self.sim.boot(self.servers.nodes[server]);
         self.servers.up.borrow_mut()[server] = true;
     }
 
     /// Starts it if it is down, and joins it.
-    pub fn revive(&self, server: usize) {
+    pub(crate) fn revive(&self, server: usize) {
         if !self.servers.up.borrow()[server] {
             self.boot(server);
         }
         self.join(server);
     }
 
-    pub fn crash_and_boot(&self, server: usize) {
+    pub(crate) fn crash_and_boot(&self, server: usize) {
         self.crash(server);
         self.boot(server);
     }
 
     /// Messages between servers are late by up to 26 ms and overtake each other, and one in ten is lost. (In the lab it
     /// is one request and one answer in ten, and answers are not late.) Some come twice, as datagrams do.
-    pub fn unreliable(&self) {
+    pub(crate) fn unreliable(&self) {
         let latency = Latency::Uniform(Time::new(ms(0)), Time::new(ms(26)));
         self.set_links(LinkPatch {
             latency: Some(latency),
@@ -325,7 +325,7 @@ impl<'a> Lab<'a> {
 
     /// Two round trips in three take up to 2.2 s longer. (In the lab it is two answers in three; here either way may be
     /// slow, with a chance that makes two in three of both.)
-    pub fn reorder_for_long(&self) {
+    pub(crate) fn reorder_for_long(&self) {
         let reorder = Some(1.0 - (1.0_f64 / 3.0).sqrt());
         self.set_links(LinkPatch { reorder, reorder_by: Some(Time::new(ms(2_200))), ..LinkPatch::default() });
     }
@@ -336,7 +336,7 @@ impl<'a> Lab<'a> {
     }
 
     /// Messages are neither late nor lost any more.
-    pub fn reliable(&self) {
+    pub(crate) fn reliable(&self) {
         self.unreliable.borrow_mut().clear();
     }
 }
@@ -365,7 +365,7 @@ fn run<R: Send>(
 }
 
 /// One run, with the first seed, by one kind of server, with a planted bug or without.
-pub fn run_kind<R: Send>(
+pub(crate) fn run_kind<R: Send>(
     kind: Kind,
     bug: Option<&str>,
     config: &LabConfig,
@@ -375,7 +375,7 @@ pub fn run_kind<R: Send>(
 }
 
 /// Asserts that an experiment ends as it should, by both kinds of servers, with every seed. What it came to.
-pub fn assert_holds<R: Send>(config: &LabConfig, experiment: impl Fn(&Lab) -> Result<R> + Sync) -> Vec<R> {
+pub(crate) fn assert_holds<R: Send>(config: &LabConfig, experiment: impl Fn(&Lab) -> Result<R> + Sync) -> Vec<R> {
     let mut values = Vec::new();
     for kind in [Kind::Paper, Kind::Thesis] {
         for seed in SEEDS {
@@ -390,7 +390,7 @@ pub fn assert_holds<R: Send>(config: &LabConfig, experiment: impl Fn(&Lab) -> Re
 
 /// Asserts that an experiment detects a planted bug: with some kind of server and one of a few dozen seeds it does not
 /// end as it should.
-pub fn assert_detects<R: Send>(bug: &str, config: &LabConfig, experiment: impl Fn(&Lab) -> Result<R> + Sync) {
+pub(crate) fn assert_detects<R: Send>(bug: &str, config: &LabConfig, experiment: impl Fn(&Lab) -> Result<R> + Sync) {
     for seed in SEEDS.start..SEEDS.start + SEARCHED {
         for kind in [Kind::Paper, Kind::Thesis] {
             if let Err(error) = run(kind, seed, Some(bug), config, &experiment).value {

@@ -4,11 +4,11 @@ use raft::Index;
 use sim::collections::Set;
 
 /// What an entry says: a command, or nothing.
-pub type Content = Option<Vec<u8>>;
+pub(crate) type Content = Option<Vec<u8>>;
 
 /// What the servers applied. Nothing that was ever applied is forgotten here, whoever crashes.
 #[derive(Default)]
-pub struct Record {
+pub(crate) struct Record {
     /// What each server applied in its present life, or has in the snapshot that it started with. Index 1 is the first.
     of: Vec<Vec<Content>>,
     /// What was applied anywhere, ever.
@@ -19,17 +19,17 @@ pub struct Record {
 
 impl Record {
     /// Of so many servers.
-    pub fn new(servers: usize) -> Record {
+    pub(crate) fn new(servers: usize) -> Record {
         Record { of: vec![Vec::new(); servers], ..Record::default() }
     }
 
     /// The server is dead: it has applied nothing.
-    pub fn forget(&mut self, server: usize) {
+    pub(crate) fn forget(&mut self, server: usize) {
         self.of[server].clear();
     }
 
     /// The server applied an entry.
-    pub fn applied(&mut self, server: usize, index: Index, content: Content) {
+    pub(crate) fn applied(&mut self, server: usize, index: Index, content: Content) {
         let due = self.of[server].len() as Index + 1;
         if index != due {
             self.wrong.push(format!("server {server} applied entry {index}, and entry {due} was due"));
@@ -40,7 +40,7 @@ impl Record {
     }
 
     /// The server has become what a snapshot says, which stands for the entries up to `index`.
-    pub fn restored(&mut self, server: usize, index: Index, contents: Vec<Content>) {
+    pub(crate) fn restored(&mut self, server: usize, index: Index, contents: Vec<Content>) {
         if contents.len() as Index != index {
             self.wrong.push(format!("server {server}: a snapshot of {index} entries has {}", contents.len()));
             return;
@@ -66,37 +66,37 @@ impl Record {
     }
 
     /// How many servers have applied the entry.
-    pub fn count(&self, index: Index) -> usize {
+    pub(crate) fn count(&self, index: Index) -> usize {
         self.of.iter().filter(|of| of.len() as Index >= index).count()
     }
 
     /// What the entry says, if it was ever applied.
-    pub fn at(&self, index: Index) -> Option<&Content> {
+    pub(crate) fn at(&self, index: Index) -> Option<&Content> {
         self.agreed.get(index as usize - 1)
     }
 
     /// The last entry that was ever applied.
-    pub fn last(&self) -> Index {
+    pub(crate) fn last(&self) -> Index {
         self.agreed.len() as Index
     }
 
     /// Everything that a server has applied.
-    pub fn of(&self, server: usize) -> &[Content] {
+    pub(crate) fn of(&self, server: usize) -> &[Content] {
         &self.of[server]
     }
 
     /// Whether the command was ever applied.
-    pub fn has(&self, command: &[u8]) -> bool {
+    pub(crate) fn has(&self, command: &[u8]) -> bool {
         self.agreed.iter().any(|content| content.as_deref() == Some(command))
     }
 
     /// How many different commands were applied. One that was given again may be there twice.
-    pub fn different_commands(&self) -> u64 {
+    pub(crate) fn different_commands(&self) -> u64 {
         self.agreed.iter().flatten().collect::<Set<_>>().len() as u64
     }
 
     /// How many of the entries up to there are commands: a leader may begin its term with an entry of its own.
-    pub fn commands(&self, last: Index) -> u64 {
+    pub(crate) fn commands(&self, last: Index) -> u64 {
         self.agreed.iter().take(last as usize).flatten().count() as u64
     }
 }

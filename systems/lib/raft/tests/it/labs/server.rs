@@ -15,13 +15,13 @@ use super::record::{Content, Record};
 /// Where servers listen to each other.
 const RAFT: u16 = 1;
 /// Where they listen to the tester, whom no partition keeps away.
-pub const CONTROL: u16 = 2;
+pub(crate) const CONTROL: u16 = 2;
 /// A server with snapshots makes one every so many entries.
-pub const SNAPSHOT_EVERY: Index = 10;
+pub(crate) const SNAPSHOT_EVERY: Index = 10;
 
 /// A request of the tester.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub enum Request {
+pub(crate) enum Request {
     /// To take a command into the log.
     Start(Vec<u8>),
     /// To change the membership to these voters and learners.
@@ -32,7 +32,7 @@ pub enum Request {
 
 /// The reply to a request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Reply {
+pub(crate) enum Reply {
     /// It will try to commit the entry at that index, in that term.
     Started(Index, Term),
     /// It does not lead.
@@ -43,7 +43,7 @@ pub enum Reply {
 
 /// How a server is.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Status {
+pub(crate) struct Status {
     /// Its term.
     pub term: Term,
     /// Whether it takes itself for the leader.
@@ -59,7 +59,7 @@ pub struct Status {
 }
 
 /// The tester's service.
-pub struct Control;
+pub(crate) struct Control;
 
 impl Service for Control {
     type Request = Request;
@@ -68,7 +68,7 @@ impl Service for Control {
 
 /// How servers are set up.
 #[derive(Clone, Debug)]
-pub struct Setup {
+pub(crate) struct Setup {
     /// The core's knobs.
     pub config: Config,
     /// How many servers vote at the beginning: the first ones.
@@ -78,7 +78,7 @@ pub struct Setup {
 }
 
 /// A server's life.
-pub async fn boot(setup: Rc<Setup>, record: Rc<RefCell<Record>>) {
+pub(crate) async fn boot(setup: Rc<Setup>, record: Rc<RefCell<Record>>) {
     let me = node::this().index();
     let options = Options {
         id: Id(me as u64),

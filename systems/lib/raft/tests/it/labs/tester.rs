@@ -7,20 +7,20 @@ use std::time::Duration;
 use raft::{Index, Term};
 use sim::collections::Map;
 use sim::{NodeId, rand, rpc, task, time};
-pub use testkit::experiments::{Result, ensure, ms};
+pub(crate) use testkit::experiments::{Result, ensure, ms};
 
 use super::record::Record;
 use super::server::{CONTROL, Control, Reply, Request, Status};
 
 /// The lab's unit of time: a new leader is expected within five of them.
-pub const ELECTION: Duration = Duration::from_secs(1);
+pub(crate) const ELECTION: Duration = Duration::from_secs(1);
 /// How long an agreement may take in all.
 const AGREEMENT: Duration = Duration::from_secs(10);
 /// How long a command that a leader has taken may take to be applied.
 const COMMIT: Duration = Duration::from_secs(2);
 
 /// The servers, as the tester knows them.
-pub struct Servers {
+pub(crate) struct Servers {
     pub nodes: Vec<NodeId>,
     /// Those that run.
     pub up: RefCell<Vec<bool>>,
@@ -33,25 +33,25 @@ pub struct Servers {
 }
 
 impl Servers {
-    pub fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.nodes.len()
     }
 
     /// A command that was never given before, of 20 bytes.
-    pub fn fresh(&self) -> Vec<u8> {
+    pub(crate) fn fresh(&self) -> Vec<u8> {
         self.commands.set(self.commands.get() + 1);
         format!("command {:>12}", self.commands.get()).into_bytes()
     }
 
-    pub fn is_connected(&self, server: usize) -> bool {
+    pub(crate) fn is_connected(&self, server: usize) -> bool {
         self.up.borrow()[server] && self.connected.borrow()[server]
     }
 
-    pub fn connected(&self) -> Vec<usize> {
+    pub(crate) fn connected(&self) -> Vec<usize> {
         (0..self.len()).filter(|&server| self.is_connected(server)).collect()
     }
 
-    pub fn running(&self) -> Vec<usize> {
+    pub(crate) fn running(&self) -> Vec<usize> {
         (0..self.len()).filter(|&server| self.up.borrow()[server]).collect()
     }
 
@@ -61,7 +61,7 @@ impl Servers {
     }
 
     /// Gives a server a command: index and term, if it says that it leads.
-    pub async fn start(&self, server: usize, command: Vec<u8>) -> Option<(Index, Term)> {
+    pub(crate) async fn start(&self, server: usize, command: Vec<u8>) -> Option<(Index, Term)> {
         match self.ask(server, Request::Start(command)).await? {
             Reply::Started(index, term) => Some((index, term)),
             _ => None,
@@ -69,7 +69,7 @@ impl Servers {
     }
 
     /// Gives the same command to all that run, at the same time. Who took it, in order.
-    pub async fn start_everywhere(self: Rc<Self>, command: Vec<u8>) -> Vec<(usize, Index)> {
+    pub(crate) async fn start_everywhere(self: Rc<Self>, command: Vec<u8>) -> Vec<(usize, Index)> {
         let start = |server: usize| {
             let (servers, command) = (self.clone(), command.clone());
             task::spawn(async move { servers.start(server, command).await })
@@ -84,14 +84,14 @@ impl Servers {
         took
     }
 
-    pub async fn change_members(&self, server: usize, voters: Vec<u64>, learners: Vec<u64>) -> Option<Index> {
+    pub(crate) async fn change_members(&self, server: usize, voters: Vec<u64>, learners: Vec<u64>) -> Option<Index> {
         match self.ask(server, Request::Members(voters, learners)).await? {
             Reply::Started(index, _) => Some(index),
             _ => None,
         }
     }
 
-    pub async fn status(&self, server: usize) -> Option<Status> {
+    pub(crate) async fn status(&self, server: usize) -> Option<Status> {
         match self.ask(server, Request::Status).await? {
             Reply::Status(status) => Some(status),
             _ => None,
@@ -99,7 +99,7 @@ impl Servers {
     }
 
     /// Waits for the one leader among those that are connected: the latest, if there are some of different terms.
-    pub async fn leader(&self) -> Result<usize> {
+    pub(crate) async fn leader(&self) -> Result<usize> {
         for _ in 0..10 {
             time::sleep(rand::duration(ms(450), ms(550))).await;
             let mut leaders: Map<Term, Vec<usize>> = Map::new();
@@ -119,7 +119,7 @@ impl Servers {
     }
 
     /// The term of all that are connected.
-    pub async fn term(&self) -> Result<Term> {
+    pub(crate) async fn term(&self) -> Result<Term> {
         let mut terms = Vec::new();
         for server in self.connected() {
             terms.push(self.status(server).await.ok_or("a server does not answer")?.term);
@@ -136,7 +136,7 @@ impl Servers {
 
     /// Has a command agreed on: within ten seconds at least `by` servers apply it. With `retry` it is given again to
     /// whoever leads if the first did not make it.
-    pub async fn one(&self, command: &[u8], by: usize, retry: bool) -> Result<Index> {
+    pub(crate) async fn one(&self, command: &[u8], by: usize, retry: bool) -> Result<Index> {
         let began = time::now();
         while began.elapsed() < AGREEMENT {
             let mut started = None;
@@ -165,12 +165,12 @@ impl Servers {
     }
 
     /// As [`Servers::one`], with a command that nobody has had before, given as often as it takes.
-    pub async fn agree(&self, by: usize) -> Result<Index> {
+    pub(crate) async fn agree(&self, by: usize) -> Result<Index> {
         self.one(&self.fresh(), by, true).await
     }
 
     /// Waits for an entry: what so many servers applied there. `None` if a server is in a later term meanwhile.
-    pub async fn wait(&self, index: Index, by: usize, term: Option<Term>) -> Result<Option<Vec<u8>>> {
+    pub(crate) async fn wait(&self, index: Index, by: usize, term: Option<Term>) -> Result<Option<Vec<u8>>> {
         let mut pause = ms(10);
         for _ in 0..30 {
             if self.record.borrow().count(index) >= by {
