@@ -38,7 +38,7 @@
 //!    rustflags = ["--cfg", "madsim"]
 //!
 //!    [alias]
-//!    dst = "run --quiet --release --bin my-dst --"
+//!    dst = "run --bin my-dst --"
 //!    ```
 //!
 //! 2. The folder `scenarios/` has the scenario files, which `cargo dst sweep` runs by default.

@@ -106,7 +106,7 @@ fn first_lock(line: &str) -> (Option<i32>, String) {
 }
 
 #[test]
-fn the_system_of_a_new_crate_holds_and_its_known_bug_is_found() {
+fn the_system_of_a_new_crate_holds_and_its_planted_bug_is_found() {
     assert_eq!(first_lock("check --deny-warnings scenarios"), (Some(0), "2 scenarios: all right\n".to_owned()));
     let (code, out) = first_lock("sweep --seeds 50");
     assert_eq!(code, Some(0), "{out}");
@@ -116,6 +116,7 @@ fn the_system_of_a_new_crate_holds_and_its_known_bug_is_found() {
 
 /// With the lock file of this workspace, so that it needs no network.
 #[test]
+#[ignore = "checks all dependencies again: `.ci/run template`"]
 fn a_new_crate_compiles() {
     let folder = tempfile::tempdir().unwrap();
     let said = ended(folder.path(), "new system my_lock", 0);
