@@ -49,7 +49,7 @@ fn files_are_compared_too() {
     for end in ["toml", "txt"] {
         let (a, b) = (file(&format!("a.{end}")), file(&format!("b.{end}")));
         assert!(dst(&format!("diff {a} {a}")).expect(Exit::Passed).out.contains("both have the same events"));
-        assert!(dst(&format!("diff {a} {b}")).expect(Exit::Passed).out.contains("the first event that differs"));
+        assert!(dst(&format!("diff {a} {b}")).expect(Exit::Passed).out.contains("the traces diverge"));
     }
     let whole = fs::read_to_string(file("a.txt")).unwrap();
     for (text, why) in

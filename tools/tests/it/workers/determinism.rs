@@ -56,7 +56,7 @@ fn what_a_run_leaves_behind_is_found() {
             let summary = sweep(&folder, &flags).end().expect(3).summary();
             assert_eq!(summary["nondeterministic"], seeds, "{how} {flags}");
             let what = summary["harness"][0]["what"].as_str().unwrap();
-            assert!(what.contains("the first event that differs") && what.contains("value: "), "{what}");
+            assert!(what.contains("the traces diverge") && what.contains("value: "), "{what}");
         }
     }
 }
@@ -67,7 +67,7 @@ fn what_differs_in_its_polls_alone_is_found_and_named() {
     let summary = sweep(&folder, "--seeds 5 --verify --json --jobs 1").end().expect(3).summary();
     assert_eq!(summary["nondeterministic"], 1);
     let what = summary["harness"][0]["what"].as_str().unwrap();
-    assert!(what.contains("the first event that differs") && what.contains("  first   "), "{what}");
+    assert!(what.contains("the traces diverge") && what.contains("  first   "), "{what}");
     assert!(what.lines().last().unwrap().contains(" poll "), "{what}");
 }
 
@@ -77,7 +77,7 @@ fn what_differs_in_its_timers_alone_is_found_and_named() {
     let summary = sweep(&folder, "--seeds 5 --verify --json --jobs 1").end().expect(3).summary();
     assert_eq!(summary["nondeterministic"], 1);
     let what = summary["harness"][0]["what"].as_str().unwrap();
-    assert!(what.contains("the first event that differs") && what.contains("  first   "), "{what}");
+    assert!(what.contains("the traces diverge") && what.contains("  first   "), "{what}");
     assert!(what.lines().any(|line| line.contains(" timer ") && !line.contains("  both    ")), "{what}");
 }
 
@@ -91,7 +91,7 @@ fn a_failing_seed_that_does_not_repeat_in_a_fresh_process_has_no_replay_line() {
     assert_eq!(repeats, [true, false]);
     let what = summary["harness"][0]["what"].as_str().unwrap();
     assert!(what.starts_with("it is not reproducible: in the sweep it failed with panic:"), "{what}");
-    assert!(what.contains("in a fresh process it passed\nthe first event that differs"), "{what}");
+    assert!(what.contains("in a fresh process it passed\nthe traces diverge"), "{what}");
 
     let screen = sweep(&folder, "--seeds 5 --jobs 1").end().expect(3).out;
     assert!(screen.contains("dst replay ./s.toml 1"), "{screen}");
