@@ -39,7 +39,9 @@ static HELP: LazyLock<BTreeMap<Vec<String>, String>> = LazyLock::new(|| {
         let output = Command::new(env!("CARGO_BIN_EXE_dst")).args(&words).arg("--help").output().unwrap();
         assert!(output.status.success(), "{words:?}");
         let help = String::from_utf8(output.stdout).unwrap();
-        let rows = help.lines().take_while(|line| *line != "Options:").filter_map(|line| line.strip_prefix("  "));
+        // The commands are between the usage, which may be wrapped, and the options.
+        let sections = help.split("\n\n").skip(2).take_while(|section| !section.starts_with("Options:"));
+        let rows = sections.flat_map(str::lines).filter_map(|line| line.strip_prefix("  "));
         let names = rows.filter(|row| row.starts_with(char::is_lowercase)).filter_map(|row| row.split(' ').next());
         // A long usage has a line of its own.
         open.extend(
