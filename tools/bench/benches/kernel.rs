@@ -28,7 +28,7 @@ mod ours {
         type Reply = Ping;
     }
 
-    pub fn heartbeats() -> u64 {
+    pub(crate) fn heartbeats() -> u64 {
         let run = simulate(1, |sim| {
             let nodes: Vec<NodeId> = (0..NODES)
                 .map(|me| {
@@ -56,7 +56,7 @@ mod ours {
         run.unwrap().value
     }
 
-    pub fn ping_pong(calls: u64) -> u64 {
+    pub(crate) fn ping_pong(calls: u64) -> u64 {
         let run = simulate(1, |sim| {
             let server = sim.node("server", || async {
                 let mut server = rpc::Server::<Echo>::bind(1).unwrap();
@@ -76,7 +76,7 @@ mod ours {
         run.unwrap().value
     }
 
-    pub fn sleepers() -> u64 {
+    pub(crate) fn sleepers() -> u64 {
         let run = simulate(1, |sim| {
             sim.node("node", || async {
                 for i in 0..100u64 {
@@ -93,7 +93,7 @@ mod ours {
         run.unwrap().value
     }
 
-    pub fn kill_restart() -> u64 {
+    pub(crate) fn kill_restart() -> u64 {
         let run = simulate(1, |sim| {
             let node = sim.node("node", || async {
                 for i in 0..20u64 {
@@ -115,7 +115,7 @@ mod ours {
         run.unwrap().value
     }
 
-    pub fn create_run_drop() {
+    pub(crate) fn create_run_drop() {
         let run = simulate(1, |sim| {
             for me in 0..NODES {
                 sim.node(&format!("node-{me}"), || async { time::sleep(Duration::from_secs(1)).await });
@@ -147,7 +147,7 @@ mod theirs {
         })
     }
 
-    pub fn heartbeats() -> u64 {
+    pub(crate) fn heartbeats() -> u64 {
         on_a_thread(1, |runtime| {
             let received = std::sync::Arc::new(std::sync::atomic::AtomicU64::new(0));
             for me in 0..NODES {
@@ -177,7 +177,7 @@ mod theirs {
         })
     }
 
-    pub fn ping_pong(calls: u64) -> u64 {
+    pub(crate) fn ping_pong(calls: u64) -> u64 {
         on_a_thread(1, |runtime| {
             let server = runtime.create_node().ip(address(0).ip()).build();
             let client = runtime.create_node().ip(address(1).ip()).build();
@@ -198,7 +198,7 @@ mod theirs {
         })
     }
 
-    pub fn sleepers() {
+    pub(crate) fn sleepers() {
         on_a_thread(1, |runtime| {
             let node = runtime.create_node().build();
             for i in 0..100 {
@@ -212,7 +212,7 @@ mod theirs {
         });
     }
 
-    pub fn kill_restart() {
+    pub(crate) fn kill_restart() {
         on_a_thread(1, |runtime| {
             let node = runtime
                 .create_node()
@@ -237,7 +237,7 @@ mod theirs {
         });
     }
 
-    pub fn create_run_drop() {
+    pub(crate) fn create_run_drop() {
         on_a_thread(1, |runtime| {
             for _ in 0..NODES {
                 runtime.create_node().build().spawn(async { time::sleep(Duration::from_secs(1)).await });

@@ -25,12 +25,12 @@ mod ours {
 
     use super::*;
 
-    pub struct Cluster {
+    pub(crate) struct Cluster {
         servers: Vec<Core>,
         pub applied: Vec<u64>,
     }
 
-    pub fn elected(n: u64) -> Cluster {
+    pub(crate) fn elected(n: u64) -> Cluster {
         let membership = Membership::of((1..=n).map(Id));
         let servers = (1..=n).map(|id| {
             let snapshot = SnapshotMeta { last: Position::default(), membership: membership.clone() };
@@ -47,7 +47,7 @@ mod ours {
     }
 
     impl Cluster {
-        pub fn propose(&mut self) {
+        pub(crate) fn propose(&mut self) {
             for _ in 0..BATCH {
                 self.servers[0].propose(Bytes::from(COMMAND.to_vec())).expect("it leads");
             }
@@ -90,12 +90,12 @@ mod theirs {
 
     use super::*;
 
-    pub struct Cluster {
+    pub(crate) struct Cluster {
         servers: Vec<RawNode<MemStorage>>,
         pub applied: Vec<u64>,
     }
 
-    pub fn elected(n: u64) -> Cluster {
+    pub(crate) fn elected(n: u64) -> Cluster {
         let logger = slog::Logger::root(slog::Discard, slog::o!());
         let servers = (1..=n).map(|id| {
             let config = Config {
@@ -119,7 +119,7 @@ mod theirs {
     }
 
     impl Cluster {
-        pub fn propose(&mut self) {
+        pub(crate) fn propose(&mut self) {
             for _ in 0..BATCH {
                 self.servers[0].propose(vec![], COMMAND.to_vec()).expect("it leads");
             }

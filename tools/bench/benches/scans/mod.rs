@@ -26,7 +26,7 @@ enum Doing {
 
 /// A history: of 20 clients, 2,000 operations on 10 keys, of which 5 % are scans and 2 % end unknown, some of them
 /// having taken effect.
-pub fn history(seed: u64) -> Vec<Operation<StoreOp, StoreRet>> {
+pub(crate) fn history(seed: u64) -> Vec<Operation<StoreOp, StoreRet>> {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let mut below = |end: u64| rng.next_u64() % end;
     let mut store = BTreeMap::new();

@@ -16,7 +16,7 @@ use std::process::Command;
 
 use crate::{files, root, scratch};
 
-pub fn pages() -> Vec<PathBuf> {
+pub(crate) fn pages() -> Vec<PathBuf> {
     [vec![root().join("README.md")], files(&root().join("sim/guide"), "md")].concat()
 }
 
