@@ -18,13 +18,13 @@ const ATTEMPT: Duration = Duration::from_millis(250);
 const PAUSE: Pause = Pause::Fixed(Duration::from_millis(20));
 
 /// A client of the journal.
-pub struct Clerk {
+pub struct Client {
     requests: Requests,
 }
 
-impl Default for Clerk {
+impl Default for Client {
     fn default() -> Self {
-        Clerk { requests: Requests::begin() }
+        Client { requests: Requests::begin() }
     }
 }
 
@@ -32,13 +32,13 @@ fn journal() -> Addr {
     node::lookup("journal-0").expect("there is a journal").port(PORT)
 }
 
-impl Clerk {
-    /// The clerk's next record.
+impl Client {
+    /// The client's next record.
     pub fn record(&mut self, body: String) -> Record {
         Record { request: self.requests.next_id(), body }
     }
 
-    /// Appends the clerk's latest record, and returns the number that it has. Tries for so long.
+    /// Appends the client's latest record, and returns the number that it has. Tries for so long.
     ///
     /// # Errors
     ///

@@ -20,18 +20,18 @@ const PAUSE: Pause = Pause::Fixed(Duration::from_millis(30));
 
 /// A client of the service. It remembers the primary, and asks the view service only when a request to the primary
 /// fails.
-pub struct Clerk {
+pub struct Client {
     requests: Requests,
     primary: Option<NodeId>,
 }
 
-impl Default for Clerk {
+impl Default for Client {
     fn default() -> Self {
-        Clerk { requests: Requests::begin(), primary: None }
+        Client { requests: Requests::begin(), primary: None }
     }
 }
 
-impl Clerk {
+impl Client {
     /// Executes an operation at most once. Tries for so long.
     ///
     /// # Errors

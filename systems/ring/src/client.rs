@@ -34,7 +34,7 @@ struct Known {
 ///
 /// A write is sent once. Without a reply its outcome is unknown: a retry at another node would be a second write, which
 /// could resurrect a value that was overwritten meanwhile.
-pub struct Clerk {
+pub struct Client {
     params: Rc<Params>,
     backoff: Backoff,
     route: Route,
@@ -49,11 +49,11 @@ pub struct Clerk {
 /// How long a client avoids a node that has not answered.
 const AVOIDED: Duration = Duration::from_secs(1);
 
-impl Clerk {
+impl Client {
     /// A client that has seen nothing yet.
-    pub fn new(params: &Rc<Params>) -> Clerk {
+    pub fn new(params: &Rc<Params>) -> Client {
         let nodes = nodes().addrs(PORT);
-        Clerk {
+        Client {
             params: params.clone(),
             backoff: Backoff::new(Duration::from_millis(params.client_ms), nodes.len()),
             route: Route::from_any(nodes),

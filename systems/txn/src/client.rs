@@ -19,7 +19,7 @@ use crate::variants::{Concurrency, Protocol, Timestamps};
 use crate::{Params, ShardId, Ts, Txn, TxnId, groups, messages, participant_of};
 
 /// A client. One transaction at a time.
-pub struct Clerk {
+pub struct Client {
     params: Rc<Params>,
     clock: Clock,
     coordinator: Coordinators,
@@ -46,16 +46,16 @@ enum Mode {
 
 /// A transaction that is under way.
 pub struct Transaction<'a> {
-    clerk: &'a mut Clerk,
+    client: &'a mut Client,
     mode: Mode,
     deadline: Instant,
 }
 
-impl Clerk {
+impl Client {
     /// A client that knows no leader yet.
-    pub fn new(params: Rc<Params>) -> Clerk {
+    pub fn new(params: Rc<Params>) -> Client {
         let (clock, coordinator) = (Clock::of(&params), Coordinators::new(&params));
-        Clerk { params, clock, coordinator, participants: Map::new(), abandoned: None }
+        Client { params, clock, coordinator, participants: Map::new(), abandoned: None }
     }
 
     /// Executes a transaction, and retries until it commits. `only_reads` declares it read-only: then it reads a
@@ -77,7 +77,7 @@ impl Clerk {
         let (mut age, mut attempts) = (None, 0);
         while time::now() < deadline {
             let Some(mode) = self.begin(only_reads, &mut age, deadline).await else { break };
-            let mut transaction = Transaction { clerk: self, mode, deadline };
+            let mut transaction = Transaction { client: self, mode, deadline };
             match code(&mut transaction).await {
                 Ok(value) => match transaction.commit().await {
                     Some(true) => return Ok(value),
@@ -148,7 +148,7 @@ impl Transaction<'_> {
     ///
     /// [`Aborted`]: the transaction has no effect, and its code should return. It is then tried again.
     pub async fn access(&mut self, access: Access) -> Result<Access, Aborted> {
-        let all = self.clerk.params.participants;
+        let all = self.client.params.participants;
         let key = match access {
             Access::Scan { from, to, .. } => {
                 let mut found = Vec::new();
@@ -203,7 +203,7 @@ impl Transaction<'_> {
             Mode::ReadOnly(_) => None,
         };
         let done = retry(self.deadline, Pause::UpTo(PAUSE), async || {
-            let participant = self.clerk.participant(at);
+            let participant = self.client.participant(at);
             let reply = match (&command, &self.mode) {
                 (Some(command), _) => participant.command(command.clone(), self.deadline).await,
                 (None, Mode::ReadOnly(ts)) => participant.query(Query::Read(*ts, access.clone()), self.deadline).await,
@@ -225,13 +225,13 @@ impl Transaction<'_> {
         let participants: Vec<ShardId> = numbers.into_keys().collect();
         let request = Request::Commit(txn.id, participants.clone());
         // If the coordinator has crashed, those that have not voted keep their locks until they hear of it.
-        self.clerk.abandoned = Some((txn.id, participants));
+        self.client.abandoned = Some((txn.id, participants));
         // The decision may take longer than the client has time.
-        let deadline = self.deadline.max(time::now() + self.clerk.params.vote());
+        let deadline = self.deadline.max(time::now() + self.client.params.vote());
         let is_committed = retry(deadline, Pause::Fixed(PAUSE), async || {
-            ControlFlow::Break(match self.clerk.coordinator.ask(&request, deadline).await {
+            ControlFlow::Break(match self.client.coordinator.ask(&request, deadline).await {
                 Some(messages::Reply::Outcome(Outcome::Committed(_))) => {
-                    self.clerk.abandoned = None;
+                    self.client.abandoned = None;
                     Some(true)
                 }
                 Some(messages::Reply::Outcome(Outcome::Aborted)) => Some(false),
@@ -247,8 +247,8 @@ impl Transaction<'_> {
     fn abort(self) {
         let Mode::ReadWrite(txn, numbers) = self.mode else { return };
         for participant in numbers.keys().filter(|_| !buggify!("txn.client-leaves")) {
-            self.clerk.participant(*participant).send(Command::Refuse(txn.id));
+            self.client.participant(*participant).send(Command::Refuse(txn.id));
         }
-        self.clerk.abandoned = Some((txn.id, numbers.into_keys().collect()));
+        self.client.abandoned = Some((txn.id, numbers.into_keys().collect()));
     }
 }

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use sim::history::Op;
-use sim::{Client, OpError, always, observe, rand, time};
+use sim::{OpError, always, observe, rand, time};
 
 use crate::Params;
-use crate::client::Clerk;
+use crate::client::Client;
 use crate::events::{Answered, Asked, Audited, Contents, Listed, Reading};
 
 /// What a client asks of the journal, as the history has it.
@@ -54,13 +54,13 @@ kit::args! {
 }
 
 /// Appends records that all differ, and now and then reads everything.
-pub async fn append(cx: Client<Params>, args: Append) {
-    let (mut clerk, pace) = (Clerk::default(), args.pace());
+pub async fn append(cx: sim::Client<Params>, args: Append) {
+    let (mut client, pace) = (Client::default(), args.pace());
     let one = async |_| {
         if rand::chance(args.reads) {
-            return read(&cx, &clerk, pace.deadline()).await;
+            return read(&cx, &client, pace.deadline()).await;
         }
-        write(&cx, &mut clerk, rand::between(args.bytes.0, args.bytes.1), pace.deadline()).await;
+        write(&cx, &mut client, rand::between(args.bytes.0, args.bytes.1), pace.deadline()).await;
     };
     pace.run(&cx, one).await;
 }
@@ -74,36 +74,36 @@ kit::args! {
 }
 
 /// Appends an empty record, since a journal that only answers reads has not recovered. Then reads everything once.
-pub async fn read_all(cx: Client<Params>, args: ReadAll) {
-    let (mut clerk, within) = (Clerk::default(), Duration::from_millis(args.deadline_ms));
-    write(&cx, &mut clerk, 0, within).await;
-    read(&cx, &clerk, within).await;
+pub async fn read_all(cx: sim::Client<Params>, args: ReadAll) {
+    let (mut client, within) = (Client::default(), Duration::from_millis(args.deadline_ms));
+    write(&cx, &mut client, 0, within).await;
+    read(&cx, &client, within).await;
     observe!(Audited {});
 }
 
-async fn write(cx: &Client<Params>, clerk: &mut Clerk, len: u64, within: Duration) {
-    let record = clerk.record(body(len));
+async fn write(cx: &sim::Client<Params>, client: &mut Client, len: u64, within: Duration) {
+    let record = client.record(body(len));
     let id = record.id();
     let work = async {
         observe!(Asked { record: id });
-        let index = until_deadline(within, clerk.append(&record, within)).await?;
+        let index = until_deadline(within, client.append(&record, within)).await?;
         observe!(Answered { record: id, index });
         Ok(JournalRet::Appended(index))
     };
     let _ = cx.record(JournalOp::Append { record: id }, work).await;
 }
 
-/// Asserts that the clerk retries until its deadline.
+/// Asserts that the client retries until its deadline.
 async fn until_deadline<T>(within: Duration, call: impl Future<Output = Result<T, OpError>>) -> Result<T, OpError> {
     let (began, result) = (time::now(), call.await);
     always!(!matches!(result, Err(OpError::Unknown)) || began.elapsed() >= within, "journal.client-tries-to-the-end");
     result
 }
 
-async fn read(cx: &Client<Params>, clerk: &Clerk, within: Duration) {
+async fn read(cx: &sim::Client<Params>, client: &Client, within: Duration) {
     let work = async {
         observe!(Reading {});
-        let (records, lost) = until_deadline(within, clerk.read(within)).await?;
+        let (records, lost) = until_deadline(within, client.read(within)).await?;
         let contents = Contents::of(&records, &lost);
         observe!(Listed { contents: contents.clone() });
         Ok(JournalRet::Contents(contents))

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use kit::workload::ReadAll;
 use sim::models::KvOp;
-use sim::{Client, NoArgs, node, rand, rpc, time};
+use sim::{NoArgs, node, rand, rpc, time};
 
 use crate::Params;
-use crate::client::Clerk;
+use crate::client::Client;
 use crate::messages::{VIEW_PORT, ViewRequest, ViewService};
 
 kit::args! {
@@ -25,8 +25,8 @@ kit::args! {
 }
 
 /// Gets, puts and appends on a few keys. Values are unique, or empty.
-pub async fn mixed(cx: Client<Params>, args: Mixed) {
-    let (mut clerk, pace) = (Clerk::default(), args.pace());
+pub async fn mixed(cx: sim::Client<Params>, args: Mixed) {
+    let (mut client, pace) = (Client::default(), args.pace());
     let one = async |number| {
         let key = format!("k{}", rand::below(args.keys));
         let mut value = format!("{}.{number};", cx.index);
@@ -38,23 +38,23 @@ pub async fn mixed(cx: Client<Params>, args: Mixed) {
             () if rand::chance(args.appends) => KvOp::Append { key, value },
             () => KvOp::Put { key, value },
         };
-        let _ = cx.record(op.clone(), clerk.execute(op, pace.deadline())).await;
+        let _ = cx.record(op.clone(), client.execute(op, pace.deadline())).await;
     };
     pace.run(&cx, one).await;
 }
 
 /// Reads every key once.
-pub async fn read_all(cx: Client<Params>, args: ReadAll) {
-    let mut clerk = Clerk::default();
+pub async fn read_all(cx: sim::Client<Params>, args: ReadAll) {
+    let mut client = Client::default();
     for key in 0..args.keys {
         let op = KvOp::Get { key: format!("k{key}") };
-        let _ = cx.record(op.clone(), clerk.execute(op, Duration::from_millis(args.deadline_ms))).await;
+        let _ = cx.record(op.clone(), client.execute(op, Duration::from_millis(args.deadline_ms))).await;
     }
 }
 
 /// Waits until there is a backup that could take over: the state in which a fault can strike without losing data
 /// that nobody else has.
-pub async fn settle(cx: Client<Params>, _: NoArgs) {
+pub async fn settle(cx: sim::Client<Params>, _: NoArgs) {
     let service = node::lookup("view-0").expect("there is a view service").port(VIEW_PORT);
     loop {
         let asked = rpc::call::<ViewService>(service, &ViewRequest::Get, Duration::from_millis(100)).await;

@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use kit::session::{RequestId, Session};
-use primary_backup::client::Clerk;
+use primary_backup::client::Client;
 use primary_backup::messages::{Answer, Call, PORT, Service, VIEW_PORT, ViewReply, ViewRequest, ViewService};
 use primary_backup::store::Request;
 use primary_backup::view::{FAILURE_TIMEOUT, PING};
@@ -54,8 +54,8 @@ impl<'a> Lab<'a> {
     }
 
     /// Starts a client on a node of its own.
-    fn client<T: 'static>(&self, script: impl AsyncFnOnce(&mut Clerk) -> T + 'static) -> Job<T> {
-        self.clients.start(async move { script(&mut Clerk::default()).await })
+    fn client<T: 'static>(&self, script: impl AsyncFnOnce(&mut Client) -> T + 'static) -> Job<T> {
+        self.clients.start(async move { script(&mut Client::default()).await })
     }
 
     fn wait<T>(&self, job: Job<T>, most: Duration) -> Option<T> {
@@ -64,18 +64,18 @@ impl<'a> Lab<'a> {
 
     fn get(&self, key: &str) -> Option<String> {
         let key = key.to_owned();
-        self.wait(self.client(async move |clerk| get(clerk, &key).await), TIMEOUT)?
+        self.wait(self.client(async move |client| get(client, &key).await), TIMEOUT)?
     }
 
     fn put(&self, key: &str, value: &str) -> Option<()> {
         let (key, value) = (key.to_owned(), value.to_owned());
-        self.wait(self.client(async move |clerk| put(clerk, &key, &value).await), TIMEOUT)?
+        self.wait(self.client(async move |client| put(client, &key, &value).await), TIMEOUT)?
     }
 
     /// Waits until the view is as wanted.
     fn until(&self, wanted: impl Fn(&ViewReply) -> bool + 'static) -> Option<ViewReply> {
         let service = self.view.port(VIEW_PORT);
-        let script = async move |_: &mut Clerk| loop {
+        let script = async move |_: &mut Client| loop {
             match rpc::call::<ViewService>(service, &ViewRequest::Get, ms(20)).await {
                 Ok(reply) if wanted(&reply) => return reply,
                 _ => time::sleep(ms(2)).await,
@@ -91,21 +91,21 @@ impl<'a> Lab<'a> {
     }
 }
 
-async fn get(clerk: &mut Clerk, key: &str) -> Option<String> {
-    match clerk.execute(KvOp::Get { key: key.to_owned() }, TIMEOUT).await {
+async fn get(client: &mut Client, key: &str) -> Option<String> {
+    match client.execute(KvOp::Get { key: key.to_owned() }, TIMEOUT).await {
         Ok(KvRet::Value(value)) => Some(value),
         _ => None,
     }
 }
 
-async fn put(clerk: &mut Clerk, key: &str, value: &str) -> Option<()> {
+async fn put(client: &mut Client, key: &str, value: &str) -> Option<()> {
     let op = KvOp::Put { key: key.to_owned(), value: value.to_owned() };
-    clerk.execute(op, TIMEOUT).await.ok().map(drop)
+    client.execute(op, TIMEOUT).await.ok().map(drop)
 }
 
-async fn append(clerk: &mut Clerk, key: &str, value: &str) -> Option<()> {
+async fn append(client: &mut Client, key: &str, value: &str) -> Option<()> {
     let op = KvOp::Append { key: key.to_owned(), value: value.to_owned() };
-    clerk.execute(op, TIMEOUT).await.ok().map(drop)
+    client.execute(op, TIMEOUT).await.ok().map(drop)
 }
 
 /// Runs an experiment, with a planted bug or without.
@@ -177,9 +177,9 @@ mod basic_fail {
             let run = run(seed, None, LinkConfig::default(), 2, |lab| {
                 lab.settle()?;
                 let (before, began) = (lab.sim.received(lab.view), lab.now());
-                let job = lab.client(async |clerk| {
+                let job = lab.client(async |client| {
                     for i in 0..PUTS {
-                        put(clerk, "a", &i.to_string()).await?;
+                        put(client, "a", &i.to_string()).await?;
                         time::sleep(ms(20)).await;
                     }
                     Some(())
@@ -208,7 +208,7 @@ mod basic_fail {
                 let (primary, backup) = lab.settle()?;
                 let crashed = lab.now();
                 lab.sim.crash(primary);
-                let reader = lab.client(async |clerk| get(clerk, "a").await);
+                let reader = lab.client(async |client| get(client, "a").await);
                 lab.until(move |reply| reply.view.primary.is_some_and(|primary| primary.node == backup))?;
                 let decided = lab.now() - crashed;
                 let value = lab.wait(reader, TIMEOUT)??;
@@ -269,11 +269,11 @@ mod at_most_once {
     /// What a hundred appends add up to.
     fn hundred_appends(lab: &mut Lab) -> Option<String> {
         lab.settle()?;
-        let job = lab.client(async |clerk| {
+        let job = lab.client(async |client| {
             for i in 0..100 {
-                append(clerk, "a", &format!("{i};")).await?;
+                append(client, "a", &format!("{i};")).await?;
             }
-            get(clerk, "a").await
+            get(client, "a").await
         });
         lab.wait(job, Duration::from_secs(120))?
     }
@@ -291,11 +291,11 @@ mod at_most_once {
     /// The backup has an append, and the client no answer; the primary dies. Is the retry answered from the table?
     fn retry_at_the_new_primary(lab: &mut Lab) -> Option<String> {
         let (primary, _) = lab.settle()?;
-        let job = lab.client(async |clerk| {
-            append(clerk, "a", "x").await?;
+        let job = lab.client(async |client| {
+            append(client, "a", "x").await?;
             time::sleep(ms(100)).await;
-            append(clerk, "a", "y").await?;
-            get(clerk, "a").await
+            append(client, "a", "y").await?;
+            get(client, "a").await
         });
         lab.sim.run_for(ms(50));
         let mute = Fault::OneWay { from: vec![primary], to: vec![job.node()], in_flight: InFlight::Drop };
@@ -311,11 +311,11 @@ mod at_most_once {
     /// As above, but the append came before the backup did: what tells a retry from a request is in the transfer only.
     fn retry_at_a_later_backup(lab: &mut Lab) -> Option<String> {
         lab.put("b", "1")?;
-        let job = lab.client(async |clerk| {
-            get(clerk, "b").await?;
+        let job = lab.client(async |client| {
+            get(client, "b").await?;
             time::sleep(ms(100)).await;
-            append(clerk, "a", "x").await?;
-            get(clerk, "a").await
+            append(client, "a", "x").await?;
+            get(client, "a").await
         });
         lab.sim.run_for(ms(50));
         let primary = lab.servers[0];
@@ -377,9 +377,9 @@ mod fail_put {
         let (primary, backup) = lab.settle()?;
         let cut = Fault::OneWay { from: vec![primary], to: vec![backup], in_flight: InFlight::Drop };
         let cut = lab.sim.inject(cut);
-        let job = lab.client(async |clerk| {
-            put(clerk, "a", "2").await?;
-            get(clerk, "a").await
+        let job = lab.client(async |client| {
+            put(client, "a", "2").await?;
+            get(client, "a").await
         });
         lab.sim.run_for(ms(20));
         lab.sim.crash(primary);
@@ -401,10 +401,10 @@ mod concurrent_same {
     const KEYS: u64 = 10;
 
     fn read_all(lab: &Lab) -> Option<Vec<String>> {
-        let job = lab.client(async |clerk| {
+        let job = lab.client(async |client| {
             let mut values = Vec::new();
             for key in 0..KEYS {
-                values.push(get(clerk, &key.to_string()).await?);
+                values.push(get(client, &key.to_string()).await?);
             }
             Some(values)
         });
@@ -414,12 +414,12 @@ mod concurrent_same {
     /// Clients write at the same time: does the backup, once it is primary, answer what the primary answered?
     fn same(lab: &mut Lab, appends: bool) -> Option<bool> {
         let (primary, backup) = lab.settle()?;
-        let writer = async move |clerk: &mut Clerk| {
+        let writer = async move |client: &mut Client| {
             for i in 0..40 {
                 let (key, value) = (rand::below(KEYS).to_string(), format!("{}.{i};", node::this().name()));
                 match appends {
-                    true => append(clerk, &key, &value).await?,
-                    false => put(clerk, &key, &value).await?,
+                    true => append(client, &key, &value).await?,
+                    false => put(client, &key, &value).await?,
                 }
             }
             Some(())
@@ -474,7 +474,7 @@ mod repeated_crash {
         let done: Vec<Rc<Cell<u64>>> = (0..3).map(|_| Rc::default()).collect();
         for done in &done {
             let (wrong, done) = (wrong.clone(), done.clone());
-            let _endless: Job<()> = lab.client(async move |clerk| {
+            let _endless: Job<()> = lab.client(async move |client| {
                 let mine = node::this().name();
                 let mut written = String::new();
                 loop {
@@ -482,15 +482,15 @@ mod repeated_crash {
                     match rand::chance(0.5) {
                         true => {
                             written.clone_from(&more);
-                            put(clerk, &mine, &more).await
+                            put(client, &mine, &more).await
                         }
                         false => {
                             written += &more;
-                            append(clerk, &mine, &more).await
+                            append(client, &mine, &more).await
                         }
                     }
                     .expect("no crash takes eight seconds to recover from");
-                    if get(clerk, &mine).await.as_ref() != Some(&written) {
+                    if get(client, &mine).await.as_ref() != Some(&written) {
                         wrong.set(wrong.get() + 1);
                     }
                     done.set(done.get() + 1);
@@ -554,7 +554,7 @@ mod partition {
         let (old, backup) = lab.settle()?;
         let reader = lab.client(async move |_| {
             time::sleep(ms(10)).await;
-            // Not by a clerk: it would give up and ask elsewhere.
+            // Not by a client: it would give up and ask elsewhere.
             rpc::call::<Service>(old.port(PORT), &read("a"), ms(3_000)).await.ok()
         });
         let delayed = lab.sim.inject(Fault::Clog { from: vec![reader.node()], to: vec![old] });
@@ -582,16 +582,16 @@ mod partition {
     fn read_on_the_wrong_side(lab: &mut Lab) -> Option<(Option<String>, Option<String>)> {
         lab.put("a", "old")?;
         let (old, backup) = lab.settle()?;
-        let reader = lab.client(async |clerk| {
-            get(clerk, "a").await?;
+        let reader = lab.client(async |client| {
+            get(client, "a").await?;
             time::sleep(ms(2_000)).await;
-            let during = clerk.execute(KvOp::Get { key: "a".into() }, ms(1_000)).await;
+            let during = client.execute(KvOp::Get { key: "a".into() }, ms(1_000)).await;
             let during = during.ok().map(|answer| match answer {
                 KvRet::Value(value) => value,
                 KvRet::Done => "no value".to_owned(),
             });
             time::sleep(ms(4_000)).await;
-            Some((during, get(clerk, "a").await))
+            Some((during, get(client, "a").await))
         });
         lab.sim.run_for(ms(100));
         // A client that is in no group reaches both sides; this one is on the primary's.

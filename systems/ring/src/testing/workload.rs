@@ -4,19 +4,19 @@ use std::time::Duration;
 
 use kit::workload::{Pace, Registers};
 use sim::collections::{Map, Set};
-use sim::{Client, NodeId, OpError, rand, rpc, time};
+use sim::{NodeId, OpError, rand, rpc, time};
 
 use super::checks::RingOp;
 use super::metrics;
 use crate::Params;
-use crate::client::{Clerk, nodes};
+use crate::client::{Client, nodes};
 use crate::members::{Health, Members, Status};
 use crate::messages::{PORT, Reply, Request, Ring};
 use crate::version::Conflicts;
 use crate::view::View;
 
 /// Gets and puts. A put replaces what its client has last seen of the key.
-pub async fn registers(cx: Client<Params>, args: Registers) {
+pub async fn registers(cx: sim::Client<Params>, args: Registers) {
     run(cx, args.pace(), args.keys, args.reads, 0.0).await;
 }
 
@@ -33,32 +33,32 @@ kit::args! {
 }
 
 /// Gets, puts and deletes.
-pub async fn mixed(cx: Client<Params>, args: Mixed) {
+pub async fn mixed(cx: sim::Client<Params>, args: Mixed) {
     run(cx, args.pace(), args.keys, args.reads, args.deletes).await;
 }
 
-async fn run(cx: Client<Params>, pace: Pace, keys: u64, reads: f64, deletes: f64) {
-    let (mut clerk, is_strict) = (Clerk::new(&cx.params), cx.params.is_strict());
+async fn run(cx: sim::Client<Params>, pace: Pace, keys: u64, reads: f64, deletes: f64) {
+    let (mut client, is_strict) = (Client::new(&cx.params), cx.params.is_strict());
     let by_time = cx.params.conflicts == Conflicts::LastWriterWins;
     let once = async |number: u64| {
         let nth = rand::below(keys);
         let key = format!("k{nth}");
         if rand::chance(reads) {
-            let _ = cx.record(RingOp::Get { key: key.clone(), is_strict }, clerk.get(&key, pace.deadline())).await;
+            let _ = cx.record(RingOp::Get { key: key.clone(), is_strict }, client.get(&key, pace.deadline())).await;
             return;
         }
-        let replaces = clerk.seen(&key);
+        let replaces = client.seen(&key);
         // Half of the keys are never deleted: reads of them say more.
         if deletes > 0.0 && nth.is_multiple_of(2) && !replaces.is_empty() && rand::chance(deletes) {
             let op = RingOp::Delete { key: key.clone(), replaces };
-            let _ = cx.record(op, clerk.put(&key, None, pace.deadline())).await;
+            let _ = cx.record(op, client.put(&key, None, pace.deadline())).await;
             return;
         }
         let value = number * 100 + cx.index as u64;
         let op = RingOp::Put { key: key.clone(), value, replaces, by_time };
         let put = async {
             metrics::begun(value);
-            clerk.put(&key, Some(value), pace.deadline()).await
+            client.put(&key, Some(value), pace.deadline()).await
         };
         let _ = cx.record(op, put).await;
     };
@@ -75,7 +75,7 @@ kit::args! {
 
 /// Waits for convergence: all nodes agree on the members, no hints are left, no member is considered dead, and the
 /// owners of each key have equal versions. The last read returns those. A ring that never converges fails the run.
-pub async fn settle(cx: Client<Params>, args: Settle) {
+pub async fn settle(cx: sim::Client<Params>, args: Settle) {
     if cx.index > 0 {
         return;
     }

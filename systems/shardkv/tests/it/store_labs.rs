@@ -237,7 +237,7 @@ fn an_append_that_was_executed_before_a_move_is_not_executed_after_it() {
     }
 }
 
-/// Unreliable3 and ManyConcurrentClerk.
+/// Unreliable3 and ManyConcurrentClient.
 #[test]
 fn ten_clients_on_random_keys_are_linearizable() {
     let operate = async |client: &mut Client, process: u32| {

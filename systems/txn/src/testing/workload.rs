@@ -6,11 +6,11 @@ use kit::workload::Zipf;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sim::check::transactions::{Access, Key, Txn as TxnOp};
-use sim::{Client, OpError, rand, time};
+use sim::{OpError, rand, time};
 
 use super::checks::Bank;
 use crate::Params;
-use crate::client::{Aborted, Clerk, Transaction};
+use crate::client::{Aborted, Client, Transaction};
 
 /// The keys of lists.
 const LISTS: Key = 0;
@@ -54,17 +54,17 @@ kit::args! {
 }
 
 /// Appends to lists, and reads them.
-pub async fn lists(cx: Client<Params>, args: Mixed) {
+pub async fn lists(cx: sim::Client<Params>, args: Mixed) {
     mixed(cx, args, LISTS).await;
 }
 
 /// Writes registers, and reads them.
-pub async fn registers(cx: Client<Params>, args: Mixed) {
+pub async fn registers(cx: sim::Client<Params>, args: Mixed) {
     mixed(cx, args, REGISTERS).await;
 }
 
-async fn mixed(cx: Client<Params>, args: Mixed, first: Key) {
-    let (mut clerk, pace) = (Clerk::new(cx.params.clone()), args.pace());
+async fn mixed(cx: sim::Client<Params>, args: Mixed, first: Key) {
+    let (mut client, pace) = (Client::new(cx.params.clone()), args.pace());
     let keys = Zipf::new(args.keys.clamp(1, REGISTERS), args.zipf);
     let once = async |number: u64| {
         let only_reads = rand::chance(args.only_reads);
@@ -99,15 +99,15 @@ async fn mixed(cx: Client<Params>, args: Mixed, first: Key) {
             Shape::Fork if only_reads => vec![read(draw()), read(draw())],
             Shape::Fork => vec![write(draw())],
         };
-        let _ = record(&cx, &mut clerk, accesses, pace.deadline()).await;
+        let _ = record(&cx, &mut client, accesses, pace.deadline()).await;
     };
     pace.run(&cx, once).await;
 }
 
 /// Executes a transaction whose accesses are known, and writes it into the history.
 async fn record(
-    cx: &Client<Params>,
-    clerk: &mut Clerk,
+    cx: &sim::Client<Params>,
+    client: &mut Client,
     accesses: Vec<Access>,
     within: Duration,
 ) -> Result<Vec<Access>, OpError> {
@@ -120,7 +120,7 @@ async fn record(
         }
         Ok(done)
     };
-    cx.record(op, clerk.transact(only_reads, within, code)).await
+    cx.record(op, client.transact(only_reads, within, code)).await
 }
 
 kit::args! {
@@ -141,8 +141,8 @@ async fn balance(transaction: &mut Transaction<'_>, account: u64) -> Result<u64,
 }
 
 /// Moves money between accounts, and adds them up.
-pub async fn bank(cx: Client<Params>, args: Accounts) {
-    let (mut clerk, pace) = (Clerk::new(cx.params.clone()), args.pace());
+pub async fn bank(cx: sim::Client<Params>, args: Accounts) {
+    let (mut client, pace) = (Client::new(cx.params.clone()), args.pace());
     let accounts = args.accounts.clamp(2, END - ACCOUNTS);
     let once = async |_| {
         if rand::chance(args.audits) {
@@ -153,7 +153,7 @@ pub async fn bank(cx: Client<Params>, args: Accounts) {
                 }
                 Ok(Some((sum, accounts * BALANCE)))
             };
-            let _ = cx.record(Bank::Audit, clerk.transact(true, pace.deadline(), sum)).await;
+            let _ = cx.record(Bank::Audit, client.transact(true, pace.deadline(), sum)).await;
             return;
         }
         let from = rand::below(accounts);
@@ -168,7 +168,7 @@ pub async fn bank(cx: Client<Params>, args: Accounts) {
             Ok(None)
         };
         let op = Bank::Transfer { from, to, amount };
-        let _ = cx.record(op, clerk.transact(false, pace.deadline(), transfer)).await;
+        let _ = cx.record(op, client.transact(false, pace.deadline(), transfer)).await;
     };
     pace.run(&cx, once).await;
 }
@@ -183,16 +183,16 @@ kit::args! {
 
 /// Reads all keys and writes one at each participant, and tries until that is committed. Then it waits until no
 /// participant is in doubt: a lock that is never freed is a failure.
-pub async fn settle(cx: Client<Params>, args: Settle) {
+pub async fn settle(cx: sim::Client<Params>, args: Settle) {
     if cx.index > 0 {
         return;
     }
-    let (mut clerk, within) = (Clerk::new(cx.params.clone()), Duration::from_millis(args.deadline_ms));
+    let (mut client, within) = (Client::new(cx.params.clone()), Duration::from_millis(args.deadline_ms));
     let pause = Duration::from_millis(20);
     let all = async |transaction: &mut Transaction<'_>| {
         transaction.access(Access::Scan { from: REGISTERS, to: END, found: None }).await.map(drop)
     };
-    while clerk.transact(false, within, all).await.is_err() {
+    while client.transact(false, within, all).await.is_err() {
         time::sleep(pause).await;
     }
     let participants = cx.params.participants;
@@ -202,13 +202,13 @@ pub async fn settle(cx: Client<Params>, args: Settle) {
         let append = |(key, nth): (Key, u64)| Access::Append { key, value: (1 << 52) + attempt * 1_000 + nth };
         let mut accesses = vec![Access::Scan { from: LISTS, to: REGISTERS, found: None }];
         accesses.extend(last.map(append));
-        if record(&cx, &mut clerk, accesses, within).await.is_ok() {
+        if record(&cx, &mut client, accesses, within).await.is_ok() {
             break;
         }
         time::sleep(pause).await;
     }
     for participant in 1..=participants {
-        while clerk.prepared(participant, within).await != Ok(Vec::new()) {
+        while client.prepared(participant, within).await != Ok(Vec::new()) {
             time::sleep(pause).await;
         }
     }

@@ -29,16 +29,16 @@ struct Model {
 
 impl Model {
     /// The longest value that the key can have.
-    fn room(&self, key: &str) -> Option<usize> {
+    fn capacity(&self, key: &str) -> Option<usize> {
         let others =
             self.map.iter().filter(|(other, _)| *other != key).map(|(key, value)| PAIR + key.len() + value.len());
         Some(self.max_bytes.checked_sub(others.sum::<usize>() + PAIR + key.len())?.min(self.max_value))
     }
 
     fn set(&mut self, key: String, value: String, done: StoreRet) -> Result<StoreRet, OpError> {
-        let room = self.room(&key);
-        sometimes!(room == Some(value.len()), "kv: a write fits exactly");
-        if room < Some(value.len()) {
+        let capacity = self.capacity(&key);
+        sometimes!(capacity == Some(value.len()), "kv: a write fits exactly");
+        if capacity < Some(value.len()) {
             return Err(OpError::Failed);
         }
         self.map.insert(key, value);
@@ -68,20 +68,20 @@ impl Model {
     fn draw(&self) -> StoreOp {
         let any_key = || one_of(KEYS).to_owned();
         let key = any_key();
-        let (old, room) = (self.map.get(&key).cloned(), self.room(&key).unwrap_or(0));
+        let (old, capacity) = (self.map.get(&key).cloned(), self.capacity(&key).unwrap_or(0));
         let same = old.clone().unwrap_or_default();
-        let near = |room: usize| match rand::chance(0.15) {
+        let near = |capacity: usize| match rand::chance(0.15) {
             true => same.clone(),
-            false => text(one_of([0, 1, 2, 5, room.saturating_sub(1), room, room + 1])),
+            false => text(one_of([0, 1, 2, 5, capacity.saturating_sub(1), capacity, capacity + 1])),
         };
         match rand::below(7) {
             0 => StoreOp::Get { key },
             1 => StoreOp::Scan { from: key, to: any_key(), limit: one_of([0, 1, 2, KEYS.len(), usize::MAX]) },
-            2 | 3 => StoreOp::Put { key, value: near(room) },
-            4 => StoreOp::Append { key, value: near(room.saturating_sub(same.len())) },
+            2 | 3 => StoreOp::Put { key, value: near(capacity) },
+            4 => StoreOp::Append { key, value: near(capacity.saturating_sub(same.len())) },
             5 => {
                 let expected = one_of([old.clone(), old, None, Some(near(same.len()))]);
-                StoreOp::Cas { key, expected, new: near(room) }
+                StoreOp::Cas { key, expected, new: near(capacity) }
             }
             _ => StoreOp::Delete { key },
         }
