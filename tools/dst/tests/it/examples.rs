@@ -135,7 +135,7 @@ fn in_markdown(line: &str) -> Vec<String> {
 
 /// Runs the commands of a text one after the other, in a folder of their own. Returns how many there were.
 fn run_all(text: &str, commands: impl Iterator<Item = String>) -> usize {
-    // Each adapter is a program of its own, and `.ci/run` runs their examples.
+    // Each adapter is a program of its own, and `.ci/run adapters` runs their examples.
     let is_ours = |command: &String| !command.contains(['{', '<']) && !command.starts_with("cd systems/adapters/");
     let commands: Vec<String> = commands.filter(is_ours).collect();
     if commands.is_empty() {
