@@ -127,6 +127,6 @@ impl<'a> Run<'a> {
                 read.map_err(|error| scenario.action_error(rule, &error))?;
             }
         }
-        Ok(())
+        scenario::check_preconditions(scenario, plan, instance, nodes)
     }
 }

@@ -11,10 +11,11 @@ use super::max_down::MaxDown;
 use super::parse::Scenario;
 use super::plan::{Plan, What, When};
 use super::target::{Target, Targets, ZONES};
+use super::translate::diagnostic;
 use crate::api::probe::{PROBES, ProbeKind};
 use crate::base::glob_matches;
 use crate::fault::Fault;
-use crate::system::{Description, NodeSpec, OPERATOR};
+use crate::system::{Description, Instance, NodeSpec, OPERATOR};
 
 /// Compares the names in a plan with those of its system. `nodes` are the cluster's.
 ///
@@ -67,6 +68,41 @@ pub(super) fn unknown_names(
     names.max_down(&plan.run.max_down);
     plan.expect.unreachable.iter().for_each(|pattern| names.probes(pattern));
     names.problems
+}
+
+/// Checks the [preconditions](crate::Manifest::precondition) of a plan whose arguments are readable.
+pub(crate) fn check_preconditions(
+    scenario: &Scenario,
+    plan: &Plan,
+    instance: &dyn Instance,
+    nodes: &[NodeSpec],
+) -> Result<(), ScenarioError> {
+    let problems = unmet_preconditions(plan, instance, nodes);
+    if problems.is_empty() { Ok(()) } else { Err(scenario.error(problems)) }
+}
+
+/// Reports each workload and action whose precondition does not hold.
+pub(super) fn unmet_preconditions(plan: &Plan, instance: &dyn Instance, nodes: &[NodeSpec]) -> Vec<Diagnostic> {
+    let mut problems = Vec::new();
+    let mut admit = |name: &str, clients, args: &Table, place| {
+        problems.extend(instance.admits(name, clients, args).err().map(|error| diagnostic(&error).at(place)));
+    };
+    let role = instance.client_role();
+    for workload in &plan.workloads {
+        let is_on = |node: &&NodeSpec| {
+            role.as_ref() == Some(&node.role) && workload.on.as_ref().is_none_or(|on| on.get_ref().names(node))
+        };
+        let args = workload.args.as_ref().map(|args| args.get_ref().clone()).unwrap_or_default();
+        admit(workload.name.get_ref(), nodes.iter().filter(is_on).count(), &args, workload.name.span());
+    }
+    for rule in &plan.faults {
+        for what in rule.what.get_ref().all() {
+            if let What::Fault(Fault::Action { name, args, .. }) = what {
+                admit(name, 1, args, rule.what.span());
+            }
+        }
+    }
+    problems
 }
 
 struct Names<'a> {

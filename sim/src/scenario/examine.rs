@@ -6,7 +6,7 @@
 
 use std::ops::Range;
 
-use super::check::unknown_names;
+use super::check::{unknown_names, unmet_preconditions};
 use super::draw::Choices;
 use super::error::{Diagnostic, ScenarioError};
 use super::locate::{Places, alternative};
@@ -108,6 +108,10 @@ impl SystemCheck<'_> {
         if let Some(instance) = &instance {
             self.workloads(instance.as_ref(), problems);
             self.faults(instance.as_ref(), problems);
+        }
+        // With a damaged table, defaults have replaced what the author meant.
+        if let (Some(instance), Some(nodes), true) = (&instance, &nodes, problems.is_empty()) {
+            problems.extend(unmet_preconditions(self.plan, instance.as_ref(), nodes));
         }
         instance
     }

@@ -29,7 +29,7 @@ mod translate;
 mod warnings;
 
 pub use bounds::Bounds;
-pub(crate) use check::check;
+pub(crate) use check::{check, check_preconditions};
 pub use error::{Diagnostic, Level, Place, ScenarioError, suggest};
 pub use examine::{Examined, examine};
 pub(crate) use freeze::freeze;

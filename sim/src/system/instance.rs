@@ -70,6 +70,8 @@ pub trait Instance: sealed::SealedInstance {
     fn workload_args(&self, name: &str, args: toml::Table) -> Result<toml::Table, ReadError>;
     /// As [`Instance::workload_args`], for an action.
     fn action_args(&self, name: &str, args: toml::Table) -> Result<toml::Table, ReadError>;
+    /// Checks the [preconditions](Manifest::precondition) of a workload or an action that runs on so many clients.
+    fn admits(&self, name: &str, clients: usize, args: &toml::Table) -> Result<(), ReadError>;
     #[doc(hidden)]
     fn install_selectors(&self) -> Vec<NamedSelector>;
     #[doc(hidden)]
@@ -178,6 +180,13 @@ impl<S: System> Instance for Typed<S> {
     fn action(&self, name: &str, args: toml::Table) -> Result<Option<BoxFuture>, ReadError> {
         let client = Client { params: self.typed.clone(), index: 0, count: 1, stop: Rc::default() };
         start(&self.manifest.actions, name, client, args)
+    }
+
+    fn admits(&self, name: &str, clients: usize, args: &toml::Table) -> Result<(), ReadError> {
+        let mut of_task = self.manifest.preconditions.iter().filter(|(task, _)| task == name);
+        of_task.try_for_each(|(_, holds)| {
+            holds(&Client { params: self.typed.clone(), index: 0, count: clients, stop: Rc::default() }, args.clone())
+        })
     }
 
     fn install_selectors(&self) -> Vec<NamedSelector> {

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::Serialize;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, Error as _};
 
 use super::description::Suggested;
 use super::images::{self, InstallImageCheck};
@@ -37,6 +37,9 @@ pub(super) struct Task<P> {
 }
 
 type StartTask<P> = Rc<dyn Fn(Client<P>, toml::Table) -> Result<BoxFuture, ReadError>>;
+
+/// Says whether a workload or an action can start on this client with these arguments.
+type Precondition<P> = Box<dyn Fn(&Client<P>, toml::Table) -> Result<(), ReadError>>;
 
 /// A [`Check`] of the system.
 #[derive(Clone)]
@@ -92,6 +95,7 @@ pub struct Manifest<S: System> {
     pub(super) client_role: Option<String>,
     pub(super) workloads: Vec<Task<S::Params>>,
     pub(super) actions: Vec<Task<S::Params>>,
+    pub(super) preconditions: Vec<(String, Precondition<S::Params>)>,
     pub(super) checks: Vec<NamedCheck>,
     pub(super) image_checks: Vec<(&'static str, InstallImageCheck<S::Params>)>,
     pub(super) recoveries: Vec<(&'static str, Install<Outcomes>)>,
@@ -107,6 +111,7 @@ impl<S: System> Manifest<S> {
             client_role: None,
             workloads: Vec::new(),
             actions: Vec::new(),
+            preconditions: Vec::new(),
             checks: Vec::new(),
             image_checks: Vec::new(),
             recoveries: Vec::new(),
@@ -246,6 +251,30 @@ impl<S: System> Manifest<S> {
     /// of the scenario.
     pub fn positions(&mut self, action: &str, args: &[&str]) -> &mut Self {
         self.shared.description.positions.insert(action.to_owned(), args.iter().map(|&arg| arg.to_owned()).collect());
+        self
+    }
+
+    /// Declares what the workload or action `name` needs of the system's parameters, its own arguments and the number
+    /// of its clients. If `holds` returns an explanation, the scenario is an error, also for `dst check`. `holds` runs
+    /// outside of the simulation. For parameters alone, use [`Cluster::refuse`](super::Cluster::refuse). In both, a
+    /// further line that begins with `label: ` stands beside the caret, and one with `help: ` below it.
+    ///
+    /// ```
+    /// # use sim::{Manifest, NoArgs, System};
+    /// # fn describe<S: System>(m: &mut Manifest<S>) {
+    /// m.precondition("only-writer", |cx, _: NoArgs| match cx.count {
+    ///     1 => Ok(()),
+    ///     count => Err(format!("`only-writer` needs one client, and has {count}\nhelp: set `on`")),
+    /// });
+    /// # }
+    /// ```
+    pub fn precondition<A: DeserializeOwned + 'static>(
+        &mut self,
+        name: &str,
+        holds: fn(&Client<S::Params>, A) -> Result<(), String>,
+    ) -> &mut Self {
+        let holds = move |client: &_, args| holds(client, deserialize(args)?).map_err(ReadError::custom);
+        self.preconditions.push((name.to_owned(), Box::new(holds)));
         self
     }
 

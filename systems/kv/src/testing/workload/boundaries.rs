@@ -98,11 +98,20 @@ fn text(bytes: usize) -> String {
     letter.repeat(bytes / letter.len()) + &"z".repeat(bytes % letter.len())
 }
 
+/// The model knows only the writes of its own client.
+pub(in crate::testing) fn is_alone(cx: &sim::Client<Params>, _: Boundaries) -> Result<(), String> {
+    match cx.count {
+        1 => Ok(()),
+        count => Err(format!(
+            "`boundaries` must be the only writer\nlabel: expected 1 client, found {count}\nhelp: add `on = \"client-0\"`"
+        )),
+    }
+}
+
 /// Performs random operations, and expects the model's results until an outcome is unknown.
 pub async fn boundaries(cx: sim::Client<Params>, args: Boundaries) {
     let (mut client, pace) = (Client::new(&cx.params), args.pace());
     let mut model = Model { map: Map::new(), max_value: cx.params.max_value, max_bytes: cx.params.max_bytes };
-    assert_eq!(cx.count, 1, "`boundaries` must be the only writer: run it on one client");
     let mut is_exact = true;
     let one = async |_| {
         let (op, began) = (model.draw(), time::now());
