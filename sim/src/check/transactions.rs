@@ -55,7 +55,15 @@ impl Check for Isolated {
             .collect();
         let Some(level) = level else { return Ok(Verdict::Pass) };
         let report = check_named(&transactions, &|process| run.client_of(process), run.budget);
-        Ok(report.worst(level).map_or(Verdict::Pass, |anomaly| {
+        if let Some(both) = report.ambiguous {
+            let [one, other] = both.map(|nth| &transactions[nth].accesses);
+            return Err(format!("the values written to a key must be unique, but {one:?} and {other:?} share one"));
+        }
+        let unviolated = match report.holds(level) {
+            true => Verdict::Pass,
+            false => Verdict::Unknown(format!("no violation found, but no version order that is {level} either")),
+        };
+        Ok(report.worst(level).map_or(unviolated, |anomaly| {
             let text = format!("the transactions are not {level}\n{}", anomaly.explanation);
             let violation = Violation::about(anomaly.name(), text).at(anomaly.at);
             Verdict::Fail(Violation { details: Some(Box::new(Details::Cycle(anomaly.cycle.clone()))), ..violation })

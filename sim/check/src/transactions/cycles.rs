@@ -6,9 +6,9 @@
 use std::collections::VecDeque;
 
 use super::explain::{Found, Phenomenon, Step};
-use super::graph::{Components, Graph, Kind, Kinds, Node, State, Walks};
+use super::graph::{Components, Graph, Kind, Kinds, Node, State, Walks, place};
 use super::index::Index;
-use super::level::{Isolation, Order};
+use super::level::{Isolation, Level, Order};
 use super::pairs;
 
 /// The cycles that an isolation level forbids.
@@ -52,6 +52,11 @@ impl Form {
     }
 }
 
+/// The walks whose cycles a level forbids. Monotonic atomic view forbids those of read committed.
+pub(super) fn walks(level: Level) -> Walks {
+    FORMS.into_iter().find(|form| form.level == level.isolation).unwrap_or(FORMS[1]).walks(level.order)
+}
+
 /// Finds a forbidden cycle for each violated level.
 pub(super) fn find(index: &Index, graph: &Graph, budget: u64) -> Vec<Found> {
     let widest = FORMS[4].walks(Order::RealTime);
@@ -91,9 +96,13 @@ fn shortest(index: &Index, graph: &Graph, walks: Walks, components: &Components,
             break;
         }
     }
-    let steps = best.expect("a component has a transaction, and each of its states is on a cycle");
+    classified(best.expect("a component has a transaction, and each of its states is on a cycle"), order)
+}
+
+/// A cycle as an anomaly.
+pub(super) fn classified(steps: Vec<Step>, order: Order) -> Found {
     let is_phantom = steps.iter().any(|step| step.kind == Predicate);
-    Found { phenomenon: classify(&steps), order, steps, key: 0, value: 0, is_phantom }
+    Found { phenomenon: classify(&steps), order, steps, key: 0, value: 0, is_phantom, inferred: None }
 }
 
 /// The cycle's name (Adya 1999; Elle, section 3.3).
@@ -119,10 +128,6 @@ struct Search<'g> {
     /// The predecessor of each reached state, with the edge from it.
     before: Vec<Option<(State, Kind)>>,
     reached: Vec<State>,
-}
-
-fn place((node, after_anti): State) -> usize {
-    2 * node as usize + usize::from(after_anti)
 }
 
 impl Search<'_> {
@@ -154,7 +159,7 @@ impl Search<'_> {
         loop {
             let (before, kind) = self.before[place(state)].expect("it was reached");
             if kind != Auxiliary {
-                steps.push(Step { node: before.0, kind });
+                steps.push(Step { node: before.0, kind, assumed: None });
             }
             state = before;
             if state == start {

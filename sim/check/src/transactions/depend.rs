@@ -30,7 +30,7 @@ fn lists(index: &Index, edges: &mut Edges) {
                 }
             }
             index.each_list(access, |Read { key, list, is_missing }| {
-                if !index.is_in_order(key, list) {
+                if index.has_duplicate[key as usize] || !index.is_in_order(key, list) {
                     return;
                 }
                 let writer = list.last().and_then(|value| index.write(key, *value)).map(|write| write.by);
@@ -45,7 +45,7 @@ fn lists(index: &Index, edges: &mut Edges) {
             });
         }
     }
-    for (key, (list, _)) in (0..).zip(&index.orders) {
+    for (key, (list, _)) in (0..).zip(&index.orders).filter(|(key, _)| !index.has_duplicate[*key as usize]) {
         let writers = list.iter().filter_map(|value| index.write(key, *value)).map(|write| write.by);
         let mut last = None;
         for by in writers.filter(|by| index.is_committed(*by)) {
@@ -119,11 +119,21 @@ fn each_key<K: Ord + Copy>(
     }
 }
 
+/// A transaction follows the last one that its process had committed. One with an unknown outcome precedes nothing,
+/// because it may take effect at any later time.
 fn sessions(index: &Index, edges: &mut Edges) {
     let mut nodes: Vec<(u32, u64, Node)> = index.committed().map(|(node, t)| (t.process, t.invoked, node)).collect();
     nodes.sort_unstable();
-    for pair in nodes.windows(2).filter(|pair| pair[0].0 == pair[1].0) {
-        edges.add(pair[0].2, pair[1].2, Kind::Session);
+    for session in nodes.chunk_by(|a, b| a.0 == b.0) {
+        let mut last = None;
+        for &(_, invoked, node) in session {
+            if let Some((before, _)) = last.filter(|(_, at)| *at <= invoked) {
+                edges.add(before, node, Kind::Session);
+            }
+            if let Status::Committed { at } = index.history[node as usize].status {
+                last = Some((node, at));
+            }
+        }
     }
 }
 
@@ -134,7 +144,7 @@ fn real_time(index: &Index, edges: &mut Edges) {
     let mut ended: Vec<(u64, Node)> = index
         .committed()
         .filter_map(|(node, t)| match t.status {
-            Status::Committed { at } => Some((at, node)),
+            Status::Committed { at } => Some((at.max(t.invoked), node)),
             _ => None,
         })
         .collect();

@@ -16,6 +16,8 @@ pub(super) enum Phenomenon {
     Stray,
     IncompatibleOrder,
     Internal,
+    FutureRead,
+    Reordered,
     G0,
     AbortedRead,
     IntermediateRead,
@@ -38,6 +40,8 @@ impl Phenomenon {
             Phenomenon::Stray => "stray-key",
             Phenomenon::IncompatibleOrder => "incompatible-order",
             Phenomenon::Internal => "internal",
+            Phenomenon::FutureRead => "future-read",
+            Phenomenon::Reordered => "reordered-appends",
             Phenomenon::G0 => "G0",
             Phenomenon::AbortedRead => "G1a",
             Phenomenon::IntermediateRead => "G1b",
@@ -60,6 +64,8 @@ impl Phenomenon {
             Phenomenon::Stray => "a scan finds a key outside of its range, or keys out of order",
             Phenomenon::IncompatibleOrder => "reads that fit no order of writes",
             Phenomenon::Internal => "a transaction does not see its own write",
+            Phenomenon::FutureRead => "a transaction sees its own later write",
+            Phenomenon::Reordered => "the appends of a transaction are out of order",
             Phenomenon::G0 => "a cycle of writes",
             Phenomenon::AbortedRead => "a read of an aborted write",
             Phenomenon::IntermediateRead => "a read of an intermediate write",
@@ -82,6 +88,8 @@ impl Phenomenon {
             | Phenomenon::Unwritten
             | Phenomenon::Stray
             | Phenomenon::Internal
+            | Phenomenon::FutureRead
+            | Phenomenon::Reordered
             | Phenomenon::G0 => true,
             Phenomenon::IncompatibleOrder
             | Phenomenon::AbortedRead
@@ -104,6 +112,8 @@ impl Phenomenon {
 pub(super) struct Step {
     pub node: Node,
     pub kind: Kind,
+    /// The key, if the dependency follows from an order of its versions that no read shows.
+    pub assumed: Option<Key>,
 }
 
 /// An anomaly that was found.
@@ -119,13 +129,29 @@ pub(super) struct Found {
     pub value: Value,
     /// Whether the anomaly involves a key that a scan did not find.
     pub is_phantom: bool,
+    /// What the anomaly assumes of the version order, if reads do not show enough of it.
+    pub inferred: Option<Box<Inferred>>,
+}
+
+/// An order of two versions that an anomaly assumes, and why the other order does not help.
+#[derive(Clone, Debug)]
+pub(super) struct Inferred {
+    /// The levels that every version order violates. A weaker one may hold with another order, whatever the anomaly.
+    pub violates: Vec<Level>,
+    pub key: Key,
+    /// The earlier and the later value.
+    pub values: [Value; 2],
+    /// The anomaly of the other order.
+    pub otherwise: Found,
+    /// Whether the two anomalies need no inferred order of other versions.
+    pub is_direct: bool,
 }
 
 impl Found {
     /// An anomaly that is no cycle.
     pub(super) fn plain(phenomenon: Phenomenon, nodes: &[Node], key: Key, value: Value) -> Found {
-        let steps = nodes.iter().map(|node| Step { node: *node, kind: Kind::Auxiliary }).collect();
-        Found { phenomenon, order: Order::Any, steps, key, value, is_phantom: false }
+        let steps = nodes.iter().map(|node| Step { node: *node, kind: Kind::Auxiliary, assumed: None }).collect();
+        Found { phenomenon, order: Order::Any, steps, key, value, is_phantom: false, inferred: None }
     }
 
     /// The most severe first.
@@ -134,7 +160,16 @@ impl Found {
     }
 
     pub(super) fn is_forbidden_by(&self, level: Level) -> bool {
-        level.order >= self.order && self.phenomenon.is_forbidden_by(level.isolation, self.is_phantom)
+        self.id().is_forbidden_by(level)
+    }
+
+    fn id(&self) -> Id {
+        Id(
+            self.phenomenon,
+            self.order,
+            self.is_phantom,
+            self.inferred.as_ref().map(|inferred| inferred.violates.clone()),
+        )
     }
 
     pub(super) fn explain(self, index: &Index, name: &dyn Fn(u32) -> String) -> Anomaly {
@@ -144,15 +179,26 @@ impl Found {
         };
         let at = self.steps.iter().filter_map(committed).max().unwrap_or_default();
         let words = Explainer { index, found: &self, name };
-        let (explanation, cycle) = (words.all(), words.cycle());
+        let (explanation, cycle) = (words.all() + &words.inference(), words.cycle());
         let transactions = self.steps.iter().map(|step| step.node as usize).collect();
-        Anomaly { at, transactions, explanation, cycle, found: Id(self.phenomenon, self.order, self.is_phantom) }
+        Anomaly { at, transactions, explanation, cycle, found: self.id() }
     }
 }
 
-/// The kind of an anomaly.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Id(Phenomenon, Order, bool);
+/// The kind of an anomaly, whether it involves a phantom, and the levels for which its version order is inferred.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Id(Phenomenon, Order, bool, Option<Vec<Level>>);
+
+impl Id {
+    fn is_forbidden_by(&self, level: Level) -> bool {
+        match self {
+            Id(.., Some(violated)) => violated.iter().any(|violated| level.implies(*violated)),
+            Id(phenomenon, order, is_phantom, None) => {
+                level.order >= *order && phenomenon.is_forbidden_by(level.isolation, *is_phantom)
+            }
+        }
+    }
+}
 
 /// A pattern of transactions that some isolation levels forbid.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -181,8 +227,7 @@ impl Anomaly {
 
     /// Whether no history with it is allowed by the level.
     pub fn is_forbidden_by(&self, level: Level) -> bool {
-        let Id(phenomenon, order, is_phantom) = self.found;
-        level.order >= order && phenomenon.is_forbidden_by(level.isolation, is_phantom)
+        self.found.is_forbidden_by(level)
     }
 }
 
@@ -217,6 +262,16 @@ impl Explainer<'_> {
             let _ = write!(text, "\n  T{} comes before T{}: {why}", n + 1, next + 1);
         }
         text
+    }
+
+    /// What the anomaly assumes, and the anomaly of the opposite.
+    fn inference(&self) -> String {
+        let Some(inferred) = &self.found.inferred else { return String::new() };
+        let Inferred { key, values: [earlier, later], otherwise, is_direct, .. } = &**inferred;
+        let assumption = format!("This assumes that {earlier} was written to key {key} before {later}");
+        let otherwise = Explainer { found: otherwise, ..*self }.all();
+        let further = if *is_direct { "" } else { "\nThe order of further writes is inferred in the same way." };
+        format!("\n{assumption}. The other order gives {otherwise}{further}")
     }
 
     fn cycle(&self) -> Cycle {
@@ -274,6 +329,10 @@ impl Explainer<'_> {
                 format!("T1 and T2 read lists of key {key}, and neither begins with the other: they differ at {value}")
             }
             Phenomenon::Internal => format!("T1 read key {key} without its own write {value}"),
+            Phenomenon::FutureRead => format!("T1 read {value} of key {key} before it wrote it"),
+            Phenomenon::Reordered => {
+                format!("T1 read key {key}, and a later append of T2 does not follow T2's append of {value}")
+            }
             Phenomenon::AbortedRead => format!("T1 read {value} of key {key}, which T2 wrote"),
             Phenomenon::IntermediateRead => format!("T1 read {value} of key {key}, which T2 wrote over before its end"),
             Phenomenon::DirtyUpdate => format!("T1's write {value} of key {key} follows a write of T2"),
@@ -296,13 +355,16 @@ impl Explainer<'_> {
                     self.versions(next).into_iter().find_map(|(key, value)| Some((key, value?)).filter(is_by_first));
                 read.map_or_else(String::new, |(key, value)| format!("{b} read {value} of key {key}, which {a} wrote"))
             }
-            Kind::ReadWrite | Kind::Predicate => self.missed(step.node, next, a, b),
+            Kind::ReadWrite | Kind::Predicate => self.missed(step, next, a, b),
             Kind::WriteWrite | Kind::Auxiliary => {
                 let keys: Vec<Key> = first.accesses.iter().filter_map(Access::written).map(|(key, _)| key).collect();
                 let mut later =
                     second.accesses.iter().filter_map(Access::written).filter(|(key, _)| keys.contains(key));
                 let text = |(key, value)| format!("{b}'s write {value} of key {key} follows {a}'s");
-                later.find(|write| self.follows(step.node, *write)).map_or_else(String::new, text)
+                let follows = |write: &(Key, Value)| {
+                    step.assumed.map_or_else(|| self.follows(step.node, *write), |key| key == write.0)
+                };
+                later.find(follows).map_or_else(String::new, text)
             }
         }
     }
@@ -320,7 +382,12 @@ impl Explainer<'_> {
     }
 
     /// Which write of `writer` the transaction did not see.
-    fn missed(&self, reader: Node, writer: Node, a: &str, b: &str) -> String {
+    fn missed(&self, Step { node: reader, assumed, .. }: Step, writer: Node, a: &str, b: &str) -> String {
+        // Without an assumption, a write is known to follow only the initial state and what its transaction has read.
+        let is_overwritten = |key, found: Option<Value>| match assumed {
+            Some(assumed) => assumed == key && found.is_some(),
+            None => found.is_none() || self.versions(writer).contains(&(key, found)),
+        };
         let writes = || self.index.history[writer as usize].accesses.iter().filter_map(Access::written);
         let mut text = String::new();
         for access in &self.index.history[reader as usize].accesses {
@@ -333,6 +400,7 @@ impl Explainer<'_> {
                 }
             });
             if let Access::Read { key, found: Some(found) } = access
+                && is_overwritten(*key, *found)
                 && let Some((_, value)) = writes().find(|(of, value)| of == key && Some(*value) != *found)
                 && text.is_empty()
             {

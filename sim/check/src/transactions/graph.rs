@@ -169,8 +169,8 @@ pub(super) struct Components {
 }
 
 impl Components {
-    pub(super) fn of(&self, (node, after_anti): State) -> u32 {
-        self.of[2 * node as usize + usize::from(after_anti)]
+    pub(super) fn of(&self, state: State) -> u32 {
+        self.of[place(state)]
     }
 
     /// Whether some state of the node is on a cycle.
@@ -209,7 +209,8 @@ struct Tarjan<'g> {
 
 const CLOSED: u32 = u32::MAX;
 
-fn place((node, after_anti): State) -> usize {
+/// The number of a state.
+pub(super) fn place((node, after_anti): State) -> usize {
     2 * node as usize + usize::from(after_anti)
 }
 

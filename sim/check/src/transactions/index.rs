@@ -13,6 +13,8 @@ pub(super) struct Write {
     pub by: Node,
     /// Whether the transaction did not write the key again.
     is_final: bool,
+    /// What the transaction wrote to the key before.
+    previous: Option<Value>,
     /// Whether the value is in the order of its key.
     pub is_seen: bool,
 }
@@ -31,12 +33,16 @@ pub(super) struct Index<'h> {
     written: Vec<usize>,
     /// For each key, whether some read is no prefix of its order. The reads of other keys need no second comparison.
     has_divergent_read: Vec<bool>,
+    /// For each key, whether its longest read has a value twice. It is then no version order, and implies no dependency.
+    pub has_duplicate: Vec<bool>,
     /// The writes of each key by their values, in order.
     writes: Vec<Vec<(Value, Write)>>,
     /// Whether each transaction is committed, or is inferred to be from reads.
     committed: Vec<bool>,
     /// Whether some access is to a register.
     pub has_registers: bool,
+    /// Two transactions that did not abort, and wrote the same value to one key.
+    pub ambiguous: Option<[usize; 2]>,
     /// At most one of each kind.
     pub anomalies: Vec<Found>,
 }
@@ -59,9 +65,11 @@ impl<'h> Index<'h> {
             orders: Vec::new(),
             written: Vec::new(),
             has_divergent_read: Vec::new(),
+            has_duplicate: Vec::new(),
             writes: Vec::new(),
             committed: history.iter().map(|t| matches!(t.status, Status::Committed { .. })).collect(),
             has_registers: false,
+            ambiguous: None,
             anomalies: Vec::new(),
         };
         index.read_history();
@@ -91,6 +99,15 @@ impl<'h> Index<'h> {
     pub(super) fn write(&self, key: KeyId, value: Value) -> Option<&Write> {
         let writes = &self.writes[key as usize];
         writes.binary_search_by_key(&value, |(value, _)| *value).ok().map(|at| &writes[at].1)
+    }
+
+    /// The last write to a key of each committed transaction, unless a list shows its position; by ascending values.
+    pub(super) fn unordered_writes(&self, key: KeyId) -> impl Iterator<Item = (Value, Node)> {
+        let is_unordered = |write: &Write| write.is_final && !write.is_seen && self.is_committed(write.by);
+        self.writes[key as usize]
+            .iter()
+            .filter(move |(_, write)| is_unordered(write))
+            .map(|(value, write)| (*value, write.by))
     }
 
     /// Whether a list that a committed transaction has read is in the order of its key.
@@ -123,11 +140,8 @@ impl<'h> Index<'h> {
 
     /// Numbers the keys and indexes the writes.
     fn read_history(&mut self) {
-        // The last transaction that wrote each key, as far as the loop is: from the end of each transaction to its
-        // beginning.
-        let mut last: Vec<Node> = Vec::new();
         for (by, transaction) in (0..).zip(self.history) {
-            for access in transaction.accesses.iter().rev() {
+            for access in &transaction.accesses {
                 let (key, written) = match access {
                     Access::Scan { found, .. } => {
                         for (key, _) in found.iter().flatten() {
@@ -141,9 +155,12 @@ impl<'h> Index<'h> {
                 let id = self.number(key) as usize;
                 self.has_registers |= matches!(access, Access::Read { .. } | Access::Write { .. });
                 if let Some(value) = written {
-                    last.resize(self.writes.len(), Node::MAX);
-                    let is_final = std::mem::replace(&mut last[id], by) != by;
-                    self.writes[id].push((value, Write { by, is_final, is_seen: false }));
+                    let before = self.writes[id].last_mut().filter(|(_, write)| write.by == by);
+                    let previous = before.map(|(value, write)| {
+                        write.is_final = false;
+                        *value
+                    });
+                    self.writes[id].push((value, Write { by, is_final: true, previous, is_seen: false }));
                 }
             }
         }
@@ -152,6 +169,7 @@ impl<'h> Index<'h> {
         self.orders = vec![(&[], 0); self.names.len()];
         self.written = vec![0; self.names.len()];
         self.has_divergent_read = vec![false; self.names.len()];
+        self.has_duplicate = vec![false; self.names.len()];
     }
 
     /// The number of a key, which is the next one if the key is new.
@@ -163,14 +181,17 @@ impl<'h> Index<'h> {
         })
     }
 
+    /// A value may be written again after an abort. Reads of it then refer to the write that did not abort.
     fn sort_writes(&mut self) {
-        for id in 0..self.writes.len() {
-            self.writes[id].sort_by_key(|(value, _)| *value);
-            let again = self.writes[id].windows(2).find(|pair| pair[0].0 == pair[1].0);
-            if let Some((value, nodes)) = again.map(|pair| (pair[0].0, [pair[0].1.by, pair[1].1.by])) {
-                self.note(Phenomenon::Duplicate, &nodes, self.names[id], value);
-                self.writes[id].dedup_by_key(|(value, _)| *value);
-            }
+        let is_aborted = |write: &Write| self.history[write.by as usize].status == Status::Aborted;
+        for writes in &mut self.writes {
+            writes.sort_by_key(|(value, write)| (*value, is_aborted(write)));
+            writes.dedup_by(|(value, again), (before, first)| {
+                if value == before && !is_aborted(again) {
+                    self.ambiguous.get_or_insert([first.by as usize, again.by as usize]);
+                }
+                value == before
+            });
         }
     }
 
@@ -201,10 +222,15 @@ impl<'h> Index<'h> {
                 let writes = &mut self.writes[id as usize];
                 let Ok(place) = writes.binary_search_by_key(value, |(value, _)| *value) else { continue };
                 let write = &mut writes[place].1;
-                let (by, is_again) = (write.by, std::mem::replace(&mut write.is_seen, true));
+                let (by, previous, is_again) = (write.by, write.previous, std::mem::replace(&mut write.is_seen, true));
                 self.committed[by as usize] |= self.history[by as usize].status == Status::Unknown;
                 if is_again {
+                    self.has_duplicate[id as usize] = true;
                     self.note(Phenomenon::Duplicate, &[reader], key, *value);
+                }
+                let skipped = previous.filter(|value| self.write(id, *value).is_some_and(|write| !write.is_seen));
+                if let Some(skipped) = skipped.filter(|_| self.is_committed(by)) {
+                    self.note(Phenomenon::Reordered, &[reader, by], key, skipped);
                 }
             }
             self.check_order(key, id);
@@ -245,7 +271,8 @@ impl<'h> Index<'h> {
             return;
         }
         let mut own: Vec<(KeyId, Value)> = Vec::new();
-        for access in &transaction.accesses {
+        for (nth, access) in transaction.accesses.iter().enumerate() {
+            let later = &transaction.accesses[nth + 1..];
             own.extend(access.written().map(|(key, value)| (self.id(key), value)));
             if let Access::Scan { from, to, found: Some(found) } = access {
                 let after =
@@ -259,12 +286,22 @@ impl<'h> Index<'h> {
             for (id, list) in reads {
                 let written = own.iter().filter(|(key, _)| *key == id).map(|(_, value)| *value);
                 self.check_list(reader, id, list, written.collect());
+                self.check_future(reader, self.key(id), list, later);
             }
             if let Access::Read { key, found: Some(found) } = access {
                 let id = self.id(*key);
                 let written = own.iter().rfind(|(key, _)| *key == id).map(|(_, value)| *value);
                 self.check_register(reader, (*key, id), *found, written);
+                self.check_future(reader, *key, found.as_slice(), later);
             }
+        }
+    }
+
+    /// A transaction cannot read what it writes later.
+    fn check_future(&mut self, reader: Node, key: Key, found: &[Value], later: &[Access]) {
+        let mut writes = later.iter().filter_map(Access::written);
+        if let Some((_, value)) = writes.find(|(of, value)| *of == key && found.contains(value)) {
+            self.note(Phenomenon::FutureRead, &[reader], key, value);
         }
     }
 

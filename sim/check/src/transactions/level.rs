@@ -76,6 +76,11 @@ impl Level {
         Isolation::ALL.into_iter().flat_map(move |isolation| orders.map(|order| isolation.with(order)))
     }
 
+    /// Whether this level is at least as strong as `other`.
+    pub fn implies(self, other: Level) -> bool {
+        self.isolation.implies(other.isolation) && self.order >= other.order
+    }
+
     /// The strongest level that both imply.
     #[must_use]
     pub fn common(self, other: Level) -> Level {

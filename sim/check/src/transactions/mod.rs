@@ -7,15 +7,19 @@
 //!
 //! # What the checker can see
 //!
-//! Each written value must be unique for its key. Then a read identifies the transaction it depends on.
+//! Each written value must be unique for its key, apart from the writes of aborted transactions. Then a read identifies
+//! the transaction it depends on. A key is a list or a register.
 //!
 //! - Of *lists* ([`Access::Append`], [`Access::List`], [`Access::Scan`]) a read also reveals the version order
-//!   up to its last value. The order of values that no committed transaction has read is not known; they come after all
-//!   that were read. A history that ends with a read of all keys is judged exactly.
-//! - Of *registers* ([`Access::Write`], [`Access::Read`]) a read reveals one version. The order of two writes is known
-//!   only if the second transaction has read what the first wrote, so there are violations that the checker cannot see.
+//!   up to its last value. Values that no committed transaction has read come after all that were read.
+//! - Of *registers* ([`Access::Write`], [`Access::Read`]) a read reveals one version, and no order.
 //!
-//! The checker has no false positives.
+//! Where reads leave the version order open, a search looks for one that the level allows. So each level is judged
+//! exactly: it [holds](Report::holds), or there is an [anomaly](Report::worst). Only in three cases neither is true:
+//!
+//! - The search has spent its budget. Lists that are all read at the end need no search.
+//! - The values are [not unique](Report::ambiguous).
+//! - The level is read uncommitted, and the reads of a list contradict each other. They then show no version order.
 //!
 //! # Steps
 //!
@@ -25,6 +29,7 @@
 //!    history.
 //! 3. Each level forbids cycles of a certain form (`cycles`), which strongly connected components reveal. A short one
 //!    is explained.
+//! 4. For each level without such a cycle, the version order is completed (`search`, `dag`).
 //!
 //! ```
 //! use check::transactions::{Access, Isolation, Order, Status, Transaction, check};
@@ -46,6 +51,7 @@
 //! ```
 
 mod cycles;
+mod dag;
 mod depend;
 mod explain;
 mod graph;
@@ -54,9 +60,11 @@ mod level;
 mod pairs;
 #[cfg(test)]
 mod reference;
+mod search;
 #[cfg(test)]
 mod tests;
 
+use std::borrow::Cow;
 use std::fmt::{self, Debug, Display};
 
 use serde::{Deserialize, Serialize};
@@ -122,6 +130,16 @@ impl Access {
             Access::List { .. } | Access::Scan { .. } | Access::Read { .. } => None,
         }
     }
+
+    /// The access without its result.
+    fn as_invoked(&self) -> Access {
+        match *self {
+            Access::List { key, .. } => Access::List { key, found: None },
+            Access::Scan { from, to, .. } => Access::Scan { from, to, found: None },
+            Access::Read { key, .. } => Access::Read { key, found: None },
+            Access::Append { .. } | Access::Write { .. } => self.clone(),
+        }
+    }
 }
 
 /// Jepsen's notation, with strings for keywords: `["append", 3, 1]`, `["r", 3, [1, 2]]`, `["w", 4, 5]`.
@@ -164,7 +182,7 @@ pub struct Transaction {
     pub process: u32,
     /// The time of the invocation, in nanoseconds.
     pub invoked: u64,
-    /// The reads and writes, in order.
+    /// The reads and writes, in order. Results count only if the status is [`Status::Committed`].
     pub accesses: Vec<Access>,
     /// The outcome.
     pub status: Status,
@@ -181,21 +199,27 @@ pub enum Status {
     /// The transaction aborted, and its writes have no effect.
     Aborted,
     /// The outcome is unknown. The transaction counts as committed if a committed transaction has read one of its
-    /// writes.
+    /// writes. It may take effect at any time after its invocation, also after later transactions of its process.
     Unknown,
 }
 
 /// The result of [`check`].
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Report {
     /// The anomalies: the most severe of each kind of order first.
     pub anomalies: Vec<Anomaly>,
+    /// The indexes of two transactions that did not abort, and wrote the same value to one key; or of one that wrote it
+    /// twice. Such a history cannot be judged: it has no anomalies, and no level holds.
+    pub ambiguous: Option<[usize; 2]>,
+    /// The levels for which a version order is known.
+    witnessed: Vec<Level>,
 }
 
 impl Report {
-    /// Whether the history shows no violation of the level.
+    /// Whether the history is proven to satisfy the level. If not, and [`Report::worst`] is `None`, no violation was
+    /// found, but there may be one.
     pub fn holds(&self, level: Level) -> bool {
-        self.worst(level).is_none()
+        self.worst(level).is_none() && self.witnessed.iter().any(|witnessed| witnessed.implies(level))
     }
 
     /// The most severe anomaly that the level forbids.
@@ -206,19 +230,43 @@ impl Report {
 
 /// Finds the anomalies of a history: for each level that is violated, at least one that the level forbids.
 ///
-/// The time is linear in the size of the history, and so is the space. The search for a *short* cycle to explain may
-/// take `budget` steps for each kind of cycle; after that any cycle is reported, which may be long.
+/// Time and space are linear in the size of the history, apart from two searches. That for a version order may take
+/// `budget` steps for each level; after that the level is undecided. That for a *short* cycle to explain may take as
+/// many for each kind of cycle; after that any cycle is reported, which may be long.
 pub fn check(history: &[Transaction], budget: u64) -> Report {
     check_named(history, &|process| format!("process {process}"), budget)
 }
 
 /// As [`check`], with a name for each process in explanations.
 pub fn check_named(history: &[Transaction], name: &dyn Fn(u32) -> String, budget: u64) -> Report {
-    let index = index::Index::new(history);
+    let history = with_committed_results(history);
+    let index = index::Index::new(&history);
+    if index.ambiguous.is_some() {
+        return Report { anomalies: Vec::new(), ambiguous: index.ambiguous, witnessed: Vec::new() };
+    }
     let graph = depend::dependencies(&index);
     let mut found = index.anomalies.clone();
     found.extend(cycles::find(&index, &graph, budget));
+    let (witnessed, inferred) = search::decide_all(&index, &graph, &found, budget);
+    found.extend(inferred);
     // The sort is stable, so anomalies of equal rank stay in order of discovery.
     crate::sort::by_key(&mut found, explain::Found::rank);
-    Report { anomalies: found.into_iter().map(|found| found.explain(&index, name)).collect() }
+    Report {
+        anomalies: found.into_iter().map(|found| found.explain(&index, name)).collect(),
+        ambiguous: None,
+        witnessed,
+    }
+}
+
+/// The history without the results of transactions that did not commit, which promise nothing.
+fn with_committed_results(history: &[Transaction]) -> Cow<'_, [Transaction]> {
+    let mut cleaned = Cow::Borrowed(history);
+    for (nth, transaction) in history.iter().enumerate().filter(|(_, t)| !matches!(t.status, Status::Committed { .. }))
+    {
+        let accesses: Vec<Access> = transaction.accesses.iter().map(Access::as_invoked).collect();
+        if accesses != transaction.accesses {
+            cleaned.to_mut()[nth].accesses = accesses;
+        }
+    }
+    cleaned
 }

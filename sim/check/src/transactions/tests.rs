@@ -43,8 +43,10 @@ fn explained(mut history: Vec<Transaction>) -> String {
     }
     let report = check_named(&history, &|process| format!("client-{process}"), 10_000);
     let names: Vec<String> = report.anomalies.iter().map(Anomaly::name).collect();
-    let violated: Vec<String> =
-        Level::all().filter(|level| !report.holds(*level)).map(|level| format!("violates {level}\n")).collect();
+    let violated: Vec<String> = Level::all()
+        .filter(|level| report.worst(*level).is_some())
+        .map(|level| format!("violates {level}\n"))
+        .collect();
     let weakest = violated.first().map_or("", |level| level);
     let first = report.anomalies.first().map_or("", |anomaly| &anomaly.explanation);
     format!("{}\n{weakest}{first}", names.join(", "))
@@ -81,6 +83,20 @@ fn read_committed_anomalies() -> Vec<(&'static str, Vec<Transaction>)> {
             ],
         ),
         ("internal", vec![committed((0, 10), [append(1, 1), list(1, &[])]), after(&[list(1, &[1])])]),
+        ("future read", vec![committed((0, 10), [list(1, &[5]), append(1, 5)])]),
+        ("future read of a register", vec![committed((0, 10), [read(1, Some(5)), write(1, 5)])]),
+        (
+            "reordered appends",
+            vec![
+                committed((0, 10), [append(1, 1), append(1, 2)]),
+                committed((20, 30), [append(1, 3)]),
+                after(&[list(1, &[2, 1, 3])]),
+            ],
+        ),
+        (
+            "a retry after an abort",
+            vec![aborted(&[append(1, 1)]), committed((0, 10), [append(1, 1)]), after(&[list(1, &[1])])],
+        ),
         (
             "G0",
             vec![
@@ -172,9 +188,45 @@ fn stronger_anomalies() -> Vec<(&'static str, Vec<Transaction>)> {
     ]
 }
 
+/// The anomalies whose version order no read shows.
+fn inferred_anomalies() -> Vec<(&'static str, Vec<Transaction>)> {
+    let of_one_process = |history: [Transaction; 3]| history.map(|t| Transaction { process: 7, ..t }).to_vec();
+    let both = |value| committed((0, 10), [write(1, value), write(2, value)]);
+    let overwritten =
+        || [committed((0, 10), [write(1, 1)]), committed((20, 30), [write(1, 2)]), after(&[read(1, Some(1))])];
+    vec![
+        ("stale register", overwritten().to_vec()),
+        ("stale register in a session", of_one_process(overwritten())),
+        ("fractured read", vec![both(1), both(2), after(&[read(1, Some(1)), read(2, Some(2))])]),
+        ("non-monotonic reads", vec![both(1), both(2), after(&[read(1, Some(1)), read(2, Some(2)), read(1, Some(1))])]),
+        (
+            "a write conflict that nobody reads",
+            vec![
+                committed((0, 10), [list(1, &[]), append(2, 1), append(3, 1)]),
+                committed((0, 10), [list(2, &[]), append(1, 2), append(3, 2)]),
+            ],
+        ),
+    ]
+}
+
+#[test]
+fn a_value_that_is_written_twice_leaves_all_levels_undecided() {
+    let again = Transaction { status: Status::Unknown, ..aborted(&[append(1, 1)]) };
+    let report = check(&[aborted(&[append(1, 1)]), again, after(&[append(1, 1), list(1, &[1, 1])])], 10_000);
+    assert_eq!(report.ambiguous, Some([1, 2]));
+    assert!(Level::all().all(|level| !report.holds(level) && report.worst(level).is_none()));
+}
+
+#[test]
+fn the_results_of_a_transaction_with_an_unknown_outcome_do_not_count() {
+    let unknown = Transaction { status: Status::Unknown, ..committed((20, 30), [list(1, &[]), append(2, 2)]) };
+    let report = check(&[committed((0, 10), [append(1, 1)]), unknown, after(&[list(2, &[2])])], 10_000);
+    assert!(Level::all().all(|level| report.holds(level)));
+}
+
 #[test]
 fn each_anomaly_is_explained() {
-    let cases = [read_committed_anomalies(), stronger_anomalies()].concat();
+    let cases = [read_committed_anomalies(), stronger_anomalies(), inferred_anomalies()].concat();
     let texts: Vec<String> =
         cases.into_iter().map(|(name, history)| format!("# {name}\n{}\n", explained(history))).collect();
     insta::assert_snapshot!(texts.join("\n"));
