@@ -32,8 +32,7 @@ The script completes the command `dst`, not `cargo dst`.";
 /// If the output cannot be written.
 pub(crate) fn run(args: &CompletionsArgs, cli: &Command, registry: &Registry<'_>, console: &Console) -> Result<Exit> {
     let systems: Vec<String> = registry.names().map(str::to_owned).collect();
-    let planted = registry.entries().iter().flat_map(|entry| &entry.description.planted);
-    let mut planted: Vec<String> = planted.map(|bug| bug.name.clone()).collect();
+    let mut planted: Vec<String> = registry.planted_names().map(str::to_owned).collect();
     planted.sort_unstable();
     planted.dedup();
     let mut command = with_values(visible(cli), &[("system", &systems), ("planted", &planted)]);

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use anyhow::Result;
 use clap::Args;
 use serde::Serialize;
+use sim::system::PlantedInfo;
 use sim::{Failure, Mutation, Report};
 
 use crate::base::exit::{BadScenarios, Exit};
@@ -16,7 +17,6 @@ use crate::runner::batch::Batch;
 use crate::runner::detection::{MAX_SEEDS, is_reached, reject_frozen, search};
 use crate::runner::registry::Registry;
 use crate::runner::scenarios::{self, Loaded};
-use crate::runner::sweep::planted::shown_by;
 use crate::runner::worker::Workers;
 use crate::runner::worker::task::Task;
 
@@ -43,21 +43,23 @@ Examples:
   # a mutation is switched on like a planted bug, in every command
   cargo dst sweep scenarios/kv/power-loss.toml --seeds 20 --planted world.sync-does-nothing
 
-Each mutation breaks one assumption about disks, network or time, until the faults heal. If the system relies on an assumption and its \
-mutation goes unnoticed, the scenario lacks a fault or the system lacks a check. The exit code is 1 only if the scenario fails \
-without any mutation.";
+Each mutation breaks one assumption about disks, network or time, until the faults heal. If the system relies on an \
+assumption and its mutation goes unnoticed, the scenario lacks a fault or the system lacks a check. A result is \
+`noticed` if a check, an invariant or an assertion failed, `liveness only` if runs made too little progress and \
+nothing else failed, and `inconclusive` for any other failure, such as an unmet `[expect.run]` or a check that gave \
+up. The exit code is 1 only if the scenario fails without any mutation.";
 
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 enum Verdict {
     /// No run had an occasion for the mutation.
     NotReached,
     /// All runs passed.
     Unnoticed,
-    /// Runs failed without a verdict: an unmet expectation, an undecided check, or an ended process.
-    Inconclusive,
-    /// Runs made too little progress, but no check objected.
+    /// Runs made too little progress, and nothing else failed.
     LivenessOnly,
+    /// Runs failed without a verdict: an unmet expectation, an undecided or broken check, or an ended process.
+    Inconclusive,
     /// A check, an invariant or an assertion failed.
     Noticed,
 }
@@ -125,15 +127,7 @@ fn try_mutation(mutation: Mutation, loaded: &Loaded<'_>, seeds: u64, batch: &Bat
     let mut row =
         Row { mutation: mutation.name(), assumption: mutation.assumption(), verdict: Verdict::NotReached, first: None };
     search(batch, &task, 0..seeds, |report| {
-        let (verdict, failure) = match (&report.failure, shown_by(bug, report)) {
-            (Some(_), Some(failure)) => (Verdict::Noticed, Some(failure)),
-            (Some(failure), None) if LIVENESS.iter().any(|kind| failure.matches(kind)) => {
-                (Verdict::LivenessOnly, Some(failure))
-            }
-            (Some(failure), None) => (Verdict::Inconclusive, Some(failure)),
-            (None, _) if is_reached(report) => (Verdict::Unnoticed, None),
-            (None, _) => (Verdict::NotReached, None),
-        };
+        let (verdict, failure) = judge(bug, &loaded.expect.fails, report);
         if verdict > row.verdict {
             row.verdict = verdict;
             row.first = failure.map(|failure| FailedRun::new(&task, report, failure));
@@ -141,6 +135,21 @@ fn try_mutation(mutation: Mutation, loaded: &Loaded<'_>, seeds: u64, batch: &Bat
         (verdict == Verdict::Noticed).then_some(())
     })?;
     Ok(row)
+}
+
+/// What one run says about a mutation, and by which failure. A `declared` failure happens without the mutation too.
+fn judge<'r>(mutation: &PlantedInfo, declared: &[String], report: &'r Report) -> (Verdict, Option<&'r Failure>) {
+    let failures = || report.violations().filter(|failure| !failure.matches_any(declared));
+    let is_liveness = |failure: &&Failure| LIVENESS.iter().any(|kind| failure.matches(kind));
+    if let Some(failure) = failures().find(|failure| mutation.is_broken_by(&failure.signature)) {
+        (Verdict::Noticed, Some(failure))
+    } else if let Some(failure) = failures().find(|failure| !is_liveness(failure)) {
+        (Verdict::Inconclusive, Some(failure))
+    } else if let Some(failure) = failures().next() {
+        (Verdict::LivenessOnly, Some(failure))
+    } else {
+        (if is_reached(report) { Verdict::Unnoticed } else { Verdict::NotReached }, None)
+    }
 }
 
 impl Row {
@@ -170,4 +179,33 @@ fn conclusions(rows: &[Row], seeds: u64) -> String {
         text::count(seeds, "seed")
     );
     section(title, unnoticed.collect()) + &section("The failing runs:".to_owned(), replays.collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_lack_of_progress_is_liveness() {
+        let breaks = ["linearizable", "durable"].map(str::to_owned).into();
+        let mutation = PlantedInfo { name: "world.duplicates".to_owned(), breaks, found_by: Vec::new() };
+        for (signatures, verdict, by) in [
+            (&[][..], Verdict::Unnoticed, None),
+            (&["liveness:final", "linearizable"], Verdict::Noticed, Some("linearizable")),
+            (&["deadlock", "vacuous:no-operation-completed"], Verdict::LivenessOnly, Some("deadlock")),
+            (&["liveness:final", "unknown:linearizable"], Verdict::Inconclusive, Some("unknown:linearizable")),
+            (&["liveness:final", "check-error:durable"], Verdict::Inconclusive, Some("check-error:durable")),
+            (&["expect:ops_ok"], Verdict::Inconclusive, Some("expect:ops_ok")),
+            (&["process:abort"], Verdict::Inconclusive, Some("process:abort")),
+            (&["durable", "liveness:final"], Verdict::LivenessOnly, Some("liveness:final")),
+        ] {
+            let mut report = Report::new("a.toml", "kv", 1);
+            report.counters.insert("planted".to_owned(), 1);
+            let mut failures = signatures.iter().map(|signature| Failure::new(*signature, 0, ""));
+            report.failure = failures.next();
+            report.later_failures = failures.collect();
+            let (found, failure) = judge(&mutation, &["durable".to_owned()], &report);
+            assert_eq!((found, failure.map(|failure| failure.signature.as_str())), (verdict, by), "{signatures:?}");
+        }
+    }
 }

@@ -49,19 +49,19 @@ impl<'a> Registry<'a> {
     ///
     /// The first unknown name, with a suggestion, or the first bug without a site or an oracle.
     pub(crate) fn check_planted(&self, names: &[String]) -> anyhow::Result<()> {
-        let known = || self.entries.iter().flat_map(|entry| &entry.description.planted);
-        match names.iter().find(|name| Mutation::named(name).is_none() && known().all(|planted| planted.name != **name))
-        {
+        let known = || self.planted_names();
+        match names.iter().find(|name| known().all(|known| known != *name)) {
             None => self.entries.iter().try_for_each(|entry| entry.check_declared(names)),
-            Some(name) if name.starts_with("world.") => Err(BadInput::error(
-                format!("unknown mutation `{name}`"),
-                suggest(name, "mutations", Mutation::ALL.iter().map(|mutation| mutation.name())),
-            )),
-            Some(name) => Err(BadInput::error(
-                format!("unknown planted bug `{name}`"),
-                suggest(name, "planted bugs", known().map(|planted| planted.name.as_str())),
-            )),
+            Some(name) => {
+                let noun = if name.starts_with(MUTATION) { "mutation" } else { "planted bug" };
+                Err(BadInput::error(format!("unknown {noun} `{name}`"), suggest_planted(name, known())))
+            }
         }
+    }
+
+    /// The names that `--planted` takes: the planted bugs and the mutations of each system.
+    pub(crate) fn planted_names(&self) -> impl Iterator<Item = &str> {
+        self.entries.iter().flat_map(Entry::all_planted).map(|planted| planted.name.as_str())
     }
 }
 
@@ -93,9 +93,9 @@ impl<'a> Entry<'a> {
         match names.iter().find(|name| self.planted_info(name).is_none()) {
             None => Ok(()),
             Some(name) => {
-                let own = description.planted.iter().map(|planted| planted.name.as_str());
+                let own = self.all_planted().map(|planted| planted.name.as_str());
                 let title = format!("`{}` has no planted bug `{name}`", description.name);
-                Err(BadInput::error(title, suggest(name, "its planted bugs", own)))
+                Err(BadInput::error(title, suggest_planted(name, own)))
             }
         }
     }
@@ -110,6 +110,19 @@ impl<'a> Entry<'a> {
 
     /// The planted bug or the mutation of that name.
     pub(crate) fn planted_info(&self, name: &str) -> Option<&PlantedInfo> {
-        self.description.planted.iter().chain(&self.mutations).find(|planted| planted.name == name)
+        self.all_planted().find(|planted| planted.name == name)
     }
+
+    fn all_planted(&self) -> impl Iterator<Item = &PlantedInfo> {
+        self.description.planted.iter().chain(&self.mutations)
+    }
+}
+
+/// The prefix of the names of mutations.
+const MUTATION: &str = "world.";
+
+/// Suggests names for `--planted`. The name of a mutation is also recognised without its prefix.
+fn suggest_planted<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> String {
+    let prefixed = format!("{MUTATION}{name}");
+    suggest(if Mutation::named(&prefixed).is_some() { &prefixed } else { name }, "planted bugs and mutations", known)
 }

@@ -28,6 +28,8 @@ fn bad_input_is_one_error() {
         ("bugs forgetful.stale", "no scenario is declared"),
         ("bugs plain", "no planted bug"),
         ("bugs --scenario tests/scenarios/calm.toml --checks linear", "has no check `linear`"),
+        ("sweep tests/scenarios --planted duplicates", "did you mean `world.duplicates`"),
+        ("replay tests/scenarios/calm.toml 0 --planted wrold.duplicates", "did you mean `world.duplicates`"),
         ("mutate tests/others/broken.toml", "broken.toml:"),
     ] {
         let ended = dst(line).expect(Exit::BadInput);
@@ -51,4 +53,11 @@ fn mutations_are_unnoticed_or_not_reached() {
 fn a_scenario_that_fails_by_itself_is_not_mutated() {
     let ended = dst("mutate tests/scenarios/crash.toml").expect(Exit::BugFound);
     assert!(ended.err.contains("fails without any mutation") && ended.out.is_empty(), "{}", ended.err);
+}
+
+#[test]
+fn mutations_are_listed_and_completed() {
+    for line in ["list tests/scenarios", "list tests/scenarios --json", "completions bash"] {
+        assert!(dst(line).expect(Exit::Passed).out.contains("world.duplicates"), "{line}");
+    }
 }
