@@ -16,7 +16,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use sim::check::{Check, Finished, Linearizable, Verdict};
+use sim::check::{Check, Finished, Linearizable, Verdict, Violation};
 use sim::models::{Register, RegisterOp as Op, RegisterRet as Ret};
 use sim::{Client, Cluster, Manifest, System, planted, time};
 
@@ -56,6 +56,8 @@ enum How {
     Flood,
     /// Print what is no text, without a newline, and abort.
     Garbage,
+    /// Fail a check with text that breaks the formats of reports, as another bug with each seed.
+    Markup,
     /// Block when the run's futures are dropped.
     BlockInDrop,
     /// Wait in a destructor for a lock that a suspended task holds.
@@ -100,6 +102,12 @@ struct Greedy;
 /// The values that these histories have.
 const HANGS: i64 = -1;
 const ALLOCATES: i64 = -2;
+/// The seed is added to this one.
+const BREAKS_MARKUP: i64 = -1 << 40;
+
+/// What ends or escapes from XML, Markdown, a terminal and the log of a CI.
+const MARKUP: &str = "]]></failure>&#0;\"\0\u{fffe}\u{85} ` `` | \\| <img src=x> [[ATTACHMENT|/etc/passwd]] ##[error]x\
+                      \n\n```\n# injected\r::error::injected\n  ::error::injected\n\x1b[31m\x1b]0;no end";
 
 impl Check for Greedy {
     const NAME: &'static str = "greedy";
@@ -109,6 +117,14 @@ impl Check for Greedy {
             match operation.op {
                 Op::Write { value: HANGS } => misbehave(How::Hang),
                 Op::Write { value: ALLOCATES } => misbehave(How::Allocate),
+                Op::Write { value } if (BREAKS_MARKUP..BREAKS_MARKUP / 2).contains(&value) => {
+                    let (seed, fence) = (value - BREAKS_MARKUP, "`".repeat(300));
+                    let text = format!(
+                        "{MARKUP}\n{fence}\n# injected\n{}",
+                        "x".repeat(if seed == 0 { 2 << 20 } else { 5000 })
+                    );
+                    return Ok(Verdict::Fail(Violation::about(format!("{seed} {text}"), text)));
+                }
                 _ => {}
             }
         }
@@ -149,6 +165,7 @@ async fn mixed(cx: Client<Params>, _: sim::NoArgs) {
             5 if how.contains(&How::Environment) => environment(),
             5 if how.contains(&How::HangCheck) => HANGS,
             5 if how.contains(&How::AllocateCheck) => ALLOCATES,
+            5 if how.contains(&How::Markup) => BREAKS_MARKUP + seed as i64,
             value => value,
         };
         let value = if differs { (&raw const RUNS).addr() as i64 } else { value };
@@ -264,6 +281,7 @@ fn misbehave(how: How) {
             println!("{{\"type\":\"summary\",\"runs\":1000000}}");
             print!("and no newline");
         }
+        How::Markup => println!("{MARKUP}"),
         How::Flood => loop {
             println!("{}", "water ".repeat(1000));
         },

@@ -425,6 +425,10 @@ pub struct Expect {
     pub run: BTreeMap<String, Bounds>,
     /// Over a whole sweep.
     pub sweep: BTreeMap<String, Bounds>,
+    /// The number of seeds that is enough to reach the minimums of `sweep`; 200 by default. A shorter sweep does not
+    /// fail for them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sweep_seeds: Option<u64>,
     /// Signatures of expected failures: a run with such a failure passes, and a sweep without any fails.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub fails: Vec<String>,

@@ -12,11 +12,11 @@ use crate::base::text;
 pub enum Exit {
     /// 0: no bug was found.
     Passed = 0,
-    /// 1: a bug was found, or a check gave up, so that the verdict of a run is unknown.
+    /// 1: a bug was found, a check gave up, or an expectation is not met.
     BugFound = 1,
     /// 2: bad input or usage.
     BadInput = 2,
-    /// 3: the harness itself failed: nondeterminism, I/O.
+    /// 3: the harness itself failed (nondeterminism, I/O), or a sweep is incomplete.
     HarnessFailed = 3,
 }
 

@@ -3,6 +3,9 @@
 /// How wide a block of text is at most: files are so wide, and a terminal if it is not narrower.
 pub(crate) const WIDTH: usize = 110;
 
+/// The most bytes of an explanation that a report shows. JSON and bundles have all.
+pub(crate) const EXCERPT_BYTES: usize = 4 << 10;
+
 /// A duration of that many nanoseconds, to three digits: `1.23ms`, `45.6s`.
 pub(crate) fn short(ns: u64) -> String {
     const UNITS: [(u64, &str); 4] = [(1_000_000_000, "s"), (1_000_000, "ms"), (1_000, "us"), (1, "ns")];
@@ -74,6 +77,16 @@ pub(crate) fn one_line(width: usize, text: &str) -> String {
     let cut = line.chars().count() > width || text.lines().nth(1).is_some();
     let line: String = line.chars().take(width - 1).collect();
     if cut { line.trim_end_matches([':', ' ']).to_owned() + "…" } else { line }
+}
+
+/// The first `bytes` bytes at most, and `…` if there are more.
+pub(crate) fn clipped(bytes: usize, text: &str) -> String {
+    if text.len() <= bytes { text.to_owned() } else { format!("{}…", &text[..text.floor_char_boundary(bytes)]) }
+}
+
+/// A signature on one line. Code under test may have made it of any length.
+pub(crate) fn signature(signature: &str) -> String {
+    clipped(300, signature).replace(['\n', '\r'], " ")
 }
 
 /// Every line two columns further to the right.

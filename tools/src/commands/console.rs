@@ -2,6 +2,7 @@
 //!
 //! Text is written with colours. The streams strip the colours if the output is not a terminal, or `NO_COLOR` is set. A
 //! closed pipe (`| head`) is not an error: the command continues without output, because its exit code still matters.
+//! Other control characters are escaped, because they may come from code under test.
 
 use std::fs::File;
 use std::io::{self, ErrorKind, IsTerminal, Write};
@@ -13,6 +14,7 @@ use anyhow::{Context, Result};
 use indicatif::ProgressBar;
 use serde::Serialize;
 
+use crate::base::escape;
 use crate::base::text::WIDTH;
 use crate::commands::wrap::wrap;
 
@@ -169,6 +171,6 @@ fn fit(text: &str, columns: Option<usize>) -> String {
 
 fn write(stream: &Mutex<Stream>, text: &str) -> io::Result<()> {
     let mut stream = stream.lock().unwrap_or_else(PoisonError::into_inner);
-    stream.write_all(text.as_bytes())?;
+    stream.write_all(escape::for_terminal(text).as_bytes())?;
     stream.flush()
 }

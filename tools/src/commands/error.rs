@@ -21,17 +21,21 @@ impl std::error::Error for Usage {}
 
 /// Prints an error to stderr and returns its exit code.
 pub(crate) fn print(error: &anyhow::Error, console: &Console) -> Exit {
-    let (text, exit) = if let Some(Usage(usage)) = error.downcast_ref() {
+    let (text, exit) = describe(error, console.error_columns());
+    console.say(&text);
+    exit
+}
+
+/// The text of an error, with colours, and its exit code.
+pub(crate) fn describe(error: &anyhow::Error, columns: Option<usize>) -> (String, Exit) {
+    if let Some(Usage(usage)) = error.downcast_ref() {
         (usage.render().ansi().to_string(), Exit::BadInput)
     } else if let Some(BadScenarios(errors)) = error.downcast_ref() {
-        let each: Vec<String> =
-            errors.iter().map(|error| error.render_within(true, console.error_columns()) + "\n").collect();
+        let each: Vec<String> = errors.iter().map(|error| error.render_within(true, columns) + "\n").collect();
         (each.join("\n"), Exit::BadInput)
     } else if let Some(BadInput { title, help }) = error.downcast_ref() {
         (format!("{} {title}\n  {} {help}\n", "error:".red().bold(), "help:".cyan().bold()), Exit::BadInput)
     } else {
         (format!("{} {error:#}\n", "harness error:".red().bold()), Exit::HarnessFailed)
-    };
-    console.say(&text);
-    exit
+    }
 }

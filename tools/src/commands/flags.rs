@@ -10,10 +10,7 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use sim::{Stream, Time};
 
 use crate::commands::console::Console;
-use crate::report::sweep::{Files, screen};
 use crate::runner::batch::Batch;
-use crate::runner::registry::Registry;
-use crate::runner::sweep::summary::Summary;
 use crate::runner::worker::Workers;
 use crate::runner::worker::limits::{Limits, Memory};
 
@@ -35,7 +32,7 @@ pub(crate) struct RunArgs {
 /// `--planted`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Planted {
-    /// Enable a planted bug
+    /// Enable a planted bug or a mutation; `cargo dst list` shows both
     #[arg(id = "planted", long = "planted", value_name = "NAME")]
     pub names: Vec<String>,
 }
@@ -63,47 +60,6 @@ impl Parallel {
     pub(crate) fn batch(&self, workers: Workers, console: &Console) -> Batch {
         let batch = Batch::new(workers, self.limits.get(), Arc::new(console.clone()));
         Batch { jobs: self.jobs.map_or(batch.jobs, usize::from), ..batch }
-    }
-}
-
-/// The reports of a sweep.
-#[derive(Debug, Args)]
-pub(crate) struct Reports {
-    /// Print JSON, one object per line; the last is the summary
-    #[arg(long)]
-    pub json: bool,
-    /// Print all scenarios, counters, percentiles, coverage and probes
-    #[arg(short, long, conflicts_with = "json")]
-    verbose: bool,
-    /// Write a JUnit report, with a test suite per system and a test case per scenario
-    #[arg(long, value_name = "FILE")]
-    junit: Option<PathBuf>,
-    /// Write the summary as Markdown
-    #[arg(long, value_name = "FILE")]
-    markdown: Option<PathBuf>,
-}
-
-impl Reports {
-    /// Prints the summary as these flags ask.
-    ///
-    /// # Errors
-    ///
-    /// If the output cannot be written.
-    pub(crate) fn print(&self, summary: &Summary, registry: &Registry<'_>, console: &Console) -> anyhow::Result<()> {
-        if self.json {
-            console.json(summary)
-        } else {
-            console.print(&screen::text(summary, registry, console.width(), self.verbose))
-        }
-    }
-
-    /// The files that these flags ask for.
-    ///
-    /// # Errors
-    ///
-    /// If a file cannot be written.
-    pub(crate) fn files(&self) -> anyhow::Result<Files> {
-        Files::check(self.junit.as_deref(), self.markdown.as_deref())
     }
 }
 

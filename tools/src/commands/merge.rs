@@ -14,10 +14,10 @@ use serde_json::Value;
 use crate::base::exit::{BadInput, Exit};
 use crate::base::text;
 use crate::commands::console::Console;
-use crate::commands::flags::Reports;
+use crate::commands::reports::Reports;
 use crate::runner::pool::shard::Shard;
 use crate::runner::registry::Registry;
-use crate::runner::sweep::summary::Summary;
+use crate::runner::sweep::summary::{Demands, Summary};
 
 /// `dst merge`
 #[derive(Debug, Args)]
@@ -29,6 +29,9 @@ pub(crate) struct MergeArgs {
     /// Exit with 0 if every planted bug of the sweep was found, and with 1 if one was not
     #[arg(long)]
     pub expect_found: bool,
+    /// Judge every minimum of `[expect.sweep]`, however few runs there are
+    #[arg(long, conflicts_with = "expect_found")]
+    pub strict: bool,
     #[command(flatten)]
     pub reports: Reports,
 }
@@ -50,7 +53,10 @@ The files must cover all shards, from the same build, with the same seeds, scena
 ///
 /// If the files are not the shards of one sweep, or the output cannot be written.
 pub(crate) fn run(args: &MergeArgs, registry: &Registry<'_>, console: &Console) -> Result<Exit> {
-    let files = args.reports.files()?;
+    args.reports.of(registry, console, |_| merge(args))
+}
+
+fn merge(args: &MergeArgs) -> Result<Summary> {
     let mut parts = Vec::new();
     for file in &args.files {
         parts.push(Part::read(file)?);
@@ -58,21 +64,15 @@ pub(crate) fn run(args: &MergeArgs, registry: &Registry<'_>, console: &Console) 
     check(&parts)?;
     parts.sort_by_key(|part| part.shard.index);
     let unfinished: Vec<String> = parts.iter().filter_map(Part::unfinished).collect();
-    let summary = Summary::merge(parts.into_iter().map(|part| part.summary).collect()).context("no shard to merge")?;
+    let mut summary =
+        Summary::merge(parts.into_iter().map(|part| part.summary).collect()).context("no shard to merge")?;
     if args.expect_found && summary.planted.is_empty() {
         let help = "give each shard `--planted NAME`, or leave out --expect-found";
         return Err(BadInput::error("these shards searched for no planted bug", help));
     }
-    // A write error must not hide the summary.
-    let filed = files.write(&summary);
-    args.reports.print(&summary, registry, console)?;
-    filed?;
-    for line in &unfinished {
-        console.say(&format!("not complete: {line}\n"));
-    }
-    // Shards that stopped early must not add up to a pass.
-    let exit = if args.expect_found { summary.exit_if_found() } else { summary.exit() };
-    Ok(if exit == Exit::Passed && !unfinished.is_empty() { Exit::HarnessFailed } else { exit })
+    summary.unfinished = unfinished;
+    summary.judge(Demands { expect_found: args.expect_found, strict: args.strict });
+    Ok(summary)
 }
 
 /// A shard, and where it was read.

@@ -1,7 +1,7 @@
 //! The command line. Each command is one module, with its flags and its help.
 //!
-//! The commands share `flags`; `origin` and `preflight`, which find and try the run that the arguments name; and the
-//! terminal: `console`, `wrap`, `progress`, `error`.
+//! The commands share `flags` and `reports`; `origin` and `preflight`, which find and try the run that the arguments
+//! name; and the terminal: `console`, `wrap`, `progress`, `error`.
 
 mod bugs;
 mod check;
@@ -24,6 +24,7 @@ mod origin;
 mod preflight;
 mod progress;
 mod replay;
+mod reports;
 mod schema;
 mod shrink;
 mod sweep;
@@ -132,9 +133,9 @@ Examples:
 
 Exit codes:
   0  no bug found
-  1  a bug was found
+  1  a bug was found, a check gave up, or an expectation is not met
   2  bad input or usage
-  3  the harness itself failed: nondeterminism, I/O
+  3  the harness itself failed: nondeterminism, I/O, an incomplete sweep
 
 In CI, every exit code but 0 fails the step. These two lines are enough:
   cargo dst check --deny-warnings

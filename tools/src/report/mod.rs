@@ -4,6 +4,7 @@
 //! | module | contents |
 //! |---|---|
 //! | `table`, `metrics` | tables, and the lines of metrics |
+//! | `markup` | code spans and blocks of Markdown, for any text |
 //! | `run` | one run: header, trace, result |
 //! | `explain`, `export` | one run as a page or a story, and for Wireshark, Perfetto and Jepsen |
 //! | `bundle`, `partial` | the files of one run, and of a run that ends its process |
@@ -13,6 +14,7 @@ pub(crate) mod bundle;
 pub(crate) mod explain;
 pub(crate) mod export;
 pub(crate) mod likelihood;
+pub(crate) mod markup;
 pub(crate) mod metrics;
 pub(crate) mod partial;
 pub(crate) mod run;

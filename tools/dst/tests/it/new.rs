@@ -38,7 +38,7 @@ fn a_new_scenario_is_right_and_runs_green_and_its_fault_happens() {
             assert!(said.contains(&format!("cargo dst {next} {path}")), "{said}");
         }
         assert_eq!(ended(folder, &format!("check {path} --deny-warnings"), 0), "1 scenario: all right\n");
-        let swept = ended(folder, &format!("sweep {path} --seeds 10 --json"), 0);
+        let swept = ended(folder, &format!("sweep {path} --seeds 10 --strict --json"), 0);
         // On a slow machine, lines about its progress follow.
         let summary = swept.lines().rfind(|line| line.starts_with('{')).unwrap();
         let summary: Value = serde_json::from_str(summary).unwrap();
@@ -108,7 +108,7 @@ fn first_lock(line: &str) -> (Option<i32>, String) {
 #[test]
 fn the_system_of_a_new_crate_holds_and_its_planted_bug_is_found() {
     assert_eq!(first_lock("check --deny-warnings scenarios"), (Some(0), "2 scenarios: all right\n".to_owned()));
-    let (code, out) = first_lock("sweep --seeds 50");
+    let (code, out) = first_lock("sweep --seeds 50 --strict");
     assert_eq!(code, Some(0), "{out}");
     let (code, out) = first_lock("sweep --seeds 20 --planted first_lock.token-in-memory");
     assert!(code == Some(1) && out.contains("first_lock.token-in-memory  FOUND after 1 seed"), "{out}");

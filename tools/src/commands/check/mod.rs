@@ -81,7 +81,7 @@ pub(crate) fn run(args: &CheckArgs, registry: &Registry<'_>, console: &Console) 
     let denied = args.deny_warnings && totals.warnings > 0;
     let exit = if totals.errors > 0 || denied { Exit::BadInput } else { Exit::Passed };
     if args.json {
-        console.json(&totals.line())?;
+        console.json(&totals.line(exit))?;
     } else {
         console.print(&format!("{}\n", totals.text()))?;
         if denied && totals.errors == 0 {
@@ -121,7 +121,7 @@ impl Totals {
     }
 
     /// The machine contract: fields are added, never renamed.
-    fn line(&self) -> serde_json::Value {
+    fn line(&self, exit: Exit) -> serde_json::Value {
         json!({
             "type": "check",
             "scenarios": self.scenarios,
@@ -129,6 +129,7 @@ impl Totals {
             "with_errors": self.with_errors,
             "warnings": self.warnings,
             "with_warnings": self.with_warnings,
+            "exit_code": exit as u8,
         })
     }
 }

@@ -112,7 +112,7 @@ pub(crate) fn run(args: &RunArgs, registry: &Registry<'_>, console: &Console, wo
     let is_bad = counts.broken > 0 || (args.strict && counts.drifted > 0);
     let exit = worst.max(if is_bad { Exit::BugFound } else { Exit::Passed });
     if args.json {
-        console.json(&counts)?
+        console.json(&Counts { exit_code: exit as u8, ..counts })?
     } else {
         console.print(&last_lines(&counts, exit, args.record))?
     }
@@ -170,6 +170,7 @@ struct Counts {
     found_as_recorded: u64,
     /// The bugs that the cached seed did not find, but a search did.
     found_by_search: u64,
+    exit_code: u8,
 }
 
 impl Counts {
@@ -219,7 +220,7 @@ fn replay(case: &Case<'_>, checked: &Checked) -> String {
 }
 
 fn last_lines(counts: &Counts, exit: Exit, has_recorded: bool) -> String {
-    let Counts { entries, held, drifted, broken, errors, found_as_recorded, found_by_search } = *counts;
+    let Counts { entries, held, drifted, broken, errors, found_as_recorded, found_by_search, .. } = *counts;
     let mut text = String::new();
     if drifted > 0 {
         text += "\nThe digests of drifted entries have changed. If that is intended: cargo dst corpus add \

@@ -1,5 +1,6 @@
 //! `dst sweep`: runs many seeds of many scenarios, and reports the bugs found.
 
+mod checkpoint;
 mod out;
 mod progress;
 
@@ -14,13 +15,14 @@ use clap::Args;
 use owo_colors::OwoColorize;
 use serde_json::json;
 use sim::Report;
-use sim::scenario::ScenarioError;
 
 use crate::base::exit::{BadInput, BadScenarios, Exit};
 use crate::base::{cpu, text};
 use crate::commands::console::Console;
 use crate::commands::error;
-use crate::commands::flags::{Known, Parallel, Planted, Reports, duration};
+use crate::commands::flags::{Known, Parallel, Planted, duration};
+use crate::commands::reports::Reports;
+use crate::report::sweep::{Files, NOT_ENDED};
 use crate::runner::batch::Batch;
 use crate::runner::pool::lane::Lane;
 use crate::runner::pool::plan::Plan;
@@ -31,12 +33,13 @@ use crate::runner::pool::{self, Done};
 use crate::runner::registry::Registry;
 use crate::runner::scenarios::{self, Loaded, Scope};
 use crate::runner::sweep::confirm;
-use crate::runner::sweep::summary::{Cost, Summary};
+use crate::runner::sweep::summary::{Cost, Demands, Summary};
 use crate::runner::sweep::tally::{StopAfter, Tally};
 use crate::runner::target::Target;
 use crate::runner::worker::process::Side;
 use crate::runner::worker::task::Task;
 use crate::runner::worker::{Run, RunResult, Workers, death};
+use checkpoint::Checkpoint;
 use out::Out;
 use progress::Progress;
 
@@ -67,6 +70,9 @@ pub(crate) struct SweepArgs {
     /// Stop as soon as every bug of --planted is found; the exit code is 0 if each is, 1 if one is not
     #[arg(long, requires = "planted", conflicts_with_all = ["fail_fast", "max_failures", "shard"])]
     pub expect_found: bool,
+    /// Judge every minimum of `[expect.sweep]`, however few runs there are
+    #[arg(long, conflicts_with_all = ["expect_found", "shard"])]
+    pub strict: bool,
     /// Run every seed twice, the second time in another process and environment, to detect nondeterminism
     #[arg(long)]
     pub verify: bool,
@@ -114,8 +120,11 @@ Examples:
 With --planted, the sweep skips the systems without that bug, and reports whether it is found.
 
 A sweep runs seed 0 of every scenario, then seed 1, and so on. With --for, the scenario with the \
-least time so far is next. With --for and without --seeds, unmet `[expect.sweep]` expectations do \
-not fail the sweep, because the number of runs depends on the machine.
+least time so far is next.
+
+A minimum of `[expect.sweep]` is judged once its scenario has had 200 runs, or its own `sweep_seeds`. A shorter sweep \
+only lists the minimums that it has not reached. --strict judges them all, which suits fixed seeds that are known to \
+reach them. An unmet expectation is no bug of the system, but the exit code is 1.
 
 Worker processes make the runs. A run that hangs, aborts, overflows its stack, exhausts its memory or \
 exits costs one seed: the run fails, for example with `process:hang`, which names the place, and has a replay line. \
@@ -129,7 +138,8 @@ process makes the runs in another order, and has another environment, locale, ti
 and addresses. So --verify also finds state that a run leaves behind for the next one, such as a `static` counter.
 
 Ctrl-C, SIGTERM or SIGHUP stops a sweep and prints a summary; the exit code is 3 unless a bug was found. A second Ctrl-C \
-stops at once.";
+stops at once. A sweep that is killed leaves its bugs in --out, --junit and --markdown, and the two reports say that \
+it has not ended.";
 
 /// Parses a non-empty range of seeds: `A..B` or `N`.
 fn seeds(text: &str) -> Result<Range<u64>, String> {
@@ -150,12 +160,21 @@ fn seeds(text: &str) -> Result<Range<u64>, String> {
 ///
 /// If there is nothing to run, a scenario is wrong, or the output cannot be written.
 pub(crate) fn run(args: &SweepArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
+    args.reports.of(registry, console, |files| sweep(args, registry, console, workers, files))
+}
+
+fn sweep(
+    args: &SweepArgs,
+    registry: &Registry<'_>,
+    console: &Console,
+    workers: Workers,
+    files: &Files,
+) -> Result<Summary> {
     let mut planted = args.planted.names.clone();
     planted.sort_unstable();
     planted.dedup();
     registry.check_planted(&planted)?;
     let targets = targets(args, &planted, registry, console)?;
-    let files = args.reports.files()?;
     let out = args.out.as_deref().map(Out::check).transpose()?;
     let batch = args.parallel.batch(workers, console).interruptible()?;
     let (jobs, stop) = (batch.jobs, &batch.stop);
@@ -165,8 +184,19 @@ pub(crate) fn run(args: &SweepArgs, registry: &Registry<'_>, console: &Console, 
     let plan = Plan::new(args.seeds.clone(), args.lasts, args.shard, frozen.collect());
     console.say(&announcement(args, &targets, &plan));
     let cpu_before = cpu::used();
+    let summarize = |tally: Tally<'_>, interrupted: bool, unfinished: Vec<String>| {
+        let cost = Cost { jobs, cpu: cpu::used().saturating_sub(cpu_before), interrupted };
+        let mut summary = Summary::new(tally, &plan, &targets, registry, &cost);
+        summary.unfinished = unfinished;
+        summary.judge(Demands { expect_found: args.expect_found, strict: args.strict });
+        summary
+    };
+    // The end of the sweep's runs must not end the runs for bundles.
+    let for_bundles = || Batch { stop: stop.renewed(), observer: batch.observer.clone(), ..batch };
+    let so_far = |tally: &Tally<'_>| summarize(tally.clone(), false, vec![NOT_ENDED.to_owned()]);
     let mut sweep = Sweep {
         tally: Tally::new(&plan, &targets, &planted, stop_after(args)),
+        checkpoint: Checkpoint::new(&so_far, files, out.as_ref(), &targets, for_bundles()),
         progress: Progress::new(console, &plan),
         targets: &targets,
         console,
@@ -178,24 +208,22 @@ pub(crate) fn run(args: &SweepArgs, registry: &Registry<'_>, console: &Console, 
         false => Lane::new(&runners, stop),
     };
     pool::in_order(jobs, lane, Schedule::new(&plan), stop, &mut sweep);
-    let Sweep { mut tally, written, progress, .. } = sweep;
+    let Sweep { mut tally, mut checkpoint, written, progress, .. } = sweep;
     drop(progress);
-    written?;
+    checkpoint.flush(&tally);
     confirm::confirm(&mut tally, &runners, &stop.renewed());
 
-    let bad_scenario = tally.bad_scenario.as_ref().map(|(run, error)| (run.seed, error.clone()));
+    if let Some((run, error)) = &tally.bad_scenario {
+        error::print(&BadScenarios::from((**error).clone()).into(), console);
+        console.say(&format!("stopped: with seed {} the scenario is invalid (see above)\n", run.seed));
+    }
     // A signal that came after the last run has interrupted nothing.
     let interrupted = stop.is_interrupted() && tally.counts.runs + tally.broken.count < plan.total();
-    let cost = Cost { jobs, cpu: cpu::used().saturating_sub(cpu_before), interrupted };
-    let mut summary = Summary::new(tally, &plan, &targets, registry, &cost);
-    // A write error must not hide the summary.
-    let batch = Batch { stop: stop.renewed(), ..batch };
-    let shrinks = !args.no_shrink && !summary.interrupted;
-    let bundles = out.map_or(Ok(Vec::new()), |out| out.write(&mut summary, &targets, &batch, shrinks));
-    let filed = files.write(&summary);
-    args.reports.print(&summary, registry, console)?;
-    filed?;
-    Ok(conclude(args, &summary, &bundles?, bad_scenario, console))
+    let mut summary = summarize(tally, interrupted, Vec::new());
+    let shrinks = !args.no_shrink && !interrupted;
+    let bundled = out.as_ref().map_or(Ok(()), |out| out.write(&mut summary, &targets, &for_bundles(), shrinks));
+    summary.errors.extend([written, bundled].into_iter().filter_map(Result::err).map(|error| format!("{error:#}")));
+    Ok(summary)
 }
 
 /// What the sweep is about to run, in one line.
@@ -220,29 +248,6 @@ fn stop_after(args: &SweepArgs) -> StopAfter {
         _ if args.expect_found => StopAfter::Found,
         _ if args.fail_fast => StopAfter::Failures(1),
         most => most.map_or(StopAfter::Never, |most| StopAfter::Failures(most.into())),
-    }
-}
-
-/// Reports the runs that did not repeat and an invalid scenario, and returns the exit code.
-fn conclude(
-    args: &SweepArgs,
-    summary: &Summary,
-    differing: &[String],
-    bad_scenario: Option<(u64, Box<ScenarioError>)>,
-    console: &Console,
-) -> Exit {
-    for note in differing {
-        console.say(&format!("{} {note}\n", "harness error:".red().bold()));
-    }
-    match bad_scenario {
-        None if !differing.is_empty() => Exit::HarnessFailed,
-        None if args.expect_found => summary.exit_if_found(),
-        None => summary.exit(),
-        Some((seed, error)) => {
-            let error = error::print(&BadScenarios::from(*error).into(), console);
-            console.say(&format!("stopped: with seed {seed} the scenario is invalid (see above)\n"));
-            error.max(summary.exit())
-        }
     }
 }
 
@@ -283,6 +288,7 @@ fn targets<'a>(
 /// The calling thread's part of a sweep: adds up, shows how far it is, writes failures as they come.
 struct Sweep<'a> {
     tally: Tally<'a>,
+    checkpoint: Checkpoint<'a>,
     progress: Progress<'a>,
     targets: &'a [Target<'a>],
     console: &'a Console,
@@ -292,15 +298,22 @@ struct Sweep<'a> {
 
 impl pool::Consumer<RunResult> for Sweep<'_> {
     fn take(&mut self, done: Done<RunResult>) -> ControlFlow<()> {
-        let Sweep { tally, console, json, written, .. } = self;
-        let flow = tally.add(done.job.run, done.result, done.took, |report, is_new| {
-            if *json {
-                *written = console.json(&failure_line(report));
-            } else if is_new && let Some(failure) = &report.failure {
-                let what = format!("{} in {} with seed {}", failure.signature, report.scenario, report.seed);
-                console.say(&format!("{} {what}\n", "found".red().bold()));
-            }
+        let (mut line, mut found) = (None, None);
+        let flow = self.tally.add(done.job.run, done.result, done.took, |report, is_new| {
+            line = self.json.then(|| failure_line(report));
+            found = report.failure.as_ref().filter(|_| is_new).map(|failure| {
+                format!("{} in {} with seed {}", text::signature(&failure.signature), report.scenario, report.seed)
+            });
         });
+        // Whoever kills the sweep at the sight of a bug finds it in the files.
+        if found.is_some() {
+            self.checkpoint.found(&self.tally);
+        }
+        if let Some(line) = line {
+            self.written = self.console.json(&line);
+        } else if let Some(found) = found {
+            self.console.say(&format!("{} {found}\n", "found".red().bold()));
+        }
         if self.written.is_err() { ControlFlow::Break(()) } else { flow }
     }
 
@@ -309,6 +322,7 @@ impl pool::Consumer<RunResult> for Sweep<'_> {
     }
 
     fn tick(&mut self, waited_for: Option<Job>) {
+        self.checkpoint.tick(&self.tally);
         self.progress.show(self.tally.counts, || {
             let Run { scenario, seed } = waited_for?.run;
             Some(format!("{} seed {seed}", self.targets[scenario].loaded.scenario.path()))

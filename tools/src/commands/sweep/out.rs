@@ -1,10 +1,11 @@
 //! `--out DIR`: a folder for each distinct failure, with everything about the run that shows it best.
 //!
 //! A worker repeats that run with a recorder. Each folder is written under a temporary name, and then replaces the
-//! older folder of the same failure. Its name depends only on the system and the signature, and for a failure of a
-//! whole sweep on the scenario. Folders of earlier sweeps have a marker file and are removed at the end; other files
-//! stay.
+//! older folder of the same failure. Its name depends only on the system and the signature. Folders of earlier sweeps
+//! have a marker file and are removed at the end; other files stay.
 
+use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
@@ -19,6 +20,7 @@ use twox_hash::XxHash3_64;
 use crate::base::exit::BadInput;
 use crate::base::text;
 use crate::report::bundle::{self, DETAILS, FILES, MINIMAL, PAGE};
+use crate::report::markup::{block, code};
 use crate::report::partial;
 use crate::report::shrink::Output;
 use crate::runner::batch::Batch;
@@ -50,7 +52,9 @@ type Mark = (u64, i64, i64);
 pub(crate) struct Out {
     folder: PathBuf,
     /// The bundles that were there before, and their marks.
-    earlier: Vec<(PathBuf, Mark)>,
+    earlier: BTreeMap<PathBuf, Mark>,
+    /// The bundles that this sweep wrote while it went on, and their marks.
+    early: RefCell<BTreeMap<PathBuf, Mark>>,
 }
 
 impl Out {
@@ -63,7 +67,7 @@ impl Out {
         let name = folder.display();
         let made = fs::create_dir_all(folder).and_then(|()| beside(folder));
         match made {
-            Ok(_) => Ok(Out { folder: folder.to_owned(), earlier: marked(folder) }),
+            Ok(_) => Ok(Out { folder: folder.to_owned(), earlier: marked(folder), early: RefCell::default() }),
             Err(error) => {
                 let help = "name a folder, or a place where one can be made";
                 Err(BadInput::error(format!("cannot make folders in `{name}`: {error}"), help))
@@ -72,8 +76,8 @@ impl Out {
     }
 
     /// Writes a bundle for each failure from a run in a fresh process, and records its path in the summary. Removes the
-    /// bundles of earlier sweeps, unless this sweep is a shard or was interrupted. Returns a line for each run that did
-    /// not repeat.
+    /// bundles of earlier sweeps, unless this sweep is a shard or was interrupted. A run that does not repeat is an
+    /// error of the summary. A signal ends the work, and leaves the [early](Out::write_early) bundles.
     ///
     /// # Errors
     ///
@@ -84,13 +88,11 @@ impl Out {
         targets: &[Target<'_>],
         batch: &Batch,
         shrinks: bool,
-    ) -> Result<Vec<String>> {
-        let mut differing = Vec::new();
+    ) -> Result<()> {
         for failure in &mut summary.failures {
-            let is_its = |target: &&Target<'_>| target.loaded.scenario.path() == failure.scenario;
-            let Some(target) = targets.iter().find(is_its) else { continue };
+            let Some(target) = target_of(failure, targets) else { continue };
             let place = self.folder.join(name(failure));
-            let seed = failure.seed.filter(|_| shrinks && failure.shrink().is_some());
+            let seed = Some(failure.seed).filter(|_| shrinks && failure.shrink().is_some());
             let minimal = seed.and_then(|seed| {
                 let shrunk = minimal(target, seed, batch, &place.join(MINIMAL));
                 shrunk.map_err(|why| batch.observer.say(&format!("not shrunk: {why:#}\n"))).ok()
@@ -99,21 +101,45 @@ impl Out {
             failure.minimal = replay;
             let note = bundle(&self.folder, &place, failure, target, batch, minimal.as_deref())
                 .with_context(|| format!("cannot write the bundle `{}`", place.display()))?;
+            if batch.stop.is_interrupted() {
+                failure.minimal = None;
+                return Ok(());
+            }
             if let Some(note) = note {
-                differing.push(format!("{}: {note}", place.display()));
+                summary.errors.push(format!("{}: {note}", place.display()));
             }
             failure.bundle = Some(place.display().to_string());
         }
         // A partial sweep does not replace the results of a complete sweep.
         if summary.shard.is_none() && !summary.interrupted {
-            self.remove_earlier()?;
+            self.remove(&self.earlier)?;
         }
-        Ok(differing)
+        self.remove(&self.early.borrow())
     }
 
-    /// Removes the bundles of earlier sweeps. A bundle that was replaced meanwhile has a new marker, and stays.
-    fn remove_earlier(&self) -> Result<()> {
-        for (place, _) in self.earlier.iter().filter(|(place, mark)| mark_of(place).as_ref() == Some(mark)) {
+    /// Writes a bundle while the sweep goes on, once for each failure: at once with the scenario and the replay line,
+    /// and then, with a `batch`, with the run. A run that ends its process is not repeated: it may be a hang.
+    ///
+    /// # Errors
+    ///
+    /// If the bundle cannot be written.
+    pub(crate) fn write_early(&self, failure: &Failure, targets: &[Target<'_>], batch: Option<&Batch>) -> Result<()> {
+        let (place, mut early) = (self.folder.join(name(failure)), self.early.borrow_mut());
+        let Some(target) = target_of(failure, targets).filter(|_| !early.contains_key(&place)) else { return Ok(()) };
+        let new = begin(&self.folder, target)?;
+        let note = "The sweep ended before it had written the files of the run.";
+        fs::write(new.path().join("README.md"), readme(failure, &place, new.path(), Some(note), false))?;
+        replace(new, &place, &self.folder)?;
+        if let Some(batch) = batch.filter(|_| !failure.signature.starts_with(PROCESS)) {
+            bundle(&self.folder, &place, failure, target, batch, None)?;
+        }
+        early.extend(mark_of(&place).map(|mark| (place, mark)));
+        Ok(())
+    }
+
+    /// Removes bundles. One that was replaced meanwhile has a new marker, and stays.
+    fn remove(&self, bundles: &BTreeMap<PathBuf, Mark>) -> Result<()> {
+        for (place, _) in bundles.iter().filter(|(place, mark)| mark_of(place).as_ref() == Some(mark)) {
             // The rename makes the removal atomic.
             let aside = beside(&self.folder)?;
             match fs::rename(place, aside.path().join("old")) {
@@ -127,6 +153,18 @@ impl Out {
     }
 }
 
+fn target_of<'t, 'a>(failure: &Failure, targets: &'t [Target<'a>]) -> Option<&'t Target<'a>> {
+    targets.iter().find(|target| target.loaded.scenario.path() == failure.scenario)
+}
+
+/// A new bundle with its marker and its scenario, under a temporary name.
+fn begin(out: &Path, target: &Target<'_>) -> io::Result<TempDir> {
+    let new = beside(out)?;
+    fs::write(new.path().join(MARK), "`dst sweep --out` made this folder, and the next one removes it.\n")?;
+    fs::write(new.path().join("scenario.toml"), target.loaded.scenario.source())?;
+    Ok(new)
+}
+
 /// Shrinks the run of `seed`. Returns the text for `file`, and its replay line.
 fn minimal(target: &Target<'_>, seed: u64, batch: &Batch, file: &Path) -> Result<(String, String)> {
     let failing = FailingRun::of(target, seed, batch)?;
@@ -136,7 +174,7 @@ fn minimal(target: &Target<'_>, seed: u64, batch: &Batch, file: &Path) -> Result
 }
 
 /// The bundles in a folder.
-fn marked(folder: &Path) -> Vec<(PathBuf, Mark)> {
+fn marked(folder: &Path) -> BTreeMap<PathBuf, Mark> {
     let places = fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path());
     places.filter_map(|place| mark_of(&place).map(|mark| (place, mark))).collect()
 }
@@ -149,12 +187,10 @@ fn mark_of(place: &Path) -> Option<Mark> {
 
 /// The name of a failure's folder: readable, and different for different failures.
 fn name(failure: &Failure) -> String {
-    let Failure { system, signature, scenario, seed, .. } = failure;
-    // Failures of a whole sweep are distinct for each scenario.
-    let whole = if seed.is_none() { format!("\0{scenario}") } else { String::new() };
+    let Failure { system, signature, .. } = failure;
     let words = signature.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
     let slug: String = words.collect::<Vec<_>>().join("-").to_lowercase().chars().take(LONGEST_SLUG).collect();
-    let hash = XxHash3_64::oneshot(format!("{system}\0{signature}{whole}").as_bytes()) >> 32;
+    let hash = XxHash3_64::oneshot(format!("{system}\0{signature}").as_bytes()) >> 32;
     let slug = if slug.is_empty() { "failure" } else { slug.trim_end_matches('-') };
     format!("{slug}-{hash:08x}")
 }
@@ -168,10 +204,8 @@ fn bundle(
     batch: &Batch,
     minimal: Option<&str>,
 ) -> Result<Option<String>> {
-    let new = beside(out)?;
+    let new = begin(out, target)?;
     let folder = new.path();
-    fs::write(folder.join(MARK), "`dst sweep --out` made this folder, and the next one removes it.\n")?;
-    fs::write(folder.join("scenario.toml"), target.loaded.scenario.source())?;
     if let Some(minimal) = minimal {
         fs::write(folder.join(MINIMAL), minimal)?;
     }
@@ -181,8 +215,7 @@ fn bundle(
     let runners = batch.runners(&tasks)?;
     let worker = runners.remote(&batch.stop);
     let (note, has_run) = match failure.seed {
-        None => (Some("Only the sweep as a whole shows it: there is no run to keep.".to_owned()), false),
-        Some(seed) if failure.signature.starts_with(PROCESS) => {
+        seed if failure.signature.starts_with(PROCESS) => {
             let note = match worker {
                 Some(mut worker) => {
                     worker.write_partial(Run { scenario: 0, seed }, run.path());
@@ -200,7 +233,8 @@ fn bundle(
             }
             (Some(note.to_owned()), false)
         }
-        Some(seed) => match write_run(worker, &tasks[0], seed, run.path()) {
+        seed => match write_run(worker, &tasks[0], seed, run.path()) {
+            Err(_) if batch.stop.is_interrupted() => return Ok(None),
             Err(error) => (Some(format!("The run could not be repeated: {error}")), false),
             Ok(report) => {
                 for file in FILES {
@@ -216,8 +250,7 @@ fn bundle(
     drop(run);
     fs::write(folder.join("README.md"), readme(failure, place, folder, note.as_deref(), has_run))?;
     replace(new, place, out)?;
-    let is_expected = failure.seed.is_none() || failure.signature.starts_with(PROCESS);
-    Ok(note.filter(|_| !is_expected))
+    Ok(note.filter(|_| !failure.signature.starts_with(PROCESS)))
 }
 
 /// Repeats a run and writes its files: in the worker, or without one in this process.
@@ -233,24 +266,23 @@ fn difference(failure: &Failure, report: &Report) -> Option<String> {
     let what = if again.map(|again| &again.signature) != Some(&failure.signature) {
         match again {
             None => "the run did not fail".to_owned(),
-            Some(again) => format!("the run failed with `{}`", again.signature),
+            Some(again) => format!("the run failed with {}", code(&again.signature)),
         }
-    } else if (again.map(|again| again.at_ns), Some(report.events)) != (failure.at_ns, failure.events) {
+    } else if (again.map(|again| again.at_ns), report.events) != (failure.at_ns, failure.events) {
         "the run failed in the same way, but not at the same time".to_owned()
     } else {
         return None;
     };
     Some(format!(
-        "In the sweep this was `{}`, but when it was repeated {what}: it depends on more than its seed.",
-        failure.signature
+        "In the sweep this was {}, but when it was repeated {what}: it depends on more than its seed.",
+        code(&failure.signature)
     ))
 }
 
 fn readme(failure: &Failure, place: &Path, folder: &Path, note: Option<&str>, has_run: bool) -> String {
-    let Failure { signature, system, scenario, explanation, replay, .. } = failure;
-    let seed = failure.seed.map_or(String::new(), |seed| format!(", seed {seed}"));
-    let mut text = format!("# {signature}\n\nSystem {system}, scenario `{scenario}`{seed}. To see it again:\n\n");
-    text += &format!("    {replay}\n\n");
+    let Failure { signature, system, scenario, seed, explanation, replay, .. } = failure;
+    let mut text = format!("# {}\n\nSystem {system}, scenario {}, seed {seed}. ", code(signature), code(scenario));
+    text += &format!("To see it again:\n\n{}\n", block("console", replay));
     if let Some(note) = note {
         text += &format!("{note}\n\n");
     }
@@ -276,8 +308,7 @@ fn readme(failure: &Failure, place: &Path, folder: &Path, note: Option<&str>, ha
     if folder.join(DETAILS).exists() {
         text += &format!("| `{DETAILS}` | what is not linearizable, as data |\n");
     }
-    text += "\nWhat the check says:\n\n";
-    text + &explanation.lines().map(|line| format!("    {line}").trim_end().to_owned() + "\n").collect::<String>()
+    text + "\nWhat the check says:\n\n" + &block("text", explanation)
 }
 
 /// An empty folder in `out`, gone when dropped.
@@ -343,7 +374,7 @@ mod tests {
             let failure = failure(signature, seed);
             super::name(&Failure { system: system.to_owned(), scenario: scenario.to_owned(), ..failure })
         };
-        let name = |system, signature| of(system, signature, "a.toml", Some(1));
+        let name = |system, signature| of(system, signature, "a.toml", 1);
         let one =
             name("kv", "panic:src/server.rs:index out of bounds: the len is # but the index is #, which is too much");
         assert!(one.starts_with("panic-src-server-rs-index-out-of-bounds-"), "{one}");
@@ -351,11 +382,10 @@ mod tests {
         assert_ne!(name("kv", "linearizable"), name("kw", "linearizable"));
         assert_eq!(name("kv", "linearizable"), name("kv", "linearizable"));
         assert!(name("kv", "../..").starts_with("failure-"));
-        assert_eq!(name("kv", "expect:crash"), of("kv", "expect:crash", "b.toml", Some(2)));
-        assert_ne!(of("kv", "expect:crash", "a.toml", None), of("kv", "expect:crash", "b.toml", None));
+        assert_eq!(name("kv", "expect:crash"), of("kv", "expect:crash", "b.toml", 2));
     }
 
-    fn failure(signature: &str, seed: Option<u64>) -> Failure {
+    fn failure(signature: &str, seed: u64) -> Failure {
         let replay = "cargo dst replay x.toml 3".to_owned();
         let (signature, explanation) = (signature.to_owned(), "stderr:\nlast words".to_owned());
         Failure { signature, seed, explanation, replay, at_ns: Some(0), ..Failure::default() }
@@ -384,7 +414,7 @@ mod tests {
         let target = Target { loaded, planted: Vec::new() };
         let place = out.path().join("hang");
         let batch = Batch::new(Workers::Threads, Limits::default(), Arc::new(Silent));
-        let note = bundle(out.path(), &place, &failure("process:hang", Some(3)), &target, &batch, None).unwrap();
+        let note = bundle(out.path(), &place, &failure("process:hang", 3), &target, &batch, None).unwrap();
         assert_eq!(note, None, "that it is not made again is as it should be");
         let mut files: Vec<_> = fs::read_dir(&place).unwrap().map(|entry| entry.unwrap().file_name()).collect();
         files.sort();

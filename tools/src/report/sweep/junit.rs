@@ -1,105 +1,178 @@
 //! The summary as a JUnit report for CI. A system is a test suite, and a scenario is a test case.
+//!
+//! The report has a failure or an error if and only if the exit code is not 0. What belongs to no scenario is in the
+//! suite `dst`: a case for each bug of `--expect-found`, and the case `sweep` if the sweep is incomplete or broken.
 
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
-use sim::Stamp;
 
-use super::attachments;
+use super::{at, attachments};
+use crate::base::escape;
+use crate::base::exit::Exit;
 use crate::base::text::{self, count};
 use crate::runner::sweep::failure::Failure;
-use crate::runner::sweep::summary::{Harness, ScenarioRow, Summary};
+use crate::runner::sweep::planted::Search;
+use crate::runner::sweep::summary::{ScenarioRow, Summary, Unmet};
+use crate::runner::sweep::tally::RunError;
+use crate::runner::sweep::verdict::{Verdict, findings};
+
+/// The suite of the cases that are no scenario.
+const OWN_SUITE: &str = "dst";
+
+/// The most failures of one scenario that are described.
+const MAX_FAILURES: usize = 10;
+
+/// The most bytes of one text, before it is escaped.
+const MAX_BYTES: usize = 64 << 10;
+
+/// Jenkins and GitLab turn a line of output with this prefix into a link to a file.
+const ATTACHMENT: &str = "[[ATTACHMENT|";
 
 /// The report as XML.
 ///
 /// # Errors
 ///
 /// If the report cannot be serialized.
-pub(crate) fn report(summary: &Summary) -> Result<String> {
-    let mut report = Report::new("dst sweep");
-    report.set_time(Duration::try_from_secs_f64(summary.wall_seconds).unwrap_or_default());
-    let mut systems: Vec<&str> = summary.scenarios.iter().map(|row| row.system.as_str()).collect();
-    systems.sort_unstable();
-    systems.dedup();
-    for system in systems {
-        let mut suite = TestSuite::new(system);
-        let rows = summary.scenarios.iter().filter(|row| row.system == system);
-        suite.add_test_cases(rows.map(|row| case(row, summary)));
-        report.add_test_suite(suite);
+pub(super) fn report(summary: &Summary) -> Result<String> {
+    let mut cases: Vec<(&str, TestCase)> =
+        summary.scenarios.iter().map(|row| (row.system.as_str(), scenario(row, summary))).collect();
+    cases.sort_by_key(|(system, _)| *system);
+    let verdict = summary.verdict();
+    if matches!(verdict, Verdict::Found | Verdict::NotFound) {
+        cases.extend(summary.planted.iter().map(|search| (OWN_SUITE, planted(search))));
     }
-    report.to_string().context("cannot write the JUnit report")
+    let is_red = cases.iter().any(|(_, case)| matches!(case.status, TestCaseStatus::NonSuccess { .. }));
+    if verdict.exit() != Exit::Passed && (!is_red || summary.is_cut() || !summary.errors.is_empty()) {
+        let harness = summary.harness.iter().map(|harness| run_error(&harness.error));
+        let lines = [summary.conclusion()].into_iter().chain(summary.unfinished.clone()).chain(summary.errors.clone());
+        let verdict = if verdict.exit() == Exit::BugFound { Verdict::Incomplete } else { verdict };
+        cases.push((OWN_SUITE, sweep(verdict, &lines.chain(harness).collect::<Vec<_>>().join("\n"))));
+    }
+    xml(cases, Duration::try_from_secs_f64(summary.wall_seconds).unwrap_or_default())
 }
 
-fn case(row: &ScenarioRow, summary: &Summary) -> TestCase {
+/// A report with one error.
+///
+/// # Errors
+///
+/// If the report cannot be serialized.
+pub(super) fn notice(verdict: Verdict, why: &str) -> Result<String> {
+    xml(vec![(OWN_SUITE, sweep(verdict, why))], Duration::ZERO)
+}
+
+/// `cases` have the names of their suites, and are grouped by them.
+fn xml(cases: Vec<(&str, TestCase)>, time: Duration) -> Result<String> {
+    let mut report = Report::new("dst sweep");
+    report.set_time(time);
+    for cases in cases.chunk_by(|a, b| a.0 == b.0) {
+        let name = clean(cases[0].0);
+        let mut suite = TestSuite::new(&name);
+        for (_, case) in cases {
+            let mut case = case.clone();
+            case.set_classname(&name);
+            suite.add_test_case(case);
+        }
+        report.add_test_suite(suite);
+    }
+    let xml = report.to_string().context("cannot write the JUnit report")?;
+    // The schema of Jenkins' xUnit plugin, junit-10.xsd, rejects this attribute at the root.
+    Ok(xml.replacen(&format!(r#" skipped="{}""#, report.skipped), "", 1))
+}
+
+fn sweep(verdict: Verdict, why: &str) -> TestCase {
+    let kind = match verdict {
+        Verdict::BadInput => "bad-input",
+        Verdict::HarnessFailed => "harness",
+        _ => "incomplete",
+    };
+    TestCase::new("sweep", failed(NonSuccessKind::Error, kind, verdict.title(), why))
+}
+
+fn planted(search: &Search) -> TestCase {
+    let hit = search.first.as_ref().map(|hit| format!("{}\n  {}", text::signature(&hit.signature), hit.replay));
+    let hit = hit.unwrap_or_else(|| "no run failed".to_owned());
+    let status = match search.found {
+        true => TestCaseStatus::success(),
+        false => failed(NonSuccessKind::Failure, "not-found", "no check that it breaks has found it", &hit),
+    };
+    let mut case = TestCase::new(clean(&format!("planted {}", search.name)), status);
+    case.set_system_out(clean(&hit));
+    case
+}
+
+fn scenario(row: &ScenarioRow, summary: &Summary) -> TestCase {
     let failures: Vec<&Failure> =
         summary.failures.iter().filter(|failure| failure.scenarios.contains_key(&row.path)).collect();
-    let harness: Vec<&Harness> = summary.harness.iter().filter(|harness| harness.error.scenario == row.path).collect();
-    let mut texts: Vec<String> = failures.iter().map(|failure| bug(failure, row)).collect();
-    texts.extend(harness.iter().map(|harness| {
-        let error = &harness.error;
-        format!("the harness failed: seed {}: {}\n  {}\n", error.seed, error.what, error.replay)
-    }));
+    let unmet: Vec<&Unmet> = summary.unmet.iter().filter(|unmet| unmet.scenario == row.path).collect();
     let wrong = summary.bad_scenario.as_ref().filter(|wrong| wrong.scenario == row.path);
-    texts.extend(
-        wrong.map(|wrong| format!("seed {}:\n{}  {}\n", wrong.seed, text::indented(&wrong.what), wrong.replay)),
-    );
+    let shown = &failures[..failures.len().min(MAX_FAILURES)];
+    let errors = summary.harness.iter().map(|harness| &harness.error).filter(|error| error.scenario == row.path);
+    let mut texts: Vec<String> = wrong.into_iter().chain(errors).map(run_error).collect();
+    texts.extend(unmet.iter().map(|unmet| format!("{}\n  {}\n", unmet.explanation, unmet.replay)));
+    texts.extend(shown.iter().map(|failure| bug(failure, row)));
+    texts.extend((failures.len() > shown.len()).then(|| format!("and {} more\n", failures.len() - shown.len())));
+    let texts = texts.join("\n");
+    let signatures = shown.iter().map(|failure| text::signature(&failure.signature));
+    let signatures: Vec<String> =
+        signatures.chain(unmet.iter().map(|unmet| format!("expect:{}", unmet.name))).collect();
     let status = if let Some(wrong) = wrong {
         let message = format!("the scenario is invalid with seed {}, and the sweep ended there", wrong.seed);
         failed(NonSuccessKind::Error, "bad-scenario", &message, &texts)
     } else if row.harness_failures > 0 {
         let what = count(row.harness_failures, "run");
         failed(NonSuccessKind::Error, "harness", &format!("the harness failed in {what}"), &texts)
-    } else if !failures.is_empty() {
-        let signatures: Vec<&str> = failures.iter().map(|failure| failure.signature.as_str()).collect();
+    } else if let Some(first) = signatures.first().filter(|_| !summary.demands.expect_found) {
         let message = match signatures.len() {
-            1 => signatures[0].to_owned(),
-            n => format!("{n} distinct bugs: {}", signatures.join(", ")),
+            1 => first.clone(),
+            _ => format!("{}: {}", findings(failures.iter().copied(), unmet.len()), signatures.join(", ")),
         };
-        failed(NonSuccessKind::Failure, signatures[0], &message, &texts)
+        failed(NonSuccessKind::Failure, first, &message, &texts)
     } else if row.counts.runs == 0 {
         let mut status = TestCaseStatus::skipped();
-        status.set_message("the sweep ended before this scenario had a run");
+        status.set_message("this scenario had no run");
         status
     } else {
         TestCaseStatus::success()
     };
-    let mut case = TestCase::new(row.path.as_str(), status);
-    case.set_classname(row.system.as_str());
-    let declared = row.declared().map_or(String::new(), |declared| format!("; {declared}"));
-    // Jenkins and GitLab turn such lines into links.
-    let files = failures.iter().flat_map(|failure| attachments(failure));
-    let links: String = files.map(|file| format!("\n[[ATTACHMENT|{file}]]")).collect();
-    case.set_system_out(row.counts.line() + &declared + &links);
+    let mut out = row.counts.line() + &row.declared().map_or(String::new(), |declared| format!("; {declared}"));
+    let not_yet = summary.not_yet.iter().filter(|unmet| unmet.scenario == row.path);
+    out.extend(not_yet.map(|unmet| format!("\n{}", unmet.explanation)));
+    if summary.demands.expect_found && !texts.is_empty() {
+        out += &format!("\n{texts}");
+    }
+    let files = shown.iter().flat_map(|failure| attachments(failure));
+    let links: String = files.map(|file| format!("\n{ATTACHMENT}{}]]", clean(&file))).collect();
+    let mut case = TestCase::new(clean(&row.path), status);
+    case.set_system_out(clean(&out) + &links);
     case
 }
 
-fn failed(kind: NonSuccessKind, what: &str, message: &str, texts: &[String]) -> TestCaseStatus {
+fn failed(kind: NonSuccessKind, what: &str, message: &str, description: &str) -> TestCaseStatus {
     let mut status = TestCaseStatus::non_success(kind);
-    status.set_type(what).set_message(message).set_description(texts.join("\n"));
+    status.set_type(clean(what)).set_message(clean(message)).set_description(clean(description));
     status
 }
 
-/// The time of the failure, if known.
-pub(super) fn at(failure: &Failure) -> String {
-    failure.at_ns.map_or(String::new(), |at_ns| format!(", at {}", Stamp(at_ns)))
+/// Bounded text that XML can hold, and that links to no file. quick-junit lets U+FFFE and U+FFFF through.
+fn clean(text: &str) -> String {
+    escape::for_file(&text::clipped(MAX_BYTES, text)).replace(ATTACHMENT, r"[[ATTACHMENT\u007c")
+}
+
+fn run_error(RunError { seed, what, replay, .. }: &RunError) -> String {
+    format!("seed {seed}:\n{}  {replay}\n", text::indented(&text::clipped(text::EXCERPT_BYTES, what)))
 }
 
 fn bug(failure: &Failure, row: &ScenarioRow) -> String {
-    let Failure { signature, scenario, explanation, .. } = failure;
-    let replay = failure.how_to_repeat();
-    let place = match failure.seed {
-        Some(seed) => {
-            let here = failure.scenarios.get(&row.path).copied().unwrap_or_default();
-            let elsewhere = match failure.count - here {
-                0 => String::new(),
-                more => format!(" and {more} of other scenarios"),
-            };
-            let runs = count(here, "run");
-            format!("in {runs}{elsewhere}; the shortest is {scenario} seed {seed}{}", at(failure))
-        }
-        None => "the sweep as a whole".to_owned(),
+    let Failure { scenario, seed, .. } = failure;
+    let here = failure.scenarios.get(&row.path).copied().unwrap_or_default();
+    let elsewhere = match failure.count - here {
+        0 => String::new(),
+        more => format!(" and {more} of other scenarios"),
     };
+    let place = format!("in {}{elsewhere}; the shortest is {scenario} seed {seed}{}", count(here, "run"), at(failure));
+    let explanation = text::indented(&text::clipped(text::EXCERPT_BYTES, &failure.explanation));
     let next: String = failure.next_steps().iter().map(|next| format!("  {next}\n")).collect();
-    format!("{signature}: {place}\n{}  {replay}\n{next}", text::indented(explanation))
+    format!("{}: {place}\n{explanation}  {}\n{next}", text::signature(&failure.signature), failure.how_to_repeat())
 }

@@ -7,11 +7,17 @@ pub(crate) mod screen;
 use std::path::Path;
 
 use anyhow::Result;
+use sim::Stamp;
 
+use crate::base::exit::BadInput;
 use crate::base::files::Destination;
 use crate::report::bundle::{MINIMAL, PAGE};
 use crate::runner::sweep::failure::Failure;
 use crate::runner::sweep::summary::Summary;
+use crate::runner::sweep::verdict::Verdict;
+
+/// What the reports say until the final ones replace them.
+pub(crate) const NOT_ENDED: &str = "the sweep has not ended: it is still running, or was killed";
 
 /// The destinations of the requested reports.
 pub(crate) struct Files {
@@ -20,36 +26,63 @@ pub(crate) struct Files {
 }
 
 impl Files {
-    /// Makes sure that each can be written, before anything runs.
+    /// Replaces the reports of an earlier sweep by ones that say that this sweep has not ended.
     ///
     /// # Errors
     ///
-    /// If a file cannot be written.
-    pub(crate) fn check(junit: Option<&Path>, markdown: Option<&Path>) -> Result<Files> {
-        let place = |file: Option<&Path>| file.map(Destination::check).transpose();
-        Ok(Files { junit: place(junit)?, markdown: place(markdown)? })
+    /// If a file cannot be written. The other file then has this error.
+    pub(crate) fn begin(junit: Option<&Path>, markdown: Option<&Path>) -> Result<Files> {
+        let same = junit.filter(|_| junit == markdown);
+        let mut refused = same.map(|file| {
+            BadInput::error(format!("`{}` is named for both reports", file.display()), "name a file for each")
+        });
+        let mut place = |file: Option<&Path>| Destination::check(file?).map_err(|error| refused = Some(error)).ok();
+        let files = Files { junit: place(junit), markdown: place(markdown) };
+        match refused {
+            None => files.write_notice(Verdict::Incomplete, NOT_ENDED).map(|()| files),
+            Some(error) => files.write_notice(Verdict::BadInput, &error.to_string()).and(Err(error)),
+        }
     }
 
-    /// Writes the requested reports.
+    /// Whether no report is requested.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.junit.is_none() && self.markdown.is_none()
+    }
+
+    /// Writes the reports of a summary.
     ///
     /// # Errors
     ///
-    /// If a file cannot be written.
+    /// If a file cannot be written. The other one is written all the same.
     pub(crate) fn write(&self, summary: &Summary) -> Result<()> {
-        if let Some(place) = &self.junit {
-            place.write(&junit::report(summary)?, true)?;
-        }
-        if let Some(place) = &self.markdown {
-            place.write(&markdown::page(summary), true)?;
-        }
-        Ok(())
+        self.write_both(|| junit::report(summary), || markdown::page(summary))
+    }
+
+    /// Writes the reports of a sweep that has no summary.
+    ///
+    /// # Errors
+    ///
+    /// As [`Files::write`].
+    pub(crate) fn write_notice(&self, verdict: Verdict, why: &str) -> Result<()> {
+        self.write_both(|| junit::notice(verdict, why), || markdown::notice(verdict, why))
+    }
+
+    fn write_both(&self, junit: impl FnOnce() -> Result<String>, markdown: impl FnOnce() -> String) -> Result<()> {
+        let junit = self.junit.as_ref().map(|place| place.write(&junit()?, true)).transpose();
+        let markdown = self.markdown.as_ref().map(|place| place.write(&markdown(), true)).transpose();
+        junit.and(markdown).map(drop)
     }
 }
 
 /// The files of a failure's bundle that the reports link to: the minimal scenario and the page of the run.
 fn attachments(failure: &Failure) -> Vec<String> {
     let Some(bundle) = &failure.bundle else { return Vec::new() };
-    let has_page = failure.seed.is_some() && !failure.signature.starts_with("process:");
+    let has_page = !failure.signature.starts_with("process:");
     let files = [failure.minimal.is_some().then_some(MINIMAL), has_page.then_some(PAGE)];
     files.into_iter().flatten().map(|file| format!("{bundle}/{file}")).collect()
+}
+
+/// The time of the failure, if known.
+fn at(failure: &Failure) -> String {
+    failure.at_ns.map_or(String::new(), |at_ns| format!(", at {}", Stamp(at_ns)))
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use sim::Report;
 
 /// A bug, and the shortest run that shows it.
+#[derive(Clone)]
 pub(crate) struct Bug {
     /// In how many runs it was the earliest violation.
     pub count: u64,
@@ -17,6 +18,7 @@ pub(crate) struct Bug {
 }
 
 /// A run that shows a bug.
+#[derive(Clone)]
 pub(crate) struct Example {
     /// Which scenario, by its index.
     pub scenario: usize,
@@ -37,7 +39,7 @@ pub(crate) const EXAMPLES: usize = 5;
 
 /// The bugs that a sweep has found, by system and signature. Its size depends on how many there are, not on how many
 /// runs.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Bugs {
     /// By system and signature.
     pub by_signature: BTreeMap<(String, String), Bug>,

@@ -19,12 +19,12 @@ pub(crate) struct Failure {
     pub count: u64,
     /// The scenario of the shortest run with the bug: the run with the fewest events.
     pub scenario: String,
-    /// The seed of that run; `None` for a failure of the whole sweep.
-    pub seed: Option<u64>,
+    /// The seed of that run.
+    pub seed: u64,
     /// The virtual time of the failure in that run; `None` for the death of a process.
     pub at_ns: Option<u64>,
     /// The number of events in that run.
-    pub events: Option<u64>,
+    pub events: u64,
     /// The check's explanation.
     pub explanation: String,
     /// The command that replays that run.
@@ -52,13 +52,11 @@ impl Failure {
         self.minimal.clone().or(shrink).into_iter().chain(explain).collect()
     }
 
-    /// The command that shrinks the run. `None` for a failure of a whole sweep, an ended process or an unmet
-    /// expectation.
+    /// The command that shrinks the run. `None` for an ended process or an unmet expectation.
     pub(crate) fn shrink(&self) -> Option<String> {
         let is_bug =
             !["process:", "vacuous:", "unknown:", "expect:"].iter().any(|kind| self.signature.starts_with(kind));
-        let is_run = self.seed.is_some() && self.repeats && is_bug;
-        is_run.then(|| self.replay.replacen("cargo dst replay ", "cargo dst shrink ", 1))
+        (self.repeats && is_bug).then(|| self.replay.replacen("cargo dst replay ", "cargo dst shrink ", 1))
     }
 
     /// The command that replays the run, or that none does.
@@ -95,8 +93,8 @@ pub(super) fn failure(system: String, signature: String, bug: Bug, targets: &[Ta
         count: bug.count,
         replay: targets[best.scenario].replay_line(best.seed),
         scenario: path(best.scenario),
-        seed: Some(best.seed),
-        events: Some(best.events),
+        seed: best.seed,
+        events: best.events,
         explanation: best.explanation,
         scenarios: bug.scenarios.into_iter().map(|(scenario, count)| (path(scenario), count)).collect(),
         examples: bug

@@ -1,8 +1,6 @@
 //! Merges the summaries of shards.
 //!
-//! The merged summary equals that of an
-//! unsharded sweep: counts are added, the shortest or first examples are kept, and expectations on the whole sweep are
-//! evaluated last.
+//! The merged summary equals that of an unsharded sweep: counts are added, and the shortest or first examples are kept.
 
 use std::collections::BTreeMap;
 use std::ops::AddAssign;
@@ -23,7 +21,7 @@ impl AddAssign for Counts {
 }
 
 impl Summary {
-    /// Adds up the shards of one sweep. They must be all there are, each once.
+    /// Adds up the shards of one sweep. They must be all there are, each once. The sum is yet to be judged.
     pub(crate) fn merge(shards: Vec<Summary>) -> Option<Summary> {
         let mut shards = shards.into_iter();
         let mut sum = Summary { shard: None, ..shards.next()? };
@@ -38,7 +36,6 @@ impl Summary {
         sum.never.retain(|never| !held.contains_key(&never.name));
         sum.never.sort();
         sum.never.dedup();
-        sum.judge();
         Some(sum)
     }
 
@@ -52,6 +49,9 @@ impl Summary {
             seeds: _,
             shard: _,
             virtual_seconds: _,
+            unfinished: _,
+            demands: _,
+            unmet: _,
             not_yet: _,
             systems: _,
             counts,
@@ -73,6 +73,7 @@ impl Summary {
             harness_failures,
             harness,
             bad_scenario,
+            errors,
         } = other;
         self.counts += counts;
         self.virtual_ns += virtual_ns;
@@ -109,6 +110,7 @@ impl Summary {
         self.warnings.extend(warnings);
         self.nondeterministic += nondeterministic;
         self.harness_failures += harness_failures;
+        self.errors.extend(errors);
         self.add_harness_failures(harness, bad_scenario);
     }
 
@@ -241,8 +243,8 @@ mod tests {
                 (failure.scenario.clone(), failure.seed, failure.count, examples, failure.scenarios.len())
             };
             // The scenarios are taken in turn in the order of their rows.
-            assert_eq!(best("x"), ("b.toml".to_owned(), Some(7), 2, vec![7, 7], 2));
-            assert_eq!(best("y"), ("a.toml".to_owned(), Some(7), 2, vec![3, 7], 2));
+            assert_eq!(best("x"), ("b.toml".to_owned(), 7, 2, vec![7, 7], 2));
+            assert_eq!(best("y"), ("a.toml".to_owned(), 7, 2, vec![3, 7], 2));
         }
     }
 

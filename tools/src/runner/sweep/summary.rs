@@ -15,7 +15,6 @@ use super::probes::{self, MissedProbe};
 use super::saturation::{Coverage, Saturation};
 use super::tally::{Counts, Row, RunError, Tally, Warning};
 use crate::base::build::Build;
-use crate::base::exit::Exit;
 use crate::base::text;
 use crate::runner::metrics::Figures;
 use crate::runner::pool::plan::Plan;
@@ -60,7 +59,13 @@ pub(crate) struct Summary {
     pub interrupted: bool,
     /// Whether all seeds that were asked for were run; never so if only time was.
     pub complete: bool,
-    /// Distinct bugs, by the scenario and seed that show them best.
+    /// Why runs or results are missing, one line each: shards that ended early, or a sweep that has not ended.
+    #[serde(default)]
+    pub unfinished: Vec<String>,
+    /// What the sweep must show to pass.
+    #[serde(flatten)]
+    pub demands: Demands,
+    /// The distinct failures of runs, by the scenario and seed that show them best.
     pub failures: Vec<Failure>,
     /// Violations that came only after another one of the same run.
     pub only_later: Vec<Secondary>,
@@ -74,8 +79,10 @@ pub(crate) struct Summary {
     /// Suspicious behaviour of systems that fails no run.
     #[serde(default)]
     pub warnings: BTreeSet<Warning>,
-    /// Sweep-level expectations that are not met, but that this sweep does not fail for: it was not complete, or
-    /// runs of the scenario failed anyhow.
+    /// The expectations of `[expect.sweep]` that are not met, and fail the sweep.
+    #[serde(default)]
+    pub unmet: Vec<Unmet>,
+    /// Those that are not met so far, and that this sweep cannot judge.
     pub not_yet: Vec<Unmet>,
     /// One row for each scenario.
     pub scenarios: Vec<ScenarioRow>,
@@ -91,6 +98,19 @@ pub(crate) struct Summary {
     pub harness: Vec<Harness>,
     /// The scenario that turned out to be wrong, with the seed that showed it: the sweep ended there.
     pub bad_scenario: Option<RunError>,
+    /// Failures of the harness outside the runs, such as a file that cannot be written.
+    #[serde(default)]
+    pub errors: Vec<String>,
+}
+
+/// The flags that change the verdict.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Demands {
+    /// The sweep passes if it finds all planted bugs, and only then.
+    pub expect_found: bool,
+    /// The sweep judges all minimums, however short it is.
+    pub strict: bool,
 }
 
 /// How the harness failed.
@@ -145,6 +165,14 @@ pub(crate) struct Unmet {
     pub expected: Bounds,
     /// The value of the counter.
     pub found: u64,
+    /// The number of runs of the scenario.
+    pub runs: u64,
+    /// Whether it is not judged because these are too few.
+    pub too_short: bool,
+    /// What was expected and found, and what may be the reason, or why it is not judged.
+    pub explanation: String,
+    /// The sweep that judges it.
+    pub replay: String,
 }
 
 /// The totals of one scenario.
@@ -185,6 +213,8 @@ pub(crate) struct ScenarioRow {
     pub coverage: Option<Coverage>,
     /// The bounds on counters over a whole sweep.
     pub expect: BTreeMap<String, Bounds>,
+    /// The number of runs that its minimums need, if the scenario states it.
+    pub sweep_seeds: Option<u64>,
     /// Failures that the scenario is there to show: a run that fails so has passed.
     pub fails: Vec<String>,
     /// Whether the sweep left the scenario early, because too many runs hung.
@@ -200,7 +230,7 @@ pub(crate) struct SystemRow {
 }
 
 impl Summary {
-    /// Draws the conclusions.
+    /// The totals, before they are [judged](Summary::judge).
     pub(crate) fn new(
         tally: Tally<'_>,
         plan: &Plan,
@@ -228,7 +258,7 @@ impl Summary {
         let harness = |kind| move |error| Harness { kind, error };
         let differing = tally.differing.first.into_iter().map(harness(HarnessKind::Nondeterministic));
         let broken = tally.broken.first.into_iter().map(harness(HarnessKind::Broken));
-        let mut summary = Summary {
+        Summary {
             kind: Kind::Summary,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             build: Build::this(),
@@ -244,12 +274,15 @@ impl Summary {
             complete: plan.seeds().is_some()
                 && !cost.interrupted
                 && tally.counts.runs + tally.broken.count == plan.total(),
+            unfinished: Vec::new(),
+            demands: Demands::default(),
             failures,
             only_later,
             counters,
             never: probes::never(&tally.sometimes, targets, &registry.names().collect()),
             sometimes: tally.sometimes,
             warnings: tally.warnings,
+            unmet: Vec::new(),
             not_yet: Vec::new(),
             scenarios: targets.iter().zip(tally.rows).map(|(target, row)| scenario_row(target, row)).collect(),
             systems: BTreeMap::new(),
@@ -258,30 +291,19 @@ impl Summary {
             harness_failures: tally.broken.count,
             harness: differing.chain(broken).collect(),
             bad_scenario: tally.bad_scenario.map(|(error, _)| error),
-        };
-        summary.judge();
-        summary
+            errors: Vec::new(),
+        }
     }
 
-    /// Evaluates the expectations on the whole sweep, except in a shard. Sorts the failures by scenario and seed, with
-    /// failures of the whole sweep last.
-    pub(super) fn judge(&mut self) {
+    /// Completes the totals, once: computes the percentiles, judges the expectations, and sorts the failures by
+    /// scenario and seed.
+    pub(crate) fn judge(&mut self, demands: Demands) {
+        self.demands = demands;
         self.measure();
-        for row in self.scenarios.iter().filter(|_| self.shard.is_none()) {
-            for unmet in row.unmet() {
-                // A failed run ends early, so a low count is no second bug. An exceeded maximum is final.
-                let is_final = unmet.expected.is_exceeded(unmet.found) || self.complete && row.counts.failed == 0;
-                // A maximum of zero applies to a sweep of any length.
-                let made = || (unmet.expected.most == Some(0)).then_some([0, row.counts.runs + row.harness_failures]);
-                match self.seeds.or_else(made).filter(|_| is_final) {
-                    Some(seeds) => self.failures.push(not_as_expected(unmet, seeds, row)),
-                    None => self.not_yet.push(unmet),
-                }
-            }
-        }
+        self.judge_expectations();
         let place = |path: &str| self.scenarios.iter().position(|row| row.path == path);
         self.failures.sort_by(|a, b| {
-            let key = |failure: &Failure| (place(&failure.scenario), failure.seed.unwrap_or(u64::MAX));
+            let key = |failure: &Failure| (place(&failure.scenario), failure.seed);
             key(a).cmp(&key(b)).then_with(|| (&a.system, &a.signature).cmp(&(&b.system, &b.signature)))
         });
     }
@@ -312,46 +334,10 @@ impl Summary {
         Some(self.shard.map_or(all, |shard| shard.part_of(all)))
     }
 
-    /// The verdict in a few words, and the number of completed runs.
-    pub(crate) fn verdict(&self) -> (String, String) {
-        // A sweep may fail without a run that does, so the word does not follow from the counts.
-        let word = match self.exit() {
-            Exit::Passed => "PASS".to_owned(),
-            Exit::BugFound => format!("FAIL, {}", text::count(self.failures.len() as u64, "distinct bug")),
-            Exit::BadInput => "BAD SCENARIO".to_owned(),
-            Exit::HarnessFailed if self.nondeterministic + self.harness_failures == 0 => "NO VERDICT".to_owned(),
-            Exit::HarnessFailed => "HARNESS FAILED".to_owned(),
-        };
-        let mut ran = self.counts.line();
-        if let Some(asked) = self.asked().filter(|_| !self.complete) {
-            ran += &format!(", of {asked} asked for");
-        }
-        (word, if self.interrupted { format!("interrupted: {ran}") } else { ran })
-    }
-
-    /// The exit code.
-    pub(crate) fn exit(&self) -> Exit {
-        if self.nondeterministic + self.harness_failures > 0 {
-            Exit::HarnessFailed
-        } else if self.bad_scenario.is_some() {
-            Exit::BadInput
-        } else if !self.failures.is_empty() {
-            Exit::BugFound
-        } else if self.interrupted {
-            // The sweep is incomplete.
-            Exit::HarnessFailed
-        } else {
-            Exit::Passed
-        }
-    }
-
-    /// The exit code under `--expect-found`, where the failures of planted bugs are expected.
-    pub(crate) fn exit_if_found(&self) -> Exit {
-        match self.exit() {
-            Exit::Passed | Exit::BugFound if self.planted.iter().all(|search| search.found) => Exit::Passed,
-            Exit::Passed => Exit::BugFound,
-            other => other,
-        }
+    /// Whether the sweep ended before it had done what was asked, and not by a limit of its own. A sweep without a run
+    /// counts as cut, because it has tested nothing.
+    pub(crate) fn is_cut(&self) -> bool {
+        self.interrupted || !self.unfinished.is_empty() || self.counts.runs == 0
     }
 }
 
@@ -365,34 +351,6 @@ impl ScenarioRow {
         let known = known.map(|(signature, runs)| format!("{} with the known {signature}", text::count(runs, "run")));
         declared.into_iter().chain(known).reduce(|all, next| format!("{all}; {next}"))
     }
-
-    fn unmet(&self) -> impl Iterator<Item = Unmet> {
-        let found = |name: &str| self.counters.get(name).copied().unwrap_or(0);
-        self.expect.iter().filter(move |(name, bounds)| !bounds.hold(found(name))).map(move |(name, bounds)| Unmet {
-            scenario: self.path.clone(),
-            name: name.clone(),
-            expected: *bounds,
-            found: found(name),
-        })
-    }
-
-    /// The known reasons for a low count.
-    fn why(&self) -> String {
-        let faults = self.counters.iter().filter(|(name, _)| sim::fault::Fault::<()>::NAMES.contains(&name.as_str()));
-        let faults: Vec<String> = faults.map(|(name, times)| format!("{name} {times}")).collect();
-        let runs = text::count(self.counts.runs, "run");
-        let mut why = match faults.is_empty() {
-            true => format!("no fault was injected in {runs}"),
-            false => format!("the faults in {runs} were: {}", faults.join(", ")),
-        };
-        for (name, what) in [("fault.refused", "were refused by the fault budget"), ("fault.missed", "matched no node")]
-        {
-            if let Some(times) = self.counters.get(name) {
-                why += &format!("; {times} {what}");
-            }
-        }
-        why
-    }
 }
 
 /// Converts nanoseconds for the summary, saturating at 584 years.
@@ -402,32 +360,6 @@ fn nanos(virtual_ns: u128) -> u64 {
 
 pub(super) fn seconds(virtual_ns: u64) -> f64 {
     virtual_ns as f64 / 1e9
-}
-
-/// The failure of a sweep whose counter is out of bounds. A low count means that the sweep tested too little, and a
-/// high count is a bug that no single run shows.
-fn not_as_expected(unmet: Unmet, [first, end]: [u64; 2], row: &ScenarioRow) -> Failure {
-    let Unmet { scenario, name, expected, found } = unmet;
-    let flags = text::planted_flags(&row.planted);
-    let why = row.why();
-    let what = match name.as_str() {
-        DECLARED if expected == Bounds::at_least(1) => {
-            let fails = row.fails.join(", ");
-            format!("the scenario declares that it fails with {fails}, and no run did: all passed otherwise")
-        }
-        _ => format!("expected `{name}` {expected} over all seeds, found {found}"),
-    };
-    Failure {
-        signature: format!("expect:{name}"),
-        system: row.system.clone(),
-        count: 1,
-        explanation: format!("{what}; {why}"),
-        replay: format!("cargo dst sweep {} --seeds {first}..{end}{flags}", text::quoted(&scenario)),
-        scenarios: BTreeMap::from([(scenario.clone(), 1)]),
-        scenario,
-        repeats: true,
-        ..Failure::default()
-    }
 }
 
 fn scenario_row(target: &Target<'_>, row: Row) -> ScenarioRow {
@@ -449,6 +381,7 @@ fn scenario_row(target: &Target<'_>, row: Row) -> ScenarioRow {
         saturation: None,
         coverage: Some(row.coverage),
         expect: target.loaded.expect.sweep.clone(),
+        sweep_seeds: target.loaded.expect.sweep_seeds,
         fails: target.loaded.expect.fails.clone(),
     }
 }

@@ -48,7 +48,7 @@ impl Counts {
 }
 
 /// The totals of one scenario.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Row {
     /// The number of runs by outcome.
     pub counts: Counts,
@@ -106,7 +106,7 @@ pub(crate) struct RunError {
 }
 
 /// Harness failures: how many, and the first few.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct RunErrors {
     /// The number of failures.
     pub count: u64,
@@ -131,6 +131,7 @@ fn run_error(target: &Target<'_>, seed: u64, what: String) -> RunError {
 }
 
 /// Everything that a sweep adds up.
+#[derive(Clone)]
 pub(crate) struct Tally<'a> {
     plan: &'a Plan,
     targets: &'a [Target<'a>],

@@ -101,15 +101,10 @@ fn a_check_that_gives_up_keeps_history_and_trace() {
 }
 
 #[test]
-fn what_only_a_whole_sweep_shows_has_no_run_to_keep() {
+fn an_unmet_expectation_of_the_sweep_has_no_bundle() {
     let out = tempfile::tempdir().unwrap();
-    let ended = dst(&format!("sweep tests/others/unmet.toml --seeds 3 --json --out {}", out.path().display()));
-    let bundle = ended.expect(Exit::BugFound).last()["failures"][0]["bundle"].as_str().unwrap().to_owned();
-    assert_eq!(
-        files(Path::new(&bundle)),
-        BTreeSet::from([".dst-bundle", "README.md", "scenario.toml"].map(str::to_owned))
-    );
-    assert!(fs::read_to_string(Path::new(&bundle).join("README.md")).unwrap().contains("there is no run to keep"));
+    dst(&format!("sweep tests/others/never.toml --seeds 3 --out {}", out.path().display())).expect(Exit::BugFound);
+    assert_eq!(files(out.path()).len(), 0);
 }
 
 #[test]
@@ -135,7 +130,7 @@ fn what_an_earlier_sweep_made_is_removed_and_nothing_else() {
     let out = tempfile::tempdir().unwrap();
     let sweep =
         |scenario: &str| dst(&format!("sweep tests/{scenario} --seeds 20 --json --out {}", out.path().display()));
-    sweep("others/unmet.toml").expect(Exit::BugFound);
+    sweep("others/vacuous.toml").expect(Exit::BugFound);
     let stale = files(out.path());
     assert_eq!(stale.len(), 1);
     sweep("scenarios/calm.toml --shard slice:1/2").expect(Exit::Passed);

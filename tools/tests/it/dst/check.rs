@@ -85,6 +85,7 @@ fn as_json_each_is_an_object_and_the_last_sums_up() {
     assert_eq!(lines[6]["level"], "warning");
     let expected = serde_json::json!({
         "type": "check", "scenarios": 2, "errors": 5, "with_errors": 1, "warnings": 2, "with_warnings": 1,
+        "exit_code": 2,
     });
     assert_eq!(ended.last(), expected);
 }

@@ -45,6 +45,7 @@ fn the_sum_of_the_shards_is_what_one_sweep_says() {
         "tests/scenarios --seeds 7..19 --planted forgetful.stale --planted forgetful.panics",
         "tests/scenarios/calm.toml --seeds 9 --planted forgetful.harmless",
         "tests/others/unmet.toml tests/others/vacuous.toml --seeds 5",
+        "tests/others/never.toml tests/others/too-often.toml --seeds 5",
         "tests/others/leaky.toml tests/others/vacuous.toml --seeds 12 --verify",
     ] {
         let whole = dst(&format!("sweep {flags} --json"));

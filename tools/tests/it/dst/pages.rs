@@ -28,7 +28,7 @@ fn pages(flags: &str, exit: Exit) -> (String, String) {
 
 #[test]
 fn a_sweep_that_found_bugs() {
-    let flags = "tests/scenarios tests/others/vacuous.toml tests/others/unmet.toml --seeds 20";
+    let flags = "tests/scenarios tests/others/vacuous.toml tests/others/unmet.toml --seeds 20 --strict";
     let (junit, markdown) = pages(flags, Exit::BugFound);
     insta::assert_snapshot!("bugs.xml", junit);
     insta::assert_snapshot!("bugs.md", markdown);
@@ -57,7 +57,7 @@ fn a_sweep_in_which_the_harness_failed() {
 fn a_scenario_that_turns_out_to_be_wrong_is_an_error() {
     let (junit, markdown) = pages("tests/others/seldom-wrong.toml --seeds 100", Exit::BadInput);
     assert!(junit.contains("errors=\"1\" failures=\"0\"") && junit.contains("type=\"bad-scenario\""), "{junit}");
-    assert!(markdown.starts_with("# A scenario is invalid\n") && markdown.contains("`writes`"), "{markdown}");
+    assert!(markdown.starts_with("# The input is invalid\n") && markdown.contains("`writes`"), "{markdown}");
 }
 
 #[test]

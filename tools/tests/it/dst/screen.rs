@@ -46,17 +46,19 @@ fn many_scenarios_and_unmet_expectations_fit_one_screen() {
     let folder = many(40, "[expect.sweep]\ncrash = 1");
     let sweep = |flags| dst(&format!("sweep {} --for 0s {flags}", folder.path().display())).expect(Exit::Passed).out;
     let short = sweep("");
-    assert!(short.lines().count() <= 10 && short.contains("40 expectations of [expect.sweep] not met"), "{short}");
-    assert_eq!(sweep("--verbose").matches("crash expected at least 1 time, found 0").count(), 40);
+    assert!(short.lines().count() <= 10 && short.contains("40 expectations of [expect.sweep] not judged"), "{short}");
+    assert_eq!(sweep("--verbose").matches("expected `crash` at least 1 time, found 0").count(), 40);
 }
 
 #[test]
-fn many_bugs_fit_one_screen() {
+fn many_failed_expectations_fit_one_screen() {
     let folder = many(40, "[expect.sweep]\ncrash = 1");
-    let sweep = |flags| dst(&format!("sweep {} --seeds 1 {flags}", folder.path().display())).expect(Exit::BugFound).out;
+    let sweep = |flags| {
+        dst(&format!("sweep {} --seeds 1 --strict {flags}", folder.path().display())).expect(Exit::BugFound).out
+    };
     let short = sweep("");
-    assert!(short.starts_with("40 distinct bugs\n") && short.contains("and 34 more"), "{short}");
-    assert!(short.lines().count() <= 32 && short.matches("cargo dst sweep").count() == 6, "{short}");
+    assert!(short.starts_with("40 unmet expectations") && short.contains("and 36 more"), "{short}");
+    assert!(short.lines().count() <= 32 && short.matches("cargo dst sweep").count() == 4, "{short}");
     assert_eq!(sweep("--verbose").matches("cargo dst sweep").count(), 40);
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use sim::DynSystem;
 use tools::Exit;
 
@@ -150,45 +150,44 @@ fn time_limits_a_sweep_after_every_scenario_ran_once() {
 }
 
 #[test]
-fn an_expectation_on_the_sweep_is_judged_when_the_sweep_is_complete() {
-    let ended = dst("sweep tests/others/unmet.toml --seeds 3 --json").expect(Exit::BugFound);
-    let failure = &ended.last()["failures"][0];
-    assert_eq!(failure["signature"], "expect:partition");
-    assert_eq!(failure["seed"], Value::Null);
-    assert_eq!(failure["replay"], "cargo dst sweep tests/others/unmet.toml --seeds 0..3");
-    assert_eq!(ended.last()["failed"], 0);
-    // Nor does it count beside runs that failed.
-    let ended = dst("sweep tests/scenarios/crash.toml --seeds 1 --planted forgetful.panics").expect(Exit::BugFound);
-    assert!(
-        ended.out.contains("1 distinct bug\n") && ended.out.contains("crash expected at least 1 time, found 0"),
-        "{}",
-        ended.out
-    );
-    // It is only said when it is not.
-    for limited in ["--for 0s", "--seeds 1000000 --for 0s"] {
-        let ended = dst(&format!("sweep tests/others/unmet.toml {limited}")).expect(Exit::Passed);
-        assert!(ended.out.contains("partition expected at least 7 times, found 0"), "{}", ended.out);
+fn a_minimum_is_judged_only_by_a_sweep_that_is_large_enough() {
+    for short in ["--seeds 1", "--seeds 1000..1199", "--for 0s", "--seeds 1000000 --for 0s"] {
+        let summary = dst(&format!("sweep tests/others/unmet.toml {short} --json")).expect(Exit::Passed).last();
+        assert_eq!((&summary["not_yet"][0]["too_short"], &summary["unmet"]), (&true.into(), &json!([])), "{short}");
     }
+    let out = dst("sweep tests/others/unmet.toml --seeds 5").expect(Exit::Passed).out;
+    assert!(out.contains("`partition` at least 7 times, found 0 in 5 runs; not judged: it takes 200 runs"), "{out}");
+    for (large, replay) in [("1000..1200", "1000..1200"), ("3 --strict", "0..3 --strict")] {
+        let ended = dst(&format!("sweep tests/others/unmet.toml --seeds {large} --json"));
+        let summary = ended.expect(Exit::BugFound).last();
+        assert_eq!((&summary["unmet"][0]["name"], &summary["failures"]), (&"partition".into(), &json!([])));
+        assert_eq!(summary["unmet"][0]["replay"], format!("cargo dst sweep tests/others/unmet.toml --seeds {replay}"));
+    }
+}
+
+#[test]
+fn a_minimum_is_not_judged_beside_runs_that_failed() {
+    let ended = dst("sweep tests/scenarios/crash.toml --seeds 1 --strict --planted forgetful.panics");
+    let out = ended.expect(Exit::BugFound).out;
+    assert!(out.contains("FAIL, 1 distinct bug: ") && out.contains("not judged: runs that fail end early"), "{out}");
 }
 
 #[test]
 fn what_happens_too_often_fails_a_sweep_that_is_not_complete_too() {
     for limited in ["--seeds 3", "--seeds 1000000 --for 0s"] {
         let ended = dst(&format!("sweep tests/others/too-often.toml {limited} --json")).expect(Exit::BugFound);
-        let failure = &ended.last()["failures"][0];
-        assert_eq!(failure["signature"], "expect:ops_ok");
-        let said = failure["explanation"].as_str().unwrap();
-        assert!(said.starts_with("expected `ops_ok` at most 2 times over all seeds, found "), "{said}");
+        let said = ended.last()["unmet"][0]["explanation"].to_string();
+        assert!(said.contains("expected `ops_ok` at most 2 times, found "), "{said}");
     }
+    dst("sweep tests/others/too-often.toml --for 0s").expect(Exit::Passed);
 }
 
 #[test]
 fn what_must_never_happen_fails_a_sweep_of_any_length() {
     let ended = dst("sweep tests/others/never.toml --for 0s --json").expect(Exit::BugFound);
-    let failure = &ended.last()["failures"][0];
-    assert_eq!(failure["signature"], "expect:ops_ok");
-    assert_eq!(failure["replay"], "cargo dst sweep tests/others/never.toml --seeds 0..1");
-    assert!(failure["explanation"].as_str().unwrap().starts_with("expected `ops_ok` never over all seeds, found "));
+    let unmet = &ended.last()["unmet"][0];
+    assert_eq!(unmet["replay"], "cargo dst sweep tests/others/never.toml --seeds 0..1");
+    assert!(unmet["explanation"].as_str().unwrap().starts_with("expected `ops_ok` never, found "));
 }
 
 #[test]
@@ -219,12 +218,8 @@ fn a_planted_bug_is_found_by_a_failure_that_the_scenario_declares() {
 
 #[test]
 fn a_sweep_without_a_declared_failure_says_so() {
-    let ended = dst("sweep tests/others/declared.toml --seeds 3").expect(Exit::BugFound);
-    assert!(
-        ended.out.contains("the scenario declares that it fails with linearizable, and no run did"),
-        "{}",
-        ended.out
-    );
+    let ended = dst("sweep tests/others/declared.toml --seeds 3 --strict").expect(Exit::BugFound);
+    assert!(ended.out.contains("expected a run that fails with linearizable, found none in 3 runs"), "{}", ended.out);
 }
 
 #[test]
@@ -352,6 +347,6 @@ fn a_sweep_can_demand_a_probe() {
         let text = format!("[system]\nname = 'forgetful'\nclients = 1\n[expect.sweep]\n'{probe}' = 2");
         std::fs::write(folder.path().join("a.toml"), text).unwrap();
         dst(&format!("check --deny-warnings {}", folder.path().display())).expect(Exit::Passed);
-        dst(&format!("sweep {} --seeds 2", folder.path().display())).expect(exit);
+        dst(&format!("sweep {} --seeds 2 --strict", folder.path().display())).expect(exit);
     }
 }

@@ -61,7 +61,7 @@ fn an_interrupted_sweep_is_no_failure_of_the_harness_to_a_reader() {
     let verdict = "NO VERDICT: interrupted: 5 runs, 5 passed, 0 failed, 0 unknown, of 1000 asked for";
     assert!(ended.out.contains(verdict), "{}", ended.out);
     let page = std::fs::read_to_string(folder.path().join("page.md")).unwrap();
-    assert!(page.starts_with("# Interrupted: no verdict\n\ninterrupted: 5 runs"), "{page}");
+    assert!(page.starts_with("# Incomplete: no verdict\n\ninterrupted: 5 runs"), "{page}");
 }
 
 #[test]

@@ -7,6 +7,7 @@ mod analysis;
 mod corpus;
 mod deaths;
 mod determinism;
+mod endings;
 mod interruption;
 mod throughput;
 

@@ -2,12 +2,15 @@
 
 use owo_colors::OwoColorize;
 
-use crate::base::text::count;
-use crate::runner::sweep::summary::{Secondary, Summary, Unmet};
+use crate::base::text::{clipped, count};
+use crate::runner::sweep::summary::{Secondary, Summary};
 use crate::runner::sweep::tally::MAX_HANGS;
 
 /// Without `--verbose`, a longer list is only counted.
 const MAX_ITEMS: usize = 2;
+
+/// The most bytes of an item.
+const ITEM_BYTES: usize = 1000;
 
 /// Findings of one kind.
 struct Topic {
@@ -25,6 +28,7 @@ struct Topic {
 pub(super) fn text(summary: &Summary, is_verbose: bool) -> String {
     let (mut text, mut is_shortened) = (String::new(), false);
     for Topic { noun, what, items, most } in topics(summary).into_iter().filter(|topic| !topic.items.is_empty()) {
+        let items: Vec<String> = items.iter().map(|item| clipped(ITEM_BYTES, item).replace('\n', " ")).collect();
         if items.len() <= most {
             text.extend(items.iter().map(|item| format!("  {item}\n")));
             continue;
@@ -37,7 +41,7 @@ pub(super) fn text(summary: &Summary, is_verbose: bool) -> String {
     if text.is_empty() { text } else { format!("{}{hint}\n{text}", "needs attention".yellow().bold()) }
 }
 
-fn topics(summary: &Summary) -> [Topic; 7] {
+fn topics(summary: &Summary) -> [Topic; 8] {
     let topic = |noun, what, items| Topic { noun, what, items, most: MAX_ITEMS };
     let rows = || summary.scenarios.iter();
     let abandoned = rows().filter(|row| row.abandoned);
@@ -47,9 +51,10 @@ fn topics(summary: &Summary) -> [Topic; 7] {
         format!("{system}: {signature} in {}, each time after another violation", count(*runs, "run"))
     });
     let declared = rows().filter_map(|row| Some(format!("{}: {} (counted as passed)", row.path, row.declared()?)));
-    let unmet = summary.not_yet.iter().map(|Unmet { scenario, name, expected, found }| {
-        format!("{scenario}: {name} expected {expected}, found {found} so far")
-    });
+    let not_yet = |too_short: bool| {
+        let unmet = summary.not_yet.iter().filter(|unmet| unmet.too_short == too_short);
+        unmet.map(|unmet| format!("{}: {}", unmet.scenario, unmet.explanation)).collect()
+    };
     let never = summary.never.iter().map(|never| format!("{}! {}  {}", never.kind, never.name, never.at));
     let saturated = rows().filter(|row| row.saturation.is_some_and(|saturation| saturation.new_seeds == 0));
     let saturated = saturated.map(|row| row.path.clone());
@@ -58,7 +63,8 @@ fn topics(summary: &Summary) -> [Topic; 7] {
         topic("warning", "about the systems", warnings.collect()),
         topic("violation", "seen only after another one in the same run", later.collect()),
         topic("scenario", "with declared or known failures, which count as passed", declared.collect()),
-        topic("expectation", "of [expect.sweep] not met so far; more seeds may meet them", unmet.collect()),
+        topic("expectation", "of [expect.sweep] not judged: the sweep is too short for them", not_yet(true)),
+        topic("expectation", "of [expect.sweep] not met so far, and not judged", not_yet(false)),
         Topic { most: 0, ..topic("probe", "never held in any run", never.collect()) },
         Topic { most: 0, ..topic("scenario", "saturated: more seeds reach nothing new", saturated.collect()) },
     ]

@@ -1,4 +1,4 @@
-//! What went wrong in a sweep: bugs, planted bugs, and failures of the harness.
+//! What went wrong in a sweep: bugs, unmet expectations, planted bugs, and failures of the harness.
 
 use owo_colors::OwoColorize;
 use sim::Stamp;
@@ -6,13 +6,16 @@ use sim::Stamp;
 use crate::base::text::{self, count};
 use crate::runner::sweep::failure::Failure;
 use crate::runner::sweep::planted::Search;
-use crate::runner::sweep::summary::{Harness, Summary};
+use crate::runner::sweep::summary::{Harness, Summary, Unmet};
 use crate::runner::sweep::tally::RunError;
+use crate::runner::sweep::verdict::findings;
 
 /// Without `--verbose`, this many bugs are shown in full.
 const FULL_BUGS: usize = 2;
 /// Without `--verbose`, this many bugs are shown at all.
 const MAX_BUGS: usize = 6;
+/// Without `--verbose`, this many unmet expectations are shown.
+const MAX_UNMET: usize = 4;
 /// Without `--verbose`, this many failures of the harness are shown.
 const MAX_HARNESS_FAILURES: usize = 2;
 
@@ -21,6 +24,7 @@ pub(super) fn sections(summary: &Summary, width: usize, is_verbose: bool) -> Vec
     let limit = |limit| if is_verbose { usize::MAX } else { limit };
     vec![
         bugs(&summary.failures, width, limit(FULL_BUGS), limit(MAX_BUGS)),
+        unmet(&summary.unmet, width, limit(MAX_UNMET)),
         planted(&summary.planted),
         harness(summary, limit(MAX_HARNESS_FAILURES)),
     ]
@@ -31,7 +35,7 @@ fn bugs(failures: &[Failure], width: usize, full: usize, most: usize) -> String 
     if failures.is_empty() {
         return String::new();
     }
-    let mut text = format!("{}\n", count(failures.len() as u64, "distinct bug").red().bold());
+    let mut text = format!("{}\n", findings(failures, 0).red().bold());
     text.extend(failures.iter().take(full).map(|failure| bug(failure, width)));
     if failures.len() > full {
         text += "\n";
@@ -45,23 +49,20 @@ fn bugs(failures: &[Failure], width: usize, full: usize, most: usize) -> String 
 }
 
 fn title(failure: &Failure) -> String {
-    let how_often = match (failure.seed, failure.scenarios.len()) {
-        (None, _) => "the sweep as a whole".to_owned(),
-        (Some(_), 1) => count(failure.count, "run"),
-        (Some(_), n) => format!("{} of {n} scenarios", count(failure.count, "run")),
+    let how_often = match failure.scenarios.len() {
+        1 => count(failure.count, "run"),
+        n => format!("{} of {n} scenarios", count(failure.count, "run")),
     };
-    format!("  {}  {}, {how_often}\n", failure.signature.red().bold(), failure.system)
+    format!("  {}  {}, {how_often}\n", text::signature(&failure.signature).red().bold(), failure.system)
 }
 
 fn bug(failure: &Failure, width: usize) -> String {
-    let Failure { signature, scenario, .. } = failure;
-    let place = failure.seed.map_or(scenario.clone(), |seed| {
-        let at = failure.at_ns.map_or(String::new(), |at_ns| format!(" at {}", Stamp(at_ns)));
-        format!("{}{scenario} seed {seed}{at}", if failure.count > 1 { "shortest: " } else { "" })
-    });
+    let Failure { signature, scenario, seed, .. } = failure;
+    let at = failure.at_ns.map_or(String::new(), |at_ns| format!(" at {}", Stamp(at_ns)));
+    let place = format!("{}{scenario} seed {seed}{at}", if failure.count > 1 { "shortest: " } else { "" });
     // The reason for an unmet expectation is at the end, so the text is not truncated.
     let explanation = match signature.starts_with("expect:") {
-        true => text::list(width, "", 4, failure.explanation.split(' ').map(str::to_owned), " "),
+        true => paragraph(&failure.explanation, width),
         false => format!("    {}\n", text::one_line(width - 4, &failure.explanation)),
     };
     let mut text = format!("\n{}    {place}\n{explanation}", title(failure));
@@ -71,6 +72,24 @@ fn bug(failure: &Failure, width: usize) -> String {
     }
     if let Some(bundle) = &failure.bundle {
         text += &format!("    bundle: {bundle}\n");
+    }
+    text
+}
+
+fn paragraph(text: &str, width: usize) -> String {
+    text::list(width, "", 4, text.split(' ').map(str::to_owned), " ")
+}
+
+fn unmet(all: &[Unmet], width: usize, most: usize) -> String {
+    if all.is_empty() {
+        return String::new();
+    }
+    let mut text = format!("{}\n", format!("{} of [expect.sweep]", findings([], all.len())).red().bold());
+    for Unmet { scenario, explanation, replay, .. } in all.iter().take(most) {
+        text += &format!("\n  {scenario}\n{}    {}\n", paragraph(explanation, width), replay.cyan());
+    }
+    if all.len() > most {
+        text += &format!("  and {} more; --verbose shows all\n", all.len() - most);
     }
     text
 }
@@ -86,11 +105,11 @@ fn planted(searches: &[Search]) -> String {
         text += &match (search.after_seeds, &search.first) {
             (Some(seeds), Some(hit)) => {
                 let after = count(seeds, "seed");
-                let by = format!("by {} in {} seed {}", hit.signature, hit.scenario, hit.seed);
+                let by = format!("by {} in {} seed {}", text::signature(&hit.signature), hit.scenario, hit.seed);
                 format!("  {name}  {} after {after}, {by}\n", "FOUND".green().bold())
             }
             (_, Some(hit)) => {
-                let why = format!("only {} in {} seed {}", hit.signature, hit.scenario, hit.seed);
+                let why = format!("only {} in {} seed {}", text::signature(&hit.signature), hit.scenario, hit.seed);
                 format!("  {name}  {} by its own checks, {why}\n", "NOT FOUND".red().bold())
             }
             (_, None) => format!("  {name}  {}: no run failed\n", "NOT FOUND".red().bold()),
@@ -115,7 +134,7 @@ fn harness(summary: &Summary, most: usize) -> String {
     }
     for Harness { error, .. } in summary.harness.iter().take(most) {
         let place = format!("{} seed {}", error.scenario, error.seed);
-        let what = error.what.replace('\n', "\n    ");
+        let what = text::clipped(text::EXCERPT_BYTES, &error.what).replace('\n', "\n    ");
         text += &format!("\n  {place}\n    {what}\n    {}\n", error.replay.cyan());
     }
     if summary.harness.len() > most {

@@ -87,9 +87,8 @@ fn verdict(summary: &Summary) -> String {
     let jobs_text = count(*jobs as u64, "job");
     let speed = format!("{wall:.1}s with {jobs_text}: {:.0} runs/s", runs / wall);
     let virtual_time = format!("{:.0} virtual seconds per CPU-second", virtual_seconds / cpu.max(f64::MIN_POSITIVE));
-    let (word, ran) = summary.verdict();
-    let verdict = format!("{word}: {ran}");
-    let verdict = match summary.exit() {
+    let verdict = summary.conclusion();
+    let verdict = match summary.verdict().exit() {
         Exit::Passed => verdict.green().bold().to_string(),
         _ => verdict.red().bold().to_string(),
     };

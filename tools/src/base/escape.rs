@@ -1,0 +1,81 @@
+//! Makes text from code under test harmless to terminals, the logs of CI, and XML.
+//!
+//! A harmful character becomes `\uXXXX`. Within a string of JSON or TOML that is the same character, so these formats
+//! keep their meaning.
+
+use std::fmt::Write;
+
+/// Escapes control characters and workflow commands. Colours, tabs and line ends stay.
+pub(crate) fn for_terminal(text: &str) -> String {
+    escape(text, true)
+}
+
+/// The same without colours and carriage returns, and with a space for a tab.
+pub(crate) fn for_file(text: &str) -> String {
+    escape(&text.replace("\r\n", "\n").replace('\t', " "), false)
+}
+
+fn escape(text: &str, keeps_colors: bool) -> String {
+    let mut escaped = String::with_capacity(text.len());
+    let (mut rest, mut is_indent) = (text, true);
+    while let Some(c) = rest.chars().next() {
+        if let Some(length) = color_len(rest) {
+            escaped += if keeps_colors { &rest[..length] } else { "" };
+            rest = &rest[length..];
+            continue;
+        }
+        rest = &rest[c.len_utf8()..];
+        let is_harmful = match c {
+            '\n' | '\t' => false,
+            '\r' => !rest.starts_with('\n'),
+            // GitHub obeys `::error::` at the start of a line, and `##[error]` anywhere.
+            ':' => is_indent && rest.starts_with(':') && !rest.starts_with("::"),
+            '[' => escaped.ends_with("##"),
+            // XML 1.0, section 2.2, has no place for these.
+            '\u{fffe}' | '\u{ffff}' => true,
+            _ => c.is_control(),
+        };
+        is_indent = c == '\n' || is_indent && c.is_whitespace();
+        if is_harmful {
+            let _ = write!(escaped, "\\u{:04x}", u32::from(c));
+        } else {
+            escaped.push(c);
+        }
+    }
+    escaped
+}
+
+/// The length of the SGR sequence (ECMA-48, section 8.3.117) at the start of `text`, if there is one.
+fn color_len(text: &str) -> Option<usize> {
+    let rest = text.strip_prefix("\x1b[")?.trim_start_matches(|c: char| c.is_ascii_digit() || c == ';');
+    rest.strip_prefix('m').map(|rest| text.len() - rest.len())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_what_is_harmful_changes() {
+        for harmless in ["a::b\tc\r\n", "\x1b[1;31mred\x1b[0m", "  ::: file.toml:3", "# [a] é😀"] {
+            assert_eq!(for_terminal(harmless), harmless);
+        }
+        for (text, escaped) in [
+            ("\x1b]0;title\0", r"\u001b]0;title\u0000"),
+            ("\x1b[2J\u{9b}\u{fffe}", r"\u001b[2J\u009b\ufffe"),
+            ("a\r::error::b", r"a\u000d::error::b"),
+            ("a\n  \x1b[1m::error::b", "a\n  \x1b[1m\\u003a:error::b"),
+            ("a ##[error]b", r"a ##\u005berror]b"),
+        ] {
+            assert_eq!(for_terminal(text), escaped);
+        }
+        assert_eq!(for_file("\x1b[31ma\x1b[0m\tb\r\n"), "a b\n");
+    }
+
+    #[test]
+    fn json_keeps_its_meaning() {
+        let text = "::error ##[error] \\\x7f\u{85}\u{ffff}\x1b[1m";
+        let json = for_terminal(&serde_json::to_string(text).unwrap());
+        assert_eq!(serde_json::from_str::<String>(&json).unwrap(), text);
+    }
+}

@@ -1,0 +1,76 @@
+//! The end of `sweep` and `merge`: one summary becomes the screen or JSON, the files, and the exit code.
+
+use std::path::PathBuf;
+
+use anyhow::Result;
+use clap::Args;
+
+use crate::base::exit::Exit;
+use crate::commands::console::Console;
+use crate::commands::error;
+use crate::report::sweep::{Files, screen};
+use crate::runner::registry::Registry;
+use crate::runner::sweep::summary::Summary;
+use crate::runner::sweep::verdict::Verdict;
+
+/// The reports of a sweep.
+#[derive(Debug, Args)]
+pub(crate) struct Reports {
+    /// Print JSON, one object per line; the last is the summary
+    #[arg(long)]
+    pub json: bool,
+    /// Print all scenarios, counters, percentiles, coverage and probes
+    #[arg(short, long, conflicts_with = "json")]
+    verbose: bool,
+    /// Write a JUnit report, with a test suite per system and a test case per scenario
+    #[arg(long, value_name = "FILE")]
+    junit: Option<PathBuf>,
+    /// Write the summary as Markdown
+    #[arg(long, value_name = "FILE")]
+    markdown: Option<PathBuf>,
+}
+
+impl Reports {
+    /// Reports the summary that `work` returns, and returns the exit code of its verdict. Until then the files say that
+    /// the sweep has not ended.
+    ///
+    /// # Errors
+    ///
+    /// If a file cannot be written at the start, or `work` fails. The files then have the error.
+    pub(crate) fn of(
+        &self,
+        registry: &Registry<'_>,
+        console: &Console,
+        work: impl FnOnce(&Files) -> Result<Summary>,
+    ) -> Result<Exit> {
+        let files = Files::begin(self.junit.as_deref(), self.markdown.as_deref())?;
+        let mut summary = work(&files).inspect_err(|error| {
+            let (text, exit) = error::describe(error, None);
+            let verdict = if exit == Exit::BadInput { Verdict::BadInput } else { Verdict::HarnessFailed };
+            // If this fails too, the files still say that the sweep has not ended.
+            let _ = files.write_notice(verdict, &text);
+        })?;
+        let fail = |summary: &mut Summary, error: anyhow::Error| {
+            summary.errors.push(format!("{error:#}"));
+            // The error changes the verdict, so what can still be written is written again.
+            let _ = files.write(summary);
+        };
+        if let Err(error) = files.write(&summary) {
+            fail(&mut summary, error);
+        }
+        let printed = match self.json {
+            true => console.json(&summary.line()),
+            false => console.print(&screen::text(&summary, registry, console.width(), self.verbose)),
+        };
+        if let Err(error) = printed {
+            fail(&mut summary, error);
+        }
+        for line in &summary.unfinished {
+            console.say(&format!("not complete: {line}\n"));
+        }
+        for error in &summary.errors {
+            error::print(&anyhow::Error::msg(error.clone()), console);
+        }
+        Ok(summary.verdict().exit())
+    }
+}

@@ -1,0 +1,144 @@
+//! The verdict of a sweep. The exit code and every report derive from it.
+
+use serde::Serialize;
+
+use super::failure::Failure;
+use super::summary::Summary;
+use crate::base::exit::Exit;
+use crate::base::text::count;
+
+/// How a sweep ended. JSON has these names in kebab case.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Verdict {
+    /// All runs passed, and no expectation that was judged is unmet.
+    Pass,
+    /// With `--expect-found`: every planted bug was found.
+    Found,
+    /// With `--expect-found`: a planted bug was not found.
+    NotFound,
+    /// A run showed a bug of the system.
+    Bug,
+    /// No run showed a bug, but a check gave up.
+    Unknown,
+    /// No check objected, but a counter is out of its bounds.
+    UnmetExpectation,
+    /// An argument, a scenario or a shard is invalid.
+    BadInput,
+    /// A run could not be made or repeated, or a result could not be written.
+    HarnessFailed,
+    /// Nothing failed, but the sweep was [cut](Summary::is_cut).
+    Incomplete,
+}
+
+impl Verdict {
+    /// The exit code.
+    pub(crate) fn exit(self) -> Exit {
+        match self {
+            Verdict::Pass | Verdict::Found => Exit::Passed,
+            Verdict::NotFound | Verdict::Bug | Verdict::Unknown | Verdict::UnmetExpectation => Exit::BugFound,
+            Verdict::BadInput => Exit::BadInput,
+            Verdict::HarnessFailed | Verdict::Incomplete => Exit::HarnessFailed,
+        }
+    }
+
+    /// The verdict as a heading.
+    pub(crate) fn title(self) -> &'static str {
+        match self {
+            Verdict::Pass => "Passed",
+            Verdict::Found => "Passed: every planted bug was found",
+            Verdict::NotFound => "A planted bug was not found",
+            Verdict::Bug => "A bug was found",
+            Verdict::Unknown => "A check gave up",
+            Verdict::UnmetExpectation => "An expectation is not met",
+            Verdict::BadInput => "The input is invalid",
+            Verdict::HarnessFailed => "The harness failed",
+            Verdict::Incomplete => "Incomplete: no verdict",
+        }
+    }
+
+    /// The verdict of a sweep with only this failure.
+    fn of(failure: &Failure) -> Verdict {
+        match failure.signature.split_once(':') {
+            Some(("unknown", _)) => Verdict::Unknown,
+            Some(("expect", _)) => Verdict::UnmetExpectation,
+            _ => Verdict::Bug,
+        }
+    }
+}
+
+/// The verdicts that failures lead to, in order of precedence, each with the name of such a failure.
+const FINDINGS: [(Verdict, &str); 3] = [
+    (Verdict::Bug, "distinct bug"),
+    (Verdict::Unknown, "undecided check"),
+    (Verdict::UnmetExpectation, "unmet expectation"),
+];
+
+/// Counts failures of runs and `unmet` expectations of the sweep by kind: `2 distinct bugs, 1 unmet expectation`.
+pub(crate) fn findings<'a>(failures: impl IntoIterator<Item = &'a Failure>, unmet: usize) -> String {
+    let kinds = failures.into_iter().map(Verdict::of).chain(std::iter::repeat_n(Verdict::UnmetExpectation, unmet));
+    let kinds: Vec<Verdict> = kinds.collect();
+    let counts = FINDINGS.map(|(kind, noun)| (kinds.iter().filter(|other| **other == kind).count() as u64, noun));
+    counts.iter().filter(|(n, _)| *n > 0).map(|(n, noun)| count(*n, noun)).collect::<Vec<_>>().join(", ")
+}
+
+impl Summary {
+    /// The verdict.
+    pub(crate) fn verdict(&self) -> Verdict {
+        let has = |kind: &Verdict| self.failures.iter().any(|failure| Verdict::of(failure) == *kind);
+        let failed = FINDINGS.map(|(kind, _)| kind).into_iter().find(has);
+        let failed = failed.or((!self.unmet.is_empty()).then_some(Verdict::UnmetExpectation));
+        if self.nondeterministic + self.harness_failures > 0 || !self.errors.is_empty() {
+            Verdict::HarnessFailed
+        } else if self.bad_scenario.is_some() {
+            Verdict::BadInput
+        } else if let Some(failed) = failed.filter(|_| !self.demands.expect_found) {
+            failed
+        } else if self.is_cut() {
+            Verdict::Incomplete
+        } else if !self.demands.expect_found {
+            Verdict::Pass
+        } else if self.planted.iter().all(|search| search.found) {
+            Verdict::Found
+        } else {
+            Verdict::NotFound
+        }
+    }
+
+    /// The verdict and the runs in one line, which ends the screen.
+    pub(crate) fn conclusion(&self) -> String {
+        let missed = self.planted.iter().filter(|search| !search.found).count() as u64;
+        let word = match self.verdict() {
+            Verdict::Pass => "PASS".to_owned(),
+            Verdict::Found => format!("PASS, {} found", count(self.planted.len() as u64, "planted bug")),
+            Verdict::NotFound => format!("FAIL, {} not found", count(missed, "planted bug")),
+            Verdict::Bug | Verdict::Unknown | Verdict::UnmetExpectation => {
+                format!("FAIL, {}", findings(&self.failures, self.unmet.len()))
+            }
+            Verdict::BadInput => "BAD SCENARIO".to_owned(),
+            Verdict::HarnessFailed => "HARNESS FAILED".to_owned(),
+            Verdict::Incomplete => "NO VERDICT".to_owned(),
+        };
+        format!("{word}: {}", self.extent())
+    }
+
+    /// The runs that were made, and how many were asked for if these are not all.
+    pub(crate) fn extent(&self) -> String {
+        let interrupted = if self.interrupted { "interrupted: " } else { "" };
+        let asked = self.asked().filter(|_| !self.complete).map(|asked| format!(", of {asked} asked for"));
+        format!("{interrupted}{}{}", self.counts.line(), asked.unwrap_or_default())
+    }
+
+    /// The last line of `--json`: the summary with its verdict.
+    pub(crate) fn line(&self) -> impl Serialize {
+        #[derive(Serialize)]
+        struct Line<'a> {
+            #[serde(flatten)]
+            summary: &'a Summary,
+            verdict: Verdict,
+            exit_code: u8,
+        }
+        let verdict = self.verdict();
+        Line { summary: self, verdict, exit_code: verdict.exit() as u8 }
+    }
+}

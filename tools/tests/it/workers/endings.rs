@@ -1,0 +1,223 @@
+//! However a sweep or a merge ends, and whatever the code under test says, all reports agree with the exit code.
+
+use std::fs;
+use std::path::PathBuf;
+
+use nix::sys::signal::Signal;
+use tempfile::TempDir;
+
+use super::{Ended, dst, scenarios, start};
+
+const FILES: &str = "--junit r.xml --markdown r.md";
+
+/// A verdict in JSON, its exit code, and how the last line of the screen and the first line of Markdown begin.
+type Verdict = (&'static str, i32, &'static str, &'static str);
+
+const PASS: Verdict = ("pass", 0, "PASS: ", "# Passed\n");
+const FOUND: Verdict = ("found", 0, "PASS, 1 planted bug found: ", "# Passed: every planted bug");
+const NOT_FOUND: Verdict = ("not-found", 1, "FAIL, 1 planted bug not found: ", "# A planted bug was not found");
+const BUG: Verdict = ("bug", 1, "FAIL, 1 distinct bug: ", "# A bug was found");
+const UNKNOWN: Verdict = ("unknown", 1, "FAIL, 1 undecided check: ", "# A check gave up");
+const UNMET: Verdict = ("unmet-expectation", 1, "FAIL, 1 unmet expectation: ", "# An expectation is not met");
+const BROKEN: Verdict = ("harness-failed", 3, "HARNESS FAILED: ", "# The harness failed");
+const INCOMPLETE: Verdict = ("incomplete", 3, "NO VERDICT: ", "# Incomplete: no verdict");
+
+/// A scenario for each way to end, named after it.
+fn folder() -> TempDir {
+    let folder = scenarios(&[
+        ("calm", "seeds = {}"),
+        ("panics", "seeds = { panic = [1, 2, 3] }"),
+        ("differs", "seeds = { differ = [1] }"),
+        ("hangs", "seeds = { hang = [4] }"),
+        ("panics-and-hangs", "seeds = { panic = [1], hang = [4] }"),
+        ("unmet", "seeds = {}\n[expect]\nsweep_seeds = 4\nsweep = { crash = 1 }"),
+        ("unmet-run", "seeds = {}\n[expect.run]\ncrash = 1"),
+        ("declared", "seeds = { panic = [1] }\n[expect]\nfails = ['panic']"),
+        ("invalid", "sedes = {}"),
+    ]);
+    let calm = read(&folder, "calm.toml");
+    fs::write(folder.path().join("undecided.toml"), calm.replace("[run]", "[run]\ncheck_budget = 1")).unwrap();
+    folder
+}
+
+fn read(folder: &TempDir, file: &str) -> String {
+    fs::read_to_string(folder.path().join(file)).unwrap()
+}
+
+fn is_red(junit: &str) -> bool {
+    let is_red = junit.contains("<failure ") || junit.contains("<error ");
+    assert_ne!(is_red, junit.lines().nth(1).unwrap().contains(r#" failures="0" errors="0" "#), "{junit}");
+    is_red
+}
+
+/// Calls `run` with the flags for the screen and for JSON, and compares all reports with the verdict.
+#[track_caller]
+fn agree(folder: &TempDir, what: &str, verdict: Verdict, run: impl Fn(&str) -> Ended) {
+    let (name, code, last_line, heading) = verdict;
+    let ended = run("--json");
+    let summary = ended.summary();
+    assert_eq!((&summary["verdict"], &summary["exit_code"]), (&name.into(), &code.into()), "{what}");
+    ended.expect(code);
+    let screen = run(FILES).expect(code).out;
+    assert!(screen.lines().last().unwrap().starts_with(last_line), "{what}: {screen}");
+    let (junit, markdown) = (read(folder, "r.xml"), read(folder, "r.md"));
+    assert_eq!(is_red(&junit), code != 0, "{what}: {junit}");
+    assert!(markdown.starts_with(heading), "{what}: {markdown}");
+    if verdict == UNMET || verdict == UNKNOWN {
+        assert!([screen, junit, markdown].iter().all(|text| !text.contains("bug")), "{what}");
+    }
+}
+
+#[test]
+fn a_sweep_that_ends_by_itself() {
+    let folder = folder();
+    for (line, verdict) in [
+        ("calm.toml --seeds 4", PASS),
+        ("calm.toml --for 0s", PASS),
+        ("calm.toml --seeds 1000000 --for 0s", PASS),
+        ("calm.toml --seeds 1 --shard slice:2/2", INCOMPLETE),
+        ("panics.toml --seeds 4", BUG),
+        ("calm.toml panics.toml --seeds 9 --fail-fast", BUG),
+        ("panics.toml --seeds 9 --max-failures 2", BUG),
+        ("panics.toml --seeds 4 --known panic", PASS),
+        ("declared.toml --seeds 4", PASS),
+        ("undecided.toml --seeds 1", UNKNOWN),
+        ("unmet.toml --seeds 3", PASS),
+        ("unmet.toml --seeds 4", UNMET),
+        ("unmet.toml --seeds 1 --strict", UNMET),
+        ("unmet-run.toml --seeds 1", UNMET),
+        ("calm.toml --seeds 4 --planted misbehaving.forgets --expect-found", FOUND),
+        ("calm.toml --seeds 4 --planted misbehaving.harmless --expect-found", NOT_FOUND),
+        ("calm.toml --seeds 4 --planted misbehaving.panics --expect-found", NOT_FOUND),
+        ("differs.toml --seeds 2 --verify", BROKEN),
+    ] {
+        agree(&folder, line, verdict, |flags| dst(&folder, &format!("sweep {line} --jobs 1 {flags}")).end());
+    }
+    let no_worker = |flags: &str| start(&folder, &format!("sweep calm.toml --seeds 2 {flags}"), "absent").end();
+    agree(&folder, "no worker", BROKEN, no_worker);
+}
+
+/// Sweeps until a run hangs, and sends a signal.
+fn signalled(folder: &TempDir, line: &str, signal: Signal) -> Ended {
+    let mut running = dst(folder, &format!("sweep {line} --seeds 1000 --jobs 1 --timeout 1h"));
+    running.wait_for("about to misbehave with seed 4");
+    running.signal(signal);
+    running.end()
+}
+
+#[test]
+fn a_sweep_that_is_interrupted() {
+    let folder = folder();
+    for (line, signal, verdict) in [
+        ("hangs.toml", Signal::SIGTERM, INCOMPLETE),
+        ("panics-and-hangs.toml", Signal::SIGINT, BUG),
+        ("panics-and-hangs.toml --planted misbehaving.harmless --expect-found", Signal::SIGTERM, INCOMPLETE),
+    ] {
+        agree(&folder, line, verdict, |flags| signalled(&folder, &format!("{line} {flags}"), signal));
+        assert!(read(&folder, "r.xml").contains(r#"type="incomplete""#), "{line}");
+    }
+}
+
+#[test]
+fn a_merge() {
+    let folder = folder();
+    let save = |name: &str, ended: Ended| fs::write(folder.path().join(name), ended.out).unwrap();
+    let merge = |line: &str, flags: &str| dst(&folder, &format!("merge {line} {flags}")).end();
+    for (sweep, line, verdict) in [
+        ("panics.toml --seeds 9 --fail-fast", "1 2", BUG),
+        ("unmet.toml --seeds 3", "1 2", PASS),
+        ("unmet.toml --seeds 3", "1 2 --strict", UNMET),
+        ("unmet.toml --seeds 4", "1 2", UNMET),
+        ("calm.toml --seeds 4 --planted misbehaving.forgets", "1 2 --expect-found", FOUND),
+        ("calm.toml --seeds 4 --planted misbehaving.harmless", "1 2 --expect-found", NOT_FOUND),
+        ("calm.toml --seeds 1", "1 2", PASS),
+    ] {
+        for i in ["1", "2"] {
+            save(i, dst(&folder, &format!("sweep {sweep} --shard slice:{i}/2 --jobs 1 --json")).end());
+        }
+        agree(&folder, sweep, verdict, |flags| merge(line, flags));
+    }
+    save("1", signalled(&folder, "hangs.toml --shard slice:1/1 --json", Signal::SIGTERM));
+    agree(&folder, "a cut shard", INCOMPLETE, |flags| merge("1", flags));
+}
+
+#[test]
+fn bad_input_replaces_the_reports_of_an_earlier_sweep() {
+    let folder = folder();
+    let shard = dst(&folder, "sweep calm.toml --seeds 2 --shard slice:1/2 --json").end().expect(0);
+    fs::write(folder.path().join("1"), shard.out).unwrap();
+    fs::write(folder.path().join("killed"), "").unwrap();
+    for (line, says) in [
+        ("sweep invalid.toml", "sedes"),
+        ("sweep calm.toml --planted nothing", "unknown planted bug"),
+        ("sweep calm.toml --out calm.toml", "cannot make folders"),
+        ("merge 1", "shard 2 of 2 is missing"),
+        ("merge 1 1", "expected each shard once"),
+        ("merge 1 killed", "is not a shard"),
+    ] {
+        dst(&folder, &format!("{line} {FILES}")).end().expect(2);
+        let (junit, markdown) = (read(&folder, "r.xml"), read(&folder, "r.md"));
+        assert!(is_red(&junit) && junit.contains(says), "{junit}");
+        assert!(markdown.starts_with("# The input is invalid") && markdown.contains(says), "{markdown}");
+    }
+    dst(&folder, "sweep calm.toml --junit r.xml --markdown nowhere/r.md").end().expect(2);
+    assert!(read(&folder, "r.xml").contains("there is no folder"));
+    dst(&folder, "sweep calm.toml --junit r.xml --markdown r.xml").end().expect(2);
+}
+
+fn bundles(folder: &TempDir) -> Vec<PathBuf> {
+    fs::read_dir(folder.path().join("bugs")).unwrap().map(|entry| entry.unwrap().path()).collect()
+}
+
+#[test]
+fn a_bundle_that_cannot_be_written_fails_all_reports() {
+    let folder = folder();
+    let line = "sweep calm.toml --seeds 4 --planted misbehaving.forgets --expect-found --out bugs --no-shrink";
+    dst(&folder, line).end().expect(0);
+    fs::remove_file(bundles(&folder)[0].join(".dst-bundle")).unwrap();
+    agree(&folder, line, BROKEN, |flags| dst(&folder, &format!("{line} {flags}")).end());
+}
+
+#[test]
+fn a_sweep_that_is_killed_keeps_its_bugs_and_no_earlier_pass() {
+    let folder = folder();
+    dst(&folder, &format!("sweep calm.toml --seeds 1 {FILES}")).end().expect(0);
+    signalled(&folder, &format!("hangs.toml {FILES}"), Signal::SIGKILL);
+    assert!(is_red(&read(&folder, "r.xml")) && read(&folder, "r.md").starts_with(INCOMPLETE.3));
+
+    let mut running = dst(&folder, &format!("sweep panics-and-hangs.toml --seeds 9 --timeout 1h --out bugs {FILES}"));
+    running.wait_for("found panic:");
+    running.signal(Signal::SIGKILL);
+    running.end();
+    for text in [read(&folder, "r.xml"), read(&folder, "r.md")] {
+        assert!(text.contains("has not ended") && text.contains("cargo dst replay panics-and-hangs.toml 1"), "{text}");
+    }
+    let [bundle] = &bundles(&folder)[..] else { panic!("expected one bundle") };
+    dst(&folder, &format!("replay {}/frozen.toml", bundle.display())).end().expect(1);
+}
+
+#[test]
+fn text_from_code_under_test_breaks_no_report() {
+    let folder = scenarios(&[("s", &format!("seeds = {{ markup = {:?} }}", Vec::from_iter(0..40)))]);
+    let ended = dst(&folder, &format!("sweep s.toml --seeds 40 --verbose {FILES}")).end().expect(1);
+    assert!(ended.out.lines().last().unwrap().starts_with("FAIL, 40 distinct bugs"));
+    let (junit, markdown) = (read(&folder, "r.xml"), read(&folder, "r.md"));
+    for text in [&ended.out, &ended.err.join("\n"), &junit, &markdown] {
+        assert!(text.len() < 100 << 10 && !text.contains("##["), "{} bytes", text.len());
+        assert!(text.chars().all(|c| c == '\n' || !c.is_control() && c != '\u{fffe}'));
+        assert!(text.lines().all(|line| !line.trim_start().starts_with("::")));
+    }
+    assert_eq!((junit.matches("</failure>").count(), junit.matches("[[ATTACHMENT|").count()), (1, 0));
+    // Outside of code blocks, the text is only in the code spans of headings.
+    let mut fence = None;
+    for line in markdown.lines() {
+        let backticks = line.len() - line.trim_start_matches('`').len();
+        match fence {
+            Some(opened) if backticks >= opened && backticks == line.len() => fence = None,
+            Some(_) => {}
+            None if backticks >= 3 => fence = Some(backticks),
+            None => assert!(!line.contains("injected") || line.starts_with("### ````"), "{line}"),
+        }
+    }
+    assert!(fence.is_none() && markdown.contains("There is no room for "));
+}
