@@ -10,15 +10,17 @@
 
 use std::time::Duration;
 
+use rsm::At;
 use serde::{Deserialize, Serialize};
 use sim::collections::{Map, Set};
-use sim::{NodeId, always, planted};
+use sim::{NodeId, always, observe, planted, sometimes};
 
+use crate::events::{Excluded, Freezing};
 use crate::placement::Servers;
 use crate::{FileId, Handle, Version};
 
 /// Where the content of a chunk comes from.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Origin {
     /// Nothing was written yet.
     Empty,
@@ -29,7 +31,7 @@ pub enum Origin {
 }
 
 /// The right to order mutations.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Lease {
     /// The primary.
     pub holder: NodeId,
@@ -40,7 +42,7 @@ pub struct Lease {
 }
 
 /// A server that clones a chunk.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Joining {
     /// The server.
     pub server: NodeId,
@@ -49,7 +51,7 @@ pub struct Joining {
 }
 
 /// See the module.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Chunk {
     /// The version of the last lease, or the one that froze the chunk.
     pub version: Version,
@@ -122,13 +124,23 @@ impl Chunk {
         live
     }
 
+    /// Grants and extends no lease until this time at least.
+    pub fn hold_until(&mut self, at: &At, handle: Handle, until: Duration) {
+        if self.hold <= at.now {
+            observe!(Freezing { index: at.index, handle, is_leased: self.lease(at.now).is_some() });
+        }
+        self.hold = self.hold.max(until);
+    }
+
     /// Freezes the chunk, until this time at least. True when it is frozen; otherwise the master tries again after more
     /// heartbeats.
-    pub fn freeze(&mut self, until: Duration, servers: &Servers, now: Duration) -> bool {
-        self.hold = self.hold.max(until);
+    pub fn freeze(&mut self, at: &At, handle: Handle, until: Duration, servers: &Servers) -> bool {
+        let (now, was_held) = (at.now, at.now < self.hold);
+        self.hold_until(at, handle, until);
         if self.lease(now).is_some() {
             return false;
         }
+        sometimes!(was_held && self.lease.is_some(), "dfs: a revoked lease expires before its primary resigns");
         self.end_lease();
         if !self.is_sealed {
             self.is_sealed = true;
@@ -164,10 +176,11 @@ impl Chunk {
 
     /// Excludes a member; `least` must remain. It may serve the chunk until its next heartbeat, or until its heartbeats
     /// time out.
-    pub fn exclude(&mut self, member: NodeId, least: usize) {
+    pub fn exclude(&mut self, at: &At, handle: Handle, member: NodeId, least: usize) {
         if self.members.remove(&member).is_some() {
             self.damaged.remove(&member);
             self.leaving.insert(member);
+            observe!(Excluded { index: at.index, handle, server: member });
             let left = self.members.len();
             always!(left >= least, "dfs.enough-members-stay", "{left} are left, of {least} at least");
         }

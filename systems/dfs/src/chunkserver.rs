@@ -15,11 +15,11 @@ use sim::collections::{Map, Set};
 use sim::rpc::{CallOptions, Incoming, Server};
 use sim::sync::{Mutex, Notify, mpsc};
 use sim::time::Instant;
-use sim::{NodeId, always, buggify, group, node, observe, planted, rpc, select, sometimes, task, time};
+use sim::{NodeId, always, buggify, group, node, observe, planted, reachable, rpc, select, sometimes, task, time};
 use storage::StorageError;
 
 use crate::chunk::Origin;
-use crate::events::{Cloning, Confirmed, HoldsLease};
+use crate::events::{CloneFailed, Cloning, Confirmed, HoldsLease};
 use crate::master::{Command, Instructions, Located, Master, Reply as Answer, Report};
 use crate::messages::{ChunkService, Content, PORT, Reply, Request};
 use crate::primary::Primary;
@@ -190,9 +190,9 @@ impl ChunkServer {
         }
         let to = next.remove(0);
         let within = self.params.attempt() * (next.len() as u32 + 1);
-        rpc::call::<ChunkService>(to.port(PORT), &Request::Push { id, data, next }, within)
-            .await
-            .unwrap_or(Reply::Failed)
+        let reply = rpc::call::<ChunkService>(to.port(PORT), &Request::Push { id, data, next }, within).await;
+        sometimes!(reply.is_err(), "dfs: a forwarded push times out");
+        reply.unwrap_or(Reply::Failed)
     }
 
     /// The pushed data of that name.
@@ -203,9 +203,13 @@ impl ChunkServer {
     /// Whether a replica is certainly not stale.
     fn may_read(&self, handle: Handle) -> bool {
         let now = time::now();
-        let is_confirmed = self.confirmed.borrow().contains(&handle) && now < self.serves_until.get();
+        let (was_confirmed, is_expired) = (self.confirmed.borrow().contains(&handle), self.serves_until.get() <= now);
         let leads = self.leases.borrow().get(&handle).is_some_and(|until| now < *until);
-        is_confirmed || leads || planted!("dfs.stale-replicas-served")
+        sometimes!(
+            was_confirmed && is_expired && !leads,
+            "dfs: a read is refused after a heartbeat's lease has expired"
+        );
+        was_confirmed && !is_expired || leads || planted!("dfs.stale-replicas-served")
     }
 
     fn has(&self, handle: Handle, version: Version) -> bool {
@@ -275,6 +279,7 @@ impl ChunkServer {
             let listed: Vec<Handle> = report.replicas.iter().map(|listed| listed.handle).collect();
             let silence = self.params.policy().silence;
             let answer = self.masters.command(Command::Report(report), time::now() + silence).await;
+            sometimes!(answer.is_err(), "dfs: a heartbeat times out");
             if let Ok(Answer::Instructions(instructions)) = answer {
                 always!(
                     instructions.index > since,
@@ -343,6 +348,8 @@ impl ChunkServer {
             let done = self.store.insert(handle, version, &bytes).await;
             self.reply(done);
             self.news.notify_one();
+        } else {
+            observe!(CloneFailed { handle });
         }
         self.copying.borrow_mut().remove(&handle);
     }
@@ -358,8 +365,10 @@ impl ChunkServer {
         let request = Request::Copy(handle, version, from, self.params.chunk_bytes / PIECES);
         let options = CallOptions::timeout(3 * self.params.attempt()).retry(self.params.attempt());
         for server in servers {
-            if let Ok(Reply::Data(bytes, len)) = rpc::call::<ChunkService>(server.port(PORT), &request, options).await {
-                return Some((bytes, len));
+            match rpc::call::<ChunkService>(server.port(PORT), &request, options).await {
+                Ok(Reply::Data(bytes, len)) => return Some((bytes, len)),
+                Ok(_) => {}
+                Err(_) => reachable!("dfs: a request to the source of a clone times out"),
             }
         }
         None

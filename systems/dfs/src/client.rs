@@ -306,6 +306,7 @@ impl Client {
         if let Some((_, located)) = self.located.get(&key).filter(|(until, _)| is_fresh(until)) {
             return Ok(Some(located.clone()));
         }
+        sim::sometimes!(self.located.contains_key(&key), "dfs: a cached chunk location expires");
         let until = time::now() + Duration::from_millis(self.params.located_ms);
         match self.master.query(Query::Locate(path.to_owned(), nth), deadline).await? {
             Answer::Found(Some(Found::At(located))) => {

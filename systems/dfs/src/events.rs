@@ -43,6 +43,39 @@ event! {
         pub goal: u32,
     }
 
+    /// The master stops granting and extending leases of a chunk, and waits until the last one is given up or expires.
+    "dfs.freezing" => pub struct Freezing {
+        /// The entry of the master's log.
+        pub index: u64,
+        /// The chunk.
+        pub handle: Handle,
+        /// Whether a primary still holds a lease.
+        pub is_leased: bool,
+    }
+
+    /// The master has excluded a member. The next lease waits until that server has dropped its replica, or until its
+    /// heartbeats time out.
+    "dfs.excluded" => pub struct Excluded {
+        /// The entry of the master's log.
+        pub index: u64,
+        /// The chunk.
+        pub handle: Handle,
+        /// The server.
+        pub server: NodeId,
+    }
+
+    /// A file or a directory is deleted. Garbage collection waits for `trash_ms`.
+    "dfs.trashed" => pub struct Trashed {
+        /// The entry of the master's log.
+        pub index: u64,
+    }
+
+    /// A clone has failed. The master waits for three times `still_ms` from its start before another server may try.
+    "dfs.clone_failed" => pub struct CloneFailed {
+        /// The chunk.
+        pub handle: Handle,
+    }
+
     /// A server begins to clone a chunk, for re-replication, repair or rebalancing.
     "dfs.cloning" => pub struct Cloning {
         /// The chunk.

@@ -3,7 +3,7 @@
 //! The *master* has the namespace, and knows the chunks of each file ([`master`]). It is a replicated state machine on
 //! [`rsm`]. *Chunkservers* store the chunks ([`chunkserver`], [`store`]). Clients ask the master where a chunk is, and
 //! read and write it at the chunkservers ([`client`]). In its replies to heartbeats the master directs re-replication,
-//! rebalancing and garbage collection (`maintenance`).
+//! repair of placement, rebalancing and garbage collection (`maintenance`).
 //!
 //! # A write
 //!
@@ -36,7 +36,12 @@
 //! | A chunk loses members below `least_replicas` only with their disks | `always!` in [`chunk::Chunk::exclude`] | `copies` |
 //! | The chunks of servers that are down are re-replicated | [`workload::restored`](testing::workload::restored) | `dead-swarm` |
 //! | Clients go on while a zone is cut off | `during` in `[expect]` | `zones` |
-//! | After the faults are healed, each chunk is fully replicated, and no corrupt, stale or orphaned replica is left | [`workload::settle`](testing::workload::settle), the final workload | `lost-disks` |
+//! | After the faults are healed, each chunk is fully replicated, and no corrupt, stale or orphaned replica is left | [`workload::settle`](testing::workload::settle), the final workload, and [`Placement`](testing::checks::Placement) | `lost-disks` |
+//! | The replicas of a new chunk are spread evenly over the zones, and so are all after the faults are healed | `always!` in [`master`], and [`Placement`](testing::checks::Placement) | `zones` |
+//! | A surplus replica is dropped only if the goal and the number of zones stay | `always!` in `maintenance` | `zones` |
+//! | Rebalancing brings the servers of a zone within three chunks of each other | [`Placement`](testing::checks::Placement) | `uneven` |
+//! | A chunkserver recovers each replica with its version, length, checksums and content | [`ReplicasRecover`](testing::checks::ReplicasRecover) | `power-loss` |
+//! | The master restores all names, versions and leases from its disk | `same-state`, which compares the whole state | `swarm` |
 //!
 //! In the paper's terms, concurrent writes leave a region consistent but undefined, and a failed write leaves it
 //! inconsistent until another write succeeds there. Record append is at-least-once: readers recognise duplicates by
@@ -60,6 +65,7 @@
 pub mod chunk;
 pub mod chunkserver;
 pub mod client;
+pub mod digest;
 pub mod events;
 mod maintenance;
 pub mod master;

@@ -15,7 +15,7 @@ use crate::{FileId, Handle};
 pub const TRASH: &str = ".trash";
 
 /// A file: its chunks, in order.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct File {
     /// The name by which its chunks know it, whatever its path is.
     pub id: FileId,
@@ -41,7 +41,7 @@ pub enum NameError {
 }
 
 /// All files.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Namespace(Map<String, File>);
 
 fn is_valid(path: &str) -> bool {

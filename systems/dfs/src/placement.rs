@@ -1,11 +1,12 @@
 //! Replica placement: across zones first, then on the least used servers (section 4.2 of the paper).
 
+use std::hash::{Hash, Hasher};
 use std::time::Duration;
 
 use kit::session::Latest;
 use serde::{Deserialize, Serialize};
-use sim::NodeId;
-use sim::collections::Map;
+use sim::collections::{Map, Set};
+use sim::{NodeId, planted};
 
 use crate::master::Instructions;
 
@@ -28,8 +29,15 @@ pub struct Server {
     pub garbage: u32,
 }
 
+impl Hash for Server {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        let Server { latest, incarnation, until, zone, space, used, garbage } = self;
+        (latest.is_some(), incarnation, until, zone, space, used, garbage).hash(state);
+    }
+}
+
 /// The chunkservers.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Servers(pub Map<NodeId, Server>);
 
 impl Servers {
@@ -52,25 +60,38 @@ impl Servers {
         others.iter().filter(|other| self.zone_of(**other) == self.zone_of(server)).count()
     }
 
-    /// Up to `count` live servers for chunks of so many bytes, beside those that have one already.
-    pub fn choose(&self, count: usize, bytes: u64, now: Duration, taken: &[NodeId]) -> Vec<NodeId> {
-        let mut all = taken.to_vec();
+    /// In how many zones these servers are.
+    pub fn zones(&self, of: impl IntoIterator<Item = NodeId>) -> usize {
+        of.into_iter().map(|server| self.zone_of(server)).collect::<Set<u16>>().len()
+    }
+
+    /// Up to `count` live servers for further replicas of a chunk of so many bytes. The replicas on `kept` stay. The
+    /// servers of `avoided` are not chosen either, but their zones count as free.
+    pub fn choose(&self, count: usize, bytes: u64, now: Duration, kept: &[NodeId], avoided: &[NodeId]) -> Vec<NodeId> {
+        let mut all = kept.to_vec();
         for _ in 0..count {
             let may = |(id, server): &(&NodeId, &Server)| {
-                !all.contains(id) && now < server.until && server.used + bytes <= server.space
+                !all.contains(id) && !avoided.contains(id) && now < server.until && server.used + bytes <= server.space
             };
             let best =
                 self.0.iter().filter(may).min_by_key(|(id, server)| (self.beside(**id, &all), server.used, **id));
             let Some((best, _)) = best else { break };
             all.push(*best);
         }
-        all.split_off(taken.len())
+        all.split_off(kept.len())
     }
 
-    /// The one of these servers whose replica is best deleted.
+    /// Whether the replicas on these servers are spread more evenly over the zones if one moves to that server.
+    pub fn spreads(&self, server: NodeId, of: &[NodeId]) -> bool {
+        let there = self.beside(server, of);
+        of.iter().any(|member| self.beside(*member, of) > there + 1) && !planted!("dfs.placement-never-repaired")
+    }
+
+    /// The one of these servers whose replica is best deleted: the fullest in a zone with the most replicas.
     pub fn surplus(&self, of: &[NodeId]) -> Option<NodeId> {
         let used = |server: &NodeId| self.0.get(server).map_or(0, |server| server.used);
-        of.iter().copied().max_by_key(|server| (self.beside(*server, of), used(server), *server))
+        let beside = |server: &NodeId| if planted!("dfs.surplus-ignores-zones") { 0 } else { self.beside(*server, of) };
+        of.iter().copied().max_by_key(|server| (beside(server), used(server), *server))
     }
 }
 
@@ -94,10 +115,11 @@ mod tests {
     fn zones_come_first_and_then_the_emptiest() {
         let all = servers(&[(0, 10), (0, 20), (1, 90), (1, 30), (0, 5)]);
         let now = Duration::from_secs(1);
-        assert_eq!(all.choose(3, 10, now, &[]), ids(&[4, 3, 0]));
-        assert_eq!(all.choose(1, 10, now, &ids(&[3])), ids(&[4]));
-        assert_eq!(all.choose(9, 20, now, &ids(&[3])), ids(&[4, 0, 1]), "the third one is full");
-        assert!(all.choose(1, 10, Duration::from_secs(9), &[]).is_empty(), "none is live");
+        assert_eq!(all.choose(3, 10, now, &[], &[]), ids(&[4, 3, 0]));
+        assert_eq!(all.choose(1, 10, now, &ids(&[3]), &[]), ids(&[4]));
+        assert_eq!(all.choose(1, 10, now, &ids(&[0]), &ids(&[3])), ids(&[2]), "the zone of the avoided one is free");
+        assert_eq!(all.choose(9, 20, now, &ids(&[3]), &[]), ids(&[4, 0, 1]), "the third one is full");
+        assert!(all.choose(1, 10, Duration::from_secs(9), &[], &[]).is_empty(), "none is live");
         assert_eq!(all.surplus(&ids(&[0, 2, 4])), Some(NodeId::new(0)));
     }
 }

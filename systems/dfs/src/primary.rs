@@ -111,12 +111,17 @@ impl ChunkServer {
         let (sent, lease) = (time::now(), drift_adjusted(self.params.policy().lease));
         let until = self.end_of(handle);
         let leads = primary.version > 0 && (sent < until || planted!("dfs.writes-after-its-lease"));
+        sometimes!(primary.version > 0 && !leads, "dfs: a primary finds its lease expired");
         if leads && (sent + lease / 2 < until || planted!("dfs.writes-after-its-lease")) {
             return Ok(());
         }
         let claim = Command::Claim { handle, by: (self.me, self.incarnation), has: primary.version };
         let claimed = self.masters.execute(claim, self.master_deadline()).await;
-        let Ok(Answer::Claimed(claimed)) = claimed else { return if leads { Ok(()) } else { Err(Reply::Failed) } };
+        let Ok(Answer::Claimed(claimed)) = claimed else {
+            sometimes!(leads, "dfs: the extension of a lease times out");
+            sometimes!(!leads, "dfs: the claim of a lease times out");
+            return if leads { Ok(()) } else { Err(Reply::Failed) };
+        };
         match claimed {
             Claimed::Granted { version, members, file, origin, is_begun } => {
                 self.hold_lease(handle, sent + lease);
@@ -128,7 +133,10 @@ impl ChunkServer {
             }
             Claimed::Held(other) => Err(Reply::Primary(other)),
             Claimed::Later if leads && time::now() < until => Ok(()),
-            Claimed::Later => Err(Reply::Failed),
+            Claimed::Later => {
+                sometimes!(leads, "dfs: a lease expires while its extension is refused");
+                Err(Reply::Failed)
+            }
             Claimed::Shared | Claimed::Lost => Err(Reply::AskMaster),
         }
     }
@@ -159,6 +167,7 @@ impl ChunkServer {
         if !is_begun {
             let complete = Command::Complete(handle, version);
             let done = self.masters.execute(complete, self.master_deadline()).await;
+            sometimes!(done.is_err(), "dfs: the confirmation of a new lease times out");
             if done != Ok(Answer::Done) {
                 self.give_up(handle, primary, Vec::new()).await;
                 return Err(Reply::Failed);
@@ -192,6 +201,9 @@ impl ChunkServer {
                     let _ = call(&push).await;
                     reply = call(&request).await;
                 }
+                let is_adopt = matches!(request, Request::Adopt { .. });
+                sometimes!(reply.is_err() && is_adopt, "dfs: a member times out when a lease begins");
+                sometimes!(reply.is_err() && !is_adopt, "dfs: a member times out in a mutation");
                 (member, reply.unwrap_or(Reply::Failed))
             });
         }
@@ -216,7 +228,8 @@ impl ChunkServer {
         let version = std::mem::take(&mut primary.version);
         self.hold_lease(handle, time::now());
         let resign = Command::Resign { handle, version, missing };
-        let _ = self.masters.execute(resign, self.master_deadline()).await;
+        let resigned = self.masters.execute(resign, self.master_deadline()).await;
+        sometimes!(resigned.is_err(), "dfs: a primary's resignation times out");
     }
 
     /// The deadline of a request to the master.

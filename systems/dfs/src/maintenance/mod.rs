@@ -1,12 +1,15 @@
-//! How the master handles a heartbeat: stale replica detection, garbage collection, re-replication of missing and
-//! corrupt replicas, and rebalancing (sections 4.3 to 4.5 of the paper).
+//! How the master handles a heartbeat: stale replica detection, garbage collection, re-replication of missing,
+//! corrupt and misplaced replicas, and rebalancing (sections 4.2 to 4.5 of the paper).
+//!
+//! A replica moves in two steps: a server clones the chunk, and then the surplus replica is dropped. So a move never
+//! reduces the number of replicas or of their zones.
 
 use std::time::Duration;
 
 use kit::session::{Latest, Seen};
 use rsm::At;
 use sim::collections::Map;
-use sim::{NodeId, observe, planted, reachable};
+use sim::{NodeId, always, observe, planted, reachable, sometimes};
 
 use crate::Handle;
 use crate::chunk::{Chunk, Joining, Origin};
@@ -18,7 +21,7 @@ use crate::placement::Servers;
 const COPIES: usize = 2;
 
 /// Rebalancing moves a chunk when one server has so many chunks more than another.
-const IMBALANCE: u64 = 3;
+pub(crate) const IMBALANCE: u64 = 3;
 
 impl Master {
     pub(super) fn report(&mut self, at: &At, report: &Report) -> Instructions {
@@ -31,6 +34,10 @@ impl Master {
             Seen::New => {}
         }
         let has_restarted = server.incarnation != incarnation;
+        sometimes!(
+            !has_restarted && server.until <= at.now,
+            "dfs: a chunkserver reports after its heartbeats timed out"
+        );
         (server.incarnation, server.until) = (incarnation, at.now + policy.silence);
         (server.zone, server.space) = (report.zone, report.space);
         server.used = report.replicas.iter().map(|listed| u64::from(listed.len)).sum();
@@ -86,14 +93,9 @@ impl Reporting<'_> {
                 match self.is_surplus(chunk).then(|| chunk.lease(now)) {
                     None if listed.version < chunk.version => self.instructions.adopt.push((handle, chunk.version)),
                     None => {}
-                    Some(None) => {
-                        chunk.exclude(me, self.policy.least);
-                        chunk.hold = now;
-                        Members::observe(self.at, handle, chunk);
-                        self.instructions.drop.push(handle);
-                    }
+                    Some(None) => self.drop_surplus(handle, chunk),
                     // No member leaves during a lease, and a steady writer would always have it extended.
-                    Some(Some(lease)) => chunk.hold = chunk.hold.max(lease.until + self.policy.freeze),
+                    Some(Some(lease)) => chunk.hold_until(self.at, handle, lease.until + self.policy.freeze),
                 }
             }
             Some(listed) if self.joins(chunk, listed) => {
@@ -162,6 +164,21 @@ impl Reporting<'_> {
         }
     }
 
+    fn drop_surplus(&mut self, handle: Handle, chunk: &mut Chunk) {
+        let before = self.servers.zones(chunk.good(self.servers, self.at.now));
+        chunk.exclude(self.at, handle, self.me, self.policy.least);
+        let (left, goal) = (chunk.good(self.servers, self.at.now), self.policy.replicas);
+        // Re-replication would hide a bad choice.
+        always!(
+            left.len() >= goal && self.servers.zones(left.iter().copied()) >= before.min(goal),
+            "dfs.only-surplus-is-dropped",
+            "chunk {handle} was in {before} zones, and is left on {left:?}"
+        );
+        chunk.hold = self.at.now;
+        Members::observe(self.at, handle, chunk);
+        self.instructions.drop.push(handle);
+    }
+
     /// Chooses the chunks that this server is to clone.
     fn copy(&mut self, chunks: &mut Map<Handle, Chunk>) {
         let (me, now, freeze) = (self.me, self.at.now, self.policy.freeze);
@@ -170,9 +187,12 @@ impl Reporting<'_> {
             let Some(joining) = chunk.joining else { continue };
             let is_mine = joining.server == me;
             // After each attempt writers get a turn. A dead server's attempt ends at once.
-            let is_over = now > joining.since + 3 * freeze || !self.servers.is_live(joining.server, now);
+            let is_late = now > joining.since + 3 * freeze;
+            let is_over = is_late || !self.servers.is_live(joining.server, now);
             if is_over && (is_mine || !planted!("dfs.copies-never-given-up")) {
                 reachable!("dfs: the master abandons a clone");
+                sometimes!(is_late, "dfs: a clone times out");
+                sometimes!(!is_late, "dfs: the heartbeats of a cloning server time out");
                 chunk.joining = None;
             } else if is_mine && now < joining.since + freeze {
                 copies += 1;
@@ -192,7 +212,7 @@ impl Reporting<'_> {
     }
 
     fn order_copy(&mut self, handle: Handle, chunk: &mut Chunk, until: Duration) {
-        let is_frozen = chunk.freeze(until, self.servers, self.at.now) || planted!("dfs.copies-while-written");
+        let is_frozen = chunk.freeze(self.at, handle, until, self.servers) || planted!("dfs.copies-while-written");
         if is_frozen {
             let mut servers = chunk.good(self.servers, self.at.now);
             servers.extend(chunk.damaged.iter().filter(|member| self.servers.is_live(**member, self.at.now)));
@@ -206,40 +226,47 @@ impl Reporting<'_> {
         chunk.is_complete() && chunk.joining.is_none() && (has_none || chunk.damaged.contains(&self.me))
     }
 
-    /// Re-replication: the chunk with the fewest replicas for which this server is the best place.
+    /// Re-replication: the chunk with the fewest replicas for which this server is the best place. Last come
+    /// chunks that have all their replicas, but too few in this server's zone.
     fn most_under_replicated(&self, chunks: &Map<Handle, Chunk>) -> Option<Handle> {
+        let (servers, now, goal) = (self.servers, self.at.now, self.policy.replicas);
+        let has_zones = servers.zones(servers.0.keys().copied()) > 1;
         let under_replicated = |(handle, chunk): (&Handle, &Chunk)| {
             let good = self.may_copy(chunk).then(|| self.count_good(chunk))?;
-            (good < self.policy.replicas).then_some((good, *handle))
+            let is_misplaced = || has_zones && good == goal && servers.spreads(self.me, &chunk.good(servers, now));
+            (good < goal || is_misplaced()).then_some((good, *handle))
         };
         let mut under_replicated: Vec<(usize, Handle)> = chunks.iter().filter_map(under_replicated).collect();
         under_replicated.sort_unstable();
         let is_best = |(_, handle): &(usize, Handle)| {
-            let live = chunks[handle].live(self.servers, self.at.now);
-            let is_first = || self.servers.choose(1, self.policy.chunk_bytes, self.at.now, &live) == [self.me];
+            let (live, good) = (chunks[handle].live(servers, now), chunks[handle].good(servers, now));
+            let is_first = || servers.choose(1, self.policy.chunk_bytes, now, &good, &live) == [self.me];
             live.contains(&self.me) || !live.is_empty() && is_first()
         };
         under_replicated.into_iter().find(is_best).map(|(_, handle)| handle)
     }
 
-    /// Rebalancing: a chunk of the fullest server, if that has much more than this one and would then delete its
-    /// replica.
+    /// Rebalancing: a chunk of the fullest server of a zone, if that has much more than this one and would then delete
+    /// its replica. The fullest of all may be unable to give anything away: a small zone needs its replicas.
     fn to_rebalance(&self, chunks: &Map<Handle, Chunk>) -> Option<Handle> {
         let (me, now) = (self.servers.0.get(&self.me)?, self.at.now);
-        let live = self.servers.0.iter().filter(|(_, server)| now < server.until);
-        let (fullest, most) = live.max_by_key(|(id, server)| (server.used, **id))?;
-        if most.used < me.used + IMBALANCE * self.policy.chunk_bytes {
-            return None;
+        let mut fullest: Map<u16, (u64, NodeId)> = Map::new();
+        for (id, server) in &self.servers.0 {
+            if now < server.until && server.used >= me.used + IMBALANCE * self.policy.chunk_bytes {
+                let most = fullest.entry(server.zone).or_insert((server.used, *id));
+                *most = (server.used, *id).max(*most);
+            }
         }
-        let fits = |(_, chunk): &(&Handle, &Chunk)| {
-            let is_quiet = chunk.lease(now).is_none() && self.may_copy(chunk) && chunk.members.contains_key(fullest);
+        let fits = |chunk: &Chunk, from: &NodeId| {
+            let is_quiet = chunk.lease(now).is_none() && self.may_copy(chunk) && chunk.members.contains_key(from);
             is_quiet && {
                 let mut all = chunk.good(self.servers, now);
                 all.push(self.me);
-                self.servers.surplus(&all) == Some(*fullest)
+                self.servers.surplus(&all) == Some(*from)
             }
         };
-        chunks.iter().find(fits).map(|(handle, _)| *handle)
+        let found = fullest.values().find_map(|(_, from)| chunks.iter().find(|(_, chunk)| fits(chunk, from)));
+        found.map(|(handle, _)| *handle)
     }
 }
 

@@ -1,7 +1,7 @@
 //! The master's instructions, without a cluster.
 
 use super::*;
-use crate::master::tests::{Fixture, listed};
+use crate::master::tests::{Fixture, ids, listed};
 use crate::master::{Command, Reply};
 
 #[test]
@@ -106,5 +106,35 @@ fn a_damaged_replica_is_made_anew_in_its_place() {
             assert!(fixture.servers[&id].replicas.contains_key(&handle), "it may have what others lose");
         }
         assert!(fixture.is_healthy() && !fixture.servers[&id].replicas[&handle].is_damaged);
+    });
+}
+
+#[test]
+fn a_replica_moves_to_a_zone_that_has_none() {
+    Fixture::with(4, 9, |fixture| {
+        let handle = fixture.file("f");
+        // The members are 0, 1 and 2.
+        fixture.servers.values_mut().zip([0, 1, 1, 2]).for_each(|(server, zone)| server.zone = zone);
+        fixture.rounds(1);
+        assert!(!fixture.is_healthy());
+        for _ in 0..9 {
+            fixture.rounds(1);
+            let holders = fixture.servers.values().filter(|server| server.replicas.contains_key(&handle));
+            assert!(holders.count() >= 3, "the copy comes first");
+        }
+        assert!(fixture.is_healthy());
+        assert_eq!(fixture.chunk(handle).members.keys().copied().collect::<Vec<_>>(), ids(&[0, 1, 3]));
+    });
+}
+
+#[test]
+fn a_zone_is_rebalanced_although_the_fullest_server_must_keep_its_replicas() {
+    Fixture::with(3, 99, |fixture| {
+        (0..8).for_each(|nth| _ = fixture.file(&format!("f{nth}")));
+        fixture.servers.insert(NodeId::new(3), Default::default());
+        fixture.servers.values_mut().zip([0, 1, 2, 0]).for_each(|(server, zone)| server.zone = zone);
+        fixture.rounds(30);
+        let counts: Vec<usize> = fixture.servers.values().map(|server| server.replicas.len()).collect();
+        assert!(counts[0].abs_diff(counts[3]) < 3 && counts[1..3] == [8, 8] && fixture.is_healthy(), "{counts:?}");
     });
 }

@@ -10,7 +10,7 @@ use crate::namespace::NameError;
 use crate::{FileId, Handle, Version};
 
 /// The master's configuration.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Policy {
     /// The replication goal of a chunk.
     pub replicas: usize,
@@ -202,8 +202,8 @@ pub enum Answer {
     IsFree(Result<(), NameError>),
     /// Where the chunk is; none if there is no such file.
     Found(Option<Found>),
-    /// Whether each chunk belongs to a file and has as many replicas as it should, or as there is space for, and no
-    /// live server has others.
+    /// Whether each chunk belongs to a file and has as many replicas as it should, or as there is space for, spread
+    /// evenly over the zones, and no live server has others.
     Healthy(bool),
 }
 

@@ -14,16 +14,17 @@ pub use commands::{
 use rsm::{At, StateMachine};
 use serde::{Deserialize, Serialize};
 use sim::collections::Map;
-use sim::{NodeId, observe, planted};
+use sim::{NodeId, always, observe, planted, reachable, sometimes};
 
 use crate::chunk::{Chunk, Lease, Origin};
-use crate::events::{GarbageCollected, Leased, Members, Shared};
+use crate::digest::digest_of;
+use crate::events::{GarbageCollected, Leased, Members, Shared, Trashed};
 use crate::namespace::{File, NameError, Namespace};
 use crate::placement::Servers;
 use crate::{FILES, FileId, Handle, Version};
 
 /// See the module.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Master {
     policy: Policy,
     names: Namespace,
@@ -45,7 +46,9 @@ impl StateMachine for Master {
         let done = |result: Result<(), NameError>| result.map_or_else(Reply::Refused, |()| Reply::Done);
         match command {
             Command::Create(path) => done(self.names.create(&path, at.index * FILES)),
-            Command::Delete(path) => done(self.names.delete(&path, at.now, at.index)),
+            Command::Delete(path) => {
+                done(self.names.delete(&path, at.now, at.index).inspect(|()| observe!(Trashed { index: at.index })))
+            }
             Command::Rename(from, to) => done(self.names.rename(&from, &to)),
             Command::Snapshot(from, to) => self.snapshot(at, &from, &to).unwrap_or_else(Reply::Refused),
             Command::Prepare(path, nth) => self.prepare(at, &path, nth).unwrap_or_else(Reply::Refused),
@@ -67,8 +70,7 @@ impl StateMachine for Master {
     }
 
     fn digest(&self) -> u64 {
-        let newest = self.chunks.last_key_value().map_or(0, |(handle, chunk)| handle ^ chunk.version << 32);
-        newest ^ (self.chunks.len() as u64) << 16
+        digest_of(self)
     }
 }
 
@@ -81,6 +83,7 @@ impl Master {
 
     fn collect_garbage(&mut self, at: &At) {
         while let Some(file) = self.names.take_deleted(at.now.saturating_sub(self.policy.trash)) {
+            reachable!("dfs: a deleted file expires");
             file.chunks.into_iter().for_each(|handle| self.release(at, handle, file.id));
         }
     }
@@ -109,7 +112,7 @@ impl Master {
         let mut is_frozen = true;
         for handle in &chunks {
             let chunk = self.chunks.get_mut(handle).expect("a file's chunks are known");
-            is_frozen &= chunk.freeze(until, &self.servers, at.now);
+            is_frozen &= chunk.freeze(at, *handle, until, &self.servers);
         }
         if !is_frozen && !planted!("dfs.snapshot-without-revoking") {
             return Ok(Reply::Later);
@@ -176,8 +179,19 @@ impl Master {
     fn members_for(&self, origin: Origin, now: Duration) -> Vec<NodeId> {
         match origin {
             Origin::CopyOf(source) => self.chunks[&source].good(&self.servers, now),
-            _ => self.servers.choose(self.policy.replicas, self.policy.chunk_bytes, now, &[]),
+            _ => {
+                let members = self.servers.choose(self.policy.replicas, self.policy.chunk_bytes, now, &[], &[]);
+                // Repair would hide a bad choice.
+                always!(!self.is_misplaced(&members), "dfs.new-chunks-are-spread", "{members:?}");
+                members
+            }
         }
+    }
+
+    /// Whether a live server with space is in a zone to which one of the replicas on these servers should move.
+    fn is_misplaced(&self, good: &[NodeId]) -> bool {
+        let best = self.servers.choose(1, self.policy.chunk_bytes, self.now, good, &[]);
+        best.iter().any(|best| self.servers.spreads(*best, good))
     }
 
     fn give_space(&mut self, to: &[NodeId]) {
@@ -210,7 +224,7 @@ impl Master {
         let gone: Vec<NodeId> = chunk.members.keys().copied().filter(|member| !members.contains(member)).collect();
         members.retain(|member| !chunk.members.contains_key(member));
         chunk.include(&members);
-        gone.into_iter().for_each(|member| chunk.exclude(member, least));
+        gone.into_iter().for_each(|member| chunk.exclude(at, handle, member, least));
         Members::observe(at, handle, chunk);
         self.give_space(&members);
     }
@@ -265,6 +279,7 @@ impl Master {
         if chunk.owners.len() > 1 && !planted!("dfs.copy-on-write-forgotten") {
             return Claimed::Shared;
         }
+        sometimes!(chunk.lease.is_some_and(|lease| lease.holder != by), "dfs: another server claims an expired lease");
         chunk.end_lease();
         let live = chunk.live(servers, at.now);
         if !live.contains(&by) {
@@ -278,6 +293,9 @@ impl Master {
         (chunk.members, chunk.silent) =
             std::mem::take(&mut chunk.members).into_iter().partition(|(member, _)| live.contains(member));
         chunk.damaged.retain(|member| live.contains(member));
+        sometimes!(!chunk.silent.is_empty(), "dfs: a lease begins without a member whose heartbeats have timed out");
+        sometimes!(!chunk.leaving.is_empty(), "dfs: a lease has waited for an excluded server to time out");
+        sometimes!(chunk.joining.is_some(), "dfs: a freeze expires before the clone is done");
         chunk.leaving.clear();
         chunk.version += 1;
         chunk.is_sealed = false;
@@ -321,15 +339,15 @@ impl Master {
         // Nothing was written yet: others can take their place at once.
         let others = match chunk.origin {
             Origin::Empty => {
-                let taken: Vec<NodeId> = chunk.members.keys().chain(missing).copied().collect();
-                servers.choose(missing.len(), policy.chunk_bytes, at.now, &taken)
+                let kept: Vec<NodeId> = chunk.members.keys().copied().filter(|id| !missing.contains(id)).collect();
+                servers.choose(missing.len(), policy.chunk_bytes, at.now, &kept, missing)
             }
             _ => Vec::new(),
         };
         let is_enough = left + others.len() >= policy.least || planted!("dfs.too-few-members-left");
         if is_enough && !missing.is_empty() {
             chunk.include(&others);
-            missing.iter().for_each(|member| chunk.exclude(*member, policy.least));
+            missing.iter().for_each(|member| chunk.exclude(at, handle, *member, policy.least));
             Members::observe(at, handle, chunk);
             self.give_space(&others);
         }
@@ -342,9 +360,10 @@ impl Master {
         let is_healthy = |chunk: &Chunk| {
             let good = chunk.good(&self.servers, self.now);
             let is_settled = chunk.damaged.is_empty() && !chunk.has_leaving(&self.servers, self.now);
-            let has_place = || !self.servers.choose(1, self.policy.chunk_bytes, self.now, &good).is_empty();
+            let has_place = || !self.servers.choose(1, self.policy.chunk_bytes, self.now, &good, &[]).is_empty();
             let is_missed = good.len() < self.policy.replicas.min(count) && (good.is_empty() || has_place());
-            !chunk.is_complete() || is_settled && !is_missed && good.len() <= self.policy.replicas
+            let is_placed = || good.len() <= self.policy.replicas && !self.is_misplaced(&good);
+            !chunk.is_complete() || is_settled && !is_missed && is_placed()
         };
         // A reference that no file accounts for is a leak.
         let owned = |(handle, chunk): (&Handle, &Chunk)| {

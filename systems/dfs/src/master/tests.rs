@@ -15,6 +15,8 @@ pub(crate) struct Fixture {
 pub(crate) struct Server {
     reports: u64,
     since: u64,
+    /// The zone that it reports.
+    pub zone: u16,
     /// Its replicas.
     pub replicas: Map<Handle, ReportedReplica>,
 }
@@ -68,7 +70,7 @@ impl Fixture {
         server.reports += 1;
         let (number, since) = (server.reports, server.since);
         let replicas = server.replicas.values().copied().collect();
-        let report = Report { server: id, number, since, zone: 0, space, replicas };
+        let report = Report { server: id, number, since, zone: server.zone, space, replicas };
         let Reply::Instructions(instructions) = self.apply(Command::Report(report)) else {
             panic!("a report has an answer")
         };

@@ -10,6 +10,7 @@
 //! re-replicated.
 
 mod blocks;
+pub(crate) mod notes;
 mod recovery;
 
 use std::cell::{Cell, RefCell};
@@ -17,8 +18,10 @@ use std::time::Duration;
 
 use blocks::checksum;
 use bytes::Bytes;
+use notes::{Metadata, Stored, Storing};
 use serde::{Deserialize, Serialize};
 use sim::collections::Map;
+use sim::event::note;
 use sim::fs::{self, File, OpenOptions};
 use sim::sync::Mutex;
 use sim::{codec, observe, planted, time};
@@ -204,8 +207,10 @@ impl Store {
         let sums = blocks.map(|(at, block)| checksum(file, at, block)).collect();
         let replica =
             Replica { version, serial: 0, len: bytes.len() as u32, sums, file, volatile: Volatile::default() };
+        note(Storing(handle, Some(Metadata::of(&replica))));
         self.log(&Record::Insert(handle, replica.clone())).await?;
         let before = self.replicas.borrow_mut().insert(handle, replica);
+        self.note_stored(handle);
         if let Some(before) = before {
             let _ = fs::remove_file(path_of(before.file)).await;
         }
@@ -219,14 +224,17 @@ impl Store {
     /// Each [`StoreError`] but `Damaged`.
     pub async fn adopt(&self, handle: Handle, version: Version) -> Result<(), StoreError> {
         let _guard = self.changing.lock().await;
-        let has = self.get(handle)?.version;
+        let replica = self.get(handle)?;
+        let has = replica.version;
         if has >= version {
             return if has == version { Ok(()) } else { Err(StoreError::Version(has)) };
         }
-        self.log(&Record::Adopt(handle, version)).await?;
-        if let Some(replica) = self.replicas.borrow_mut().get_mut(&handle) {
-            (replica.version, replica.serial) = (version, 0);
+        note(Storing(handle, Some(Metadata { version, serial: 0, ..Metadata::of(&replica) })));
+        if !planted!("dfs.version-not-logged") {
+            self.log(&Record::Adopt(handle, version)).await?;
         }
+        self.update(handle, |of| (of.version, of.serial) = (version, 0));
+        self.note_stored(handle);
         Ok(())
     }
 
@@ -254,6 +262,7 @@ impl Store {
             .await
             .inspect_err(|error| self.mark_damaged(handle, error))?;
         replica.serial = serial;
+        note(Storing(handle, Some(Metadata::of(&replica))));
         self.log(&Record::Write(handle, replica.clone(), offset, bytes.clone())).await?;
         observe!(applied);
         if !self.update(handle, |of| of.volatile.changes += 1) {
@@ -267,6 +276,7 @@ impl Store {
             let Volatile { changes, is_damaged, .. } = of.volatile;
             *of = Replica { volatile: Volatile { changes: changes + 1, is_damaged, is_dirty: true }, ..replica };
         });
+        self.note_stored(handle);
         if self.logged.get() > self.log_bytes {
             self.checkpoint().await?;
         }
@@ -275,6 +285,13 @@ impl Store {
 
     fn update(&self, handle: Handle, change: impl FnOnce(&mut Replica)) -> bool {
         self.replicas.borrow_mut().get_mut(&handle).map(change).is_some()
+    }
+
+    /// Tells the checks the state of a replica, unless it is being dropped.
+    fn note_stored(&self, handle: Handle) {
+        if let Some(replica) = self.replicas.borrow().get(&handle) {
+            note(Stored(handle, Some(Metadata::of(replica))));
+        }
     }
 
     /// Marks a replica as corrupt, for the next heartbeat.
@@ -318,11 +335,13 @@ impl Store {
     /// Errors of the disk.
     pub async fn drop(&self, handle: Handle) -> Result<(), StorageError> {
         let Some(replica) = self.replicas.borrow_mut().remove(&handle) else { return Ok(()) };
+        note(Storing(handle, None));
         observe!(Dropped { handle });
         let _guard = self.changing.lock().await;
         // A copy that was under way may have taken its place.
         if self.len_of(handle).is_none() {
             self.log(&Record::Drop(handle)).await?;
+            note(Stored(handle, None));
         }
         let _ = fs::remove_file(path_of(replica.file)).await;
         Ok(())

@@ -5,6 +5,7 @@ use std::io;
 
 use bytes::Bytes;
 use sim::collections::Map;
+use sim::event::note;
 use sim::fs::{self, OpenOptions};
 use sim::sync::Mutex;
 use sim::{codec, observe, planted, reachable, sometimes};
@@ -13,6 +14,7 @@ use storage::error::Context;
 use storage::wal::{Marking, Read};
 use storage::{StorageError, TRIES, wal};
 
+use super::notes::{Metadata, Recovered, Recovering};
 use super::{DIR, Record, Replica, Store, path_of, reserve, write_file};
 use crate::Handle;
 use crate::events::Damaged;
@@ -24,6 +26,7 @@ impl Store {
     ///
     /// Errors of the disk: another attempt may succeed.
     pub async fn open(chunk: u32, block: u32) -> Result<Store, StorageError> {
+        note(Recovering);
         fs::create_dir_all(DIR).await.context("create", DIR)?;
         let max_record = chunk as usize + 8 * (chunk / block) as usize + 256;
         let log = wal::Options {
@@ -74,13 +77,8 @@ impl Store {
             }
         }
         replicas.retain(|handle, _| !damaged.contains(handle));
-        for name in fs::read_dir(DIR).await.context("list", DIR)? {
-            let path = format!("{DIR}/{name}");
-            if !replicas.values().any(|replica| path_of(replica.file) == path) {
-                fs::remove_file(&path).await.context("remove", &path)?;
-            }
-            reserve(u64::from_str_radix(&name, 16).unwrap_or(0));
-        }
+        note(Recovering);
+        remove_other_files(&replicas).await?;
         let store = Store {
             disk,
             block,
@@ -95,6 +93,8 @@ impl Store {
             store.checkpoint().await?;
         }
         store.disk.discard(&skipped).await;
+        let replicas = store.replicas.borrow().iter().map(|(handle, of)| (*handle, Metadata::of(of))).collect();
+        note(Recovered { replicas, block });
         Ok(store)
     }
 
@@ -125,6 +125,18 @@ impl Store {
         self.logged.set(0);
         Ok(())
     }
+}
+
+/// Removes the files that belong to none of these replicas.
+async fn remove_other_files(replicas: &Map<Handle, Replica>) -> Result<(), StorageError> {
+    for name in fs::read_dir(DIR).await.context("list", DIR)? {
+        let path = format!("{DIR}/{name}");
+        if !replicas.values().any(|replica| path_of(replica.file) == path) {
+            fs::remove_file(&path).await.context("remove", &path)?;
+        }
+        reserve(u64::from_str_radix(&name, 16).unwrap_or(0));
+    }
+    Ok(())
 }
 
 /// Applies a record to the list of replicas, and notes what is to be written to files.

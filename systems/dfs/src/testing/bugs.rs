@@ -14,7 +14,7 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .found_by("rot", 15)
         .found_by("swarm", 150);
     m.planted("dfs.acked-before-sync")
-        .breaks(["records-stay", "regular-reads"])
+        .breaks(["replicas-recover", "records-stay", "regular-reads"])
         .found_by("power-loss", 15)
         .found_by("swarm", 60);
     m.planted("dfs.acked-without-a-member").breaks(["on-all-members"]).found_by("crashes", 15).found_by("swarm", 150);
@@ -23,7 +23,7 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .found_by("lost-disks", 300)
         .found_by("swarm", 1_500);
     m.planted("dfs.lost-records-ignored")
-        .breaks(["regular-reads", "records-stay"])
+        .breaks(["replicas-recover", "regular-reads", "records-stay"])
         .found_by("log-rot", 300)
         .found_by("swarm", 600);
     m.planted("dfs.copy-on-write-forgotten")
@@ -56,7 +56,7 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .found_by("swarm", 60);
     m.planted("dfs.copies-never-given-up").breaks(["always:dfs.replicas-are-restored"]).found_by("dead-swarm", 15);
     m.planted("dfs.replayed-not-synced")
-        .breaks(["damage-has-a-cause"])
+        .breaks(["replicas-recover", "damage-has-a-cause"])
         .found_by("power-loss", 150)
         .found_by("swarm", 1_500);
     m.planted("dfs.write-error-is-damage").breaks(["damage-has-a-cause"]).found_by("full-swarm", 15);
@@ -69,4 +69,10 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
     m.planted("dfs.appends-without-its-replica")
         .breaks(["records-stay", "regular-reads", "on-all-members"])
         .found_by("swarm", 1_500);
+    m.planted("dfs.placement-never-repaired").breaks(["placement"]).found_by("zones", 30).found_by("swarm", 300);
+    m.planted("dfs.surplus-ignores-zones")
+        .breaks(["always:dfs.only-surplus-is-dropped"])
+        .found_by("zones", 60)
+        .found_by("swarm", 150);
+    m.planted("dfs.version-not-logged").breaks(["replicas-recover"]).found_by("power-loss", 15).found_by("swarm", 30);
 }

@@ -10,14 +10,15 @@ rsm::params! {
         /// The number of chunkservers: 1 to 1,000.
         #[schemars(range(min = 1, max = 1_000))]
         chunkservers: usize = 5,
-        /// The replication goal of a chunk: 1 to 10.
+        /// The replication goal of a chunk: 1 to 10, and to `chunkservers`.
         #[schemars(range(min = 1, max = 10))]
         replicas: usize = 3,
-        /// A chunk with fewer live, intact replicas is re-replicated before its next mutation: 1 to `replicas`, and to
-        /// `chunkservers`. With 1, a chunk may be lost with one disk.
+        /// A chunk with fewer live, intact replicas is re-replicated before its next mutation: 1 to `replicas`. With
+        /// 1, a chunk may be lost with one disk.
         #[schemars(range(min = 1, max = 10))]
         least_replicas: usize = 2,
-        /// Chunkservers are in so many zones, one after another: 1 to 100.
+        /// The replicas of a chunk are spread over so many zones: 1 to 100, and to `chunkservers`. The n-th chunkserver
+        /// is in zone n modulo this number. For faults on `zone-N`, give `zones` of `[run]` the same value.
         #[schemars(range(min = 1, max = 100))]
         zones: u16 = 1,
         /// The bytes of a chunk: 256 bytes to 1 MiB. At least four blocks.
@@ -26,7 +27,7 @@ rsm::params! {
         /// The size of a checksummed block: 64 bytes to 64 KiB.
         #[schemars(range(min = 64, max = 65_536))]
         block_bytes: u32 = 128,
-        /// The bytes that a chunkserver has for chunks.
+        /// The bytes that a chunkserver has for chunks: one chunk at least.
         #[schemars(range(max = 1_u64 << 50))]
         space_bytes: u64 = 1 << 40,
         /// The length of a primary's lease.
@@ -35,7 +36,8 @@ rsm::params! {
         /// The interval of a chunkserver's heartbeats: 1 ms to one minute.
         #[schemars(range(min = 1, max = 60_000))]
         report_ms: u64 = 200,
-        /// The heartbeat timeout: after it a chunkserver serves nothing, and the master considers it dead.
+        /// The heartbeat timeout: after it a chunkserver serves nothing, and the master considers it dead. More
+        /// than `report_ms`.
         #[schemars(range(min = 1, max = 3_600_000))]
         silence_ms: u64 = 700,
         /// How long a chunk may be frozen while it is cloned: at least four heartbeats, so that all members learn of
@@ -77,9 +79,26 @@ impl Params {
             () if !(1..=self.replicas).contains(&self.least_replicas) => {
                 Some(format!("`least_replicas` is {}, and `replicas` {}", self.least_replicas, self.replicas))
             }
-            () if self.chunkservers < self.least_replicas => {
-                Some(format!("`least_replicas` is {}, and `chunkservers` {}", self.least_replicas, self.chunkservers))
-            }
+            () if self.chunkservers < self.replicas => Some(format!(
+                "`replicas` is {}, and `chunkservers` only {}\nhelp: each replica needs a server of its own",
+                self.replicas, self.chunkservers
+            )),
+            () if self.chunkservers < self.zones.into() => Some(format!(
+                "`zones` is {}, and `chunkservers` only {}\nhelp: each zone needs a server",
+                self.zones, self.chunkservers
+            )),
+            () if self.zones > 1 && self.replicas == 1 => Some(format!(
+                "`zones` is {}, which has no effect with `replicas = 1`\nhelp: remove `zones`, or raise `replicas`",
+                self.zones
+            )),
+            () if self.space_bytes < self.chunk_bytes.into() => Some(format!(
+                "`space_bytes` is {}, which is less than one chunk of {} bytes",
+                self.space_bytes, self.chunk_bytes
+            )),
+            () if self.silence_ms <= self.report_ms => Some(format!(
+                "`silence_ms` is {}, and must be more than `report_ms`, {}: servers would time out between heartbeats",
+                self.silence_ms, self.report_ms
+            )),
             () if self.still_ms < 4 * self.report_ms => Some(format!(
                 "`still_ms` is {}, which is less than four times `report_ms`, {}",
                 self.still_ms, self.report_ms

@@ -5,8 +5,8 @@ use sim::check::Linearizable;
 use sim::{Cluster, DynSystem, Manifest, Phase, System};
 
 use super::checks::{
-    DamageHasACause, FileOp, LastReplica, NameOp, Names, NothingStaleServed, OnAllMembers, OnePrimary, RecordsStay,
-    RegularReads,
+    DamageHasACause, FileOp, LastReplica, NameOp, Names, NothingStaleServed, OnAllMembers, OnePrimary, Placement,
+    RecordsStay, RegularReads, ReplicasRecover,
 };
 use super::metrics::{Acknowledged, TooFewReplicas};
 use super::{bugs, workload};
@@ -15,7 +15,7 @@ use crate::server::MASTER;
 use crate::{Params, chunkserver, server};
 
 /// The role of the chunkservers.
-const CHUNKSERVER: &str = "chunkserver";
+pub(super) const CHUNKSERVER: &str = "chunkserver";
 
 /// A distributed file system.
 pub fn system() -> Box<dyn DynSystem> {
@@ -36,6 +36,7 @@ impl System for Dfs {
             .ops::<NameOp>()
             .events_in_module_of::<Leased>();
         m.workload("mixed", workload::mixed)
+            .precondition("mixed", workload::Mixed::is_consistent)
             .workload("names", workload::names)
             .workload("restored", workload::restored)
             .workload("settle", workload::settle)
@@ -50,6 +51,8 @@ impl System for Dfs {
             .invariant::<OnePrimary>()
             .invariant::<NothingStaleServed>()
             .invariant::<DamageHasACause>()
+            .invariant::<ReplicasRecover>()
+            .invariant::<Placement>()
             .protected::<LastReplica>()
             .consistency::<Acknowledged>()
             .recovery::<TooFewReplicas>("replicas")
@@ -65,5 +68,33 @@ impl System for Dfs {
             .nodes(MASTER, params.replicas())
             .nodes(CHUNKSERVER, params.chunkservers)
             .nodes("client", params.clients);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use sim::{Scenario, validate};
+
+    #[test]
+    fn a_setting_without_effect_is_an_error() {
+        for (system, workload, args, expected) in [
+            ("zones = 5", "mixed", "reads = 1.0, snapshots = 0.0", ""),
+            ("zones = 6", "mixed", "", "each zone needs a server"),
+            ("replicas = 6", "mixed", "", "each replica needs a server"),
+            ("zones = 2\nreplicas = 1\nleast_replicas = 1", "mixed", "", "no effect with `replicas = 1`"),
+            ("space_bytes = 1_000", "mixed", "", "less than one chunk"),
+            ("silence_ms = 200", "mixed", "", "must be more than `report_ms`"),
+            ("located_ms = 0", "mixed", "fresh = 0.5", "`fresh` has no effect"),
+            ("", "mixed", "reads = 0.0, fresh = 0.5", "`fresh` has no effect"),
+            ("", "mixed", "reads = 1.0, snapshots = 0.5", "`snapshots` has no effect"),
+            ("", "mixed", "appends = 0.0, record_bytes = 50", "`record_bytes` has no effect"),
+            ("", "settle", "slot_bytes = 7", "expected 8 to 65536"),
+        ] {
+            let text =
+                format!("[system]\nname = \"dfs\"\n{system}\n[[workload]]\nname = \"{workload}\"\nargs = {{ {args} }}");
+            let scenario = Scenario::parse("settings.toml", &text).unwrap_or_else(|error| panic!("{error}"));
+            let error = validate(&*super::system(), &scenario).err().map(|error| error.to_string()).unwrap_or_default();
+            assert!(error.contains(expected) && error.is_empty() == expected.is_empty(), "{text}\n{error}");
+        }
     }
 }

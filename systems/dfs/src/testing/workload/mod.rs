@@ -2,13 +2,16 @@
 
 mod recorded;
 
+use std::cell::Cell;
 use std::collections::VecDeque;
+use std::rc::Rc;
 use std::time::Duration;
 
 use recorded::Recorded;
-use sim::{Client as Context, OpError, always, observe, rand, time};
+use sim::{Client as Context, OpError, always, event, node, observe, rand, time};
 
-use super::checks::{NameOp, NameRet};
+use super::checks::{Audit, NameOp, NameRet};
+use super::system::CHUNKSERVER;
 use crate::Params;
 use crate::client::{Client, Error};
 use crate::events::Verified;
@@ -26,16 +29,40 @@ kit::args! {
         #[schemars(range(min = 8, max = 65_536))]
         slot_bytes: usize = 200,
         /// Share of reads among the operations, 0 to 1.
+        #[schemars(range(min = 0, max = 1))]
         reads: f64 = 0.4,
         /// Share of reads for which the client asks the master where the chunk is.
+        #[schemars(range(min = 0, max = 1))]
         fresh: f64 = 0.3,
         /// Share of records among the writes.
+        #[schemars(range(min = 0, max = 1))]
         appends: f64 = 0.4,
-        /// The most bytes of a record.
+        /// The most bytes of a record: 8 to 1 MiB. Records above a quarter of a chunk are refused.
+        #[schemars(range(min = 8, max = 1_048_576))]
         record_bytes: u64 = 200,
         /// Share of snapshots among the writes.
+        #[schemars(range(min = 0, max = 1))]
         snapshots: f64 = 0.02,
     } paced { think_ms: (1, 50), deadline_ms: 3_000 }
+}
+
+impl Mixed {
+    /// Refuses an argument that is set although another setting leaves it without effect.
+    pub(super) fn is_consistent(cx: &Context<Params>, args: Mixed) -> Result<(), String> {
+        let default = Mixed::default();
+        let is_set = |share: f64, default: f64| share > 0.0 && share != default;
+        let (argument, cause) = match () {
+            () if args.reads == 1.0 && is_set(args.snapshots, default.snapshots) => ("snapshots", "reads = 1.0"),
+            () if args.reads == 0.0 && is_set(args.fresh, default.fresh) => ("fresh", "reads = 0.0"),
+            () if cx.params.located_ms == 0 && args.fresh != default.fresh => ("fresh", "located_ms = 0"),
+            () if args.record_bytes == default.record_bytes => return Ok(()),
+            () if args.appends == 0.0 => ("record_bytes", "appends = 0.0"),
+            () if args.reads == 1.0 => ("record_bytes", "reads = 1.0"),
+            () if args.snapshots == 1.0 => ("record_bytes", "snapshots = 1.0"),
+            () => return Ok(()),
+        };
+        Err(format!("`{argument}` has no effect with `{cause}`\nhelp: remove one of the two"))
+    }
 }
 
 /// Reads and writes parts of files, appends records, and makes snapshots, of which it keeps the last ones.
@@ -50,7 +77,7 @@ pub async fn mixed(cx: Context<Params>, args: Mixed) {
     }
     let mut copies = Copies::default();
     let once = async |number: u64| {
-        let (nth, value) = (rand::below(args.files), number * 100 + cx.index as u64);
+        let (nth, value) = (rand::below(args.files), number * cx.count.max(100) as u64 + cx.index as u64);
         let (file, log) = (format!("file-{nth}"), format!("log-{nth}"));
         let slot = rand::below(args.slots.into()) as u32;
         let is_record = rand::chance(args.appends);
@@ -100,9 +127,11 @@ impl Copies {
 kit::args! {
     /// Arguments of `names`.
     pub struct NamesArgs {
-        /// How many top directories there are.
+        /// How many top directories there are: 1 or more.
+        #[schemars(range(min = 1))]
         directories: u64 = 3,
         /// Share of new files that are written, 0 to 1.
+        #[schemars(range(min = 0, max = 1))]
         written: f64 = 0.3,
     } paced { think_ms: (1, 40), deadline_ms: 3_000 }
 }
@@ -163,29 +192,60 @@ kit::args! {
 pub async fn restored(cx: Context<Params>, args: Restored) {
     if cx.index == 0 {
         time::sleep(Duration::from_millis(args.after_ms)).await;
-        let is_healthy = Client::new(&cx.params).is_healthy(Duration::from_secs(1)).await;
-        always!(is_healthy, "dfs.replicas-are-restored");
+        let (mut client, within) = (Client::new(&cx.params), Duration::from_secs(1));
+        always!(client.is_healthy(within).await, "dfs.replicas-are-restored");
+        placed(&mut client, within, Audit { is_healed: false, ..audit(&cx) }).await;
     }
+}
+
+fn audit(cx: &Context<Params>) -> Audit {
+    let servers = node::of_role(CHUNKSERVER);
+    Audit { params: cx.params.clone(), servers, is_healed: true, is_balanced: false, again: None }
 }
 
 kit::args! {
     /// Arguments of `settle`.
     pub struct Settle {
-        /// How many parts of a file are read.
+        /// How many parts of a file are read: 1 to 10,000.
+        #[schemars(range(min = 1, max = 10_000))]
         slots: u32 = Mixed::default().slots,
-        /// The bytes of a part.
+        /// The bytes of a part, as in `mixed`: 8 to 65,536.
+        #[schemars(range(min = 8, max = 65_536))]
         slot_bytes: usize = Mixed::default().slot_bytes,
         /// Whether the servers may have no space left: then the files are not written.
         full: bool = false,
         /// Whether to wait until each server has scrubbed all of its replicas.
         verified: bool = false,
-        /// An attempt times out after this many milliseconds.
+        /// Whether rebalancing must leave the servers of each zone within three chunks of each other.
+        balanced: bool = false,
+        /// An attempt times out after this many milliseconds: 1 or more.
+        #[schemars(range(min = 1))]
         deadline_ms: u64 = 2_000,
     }
 }
 
 async fn healthy(client: &mut Client, within: Duration) {
     while !client.is_healthy(within).await {
+        time::sleep(Duration::from_millis(50)).await;
+    }
+}
+
+/// Waits until the master reports that all is in order, and [`Placement`](super::checks::Placement) agrees. The master
+/// learns of a change late, so it is wrong only if they disagree for longer than heartbeats and leases take.
+async fn placed(client: &mut Client, within: Duration, audit: Audit) {
+    let patience = Duration::from_millis(1_000 + 2 * (audit.params.silence_ms + audit.params.lease_ms));
+    let mut since = time::now();
+    loop {
+        if client.is_healthy(within).await {
+            let again = Rc::new(Cell::new(false));
+            let is_early = time::now() < since + patience;
+            event::note(Audit { again: is_early.then(|| again.clone()), ..audit.clone() });
+            if !again.get() {
+                return;
+            }
+        } else {
+            since = time::now();
+        }
         time::sleep(Duration::from_millis(50)).await;
     }
 }
@@ -227,7 +287,7 @@ pub async fn settle(cx: Context<Params>, args: Settle) {
     }
     // Deleted files are garbage-collected by now, and nothing else is.
     time::sleep(Duration::from_millis(cx.params.trash_ms)).await;
-    healthy(&mut files.client, within).await;
+    placed(&mut files.client, within, Audit { is_balanced: args.balanced, ..audit(&cx) }).await;
 }
 
 /// Reads all files from each replica.

@@ -1,0 +1,53 @@
+//! What a store tells the checks. These details would crowd a trace.
+
+use sim::collections::Map;
+
+use super::blocks::checksum;
+use super::{Replica, path_of};
+use crate::digest::digest_of;
+use crate::{Handle, Version};
+
+/// The metadata of a replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Metadata {
+    pub version: Version,
+    pub serial: u64,
+    pub len: u32,
+    /// A hash of the checksums.
+    pub sums: u64,
+    pub file: u64,
+}
+
+impl Metadata {
+    pub(super) fn of(Replica { version, serial, len, sums, file, .. }: &Replica) -> Metadata {
+        Metadata { version: *version, serial: *serial, len: *len, sums: digest_of(sums), file: *file }
+    }
+
+    /// The path of the replica's file.
+    pub(crate) fn path(&self) -> String {
+        path_of(self.file)
+    }
+
+    /// Whether a file with these bytes has the length and the checksums.
+    pub(crate) fn describes(&self, bytes: &[u8], block: u32) -> bool {
+        let blocks = bytes.chunks(block as usize).enumerate();
+        let sums: Vec<u32> = blocks.map(|(at, block)| checksum(self.file, at, block)).collect();
+        bytes.len() == self.len as usize && digest_of(&sums) == self.sums
+    }
+}
+
+/// A replica is about to get this state, or to be dropped. A crash leaves the old state or the new one.
+pub(crate) struct Storing(pub Handle, pub Option<Metadata>);
+
+/// A replica has this state, or is dropped. The server may say so to others from now on.
+pub(crate) struct Stored(pub Handle, pub Option<Metadata>);
+
+/// Recovery reads the disk, or is about to discard what it cannot read.
+pub(crate) struct Recovering;
+
+/// Recovery has found these replicas.
+pub(crate) struct Recovered {
+    pub replicas: Map<Handle, Metadata>,
+    /// The bytes of a block.
+    pub block: u32,
+}
