@@ -7,7 +7,7 @@ use dfs::Client;
 use dfs::client::Error;
 use dfs::namespace::NameError;
 use rsm::{Replica, StateMachine};
-use sim::{observe, planted, reachable, time};
+use sim::{observe, planted, reachable, sometimes, time};
 
 use crate::events::Renamed;
 use crate::scheduler::{Answer, Attempt, Command, Query, Scheduler};
@@ -76,7 +76,9 @@ pub(super) async fn rename_outputs(params: Rc<Params>, replica: Replica<Schedule
 
 /// Removes the files of finished jobs. An attempt may end after its job, so there is no last time.
 async fn clean_up(client: &mut Client, replica: &Replica<Scheduler>) {
-    for (job, file) in temp_files(client, TIMEOUT).await.unwrap_or_default() {
+    let files = temp_files(client, TIMEOUT).await;
+    sometimes!(files.is_err(), "mapreduce: the listing of temporary files times out");
+    for (job, file) in files.unwrap_or_default() {
         if replica.peek(|state| state.state().is_finished(job)) && !planted!("mapreduce.late-files-stay") {
             reachable!("mapreduce: the file of a late attempt is removed");
             let _ = client.delete(&file, TIMEOUT).await;
@@ -93,7 +95,10 @@ async fn rename(client: &mut Client, attempt: Attempt, output: &str) -> bool {
         Err(Error::Name(NameError::NotFound | NameError::Exists)) => {
             reachable!("mapreduce: an output is renamed already")
         }
-        Err(_) => return false,
+        Err(error) => {
+            sometimes!(matches!(error, Error::Op(_)), "mapreduce: the rename of an output times out");
+            return false;
+        }
     }
     true
 }

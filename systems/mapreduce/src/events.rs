@@ -1,6 +1,6 @@
 //! The events of the scheduler and of workers. Each replica of the scheduler reports those that have an index.
 
-use sim::event;
+use sim::{NodeId, event};
 
 use crate::JobId;
 use crate::scheduler::Reason;
@@ -12,7 +12,7 @@ event! {
         pub index: u64,
     }
 
-    /// The scheduler has given a task to a worker.
+    /// The scheduler has given a task to a worker. The wait for a straggler begins here.
     "mapreduce.started" => pub struct Started {
         /// The entry of the scheduler's log.
         pub index: u64,
@@ -24,8 +24,17 @@ event! {
         pub task: u32,
         /// The number of the attempt.
         pub attempt: u32,
+        /// The worker.
+        pub worker: NodeId,
         /// Why there is another attempt.
         pub reason: Reason,
+    }
+
+    /// The scheduler has a heartbeat of a worker, and waits for `silence_ms` before the worker counts as failed. The
+    /// worker reports this when it has the reply.
+    "mapreduce.heard" => pub struct Heard {
+        /// Whether the worker has a task.
+        pub is_working: bool,
     }
 
     /// An attempt is committed: its output is the task's.

@@ -1,5 +1,6 @@
 //! The intermediate files on a worker's local disk: one for each map attempt, written atomically.
 
+use sim::event::note;
 use sim::fs::{self, File};
 use sim::{always, codec, planted};
 use storage::error::Context;
@@ -7,6 +8,7 @@ use storage::{StorageError, create_dir, replace};
 
 use crate::JobId;
 use crate::job::{Mapped, Pair};
+use crate::notes::{Opened, Written};
 use crate::scheduler::Attempt;
 
 const DIR: &str = "map-outputs";
@@ -21,7 +23,9 @@ fn path_of(Attempt { task, number }: Attempt) -> String {
 ///
 /// Those of the disk: another attempt may succeed.
 pub(super) async fn open() -> Result<(), StorageError> {
-    create_dir(DIR).await
+    create_dir(DIR).await?;
+    note(Opened);
+    Ok(())
 }
 
 /// Writes the output of an attempt, durably.
@@ -34,7 +38,12 @@ pub(super) async fn write(attempt: Attempt, mapped: &Mapped) -> Result<(), Stora
         if planted!("mapreduce.temp-files-leak") { path.replace('/', "/draft-") } else { format!("{DIR}/draft") };
     let file = File::create(&draft).await.context("create", &draft)?;
     file.write_all_at(&bytes, 0).await.context("write", &draft)?;
-    replace(&file, &draft, &path).await
+    match planted!("mapreduce.outputs-not-synced") {
+        true => fs::rename(&draft, &path).await.context("rename", &draft)?,
+        false => replace(&file, &draft, &path).await?,
+    }
+    note(Written { job: attempt.task.job, path, len: bytes.len() as u64 });
+    Ok(())
 }
 
 /// Reads the partition of a reduce task. None if the file is missing or corrupt.

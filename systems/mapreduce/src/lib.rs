@@ -46,8 +46,11 @@
 //! | The output of a job equals that of a sequential execution, byte for byte | [`SameAsSequential`](testing::checks::SameAsSequential) | `crashes` |
 //! | Each task is committed by one attempt, whose output alone becomes visible | [`CommittedOnce`](testing::checks::CommittedOnce) | `late-workers` |
 //! | A reduce task uses the output of committed map tasks only | [`CommittedOnce`](testing::checks::CommittedOnce) | `late-workers` |
+//! | A worker gets a map task whose split is on its own disk before any other | [`Locality`](testing::checks::Locality) | `no-failure` |
+//! | The output of a map task survives a crash of its worker, until the job is finished | [`OutputsStay`](testing::checks::OutputsStay) | `power-loss` |
+//! | The scheduler restores all jobs, tasks and attempts from its disk | `same-state`, which compares the whole state | `schedulers` |
 //! | Without a failure or a straggler no task runs twice | `[expect]` | `no-failure` |
-//! | A second attempt begins only as the backup task of a straggler, and never after the output is in the file system | `always!` in [`scheduler`] | `stragglers` |
+//! | A second attempt begins only as the backup task of a straggler, on another worker, and never after the output is in the file system | `always!` in [`scheduler`] | `stragglers` |
 //! | A finished job stays known, and its intermediate files are deleted | `always!` in [`client`], and [`workload::last`](testing::workload::last) | `late-losses` |
 //! | A submission is one job, however often it is sent, and no job writes over the output of an earlier one | `always!` in [`workload`](testing::workload) | `same-output-swarm` |
 //! | A job whose submission is reported as failed never begins | `always!` in [`workload::last`](testing::workload::last) | `lost-answers` |
@@ -86,6 +89,7 @@ mod intermediate;
 pub mod job;
 pub mod jobs;
 pub mod messages;
+mod notes;
 pub mod scheduler;
 pub mod server;
 pub mod testing;

@@ -11,9 +11,9 @@ use sim::collections::Set;
 use sim::rpc::{CallOptions, Incoming, RpcError, Server};
 use sim::sync::Notify;
 use sim::task::JoinHandle;
-use sim::{NodeId, always, buggify, node, observe, planted, rpc, sometimes, task, time};
+use sim::{NodeId, always, buggify, node, observe, planted, reachable, rpc, sometimes, task, time};
 
-use crate::events::{Fetched, Mapped, MappedLocally};
+use crate::events::{Fetched, Heard, Mapped, MappedLocally};
 use crate::job::{Counters, Pair, Pairs, Record};
 use crate::messages::{Fetch, PORT, WorkerService};
 use crate::scheduler::{Answer, Attempt, Command, Instruction, Query, Reply, Split, TaskId, Work};
@@ -62,7 +62,8 @@ struct Worker {
 struct Failed(Option<u64>);
 
 impl From<Error> for Failed {
-    fn from(_: Error) -> Failed {
+    fn from(error: Error) -> Failed {
+        sometimes!(matches!(error, Error::Op(_)), "mapreduce: a file operation of a task times out");
         Failed(None)
     }
 }
@@ -76,7 +77,9 @@ impl Worker {
             let attempt = self.working.borrow().as_ref().map(|(attempt, _)| *attempt);
             let report = Command::Report { worker: self.me, number: self.reports.get(), attempt };
             let deadline = time::now() + self.params.policy().silence;
-            if let Ok(Reply::Instruction(instruction)) = scheduler.command(report, deadline).await {
+            let reply = scheduler.command(report, deadline).await;
+            sometimes!(reply.is_err(), "mapreduce: a heartbeat times out");
+            if let Ok(Reply::Instruction(instruction)) = reply {
                 match instruction {
                     Instruction::Map(attempt, ..) | Instruction::Reduce(attempt, _) => {
                         let work = self.clone().work(attempt, instruction);
@@ -92,6 +95,8 @@ impl Worker {
                         );
                     }
                 }
+                let is_working = self.working.borrow().is_some();
+                observe!(Heard { is_working });
             }
             let _ = time::timeout(Duration::from_millis(self.params.report_ms), self.news.notified()).await;
         }
@@ -110,6 +115,7 @@ impl Worker {
             time::sleep(COLLECTION).await;
             for job in intermediate::jobs().await {
                 let status = scheduler.query(Query::Status(job), time::now() + TIMEOUT).await;
+                sometimes!(status.is_err(), "mapreduce: the query of a worker's garbage collection times out");
                 if let Ok(Answer::Status(Some(status))) = status
                     && status.is_finished
                 {
@@ -132,7 +138,9 @@ impl Worker {
         };
         let mut scheduler = scheduler_client(&self.params);
         // The scheduler recognises a duplicate by the attempt.
-        while scheduler.command(command.clone(), time::now() + TIMEOUT).await.is_err() {}
+        while scheduler.command(command.clone(), time::now() + TIMEOUT).await.is_err() {
+            reachable!("mapreduce: the report of an attempt's end times out");
+        }
         let ended = self.working.borrow_mut().take().map(|(attempt, _)| attempt);
         always!(ended == Some(attempt), "mapreduce.one-task-at-a-time", "{attempt:?} ends, and {ended:?} is under way");
         self.news.notify_one();
@@ -181,6 +189,7 @@ impl Worker {
     async fn shuffle(&self, Attempt { task, .. }: Attempt) -> Result<Vec<Pair>, Failed> {
         let mut scheduler = scheduler_client(&self.params);
         let outputs = scheduler.query(Query::Outputs(task.job), time::now() + TIMEOUT).await;
+        sometimes!(outputs.is_err(), "mapreduce: the query for map outputs times out");
         let Ok(Answer::Outputs(outputs)) = outputs else { return Err(Failed(None)) };
         // A worker that has timed out is not asked again: each further request would cost a timeout.
         let (mut pairs, mut is_whole, mut silent) = (Vec::new(), true, Set::new());
@@ -195,7 +204,10 @@ impl Worker {
             if !silent.contains(&worker) {
                 match self.fetch(worker, Fetch { attempt, part: task.nth }).await {
                     Ok(found) => part = found,
-                    Err(_) => drop(silent.insert(worker)),
+                    Err(_) => {
+                        reachable!("mapreduce: a fetch times out");
+                        silent.insert(worker);
+                    }
                 }
             }
             match part {
@@ -205,7 +217,8 @@ impl Worker {
                 }
                 None => {
                     is_whole = false;
-                    let _ = scheduler.command(Command::Lost(attempt), time::now() + TIMEOUT).await;
+                    let reported = scheduler.command(Command::Lost(attempt), time::now() + TIMEOUT).await;
+                    sometimes!(reported.is_err(), "mapreduce: the report of a lost output times out");
                 }
             }
         }

@@ -1,6 +1,9 @@
-//! Tasks run side by side.
+//! Tasks run side by side and read their splits locally, and settings that do not go together are errors.
 
-use sim::{Outcome, Scenario};
+use std::sync::{Arc, Mutex};
+
+use sim::trace::{Kind, Recorder};
+use sim::{Outcome, RunOptions, Scenario, validate};
 use testkit::Scenarios;
 
 const SCENARIOS: Scenarios = Scenarios::of(mapreduce::system);
@@ -23,4 +26,55 @@ fn tasks_of_a_kind_run_at_the_same_time() {
     };
     assert_eq!(at_once(1), (false, false));
     assert_eq!(at_once(2), (true, true));
+}
+
+/// If each machine has each chunk, no worker reads over the network. Without chunks on the workers, all do.
+#[test]
+fn a_local_split_is_read_on_its_machine() {
+    let remote_reads = |machines| {
+        let text = format!(
+            "[system]\nname = \"mapreduce\"\nmachines = {machines}\nworkers = 3\n\
+             dfs = {{ servers = 1, clients = 1, chunkservers = 3, report_ms = 10 }}\n[run]\nmain = \"1s\"\n"
+        );
+        let scenario = Scenario::parse("local.toml", &text).unwrap_or_else(|error| panic!("{error}"));
+        let reads = Arc::new(Mutex::new(Vec::new()));
+        let sink = reads.clone();
+        let recorder = Recorder::new(Box::new(move |record| {
+            if let Some(worker) = record.node.filter(|node| node.starts_with("machine"))
+                && record.text.contains("request Read")
+            {
+                sink.lock().expect("one thread at a time").push(!record.text.contains(&worker));
+            }
+        }));
+        let options = RunOptions { recorder: Some(recorder.only([Kind::Send])), ..RunOptions::default() };
+        assert_eq!(SCENARIOS.run_with(&scenario, 1, options).outcome, Outcome::Pass);
+        let mut reads = reads.lock().expect("one thread at a time").clone();
+        reads.dedup();
+        reads
+    };
+    assert_eq!(remote_reads(3), [false]);
+    assert_eq!(remote_reads(6), [true]);
+}
+
+#[test]
+fn a_setting_without_effect_is_an_error() {
+    for (system, workload, args, expected) in [
+        ("straggler_percent = 0\nworkers = 1", "jobs", "same_output = true, empty = 1.0", ""),
+        ("straggler_percent = 0\nstraggler_ms = 9", "jobs", "", "`straggler_ms` has no effect"),
+        ("workers = 1\nstraggler_ms = 9", "jobs", "", "`straggler_ms` has no effect"),
+        ("workers = 1\nstraggler_percent = 150", "jobs", "", "`straggler_percent` has no effect"),
+        ("silence_ms = 100", "jobs", "", "must be more than `report_ms`"),
+        ("dfs = { clients = 1 }", "jobs", "same_output = true", "`same_output` has no effect"),
+        ("", "jobs", "empty = 1.0, bad = 0.1", "`bad` has no effect"),
+        ("", "jobs", "word_bytes = 70_000", "expected 0 to 10000"),
+        ("", "last", "ops = 2", "`ops` has no effect"),
+        ("", "last", "empty = 1.0, chunks = 9", "`chunks` has no effect"),
+    ] {
+        let text = format!(
+            "[system]\nname = \"mapreduce\"\n{system}\n[[workload]]\nname = \"{workload}\"\nargs = {{ {args} }}"
+        );
+        let scenario = Scenario::parse("settings.toml", &text).unwrap_or_else(|error| panic!("{error}"));
+        let error = validate(&*mapreduce::system(), &scenario).err().map(|error| error.to_string()).unwrap_or_default();
+        assert!(error.contains(expected) && error.is_empty() == expected.is_empty(), "{text}\n{error}");
+    }
 }

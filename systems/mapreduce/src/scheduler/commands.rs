@@ -10,7 +10,7 @@ use crate::JobId;
 use crate::job::Counters;
 
 /// The scheduler's configuration.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Policy {
     /// The heartbeat timeout, after which a worker counts as failed.
     pub silence: Duration,
@@ -21,7 +21,7 @@ pub struct Policy {
 }
 
 /// A part of the input: a chunk of a file.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Split {
     /// The file.
     pub file: String,
@@ -34,7 +34,7 @@ pub struct Split {
 }
 
 /// What a job is to do.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Spec {
     /// The name of the job: see [`crate::jobs`].
     pub job: String,

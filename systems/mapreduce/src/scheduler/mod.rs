@@ -4,22 +4,26 @@
 
 mod commands;
 
+use std::hash::{Hash, Hasher};
 use std::time::Duration;
 
 pub use commands::{
     Answer, Attempt, Command, Instruction, Policy, Query, Reason, Reply, Spec, Split, Status, TaskId, Work,
 };
+use dfs::digest::digest_of;
 use kit::session::{Latest, Seen};
 use rsm::{At, StateMachine};
 use serde::{Deserialize, Serialize};
 use sim::collections::{Map, Set};
+use sim::event::note;
 use sim::{NodeId, always, observe, planted, reachable, sometimes};
 
 use crate::JobId;
 use crate::events::{Committed, Finished, Skipped, Started, Submitted};
 use crate::job::Counters;
+use crate::notes::Hosts;
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 struct Task {
     /// The attempts under way: number, worker, and since when.
     running: Vec<(u32, NodeId, Duration)>,
@@ -42,13 +46,13 @@ impl Task {
     }
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 struct Done {
     attempt: u32,
     worker: NodeId,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 struct JobState {
     spec: Spec,
     maps: Vec<Task>,
@@ -67,8 +71,15 @@ struct Worker {
     latest: Option<Latest<Instruction>>,
 }
 
+impl Hash for Worker {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        let Worker { until, latest } = self;
+        (until, latest.is_some()).hash(state);
+    }
+}
+
 /// See the module.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Scheduler {
     policy: Policy,
     jobs: Map<JobId, JobState>,
@@ -98,6 +109,7 @@ impl StateMachine for Scheduler {
                 if self.jobs.values().any(is_taken) {
                     return Reply::Taken;
                 }
+                note(Hosts(at.index, spec.splits.iter().map(|split| split.hosts.clone()).collect()));
                 let maps = vec![Task::default(); spec.splits.len()];
                 let reduces = vec![Task::default(); spec.reduces as usize];
                 let job = JobState { spec, maps, reduces, took: Default::default(), failures: 0, finished: None };
@@ -152,6 +164,10 @@ impl StateMachine for Scheduler {
             }
             Query::Jobs => Answer::Jobs(self.finished(), self.jobs.len() as u64 - self.finished()),
         }
+    }
+
+    fn digest(&self) -> u64 {
+        digest_of(self)
     }
 }
 
@@ -223,6 +239,7 @@ impl Scheduler {
                 for (nth, task) in (0..).zip(tasks) {
                     let is_running = |(number, by, _): &(u32, NodeId, Duration)| {
                         let this = Attempt { task: TaskId { job: *id, is_map, nth }, number: *number };
+                        sometimes!(!live.contains(by), "mapreduce: the heartbeats of a worker with a task time out");
                         // A worker that does not know of a task has crashed, or never heard of it.
                         live.contains(by) && (*by != worker || attempt == Some(this))
                     };
@@ -262,7 +279,8 @@ impl Scheduler {
             }
             let is_there = |task: &Task| !task.is_open(true, live);
             let is_idle = |task: &Task| task.running.is_empty() && !is_there(task);
-            let is_local = |nth: usize| job.spec.splits[nth].hosts.contains(&worker);
+            let is_local =
+                |nth: usize| job.spec.splits[nth].hosts.contains(&worker) && !planted!("mapreduce.locality-ignored");
             let idle = (0..job.maps.len()).filter(|nth| is_idle(&job.maps[*nth]));
             let map = idle.min_by_key(|nth| (!is_local(*nth), *nth));
             let all_mapped = job.maps.iter().all(is_there);
@@ -278,7 +296,10 @@ impl Scheduler {
                 _ => Reason::Again,
             };
             let others = task.running.len();
-            let is_needed = others == usize::from(is_backup) && (is_map || task.done.is_none());
+            sometimes!(is_backup, "mapreduce: the wait for a straggler expires");
+            sometimes!(task.done.is_some(), "mapreduce: a map task runs again, since its worker has timed out");
+            let is_elsewhere = task.running.iter().all(|(_, by, _)| *by != worker);
+            let is_needed = others == usize::from(is_backup) && is_elsewhere && (is_map || task.done.is_none());
             always!(is_needed, "mapreduce.no-needless-attempts", "task {nth} is done, or has {others} attempts");
             task.attempts += 1;
             let number = task.attempts;
@@ -290,7 +311,7 @@ impl Scheduler {
             let task = &tasks[nth];
             let skipped =
                 task.failures.iter().filter(|(_, failures)| failures.len() >= SKIP_AFTER).map(|(at, _)| *at).collect();
-            observe!(Started { index: at.index, job: *id, is_map, task: nth as u32, attempt: number, reason });
+            observe!(Started { index: at.index, job: *id, is_map, task: nth as u32, attempt: number, worker, reason });
             let attempt = Attempt { task: TaskId { job: *id, is_map, nth: nth as u32 }, number };
             return match is_map {
                 true => Instruction::Map(attempt, job.work(), job.spec.splits[nth].clone(), skipped),

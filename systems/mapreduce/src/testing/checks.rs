@@ -3,13 +3,14 @@
 use serde::Serialize;
 use sim::check::linearizable::{Operation, Outcome};
 use sim::check::{Check, Finished, Invariant, Verdict, Violation};
-use sim::collections::Map;
-use sim::ensure;
-use sim::event::On;
+use sim::collections::{Map, Set};
+use sim::event::{Crashed, On};
 use sim::history::Op;
+use sim::{NodeId, ensure, fs};
 
 use crate::JobId;
-use crate::events::{Committed, Fetched, Renamed};
+use crate::events::{self, Committed, Fetched, Renamed, Started};
+use crate::notes::{Hosts, Opened, Written};
 
 /// A client operation: to run a job.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
@@ -116,9 +117,98 @@ impl Invariant for CommittedOnce {
     }
 }
 
+/// A worker gets a map task whose split is elsewhere only if all splits of that job on its own disk have had an
+/// attempt.
+#[derive(Default)]
+pub struct Locality {
+    /// By job and map task: the machines that have the split, and whether the task has had an attempt.
+    splits: Map<JobId, Vec<(Vec<NodeId>, bool)>>,
+    /// The last entry that was judged. Each replica of the scheduler reports it, and again after a restart.
+    index: u64,
+}
+
+impl Invariant for Locality {
+    const NAME: &'static str = "locality";
+
+    fn subscribe(on: &mut On<Self>) {
+        on.note::<Hosts>(|this, _, Hosts(job, hosts)| {
+            this.splits.entry(*job).or_insert_with(|| hosts.iter().map(|hosts| (hosts.clone(), false)).collect());
+            Ok(())
+        });
+        on.event::<Started>(|this, _, &Started { index, job, is_map, task, worker, .. }| {
+            let Some(splits) = this.splits.get_mut(&job).filter(|_| is_map && index > this.index) else {
+                return Ok(());
+            };
+            this.index = index;
+            splits[task as usize].1 = true;
+            let local = splits.iter().position(|(hosts, is_begun)| !is_begun && hosts.contains(&worker));
+            ensure!(
+                local.is_none() || splits[task as usize].0.contains(&worker),
+                "gives {} the remote split {task} of job {job}, although it has split {}",
+                worker.name(),
+                local.unwrap()
+            );
+            Ok(())
+        });
+    }
+}
+
+/// The output of a map task is durable when the task ends, and still there after a restart of the worker, unless its
+/// job is finished or the disk is damaged. Re-execution hides a lost output from clients.
+#[derive(Default)]
+pub struct OutputsStay {
+    /// The worker, the job, the path and the length of each output.
+    outputs: Vec<(NodeId, JobId, String, u64)>,
+    finished: Set<JobId>,
+}
+
+impl OutputsStay {
+    fn are_durable(&mut self, worker: NodeId) -> Result<(), Violation> {
+        self.outputs.retain(|(_, job, ..)| !self.finished.contains(job));
+        for (_, _, path, len) in self.outputs.iter().filter(|(of, ..)| *of == worker) {
+            let is_durable = fs::survives(worker, path, 0, *len) || fs::damaged_file(worker, path);
+            ensure!(is_durable || fs::damaged_disk(worker), "does not have the map output {path} durably");
+        }
+        Ok(())
+    }
+}
+
+impl Invariant for OutputsStay {
+    const NAME: &'static str = "outputs-stay";
+
+    fn subscribe(on: &mut On<Self>) {
+        on.note::<Written>(|this, moment, Written { job, path, len }| {
+            this.outputs.push((moment.node, *job, path.clone(), *len));
+            this.are_durable(moment.node)
+        });
+        on.note::<Opened>(|this, moment, _| this.are_durable(moment.node));
+        on.fold::<events::Finished>(|this, _, event| _ = this.finished.insert(event.job));
+        on.fold::<Crashed>(|this, moment, event| this.outputs.retain(|(of, ..)| !event.wiped || *of != moment.node));
+    }
+}
+
 #[cfg(test)]
 mod tests {
+    use sim::event::note;
+    use sim::observe;
+    use testkit::invariants::{at, violations_of};
+
     use super::*;
+    use crate::scheduler::Reason;
+
+    #[test]
+    fn local_splits_come_first() {
+        let violations = |order: [u32; 2]| {
+            let (worker, reason) = (NodeId::new(0), Reason::First);
+            let started = |index, task| {
+                at(0, move || observe!(Started { index, job: 1, is_map: true, task, attempt: 1, worker, reason }))
+            };
+            let hosts = at(0, move || note(Hosts(1, vec![Vec::new(), vec![worker]])));
+            violations_of::<Locality>(vec![hosts, started(2, order[0]), started(3, order[1])])
+        };
+        assert_eq!(violations([1, 0]), [""; 0]);
+        assert_eq!(violations([0, 1]), ["locality"]);
+    }
 
     #[test]
     fn each_file_and_the_counters_are_compared() {

@@ -19,13 +19,14 @@ kit::args! {
         /// The interval of a worker's heartbeats: 1 ms to one minute.
         #[schemars(range(min = 1, max = 60_000))]
         report_ms: u64 = 100,
-        /// The heartbeat timeout, after which a worker is declared dead.
+        /// The heartbeat timeout, after which a worker is declared dead. More than `report_ms`.
         #[schemars(range(min = 1, max = 3_600_000))]
         silence_ms: u64 = 600,
         /// How long a worker takes for a record, in microseconds.
         #[schemars(range(max = 60_000_000))]
         record_us: u64 = 200,
         /// A task that takes this percentage of the mean time is a straggler, and gets a backup task; 0 is never.
+        /// Backup tasks need two workers.
         #[schemars(range(max = 1_000_000))]
         straggler_percent: u32 = 300,
         /// But not before so many milliseconds.
@@ -46,8 +47,22 @@ impl Params {
 
     /// The conflict between parameters, if there is one.
     pub fn problem(&self) -> Option<String> {
-        let most = self.dfs.chunkservers.max(self.workers);
-        let too_many = format!("{most} chunkservers or workers need as many machines, and there are {}", self.machines);
-        self.dfs.problem().or((most > self.machines).then_some(too_many))
+        let (most, default) = (self.dfs.chunkservers.max(self.workers), Params::default());
+        let has_delay = self.straggler_ms != default.straggler_ms;
+        let has_percent = ![0, default.straggler_percent].contains(&self.straggler_percent);
+        let void = |key, cause| Some(format!("`{key}` has no effect with `{cause}`\nhelp: remove one of the two"));
+        self.dfs.problem().or_else(|| match () {
+            () if most > self.machines => {
+                Some(format!("{most} chunkservers or workers need as many machines, and there are {}", self.machines))
+            }
+            () if self.silence_ms <= self.report_ms => Some(format!(
+                "`silence_ms` is {}, and must be more than `report_ms`, {}: workers would time out between heartbeats",
+                self.silence_ms, self.report_ms
+            )),
+            () if has_delay && self.straggler_percent == 0 => void("straggler_ms", "straggler_percent = 0"),
+            () if has_delay && self.workers == 1 => void("straggler_ms", "workers = 1"),
+            () if has_percent && self.workers == 1 => void("straggler_percent", "workers = 1"),
+            () => None,
+        })
     }
 }

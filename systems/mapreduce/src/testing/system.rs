@@ -1,15 +1,17 @@
 //! The system as `sim` sees it.
 
 use dfs::events::{
-    Acked, Applied, Cloning, Confirmed, Damaged, Dropped, GarbageCollected, HoldsLease, Joined, Leased, Members,
-    Replicas,
+    Acked, Applied, CloneFailed, Cloning, Confirmed, Damaged, Dropped, Excluded, Freezing, GarbageCollected,
+    HoldsLease, Joined, Leased, Members, Replicas, Trashed,
 };
 use dfs::server::MASTER;
-use dfs::testing::checks::{DamageHasACause, LastReplica, NothingStaleServed, OnAllMembers, OnePrimary};
+use dfs::testing::checks::{
+    DamageHasACause, LastReplica, NothingStaleServed, OnAllMembers, OnePrimary, ReplicasRecover,
+};
 use rsm::testing::operator;
 use sim::{Cluster, DynSystem, Manifest, Phase, System};
 
-use super::checks::{CommittedOnce, Run, SameAsSequential};
+use super::checks::{CommittedOnce, Locality, OutputsStay, Run, SameAsSequential};
 use super::metrics::Completion;
 use super::{bugs, workload};
 use crate::events::{Mapped, MappedLocally, Started};
@@ -37,7 +39,11 @@ impl System for MapReduce {
             .event::<Leased>()
             .event::<Members>()
             .event::<Replicas>()
+            .event::<Freezing>()
+            .event::<Excluded>()
+            .event::<Trashed>()
             .event::<Cloning>()
+            .event::<CloneFailed>()
             .event::<Joined>()
             .event::<GarbageCollected>()
             .event::<HoldsLease>()
@@ -47,13 +53,18 @@ impl System for MapReduce {
             .event::<Damaged>()
             .event::<Dropped>();
         m.workload("jobs", workload::jobs)
+            .precondition("jobs", workload::Jobs::suit_jobs)
             .workload("last", workload::last)
+            .precondition("last", workload::Jobs::suit_last)
             .suggest(Phase::Main, "jobs")
             .suggest(Phase::Final, "last");
         operator::declare(m, "mapreduce", &[MASTER, SCHEDULER]);
         rsm::testing::checks::declare(m);
         m.check::<SameAsSequential>()
             .invariant::<CommittedOnce>()
+            .invariant::<Locality>()
+            .invariant::<OutputsStay>()
+            .invariant::<ReplicasRecover>()
             .invariant::<OnAllMembers>()
             .invariant::<OnePrimary>()
             .invariant::<NothingStaleServed>()

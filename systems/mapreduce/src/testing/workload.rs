@@ -32,17 +32,56 @@ kit::args! {
         /// The number of reduce tasks: 1 to 1,000.
         #[schemars(range(min = 1, max = 1_000))]
         reduces: u32 = 3,
-        /// The least bytes of a word.
+        /// The least bytes of a word: at most 10,000. Of a job's own lines, only the last word is padded.
+        #[schemars(range(max = 10_000))]
         word_bytes: usize = 0,
         /// Share of bad records, which some jobs cannot handle, 0 to 1.
+        #[schemars(range(min = 0, max = 1))]
         bad: f64 = 0.0,
         /// Share of jobs whose files are all empty, 0 to 1.
+        #[schemars(range(min = 0, max = 1))]
         empty: f64 = 0.0,
         /// Share of jobs that run again, 0 to 1: with the same output directory, which is emptied.
+        #[schemars(range(min = 0, max = 1))]
         again: f64 = 0.2,
         /// Whether the n-th jobs of all clients have the same output directory. One at a time gets it.
         same_output: bool = false,
     } paced { think_ms: (1, 100), deadline_ms: 20_000 }
+}
+
+impl Jobs {
+    /// Refuses an argument of `jobs` that is set although another setting leaves it without effect.
+    pub(super) fn suit_jobs(cx: &Context<Params>, args: Jobs) -> Result<(), String> {
+        match args.same_output && cx.params.dfs.clients == 1 {
+            true => Err(void("same_output", "with one client")),
+            false => args.suit_each_other(),
+        }
+    }
+
+    /// As [`Jobs::suit_jobs`], for `last`.
+    pub(super) fn suit_last(_: &Context<Params>, args: Jobs) -> Result<(), String> {
+        let argument = match () {
+            () if args.same_output => "same_output",
+            () if args.ops > 1 => "ops",
+            () if args.think_ms != Jobs::default().think_ms => "think_ms",
+            () => return args.suit_each_other(),
+        };
+        Err(void(argument, "in `last`, which runs one job on one client"))
+    }
+
+    fn suit_each_other(&self) -> Result<(), String> {
+        match () {
+            () if self.empty < 1.0 => Ok(()),
+            () if self.bad > 0.0 => Err(void("bad", "with `empty = 1.0`")),
+            () if self.word_bytes > 0 => Err(void("word_bytes", "with `empty = 1.0`")),
+            () if self.chunks != Jobs::default().chunks => Err(void("chunks", "with `empty = 1.0`")),
+            () => Ok(()),
+        }
+    }
+}
+
+fn void(argument: &str, cause: &str) -> String {
+    format!("`{argument}` has no effect {cause}\nhelp: remove `{argument}`")
 }
 
 /// Reads the name of a job, or an empty one.
@@ -112,7 +151,8 @@ fn text(job: &dyn Job, bytes: usize, word: usize, bad: f64) -> String {
     while text.len() < bytes {
         let is_bad = rand::chance(bad);
         if let Some(line) = job.sample().filter(|_| !is_bad) {
-            text += &(line + "\n");
+            let last = line.rsplit(' ').next().map_or(0, str::len);
+            text += &format!("{line}{}\n", "_".repeat(word.saturating_sub(last)));
             continue;
         }
         let count = match () {
@@ -181,7 +221,7 @@ async fn run(cx: &Context<Params>, client: &mut Client, args: &Jobs, number: u64
     };
     let submission =
         Submission { job: name, argument: &argument, input: &files, reduces: args.reduces, output: &output };
-    let id = 2 * (number * 100 + index as u64);
+    let id = 2 * (number * cx.count.max(100) as u64 + index as u64);
     let ran = cx.record(run.clone(), run_once(client, &submission, args, id)).await?;
     if rand::chance(0.2) {
         let again = client.submit(&submission, deadline).await;
