@@ -42,6 +42,18 @@ event! {
         pub number: u64,
     }
 
+    /// The view service has restarted. For half a second from now on it takes no silence for a failure.
+    "pb.grace_period" => pub struct GracePeriod {
+        /// The number of the view that it has restored.
+        pub number: u64,
+    }
+
+    /// A primary has not reached its backup. It blocks all operations, and pauses before it tries again.
+    "pb.backing_off" => pub struct BackingOff {
+        /// The number of the primary's view.
+        pub view: u64,
+    }
+
     /// The view service received a ping.
     "pb.heard" => pub struct Heard {
         /// The sender's node.

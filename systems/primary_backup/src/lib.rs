@@ -28,7 +28,9 @@
 //! | View i+1 follows only after the primary of view i acknowledged view i | [`view`] | [`ViewOrder`](testing::checks::ViewOrder) |
 //! | The primary of view i+1 was primary or backup in view i | [`view`] | [`ViewOrder`](testing::checks::ViewOrder) |
 //! | A new view is durable before the view service announces it | [`view_service`] | [`ViewOrder`](testing::checks::ViewOrder) |
-//! | A backup takes over only after its primary has declared it ready: it has the whole state, with the table of answered requests | [`view`], [`server`] | [`PrimaryHasState`](testing::checks::PrimaryHasState) |
+//! | After a restart the view service has its last view, and the primary's declarations | [`view_service`] | [`StateRestored`](testing::checks::StateRestored) |
+//! | Primary and backup are on different nodes | [`view`] | [`ViewOrder`](testing::checks::ViewOrder) |
+//! | A backup takes over only after its primary has declared it ready: it has the whole state, with the table of answered requests | [`view`], [`server`] | [`PrimaryHasState`](testing::checks::PrimaryHasState), [`StateRestored`](testing::checks::StateRestored) |
 //! | The primary answers an operation, even a read, only after the backup has confirmed it | [`server`] | [`ReplicasAgree`](testing::checks::ReplicasAgree) |
 //! | A backup accepts operations only from the primary of its own view | [`server`] | [`ReplicasAgree`](testing::checks::ReplicasAgree) |
 //!

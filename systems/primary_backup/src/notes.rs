@@ -2,16 +2,28 @@
 
 use kit::session::RequestId;
 
-use crate::view::View;
+use crate::store::Store;
+use crate::view::Decision;
 
-/// The view service starts from its disk, with this view.
-pub(crate) struct Started(pub View);
+/// The view service starts from its disk, with this state.
+pub(crate) struct Started(pub Decision);
 
 /// The state of the view service after a ping or a tick.
-pub(crate) struct Stepped {
-    pub view: View,
-    pub acked: bool,
-    pub ready: bool,
+pub(crate) struct Stepped(pub Decision);
+
+/// The view service has saved the state of its last step, and announces it from now on.
+pub(crate) struct Announced;
+
+/// The state of a primary that begins a transfer.
+pub(crate) struct Sent {
+    pub view: u64,
+    pub store: Store,
+}
+
+/// The state of a backup after a transfer.
+pub(crate) struct Received {
+    pub view: u64,
+    pub store: Store,
 }
 
 /// A client begins a write.

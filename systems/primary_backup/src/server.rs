@@ -11,12 +11,12 @@ use kit::session::Seen;
 use sim::models::{KvOp, KvRet};
 use sim::rpc::{CallOptions, Responder};
 use sim::sync::{Mutex, Notify};
-use sim::{always, node, observe, planted, rpc, select, sometimes, task, time};
+use sim::{always, node, observe, planted, reachable, rpc, select, sometimes, task, time};
 
 use crate::Params;
-use crate::events::{Applied, BecamePrimary, Completed, Synced};
+use crate::events::{Applied, BackingOff, BecamePrimary, Completed, Synced};
 use crate::messages::{Answer, Call, PORT, Service, Stamp, VIEW_PORT, ViewRequest, ViewService};
-use crate::notes::Has;
+use crate::notes::{Has, Received, Sent};
 use crate::store::{Request, Store};
 use crate::view::{PING, Server as ServerId, View};
 
@@ -69,6 +69,11 @@ pub async fn boot(_: Rc<Params>) {
     }
 }
 
+async fn back_off(view: View) {
+    observe!(BackingOff { view: view.number });
+    time::sleep(RETRY).await;
+}
+
 impl Server {
     // ---- views ------------------------------------------------------------------------------------------------
 
@@ -88,9 +93,12 @@ impl Server {
                 ready: self.backup_is_ready(),
                 echo,
             };
-            if let Ok(reply) = rpc::call::<ViewService>(service, &ping, CallOptions::timeout(PING).retry(RETRY)).await {
-                echo = Some(reply.stamp);
-                self.adopt(reply.view);
+            match rpc::call::<ViewService>(service, &ping, CallOptions::timeout(PING).retry(RETRY)).await {
+                Ok(reply) => {
+                    echo = Some(reply.stamp);
+                    self.adopt(reply.view);
+                }
+                Err(_) => reachable!("pb: a ping times out"),
             }
         }
     }
@@ -136,6 +144,7 @@ impl Server {
     async fn send_state(&self, view: View) {
         let Some(backup) = view.backup else { return };
         let mut store = self.store.borrow().clone();
+        sim::event::note(Sent { view: view.number, store: store.clone() });
         if planted!("pb.transfer-without-sessions") {
             store.forget_sessions();
         }
@@ -144,13 +153,17 @@ impl Server {
             // The next ping declares the backup ready.
             self.ping_now.notify_one();
         } else {
-            time::sleep(RETRY).await;
+            back_off(view).await;
         }
     }
 
     async fn ask(&self, backup: ServerId, call: &Call) -> Option<Answer> {
         let options = CallOptions::timeout(ATTEMPT).retry(RETRY);
-        rpc::call::<Service>(backup.node.port(PORT), call, options).await.ok()
+        let answer = rpc::call::<Service>(backup.node.port(PORT), call, options).await.ok();
+        let is_transfer = matches!(call, Call::Transfer { .. });
+        sometimes!(answer.is_none() && is_transfer, "pb: a state transfer times out");
+        sometimes!(answer.is_none() && !is_transfer, "pb: a forwarded operation times out");
+        answer
     }
 
     // ---- as primary -------------------------------------------------------------------------------------------
@@ -213,7 +226,7 @@ impl Server {
             }
             sometimes!(true, "pb: a primary cannot reach its backup");
             self.ping_now.notify_one();
-            time::sleep(RETRY).await;
+            back_off(view).await;
         }
     }
 
@@ -269,6 +282,7 @@ impl Server {
             *self.store.borrow_mut() = store;
             self.synced.set(view);
             self.initialised.set(true);
+            sim::event::note(Received { view, store: self.store.borrow().clone() });
             observe!(Synced { view });
             let index = self.store.borrow().applied();
             sim::event::note(Has { index, id: None });

@@ -62,6 +62,24 @@ impl fmt::Display for View {
     }
 }
 
+/// The durable state of the view service. It includes the primary's declarations, because a crashed primary cannot
+/// repeat them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Decision {
+    /// The present view.
+    pub view: View,
+    /// Whether the primary has acknowledged the view.
+    pub acked: bool,
+    /// Whether the backup has the primary's whole state.
+    pub ready: bool,
+}
+
+impl fmt::Display for Decision {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "({}, acknowledged: {}, ready: {})", self.view, self.acked, self.ready)
+    }
+}
+
 /// The view service's knowledge about the liveness of a node.
 #[derive(Clone, Copy, Debug)]
 struct Liveness {
@@ -85,7 +103,7 @@ pub struct Core {
 
 impl Core {
     /// Starts from the durable state.
-    pub fn new(view: View, acked: bool, ready: bool, now: Duration) -> Core {
+    pub fn new(Decision { view, acked, ready }: Decision, now: Duration) -> Core {
         let started_at = if planted!("pb.downtime-is-silence") { Duration::ZERO } else { now };
         Core { view, acked, ready, liveness: Map::new(), started_at }
     }
@@ -95,14 +113,9 @@ impl Core {
         self.view
     }
 
-    /// Whether the primary has acknowledged the present view.
-    pub fn acked(&self) -> bool {
-        self.acked
-    }
-
-    /// Whether the backup of the present view has the whole state.
-    pub fn ready(&self) -> bool {
-        self.ready
+    /// The state that must be durable before it is announced.
+    pub fn decision(&self) -> Decision {
+        Decision { view: self.view, acked: self.acked, ready: self.ready }
     }
 
     /// Handles a ping. The server is in view `number` and was alive at `alive`. `ready` is the primary's declaration
@@ -124,7 +137,9 @@ impl Core {
         let acknowledges = is_current_primary && !self.acked;
         self.acked |= acknowledges;
         // A delayed declaration does not count: the backup may have crashed since.
-        self.ready |= is_current_primary && ready && self.is_alive(server, now);
+        let (declares, is_alive) = (is_current_primary && ready && !self.ready, self.is_alive(server, now));
+        sometimes!(declares && !is_alive, "pb: a declaration of readiness comes too late");
+        self.ready |= declares && is_alive;
         self.decide(now);
         acknowledges
     }
@@ -142,8 +157,12 @@ impl Core {
         match self.liveness.get(&server.node).filter(counts) {
             Some(liveness) if !server.is(Server { node: server.node, incarnation: liveness.incarnation }) => true,
             liveness => {
-                let alive = liveness.and_then(|liveness| liveness.last_seen).unwrap_or_default().max(self.started_at);
-                now.saturating_sub(alive) > FAILURE_TIMEOUT
+                let seen = liveness.and_then(|liveness| liveness.last_seen);
+                let is_over = now.saturating_sub(seen.unwrap_or_default().max(self.started_at)) > FAILURE_TIMEOUT;
+                sometimes!(is_over && seen.is_none(), "pb: the grace period of a restarted view service expires");
+                sometimes!(is_over && self.view.is_primary(server), "pb: the pings of a primary time out");
+                sometimes!(is_over && self.view.is_backup(server), "pb: the pings of a backup time out");
+                is_over
             }
         }
     }
@@ -186,10 +205,14 @@ impl Core {
             if self.ready && backup.is_some_and(|backup| self.is_alive(backup, now)) {
                 let next = self.idle(now);
                 self.enter(backup, next);
+            } else {
+                sometimes!(self.ready && !backup_has_failed, "pb: a takeover waits for a sign of life of the backup");
             }
             return;
         }
-        if (backup.is_none() || backup_has_failed) && self.is_alive(current, now) {
+        let is_alive = self.is_alive(current, now);
+        sometimes!(backup_has_failed && !is_alive, "pb: a new backup waits for a sign of life of the primary");
+        if (backup.is_none() || backup_has_failed) && is_alive {
             let next = self.idle(now);
             if next.is_some() || backup_has_failed {
                 sometimes!(next.is_none(), "pb: a primary goes on without a backup");
@@ -223,7 +246,7 @@ mod tests {
 
     impl Lab {
         fn new() -> Lab {
-            Lab { core: Core::new(View::default(), false, false, Duration::ZERO), now: Duration::ZERO }
+            Lab { core: Core::new(Decision::default(), Duration::ZERO), now: Duration::ZERO }
         }
 
         /// Advances time by one interval, in which these servers ping with the view numbers that they know.
@@ -357,7 +380,7 @@ mod tests {
     fn views_survive_a_restart_of_the_view_service() {
         let mut lab = Lab::new();
         let view = lab.settle(&[A, B]);
-        lab.core = Core::new(view, lab.core.acked(), lab.core.ready(), lab.now);
+        lab.core = Core::new(lab.core.decision(), lab.now);
         // A new incarnation of the view service has received no pings yet, and must not consider the servers failed.
         assert_eq!(lab.step(&[]), view);
         assert_eq!(roles(lab.settle(&[B])), (Some(B), None));

@@ -4,16 +4,15 @@ use std::io::ErrorKind;
 use std::rc::Rc;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
 use sim::{codec, event, fs, node, observe, planted, rpc, select, sometimes, time};
 use storage::StorageError;
 use storage::error::Context;
 
 use crate::Params;
-use crate::events::{Acked, Heard, Proposed, Ready, ViewDecided};
+use crate::events::{Acked, GracePeriod, Heard, Proposed, Ready, ViewDecided};
 use crate::messages::{Stamp, VIEW_PORT, ViewReply, ViewRequest, ViewService};
-use crate::notes::{Started, Stepped};
-use crate::view::{Core, PING, View};
+use crate::notes::{Announced, Started, Stepped};
+use crate::view::{Core, Decision, PING};
 
 const FILE: &str = "view";
 const DRAFT: &str = "view.new";
@@ -27,32 +26,35 @@ pub async fn boot(_: Rc<Params>) {
 /// Serves until the disk fails.
 async fn serve() -> Result<(), StorageError> {
     let mut saved = load().await?;
-    let mut core = Core::new(saved.view, saved.acked, saved.ready, clock());
-    event::note(Started(saved.view));
+    let mut core = Core::new(saved, clock());
+    event::note(Started(core.decision()));
+    if saved.view.number > 0 {
+        observe!(GracePeriod { number: saved.view.number });
+    }
     let mut server = rpc::Server::<ViewService>::bind(VIEW_PORT).expect("nobody else binds the port");
     let mut tick = time::interval(PING);
     loop {
         let mut acknowledged = false;
         let call = select! {
-                    call = server.recv() => {
-                        if let ViewRequest::Ping { server, number, ready, echo } = call.request {
-                            let alive = echo.filter(|echo| echo.incarnation == node::incarnation()).map(|echo| echo.at);
-        sometimes!(echo.is_some() && alive.is_none(), "pb: a ping echoes an earlier view service");
-        acknowledged = core.ping(server, number, ready, alive, clock());
-                            let alive_ns = alive.map_or(0, |alive| alive.as_nanos() as u64);
-                            observe!(Heard { server: server.node, incarnation: server.incarnation, alive_ns });
-                        }
-                        Some(call)
-                    }
-                    _ = tick.tick() => {
-                        core.tick(clock());
-                        None
-                    }
-                };
-        let next = Saved { view: core.view(), acked: core.acked(), ready: core.ready() };
-        if call.as_ref().is_none_or(|call| matches!(call.request, ViewRequest::Ping { .. })) {
-            event::note(Stepped { view: next.view, acked: next.acked, ready: next.ready });
+            call = server.recv() => Some(call),
+            _ = tick.tick() => None,
+        };
+        match call.as_ref().map(|call| &call.request) {
+            Some(&ViewRequest::Ping { server, number, ready, echo }) => {
+                let alive = echo.filter(|echo| echo.incarnation == node::incarnation()).map(|echo| echo.at);
+                sometimes!(echo.is_some() && alive.is_none(), "pb: a ping echoes an earlier view service");
+                acknowledged = core.ping(server, number, ready, alive, clock());
+                let alive_ns = alive.map_or(0, |alive| alive.as_nanos() as u64);
+                observe!(Heard { server: server.node, incarnation: server.incarnation, alive_ns });
+                event::note(Stepped(core.decision()));
+            }
+            Some(ViewRequest::Get) => {}
+            None => {
+                core.tick(clock());
+                event::note(Stepped(core.decision()));
+            }
         }
+        let next = core.decision();
         if next != saved {
             let result = save_and_announce(saved, next, acknowledged).await;
             sometimes!(result.is_err(), "pb: the view service cannot save a decision");
@@ -66,21 +68,14 @@ async fn serve() -> Result<(), StorageError> {
     }
 }
 
-/// The durable state. It includes the primary's declarations, because a crashed primary cannot repeat them.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct Saved {
-    view: View,
-    acked: bool,
-    ready: bool,
-}
-
 /// Makes a decision durable before it is announced, so that no number is given to two views.
-async fn save_and_announce(before: Saved, now: Saved, acknowledged: bool) -> Result<(), StorageError> {
+async fn save_and_announce(before: Decision, now: Decision, acknowledged: bool) -> Result<(), StorageError> {
     let is_new = now.view != before.view;
     if is_new {
         observe!(Proposed::new(&now.view));
     }
-    save(&now).await?;
+    save(&Decision { ready: now.ready && !planted!("pb.ready-not-saved"), ..now }).await?;
+    event::note(Announced);
     if is_new && acknowledged {
         // The same ping acknowledged the previous view and caused the next one.
         observe!(Acked { number: before.view.number });
@@ -104,15 +99,15 @@ fn clock() -> Duration {
 
 /// Loads the decision of the previous incarnation, which may have crashed before the decision was durable or announced.
 /// So this incarnation first makes the decision durable and then announces it.
-async fn load() -> Result<Saved, StorageError> {
+async fn load() -> Result<Decision, StorageError> {
     let file = match fs::File::open(FILE).await {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Saved::default()),
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Decision::default()),
         file => file.context("open", FILE)?,
     };
     file.sync_all().await.context("sync", FILE)?;
     fs::sync_dir("").await.context("sync the directory of", FILE)?;
     let bytes = fs::read(FILE).await.context("read", FILE)?;
-    let saved: Saved = codec::decode(&bytes).expect("the view file is written whole");
+    let saved: Decision = codec::decode(&bytes).expect("the view file is written whole");
     if saved.view.number > 1 {
         // The ping that acknowledged the previous view may have caused this one, and neither may have been announced.
         observe!(Acked { number: saved.view.number - 1 });
@@ -128,7 +123,7 @@ async fn load() -> Result<Saved, StorageError> {
 }
 
 /// Replaces the view file atomically: writes a draft, syncs it, renames it and syncs the directory.
-async fn save(saved: &Saved) -> Result<(), StorageError> {
+async fn save(saved: &Decision) -> Result<(), StorageError> {
     let bytes = codec::encode(saved).expect("a view is small");
     let file = fs::File::create(DRAFT).await.context("create", DRAFT)?;
     file.write_all_at(&bytes, 0).await.context("write", DRAFT)?;

@@ -16,11 +16,11 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .found_by("new-backup", 45)
         .found_by("swarm", 85);
     m.planted("pb.transfer-without-sessions")
-        .breaks(["linearizable"])
-        .found_by("new-backup", 335)
-        .found_by("swarm", 360);
+        .breaks(["state-restored", "linearizable"])
+        .found_by("new-backup", 5)
+        .found_by("swarm", 5);
     m.planted("pb.transfer-beside-operations")
-        .breaks(["linearizable", "replicas-agree", "always:pb.backup-misses-nothing"])
+        .breaks(["state-restored", "linearizable", "replicas-agree", "always:pb.backup-misses-nothing"])
         .found_by("new-backup", 6)
         .found_by("swarm", 14);
     m.planted("pb.operations-side-by-side")
@@ -39,7 +39,8 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
     m.planted("pb.downtime-is-silence").breaks(["failover"]).found_by("undisturbed", 5).found_by("swarm", 10);
     m.planted("pb.old-ping-deposes").breaks(["failover"]).found_by("swarm", 1500);
     m.planted("pb.view-not-durable")
-        .breaks(["view-order", "one-server-per-view", "linearizable", "primary-has-state"])
+        .breaks(["state-restored", "view-order", "one-server-per-view", "linearizable", "primary-has-state"])
         .found_by("view-service-crash", 5)
         .found_by("swarm", 10);
+    m.planted("pb.ready-not-saved").breaks(["state-restored"]).found_by("view-service-crash", 5).found_by("swarm", 10);
 }

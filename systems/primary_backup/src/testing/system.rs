@@ -4,7 +4,9 @@ use sim::check::Linearizable;
 use sim::models::{Kv, KvOp};
 use sim::{Cluster, DynSystem, Manifest, Phase, System};
 
-use super::checks::{Backup, Failover, LastCopy, OneServerPerView, Primary, PrimaryHasState, ReplicasAgree, ViewOrder};
+use super::checks::{
+    Backup, Failover, LastCopy, OneServerPerView, Primary, PrimaryHasState, ReplicasAgree, StateRestored, ViewOrder,
+};
 use super::metrics::OnBoth;
 use super::{bugs, workload};
 use crate::events::Applied;
@@ -27,6 +29,7 @@ impl System for PrimaryBackup {
             .client_role("client")
             .ops::<KvOp>();
         m.workload("mixed", workload::mixed)
+            .precondition("mixed", workload::Mixed::is_consistent)
             .workload("read-all", workload::read_all)
             .workload("settle", workload::settle)
             .suggest_on(Phase::Setup, "settle", "client-0")
@@ -39,6 +42,7 @@ impl System for PrimaryBackup {
             .invariant::<ViewOrder>()
             .invariant::<PrimaryHasState>()
             .invariant::<ReplicasAgree>()
+            .invariant::<StateRestored>()
             .invariant::<Failover>();
         m.consistency::<OnBoth>();
         // Most datagrams are pings, and go to the view service; what servers are there for is to apply operations.

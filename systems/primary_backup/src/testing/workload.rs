@@ -13,15 +13,32 @@ use crate::messages::{VIEW_PORT, ViewRequest, ViewService};
 kit::args! {
     /// Arguments of `mixed`.
     pub struct Mixed {
-        /// How many keys there are.
+        /// How many keys there are: 1 or more.
+        #[schemars(range(min = 1))]
         keys: u64 = 2,
         /// Share of reads, 0 to 1.
+        #[schemars(range(min = 0, max = 1))]
         reads: f64 = 0.5,
         /// Share of appends among the writes, 0 to 1.
+        #[schemars(range(min = 0, max = 1))]
         appends: f64 = 0.7,
         /// Share of values that are empty or a kilobyte long, 0 to 1.
+        #[schemars(range(min = 0, max = 1))]
         extremes: f64 = 0.0,
     } paced { think_ms: (1, 40), deadline_ms: 4_000 }
+}
+
+impl Mixed {
+    /// Refuses an argument of writes if there are none.
+    pub(super) fn is_consistent(_: &sim::Client<Params>, args: Mixed) -> Result<(), String> {
+        let argument = match () {
+            () if args.reads < 1.0 => return Ok(()),
+            () if args.extremes > 0.0 => "extremes",
+            () if args.appends > 0.0 && args.appends != Mixed::default().appends => "appends",
+            () => return Ok(()),
+        };
+        Err(format!("`{argument}` has no effect with `reads = 1.0`\nhelp: remove one of the two"))
+    }
 }
 
 /// Gets, puts and appends on a few keys. Values are unique, or empty.

@@ -4,6 +4,20 @@
 use sim::{Scenario, validate};
 
 #[test]
+fn an_argument_without_effect_is_an_error() {
+    let error = |args: &str| {
+        let text =
+            format!("[system]\nname = \"primary_backup\"\n[[workload]]\nname = \"mixed\"\nargs = {{ {args} }}\n");
+        let scenario = Scenario::parse("args.toml", &text).expect("the file is well-formed");
+        validate(&*primary_backup::system(), &scenario).err().map(|error| error.to_string()).unwrap_or_default()
+    };
+    assert_eq!(error("reads = 1.0"), "");
+    assert!(error("reads = 1.0, extremes = 0.1").contains("`extremes` has no effect"));
+    assert!(error("reads = 1.0, appends = 0.1").contains("`appends` has no effect"));
+    assert!(error("reads = 50.0").contains("expected 0 to 1"));
+}
+
+#[test]
 fn parameters_that_the_system_cannot_read_are_reported_before_anything_runs() {
     let scenario = |with: &str| {
         let text = format!(

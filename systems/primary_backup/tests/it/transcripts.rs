@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex};
 use sim::trace::{Kind, Record, Recorder};
 use sim::{Outcome, Report, RunOptions, Scenario, run};
 
-/// What would only repeat itself: pings, and the events of what the lines about nodes say.
-const LEFT_OUT: [&str; 2] = ["pb.heard", "sim."];
+/// What would only repeat itself: pings, retries, and the events of what the lines about nodes say.
+const LEFT_OUT: [&str; 3] = ["pb.heard", "pb.backing_off", "sim."];
 
 /// Runs a scenario, and returns its transcript: seconds, node, kind and text of each record, and at the end the
 /// coverage assertions that held.

@@ -10,7 +10,7 @@ use sim::{NodeId, ensure, time};
 
 use crate::events::Heard;
 use crate::notes::{Started, Stepped};
-use crate::view::{ALIVE_WINDOW, FAILURE_TIMEOUT, Server, View};
+use crate::view::{ALIVE_WINDOW, Decision, FAILURE_TIMEOUT, Server, View};
 
 /// By the pings that the view service has heard, only failed servers lose a role, only live servers get one, and no
 /// role stays vacant that could be filled. Times are on the view service's clock.
@@ -29,7 +29,7 @@ fn clock(node: NodeId) -> Duration {
 }
 
 impl Failover {
-    fn judge(&mut self, now: Duration, &Stepped { view, acked, ready }: &Stepped) -> Result<(), Violation> {
+    fn judge(&mut self, now: Duration, Decision { view, acked, ready }: Decision) -> Result<(), Violation> {
         let before = std::mem::replace(&mut self.view, view);
         let may_wait = std::mem::take(&mut self.is_outdated);
         let heard = |server: Server| {
@@ -84,7 +84,7 @@ impl Invariant for Failover {
     const NAME: &'static str = "failover";
 
     fn subscribe(on: &mut On<Self>) {
-        on.note::<Started>(|this, moment, &Started(view)| {
+        on.note::<Started>(|this, moment, &Started(Decision { view, .. })| {
             *this = Failover { view, started: clock(moment.node), ..Failover::default() };
             Ok(())
         });
@@ -94,7 +94,7 @@ impl Invariant for Failover {
             this.is_outdated = event.incarnation < known.0;
             *known = (event.incarnation, seen).max(*known);
         });
-        on.note::<Stepped>(|this, moment, step| this.judge(clock(moment.node), step));
+        on.note::<Stepped>(|this, moment, step| this.judge(clock(moment.node), step.0));
     }
 }
 
@@ -111,8 +111,8 @@ mod tests {
             let view = |number, (primary, backup)| View { number, primary: server(primary), backup: server(backup) };
             let heard = nodes.into_iter().zip(seen.map(|ms| (1, Some(Duration::from_millis(ms))))).collect();
             let mut check = Failover { view: view(2, (0, 1)), heard, ..Failover::default() };
-            let step = Stepped { view: next.map_or(check.view, |roles| view(3, roles)), acked: true, ready: true };
-            check.judge(Duration::from_secs(1), &step).err().map(|violation| violation.about).unwrap_or_default()
+            let step = Decision { view: next.map_or(check.view, |roles| view(3, roles)), acked: true, ready: true };
+            check.judge(Duration::from_secs(1), step).err().map(|violation| violation.about).unwrap_or_default()
         });
         run.expect("the world runs").value
     }

@@ -1,9 +1,9 @@
 //! The invariants of safety: folds over the events.
 
-use sim::NodeId;
 use sim::check::{Invariant, Violation};
 use sim::collections::Map;
 use sim::event::On;
+use sim::{NodeId, ensure};
 
 use crate::events::{Acked, Applied, BecamePrimary, Completed, ViewDecided};
 
@@ -32,7 +32,7 @@ impl Invariant for OneServerPerView {
 }
 
 /// View numbers have no gaps, each view is acknowledged before the next, and each primary had a role in the view
-/// before.
+/// before. Primary and backup are on different nodes.
 #[derive(Default)]
 pub struct ViewOrder {
     last: Option<ViewDecided>,
@@ -47,6 +47,8 @@ impl Invariant for ViewOrder {
             this.acked = this.acked.max(event.number);
         });
         on.event::<ViewDecided>(|this, _, event| {
+            let (number, node) = (event.number, event.primary);
+            ensure!(event.backup != Some(node), about = "node", "view {number} has both roles on {}", node.name());
             let problem = match &this.last {
                 None => None,
                 // A restarted view service reports its last view again.
@@ -141,6 +143,14 @@ mod tests {
     fn an_unconfirmed_operation_may_be_replaced_only_in_a_later_view() {
         assert_eq!(violations(&[(1, 1, 7, false), (2, 1, 8, false), (2, 1, 8, true)]), 0);
         assert_eq!(violations(&[(1, 1, 7, false), (1, 1, 8, true)]), 1);
+    }
+
+    #[test]
+    fn primary_and_backup_are_on_different_nodes() {
+        let server = |incarnation| Some(Server { node: NodeId::new(0), incarnation });
+        let view = View { number: 1, primary: server(1), backup: server(2) };
+        let history = vec![testkit::invariants::at(0, move || sim::observe!(ViewDecided::new(&view)))];
+        assert_eq!(testkit::invariants::violations_of::<ViewOrder>(history), ["view-order:node"]);
     }
 
     #[test]
