@@ -72,6 +72,20 @@ event! {
         pub hash: u64,
     }
 
+    /// The sender of a shard waits for one poll interval, because the new owner has not adopted the configuration yet.
+    "shardkv.receiver_behind" => pub struct ReceiverBehind {
+        /// The shard.
+        pub shard: ShardId,
+        /// The new owner.
+        pub to: Gid,
+    }
+
+    /// The sender of a shard begins its pause after a chunk: see `chunk_pause_ms`.
+    "shardkv.throttled" => pub struct Throttled {
+        /// The shard.
+        pub shard: ShardId,
+    }
+
     /// A replica has received a chunk of a shard.
     "shardkv.chunk" => pub struct ChunkInstalled {
         /// The index of the entry.

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use sim::collections::Map;
-use sim::planted;
+use sim::{planted, reachable, sometimes};
 
 use crate::config::Config;
 use crate::{Gid, ShardId};
@@ -170,10 +170,12 @@ impl Loads {
     /// A shard was moved for its load.
     pub fn moved(&mut self, now: Duration) {
         if now >= self.round_ends {
+            sometimes!(!self.round_ends.is_zero(), "shardkv: a round of moves begins after another has expired");
             self.round_ends = now + ROUND;
         }
         self.moved.push_back(now);
         while self.moved.front().is_some_and(|at| now.saturating_sub(*at) >= Duration::from_secs(60)) {
+            reachable!("shardkv: a move expires from the budget of a minute");
             self.moved.pop_front();
         }
     }

@@ -135,6 +135,7 @@ impl Shard {
         while let Some((client, idle)) = self.sessions.oldest(at.now)
             && idle > limits.idle
         {
+            reachable!("shardkv: an idle session expires");
             observe!(SessionEnded { index: at.index, shard, client });
             self.sessions.end_oldest();
         }

@@ -11,9 +11,10 @@ use kit::tasks::Tasks;
 use rsm::{Outcome, Replica, Request};
 use sim::collections::Map;
 use sim::event::note;
-use sim::{buggify, planted, rand, time};
+use sim::{buggify, observe, planted, rand, reachable, sometimes, time};
 
 use crate::controller::Controller;
+use crate::events::{ReceiverBehind, Throttled};
 use crate::group::{Answer, Group, LOAD, Progress, Query, Reply};
 use crate::load::Report;
 use crate::notes::{Counting, Reporting, Sending};
@@ -67,7 +68,11 @@ async fn adopt_next(controller: &mut rsm::Client<Controller>, replica: &Replica<
             submit(replica, group::Command::Adopt(config)).await;
             replica.peek(|state| state.state().config().number) > number
         }
-        _ => false,
+        Ok(_) => false,
+        Err(_) => {
+            reachable!("shardkv: a poll for the next configuration times out");
+            false
+        }
     }
 }
 
@@ -111,6 +116,7 @@ async fn migrate(params: &Params, replica: &Replica<Group>, config: u64, shard: 
             Some(Progress::At(from)) => from,
             Some(Progress::Behind) | None => {
                 if progress.is_some() {
+                    observe!(ReceiverBehind { shard, to });
                     time::sleep(params.poll()).await;
                 }
                 progress = arrived(&mut client, config, shard).await;
@@ -140,7 +146,10 @@ async fn send(
     let is_last = chunk.next.is_none();
     let install = group::Command::Install { config, shard, from, chunk };
     let result = client.command(install, time::now() + STEP).await;
+    sometimes!(result.is_err(), "shardkv: a chunk times out");
+    sometimes!(result.is_err() && is_last, "shardkv: the last chunk of a shard times out");
     if params.chunk_pause_ms > 0 {
+        observe!(Throttled { shard });
         time::sleep(Duration::from_millis(params.chunk_pause_ms)).await;
     }
     match result {
@@ -154,7 +163,10 @@ async fn send(
 async fn arrived(client: &mut rsm::Client<Group>, config: u64, shard: ShardId) -> Option<Progress> {
     match client.query(Query::Progress(config, shard), time::now() + STEP).await {
         Ok(Answer::Progress(progress)) => Some(progress),
-        _ => None,
+        _ => {
+            reachable!("shardkv: a query for the progress of a migration times out");
+            None
+        }
     }
 }
 
@@ -177,6 +189,7 @@ async fn report(params: &Params, gid: Gid, replica: &Replica<Group>) {
         let (applied, leads) = (replica.applied(), replica.raft().leads().is_some());
         note(Reporting { report: report.clone(), now: time::now(), applied, leads });
         let result = controller.execute(controller::Command::Report(report.clone()), time::now() + pause).await;
+        sometimes!(result.is_err(), "shardkv: a report of the load times out");
         if result.is_err() && planted!("shardkv.load-counted-twice") {
             LOAD.with(|load| *load.borrow_mut() = report.ops);
         }

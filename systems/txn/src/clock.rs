@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
+use sim::observe;
 use sim::time::{self, SystemTime};
 
+use crate::events::CommitWait;
 use crate::{Params, Ts};
 
 /// A wall clock that is wrong by no more than a bound.
@@ -24,7 +26,11 @@ impl Clock {
 
     /// Waits until this time has certainly passed: until `TT.after(ts)`.
     pub(super) async fn wait_until_after(self, ts: Ts) {
-        while let Some(left) = (ts + 2 * self.error_ns + 1).checked_sub(self.latest()).filter(|left| *left > 0) {
+        let left = || (ts + 2 * self.error_ns + 1).checked_sub(self.latest()).filter(|left| *left > 0);
+        if left().is_some() {
+            observe!(CommitWait { ts });
+        }
+        while let Some(left) = left() {
             time::sleep(Duration::from_nanos(left)).await;
         }
     }

@@ -154,6 +154,7 @@ impl Leader {
             };
             self.earlier.set([last, self.earlier.get()[0]]);
             let is_left = |open: &Open| !open.is_deciding && open.begun.elapsed() > LIMIT;
+            sometimes!(self.open.borrow().values().any(is_left), "txn: an abandoned transaction expires");
             self.open.borrow_mut().retain(|_, open| !is_left(open));
         }
     }
@@ -268,6 +269,7 @@ impl Leader {
         };
         let prepare = Prepare { txn, participants: participants.clone(), after, watermarks: self.watermarks() };
         let votes = self.ask_all(&participants, &Command::Prepare(prepare), self.params.vote()).await;
+        sometimes!(votes.iter().any(|(_, vote)| vote.is_none()), "txn: a vote times out");
         let mut writers = Vec::new();
         let mut newest = 0;
         for (participant, vote) in votes {
@@ -330,7 +332,10 @@ impl Leader {
                 true
             }
             Some(_) => false,
-            None => true,
+            None => {
+                reachable!("txn: a pre-commit times out");
+                true
+            }
         };
         replies.iter().all(|(_, reply)| fits(reply)) && replies.iter().any(|(_, reply)| reply.is_some())
     }
@@ -389,7 +394,7 @@ impl Leader {
             left =
                 replies.into_iter().filter(|(_, reply)| reply.is_none()).map(|(participant, _)| participant).collect();
             if !left.is_empty() {
-                sometimes!(true, "txn: a participant does not hear a decision");
+                reachable!("txn: a participant does not hear a decision");
                 if planted!("txn.forgotten-too-early") {
                     break;
                 }

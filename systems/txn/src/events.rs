@@ -148,4 +148,36 @@ event! {
         /// The number of the new coordinator.
         pub coordinator: u64,
     }
+
+    /// A participant tells a transaction to wait for a lock, or a snapshot read to wait for a prepared writer. The
+    /// client asks again, so a long wait repeats the event.
+    "txn.lock_wait" => pub struct LockWait {
+        /// The participant.
+        pub participant: ShardId,
+    }
+
+    /// With `clocks`: a node begins to wait until a timestamp has certainly passed. That is the commit wait of the
+    /// coordinator, or the wait of a client before it reads a snapshot.
+    "txn.commit_wait" => pub struct CommitWait {
+        /// The timestamp.
+        pub ts: Ts,
+    }
+
+    /// A participant in doubt cannot decide, and waits: for the coordinator in two-phase commit, and for the other
+    /// participants if it has crashed in three-phase commit. It asks again, so a long wait repeats the event.
+    "txn.blocked" => pub struct Blocked {
+        /// The participant.
+        pub participant: ShardId,
+        /// The transaction.
+        pub txn: TxnId,
+    }
+
+    /// Three-phase commit: a participant defers its takeover, because those with lower numbers go first. A long wait
+    /// repeats the event.
+    "txn.takeover_deferred" => pub struct TakeoverDeferred {
+        /// The participant.
+        pub participant: ShardId,
+        /// The transaction.
+        pub txn: TxnId,
+    }
 }

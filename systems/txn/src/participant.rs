@@ -10,7 +10,9 @@ use sim::check::transactions::{Access, Key};
 use sim::collections::Map;
 use sim::{always, observe, planted, reachable};
 
-use crate::events::{Collected, DeadlockVictim, Decided, PreCommitted, Prepared, Recovering, Refused, Released};
+use crate::events::{
+    Collected, DeadlockVictim, Decided, LockWait, PreCommitted, Prepared, Recovering, Refused, Released,
+};
 use crate::mvcc::{Changes, Versions};
 use crate::notes::Accessed;
 use crate::variants::Deadlock;
@@ -271,6 +273,11 @@ impl Participant {
         if must_wait && wounded.is_empty() { Conflict::Wait } else { Conflict::None(wounded) }
     }
 
+    fn wait(&self) -> Reply {
+        observe!(LockWait { participant: self.number });
+        Reply::Wait
+    }
+
     fn execute(&mut self, at: &At, txn: Txn, number: u64, access: Access) -> Reply {
         let latest = match self.txns.get(&txn.id) {
             Some(Local::Active(work)) => work.latest.as_ref(),
@@ -289,7 +296,7 @@ impl Participant {
             return self.abort(at, txn.id);
         }
         match self.conflict(&txn, &access) {
-            Conflict::Wait => return Reply::Wait,
+            Conflict::Wait => return self.wait(),
             Conflict::Die(to) => {
                 reachable!("txn: a younger transaction dies");
                 observe!(DeadlockVictim { index: at.index, txn: txn.id, age: txn.age, to });
@@ -306,7 +313,7 @@ impl Participant {
                 }
                 // Prepared or older transactions may still hold the lock.
                 if matches!(self.conflict(&txn, &access), Conflict::Wait) {
-                    return Reply::Wait;
+                    return self.wait();
                 }
             }
         }
@@ -515,10 +522,11 @@ impl StateMachine for Participant {
         };
         let reader = Txn { id: TxnId::default(), age: TxnId::default(), snapshot: Some(*snapshot) };
         if *snapshot < self.watermarks.horizon {
+            reachable!("txn: the snapshot of a read-only transaction is too old");
             return Reply::Aborted;
         }
         match self.holders(&reader, access).next() {
-            Some(_) => Reply::Wait,
+            Some(_) => self.wait(),
             None => Reply::Done(self.versions.read(access, *snapshot, &Changes::new())),
         }
     }
@@ -526,7 +534,7 @@ impl StateMachine for Participant {
     fn refuses(&self, command: &Command) -> Option<Reply> {
         match command {
             Command::Execute(txn, _, access) if matches!(self.conflict(txn, access), Conflict::Wait) => {
-                Some(Reply::Wait)
+                Some(self.wait())
             }
             // It must not report a state before its crash is in the log.
             Command::Refuse(_) | Command::PreCommit(..) | Command::Collect(..) if !termination::is_ready() => {

@@ -20,7 +20,7 @@ use sim::collections::Map;
 use sim::time::Instant;
 use sim::{buggify, group, observe, planted, reachable, sometimes, time};
 
-use crate::events::{InDoubt, TakesOver};
+use crate::events::{Blocked, InDoubt, TakeoverDeferred, TakesOver};
 use crate::groups::{Coordinators, PARTICIPANT};
 use crate::messages::{Outcome, Request};
 use crate::participant::{Command, Participant, PreparedTxn, Reply, State, Watermarks};
@@ -88,6 +88,7 @@ impl Leader {
             for doubt in doubts {
                 let waits = since.entry(doubt.txn).or_insert_with(time::now).elapsed();
                 if waits >= self.params.doubt() {
+                    reachable!("txn: a participant times out waiting for the decision");
                     tasks.spawn(self.clone().resolve(doubt, waits));
                 }
             }
@@ -108,13 +109,15 @@ impl Leader {
             return self.decide(txn, None).await;
         }
         let mut coordinator = Coordinators::new(&self.params);
-        match coordinator.ask(&Request::Outcome(txn), time::now() + self.params.vote()).await {
+        let reply = coordinator.ask(&Request::Outcome(txn), time::now() + self.params.vote()).await;
+        sometimes!(reply.is_none(), "txn: the coordinator does not answer a participant in doubt");
+        match reply {
             Some(messages::Reply::Outcome(Outcome::Committed(ts))) => self.decide(txn, Some(ts)).await,
             Some(messages::Reply::Outcome(Outcome::Aborted)) => self.decide(txn, None).await,
             Some(messages::Reply::Outcome(Outcome::Undecided)) => {}
             _ if self.params.protocol == Protocol::ThreePhase => self.terminate(doubt, waits).await,
             _ if self.params.cooperative => self.terminate_cooperatively(&doubt).await,
-            _ => {}
+            _ => observe!(Blocked { participant: self.me, txn }),
         }
     }
 
@@ -135,7 +138,11 @@ impl Leader {
         }
         let state = |(participant, reply)| match reply {
             Ok(Reply::State(state)) => Some((participant, state)),
-            _ => None,
+            Ok(_) => None,
+            Err(_) => {
+                reachable!("txn: a participant does not answer in a termination protocol");
+                None
+            }
         };
         tasks.join().await.into_iter().filter_map(state).collect()
     }
@@ -153,6 +160,7 @@ impl Leader {
                 _ => {}
             }
         }
+        observe!(Blocked { participant: self.me, txn: doubt.txn });
     }
 
     /// The termination protocol of three-phase commit. The participant with the lowest number goes first.
@@ -168,8 +176,9 @@ impl Leader {
         let turn = self.params.doubt() + (self.params.doubt() + self.params.vote()) * rank as u32;
         // Several at once are slower, and as safe.
         if waits < turn && !buggify!("txn.takes-over-early") {
-            return;
+            return observe!(TakeoverDeferred { participant: self.me, txn });
         }
+        sometimes!(rank > 0 && waits >= turn, "txn: a participant takes over after the turns of the others");
         observe!(TakesOver { txn, coordinator: number });
         let states = self.states(&participants, &Command::Collect(txn, number)).await;
         let pre_committed = states.iter().find_map(|(_, state)| match state {
@@ -178,6 +187,7 @@ impl Leader {
         });
         // A participant that was paused may have missed answers, even its own.
         let has_own = states.iter().any(|(participant, _)| *participant == self.me);
+        sometimes!(!has_own, "txn: a new coordinator misses its own state");
         let decision = match (decided(&states), pre_committed) {
             _ if !has_own || is_fenced(&states) => return,
             (Some(decision), _) => decision,
@@ -215,7 +225,7 @@ impl Leader {
         }
         let has_crashed = |(_, state): &(ShardId, State)| matches!(state, State::Recovering(_));
         if states.iter().filter(|one| has_crashed(one)).count() < participants.len() {
-            return;
+            return observe!(Blocked { participant: self.me, txn });
         }
         // The first coordinator may still be running. Fence it, so that the collected states are final.
         let states = self.states(participants, &Command::Collect(txn, number)).await;

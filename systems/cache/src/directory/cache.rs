@@ -117,6 +117,7 @@ impl Cache {
             }
             let _ = time::timeout_at(deadline, self.changed.notified()).await;
         }
+        reachable!("cache: an operation times out waiting for the directory");
         Err(OpError::Failed)
     }
 
@@ -147,7 +148,9 @@ impl Cache {
             has_lease && copy.until <= time::now() && !planted!("cache.lease-ignored")
         };
         if self.copies.borrow().get(&line).is_some_and(is_over) {
+            reachable!("cache: the lease of a copy expires");
             if self.copies.borrow()[&line].state == State::Modified {
+                reachable!("cache: the lease of a dirty copy expires");
                 observe!(Lapsed { line });
             }
             self.drop_copy(line, Input::Expire);
@@ -191,6 +194,7 @@ impl Cache {
                 if let Some(Reply::Granted(grant)) = self.call(&request).await {
                     break grant;
                 }
+                reachable!("cache: a request for a line times out");
             };
             if self.take(line, grant, sent) {
                 return;
@@ -228,7 +232,9 @@ impl Cache {
             let copies = self.copies.borrow();
             Request::Put(line, copies[&line].epoch, copies[&line].value)
         };
-        while !planted!("cache.dirty-line-dropped") && self.call(&request).await.is_none() {}
+        while !planted!("cache.dirty-line-dropped") && self.call(&request).await.is_none() {
+            reachable!("cache: a write-back to the directory times out");
+        }
         self.step(line, Input::Done);
     }
 
@@ -296,6 +302,7 @@ impl Cache {
     async fn renew_line(self: Rc<Self>, line: LineId, epoch: Epoch) {
         let sent = time::now();
         let is_renewed = self.call(&Request::Renew(line, epoch)).await.is_some();
+        sometimes!(!is_renewed, "cache: the renewal of a copy times out");
         self.expire(line);
         let mut copies = self.copies.borrow_mut();
         let copy = copies.get_mut(&line).filter(|copy| copy.is_held() && copy.epoch == epoch);

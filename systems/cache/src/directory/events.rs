@@ -55,4 +55,20 @@ event! {
         /// The node that had the copy; the directory itself if that has crashed.
         pub owner: NodeId,
     }
+
+    /// The directory begins to recall a copy. It waits until the cache answers, or the lease of the copy expires.
+    "cache.recalled" => pub struct Recalled {
+        /// The line.
+        pub line: LineId,
+        /// The node that has the copy.
+        pub cache: NodeId,
+        /// What is left of the lease, in nanoseconds.
+        pub left_ns: u64,
+    }
+
+    /// A restarted directory begins its grace period: it serves nobody until all earlier leases have expired.
+    "cache.grace_period" => pub struct GracePeriod {
+        /// Its length, in nanoseconds.
+        pub left_ns: u64,
+    }
 }

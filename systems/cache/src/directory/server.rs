@@ -18,7 +18,7 @@ use sim::sync::Mutex;
 use sim::time::Instant;
 use sim::{NodeId, buggify, node, observe, planted, reachable, rpc, sometimes, task, time};
 
-use super::events::{Granted, Recovered};
+use super::events::{GracePeriod, Granted, Recalled, Recovered};
 use super::messages::{Answer, CACHE_PORT, Cache, DIRECTORY_PORT, Directory, Grant, Recall, Reply, Request};
 use super::table::Input;
 use crate::{Epoch, LineId, Params};
@@ -51,8 +51,9 @@ pub async fn boot(params: Rc<Params>) {
     let mut lines: Map<LineId, Rc<Entry>> = Map::new();
     let has_crashed = node::incarnation() > 1;
     if has_crashed && !planted!("cache.restarts-at-once") {
-        reachable!("cache: a restarted directory waits for its leases");
+        observe!(GracePeriod { left_ns: params.lease().as_nanos() as u64 });
         time::sleep(params.lease()).await;
+        reachable!("cache: a restarted directory waits for its leases");
     }
     let incarnations = Incarnations::default();
     loop {
@@ -201,12 +202,20 @@ impl Handler {
     /// Recalls a copy. None if the lease is over before the cache answers.
     async fn recall(&self, cache: NodeId, owned: Epoch, until: Instant, may_share: bool) -> Option<Answer> {
         let recall = Recall { line: self.id, epoch: self.entry.line.borrow().epoch, owned, may_share };
+        if time::now() >= until {
+            reachable!("cache: a lease has expired before its recall");
+            return None;
+        }
+        observe!(Recalled { line: self.id, cache, left_ns: (until - time::now()).as_nanos() as u64 });
         while time::now() < until {
             let within = self.params.cache_attempt().min(until - time::now());
             if let Ok(answer) = rpc::call::<Cache>(cache.port(CACHE_PORT), &recall, within).await {
                 return Some(answer);
             }
+            reachable!("cache: a recall times out");
         }
+        sometimes!(owned == 0, "cache: the directory waits out the lease of a sharer");
+        sometimes!(owned != 0, "cache: the directory waits out the lease of an owner");
         None
     }
 }

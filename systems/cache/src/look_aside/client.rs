@@ -8,11 +8,11 @@ use raft::Index;
 use rsm::Clients;
 use sim::collections::Map;
 use sim::time::Instant;
-use sim::{Addr, GroupId, OpError, always, group, observe, rand, rpc, time};
+use sim::{Addr, GroupId, OpError, always, group, observe, rand, reachable, rpc, sometimes, time};
 use twox_hash::XxHash3_64;
 
 use super::database::Database;
-use super::events::GutterAsked;
+use super::events::{FillWait, GutterAsked, ServerSuspected};
 use super::messages::{CacheServer, Copied, PORT, Reply, Request, Token};
 use super::{DATABASE, GUTTER};
 use crate::{LineId, Params};
@@ -79,7 +79,7 @@ impl Client {
     /// [`OpError::Failed`] after `within`.
     pub async fn read(&self, line: LineId, within: Duration) -> Result<u64, OpError> {
         let deadline = time::now() + within;
-        for _ in 0..TRIES {
+        for tries in 1..=TRIES {
             let Some((server, reply)) = self.ask(line).await else { break };
             match reply {
                 Reply::Hit(value, _) => return Ok(value),
@@ -87,7 +87,11 @@ impl Client {
                     return self.fill(line, server, token, is_cold, deadline).await;
                 }
                 // Another client fills it.
-                _ => time::sleep(rand::duration(Duration::ZERO, self.params.cache_attempt() / 4)).await,
+                _ => {
+                    observe!(FillWait { line });
+                    time::sleep(rand::duration(Duration::ZERO, self.params.cache_attempt() / 4)).await;
+                    sometimes!(tries == TRIES, "cache: a client gives up waiting for a fill");
+                }
             }
         }
         self.database.query(line, deadline).await
@@ -153,8 +157,11 @@ impl Client {
         if self.silent.borrow().get(&server).is_some_and(|until| time::now() < *until) {
             return None;
         }
+        sometimes!(self.silent.borrow().contains_key(&server), "cache: the suspicion of a server expires");
         let reply = rpc::call::<CacheServer>(server, request, self.params.cache_attempt()).await.ok();
         if reply.is_none() {
+            reachable!("cache: a request to a cache server times out");
+            observe!(ServerSuspected { server: server.node });
             self.silent.borrow_mut().insert(server, time::now() + 10 * self.params.cache_attempt());
         }
         reply

@@ -1,7 +1,7 @@
 //! The events of look-aside caches.
 
 use raft::Index;
-use sim::event;
+use sim::{NodeId, event};
 
 use crate::LineId;
 
@@ -64,5 +64,17 @@ event! {
     "cache.gutter_asked" => pub struct GutterAsked {
         /// The line.
         pub line: LineId,
+    }
+
+    /// A client pauses before it asks again, because another one has the lease token.
+    "cache.fill_wait" => pub struct FillWait {
+        /// The line.
+        pub line: LineId,
+    }
+
+    /// A request to a cache server has timed out, and the client sends it none for ten timeouts.
+    "cache.server_suspected" => pub struct ServerSuspected {
+        /// The server.
+        pub server: NodeId,
     }
 }

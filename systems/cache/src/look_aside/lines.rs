@@ -5,7 +5,7 @@ use std::time::Duration;
 use raft::Index;
 use sim::collections::Map;
 use sim::time::Instant;
-use sim::{observe, planted, rand};
+use sim::{observe, planted, rand, reachable, sometimes};
 
 use super::events::{FillRefused, Filled, Hit, Invalidated, Missed};
 use super::messages::{Copied, Reply, Token};
@@ -50,7 +50,11 @@ impl Lines {
 
     /// The value of a line, if there is one.
     pub fn get(&mut self, id: LineId, now: Instant) -> Option<Reply> {
-        let (value, until) = self.lines.get_mut(&id)?.value.as_mut().filter(|(_, until)| now < *until)?;
+        let (value, until) = self.lines.get_mut(&id)?.value.as_mut()?;
+        if now >= *until {
+            reachable!("cache: a value expires");
+            return None;
+        }
         if planted!("cache.hits-renew-values") {
             *until = now + self.limits.ttl;
         }
@@ -64,6 +68,7 @@ impl Lines {
         let line = self.lines.entry(id).or_default();
         let is_given = line.token.is_some_and(|(_, given)| now < given + self.limits.token);
         let fills = !is_given;
+        sometimes!(fills && line.token.is_some(), "cache: a lease token expires, and another client gets one");
         observe!(Missed { line: id, fills });
         if !fills {
             return None;
@@ -76,8 +81,10 @@ impl Lines {
     /// Stores a value if the token is valid: then the line was not invalidated since the miss.
     pub fn fill(&mut self, id: LineId, token: Token, value: u64, copied: Option<Copied>, now: Instant) {
         let line = self.lines.entry(id).or_default();
-        let given = line.token.filter(|(of, given)| *of == token && now < *given + self.limits.token);
-        let given = given.map(|(_, given)| given).or_else(|| planted!("cache.stale-fill").then_some(now));
+        let given = line.token.filter(|(of, _)| *of == token).map(|(_, given)| given);
+        let has_expired = given.is_some_and(|given| now >= given + self.limits.token);
+        sometimes!(has_expired, "cache: a fill arrives after its lease token has expired");
+        let given = given.filter(|_| !has_expired).or_else(|| planted!("cache.stale-fill").then_some(now));
         // The other server may lack an invalidation that this one has.
         let is_fresh = copied.is_none_or(|copied| copied.position >= line.changed) || planted!("cache.old-copy-taken");
         let Some(given) = given.filter(|_| is_fresh) else { return observe!(FillRefused { line: id }) };

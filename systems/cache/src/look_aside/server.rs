@@ -7,7 +7,7 @@ use kit::tasks::Tasks;
 use raft::Index;
 use rsm::{Replica, service};
 use sim::rpc::{Incoming, Server};
-use sim::{Addr, buggify, group, node, observe, planted, rpc, task, time};
+use sim::{Addr, buggify, group, node, observe, planted, reachable, rpc, sometimes, task, time};
 
 use super::GUTTER;
 use super::database::Database;
@@ -33,9 +33,10 @@ pub async fn boot(params: Rc<Params>) {
         let Incoming { request, responder, .. } = server.recv().await;
         let now = time::now();
         let reply = match request {
-            Request::Get(line) => lines
-                .get(line, now)
-                .unwrap_or_else(|| Reply::Miss { token: lines.token(line, now), is_cold: now < warm_at && !is_gutter }),
+            Request::Get(line) => lines.get(line, now).unwrap_or_else(|| {
+                sometimes!(now >= warm_at && !is_gutter, "cache: a server misses after its warmup has ended");
+                Reply::Miss { token: lines.token(line, now), is_cold: now < warm_at && !is_gutter }
+            }),
             Request::Copy(line) => lines.get(line, now).unwrap_or(Reply::Miss { token: None, is_cold: false }),
             Request::Fill { line, token, value, copied } => {
                 lines.fill(line, token, value, copied, now);
@@ -108,6 +109,8 @@ async fn stream(
             if slowest(&positions) > before {
                 observe!(InvalidatedEverywhere { index: slowest(&positions) });
             }
+        } else {
+            reachable!("cache: a batch of invalidations times out");
         }
     }
 }

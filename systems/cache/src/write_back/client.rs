@@ -8,7 +8,7 @@ use sim::collections::Map;
 use sim::rpc::{Incoming, Server};
 use sim::sync::Mutex;
 use sim::time::Instant;
-use sim::{NodeId, OpError, buggify, observe, planted, rand, rpc, sometimes, task, time};
+use sim::{NodeId, OpError, buggify, observe, planted, rand, reachable, rpc, sometimes, task, time};
 
 use super::events::{Changed, Flushed, Revoked};
 use super::locks::{Mode, SessionId};
@@ -144,12 +144,18 @@ impl Cache {
                 self.sessions.abandon(session.id);
                 return Err(Others::new());
             }
-            Err(_) => return Err(Others::new()),
+            Err(_) => {
+                reachable!("cache: a request for a lock times out");
+                return Err(Others::new());
+            }
         };
         // A copy that could be read is still the latest.
         let (version, value) = match has {
             Some(copy) => (copy.version, copy.value),
-            None => self.sessions.storage.query(id, deadline).await.map_err(|_| Others::new())?,
+            None => self.sessions.storage.query(id, deadline).await.map_err(|_| {
+                reachable!("cache: a read of the storage times out");
+                Others::new()
+            })?,
         };
         line.copy.set(Some(Copy { session: session.id, mode, epoch, value, version, is_dirty: false }));
         self.report(id, line);
@@ -177,12 +183,14 @@ impl Cache {
         let reply = self.sessions.storage.command(storage::Command::Append(copy.session, record), deadline).await;
         let Ok(storage::Reply::Logged(number, records)) = reply else {
             sometimes!(reply == Ok(storage::Reply::Closed), "cache: a client writes to a log that is closed");
+            sometimes!(reply.is_err(), "cache: an append to a log times out");
             // The outcome is unknown until the log is replayed.
             if !planted!("cache.unknown-append-ignored") {
                 self.sessions.abandon(copy.session);
             }
             return Err(OpError::Unknown);
         };
+        sometimes!(self.copy(line).is_none(), "cache: a session ends during an append");
         // Otherwise another client writes the line.
         if self.copy(line).is_some() {
             line.copy.set(Some(Copy { value, version: record.version, is_dirty: true, ..copy }));
@@ -215,6 +223,7 @@ impl Cache {
         let record = Record { line: id, version: copy.version, value: copy.value };
         let until = self.sessions.current()?.until;
         if self.sessions.flush(record, until).await.is_none() {
+            reachable!("cache: a write-back to the storage times out");
             self.sessions.abandon(copy.session);
             return None;
         }
@@ -244,7 +253,8 @@ impl Cache {
             observe!(Revoked { line });
             tasks.spawn(async move { rpc::call::<Holder>(node.port(PORT), &revoke, within).await });
         }
-        tasks.join().await;
+        let replies = tasks.join().await;
+        sometimes!(replies.iter().any(Result::is_err), "cache: a revocation times out");
     }
 
     /// Answers revocations.
@@ -283,6 +293,7 @@ impl Cache {
         let release = locks::Command::Release { session, line: id, epoch, keeps_shared };
         // Without an answer the lock may be free or not.
         if self.sessions.locks.command(release, current.until).await.is_err() {
+            reachable!("cache: the release of a lock times out");
             self.sessions.abandon(session);
         }
     }

@@ -40,10 +40,16 @@ event! {
         pub line: LineId,
     }
 
-    /// A client revokes the lock of another one.
+    /// A client revokes the lock of another one, and waits for it.
     "cache.revoked" => pub struct Revoked {
         /// The line.
         pub line: LineId,
+    }
+
+    /// A client begins to replay the log of a session that is over. Others wait for its locks until the replay ends.
+    "cache.replay_begun" => pub struct ReplayBegun {
+        /// The session.
+        pub session: SessionId,
     }
 
     /// A client has replayed the log of a session that was over, and freed its locks.

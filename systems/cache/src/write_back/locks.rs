@@ -12,7 +12,7 @@ use std::time::Duration;
 use rsm::{At, StateMachine};
 use serde::{Deserialize, Serialize};
 use sim::collections::Map;
-use sim::{NodeId, planted};
+use sim::{NodeId, planted, reachable, sometimes};
 
 use crate::{Epoch, LineId};
 
@@ -103,6 +103,7 @@ impl Locks {
 
     fn renew(&mut self, id: SessionId, now: Duration) -> Reply {
         if !self.is_live(id, now) {
+            reachable!("cache: a renewal arrives after its session has expired");
             return Reply::Over;
         }
         let until = now + self.lease;
@@ -113,7 +114,9 @@ impl Locks {
         let failed = self.sessions.iter().filter(|(_, session)| is_left(session)).map(|(failed, _)| *failed);
         let failed: Vec<SessionId> = failed.collect();
         for failed in &failed {
-            self.sessions.get_mut(failed).expect("it was found").replayed_by = Some(id);
+            let before = self.sessions.get_mut(failed).expect("it was found").replayed_by.replace(id);
+            reachable!("cache: a session expires at the lock service");
+            sometimes!(before.is_some_and(|by| by != id), "cache: a session expires while it replays a log");
             if planted!("cache.locks-end-with-leases") {
                 self.free(*failed);
             }
@@ -130,6 +133,7 @@ impl Locks {
 
     fn acquire(&mut self, id: SessionId, line: LineId, wanted: Mode, at: &At) -> Reply {
         if !self.is_live(id, at.now) {
+            reachable!("cache: a request for a lock arrives after its session has expired");
             return Reply::Over;
         }
         let others = self.others(id, line, wanted);

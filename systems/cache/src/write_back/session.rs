@@ -7,9 +7,9 @@ use rsm::Clients;
 use sim::collections::Set;
 use sim::sync::Mutex;
 use sim::time::Instant;
-use sim::{group, node, observe, planted, sometimes, task, time};
+use sim::{group, node, observe, planted, reachable, sometimes, task, time};
 
-use super::events::{Renewed, Replayed, SessionBegun};
+use super::events::{Renewed, ReplayBegun, Replayed, SessionBegun};
 use super::locks::{Locks, SessionId};
 use super::storage::{Record, Storage};
 use super::{LOCKS, STORAGE, locks, storage};
@@ -72,10 +72,13 @@ impl Sessions {
         if let Some(session) = self.current() {
             return Some(session);
         }
+        sometimes!(self.current.get().is_some(), "cache: a session expires at its client");
         let reply = self.locks.command(locks::Command::Begin(node::this()), deadline).await;
+        sometimes!(reply.is_err(), "cache: the begin of a session times out");
         let Ok(locks::Reply::Begun(id)) = reply else { return None };
         // A log that cannot begin any more: somebody has closed it, or a later one has begun.
         let begun = self.storage.command(storage::Command::Begin(id), deadline).await;
+        sometimes!(begun.is_err(), "cache: the begin of a log times out");
         if begun != Ok(storage::Reply::Done) {
             return None;
         }
@@ -103,6 +106,7 @@ impl Sessions {
     async fn renew(self: &Rc<Self>, id: SessionId, deadline: Instant) -> Option<Instant> {
         let asked = time::now();
         let reply = self.locks.command(locks::Command::Renew(id), deadline).await;
+        sometimes!(reply.is_err(), "cache: the renewal of a session times out");
         let Ok(locks::Reply::Renewed(failed)) = reply else { return None };
         for failed in failed {
             if self.replays.borrow_mut().insert(failed) {
@@ -117,13 +121,17 @@ impl Sessions {
 
     /// Replays the log of a session that is over, and frees its locks.
     async fn replay(self: Rc<Self>, by: SessionId, failed: SessionId) {
+        observe!(ReplayBegun { session: failed });
         if let Some(records) = self.write_all(failed).await {
             let command = locks::Command::Replayed { by, failed };
             let reply = self.locks.command(command, time::now() + self.params.lease()).await;
             sometimes!(reply == Ok(locks::Reply::Over), "cache: a client has replayed a log too slowly");
+            sometimes!(reply.is_err(), "cache: the report of a replay times out");
             if reply == Ok(locks::Reply::Done) {
                 observe!(Replayed { session: failed, records });
             }
+        } else {
+            reachable!("cache: a replay times out at the storage");
         }
         self.replays.borrow_mut().remove(&failed);
     }

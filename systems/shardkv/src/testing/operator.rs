@@ -16,7 +16,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sim::collections::{Map, Set};
 use sim::event::note;
-use sim::{Client, always, rand, time};
+use sim::{Client, always, rand, reachable, time};
 
 use crate::config::Config;
 use crate::controller::{Answer, Change, Command, Query, Refusal, Reply};
@@ -152,6 +152,8 @@ pub(super) async fn change(cx: &Client<Params>, decide: impl Fn(&Config) -> Chan
     try_change(cx, action, decide).await;
     if began.elapsed() < TIMEOUT {
         note(OperatorStep::Finished(action));
+    } else {
+        reachable!("shardkv: an operator's action times out");
     }
 }
 
