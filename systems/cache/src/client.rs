@@ -27,10 +27,13 @@ impl Cache {
         }
     }
 
-    /// Waits until no cache can have an older value than the client's last writes.
+    /// Waits until no cache can have an older value than the client's last writes, and none of its earlier sessions is
+    /// left.
     pub async fn settle(&self) {
-        if let Cache::LookAside(client) = self {
-            client.settle().await;
+        match self {
+            Cache::Directory(_) => {}
+            Cache::WriteBack(cache) => cache.settle().await,
+            Cache::LookAside(client) => client.settle().await,
         }
     }
 

@@ -9,10 +9,11 @@ use serde::{Deserialize, Serialize, Serializer};
 use sim::collections::Map;
 use sim::event::note;
 use sim::{always, observe, planted, reachable};
+use twox_hash::XxHash3_64;
 
 use crate::config::Config;
 use crate::events::{Adopted, ChunkInstalled, GarbageCollected, Installed, ReadServed, Refused, Released, Served};
-use crate::notes::GroupStep;
+use crate::notes::{GroupStep, Holding};
 use crate::shard::{Chunk, Cursor, Limits, Outcome, Shard};
 use crate::{ClientId, Gid, ShardId, notes, shard_of};
 
@@ -271,6 +272,7 @@ impl Group {
     fn give_up(&mut self, at: &At, shard: ShardId, to: Option<Gid>, config: u64) {
         let (Some(to), Some(Held::Serving(contents))) = (to, self.held.remove(&shard)) else { return };
         observe!(Released { index: at.index, config, shard, to, hash: contents.hash() });
+        let to = if planted!("shardkv.sent-to-the-wrong-group") { 1 } else { to };
         self.held.insert(shard, Held::Leaving(contents, to));
     }
 
@@ -340,15 +342,20 @@ impl Group {
     }
 
     fn audit(&self, at: &At, command: Command, reply: Reply) {
-        let mut sessions = None;
+        let (mut sessions, mut contents) = (None, None);
         if let Command::Execute { command, .. } = &command {
             if let Some(Held::Serving(shard)) = self.held.get(&shard_of(command.key(), self.config.shards())) {
-                sessions = Some(shard.sessions());
+                (sessions, contents) = (Some(shard.sessions()), Some(shard.contents()));
             }
-        } else if at.index.is_multiple_of(AUDIT_EVERY) && self.bytes() <= AUDIT_BYTES {
-            notes::survives_snapshot(self);
+        } else {
+            let owner = |held: &Held| if let Held::Leaving(_, to) = held { *to } else { self.gid };
+            let held = self.held.iter().map(|(shard, held)| (*shard, owner(held))).collect();
+            note(Holding { gid: self.gid, config: self.config.number, held });
+            if at.index.is_multiple_of(AUDIT_EVERY) && self.bytes() <= AUDIT_BYTES {
+                notes::survives_snapshot(self);
+            }
         }
-        note(GroupStep { at: *at, gid: self.gid, command, reply, sessions });
+        note(GroupStep { at: *at, gid: self.gid, command, reply, sessions, contents });
     }
 }
 
@@ -414,9 +421,14 @@ impl StateMachine for Group {
     fn digest(&self) -> u64 {
         let of = |held: &Held| match held {
             Held::Serving(shard) => shard.digest() ^ 1 << 32,
-            Held::Arriving(shard, _) => shard.digest() ^ 2 << 32,
-            Held::Leaving(shard, _) => shard.digest() ^ 3 << 32,
+            Held::Arriving(shard, Cursor::Session(after)) => shard.digest() ^ 2 << 32 ^ after.map_or(0, |last| !last),
+            Held::Arriving(shard, Cursor::Key(after)) => {
+                shard.digest() ^ XxHash3_64::oneshot(after.as_deref().unwrap_or_default().as_bytes())
+            }
+            Held::Leaving(shard, to) => shard.digest() ^ 3 << 32 ^ u64::from(*to) << 48,
         };
-        self.held.values().fold(self.config.number, |all, held| all.rotate_left(7) ^ of(held))
+        self.held
+            .iter()
+            .fold(self.config.number, |all, (shard, held)| all.rotate_left(7) ^ of(held) ^ u64::from(*shard))
     }
 }

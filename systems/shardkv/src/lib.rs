@@ -31,6 +31,8 @@
 //! | At any moment at most one group executes commands on a shard | [`checks::OneOwner`](testing::checks::OneOwner) | `partition` |
 //! | Only the owner answers commands and reads, and it never refuses a shard that does not move | [`checks::ServedByOwner`](testing::checks::ServedByOwner) | `reads`, `group-down` |
 //! | A shard arrives whole, with its sessions, and is deleted only after it has arrived | [`checks::Handover`](testing::checks::Handover) | `ping-pong`, `passed-on`, `power-loss` |
+//! | A replica holds the shards that the controller has given to its group, and others only until they are handed over | [`checks::HeldOnce`](testing::checks::HeldOnce) | `join-leave` |
+//! | A shard has exactly the keys and values that its commands have made | [`checks::ShardModel`](testing::checks::ShardModel) | `sessions` |
 //! | Shards and their chunks keep their limits at each owner | [`checks::ShardModel`](testing::checks::ShardModel) | `limits` |
 //! | A group adopts each configuration, in order | [`checks::InOrder`](testing::checks::InOrder) | `long-outage` |
 //! | A command is executed at most once, by whichever groups own its shard | [`checks::ExecutedOnce`](testing::checks::ExecutedOnce) | `lost-replies`, `clocks` |

@@ -27,6 +27,16 @@ pub(crate) struct GroupStep {
     pub reply: group::Reply,
     /// After a client's command on a served shard: the number of sessions, and their floor.
     pub sessions: Option<(usize, u64)>,
+    /// After a client's command on a served shard: the hash of its keys and values.
+    pub contents: Option<u64>,
+}
+
+/// What a replica of a group holds after a step of a migration.
+pub(crate) struct Holding {
+    pub gid: Gid,
+    pub config: u64,
+    /// Each shard, with the group that it is held for: this one, or the new owner of a shard that leaves.
+    pub held: Vec<(ShardId, Gid)>,
 }
 
 /// A replica of the controller has applied a command.

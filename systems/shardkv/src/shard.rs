@@ -96,6 +96,11 @@ impl Shard {
         (self.sessions.len(), self.sessions.floor())
     }
 
+    /// The hash of keys and values.
+    pub(super) fn contents(&self) -> u64 {
+        self.store.digest()
+    }
+
     /// The value of a key.
     pub fn get(&self, key: &str) -> Option<String> {
         match self.store.query(&store::Query::Get(key.to_owned())) {

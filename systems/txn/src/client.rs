@@ -93,18 +93,6 @@ impl Client {
         Err(OpError::Failed)
     }
 
-    /// The transactions that are prepared at a participant, and wait for the decision.
-    ///
-    /// # Errors
-    ///
-    /// [`OpError::Failed`] after `within`.
-    pub async fn prepared(&mut self, at: ShardId, within: Duration) -> Result<Vec<TxnId>, OpError> {
-        match self.participant(at).query(Query::Prepared, time::now() + within).await? {
-            Reply::Prepared(txns) => Ok(txns),
-            _ => Err(OpError::Failed),
-        }
-    }
-
     async fn begin(&mut self, only_reads: bool, age: &mut Option<TxnId>, deadline: Instant) -> Option<Mode> {
         let by_clock = self.params.timestamps == Timestamps::Clocks;
         if only_reads && by_clock {

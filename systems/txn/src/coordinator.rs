@@ -141,7 +141,7 @@ impl Leader {
     /// transactions that clients have abandoned.
     async fn work(self: Rc<Self>) {
         let commits = self.replica.peek(|state| state.state().commits().clone());
-        for (txn, commit) in commits {
+        for (txn, commit) in commits.into_iter().filter(|_| !planted!("txn.earlier-commits-never-end")) {
             reachable!("txn: a new coordinator finishes a commit of an earlier one");
             task::spawn(self.clone().finish(txn, commit));
         }
@@ -178,7 +178,7 @@ impl Leader {
             Timestamps::Oracle if planted!("txn.snapshot-from-any-leader") => {
                 Some(self.replica.peek(|state| state.state().last()))
             }
-            Timestamps::Oracle => self.replica.query(()).await.ok(),
+            Timestamps::Oracle => self.replica.query(()).await.ok().map(|summary| summary.last),
             Timestamps::Clocks => Some(0),
         }
     }

@@ -1,10 +1,13 @@
 //! The replicated state of the coordinator: its decisions to commit. What it has no record of is aborted (presumed
 //! abort: Mohan, Lindsay and Obermarck, 1986).
 
+use std::hash::{BuildHasher, BuildHasherDefault};
+
 use rsm::{At, StateMachine};
 use serde::{Deserialize, Serialize};
 use sim::collections::Map;
 use sim::{always, observe, planted, reachable};
+use twox_hash::XxHash3_64;
 
 use crate::events::{Begun, Committed, Ended};
 use crate::{ShardId, Ts, TxnId};
@@ -56,7 +59,7 @@ pub enum Reply {
 }
 
 /// A commit that not all participants have acknowledged.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Commit {
     /// Its timestamp.
     pub ts: Ts,
@@ -64,8 +67,17 @@ pub struct Commit {
     pub participants: Vec<ShardId>,
 }
 
+/// The answer to a query.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Summary {
+    /// [`Decisions::last`].
+    pub last: Ts,
+    /// The number of [`Decisions::commits`].
+    pub commits: usize,
+}
+
 /// See the module.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Decisions {
     incarnation: u64,
     commits: Map<TxnId, Commit>,
@@ -89,8 +101,7 @@ impl StateMachine for Decisions {
     type Command = Command;
     type Reply = Reply;
     type Query = ();
-    /// [`Decisions::last`].
-    type Answer = Ts;
+    type Answer = Summary;
 
     fn apply(&mut self, at: &At, command: Command) -> Reply {
         let (known, txn) = (self.commits.len(), command.txn());
@@ -107,8 +118,12 @@ impl StateMachine for Decisions {
         reply
     }
 
-    fn query(&self, (): &()) -> Ts {
-        self.last
+    fn query(&self, (): &()) -> Summary {
+        Summary { last: self.last, commits: self.commits.len() }
+    }
+
+    fn digest(&self) -> u64 {
+        BuildHasherDefault::<XxHash3_64>::new().hash_one(self)
     }
 }
 

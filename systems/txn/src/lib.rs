@@ -35,7 +35,10 @@
 //! | A transaction that was wounded or has died stays aborted | [`TwoPhaseLocking`](testing::checks::TwoPhaseLocking) | `late-requests` |
 //! | In three-phase commit no operational participant is uncertain while another commits | [`NonBlocking`](testing::checks::NonBlocking) | `partly-pre-committed` |
 //! | The sum of all accounts is the same in every snapshot | [`Conserved`](testing::checks::Conserved) | `bank` |
-//! | After the faults are healed, no transaction stays in doubt, and all locks are released | [`workload::settle`](testing::workload::settle), the final workload | `leaders` |
+//! | Each key is read and written only at [its participant](participant_of) | [`Placement`](testing::checks::Placement) | `wound-wait` |
+//! | A snapshot restores locks, votes, outcomes, decisions, watermarks and the newest values | `same-state` | `participant-crash` |
+//! | Outcomes and versions below the watermarks are garbage-collected, but no version that a reader needs | `txn.garbage-is-collected`, `txn.needed-versions-stay`, `[expect]` | `old-versions` |
+//! | After the faults are healed, no transaction stays in doubt, all locks are released, and the coordinator forgets all commits | [`workload::settle`](testing::workload::settle), the final workload | `leaders` |
 //!
 //! What is *not* promised: two-phase commit blocks participants while the coordinator is down, which `servers = 3`
 //! makes rare. Three-phase commit does not block if servers only crash, a request and its reply take less than a
@@ -85,7 +88,7 @@ pub struct TxnId {
 }
 
 /// A transaction, as participants know it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Txn {
     /// Its id.
     pub id: TxnId,
@@ -95,7 +98,10 @@ pub struct Txn {
     pub snapshot: Option<Ts>,
 }
 
-/// The participant that has a key.
+/// The participant that has a key: they take the keys in turn.
 pub fn participant_of(key: Key, participants: ShardId) -> ShardId {
+    if sim::planted!("txn.all-keys-at-one-participant") {
+        return 1;
+    }
     (key % u64::from(participants.max(1))) as ShardId + 1
 }

@@ -1,14 +1,16 @@
 //! Multi-version storage (MVCC) of the committed values: a reader sees those of its timestamp.
 
+use std::hash::{Hash, Hasher};
+
 use serde::{Deserialize, Serialize};
 use sim::check::transactions::{Access, Key, Value};
 use sim::collections::Map;
-use sim::planted;
+use sim::{always, planted};
 
 use crate::Ts;
 
 /// What a transaction does to one key.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Change {
     /// Whether the old values go.
     replaces: bool,
@@ -39,6 +41,15 @@ pub type Changes = Map<Key, Change>;
 /// All keys, each with its versions in the order of their timestamps.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Versions(Map<Key, Vec<(Ts, Vec<Value>)>>);
+
+/// Of older versions only the number and the first timestamp count, so the cost does not grow with the history.
+impl Hash for Versions {
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        for (key, versions) in &self.0 {
+            (key, versions.len(), versions.first().map(|(ts, _)| ts), versions.last()).hash(hasher);
+        }
+    }
+}
 
 impl Versions {
     /// The values of a key at a timestamp; none if it has none.
@@ -82,12 +93,19 @@ impl Versions {
         }
     }
 
+    /// Whether each key has at most one version at or before the horizon.
+    pub fn is_pruned(&self, horizon: Ts) -> bool {
+        self.0.values().all(|versions| versions.get(1).is_none_or(|(ts, _)| *ts > horizon))
+    }
+
     /// Garbage-collects the versions that no reader at or after the horizon needs.
     pub fn prune(&mut self, horizon: Ts) {
         for versions in self.0.values_mut() {
             let needed = versions.iter().rposition(|(ts, _)| *ts <= horizon).unwrap_or(0);
             let needed = if planted!("txn.needed-version-forgotten") { versions.len() - 1 } else { needed };
             versions.drain(..needed);
+            let oldest = versions.first().map_or(0, |(ts, _)| *ts);
+            always!(needed == 0 || oldest <= horizon, "txn.needed-versions-stay", "{oldest} is after {horizon}");
         }
     }
 }
@@ -136,6 +154,7 @@ mod tests {
         let mut versions = versions();
         versions.prune(15);
         assert_eq!(list(&versions, 1, 15, &Changes::new()), [7]);
+        assert_eq!([15, 20].map(|horizon| versions.is_pruned(horizon)), [true, false]);
         versions.prune(20);
         assert_eq!((list(&versions, 1, 20, &Changes::new()).len(), versions.newest(1)), (2, 20));
         assert_eq!(versions.0[&1].len(), 1);

@@ -23,6 +23,7 @@ use sim::{buggify, group, observe, planted, reachable, sometimes, time};
 use crate::events::{Blocked, InDoubt, TakeoverDeferred, TakesOver};
 use crate::groups::{Coordinators, PARTICIPANT};
 use crate::messages::{Outcome, Request};
+use crate::notes::Booted;
 use crate::participant::{Command, Participant, PreparedTxn, Reply, State, Watermarks};
 use crate::variants::Protocol;
 use crate::{Params, ShardId, Ts, TxnId, groups, messages};
@@ -39,6 +40,7 @@ pub(super) fn is_ready() -> bool {
 
 /// Runs a server of a participant.
 pub async fn boot(params: Rc<Params>) {
+    sim::event::note(Booted(params.participants));
     let idle = Duration::from_millis(params.idle_ms);
     let initial = Participant::new(number(), params.deadlock, idle);
     let started = |replica: &Replica<Participant>| {

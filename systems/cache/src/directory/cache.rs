@@ -109,7 +109,10 @@ impl Cache {
         let deadline = time::now() + within;
         while time::now() < deadline {
             self.expire(line);
-            self.evict_if_full(line);
+            let is_absent = self.copies.borrow().get(&line).is_none_or(|copy| copy.state == State::Invalid);
+            if is_absent {
+                self.evict_if_full();
+            }
             match self.step(line, input) {
                 Action::Hit => return Ok(hit(self.copies.borrow_mut().get_mut(&line).expect("it is there"))),
                 Action::Ask => drop(task::spawn(self.clone().ask(line, input == Input::Write))),
@@ -137,6 +140,8 @@ impl Cache {
                 observe!(Holds { line, left_ns: 0 });
             }
             self.changed.notify_waiters();
+            let held = copies.values().filter(|copy| copy.is_held()).count();
+            always!(held <= self.params.capacity, "cache.capacity-is-kept", "{held} lines");
         }
         action
     }
@@ -157,14 +162,11 @@ impl Cache {
         }
     }
 
-    /// Evicts another line if the cache is full, and this one is not in it.
-    fn evict_if_full(self: &Rc<Self>, line: LineId) {
-        let (held, is_here) = {
-            let copies = self.copies.borrow();
-            let held = copies.iter().filter(|(_, copy)| copy.is_held()).map(|(line, _)| *line).collect::<Vec<_>>();
-            (held, copies.get(&line).is_some_and(|copy| copy.state != State::Invalid))
-        };
-        if held.len() < self.params.capacity || is_here {
+    /// Makes room for one more line.
+    fn evict_if_full(self: &Rc<Self>) {
+        let held: Vec<LineId> =
+            self.copies.borrow().iter().filter(|(_, copy)| copy.is_held()).map(|(line, _)| *line).collect();
+        if held.len() < self.params.capacity {
             return;
         }
         let evicted = held[rand::below(held.len() as u64) as usize];
@@ -194,7 +196,6 @@ impl Cache {
                 if let Some(Reply::Granted(grant)) = self.call(&request).await {
                     break grant;
                 }
-                reachable!("cache: a request for a line times out");
             };
             if self.take(line, grant, sent) {
                 return;
@@ -218,6 +219,10 @@ impl Cache {
         if is_recalled || until <= time::now() {
             return false;
         }
+        // Other grants may have filled the cache since the request.
+        if !planted!("cache.room-made-only-at-request") {
+            self.evict_if_full();
+        }
         self.step(line, grant.kind);
         let mut copies = self.copies.borrow_mut();
         let copy = copies.get_mut(&line).expect("it is there");
@@ -232,9 +237,7 @@ impl Cache {
             let copies = self.copies.borrow();
             Request::Put(line, copies[&line].epoch, copies[&line].value)
         };
-        while !planted!("cache.dirty-line-dropped") && self.call(&request).await.is_none() {
-            reachable!("cache: a write-back to the directory times out");
-        }
+        while !planted!("cache.dirty-line-dropped") && self.call(&request).await.is_none() {}
         self.step(line, Input::Done);
     }
 

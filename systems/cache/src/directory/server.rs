@@ -21,6 +21,7 @@ use sim::{NodeId, buggify, node, observe, planted, reachable, rpc, sometimes, ta
 use super::events::{GracePeriod, Granted, Recalled, Recovered};
 use super::messages::{Answer, CACHE_PORT, Cache, DIRECTORY_PORT, Directory, Grant, Recall, Reply, Request};
 use super::table::Input;
+use crate::notes::Listed;
 use crate::{Epoch, LineId, Params};
 
 /// What the directory knows of a line.
@@ -93,6 +94,16 @@ struct Handler {
 impl Handler {
     async fn serve(self, from: NodeId, request: Request) -> Option<Reply> {
         let _guard = self.entry.lock.lock().await;
+        let reply = self.execute(from, request).await;
+        let line = self.entry.line.borrow();
+        let sharers = line.sharers.iter().map(|(sharer, until)| (*sharer, *until));
+        let leases = sharers.chain(line.owner.map(|(owner, _, until)| (owner, until)));
+        let leases = leases.map(|(node, until)| (node, until.saturating_duration_since(time::now()))).collect();
+        sim::event::note(Listed { line: self.id, owner: line.owner.map(|(owner, ..)| owner), leases });
+        reply
+    }
+
+    async fn execute(&self, from: NodeId, request: Request) -> Option<Reply> {
         match request {
             Request::Get(_, id, writes) => self.get(from, id, writes).await.map(Reply::Granted),
             Request::Put(_, epoch, value) => {

@@ -8,7 +8,7 @@ use raft::Index;
 use rsm::Clients;
 use sim::collections::Map;
 use sim::time::Instant;
-use sim::{Addr, GroupId, OpError, always, group, observe, rand, reachable, rpc, sometimes, time};
+use sim::{Addr, GroupId, OpError, always, group, observe, planted, rand, reachable, rpc, sometimes, time};
 use twox_hash::XxHash3_64;
 
 use super::database::Database;
@@ -68,7 +68,8 @@ impl Client {
         let index = self.database.execute((line, value), time::now() + within).await?;
         self.written.set(index.max(self.written.get()));
         // If the server does not answer, the invalidation that follows does it.
-        let _ = self.call(server_of(self.cluster, line), &Request::Delete(line)).await;
+        let hashed = if planted!("cache.delete-at-another-server") { line + 1 } else { line };
+        let _ = self.call(server_of(self.cluster, hashed), &Request::Delete(line)).await;
         Ok(())
     }
 

@@ -10,7 +10,7 @@ use super::events::RowChanged;
 use crate::LineId;
 
 /// The rows: the value of each line, and the entry that has changed it last.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Database(Map<LineId, (u64, Index)>);
 
 impl Database {
@@ -38,6 +38,10 @@ impl StateMachine for Database {
 
     fn query(&self, line: &LineId) -> u64 {
         self.0.get(line).map_or(0, |(value, _)| *value)
+    }
+
+    fn digest(&self) -> u64 {
+        crate::digest(self)
     }
 }
 

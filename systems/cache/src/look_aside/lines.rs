@@ -5,11 +5,12 @@ use std::time::Duration;
 use raft::Index;
 use sim::collections::Map;
 use sim::time::Instant;
-use sim::{observe, planted, rand, reachable, sometimes};
+use sim::{always, observe, planted, rand, reachable, sometimes};
 
 use super::events::{FillRefused, Filled, Hit, Invalidated, Missed};
 use super::messages::{Copied, Reply, Token};
 use crate::LineId;
+use crate::notes::Issued;
 
 /// The limits of a cache server.
 #[derive(Clone, Copy, Debug)]
@@ -75,6 +76,7 @@ impl Lines {
         }
         self.last_token += 1;
         line.token = Some((Token(self.last_token), now));
+        sim::event::note(Issued(Token(self.last_token)));
         Some(Token(self.last_token))
     }
 
@@ -93,6 +95,8 @@ impl Lines {
         (line.value, line.token) = (Some((value, until)), None);
         observe!(Filled { line: id, is_copy: copied.is_some() });
         self.evict_if_full(id);
+        let held = self.lines.values().filter(|line| line.value.is_some()).count();
+        always!(held <= self.limits.capacity, "cache.capacity-is-kept", "{held} lines");
     }
 
     fn evict_if_full(&mut self, wanted: LineId) {

@@ -15,6 +15,7 @@ use super::events::InvalidatedEverywhere;
 use super::lines::{Limits, Lines};
 use super::messages::{CacheServer, PORT, Reply, Request};
 use crate::Params;
+use crate::notes::Asked;
 
 /// The leader asks a cache server for its position after this many polls without a change.
 const IDLE: u32 = 20;
@@ -32,6 +33,9 @@ pub async fn boot(params: Rc<Params>) {
     loop {
         let Incoming { request, responder, .. } = server.recv().await;
         let now = time::now();
+        if let Request::Get(line) | Request::Copy(line) | Request::Fill { line, .. } | Request::Delete(line) = request {
+            sim::event::note(Asked(line));
+        }
         let reply = match request {
             Request::Get(line) => lines.get(line, now).unwrap_or_else(|| {
                 sometimes!(now >= warm_at && !is_gutter, "cache: a server misses after its warmup has ended");

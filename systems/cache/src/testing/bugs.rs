@@ -4,15 +4,15 @@ use sim::{Manifest, System};
 
 pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
     m.planted("cache.sharer-forgotten")
-        .breaks(["latest-value", "single-writer"])
+        .breaks(["copies-listed", "latest-value", "single-writer"])
         .found_by("contention", 15)
         .found_by("swarm", 15);
     m.planted("cache.recalls-not-awaited")
-        .breaks(["latest-value", "single-writer"])
+        .breaks(["copies-listed", "latest-value", "single-writer"])
         .found_by("overtaken", 15)
         .found_by("swarm", 15);
     m.planted("cache.recalled-grant-taken")
-        .breaks(["latest-value", "single-writer", "always"])
+        .breaks(["copies-listed", "latest-value", "single-writer", "always"])
         .found_by("overtaken", 15)
         .found_by("swarm", 60);
     m.planted("cache.duplicate-recall-not-detected")
@@ -20,51 +20,62 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .found_by("overtaken", 15)
         .found_by("swarm", 60);
     m.planted("cache.stale-write-back-accepted")
-        .breaks(["latest-value"])
+        .breaks(["copies-listed", "latest-value"])
         .found_by("evictions", 15)
         .found_by("swarm", 60);
     m.planted("cache.lease-from-reply")
-        .breaks(["latest-value", "single-writer"])
-        .found_by("leases", 60)
-        .found_by("swarm", 300);
+        .breaks(["copies-listed", "latest-value", "single-writer"])
+        .found_by("leases", 15)
+        .found_by("swarm", 15);
     m.planted("cache.lease-ignored")
         .breaks(["latest-value", "single-writer", "always"])
         .found_by("leases", 15)
         .found_by("swarm", 60);
     m.planted("cache.dirty-line-dropped").breaks(["latest-value"]).found_by("evictions", 15).found_by("swarm", 15);
     m.planted("cache.restarts-at-once")
-        .breaks(["latest-value", "single-writer"])
+        .breaks(["copies-listed", "latest-value", "single-writer"])
         .found_by("directory-crash", 15)
         .found_by("swarm", 60);
+    m.planted("cache.room-made-only-at-request").breaks(["always"]).found_by("swarm", 60);
 
     m.planted("cache.released-before-flushed")
-        .breaks(["linearizable"])
+        .breaks(["locks-cover", "linearizable"])
         .found_by("write-back-contention", 15)
         .found_by("write-back-swarm", 15);
     m.planted("cache.locks-end-with-leases")
-        .breaks(["linearizable"])
+        .breaks(["locks-cover", "linearizable"])
         .found_by("write-back-crashes", 15)
         .found_by("write-back-swarm", 60);
     m.planted("cache.late-records-taken")
-        .breaks(["linearizable"])
-        .found_by("write-back-leases", 100)
-        .found_by("write-back-lease-swarm", 1_500);
+        .breaks(["locks-cover", "linearizable"])
+        .found_by("write-back-leases", 30)
+        .found_by("write-back-lease-swarm", 30);
     m.planted("cache.versions-ignored")
-        .breaks(["linearizable"])
+        .breaks(["always", "linearizable"])
         .found_by("write-back-crashes", 15)
         .found_by("write-back-swarm", 60);
     m.planted("cache.trimmed-before-flushed")
-        .breaks(["linearizable"])
+        .breaks(["always", "linearizable"])
         .found_by("write-back-crashes", 15)
         .found_by("write-back-swarm", 60);
     m.planted("cache.unknown-append-ignored")
-        .breaks(["linearizable"])
+        .breaks(["locks-cover", "linearizable"])
         .found_by("write-back-unknown", 15)
         .found_by("write-back-lease-swarm", 60);
     m.planted("cache.session-from-reply")
-        .breaks(["linearizable", "single-writer"])
-        .found_by("write-back-lease-swarm", 1_500);
+        .breaks(["locks-cover", "linearizable", "single-writer"])
+        .found_by("write-back-lease-swarm", 15);
+    m.planted("cache.replayed-log-is-kept")
+        .breaks(["locks-cover"])
+        .found_by("write-back-crashes", 15)
+        .found_by("write-back-swarm", 15);
+    m.planted("cache.session-without-locks-is-kept").breaks(["liveness"]).found_by("write-back-swarm", 15);
+    m.planted("cache.snapshot-rounds-leases").breaks(["same-state"]).found_by("write-back-swarm", 100);
 
+    m.planted("cache.delete-at-another-server")
+        .breaks(["one-server"])
+        .found_by("gutter", 15)
+        .found_by("look-aside-swarm", 15);
     m.planted("cache.stale-fill")
         .breaks(["bounded-staleness"])
         .found_by("stale-fills", 15)
@@ -78,9 +89,9 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .found_by("cold-cluster", 15)
         .found_by("look-aside-swarm", 200);
     m.planted("cache.tokens-repeat")
-        .breaks(["bounded-staleness"])
-        .found_by("restarts", 150)
-        .found_by("look-aside-swarm", 1_500);
+        .breaks(["numbers-ascend", "bounded-staleness"])
+        .found_by("restarts", 15)
+        .found_by("look-aside-swarm", 15);
     m.planted("cache.restart-unnoticed")
         .breaks(["liveness"])
         .found_by("restarts", 150)

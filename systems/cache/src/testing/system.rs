@@ -5,7 +5,9 @@ use sim::check::Linearizable;
 use sim::models::{self, StoreOp};
 use sim::{Cluster, DynSystem, Manifest, Phase, System};
 
-use super::checks::{BoundedStaleness, LatestValue, ReplayedOnce, SingleWriter};
+use super::checks::{
+    BoundedStaleness, CopiesListed, LatestValue, LocksCover, NumbersAscend, OneServer, ReplayedOnce, SingleWriter,
+};
 use super::metrics::Coherent;
 use super::workload::CacheOp;
 use super::{bugs, workload};
@@ -53,6 +55,10 @@ impl System for Caches {
             .invariant::<SingleWriter>()
             .invariant::<ReplayedOnce>()
             .invariant::<BoundedStaleness>()
+            .invariant::<CopiesListed>()
+            .invariant::<LocksCover>()
+            .invariant::<OneServer>()
+            .invariant::<NumbersAscend>()
             .consistency::<Coherent>()
             .work::<Read>()
             .work::<Wrote>()

@@ -89,7 +89,8 @@ kit::args! {
 }
 
 /// Waits until every cache has heard of the client's earlier writes. Then reads and writes every line, and tries until
-/// it has: a line that nobody gets is a failure. So is a cache that never hears of the writes.
+/// it has: a line that nobody gets is a failure. So is a cache that never hears of the writes, and a session that is
+/// over and never recovered.
 pub async fn each(cx: Client<Params>, args: Each) {
     let (cache, within) = (Cache::here(&cx.params, cx.index), Duration::from_millis(args.deadline_ms));
     // A cache that has restarted hears of the writes before it, also if there are no more.

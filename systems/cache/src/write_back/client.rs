@@ -90,6 +90,11 @@ impl Cache {
         self.access(line, Some(value), time::now() + within).await.map(drop)
     }
 
+    /// See [`Sessions::settle`].
+    pub async fn settle(&self) {
+        self.sessions.settle().await;
+    }
+
     async fn access(self: &Rc<Self>, id: LineId, new: Option<u64>, deadline: Instant) -> Result<u64, OpError> {
         let (line, mode) = (self.line(id), if new.is_some() { Mode::Exclusive } else { Mode::Shared });
         while time::now() < deadline {

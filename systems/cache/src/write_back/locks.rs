@@ -10,17 +10,18 @@
 use std::time::Duration;
 
 use rsm::{At, StateMachine};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 use sim::collections::Map;
 use sim::{NodeId, planted, reachable, sometimes};
 
+use crate::notes::Locked;
 use crate::{Epoch, LineId};
 
 /// The number of a session: that of its first entry. Later sessions have greater ones.
 pub type SessionId = u64;
 
 /// What a client may do with a line.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Mode {
     /// Read, as others may.
     Shared,
@@ -74,17 +75,24 @@ pub enum Reply {
     Over,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 struct Session {
     node: NodeId,
     /// The end of the lease, in the log's time.
+    #[serde(serialize_with = "save_lease")]
     until: Duration,
     /// The session that replays the log of this one.
     replayed_by: Option<SessionId>,
 }
 
+/// Writes the end of a lease into a snapshot.
+fn save_lease<S: Serializer>(until: &Duration, to: S) -> Result<S::Ok, S::Error> {
+    if planted!("cache.snapshot-rounds-leases") { Duration::from_millis(until.as_millis() as u64) } else { *until }
+        .serialize(to)
+}
+
 /// The sessions and their locks.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Locks {
     lease: Duration,
     sessions: Map<SessionId, Session>,
@@ -112,7 +120,10 @@ impl Locks {
             session.until <= now && session.replayed_by.is_none_or(|by| by == id || !self.is_live(by, now))
         };
         let failed = self.sessions.iter().filter(|(_, session)| is_left(session)).map(|(failed, _)| *failed);
-        let failed: Vec<SessionId> = failed.collect();
+        let mut failed: Vec<SessionId> = failed.collect();
+        if planted!("cache.session-without-locks-is-kept") {
+            failed.retain(|session| self.lines.values().any(|holders| holders.contains_key(session)));
+        }
         for failed in &failed {
             let before = self.sessions.get_mut(failed).expect("it was found").replayed_by.replace(id);
             reachable!("cache: a session expires at the lock service");
@@ -161,15 +172,8 @@ impl Locks {
             _ => {}
         }
     }
-}
 
-impl StateMachine for Locks {
-    type Command = Command;
-    type Reply = Reply;
-    type Query = ();
-    type Answer = ();
-
-    fn apply(&mut self, at: &At, command: Command) -> Reply {
+    fn execute(&mut self, at: &At, command: Command) -> Reply {
         match command {
             Command::Begin(node) => {
                 let until = at.now + self.lease;
@@ -194,7 +198,36 @@ impl StateMachine for Locks {
         }
     }
 
-    fn query(&self, (): &()) {}
+    fn audit(&self, at: &At) {
+        let sessions = self.sessions.iter().map(|(id, of)| (*id, (of.node, of.until.saturating_sub(at.now)))).collect();
+        let mut locks = Vec::new();
+        for (line, holders) in &self.lines {
+            locks.extend(holders.iter().map(|(session, (mode, epoch))| (*line, *session, *mode, *epoch)));
+        }
+        sim::event::note(Locked { index: at.index, sessions, locks });
+    }
+}
+
+impl StateMachine for Locks {
+    type Command = Command;
+    type Reply = Reply;
+    type Query = NodeId;
+    /// The oldest session of the node, whether it is over or not.
+    type Answer = Option<SessionId>;
+
+    fn apply(&mut self, at: &At, command: Command) -> Reply {
+        let reply = self.execute(at, command);
+        self.audit(at);
+        reply
+    }
+
+    fn query(&self, node: &NodeId) -> Option<SessionId> {
+        self.sessions.iter().find(|(_, session)| session.node == *node).map(|(id, _)| *id)
+    }
+
+    fn digest(&self) -> u64 {
+        crate::digest(self)
+    }
 
     /// Clients poll for a lock that another one holds. That needs no log entry.
     fn refuses(&self, command: &Command) -> Option<Reply> {

@@ -25,7 +25,15 @@
 //! | Reads and writes are linearizable, whoever crashes: no acknowledged write is lost | [`Linearizable`](sim::check::Linearizable) | `write-back-crashes` |
 //! | Single writer, multiple readers: while a client writes, no other copy is valid | [`SingleWriter`](crate::testing::checks::SingleWriter) | `write-back-leases` |
 //! | A log is replayed once | [`ReplayedOnce`](crate::testing::checks::ReplayedOnce) | `write-back-crashes` |
-//! | Lines of a client that has crashed can be used again | [`each`](crate::testing::workload::each), the final workload | `write-back-crashes` |
+//! | Locks do not conflict, and a lock and a lease cover each valid copy | [`LocksCover`](crate::testing::checks::LocksCover) | `write-back-leases` |
+//! | A line is locked until its changes are written back, and each log and each lock has a session | [`LocksCover`](crate::testing::checks::LocksCover) | `write-back-crashes` |
+//! | The storage keeps each change, in a log or in its line, until the line has a later one | `cache.changes-are-kept` | `write-back-crashes` |
+//! | A snapshot restores all sessions, leases, locks, lines and logs | `same-state` | `write-back-swarm` |
+//! | Each session that is over is recovered, and its lines can be used again | [`each`](crate::testing::workload::each), the final workload | `write-back-crashes` |
+//!
+//! # Limits
+//!
+//! An eviction runs in the background, so a cache may exceed `capacity` for a while.
 //!
 //! # Sources
 //!

@@ -89,6 +89,24 @@ impl Sessions {
         self.current()
     }
 
+    /// Waits until the lock service has none of the client's earlier sessions: their logs are replayed, and their locks
+    /// are free. The client keeps a session meanwhile, since only sessions replay.
+    pub async fn settle(self: &Rc<Self>) {
+        let mut first = None;
+        loop {
+            let deadline = time::now() + 4 * self.params.lease();
+            let session = self.begin(deadline).await;
+            first = first.or(session.map(|session| session.id));
+            if let Some(first) = first
+                && let Ok(oldest) = self.locks.query(node::this(), deadline).await
+                && oldest.is_none_or(|oldest| oldest >= first)
+            {
+                return;
+            }
+            time::sleep(self.params.client_lease() / 4).await;
+        }
+    }
+
     async fn keep_alive(self: Rc<Self>) {
         loop {
             time::sleep(self.params.client_lease() / 4).await;
@@ -145,7 +163,9 @@ impl Sessions {
         for record in &records {
             self.flush(*record, within()).await?;
         }
-        self.storage.command(storage::Command::Remove(failed), within()).await.ok()?;
+        if !planted!("cache.replayed-log-is-kept") {
+            self.storage.command(storage::Command::Remove(failed), within()).await.ok()?;
+        }
         Some(records.len())
     }
 

@@ -7,17 +7,18 @@
 use rsm::{At, StateMachine};
 use serde::{Deserialize, Serialize};
 use sim::collections::Map;
-use sim::{observe, planted};
+use sim::{always, observe, planted};
 
 use super::events::Logged;
 use super::locks::SessionId;
+use crate::notes::Stored;
 use crate::{Epoch, LineId};
 
 /// A change of a line: the grant by which it was made, and its number within the grant, from 1.
 pub type Version = (Epoch, u32);
 
 /// A record of a log: a line's new value.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Record {
     /// The line.
     pub line: LineId,
@@ -57,7 +58,7 @@ pub enum Reply {
     Closed,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 struct Log {
     is_closed: bool,
     /// The number of the last record that was ever added.
@@ -66,7 +67,7 @@ struct Log {
 }
 
 /// See the module.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Storage {
     lines: Map<LineId, (Version, u64)>,
     logs: Map<SessionId, Log>,
@@ -88,16 +89,18 @@ impl Storage {
         observe!(Logged { line: record.line, value: record.value });
         Reply::Logged(log.last, log.records.len())
     }
-}
 
-impl StateMachine for Storage {
-    type Command = Command;
-    type Reply = Reply;
-    type Query = LineId;
-    /// The version and the value of the line.
-    type Answer = (Version, u64);
+    /// Whether the line has this change, or a later one.
+    fn has(&self, record: &Record) -> bool {
+        self.query(&record.line).0 >= record.version
+    }
 
-    fn apply(&mut self, _: &At, command: Command) -> Reply {
+    /// The records of a log that are not written back.
+    fn dirty<'a>(&'a self, log: &'a Log) -> impl Iterator<Item = &'a Record> {
+        log.records.values().filter(|record| !self.has(record))
+    }
+
+    fn execute(&mut self, command: Command) -> Reply {
         match command {
             Command::Begin(session) if self.logs.contains_key(&session) => {}
             Command::Begin(session) if session <= self.newest => return Reply::Closed,
@@ -128,9 +131,36 @@ impl StateMachine for Storage {
         }
         Reply::Done
     }
+}
+
+impl StateMachine for Storage {
+    type Command = Command;
+    type Reply = Reply;
+    type Query = LineId;
+    /// The version and the value of the line.
+    type Answer = (Version, u64);
+
+    fn apply(&mut self, at: &At, command: Command) -> Reply {
+        let dirty: Vec<Record> = self.logs.values().flat_map(|log| self.dirty(log)).copied().collect();
+        let written =
+            if let Command::Write(record) = command { Some((record.line, self.query(&record.line))) } else { None };
+        let reply = self.execute(command);
+        let is_logged = |record: &Record| self.logs.values().any(|log| log.records.values().any(|one| one == record));
+        let lost = dirty.iter().find(|record| !self.has(record) && !is_logged(record));
+        always!(lost.is_none(), "cache.changes-are-kept", "{lost:?} is neither in a log nor in its line");
+        let lost = written.filter(|(line, before)| self.query(line).0 < before.0);
+        always!(lost.is_none(), "cache.changes-are-kept", "{lost:?} is replaced by an older version");
+        let logs = self.logs.iter().map(|(id, log)| (*id, self.dirty(log).map(|record| record.line).collect()));
+        sim::event::note(Stored { index: at.index, logs: logs.collect() });
+        reply
+    }
 
     fn query(&self, line: &LineId) -> (Version, u64) {
         self.lines.get(line).copied().unwrap_or_default()
+    }
+
+    fn digest(&self) -> u64 {
+        crate::digest(self)
     }
 }
 
@@ -162,6 +192,7 @@ mod tests {
                 Command::Close(5),
                 Command::Append(5, record((3, 2), 11)),
                 Command::Close(5),
+                Command::Write(first),
                 Command::Remove(5),
                 Command::Begin(5),
                 Command::Append(5, first),
@@ -179,6 +210,7 @@ mod tests {
                 records.clone(),
                 closed.clone(),
                 records,
+                done.clone(),
                 done,
                 closed.clone(),
                 closed
@@ -204,7 +236,7 @@ mod tests {
     #[test]
     fn what_is_trimmed_is_not_replayed() {
         let (first, second) = (record((3, 1), 10), record((3, 2), 11));
-        let appends = [Command::Begin(5), Command::Append(5, first), Command::Append(5, second)];
+        let appends = [Command::Begin(5), Command::Append(5, first), Command::Append(5, second), Command::Write(first)];
         let storage = &mut Storage::default();
         apply(storage, appends);
         let replies = apply(storage, [Command::Trim(5, 1), Command::Close(5)]);

@@ -48,6 +48,7 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .breaks(["always", "same-state"])
         .found_by("snapshots", 15)
         .found_by("swarm", 80);
+    m.planted("shardkv.sent-to-the-wrong-group").breaks(["held-once"]).found_by("join-leave", 15).found_by("swarm", 15);
     m.planted("shardkv.never-forgotten")
         .breaks(["shard-model", "liveness:main", "liveness:final"])
         .found_by("join-leave", 15)

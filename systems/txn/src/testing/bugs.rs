@@ -34,13 +34,27 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .breaks(["isolation", "atomic-commit"])
         .found_by("leaders", 50)
         .found_by("swarm", 40);
-    m.planted("txn.scan-locks-what-it-found").breaks(["isolation"]).found_by("phantoms", 15).found_by("swarm", 300);
+    m.planted("txn.scan-locks-what-it-found")
+        .breaks(["locks-held", "isolation"])
+        .found_by("phantoms", 15)
+        .found_by("swarm", 60);
     m.planted("txn.own-writes-not-read").breaks(["isolation"]).found_by("wound-wait", 15).found_by("swarm", 20);
     m.planted("txn.retry-loses-its-age").breaks(["oldest-first"]).found_by("wait-die", 15).found_by("swarm", 20);
     m.planted("txn.wounded-is-forgotten")
         .breaks(["two-phase-locking"])
         .found_by("late-requests", 20)
         .found_by("swarm", 100);
+    // State without a symptom.
+    m.planted("txn.all-keys-at-one-participant").breaks(["placement"]).found_by("wound-wait", 15).found_by("swarm", 15);
+    m.planted("txn.snapshot-without-read-locks")
+        .breaks(["same-state"])
+        .found_by("participant-crash", 15)
+        .found_by("swarm", 100);
+    m.planted("txn.readers-never-expire").breaks(["liveness"]).found_by("swarm", 60);
+    m.planted("txn.earlier-commits-never-end")
+        .breaks(["liveness"])
+        .found_by("coordinator-crash", 15)
+        .found_by("swarm", 30);
     // Snapshots.
     m.planted("txn.last-committer-wins").breaks(["isolation"]).found_by("snapshot", 15).found_by("swarm", 30);
     m.planted("txn.snapshot-ignores-prepared").breaks(["isolation"]).found_by("long-fork", 15).found_by("swarm", 60);
@@ -48,7 +62,10 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .breaks(["isolation"])
         .found_by("deposed-coordinator", 15)
         .found_by("swarm", 1_500);
-    m.planted("txn.needed-version-forgotten").breaks(["isolation"]).found_by("old-versions", 15).found_by("swarm", 80);
+    m.planted("txn.needed-version-forgotten")
+        .breaks(["always", "isolation"])
+        .found_by("old-versions", 15)
+        .found_by("swarm", 80);
     m.planted("txn.horizon-goes-back").breaks(["always"]).found_by("old-versions", 30).found_by("swarm", 15);
     m.planted("txn.no-commit-wait").breaks(["isolation"]).found_by("clocks", 20).found_by("swarm", 200);
     // Three-phase commit.

@@ -3,7 +3,7 @@
 use rsm::testing::FirstApply;
 use serde::Serialize;
 use sim::check::linearizable::Outcome;
-use sim::check::transactions::Key;
+use sim::check::transactions::{Access, Key};
 use sim::check::{Check, Finished, Invariant, Verdict, Violation};
 use sim::collections::{Map, Set};
 use sim::event::{Crashed, Moment, On};
@@ -14,7 +14,7 @@ use crate::events::{
     Aborted, Begun, Collected, Committed, DeadlockVictim, Decided, Ended, PreCommitted, Prepared, Recovering, Refused,
     Released, TakesOver,
 };
-use crate::notes::Accessed;
+use crate::notes::{Accessed, Booted};
 use crate::{ShardId, Ts, TxnId};
 
 /// Atomic commitment: all participants reach the same decision, and only one that the votes allow.
@@ -22,6 +22,8 @@ use crate::{ShardId, Ts, TxnId};
 /// Bernstein, Hadzilacos, Goodman 1987, section 7.3, rules AC1 to AC3.
 #[derive(Default)]
 pub struct AtomicCommit {
+    /// The participants at which each transaction has read or written.
+    used: Map<TxnId, Set<ShardId>>,
     /// The participants that have voted yes.
     prepared: Map<TxnId, Map<ShardId, Ts>>,
     committed: Map<TxnId, Ts>,
@@ -39,6 +41,10 @@ impl Invariant for AtomicCommit {
     const NAME: &'static str = "atomic-commit";
 
     fn subscribe(on: &mut On<Self>) {
+        on.note::<Accessed>(|this, _, note| {
+            this.used.entry(note.txn).or_default().insert(note.participant);
+            Ok(())
+        });
         on.fold::<Prepared>(|this, _, event| {
             this.prepared.entry(event.txn).or_default().insert(event.participant, event.after);
         });
@@ -71,14 +77,14 @@ impl Invariant for AtomicCommit {
                 about = "timestamp",
                 "commits {txn:?} at {ts}, and a participant was promised more than {least}"
             );
-            let missing = event.writers.iter().find(|one| prepared.is_none_or(|prepared| !prepared.contains_key(one)));
-            match missing {
-                Some(missing) => {
-                    let text = format!("commits {:?}, and participant {missing} has not voted yes", event.txn);
-                    Err(Violation::about("votes", text))
-                }
-                None => Ok(()),
-            }
+            let mut all = event.writers.iter().chain(this.used.get(&txn).into_iter().flatten());
+            let missing = all.find(|one| prepared.is_none_or(|prepared| !prepared.contains_key(one)));
+            ensure!(
+                missing.is_none(),
+                about = "votes",
+                "commits {txn:?}, and participant {missing:?} has not voted yes"
+            );
+            Ok(())
         });
         on.fold::<Released>(|this, _, event| {
             this.informed.insert((event.txn, event.participant));
@@ -146,7 +152,7 @@ impl Invariant for TwoPhaseLocking {
 
     fn subscribe(on: &mut On<Self>) {
         on.fold::<DeadlockVictim>(|this, _, event| _ = this.released.entry(event.txn).or_insert(event.index));
-        on.note::<Accessed>(|this, _, Accessed { index, txn }| {
+        on.note::<Accessed>(|this, _, Accessed { index, txn, .. }| {
             ensure!(
                 this.released.get(txn).is_none_or(|at| at > index),
                 "{txn:?} takes a lock after it was wounded or died"
@@ -247,10 +253,42 @@ impl Invariant for NonBlocking {
     }
 }
 
-/// Locks are held from the vote to the decision: no two prepared transactions conflict.
+/// Each key is read and written only at its participant. A scan goes to all of them.
+#[derive(Default)]
+pub struct Placement {
+    participants: u64,
+}
+
+impl Invariant for Placement {
+    const NAME: &'static str = "placement";
+
+    fn subscribe(on: &mut On<Self>) {
+        on.note::<Booted>(|this, _, booted| {
+            this.participants = booted.0.into();
+            Ok(())
+        });
+        on.note::<Accessed>(|this, _, Accessed { participant, access, .. }| {
+            let (Access::Append { key, .. }
+            | Access::Write { key, .. }
+            | Access::List { key, .. }
+            | Access::Read { key, .. }) = access
+            else {
+                return Ok(());
+            };
+            let home = key % this.participants + 1;
+            ensure!(home == u64::from(*participant), "executes `{access}`, whose key is at participant {home}");
+            Ok(())
+        });
+    }
+}
+
+/// Locks are held from the vote to the decision: a prepared transaction has locked all that it has accessed, and no
+/// access and no other vote conflicts with it.
 #[derive(Default)]
 pub struct LocksHeld {
     first: FirstApply,
+    /// The accesses that need a lock, until the vote.
+    accessed: Map<(TxnId, ShardId), Vec<Access>>,
     prepared: Map<ShardId, Vec<Prepared>>,
 }
 
@@ -262,17 +300,55 @@ impl LocksHeld {
     }
 }
 
+/// Whether a prepared transaction has a lock of either mode on a key.
+fn uses(holder: &Prepared, key: &Key) -> bool {
+    holder.keys.contains(key) || holder.reads.iter().any(|range| range.contains(key))
+}
+
+/// Whether a prepared transaction has the locks of an access.
+fn covers(holder: &Prepared, access: &Access) -> bool {
+    match *access {
+        Access::Append { key, .. } | Access::Write { key, .. } => holder.keys.contains(&key),
+        Access::List { key, .. } | Access::Read { key, .. } => uses(holder, &key),
+        Access::Scan { from, to, .. } => from >= to || holder.reads.iter().any(|of| of.start <= from && to <= of.end),
+    }
+}
+
 impl Invariant for LocksHeld {
     const NAME: &'static str = "locks-held";
 
     fn subscribe(on: &mut On<Self>) {
+        on.note::<Accessed>(|this, moment, Accessed { index, participant, txn, access, is_snapshot }| {
+            let conflicts = |holder: &&Prepared| match access {
+                Access::Append { key, .. } | Access::Write { key, .. } => uses(holder, key),
+                Access::List { key, .. } | Access::Read { key, .. } => holder.keys.contains(key),
+                Access::Scan { from, to, .. } => holder.keys.iter().any(|key| (from..to).contains(&key)),
+            };
+            let takes_lock = !is_snapshot || matches!(access, Access::Append { .. } | Access::Write { .. });
+            if takes_lock && this.first.is_first(moment, *index) {
+                this.accessed.entry((*txn, *participant)).or_default().push(access.clone());
+                let holder = this.prepared.get(participant).into_iter().flatten().find(conflicts).map(|one| one.txn);
+                ensure!(
+                    holder.is_none(),
+                    about = "access",
+                    "executes `{access}` of {txn:?} under a lock of {holder:?}"
+                );
+            }
+            Ok(())
+        });
         on.event::<Prepared>(|this, moment, event| {
             if !this.first.is_first(moment, event.index) {
                 return Ok(());
             }
+            for access in this.accessed.remove(&(event.txn, event.participant)).unwrap_or_default() {
+                ensure!(
+                    covers(event, &access),
+                    about = "unlocked",
+                    "votes yes on {:?} without the locks of `{access}`",
+                    event.txn
+                );
+            }
             let holders = this.prepared.entry(event.participant).or_default();
-            let uses =
-                |one: &Prepared, key: &Key| one.keys.contains(key) || one.reads.iter().any(|range| range.contains(key));
             for holder in holders.iter().filter(|holder| holder.txn != event.txn) {
                 let (txn, other) = (event.txn, holder.txn);
                 let written = event.keys.iter().find(|key| uses(holder, key));

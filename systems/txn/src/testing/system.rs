@@ -5,7 +5,7 @@ use sim::check::Isolated;
 use sim::check::transactions::Txn;
 use sim::{Cluster, DynSystem, Manifest, Phase, System};
 
-use super::checks::{AtomicCommit, Bank, Conserved, LocksHeld, NonBlocking, OldestFirst, TwoPhaseLocking};
+use super::checks::{AtomicCommit, Bank, Conserved, LocksHeld, NonBlocking, OldestFirst, Placement, TwoPhaseLocking};
 use super::metrics::{Blocked, Installed};
 use super::{bugs, workload};
 use crate::events::{Committed, Decided};
@@ -42,6 +42,7 @@ impl System for Txns {
             .check::<Conserved>()
             .invariant::<AtomicCommit>()
             .invariant::<LocksHeld>()
+            .invariant::<Placement>()
             .invariant::<OldestFirst>()
             .invariant::<NonBlocking>()
             .consistency::<Installed>()

@@ -6,11 +6,13 @@ use kit::workload::Zipf;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sim::check::transactions::{Access, Key, Txn as TxnOp};
-use sim::{OpError, rand, time};
+use sim::{OpError, group, rand, time};
 
 use super::checks::Bank;
-use crate::Params;
 use crate::client::{Aborted, Client, Transaction};
+use crate::decisions::Decisions;
+use crate::participant::{Query, Reply};
+use crate::{Params, groups};
 
 /// The keys of lists.
 const LISTS: Key = 0;
@@ -182,7 +184,8 @@ kit::args! {
 }
 
 /// Reads all keys and writes one at each participant, and tries until that is committed. Then it waits until no
-/// participant is in doubt: a lock that is never freed is a failure.
+/// participant has an active or prepared transaction, and the coordinator has no record of a commit: a leaked lock or
+/// record is a failure.
 pub async fn settle(cx: sim::Client<Params>, args: Settle) {
     if cx.index > 0 {
         return;
@@ -207,9 +210,20 @@ pub async fn settle(cx: sim::Client<Params>, args: Settle) {
         }
         time::sleep(pause).await;
     }
-    for participant in 1..=participants {
-        while client.prepared(participant, within).await != Ok(Vec::new()) {
+    nothing_is_left(&cx.params, within).await;
+}
+
+async fn nothing_is_left(params: &Params, within: Duration) {
+    let pause = Duration::from_millis(100);
+    for number in 1..=params.participants {
+        let mut participant = groups::participant_client(params, number);
+        while participant.query(Query::Unfinished, time::now() + within).await != Ok(Reply::Unfinished(Vec::new())) {
             time::sleep(pause).await;
         }
+    }
+    let servers = group::lookup(groups::COORDINATOR).expect("the system has a coordinator");
+    let mut coordinator = rsm::Client::<Decisions>::new(servers, params.timeouts());
+    while !coordinator.query((), time::now() + within).await.is_ok_and(|summary| summary.commits == 0) {
+        time::sleep(pause).await;
     }
 }

@@ -21,6 +21,7 @@ use crate::config::{Cause, fewest_moves};
 use crate::events::{
     Adopted, Configured, GarbageCollected, Installed, LoadMoved, ReadServed, Refused, Released, Served, Settled,
 };
+use crate::notes::Holding;
 use crate::{ClientId, Gid, ShardId};
 
 /// At most one group executes commands on a shard: with each configuration that moves a shard, its former owner has
@@ -296,7 +297,8 @@ impl Invariant for MovesBounded {
     }
 }
 
-/// After all migrations have ended, each group holds the shards that it owns, and nothing else.
+/// At each step of a migration, a replica holds the shards that the controller has given to its group. It holds another
+/// one only for the next owner, and in the configuration that takes it away. After all migrations it holds no other.
 #[derive(Default)]
 pub struct HeldOnce {
     owners: Map<u64, Vec<Gid>>,
@@ -308,6 +310,21 @@ impl Invariant for HeldOnce {
     fn subscribe(on: &mut On<Self>) {
         on.fold::<Configured>(|this, _, event| {
             this.owners.insert(event.number, event.owners.clone());
+        });
+        on.note::<Holding>(|this, _, Holding { gid, config, held }| {
+            let of = |config| this.owners.get(&config).map_or(&[][..], |owners| owners);
+            let (before, owners) = (of(config.saturating_sub(1)), of(*config));
+            for &(shard, held_for) in held {
+                let (old, new) = (before.get(usize::from(shard)), owners.get(usize::from(shard)));
+                ensure!(
+                    new == Some(&held_for) && (held_for == *gid || old == Some(gid)),
+                    about = "stray",
+                    "holds shard {shard} for group {held_for}; configuration {config} moves it from {old:?} to {new:?}"
+                );
+            }
+            let (owned, kept) = (owners.iter().filter(|owner| *owner == gid), held.iter().filter(|one| one.1 == *gid));
+            ensure!(owned.count() == kept.count(), about = "missing", "holds only {held:?} in configuration {config}");
+            Ok(())
         });
         on.event::<Settled>(|this, _, event| {
             let owners = this.owners.get(&event.config).map_or(&[][..], |owners| owners);

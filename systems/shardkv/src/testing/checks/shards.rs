@@ -17,8 +17,8 @@ use crate::notes::{Booted, GroupStep, Reporting, Sending};
 use crate::shard::{Chunk, Cursor, SESSION_BYTES};
 use crate::{ClientId, Gid, Params, ShardId, shard_of};
 
-/// Each command to a group gets the reply of the model. This covers the limits of a shard, the life of its sessions
-/// across moves, the order and the size of its chunks, and the moment from which a group is settled.
+/// Each command to a group gets the reply of the model. This covers the contents and the limits of a shard, the life of
+/// its sessions across moves, the order and the size of its chunks, and the moment from which a group is settled.
 #[derive(Default)]
 pub struct ShardModel {
     params: Rc<Params>,
@@ -111,7 +111,7 @@ impl Contents {
 
 impl ShardModel {
     fn step(&mut self, group: GroupId, step: &GroupStep) -> Result<(), Violation> {
-        let GroupStep { at, gid, command, reply, sessions } = step;
+        let GroupStep { at, gid, command, reply, sessions, contents: hash } = step;
         let owner = self.groups.entry(*gid).or_default();
         if at.index <= owner.applied {
             return Ok(());
@@ -126,6 +126,8 @@ impl ShardModel {
                     let reply = contents.execute(&self.params, at, *client, *number, command);
                     let kept = Some((contents.sessions.len(), contents.floor));
                     ensure!(*sessions == kept, about = "sessions", "sessions and floor are {sessions:?}, not {kept:?}");
+                    let is_same = hash.is_none_or(|hash| hash == contents.store.digest());
+                    ensure!(is_same, about = "contents", "shard {shard} has other keys or values after {command:?}");
                     reply
                 }
             },

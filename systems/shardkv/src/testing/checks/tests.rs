@@ -141,7 +141,14 @@ fn entry(index: u64) -> At {
 
 fn applied(gid: Gid, index: u64, command: group::Command, reply: group::Reply) -> Step {
     let sessions = Some(if let group::Reply::Stale(floor) = reply { (0, floor) } else { (1, 0) });
-    noted(gid, GroupStep { at: entry(index), gid, command, reply, sessions })
+    noted(gid, GroupStep { at: entry(index), gid, command, reply, sessions, contents: None })
+}
+
+#[test]
+fn a_shard_that_is_missing_or_stray_during_a_move_is_rejected() {
+    let holds = |held| rejects::<HeldOnce>(vec![first(), noted(1, Holding { gid: 1, config: 1, held })]);
+    let (whole, missing, stray) = (vec![(0, 1), (1, 1)], vec![(0, 1)], vec![(0, 1), (1, 1), (2, 2)]);
+    assert_eq!([whole, missing, stray].map(holds), [false, true, true]);
 }
 
 const DONE: group::Reply = group::Reply::Executed(store::Reply::Done);

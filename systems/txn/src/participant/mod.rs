@@ -1,14 +1,19 @@
 //! The replicated state of a participant: its keys, its locks, and its votes.
 
+mod messages;
+
+use std::hash::{Hash, Hasher};
 use std::ops::Range;
 use std::time::Duration;
 
 use kit::session::{Latest, Seen};
+pub use messages::{Command, Prepare, Query, Reply, State, Vote, Watermarks};
 use rsm::{At, StateMachine};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, Serializer};
 use sim::check::transactions::{Access, Key};
 use sim::collections::Map;
 use sim::{always, observe, planted, reachable};
+use twox_hash::XxHash3_64;
 
 use crate::events::{
     Collected, DeadlockVictim, Decided, LockWait, PreCommitted, Prepared, Recovering, Refused, Released,
@@ -17,108 +22,6 @@ use crate::mvcc::{Changes, Versions};
 use crate::notes::Accessed;
 use crate::variants::Deadlock;
 use crate::{ShardId, Ts, Txn, TxnId, termination};
-
-/// What changes the state.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Command {
-    /// Execute the n-th access of a transaction at this participant, from 1.
-    Execute(Txn, u64, Access),
-    /// Vote: [`Reply::Vote`].
-    Prepare(Prepare),
-    /// The transaction is committed with that timestamp, or aborted.
-    Decide(TxnId, Option<Ts>, Watermarks),
-    /// Report the transaction's state, and abort it if this participant has not voted: [`Reply::State`].
-    Refuse(TxnId),
-    /// Abort transactions that have done nothing for too long.
-    Expire,
-    /// Three-phase commit: all have voted yes, says the coordinator of this number. Ignored if a later one has taken
-    /// over.
-    PreCommit(TxnId, Ts, u64),
-    /// Three-phase commit: as [`Command::Refuse`], for a new coordinator with that number. Earlier ones are ignored
-    /// from now on.
-    Collect(TxnId, u64),
-    /// Three-phase commit: this participant has crashed, so it is not operational for the transactions that it has
-    /// voted on.
-    Recover,
-}
-
-/// The request for a vote.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Prepare {
-    /// Which transaction.
-    pub txn: TxnId,
-    /// All participants.
-    pub participants: Vec<ShardId>,
-    /// If the transaction commits, its timestamp is greater than this.
-    pub after: Ts,
-    /// What may be garbage-collected.
-    pub watermarks: Watermarks,
-}
-
-/// The low watermarks below which a participant may garbage-collect.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Watermarks {
-    /// Transactions before this one are over.
-    pub floor: TxnId,
-    /// No reader has an earlier timestamp.
-    pub horizon: Ts,
-}
-
-/// The reply to a command.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Reply {
-    /// The access is executed; a read has its result.
-    Done(Access),
-    /// Another transaction holds a conflicting lock: ask again.
-    Wait,
-    /// The transaction is aborted here.
-    Aborted,
-    /// The vote.
-    Vote(Vote),
-    /// The state of the transaction.
-    State(State),
-    /// The transactions that wait for a decision.
-    Prepared(Vec<TxnId>),
-    /// The command was executed.
-    Ok,
-}
-
-/// The vote of a participant.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Vote {
-    /// Yes. All timestamps at this participant are at most this one.
-    Yes(Ts),
-    /// Yes, and there is nothing to commit here.
-    ReadOnly,
-    /// No.
-    No,
-}
-
-/// The state of a transaction at a participant.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum State {
-    /// It has voted yes, and knows no more.
-    Uncertain,
-    /// It has voted yes, and knows that all did.
-    PreCommitted(Ts),
-    /// Committed.
-    Committed(Ts),
-    /// Aborted.
-    Aborted,
-    /// It has crashed since it voted. It knows this timestamp if it was pre-committed.
-    Recovering(Option<Ts>),
-    /// A later coordinator has taken over.
-    Fenced(u64),
-}
-
-/// A query.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Query {
-    /// Read the snapshot at this timestamp: [`Reply::Done`], [`Reply::Wait`], or [`Reply::Aborted`] if it is too old.
-    Read(Ts, Access),
-    /// List the transactions that wait for a decision: [`Reply::Prepared`].
-    Prepared,
-}
 
 /// A transaction at this participant.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -136,6 +39,7 @@ enum Local {
 struct Work {
     txn: Txn,
     /// The ranges of keys with shared locks.
+    #[serde(serialize_with = "save_reads")]
     reads: Vec<Range<Key>>,
     writes: Changes,
     latest: Option<Latest<Access>>,
@@ -143,8 +47,13 @@ struct Work {
     used: Duration,
 }
 
+/// Writes the shared locks into a snapshot.
+fn save_reads<S: Serializer>(reads: &[Range<Key>], to: S) -> Result<S::Ok, S::Error> {
+    if planted!("txn.snapshot-without-read-locks") { &[] } else { reads }.serialize(to)
+}
+
 /// The state of a prepared transaction.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 struct Promise {
     participants: Vec<ShardId>,
     after: Ts,
@@ -322,7 +231,8 @@ impl Participant {
         let local = self.txns.entry(id).or_insert(Local::Active(new));
         let Local::Active(work) = local else { return Reply::Aborted };
         work.used = at.now;
-        sim::event::note(Accessed { index: at.index, txn: id });
+        let (participant, is_snapshot) = (self.number, work.txn.snapshot.is_some());
+        sim::event::note(Accessed { index: at.index, participant, txn: id, access: access.clone(), is_snapshot });
         let done = self.versions.read(&access, work.txn.snapshot.unwrap_or(Ts::MAX), &work.writes);
         match &done {
             Access::Append { key, value } => work.writes.entry(*key).or_default().append(*value),
@@ -442,7 +352,9 @@ impl Participant {
     }
 
     fn expire(&mut self, at: &At) {
-        let is_idle = |local: &Local| matches!(local, Local::Active(work) if work.used + self.idle < at.now);
+        let may_expire = |work: &Work| !(work.writes.is_empty() && planted!("txn.readers-never-expire"));
+        let is_idle =
+            |local: &Local| matches!(local, Local::Active(work) if work.used + self.idle < at.now && may_expire(work));
         let idle: Vec<TxnId> = self.txns.iter().filter(|(_, local)| is_idle(local)).map(|(txn, _)| *txn).collect();
         for txn in idle {
             reachable!("txn: an idle transaction is aborted");
@@ -513,12 +425,23 @@ impl StateMachine for Participant {
         let reply = self.change(at, command);
         let advances = floor <= self.watermarks.floor && horizon <= self.watermarks.horizon && newest <= self.newest;
         always!(advances, "txn.marks-advance", "{:?} after {floor:?} and {horizon}", self.watermarks);
+        if floor < self.watermarks.floor {
+            reachable!("txn: the floor of transactions advances");
+            let left = self.txns.range(..self.watermarks.floor).find(|(_, local)| matches!(local, Local::Finished(_)));
+            always!(left.is_none(), "txn.garbage-is-collected", "{left:?} is kept below {:?}", self.watermarks);
+        }
+        if horizon < self.watermarks.horizon {
+            reachable!("txn: the horizon of versions advances");
+            let is_pruned = self.versions.is_pruned(self.watermarks.horizon);
+            always!(is_pruned, "txn.garbage-is-collected", "old versions are kept below {:?}", self.watermarks);
+        }
         reply
     }
 
     fn query(&self, query: &Query) -> Reply {
         let Query::Read(snapshot, access) = query else {
-            return Reply::Prepared(self.in_doubt().into_iter().map(|doubt| doubt.txn).collect());
+            let unfinished = self.txns.iter().filter(|(_, local)| !matches!(local, Local::Finished(_)));
+            return Reply::Unfinished(unfinished.map(|(txn, _)| *txn).collect());
         };
         let reader = Txn { id: TxnId::default(), age: TxnId::default(), snapshot: Some(*snapshot) };
         if *snapshot < self.watermarks.horizon {
@@ -542,5 +465,23 @@ impl StateMachine for Participant {
             }
             _ => None,
         }
+    }
+
+    fn digest(&self) -> u64 {
+        let (mut hasher, mut outcomes) = (XxHash3_64::new(), 0_u64);
+        for (id, local) in &self.txns {
+            let (Work { txn, reads, writes, latest, used }, promise) = match local {
+                Local::Active(work) => (work, None),
+                Local::Prepared(work, promise) => (work, Some(promise)),
+                // There may be hundreds, so they bypass the hasher.
+                Local::Finished(ts) => {
+                    outcomes = outcomes.rotate_left(7).wrapping_add(id.number << 32 ^ ts.map_or(0, |ts| !ts));
+                    continue;
+                }
+            };
+            (txn, reads, writes, latest.as_ref().map(Latest::number), used, promise).hash(&mut hasher);
+        }
+        (outcomes, self.number, self.idle, self.watermarks, self.newest, &self.versions).hash(&mut hasher);
+        hasher.finish()
     }
 }

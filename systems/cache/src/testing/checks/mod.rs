@@ -1,10 +1,13 @@
 //! The checks, judged from what the caches do.
 
+mod state;
+
 use raft::Index;
 use sim::check::{Invariant, Violation};
 use sim::collections::{Map, Set};
 use sim::event::{Crashed, Moment, On};
 use sim::{NodeId, ensure};
+pub use state::{CopiesListed, LocksCover, NumbersAscend, OneServer};
 
 use crate::directory::events::{Read, Recovered, Wrote};
 use crate::events::Holds;
@@ -63,43 +66,59 @@ impl Invariant for LatestValue {
     }
 }
 
-/// Single writer, multiple readers: while a node writes a line, no other one has a valid copy.
+/// The copies that clients have: the latest moment at which each may be valid.
 #[derive(Default)]
-pub struct SingleWriter(Map<LineId, Map<NodeId, u64>>);
+struct Copies(Map<LineId, Map<NodeId, u64>>);
 
-impl Invariant for SingleWriter {
-    const NAME: &'static str = "single-writer";
-
-    fn subscribe(on: &mut On<Self>) {
-        on.fold::<Holds>(|this, moment, event| {
-            this.0.entry(event.line).or_default().insert(moment.node, end(moment, event.left_ns));
+impl Copies {
+    /// Keeps the copies of an invariant up to date.
+    fn follow<T: Invariant>(on: &mut On<T>, of: fn(&mut T) -> &mut Copies) {
+        on.fold::<Holds>(move |this, moment, event| {
+            of(this).0.entry(event.line).or_default().insert(moment.node, end(moment, event.left_ns));
         });
-        on.fold::<Crashed>(|this, moment, _| this.forget(moment.node));
-        on.fold::<SessionBegun>(|this, moment, _| this.forget(moment.node));
-        on.fold::<Renewed>(|this, moment, event| {
+        on.fold::<Crashed>(move |this, moment, _| of(this).forget(moment.node));
+        on.fold::<SessionBegun>(move |this, moment, _| of(this).forget(moment.node));
+        on.fold::<Renewed>(move |this, moment, event| {
             let now = end(moment, event.left_ns);
-            for until in this.0.values_mut().filter_map(|holders| holders.get_mut(&moment.node)) {
+            for until in of(this).0.values_mut().filter_map(|holders| holders.get_mut(&moment.node)) {
                 // Copies that the client has released are not renewed.
                 if *until > moment.at_ns {
                     *until = now;
                 }
             }
         });
-        on.event::<Wrote>(|this, moment, event| this.writes(moment, event.line));
-        on.event::<Changed>(|this, moment, event| this.writes(moment, event.line));
     }
-}
 
-impl SingleWriter {
     fn forget(&mut self, node: NodeId) {
         for holders in self.0.values_mut() {
             holders.remove(&node);
         }
     }
 
+    /// The nodes whose copies of a line may be valid now, and until when.
+    fn valid(&self, moment: &Moment, line: LineId) -> impl Iterator<Item = (NodeId, u64)> {
+        let holders = self.0.get(&line).into_iter().flatten().map(|(node, until)| (*node, *until));
+        holders.filter(|(_, until)| *until > moment.at_ns)
+    }
+}
+
+/// Single writer, multiple readers: while a node writes a line, no other one has a valid copy.
+#[derive(Default)]
+pub struct SingleWriter(Copies);
+
+impl Invariant for SingleWriter {
+    const NAME: &'static str = "single-writer";
+
+    fn subscribe(on: &mut On<Self>) {
+        Copies::follow(on, |this| &mut this.0);
+        on.event::<Wrote>(|this, moment, event| this.writes(moment, event.line));
+        on.event::<Changed>(|this, moment, event| this.writes(moment, event.line));
+    }
+}
+
+impl SingleWriter {
     fn writes(&self, moment: &Moment, line: LineId) -> Result<(), Violation> {
-        let mut others = self.0.get(&line).into_iter().flatten();
-        let other = others.find(|(node, until)| **node != moment.node && **until > moment.at_ns);
+        let other = self.0.valid(moment, line).find(|(node, _)| *node != moment.node);
         ensure!(other.is_none(), "writes line {line}, of which {} has a copy", other.unwrap().0.name());
         Ok(())
     }
