@@ -1,11 +1,12 @@
-//! The table of the directory's protocol: whatever it says can happen does happen.
+//! Whatever the table of the directory's protocol says can happen does happen. And which settings are errors.
 
 use std::sync::{Arc, Mutex};
 
 use cache::directory::table::{INPUTS, STATES, step};
 use sim::collections::Set;
+use sim::scenario::examine;
 use sim::trace::{Kind, Record, Recorder};
-use sim::{Outcome, RunOptions, run};
+use sim::{Outcome, RunOptions, Scenario, run};
 use testkit::Scenarios;
 
 const SCENARIOS: Scenarios = Scenarios::of(cache::system);
@@ -37,4 +38,25 @@ fn every_cell_of_the_table_is_reached() {
         }
     }
     panic!("never reached: {left:?}");
+}
+
+#[test]
+fn a_setting_without_effect_is_an_error() {
+    for (protocol, params, expected) in [
+        ("directory", "servers = 5", "`servers` has no effect"),
+        ("directory", "log_records = 1", "`log_records` has no effect"),
+        ("directory", "clients = 101", "at most 100 clients"),
+        ("write-back", "ttl_ms = 9", "`ttl_ms` has no effect"),
+        ("write-back", "max_sessions = 9", "`max_sessions` has no effect"),
+        ("look-aside", "lease_ms = 9", "`lease_ms` has no effect"),
+        ("look-aside", "gutters = 0\ngutter_ttl_ms = 9", "with `gutters = 0`"),
+        ("look-aside", "cold_ms = 9", "without a second cluster"),
+        ("look-aside", "clusters = 4", "without a client"),
+        ("look-aside", "raft = { noop = false }", "`raft.noop = true`"),
+    ] {
+        let text = format!("[system]\nname = 'cache'\nprotocol = '{protocol}'\n{params}");
+        let scenario = Scenario::parse("test.toml", &text).unwrap();
+        let error = examine(scenario.draft(), Some(&*cache::system())).findings.to_string();
+        assert!(error.contains(expected), "{params}: {error}");
+    }
 }

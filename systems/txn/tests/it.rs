@@ -1,6 +1,7 @@
-//! How long participants wait for a coordinator that is down.
+//! How long participants wait for a coordinator that is down, and which settings are errors.
 
-use sim::RunOptions;
+use sim::scenario::examine;
+use sim::{RunOptions, Scenario};
 use testkit::Scenarios;
 
 const SCENARIOS: Scenarios = Scenarios::of(txn::system);
@@ -21,4 +22,35 @@ fn two_phase_commit_blocks_as_long_as_the_coordinator_is_down_and_three_phase_co
     let (two, three) = (longest_doubt("blocked"), longest_doubt("not-blocked"));
     assert!(two >= 2_000, "{two} ms");
     assert!(three < 1_800, "{three} ms");
+}
+
+/// The error of a scenario with these parameters, and this rest.
+fn error_of(params: &str, rest: &str) -> String {
+    let scenario = Scenario::parse("test.toml", &format!("[system]\nname = 'txn'\n{params}\n{rest}")).unwrap();
+    examine(scenario.draft(), Some(&*txn::system())).findings.to_string()
+}
+
+#[test]
+fn a_setting_without_effect_is_an_error() {
+    for (params, expected) in [
+        ("protocol = 'three-phase'\nservers = 1\ncooperative = false", "`cooperative = false` has no effect"),
+        ("protocol = 'three-phase'\nservers = 1\nversions_ms = 9", "`versions_ms` has no effect"),
+        ("clock_error_ms = 9", "`clock_error_ms` has no effect"),
+        ("max_sessions = 9", "open no sessions"),
+    ] {
+        assert!(error_of(params, "").contains(expected), "{params}: {}", error_of(params, ""));
+    }
+    for (params, workload, args, expected) in [
+        ("clients = 101", "lists", "", "at most 100 clients"),
+        ("", "lists", "accesses = [5, 2]", "found 5 and 2"),
+        ("", "lists", "accesses = [16, 20]", "found 16 and 20"),
+        ("", "lists", "shape = 'fork', reads = 0.9", "`shape` decides"),
+        ("", "lists", "reads = 0.0, only_reads = 0.0, scans = 0.5", "without reads"),
+        ("", "lists", "reads = 0.2, only_reads = 1.0", "all transactions are read-only"),
+        ("", "registers", "scans = 0.5", "no effect on registers"),
+        ("", "bank", "audits = 0.0", "without audits"),
+    ] {
+        let error = error_of(params, &format!("[[workload]]\nname = '{workload}'\nargs = {{ {args} }}"));
+        assert!(error.contains(expected), "{args}: {error}");
+    }
 }

@@ -46,6 +46,8 @@ impl System for Caches {
             .events_in_module_of::<Holds>();
         m.workload("mixed", workload::mixed)
             .workload("each", workload::each)
+            .precondition("mixed", |cx, _: workload::Mixed| workload::has_unique_values(cx))
+            .precondition("each", |cx, _: workload::Each| workload::has_unique_values(cx))
             .suggest(Phase::Main, "mixed")
             .suggest(Phase::Final, "each");
         operator::declare(m, "cache", &[LOCKS, STORAGE, DATABASE]);
@@ -69,6 +71,9 @@ impl System for Caches {
     }
 
     fn build(&self, params: &Params, cluster: &mut Cluster) {
+        if let Some(conflict) = params.conflict() {
+            cluster.refuse(conflict);
+        }
         match params.protocol {
             Protocol::Directory => drop(cluster.nodes(DIRECTORY, 1)),
             Protocol::WriteBack => drop(cluster.nodes(LOCKS, params.replicas()).nodes(STORAGE, params.replicas())),

@@ -37,8 +37,19 @@ kit::args! {
     /// Arguments of `mixed`.
     pub struct Mixed {
         /// Share of reads among the operations, 0 to 1.
+        #[schemars(range(min = 0, max = 1))]
         reads: f64 = 0.6,
     } paced { think_ms: (0, 20), deadline_ms: 3_000 }
+}
+
+/// The last two digits of a value are the index of its client. The checks could not tell equal values apart.
+pub(super) fn has_unique_values(cx: &Client<Params>) -> Result<(), String> {
+    match cx.count {
+        ..=100 => Ok(()),
+        count => {
+            Err(format!("the written values are unique on at most 100 clients\nlabel: found {count}\nhelp: set `on`"))
+        }
+    }
 }
 
 /// Reads and writes random lines.
@@ -84,6 +95,7 @@ kit::args! {
     /// Arguments of `each`.
     pub struct Each {
         /// An attempt times out after this many milliseconds.
+        #[schemars(range(min = 1))]
         deadline_ms: u64 = 2_000,
     }
 }

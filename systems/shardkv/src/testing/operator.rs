@@ -5,10 +5,8 @@
 //! conflict it reads the configuration again and retries. A change is one command, so an operator that is cut off
 //! leaves either nothing behind, or a configuration that the groups carry out without an operator.
 //!
-//! # Panics
-//!
-//! An action that names a nonexistent group or shard, or the weight 0, is an error of the scenario and fails the run. A
-//! change that is only invalid in the present configuration, such as a join of a member, is refused by the controller.
+//! An action that names a nonexistent group or shard, or the weight 0, is an error of the scenario. A change that is
+//! only invalid in the present configuration, such as a join of a member, is refused by the controller.
 
 use std::time::Duration;
 
@@ -52,11 +50,47 @@ pub(super) struct Weight {
     pub weight: Option<u32>,
 }
 
+impl Groups {
+    pub(super) fn fits(cx: &Client<Params>, args: Groups) -> Result<(), String> {
+        if args.groups.as_ref().is_some_and(Vec::is_empty) {
+            return Err("`groups` names no group\nhelp: name one, or leave it out to have groups drawn".into());
+        }
+        can_act_on(&cx.params, args.groups.iter().flatten())
+    }
+}
+
+impl Move {
+    pub(super) fn fits(cx: &Client<Params>, args: Move) -> Result<(), String> {
+        let last = cx.params.shards - 1;
+        match args.shard.filter(|shard| *shard > last) {
+            Some(shard) => Err(format!("there is no shard {shard} to move\nlabel: expected a shard from 0 to {last}")),
+            None => can_act_on(&cx.params, &args.to),
+        }
+    }
+}
+
+impl Weight {
+    pub(super) fn fits(cx: &Client<Params>, args: Weight) -> Result<(), String> {
+        match args.weight {
+            Some(0) => Err("a group cannot have the weight 0\nhelp: use `shardkv.leave`".into()),
+            _ => can_act_on(&cx.params, &args.group),
+        }
+    }
+}
+
+/// Whether the named groups exist, and a shard can change its owner at all.
+fn can_act_on<'a>(params: &Params, named: impl IntoIterator<Item = &'a Gid>) -> Result<(), String> {
+    let groups = params.groups;
+    match named.into_iter().find(|gid| !(1..=groups).contains(gid)) {
+        Some(gid) => Err(format!("there is no group {gid} to act on\nlabel: expected a group from 1 to {groups}")),
+        None if groups == 1 => Err("the action has no effect with one group\nhelp: raise `groups`".into()),
+        None => Ok(()),
+    }
+}
+
 /// Groups join.
 pub(super) async fn join(cx: Client<Params>, args: Groups) {
     let existing = cx.params.groups;
-    must_exist(&cx, args.groups.iter().flatten());
-    assert!(args.groups != Some(Vec::new()), "a join of no groups");
     change(&cx, |config| {
         let can = (1..=existing).filter(|gid| !config.groups.contains_key(gid)).collect();
         let joining = args.groups.clone().unwrap_or_else(|| some(can));
@@ -67,8 +101,6 @@ pub(super) async fn join(cx: Client<Params>, args: Groups) {
 
 /// Groups leave. By default at least one stays.
 pub(super) async fn leave(cx: Client<Params>, args: Groups) {
-    must_exist(&cx, args.groups.iter().flatten());
-    assert!(args.groups != Some(Vec::new()), "a leave of no groups");
     change(&cx, |config| {
         let mut can: Vec<Gid> = config.groups.keys().copied().collect();
         can.remove(rand::below(can.len() as u64) as usize);
@@ -79,11 +111,6 @@ pub(super) async fn leave(cx: Client<Params>, args: Groups) {
 
 /// A shard moves.
 pub(super) async fn move_shard(cx: Client<Params>, args: Move) {
-    must_exist(&cx, &args.to);
-    let shards = cx.params.shards;
-    if let Some(shard) = args.shard {
-        assert!(shard < shards, "there is no shard {shard} to move: there are {shards}, from 0");
-    }
     change(&cx, |config| {
         let shard = args.shard.unwrap_or_else(|| rand::below(u64::from(config.shards())) as ShardId);
         Change::Move(shard, args.to.unwrap_or_else(|| one(config)))
@@ -93,8 +120,6 @@ pub(super) async fn move_shard(cx: Client<Params>, args: Move) {
 
 /// A group gets another weight.
 pub(super) async fn weigh(cx: Client<Params>, args: Weight) {
-    must_exist(&cx, &args.group);
-    assert!(args.weight != Some(0), "a group of weight 0: it would own nothing, and leaves instead");
     change(&cx, |config| {
         let weight = args.weight.unwrap_or_else(|| 1 + rand::below(3) as u32);
         Change::Weigh(args.group.unwrap_or_else(|| one(config)), weight)
@@ -121,13 +146,6 @@ pub(super) async fn blind(cx: Client<Params>, _: Blind) {
     let command = Command::Change { change, after: rand::chance(0.2).then(|| rand::below(20)) };
     note(OperatorStep::Sends(new_client_id(), command.clone()));
     let _ = groups::controller_client(&cx.params).execute(command, time::now() + TIMEOUT).await;
-}
-
-fn must_exist<'a>(cx: &Client<Params>, named: impl IntoIterator<Item = &'a Gid>) {
-    let groups = cx.params.groups;
-    for gid in named {
-        assert!((1..=groups).contains(gid), "there is no group {gid} to act on: there are {groups}, from 1");
-    }
 }
 
 /// One or two of these groups, if there are so many.

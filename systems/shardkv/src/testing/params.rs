@@ -47,7 +47,7 @@ rsm::params! {
         /// How often a group reports its load; 0 is never.
         #[schemars(range(max = 3_600_000))]
         report_ms: u64 = 500,
-        /// The most shards that the controller moves by load within a minute; 0 is none.
+        /// The most shards that the controller moves by load within a minute; 0 is none. It needs reports.
         moves_per_minute: usize = 0,
         /// The controller begins to move shards by load only when a group has at least this load, in percent of the
         /// mean load.
@@ -57,6 +57,26 @@ rsm::params! {
 }
 
 impl Params {
+    /// Explains a parameter that another one leaves without effect, if there is one.
+    pub(super) fn conflict(&self) -> Option<&'static str> {
+        let (default, balances) = (Params::default(), self.moves_per_minute > 0);
+        Some(if balances && self.report_ms == 0 {
+            "`moves_per_minute` has no effect, since `report_ms = 0` reports no load\nhelp: remove one of them"
+        } else if balances && self.groups == 1 {
+            "`moves_per_minute` has no effect with one group\nhelp: raise `groups`"
+        } else if !balances && self.hysteresis_percent != default.hysteresis_percent {
+            "`hysteresis_percent` has no effect without moves by load\nhelp: set `moves_per_minute`, or remove it"
+        } else if self.snapshot_bytes == 0 && self.expansion_percent != default.expansion_percent {
+            "`expansion_percent` has no effect, since `snapshot_bytes = 0` makes no snapshots\nhelp: remove one of them"
+        } else if self.max_value != default.max_value && self.max_value > self.max_bytes {
+            "`max_value` has no effect above `max_bytes`, which limits a whole shard\nhelp: lower it, or remove it"
+        } else if !self.raft.noop {
+            "shards need `raft.noop = true`: a new leader adopts no configuration before it has an entry of its term"
+        } else {
+            return None;
+        })
+    }
+
     pub(crate) fn limits(&self) -> Limits {
         Limits {
             store: store::Limits { value: self.max_value, total: self.max_bytes },

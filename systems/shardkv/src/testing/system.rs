@@ -40,6 +40,13 @@ impl System for ShardKv {
             .action("shardkv.move", operator::move_shard)
             .action("shardkv.weigh", operator::weigh)
             .action("shardkv.blind", operator::blind)
+            .precondition("mixed", workload::Mixed::fits)
+            .precondition("steady", workload::Steady::fits)
+            .precondition("skewed", skewed::Skewed::fits)
+            .precondition("shardkv.join", operator::Groups::fits)
+            .precondition("shardkv.leave", operator::Groups::fits)
+            .precondition("shardkv.move", operator::Move::fits)
+            .precondition("shardkv.weigh", operator::Weight::fits)
             .suggest(Phase::Main, "mixed")
             .suggest(Phase::Final, "settle");
         rsm::testing::operator::declare(m, "shardkv", &[groups::CONTROLLER, groups::SHARD]);
@@ -67,6 +74,9 @@ impl System for ShardKv {
     }
 
     fn build(&self, params: &Params, cluster: &mut Cluster) {
+        if let Some(conflict) = params.conflict() {
+            cluster.refuse(conflict);
+        }
         cluster.nodes(groups::CONTROLLER, params.replicas());
         for gid in 1..=params.groups {
             cluster.group(&format!("{}-{gid}", groups::SHARD), groups::SHARD, params.replicas());

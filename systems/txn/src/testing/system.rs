@@ -7,9 +7,9 @@ use sim::{Cluster, DynSystem, Manifest, Phase, System};
 
 use super::checks::{AtomicCommit, Bank, Conserved, LocksHeld, NonBlocking, OldestFirst, Placement, TwoPhaseLocking};
 use super::metrics::{Blocked, Installed};
+use super::workload::Mixed;
 use super::{bugs, workload};
 use crate::events::{Committed, Decided};
-use crate::variants::{Concurrency, Protocol, Timestamps};
 use crate::{Params, coordinator, groups, termination};
 
 /// Distributed transactions.
@@ -34,6 +34,9 @@ impl System for Txns {
             .workload("registers", workload::registers)
             .workload("bank", workload::bank)
             .workload("settle", workload::settle)
+            .precondition("lists", |cx, args: Mixed| args.fits(cx.count, true))
+            .precondition("registers", |cx, args: Mixed| args.fits(cx.count, false))
+            .precondition("bank", workload::has_audits)
             .suggest(Phase::Main, "lists")
             .suggest(Phase::Final, "settle");
         operator::declare(m, "txn", &[groups::COORDINATOR, groups::PARTICIPANT]);
@@ -53,15 +56,8 @@ impl System for Txns {
     }
 
     fn build(&self, params: &Params, cluster: &mut Cluster) {
-        let has_snapshots = params.concurrency == Concurrency::Snapshot || params.timestamps == Timestamps::Clocks;
-        if params.protocol == Protocol::ThreePhase && has_snapshots {
-            cluster.refuse("three-phase commit needs `concurrency = \"locking\"` and `timestamps = \"oracle\"`");
-        }
-        if params.protocol == Protocol::ThreePhase && params.replicas() > 1 {
-            cluster.refuse("three-phase commit needs `servers = 1` without `spares`: its participants are single servers that crash");
-        }
-        if !params.raft.noop {
-            cluster.refuse("transactions need `raft.noop = true`: a new coordinator waits for an entry of its term");
+        if let Some(conflict) = params.conflict() {
+            cluster.refuse(conflict);
         }
         cluster.nodes(groups::COORDINATOR, params.replicas());
         for number in 1..=params.participants {

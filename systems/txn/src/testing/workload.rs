@@ -29,7 +29,7 @@ const END: Key = 3_000;
 pub enum Shape {
     /// Reads, writes and scans.
     Any,
-    /// Read two keys and write one of them: snapshot isolation allows write skew here.
+    /// Read two keys and, unless read-only, write one of them: snapshot isolation allows write skew here.
     Skew,
     /// Write one key, or read two: readers must agree on the order of the writes (long fork).
     Fork,
@@ -39,20 +39,49 @@ kit::args! {
     /// Arguments of `lists` and `registers`.
     pub struct Mixed {
         /// How many keys there are, at most 1,000.
+        #[schemars(range(min = 1, max = 1_000))]
         keys: u64 = 6,
         /// The exponent of Zipf's law, by which keys are drawn: 0 (all alike), 1 or 2.
         zipf: u32 = 0,
-        /// The fewest and the most accesses of a transaction.
+        /// The fewest and the most accesses of a transaction, 1 to 15; only with the shape `any`.
         accesses: (u64, u64) = (1, 4),
-        /// Share of reads among the accesses, 0 to 1.
+        /// Share of reads among the accesses, 0 to 1; only with the shape `any`.
+        #[schemars(range(min = 0, max = 1))]
         reads: f64 = 0.5,
-        /// Share of scans among the reads of lists.
+        /// Share of scans among the reads of lists; only with the shape `any`.
+        #[schemars(range(min = 0, max = 1))]
         scans: f64 = 0.1,
-        /// Share of read-only transactions, which read a snapshot.
+        /// Share of read-only transactions. They read a snapshot, except in three-phase commit.
+        #[schemars(range(min = 0, max = 1))]
         only_reads: f64 = 0.2,
         /// What transactions look like: `any`, `skew` or `fork`.
         shape: Shape = Shape::Any,
     } paced { think_ms: (1, 50), deadline_ms: 4_000 }
+}
+
+impl Mixed {
+    /// Whether each argument has an effect, and all values are unique on so many clients.
+    pub(super) fn fits(&self, clients: usize, are_lists: bool) -> Result<(), String> {
+        let (default, (fewest, most)) = (Mixed::default(), self.accesses);
+        let (sets_reads, sets_scans) = (self.reads != default.reads, self.scans != default.scans && self.scans > 0.0);
+        Err(if clients > 100 {
+            format!("the written values are unique on at most 100 clients\nlabel: found {clients}\nhelp: set `on`")
+        } else if fewest < 1 || fewest > most || most > 15 {
+            format!("`accesses` must be a minimum and a maximum from 1 to 15\nlabel: found {fewest} and {most}")
+        } else if self.shape != Shape::Any && (sets_reads || sets_scans || self.accesses != default.accesses) {
+            "`accesses`, `reads` and `scans` have no effect, since `shape` decides the accesses\n\
+             help: remove them, or `shape`"
+                .into()
+        } else if sets_scans && !are_lists {
+            "`scans` has no effect on registers\nhelp: remove it, or use the workload `lists`".into()
+        } else if sets_scans && self.reads == 0.0 && self.only_reads == 0.0 {
+            "`scans` has no effect without reads\nhelp: raise `reads` or `only_reads`".into()
+        } else if sets_reads && self.only_reads == 1.0 {
+            "`reads` has no effect, since all transactions are read-only\nhelp: lower `only_reads`".into()
+        } else {
+            return Ok(());
+        })
+    }
 }
 
 /// Appends to lists, and reads them.
@@ -67,7 +96,7 @@ pub async fn registers(cx: sim::Client<Params>, args: Mixed) {
 
 async fn mixed(cx: sim::Client<Params>, args: Mixed, first: Key) {
     let (mut client, pace) = (Client::new(cx.params.clone()), args.pace());
-    let keys = Zipf::new(args.keys.clamp(1, REGISTERS), args.zipf);
+    let keys = Zipf::new(args.keys, args.zipf);
     let once = async |number: u64| {
         let only_reads = rand::chance(args.only_reads);
         // The values of a client are its own, and each is written once.
@@ -83,7 +112,7 @@ async fn mixed(cx: sim::Client<Params>, args: Mixed, first: Key) {
         let draw = || first + keys.draw();
         let accesses: Vec<Access> = match args.shape {
             Shape::Any => {
-                let length = rand::between(args.accesses.0, args.accesses.1.min(15));
+                let length = rand::between(args.accesses.0, args.accesses.1);
                 let one = |_| match only_reads || rand::chance(args.reads) {
                     true if first == LISTS && rand::chance(args.scans) => {
                         let from = draw();
@@ -94,11 +123,11 @@ async fn mixed(cx: sim::Client<Params>, args: Mixed, first: Key) {
                 };
                 (0..length).map(one).collect()
             }
+            _ if only_reads => vec![read(draw()), read(draw())],
             Shape::Skew => {
                 let (one, other) = (draw(), draw());
                 vec![read(one), read(other), write(one)]
             }
-            Shape::Fork if only_reads => vec![read(draw()), read(draw())],
             Shape::Fork => vec![write(draw())],
         };
         let _ = record(&cx, &mut client, accesses, pace.deadline()).await;
@@ -128,11 +157,21 @@ async fn record(
 kit::args! {
     /// Arguments of `bank`.
     pub struct Accounts {
-        /// How many accounts there are, at most 1,000.
+        /// How many accounts there are: 2 to 1,000.
+        #[schemars(range(min = 2, max = 1_000))]
         accounts: u64 = 8,
-        /// Share of audits, which read all accounts.
+        /// Share of audits, which read all accounts; above 0.
+        #[schemars(range(min = 0, max = 1))]
         audits: f64 = 0.2,
     } paced { think_ms: (1, 50), deadline_ms: 4_000 }
+}
+
+/// Only an audit shows the sum to [`Conserved`](super::checks::Conserved).
+pub(super) fn has_audits(_: &sim::Client<Params>, args: Accounts) -> Result<(), String> {
+    if args.audits == 0.0 {
+        return Err("without audits nothing checks the accounts\nhelp: set `audits` above 0".into());
+    }
+    Ok(())
 }
 
 /// What is in an account that nobody has used.
@@ -145,7 +184,7 @@ async fn balance(transaction: &mut Transaction<'_>, account: u64) -> Result<u64,
 /// Moves money between accounts, and adds them up.
 pub async fn bank(cx: sim::Client<Params>, args: Accounts) {
     let (mut client, pace) = (Client::new(cx.params.clone()), args.pace());
-    let accounts = args.accounts.clamp(2, END - ACCOUNTS);
+    let accounts = args.accounts;
     let once = async |_| {
         if rand::chance(args.audits) {
             let sum = async |transaction: &mut Transaction<'_>| {
@@ -179,6 +218,7 @@ kit::args! {
     /// Arguments of `settle`.
     pub struct Settle {
         /// An attempt times out after this many milliseconds, and made again.
+        #[schemars(range(min = 1))]
         deadline_ms: u64 = 4_000,
     }
 }

@@ -22,18 +22,24 @@ kit::args! {
     /// Arguments of `mixed`.
     pub struct Mixed {
         /// How many keys there are.
+        #[schemars(range(min = 1, max = 1_000_000))]
         keys: u64 = 8,
         /// The exponent of Zipf's law, by which keys are drawn: 0 (uniform), 1 or 2.
         zipf: u32 = 0,
         /// Share of gets among all operations, 0 to 1.
+        #[schemars(range(min = 0, max = 1))]
         reads: f64 = 0.4,
         /// Share of compare-and-swaps among the writes.
+        #[schemars(range(min = 0, max = 1))]
         swaps: f64 = 0.1,
         /// Share of deletes among the other writes.
+        #[schemars(range(min = 0, max = 1))]
         deletes: f64 = 0.05,
         /// Share of appends among the other writes; the rest are puts.
+        #[schemars(range(min = 0, max = 1))]
         appends: f64 = 0.7,
         /// Share of gets that go to any server of a group, not just to the leader.
+        #[schemars(range(min = 0, max = 1))]
         anywhere: f64 = 0.2,
         /// The bytes that each written value has at least.
         value_bytes: usize = 0,
@@ -44,6 +50,46 @@ kit::args! {
         /// Whether each operation must return by its deadline. For runs without `buggify`, in which no client pauses.
         punctual: bool = false,
     } paced { think_ms: (5, 100), deadline_ms: 4_000 }
+}
+
+/// Selects a share among the arguments.
+type Share = fn(&Mixed) -> f64;
+
+impl Mixed {
+    /// Whether each argument has an effect. A share that is 0 asks for none.
+    pub(super) fn fits(cx: &sim::Client<Params>, args: Mixed) -> Result<(), String> {
+        let default = Mixed::default();
+        let is_set = |of: Share| of(&args) != of(&default) && of(&args) > 0.0;
+        // Each of these shares is drawn only if those before it are not.
+        let shares: [(&str, Share); 4] = [
+            ("reads", |of| of.reads),
+            ("swaps", |of| of.swaps),
+            ("deletes", |of| of.deletes),
+            ("appends", |of| of.appends),
+        ];
+        let mut rest = shares.iter().skip_while(|(_, of)| of(&args) < 1.0);
+        let most = cx.params.max_value.min(cx.params.max_bytes);
+        Err(if let (Some((all, _)), Some((idle, _))) = (rest.next(), rest.find(|(_, of)| is_set(*of))) {
+            format!("`{idle}` has no effect, since `{all} = 1.0` leaves no other operations\nhelp: lower `{all}`")
+        } else if args.reads == 0.0 && is_set(|of| of.anywhere) {
+            "`anywhere` has no effect without reads\nhelp: raise `reads`".into()
+        } else if (args.value_bytes > 0 || args.empty_every > 0)
+            && (args.reads == 1.0 || args.swaps == 0.0 && args.deletes == 1.0)
+        {
+            "`value_bytes` and `empty_every` have no effect, since no value is written\nhelp: remove them".into()
+        } else if args.value_bytes > 0 && args.empty_every == 1 {
+            "`value_bytes` has no effect, since `empty_every = 1` makes all values empty\nhelp: remove one of them"
+                .into()
+        } else if args.value_bytes > 0 && args.value_bytes >= most {
+            format!(
+                "no value of {} bytes fits, so nothing is written\nlabel: expected fewer than {most} bytes\n\
+                 help: raise `max_value` and `max_bytes`",
+                args.value_bytes
+            )
+        } else {
+            return Ok(());
+        })
+    }
 }
 
 /// An operation may return so long after its deadline: up to three pauses between attempts of 20 ms each.
@@ -116,6 +162,7 @@ kit::args! {
     /// Arguments of `steady`.
     pub struct Steady {
         /// How many keys there are.
+        #[schemars(range(min = 1, max = 1_000_000))]
         keys: u64 = Mixed::default().keys,
         /// The shard that moves: its keys are left out.
         without: ShardId = 0,
@@ -124,22 +171,30 @@ kit::args! {
     } paced { think_ms: (1, 20), deadline_ms: 4_000 }
 }
 
+impl Steady {
+    /// The keys outside of the shard that moves.
+    fn staying(&self, params: &Params) -> Vec<String> {
+        (0..self.keys).map(key).filter(|key| shard_of(key, params.shards) != self.without).collect()
+    }
+
+    /// Whether the shard that moves exists, and another one has a key.
+    pub(super) fn fits(cx: &sim::Client<Params>, args: Steady) -> Result<(), String> {
+        let (shard, last) = (args.without, cx.params.shards - 1);
+        Err(if shard > last {
+            format!("there is no shard {shard} to leave out\nlabel: expected a shard from 0 to {last}")
+        } else if args.staying(&cx.params).is_empty() {
+            format!("all keys are in shard {shard}, which `without` leaves out\nhelp: raise `keys` or `shards`")
+        } else {
+            return Ok(());
+        })
+    }
+}
+
 /// Puts and gets of keys in shards that stay. Observes whether they took about as long while another shard moved.
-///
-/// # Panics
-///
-/// If no key is in another shard than the one that moves. The run then fails.
 pub async fn steady(cx: sim::Client<Params>, args: Steady) {
     let (mut client, pace) = (Client::new(cx.params.clone()), args.pace());
     let moves = time::now() + Duration::from_millis(args.moves_ms);
-    let keys: Vec<String> =
-        (0..args.keys).map(key).filter(|key| shard_of(key, cx.params.shards) != args.without).collect();
-    assert!(
-        !keys.is_empty(),
-        "all {} keys are in shard {}, which moves: there is nothing to use",
-        args.keys,
-        args.without
-    );
+    let keys = args.staying(&cx.params);
     let (mut before, mut during) = (Vec::new(), Vec::new());
     let one = async |number| {
         let key = keys[rand::below(keys.len() as u64) as usize].clone();
@@ -170,8 +225,10 @@ kit::args! {
     /// Arguments of `settle`.
     pub struct Settle {
         /// How many keys there are.
+        #[schemars(range(min = 1, max = 1_000_000))]
         keys: u64 = Mixed::default().keys,
         /// The timeout of an operation, in milliseconds.
+        #[schemars(range(min = 1))]
         deadline_ms: u64 = 10_000,
     }
 }

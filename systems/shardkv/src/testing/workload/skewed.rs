@@ -22,10 +22,12 @@ kit::args! {
     /// Arguments of `skewed`.
     pub struct Skewed {
         /// How many keys are in use at a time. They are drawn by Zipf's law.
+        #[schemars(range(min = 1, max = 1_000_000))]
         keys: u64 = 100,
         /// The number of the hottest key. Another number makes other shards hot.
         first_key: u32 = 0,
         /// Share of gets among the operations, 0 to 1; the rest are puts.
+        #[schemars(range(min = 0, max = 1))]
         reads: f64 = 0.4,
         /// After this many milliseconds the clients turn to other keys; 0 is never.
         shift_ms: u64 = 0,
@@ -35,6 +37,20 @@ kit::args! {
 }
 
 impl Skewed {
+    /// Whether there are moves to judge, and the load on which the oracle relies.
+    pub(in crate::testing) fn fits(cx: &sim::Client<Params>, args: Skewed) -> Result<(), String> {
+        let why = if cx.params.moves_per_minute == 0 {
+            "`skewed` judges moves by load, and there are none\nhelp: set `moves_per_minute`"
+        } else if cx.count < 2 {
+            "`skewed` makes no load on one client, since its first client only judges\nhelp: run it on more clients"
+        } else if args.ops > 0 {
+            "`skewed` judges a load that lasts, and `ops` ends it\nhelp: remove `ops`"
+        } else {
+            return Ok(());
+        };
+        Err(why.into())
+    }
+
     /// The number of the key that is the hottest now.
     fn hottest(&self, began: Instant) -> u64 {
         let has_shifted = self.shift_ms > 0 && time::now() >= began + Duration::from_millis(self.shift_ms);
@@ -173,7 +189,7 @@ async fn watch(cx: &sim::Client<Params>, args: &Skewed) {
         // The groups must carry a configuration out and report in it, before the controller can make the next move.
         let reaction = 5 * report + Duration::from_secs(2);
         moves.retain(|at| now < *at + Duration::from_secs(60) + reaction);
-        let may_move = !report.is_zero() && moves.len() < cx.params.moves_per_minute;
+        let may_move = moves.len() < cx.params.moves_per_minute;
         if has_converged && may_move && now >= configured + reaction {
             offered.judge_rest(busy);
         }
