@@ -6,7 +6,8 @@
 //! only the partitions that it gains or loses.
 //!
 //! Owners are in different zones if there are enough zones. With a load bound a node that owns its share of partitions
-//! is skipped (Mirrokni, Thorup, Zadimoghaddam, "Consistent Hashing with Bounded Loads", SODA 2018).
+//! is skipped (Mirrokni, Thorup, Zadimoghaddam, "Consistent Hashing with Bounded Loads", SODA 2018). A layout has zones
+//! or a load bound, not both: the nodes of a small zone must own more than others.
 
 use sim::{NodeId, planted};
 use twox_hash::XxHash3_64;
@@ -76,6 +77,11 @@ impl HashRing {
         ring
     }
 
+    /// The positions of all nodes, in order.
+    pub fn positions(&self) -> &[(u64, NodeId)] {
+        &self.positions
+    }
+
     /// The owners of a partition: as many as there are replicas, or all nodes if there are fewer.
     pub fn owners(&self, partition: u32) -> &[NodeId] {
         &self.owners[partition as usize]
@@ -105,7 +111,9 @@ impl HashRing {
 
     fn choose(&self, partition: u32, loads: &mut Loads) -> Vec<NodeId> {
         let (count, zone) = (self.layout.replicas.min(self.nodes), |node| self.layout.zone(node));
-        // Those that are full, or in the zone of another owner, come only if there are no others.
+        let left = self.layout.partitions - partition;
+        let mut reserved = if planted!("ring.load-bound-exceeded") { 0 } else { loads.reserved(left, count) };
+        // Those that are in the zone of another owner come only if there are no others.
         let (mut owners, mut passed) = (Vec::with_capacity(count), Vec::new());
         for node in self.clockwise(partition) {
             if owners.len() == count || owners.len() + passed.len() == self.nodes {
@@ -115,9 +123,14 @@ impl HashRing {
                 continue;
             }
             let is_zone_taken = self.layout.zones > 1 && owners.iter().any(|owner| zone(*owner) == zone(node));
-            if is_zone_taken || loads.is_full(node) { passed.push(node) } else { owners.push(node) }
+            let room = loads.room(node);
+            if is_zone_taken || room == 0 || room < left && owners.len() + reserved >= count {
+                passed.push(node);
+            } else {
+                reserved = reserved.saturating_sub(usize::from(room >= left));
+                owners.push(node);
+            }
         }
-        passed.sort_by_key(|node| loads.is_full(*node));
         owners.extend(passed.into_iter().take(count - owners.len()));
         owners.iter().for_each(|owner| loads.add(*owner));
         owners
@@ -125,22 +138,36 @@ impl HashRing {
 }
 
 /// How many partitions each node owns.
-struct Loads {
+struct Loads<'n> {
+    nodes: &'n [NodeId],
     owned: Vec<u32>,
     most: u32,
 }
 
-impl Loads {
-    fn new(nodes: &[NodeId], layout: Layout) -> Loads {
+impl<'n> Loads<'n> {
+    fn new(nodes: &'n [NodeId], layout: Layout) -> Loads<'n> {
         let all = f64::from(layout.partitions) * layout.replicas.min(nodes.len()) as f64;
         let average = all / nodes.len().max(1) as f64;
         let most = if layout.load_bound > 0.0 { (average * (1.0 + layout.load_bound)).ceil() as u32 } else { u32::MAX };
         let last = nodes.iter().map(|node| node.index()).max().unwrap_or(0);
-        Loads { owned: vec![0; last + 1], most }
+        Loads { nodes, owned: vec![0; last + 1], most }
     }
 
-    fn is_full(&self, node: NodeId) -> bool {
-        self.owned[node.index()] >= self.most
+    /// How many more partitions a node may own.
+    fn room(&self, node: NodeId) -> u32 {
+        self.most.saturating_sub(self.owned[node.index()])
+    }
+
+    /// How many of the next partition's `count` owners must have room for all `left` partitions. A node owns a
+    /// partition only once, so room beyond that is lost whenever such a node is passed. If too much is lost, the last
+    /// partitions find too few nodes with room.
+    fn reserved(&self, left: u32, count: usize) -> usize {
+        if self.most == u32::MAX {
+            return 0;
+        }
+        let usable = || self.nodes.iter().map(|node| self.room(*node).min(left) as usize);
+        let slack = usable().sum::<usize>().saturating_sub(count * left as usize);
+        usable().filter(|room| *room == left as usize).count().saturating_sub(slack)
     }
 
     fn add(&mut self, node: NodeId) {
@@ -215,7 +242,7 @@ mod tests {
         #![proptest_config(ProptestConfig { cases: 60, failure_persistence: None, ..ProptestConfig::default() })]
 
         /// For any layout: owners are distinct, in distinct zones while there are zones, and all other nodes are
-        /// fallbacks.
+        /// fallbacks. No node exceeds the load bound.
         #[test]
         fn owners_are_different(
             members in prop::collection::btree_set(0..40_u16, 1..20),
@@ -224,7 +251,7 @@ mod tests {
             zones in 1..5_u16,
             is_bounded in any::<bool>(),
         ) {
-            let load_bound = if is_bounded { 0.25 } else { 0.0 };
+            let (zones, load_bound) = if is_bounded { (1, 0.01) } else { (zones, 0.0) };
             let layout = Layout { virtual_nodes, partitions: 16, replicas, zones, load_bound };
             in_run(move || {
                 let nodes = nodes(members);
@@ -235,10 +262,10 @@ mod tests {
                     assert_eq!(owners.len(), replicas.min(nodes.len()));
                     let all: Set<NodeId> = owners.iter().chain(&others).copied().collect();
                     assert_eq!((all.len(), owners.len() + others.len()), (nodes.len(), nodes.len()));
-                    if !is_bounded {
-                        assert_eq!(zones_of(owners), replicas.min(zones_of(&nodes)));
-                    }
+                    assert_eq!(zones_of(owners), replicas.min(zones_of(&nodes)));
                 }
+                let most = (16.0 * replicas.min(nodes.len()) as f64 / nodes.len() as f64 * 1.01).ceil() as usize;
+                assert!(!is_bounded || loads(&ring, &nodes).iter().all(|load| *load <= most));
             });
         }
 
