@@ -3,27 +3,34 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use sim::{NodeId, observe, rand, time};
+use sim::{NodeId, buggify, observe, planted, rand, time};
 
 use crate::events::Synchronized;
 use crate::members::Status;
 use crate::merkle::Span;
 use crate::messages::{Difference, Reply, Request};
+use crate::monitor;
 use crate::server::Node;
 use crate::store::Entries;
 
 /// The most spans, or keys, in one message.
-pub(super) const BATCH: usize = 32;
+pub(super) fn batch() -> usize {
+    if buggify!("ring.small-batch") { 2 } else { 32 }
+}
 
 impl Node {
     /// Synchronizes some partitions with another node, in both directions. Returns how many keys differed; none if the
     /// other node did not answer. Partial progress stays.
     pub(super) async fn synchronize(&self, other: NodeId, partitions: &[u32]) -> Option<usize> {
+        self.monitor.exchange(other, partitions, self.exchange(other, partitions)).await
+    }
+
+    async fn exchange(&self, other: NodeId, partitions: &[u32]) -> Option<usize> {
         let mut open: VecDeque<Span> = partitions.iter().map(|partition| self.span(*partition)).collect();
         let mut differing = 0;
         while !open.is_empty() {
-            let batch = open.drain(..open.len().min(BATCH));
-            let hashes = batch.map(|span| (span, self.store.digest(span).hash)).collect();
+            let spans = open.drain(..open.len().min(batch()));
+            let hashes = spans.map(|span| (span, self.store.digest(span).hash)).collect();
             let Some(Reply::Differ(differences)) = self.ask(other, &Request::Compare(hashes)).await else {
                 return None;
             };
@@ -33,11 +40,13 @@ impl Node {
                     Difference::Keys(span, theirs) => {
                         let before = self.store.within(span, usize::MAX);
                         differing += theirs.iter().filter(|(key, versions)| before.get(*key) != Some(versions)).count();
-                        self.or_restart(self.store.merge(theirs.clone()).await)?;
+                        self.or_restart(self.store.merge(&theirs).await)?;
                         let mut mine = self.store.within(span, usize::MAX);
                         mine.retain(|key, versions| theirs.get(key) != Some(versions));
                         differing += mine.keys().filter(|key| !theirs.contains_key(*key)).count();
-                        self.send_entries(other, mine).await?;
+                        if !planted!("ring.anti-entropy-only-pulls") {
+                            self.send_entries(other, mine).await?;
+                        }
                     }
                 }
             }
@@ -49,7 +58,7 @@ impl Node {
     pub(super) async fn send_entries(&self, other: NodeId, entries: Entries) -> Option<()> {
         let mut left = entries.into_iter().peekable();
         while left.peek().is_some() {
-            let merge = Request::Merge(left.by_ref().take(BATCH).collect());
+            let merge = Request::Merge(left.by_ref().take(batch()).collect());
             let Some(Reply::Ok) = self.ask(other, &merge).await else { return None };
         }
         Some(())
@@ -71,9 +80,11 @@ impl Node {
                 owners.contains(&self.me) && owners.contains(&other)
             };
             let common: Vec<u32> = (0..self.params.partitions).filter(is_common).collect();
-            if let Some(keys @ 1..) = self.synchronize(other, &common).await {
+            let node = self.step();
+            if let Some(keys @ 1..) = node.synchronize(other, &common).await {
                 observe!(Synchronized { keys: keys as u64 });
             }
+            monitor::synchronized(&node);
         }
     }
 }

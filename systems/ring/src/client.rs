@@ -76,7 +76,9 @@ impl Client {
     /// [`OpError::Failed`] after `within`.
     pub async fn get(&mut self, key: &str, within: Duration) -> Result<Vec<u64>, OpError> {
         let deadline = time::now() + within;
-        self.read(key, deadline).await.ok_or(OpError::Failed)
+        let values = self.read(key, deadline).await;
+        sim::sometimes!(values.is_none(), "ring: a client's read times out");
+        values.ok_or(OpError::Failed)
     }
 
     async fn read(&mut self, key: &str, deadline: Instant) -> Option<Vec<u64>> {
@@ -89,6 +91,7 @@ impl Client {
         let session = Duration::from_millis(self.params.session_ms);
         let is_old = |known: &mut Known| known.at.elapsed() >= session;
         if versions.is_empty() && is_complete && self.known.get_mut(key).is_some_and(is_old) {
+            sim::reachable!("ring: a session forgets a key");
             self.known.remove(key);
         }
         Some(self.remember(key, &versions))
@@ -172,6 +175,10 @@ impl Client {
 
     /// A coordinator for a write, and whether it is a fallback node and not an owner.
     fn choose(&mut self, key: &str) -> Option<(NodeId, bool)> {
+        sim::sometimes!(
+            self.silent.values().any(|until| *until <= time::now()),
+            "ring: a client stops avoiding a node"
+        );
         self.silent.retain(|_, until| *until > time::now());
         let any = |nodes: &[NodeId]| {
             let up: Vec<NodeId> = nodes.iter().copied().filter(|node| !self.silent.contains_key(node)).collect();

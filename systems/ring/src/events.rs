@@ -5,6 +5,12 @@ use sim::{NodeId, event};
 use crate::members::Status;
 
 event! {
+    /// A node has read its disk. It coordinates nothing until it has gossiped with another one.
+    "ring.started" => pub struct Started {
+        /// The number of its keys.
+        pub keys: u64,
+    }
+
     /// A node coordinates a client's write.
     "ring.written" => pub struct Written {
         /// The value, which no other write has; none for a delete.
@@ -45,21 +51,35 @@ event! {
         pub keys: u64,
     }
 
+    /// A node has stored a tombstone, whose grace period begins.
+    "ring.tombstone_stored" => pub struct TombstoneStored {
+        /// The key.
+        pub key: String,
+    }
+
+    /// A node waits for all others to agree to the purge of expired tombstones.
+    "ring.purge_proposed" => pub struct PurgeProposed {
+        /// How many.
+        pub keys: u64,
+    }
+
     /// Tombstones were purged.
     "ring.tombstones_purged" => pub struct TombstonesPurged {
         /// How many.
         pub keys: u64,
     }
 
-    /// A node joins or leaves.
+    /// A node joins, leaves or is removed. Unless it is up or has left, it now waits for a transfer.
     "ring.status_changed" => pub struct StatusChanged {
+        /// That node.
+        pub node: NodeId,
         /// What it is now.
         pub status: Status,
     }
 
-    /// A node that joins or leaves has transferred keys from their old owners, or to their new ones.
+    /// For a change of members, a node has transferred keys from their old owners, or to their new ones.
     "ring.moved" => pub struct Moved {
-        /// The number of partitions that it gains or loses.
+        /// The number of partitions that it transfers.
         pub partitions: u64,
         /// The number of keys that differed.
         pub keys: u64,

@@ -6,7 +6,6 @@
 
 use std::time::Duration;
 
-use kit::tasks::Tasks;
 use sim::collections::Map;
 use sim::time::Instant;
 use sim::{NodeId, observe, planted, rand, reachable, time};
@@ -14,75 +13,74 @@ use sim::{NodeId, observe, planted, rand, reachable, time};
 use crate::events::{DeclaredDead, Refuted, StatusChanged, Suspected};
 use crate::members::{Health, Member, Members, Status};
 use crate::messages::{Reply, Request};
+use crate::monitor;
 use crate::server::Node;
 
 /// The number of indirect probes (SWIM's *k*).
-const INDIRECT_PROBES: usize = 2;
+pub(super) const INDIRECT_PROBES: usize = 2;
 
 impl Node {
     /// Probes one node in each protocol period.
     pub(super) async fn gossip(self) {
-        let (mut round, mut suspects): (Vec<NodeId>, Map<NodeId, (u64, Instant)>) = Default::default();
+        let (mut round, mut suspects): (Vec<NodeId>, Map<NodeId, (Member, Instant)>) = Default::default();
         loop {
             let pause = Duration::from_millis(self.params.probe_ms);
             // A node that has just started needs the membership soon.
             time::sleep(if self.has_gossiped.get() { rand::duration(pause / 2, pause) } else { pause / 10 }).await;
             if round.is_empty() {
-                round = self.others(&[Status::Joining, Status::Up, Status::Leaving, Status::Draining]);
+                round = self.others(&Status::MEMBERS);
             }
             if !round.is_empty() {
                 // Each once in a round, in random order.
                 let next = round.swap_remove(rand::below(round.len() as u64) as usize);
-                self.probe(next).await;
+                let node = self.step();
+                monitor::gossip::probed(&node, next, node.probe(next).await);
             }
+            let before = self.view.members();
             self.declare_dead(&mut suspects);
+            monitor::gossip::declared_dead(&self, &before);
         }
     }
 
     /// The other nodes with one of these statuses.
     pub(super) fn others(&self, statuses: &[Status]) -> Vec<NodeId> {
-        self.view.members(|all| all.with(statuses)).into_iter().filter(|node| *node != self.me).collect()
+        self.view.members().with(statuses).into_iter().filter(|node| *node != self.me).collect()
     }
 
-    async fn probe(&self, other: NodeId) {
-        if self.ping(other).await || !self.view.members(|all| all.is_alive(other)) {
-            return;
+    /// Probes a node directly, and then through others. Says whether it suspects the node.
+    async fn probe(&self, other: NodeId) -> bool {
+        if self.ping(other).await || !self.view.members().is_alive(other) {
+            return false;
         }
-        let mut helpers = self.others(&[Status::Up]);
-        helpers.retain(|helper| *helper != other);
-        let mut tasks = Tasks::default();
-        for _ in 0..INDIRECT_PROBES.min(helpers.len()) {
-            let helper = helpers.swap_remove(rand::below(helpers.len() as u64) as usize);
-            let node = self.clone();
-            tasks.spawn(async move { matches!(node.ask(helper, &Request::PingReq(other)).await, Some(Reply::Ok)) });
+        let mut others = self.others(&[Status::Up]);
+        others.retain(|helper| *helper != other);
+        let helpers: Vec<NodeId> = (0..INDIRECT_PROBES.min(others.len()))
+            .map(|_| others.swap_remove(rand::below(others.len() as u64) as usize))
+            .collect();
+        let replies = self.ask_all(&helpers, &Request::PingReq(other)).await;
+        if replies.iter().any(|(_, reply)| matches!(reply, Some(Reply::Ok))) {
+            return false;
         }
-        if !tasks.join().await.contains(&true) {
-            self.set_health(other, Health::Suspect);
-            observe!(Suspected { node: other });
-        }
+        self.set_health(other, Health::Suspect);
+        observe!(Suspected { node: other });
+        true
     }
 
     /// Marks a node as suspect or dead, in its present incarnation.
     fn set_health(&self, other: NodeId, health: Health) {
-        let known = self.view.members(|all| all.get(other));
-        if let Some(known) = known {
-            self.view.change(|all| all.update(other, Member { health, ..known }));
-        }
+        self.view.change(|all| all.get(other).map(|known| all.update(other, Member { health, ..known })));
     }
 
     /// Declares suspects dead whose suspicion has timed out.
-    fn declare_dead(&self, suspects: &mut Map<NodeId, (u64, Instant)>) {
-        let all: Vec<(NodeId, Member)> = self.view.members(|all| all.iter().collect());
-        for (node, member) in all {
-            if member.health != Health::Suspect {
-                suspects.remove(&node);
-                continue;
-            }
-            let (incarnation, since) = *suspects.entry(node).or_insert((member.incarnation, time::now()));
-            if incarnation != member.incarnation {
-                suspects.remove(&node);
+    fn declare_dead(&self, suspects: &mut Map<NodeId, (Member, Instant)>) {
+        for (node, member) in self.view.members().iter().filter(|(_, member)| member.health == Health::Suspect) {
+            let (suspected, since) = suspects.entry(node).or_insert((member, time::now()));
+            if *suspected != member && !planted!("ring.old-suspicion-counts") {
                 reachable!("ring: a node is suspected again in a later incarnation");
-            } else if since.elapsed() >= Duration::from_millis(self.params.suspicion_ms) {
+                (*suspected, *since) = (member, time::now());
+            }
+            if since.elapsed() >= Duration::from_millis(self.params.suspicion_ms) {
+                reachable!("ring: a suspicion times out");
                 self.set_health(node, Health::Dead);
                 observe!(DeclaredDead { node });
             }
@@ -91,11 +89,11 @@ impl Node {
 
     /// Probes a node directly, and exchanges membership tables if they differ.
     pub(super) async fn ping(&self, other: NodeId) -> bool {
-        let hash = self.view.members(Members::hash);
+        let hash = self.view.members().hash();
         let Some(Reply::Up(theirs)) = self.ask(other, &Request::Ping(hash)).await else { return false };
         if let Some(theirs) = theirs {
             self.merge_members(&theirs).await;
-            let mine = self.view.members(Clone::clone);
+            let mine = Members::clone(&self.view.members());
             if mine != theirs {
                 self.ask(other, &Request::Gossip(mine)).await;
             }
@@ -106,21 +104,27 @@ impl Node {
 
     /// Merges another node's membership table, and refutes a suspicion of this node. None if the disk fails.
     pub(super) async fn merge_members(&self, theirs: &Members) -> Option<()> {
-        let before = self.status();
-        let (_, has_changed) = self.view.change(|all| all.merge(theirs));
-        let now = self.view.members(|all| all.get(self.me))?;
-        if now.status == Status::Left && before != Status::Left {
-            reachable!("ring: a node hears that it was removed");
-            // It was removed. Others have its writes, and may have purged tombstones since.
-            observe!(StatusChanged { status: Status::Left });
-            self.or_restart(self.store.clear().await)?;
+        let mut merged = Members::clone(&self.view.members());
+        if merged.merge(theirs).is_empty() {
+            return Some(());
         }
+        // A view must be durable before it is used or gossiped.
+        if !merged.has_view_of(&self.view.members()) {
+            self.or_restart(self.store.save_members(merged).await)?;
+        }
+        let (before, was_member) = (self.view.members(), self.status() < Status::Draining);
+        self.view.change(|all| all.merge(theirs));
+        let now = self.view.members().get(self.me)?;
         if now.health != Health::Alive && !planted!("ring.suspicion-never-refuted") {
             observe!(Refuted { incarnation: now.incarnation + 1 });
             self.view.change(|all| all.update(self.me, now.superseded(now.status)));
         }
-        if has_changed {
-            self.or_restart(self.store.save_members(self.view.members(Clone::clone)).await)?;
+        monitor::gossip::merged(self, &before, theirs);
+        if now.status == Status::Left && was_member {
+            reachable!("ring: a node hears that it was removed");
+            // Others have its writes, and may have purged tombstones since.
+            observe!(StatusChanged { node: self.me, status: Status::Left });
+            self.or_restart(self.store.clear().await)?;
         }
         Some(())
     }

@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use sim::{buggify, observe, planted, reachable, sometimes, time};
 
-use crate::anti_entropy::BATCH;
+use crate::anti_entropy::batch;
 use crate::events::HandedOff;
 use crate::members::Status;
 use crate::server::Node;
 
 impl Node {
     /// The partitions for which this node holds hints: it has keys there without being an owner.
-    pub(super) fn hinted_partitions(&self) -> impl Iterator<Item = u32> {
+    fn hinted_partitions(&self) -> impl Iterator<Item = u32> {
         let node = self.clone();
         (0..self.params.partitions)
             .filter(move |partition| node.store.digest(node.span(*partition)).keys > 0 && !node.owns(*partition))
@@ -33,9 +33,13 @@ impl Node {
                 continue;
             }
             for partition in self.hinted_partitions().collect::<Vec<_>>() {
-                let entries = self.store.within(self.span(partition), BATCH);
-                let mut have_it = true;
-                for owner in self.view.rings().writers(partition) {
+                let entries = self.store.within(self.span(partition), batch());
+                let (rings, mut have_it) = (self.view.rings(), true);
+                // A strict quorum may count on this copy for a concurrent change, which the rings do not show.
+                if self.owns(partition) || !self.params.sloppy && !rings.changes.is_empty() {
+                    continue;
+                }
+                for owner in rings.writers(partition) {
                     have_it &= self.send_entries(owner, entries.clone()).await.is_some();
                 }
                 sometimes!(!have_it, "ring: a hint is kept because an owner is silent");
@@ -45,7 +49,8 @@ impl Node {
                     time::sleep(self.params.attempt()).await;
                 }
                 // Ownership may have changed meanwhile.
-                if have_it && !self.owns(partition) && self.or_restart(self.store.remove(&entries).await).is_some() {
+                let is_due = || self.view.is_current(&rings);
+                if have_it && self.or_restart(self.store.remove(&entries, is_due).await) == Some(true) {
                     observe!(HandedOff { partition, keys: entries.len() as u64 });
                 }
             }

@@ -10,8 +10,8 @@
 //! Merkle trees (`anti_entropy`, [`merkle`]). A delete leaves a *tombstone*, which is garbage-collected when all nodes
 //! agree (`tombstones`).
 //!
-//! Nodes join and leave while clients go on (`rebalancing`). Membership and failure detection use gossip, after SWIM
-//! (`gossip`, [`members`]).
+//! Nodes join and leave while clients go on, also with strict quorums (`rebalancing`). Membership and failure detection
+//! use gossip, after SWIM (`gossip`, [`members`]).
 //!
 //! # Promises
 //!
@@ -20,16 +20,21 @@
 //! | No acknowledged write is lost: it is there, or was overwritten by a client that had seen it | [`NothingLost`](testing::checks::NothingLost) | `partition`, `hinted-handoff` |
 //! | An overwritten or deleted value is never resurrected | [`NoResurrection`](testing::checks::NoResurrection) | `deletes` |
 //! | Per key, a client has read-your-writes and monotonic reads | [`SessionGuarantees`](testing::checks::SessionGuarantees) | `partition` |
-//! | With strict quorums and R + W > N, a read reflects every earlier write | [`FreshReads`](testing::checks::FreshReads) | `strict` |
+//! | With strict quorums and R + W > N, a read reflects every earlier write, also while members change | [`FreshReads`](testing::checks::FreshReads) | `strict`, `strict-members` |
+//! | With strict quorums, an acknowledged write is on W owners of each later ring | [`OnQuorum`](testing::checks::OnQuorum) | `strict-members` |
 //! | Operations go on in each part of a partitioned network, and without a zone | `during` in `[expect]` | `partition`, `hinted-handoff`, `zones` |
-//! | After the faults are healed, membership and replicas converge, and no hints are left | [`workload::settle`](testing::workload::settle), the final workload | `members` |
-//! | A key has `replicas` distinct owners in distinct zones, and no node exceeds the load bound | [`hashing`]'s tests | `balance` |
-//! | A node's version vector of a key only grows | `always!` in [`store`] | `partition` |
+//! | After the faults are healed, membership and replicas converge, and each node has only keys that it owns | [`workload::settle`](testing::workload::settle), the final workload | `members` |
+//! | A key has `replicas` distinct owners, in distinct zones or within the load bound | [`Placement`](testing::checks::Placement) | `zones`, `balance` |
+//! | A node restores from its disk what it had: copies, requests and view | [`RestoredState`](testing::checks::RestoredState) | `power-loss` |
+//! | A node executes a request at most once, and no two writes have one dot | [`UniqueWrites`](testing::checks::UniqueWrites) | `deletes`, `rot-swarm` |
+//! | A hint is deleted only after its delivery, and a tombstone only when all members agree | [`SafeDeletion`](testing::checks::SafeDeletion) | `hinted-handoff`, `deletes` |
+//! | Anti-entropy leaves no difference that was there at its start | [`AntiEntropy`](testing::checks::AntiEntropy) | `partition` |
+//! | Each step follows its rule: quorums, fallback nodes, read repair, merges, probes, suspicion, transfers | `always!` in `monitor` and [`store`] | `swarm` |
 //! | Keys move only from nodes that leave and to nodes that join, unless loads are bounded | `always!` in [`view`] | `members` |
 //!
 //! With `sloppy = true` a read may be stale: the store prefers availability to consistency. With
 //! `conflicts = "last-writer-wins"` an acknowledged write is lost to any write with a later timestamp, such as an
-//! earlier one from a fast clock.
+//! earlier one from a fast clock. So the promises need clocks that agree then, and there are no session guarantees.
 //!
 //! # Limits
 //!
@@ -38,6 +43,9 @@
 //! written. Only dead nodes can be removed, one at a time. Version vectors are not pruned: they have an entry for each
 //! copy that the key ever had, until it is deleted.
 //!
+//! With strict quorums, a change of members waits for every member but a removed one. Reads and writes fail while two
+//! changes are announced at once. A node that has lost data still counts for quorums, so a read may be stale then.
+//!
 //! # Sources
 //!
 //! DeCandia et al., "Dynamo: Amazon's Highly Available Key-value Store", SOSP 2007; Karger et al., "Consistent Hashing
@@ -45,6 +53,7 @@
 //! 2002; Mirrokni, Thorup, Zadimoghaddam, "Consistent Hashing with Bounded Loads", SODA 2018.
 
 mod anti_entropy;
+mod calls;
 pub mod client;
 mod coordinator;
 pub mod events;
@@ -54,6 +63,8 @@ pub mod hashing;
 pub mod members;
 pub mod merkle;
 pub mod messages;
+mod monitor;
+mod notes;
 mod rebalancing;
 pub mod server;
 pub mod store;

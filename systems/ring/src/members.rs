@@ -1,8 +1,8 @@
 //! The membership table of a node: the status and the health of each member.
 //!
-//! Each node announces its own status. Others may mark it suspect or dead (SWIM: Das, Gupta, Motivala, DSN 2002,
-//! section 4.2). The higher *incarnation* wins, so a suspected node refutes the suspicion by incrementing its own.
-//! Merging is commutative, so tables converge.
+//! Each node announces its own status, unless it is removed. A status only advances, until the node joins again. Others
+//! may mark a node suspect or dead (SWIM: Das, Gupta, Motivala, DSN 2002, section 4.2). The higher *incarnation* wins,
+//! so a suspected node refutes the suspicion by incrementing its own. Merging is commutative, so tables converge.
 
 use serde::{Deserialize, Serialize};
 use sim::collections::Map;
@@ -12,16 +12,23 @@ use twox_hash::XxHash3_64;
 /// The stage of a node's membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Status {
-    /// It fetches the keys that it will own, and gets each write to them. It serves no reads.
+    /// It fetches the keys that it will own, and gets each write to them.
     Joining,
     /// It owns keys.
     Up,
     /// It owns keys, and transfers them to their next owners.
     Leaving,
+    /// It is dead and owns keys, which the other owners transfer. Only with strict quorums.
+    Removing,
     /// It owns nothing, accepts nothing, and hands off what it still has.
     Draining,
     /// It has nothing.
     Left,
+}
+
+impl Status {
+    /// The statuses of nodes that may have keys.
+    pub const MEMBERS: [Status; 5] = [Status::Joining, Status::Up, Status::Leaving, Status::Removing, Status::Draining];
 }
 
 /// What the failure detector says of a node.
@@ -38,10 +45,12 @@ pub enum Health {
 /// A node's entry in the table. Of two entries the greater one wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Member {
-    /// Incremented whenever the node changes its status or refutes a suspicion.
-    pub incarnation: u64,
+    /// How often the node has begun to join.
+    pub generation: u64,
     /// Its status.
     pub status: Status,
+    /// Incremented whenever the node changes its status or refutes a suspicion.
+    pub incarnation: u64,
     /// Its health.
     pub health: Health,
 }
@@ -49,7 +58,8 @@ pub struct Member {
 impl Member {
     /// The entry that supersedes this one: alive, with this status.
     pub fn superseded(self, status: Status) -> Member {
-        Member { incarnation: self.incarnation + 1, status, health: Health::Alive }
+        let generation = self.generation + u64::from((self.status, status) == (Status::Left, Status::Joining));
+        Member { generation, status, incarnation: self.incarnation + 1, health: Health::Alive }
     }
 }
 
@@ -62,7 +72,7 @@ impl Members {
     pub fn initial(nodes: &[NodeId], count: usize) -> Members {
         let member = |nth| {
             let status = if nth < count { Status::Up } else { Status::Left };
-            Member { incarnation: 1, status, health: Health::Alive }
+            Member { generation: 0, status, incarnation: 1, health: Health::Alive }
         };
         Members(nodes.iter().enumerate().map(|(nth, node)| (*node, member(nth))).collect())
     }
@@ -91,9 +101,10 @@ impl Members {
         self.iter().filter(|(_, member)| statuses.contains(&member.status)).map(|(node, _)| node).collect()
     }
 
-    /// The status of each.
-    pub fn statuses(&self) -> Vec<(NodeId, Status)> {
-        self.iter().map(|(node, member)| (node, member.status)).collect()
+    /// Whether two tables have the same view: they differ at most in health and incarnations.
+    pub fn has_view_of(&self, other: &Members) -> bool {
+        let stage = |(node, member): (NodeId, Member)| (node, member.generation, member.status);
+        self.iter().map(stage).eq(other.iter().map(stage))
     }
 
     /// All.
@@ -135,11 +146,22 @@ mod tests {
         assert!(members.is_alive(node));
     }
 
+    #[test]
+    fn only_a_join_undoes_a_removal() {
+        let node = NodeId::new(0);
+        let mut members = Members::initial(&[node], 1);
+        let up = members.get(node).unwrap();
+        let removed = Member { status: Status::Left, ..up };
+        assert!(members.update(node, removed));
+        assert!(!members.update(node, up.superseded(Status::Up).superseded(Status::Up)));
+        assert!(members.update(node, removed.superseded(Status::Joining)));
+    }
+
     fn tables() -> impl Strategy<Value = Members> {
         let status = prop::sample::select(vec![Status::Joining, Status::Up, Status::Leaving, Status::Left]);
         let health = prop::sample::select(vec![Health::Alive, Health::Suspect, Health::Dead]);
-        let member =
-            (1..4_u64, status, health).prop_map(|(incarnation, status, health)| Member { incarnation, status, health });
+        let member = (0..2_u64, status, 1..4_u64, health)
+            .prop_map(|(generation, status, incarnation, health)| Member { generation, status, incarnation, health });
         prop::collection::btree_map((0..5_u16).prop_map(NodeId::new), member, 0..5)
             .prop_map(|all| Members(Map::from_iter(all)))
     }

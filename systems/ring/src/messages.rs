@@ -63,6 +63,10 @@ pub enum Request {
     Leave,
     /// Remove a dead node permanently: [`Reply::Ok`].
     Remove(NodeId),
+    /// Has this node transferred its partitions to their next owners, in its present view? [`Reply::Ok`].
+    Transferred,
+    /// A request that holds only in the view of this table: its reply, or [`Reply::OtherView`].
+    Fenced(Members, Box<Request>),
     /// How is this node? [`Reply::Status`].
     Status,
 }
@@ -88,14 +92,14 @@ pub enum Reply {
     Differ(Vec<Difference>),
     /// The node is up. Has its membership table, if that differs.
     Up(Option<Members>),
-    /// The node's membership table, its keys, and whether it holds hints.
+    /// The node has a later view than the request, which may have been executed all the same.
+    OtherView(Members),
+    /// The node's membership table and its keys.
     Status {
         /// The members.
         members: Members,
         /// The keys.
         keys: Vec<String>,
-        /// Whether it has keys that it does not own.
-        has_hints: bool,
     },
 }
 

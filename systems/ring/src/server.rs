@@ -1,20 +1,23 @@
 //! A node: its tasks, and its replies.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use kit::tasks::Tasks;
+use sim::event::note;
 use sim::rpc::{Incoming, Server};
-use sim::{NodeId, buggify, group, node, observe, rpc, select, task};
+use sim::{NodeId, buggify, group, node, observe, planted, reachable, select, task};
 use storage::StorageError;
 
 use crate::Params;
-use crate::events::Hinted;
+use crate::events::{Hinted, Started};
 use crate::members::{Members, Status};
 use crate::merkle::Span;
 use crate::messages::{Difference, PORT, Reply, Request, Ring};
+use crate::monitor::{self, Monitor};
+use crate::notes::Opening;
 use crate::store::{Entries, Store};
-use crate::view::View;
+use crate::view::{Rings, View};
 
 /// Runs a node.
 pub async fn boot(params: Rc<Params>) {
@@ -46,13 +49,19 @@ pub(super) struct Node {
     pub store: Rc<Store>,
     /// Whether it has gossiped with another node since its start. Until then it may not know that it was removed.
     pub has_gossiped: Rc<Cell<bool>>,
-    failed: sim::sync::mpsc::UnboundedSender<StorageError>,
+    /// The view in which it has transferred its partitions to their next owners. Only with strict quorums.
+    pub transferred: Rc<RefCell<Option<Rc<Rings>>>>,
+    /// The view with which this task's requests are fenced.
+    pub fence: Option<Rc<Rings>>,
+    pub monitor: Monitor,
+    pub failed: sim::sync::mpsc::UnboundedSender<StorageError>,
 }
 
 impl Node {
     async fn open(
         params: &Rc<Params>,
     ) -> Result<(Node, sim::sync::mpsc::UnboundedReceiver<StorageError>), StorageError> {
+        note(Opening(params.clone()));
         let top = params.partitions.trailing_zeros() as u8;
         let store = Store::open(top, params.conflicts).await?;
         let all = group::home().nodes();
@@ -61,59 +70,86 @@ impl Node {
         let node = Node {
             me: node::this(),
             params: params.clone(),
-            view: Rc::new(View::new(members, params.layout())),
+            view: Rc::new(View::new(members, params)),
             store: Rc::new(store),
             has_gossiped: Rc::new(Cell::new(all.len() == 1)),
+            transferred: Rc::default(),
+            fence: None,
+            monitor: Monitor::default(),
             failed,
         };
+        observe!(Started { keys: node.store.keys().len() as u64 });
         Ok((node, failure))
     }
 
     async fn answer(self, Incoming { from, request, responder }: Incoming<Ring>) {
-        let reply = match request {
-            Request::Get(_) if !self.has_gossiped.get() => Some(Reply::Failed),
-            Request::Get(key) => Some(self.get(&key).await.unwrap_or(Reply::Failed)),
-            Request::Owners(key) => Some(Reply::Owners(self.alive_owners(&key))),
-            Request::Put { key, id, write, as_hint } => self.put(&key, id, &write, as_hint).await,
-            // The sender's ring is out of date.
-            Request::Read(key) if !self.owns(self.view.rings().layout.partition_of(&key)) => Some(Reply::Failed),
-            Request::Read(key) => Some(Reply::Versions(self.store.get(&key))),
-            // A removed node may have values whose tombstones are purged.
-            Request::Merge(_) if self.status_of(from.node) == Status::Left => Some(Reply::Failed),
-            Request::Merge(entries) => Some(self.merge(entries).await),
-            Request::Compare(spans) => Some(Reply::Differ(self.differences(&spans))),
-            Request::MayPurge(entries, members) => Some(
-                self.merge_members(&members).await.map_or(Reply::Failed, |()| Reply::Keys(self.purgeable(&entries))),
-            ),
-            Request::Purge(entries) => Some(self.or_restart(self.store.remove(&entries).await).into()),
-            Request::Ping(hash) => Some(Reply::Up(self.view.members(|all| (all.hash() != hash).then(|| all.clone())))),
-            Request::PingReq(other) => Some(self.ping(other).await.then_some(()).into()),
-            Request::Gossip(members) => Some(self.merge_members(&members).await.into()),
-            Request::Join => Some(self.change_status(Status::Joining, &[Status::Left]).await.into()),
-            Request::Leave => Some(self.change_status(Status::Leaving, &[Status::Up]).await.into()),
-            Request::Remove(other) => Some(self.declare_removed(other).await.into()),
-            Request::Status => Some(Reply::Status {
-                members: self.view.members(Clone::clone),
-                keys: self.store.keys(),
-                has_hints: self.hinted_partitions().next().is_some(),
-            }),
+        let reply = match &request {
+            Request::Fenced(theirs, request) => {
+                let reply = self.reply_in_view(theirs, from.node, request).await;
+                reply.inspect(|reply| monitor::fenced(&self, theirs, reply))
+            }
+            request => monitor::answer(&self, from.node, request).await,
         };
         if let Some(reply) = reply.filter(|_| !buggify!("ring.reply-dropped")) {
             responder.send(&reply);
         }
     }
 
-    /// Reports an error of the disk, which restarts the node.
-    pub(super) fn or_restart<T>(&self, result: Result<T, StorageError>) -> Option<T> {
-        result.map_err(|error| self.failed.send(error)).ok()
+    /// Replies if this node has the sender's view, before the request and after it.
+    async fn reply_in_view(&self, theirs: &Members, from: NodeId, request: &Request) -> Option<Reply> {
+        self.merge_members(theirs).await?;
+        let is_in_view = || self.view.members().has_view_of(theirs) || planted!("ring.old-views-accepted");
+        if is_in_view() {
+            let reply = monitor::answer(self, from, request).await;
+            if is_in_view() {
+                return reply;
+            }
+        }
+        reachable!("ring: a request with an old view is refused");
+        Some(Reply::OtherView(Members::clone(&self.view.members())))
     }
 
-    pub(super) async fn ask(&self, node: NodeId, request: &Request) -> Option<Reply> {
-        rpc::call::<Ring>(node.port(PORT), request, self.params.attempt()).await.ok()
+    /// The reply to a request, if it gets one.
+    pub(super) async fn reply(&self, from: NodeId, request: &Request) -> Option<Reply> {
+        Some(match request {
+            Request::Get(key) => self.get(key).await,
+            Request::Owners(key) => Reply::Owners(self.alive_owners(key)),
+            Request::Put { key, id, write, as_hint } => self.put(key, *id, write, *as_hint).await?,
+            // The sender's ring is out of date.
+            Request::Read(key) if !self.owns(self.view.rings().layout.partition_of(key)) => Reply::Failed,
+            Request::Read(key) => Reply::Versions(self.store.get(key)),
+            // A removed node may have values whose tombstones are purged.
+            Request::Merge(_) if self.status_of(from) == Status::Left => Reply::Failed,
+            Request::Merge(entries) => self.merge(entries).await,
+            Request::Compare(spans) => Reply::Differ(self.differences(spans)),
+            Request::MayPurge(entries, members) => {
+                self.merge_members(members).await.map_or(Reply::Failed, |()| Reply::Keys(self.purgeable(entries)))
+            }
+            Request::Purge(entries) => self.or_restart(self.store.remove(entries, || true).await).map(drop).into(),
+            Request::Ping(hash) => {
+                let members = self.view.members();
+                Reply::Up((members.hash() != *hash).then(|| Members::clone(&members)))
+            }
+            Request::PingReq(other) => self.ping(*other).await.then_some(()).into(),
+            Request::Gossip(members) => self.merge_members(members).await.into(),
+            Request::Join => self.join().await.into(),
+            Request::Leave => self.announce(self.me, Status::Up, Status::Leaving).await.into(),
+            Request::Remove(other) => self.remove(*other).await.into(),
+            Request::Transferred => {
+                self.transferred.borrow().as_ref().filter(|rings| self.view.is_current(rings)).map(drop).into()
+            }
+            Request::Fenced(..) => Reply::Failed,
+            Request::Status => Reply::Status { members: Members::clone(&self.view.members()), keys: self.store.keys() },
+        })
+    }
+
+    /// Reports an error of the disk, which restarts the node.
+    pub(super) fn or_restart<T>(&self, result: Result<T, StorageError>) -> Option<T> {
+        result.inspect_err(|_| self.monitor.disk_failed()).map_err(|error| self.failed.send(error)).ok()
     }
 
     /// Takes versions from another node.
-    pub(super) async fn merge(&self, entries: Entries) -> Reply {
+    pub(super) async fn merge(&self, entries: &Entries) -> Reply {
         if matches!(self.status(), Status::Draining | Status::Left) {
             return Reply::Failed;
         }
@@ -132,8 +168,9 @@ impl Node {
         self.status_of(self.me)
     }
 
-    fn status_of(&self, node: NodeId) -> Status {
-        self.view.members(|all| all.get(node)).map_or(Status::Left, |member| member.status)
+    /// The status of a node, as far as this one knows.
+    pub(super) fn status_of(&self, node: NodeId) -> Status {
+        self.view.members().get(node).map_or(Status::Left, |member| member.status)
     }
 
     /// Whether this node owns a partition, now or after the changes that are under way.

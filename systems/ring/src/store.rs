@@ -2,45 +2,56 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::time::Duration;
 
 use kit::session::{Replies, RequestId, Seen};
 use serde::{Deserialize, Serialize};
 use sim::collections::Map;
+use sim::event::note;
 use sim::sync::Mutex;
 use sim::time::{Instant, SystemTime};
-use sim::{always, codec, observe, planted, rand};
+use sim::{always, buggify, codec, observe, planted, rand};
 use storage::StorageError;
 use storage::checkpointed::{Checkpointed, Opened};
 use storage::wal::{Marking, Options, Read};
 
-use crate::events::Stored;
+use crate::events::{Stored, TombstoneStored};
 use crate::hashing::position_of;
 use crate::members::Members;
 use crate::merkle::{Digest, MerkleTree, Span};
+use crate::monitor;
+use crate::notes::{Appended, Applied, Restored};
 use crate::version::{Actor, Conflicts, Versions, Write};
 
 /// Some keys with their versions.
 pub type Entries = Map<String, Versions>;
 
 /// A key, ordered by its position, so that the keys of a span are adjacent.
-type Place = (u64, String);
+pub(crate) type Place = (u64, String);
 
-fn place(key: &str) -> Place {
+pub(crate) fn place(key: &str) -> Place {
     (position_of(key), key.to_owned())
 }
 
 /// A copy of a key.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-struct Copy {
+pub(crate) struct Copy {
     /// Its actor in version vectors. None until it coordinates a write.
-    actor: Option<Actor>,
-    versions: Versions,
+    pub actor: Option<Actor>,
+    pub versions: Versions,
+}
+
+impl Copy {
+    /// Its hash in the Merkle tree.
+    fn hash(&self, position: u64) -> u64 {
+        self.versions.hash() ^ position.rotate_left(1)
+    }
 }
 
 /// A record of the log.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-enum Record {
+pub(crate) enum Record {
     /// The copy's new state, and the client's request that caused it, if any.
     Set(Place, Copy, Option<RequestId>),
     /// The node has refused this request of a client.
@@ -49,22 +60,23 @@ enum Record {
     Remove(Vec<Place>),
     /// All copies are gone.
     Clear,
-    /// The membership table.
+    /// A membership table, which is merged into the saved one: concurrent saves lack each other's news.
     Members(Members),
 }
 
 /// The content of the disk.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-struct Contents {
-    copies: BTreeMap<Place, Copy>,
-    members: Option<Members>,
+pub(crate) struct Contents {
+    pub copies: BTreeMap<Place, Copy>,
+    pub members: Option<Members>,
     /// The latest write of each client.
-    served: Replies<()>,
+    pub served: Replies<()>,
 }
 
 /// An open store. All that it returns is durable.
 pub struct Store {
     disk: Checkpointed,
+    top: u8,
     conflicts: Conflicts,
     contents: RefCell<Contents>,
     tree: RefCell<MerkleTree>,
@@ -76,6 +88,9 @@ pub struct Store {
 
 /// After so many records a snapshot replaces the log.
 const SNAPSHOT: u64 = 200;
+
+/// After so many records the indexes are compared with the copies.
+const AUDIT: u64 = 32;
 
 impl Store {
     /// Opens the disk of this node. The tree's largest spans have `top` bits.
@@ -94,6 +109,7 @@ impl Store {
         }
         let store = Store {
             disk,
+            top,
             conflicts,
             contents: RefCell::default(),
             tree: RefCell::new(MerkleTree::new(top)),
@@ -103,7 +119,10 @@ impl Store {
         contents.copies.into_iter().for_each(|(place, copy)| store.put(place, Some(copy)));
         {
             let mut now = store.contents.borrow_mut();
-            (now.members, now.served) = (contents.members, contents.served);
+            now.members = contents.members;
+            if !planted!("ring.snapshot-forgets-requests") {
+                now.served = contents.served;
+            }
         }
         let mut reader = store.disk.wal().read(last + 1);
         while let Some(read) = reader.next().await? {
@@ -120,6 +139,8 @@ impl Store {
             }
         }
         drop(reader);
+        note(Restored(store.contents.borrow().clone()));
+        store.audit();
         Ok(store)
     }
 
@@ -128,7 +149,7 @@ impl Store {
         self.contents.borrow().copies.get(&place(key)).map(|copy| copy.versions.clone()).unwrap_or_default()
     }
 
-    /// The last saved membership table.
+    /// The saved membership table.
     pub fn members(&self) -> Option<Members> {
         self.contents.borrow().members.clone()
     }
@@ -187,7 +208,9 @@ impl Store {
             true => sim::node::this().index() as u64,
             false => rand::between(1, u64::MAX),
         });
-        copy.versions.write(actor, write, SystemTime::now().as_nanos() as u64, self.conflicts);
+        let at = SystemTime::now().as_nanos() as u64;
+        copy.versions.write(actor, write, at, self.conflicts);
+        monitor::versions::written(&self.get(key), actor, write, at, &copy.versions, self.conflicts);
         let versions = copy.versions.clone();
         self.log(vec![Record::Set(place, copy, Some(id))]).await?;
         Ok(Some(versions))
@@ -213,19 +236,20 @@ impl Store {
     /// # Errors
     ///
     /// Errors of the disk. Some of it may be there after the next start.
-    pub async fn merge(&self, entries: Entries) -> Result<(), StorageError> {
+    pub async fn merge(&self, entries: &Entries) -> Result<(), StorageError> {
         let _changing = self.changing.lock().await;
         let replaces = planted!("ring.repair-replaces");
         let mut records = Vec::new();
         for (key, theirs) in entries {
-            let place = place(&key);
+            let place = place(key);
             let copy = self.contents.borrow().copies.get(&place).cloned().unwrap_or_default();
             let mut versions = copy.versions.clone();
             if replaces {
-                versions = theirs
+                versions = theirs.clone();
             } else {
-                versions.merge(&theirs, self.conflicts)
+                versions.merge(theirs, self.conflicts);
             }
+            monitor::versions::merged(&[&copy.versions, theirs], &versions, self.conflicts);
             if versions != copy.versions {
                 records.push(Record::Set(place, Copy { versions, ..copy }, None));
             }
@@ -233,16 +257,23 @@ impl Store {
         self.log(records).await
     }
 
-    /// Removes those of these keys whose versions are still the given ones.
+    /// Removes those of these keys whose versions are still the given ones, if that `is_due` after all changes that
+    /// have begun. Says whether it was.
     ///
     /// # Errors
     ///
     /// Errors of the disk.
-    pub async fn remove(&self, entries: &Entries) -> Result<(), StorageError> {
+    pub async fn remove(&self, entries: &Entries, is_due: impl Fn() -> bool) -> Result<bool, StorageError> {
         let _changing = self.changing.lock().await;
+        if !is_due() {
+            return Ok(false);
+        }
         let same = entries.iter().filter(|(key, versions)| self.get(key) == **versions);
         let places: Vec<Place> = same.map(|(key, _)| place(key)).collect();
-        if places.is_empty() { Ok(()) } else { self.log(vec![Record::Remove(places)]).await }
+        if !places.is_empty() {
+            self.log(vec![Record::Remove(places)]).await?;
+        }
+        Ok(true)
     }
 
     /// Removes all keys.
@@ -279,14 +310,16 @@ impl Store {
                 let places: Vec<Place> = self.contents.borrow().copies.keys().cloned().collect();
                 places.into_iter().for_each(|place| self.put(place, None));
             }
-            Record::Members(members) => self.contents.borrow_mut().members = Some(members),
+            Record::Members(members) => {
+                drop(self.contents.borrow_mut().members.get_or_insert_default().merge(&members))
+            }
         }
     }
 
     /// Changes a copy in memory, with all that is derived from it.
     fn put(&self, place: Place, copy: Option<Copy>) {
         let copies = &mut self.contents.borrow_mut().copies;
-        let hash = |copy: &Copy| copy.versions.hash() ^ place.0.rotate_left(1);
+        let hash = |copy: &Copy| copy.hash(place.0);
         let after = copy.as_ref().map(hash);
         let mut tombstones = self.tombstones.borrow_mut();
         match &copy {
@@ -300,30 +333,48 @@ impl Store {
         self.tree.borrow_mut().change(place.0, before.as_ref().map(hash), after);
     }
 
+    /// Asserts that the Merkle tree and the index of tombstones are those of the copies.
+    fn audit(&self) {
+        let (contents, mut tree) = (self.contents.borrow(), MerkleTree::new(self.top));
+        contents.copies.iter().for_each(|((at, _), copy)| tree.change(*at, None, Some(copy.hash(*at))));
+        let tombstones = contents.copies.iter().filter(|(_, copy)| copy.versions.values().is_empty());
+        always!(tree == *self.tree.borrow(), "ring.merkle-tree-matches-copies");
+        always!(tombstones.map(|(place, _)| place).eq(self.tombstones.borrow().keys()), "ring.tombstones-are-indexed");
+    }
+
     async fn log(&self, records: Vec<Record>) -> Result<(), StorageError> {
-        let (wal, mut last) = (self.disk.wal(), None);
-        for record in &records {
+        let (wal, mut last, records) = (self.disk.wal(), None, Rc::<[Record]>::from(records));
+        for record in records.iter() {
             last = Some(wal.append(&codec::encode(record).expect("records are small"))?);
         }
         let Some(index) = last else { return Ok(()) };
+        note(Appended(records.clone()));
         if !planted!("ring.acknowledged-before-sync") {
             wal.sync(index).await?;
         }
-        for record in records {
-            let new = match &record {
-                Record::Set((_, key), copy, _) => {
-                    let (before, now) = (self.get(key), &copy.versions);
-                    let advances = now.context().covers(before.context());
-                    always!(advances, "ring.versions-advance", "{now:?} after {before:?}");
-                    let old = before.values();
-                    now.values().into_iter().filter(|value| !old.contains(value)).collect()
-                }
-                _ => Vec::new(),
+        always!(wal.durable() == wal.last(), "ring.synced-before-applied", "record {index}");
+        note(Applied(records.clone()));
+        for record in records.iter() {
+            let Record::Set((_, key), Copy { versions, .. }, _) = record else {
+                self.apply(record.clone());
+                continue;
             };
-            self.apply(record);
-            new.into_iter().for_each(|value| observe!(Stored { value }));
+            let old = self.get(key).values();
+            self.apply(record.clone());
+            versions
+                .values()
+                .into_iter()
+                .filter(|value| !old.contains(value))
+                .for_each(|value| observe!(Stored { value }));
+            if versions.is_tombstone() {
+                observe!(TombstoneStored { key: key.clone() });
+            }
         }
-        if index >= self.disk.newest().unwrap_or(0) + SNAPSHOT {
+        if index.is_multiple_of(AUDIT) {
+            self.audit();
+        }
+        let records = index.saturating_sub(self.disk.newest().unwrap_or(0));
+        if records >= SNAPSHOT || records >= SNAPSHOT / 20 && buggify!("ring.early-snapshot") {
             let contents = self.contents.borrow().clone();
             let mut writer = self.disk.begin(index).await?;
             writer.put(&contents).await?;

@@ -6,11 +6,10 @@
 
 use std::time::Duration;
 
-use kit::tasks::Tasks;
-use sim::{NodeId, buggify, observe, planted, reachable, time};
+use sim::{buggify, observe, planted, reachable, time};
 
-use crate::events::TombstonesPurged;
-use crate::members::Status;
+use crate::events::{PurgeProposed, TombstonesPurged};
+use crate::members::{Members, Status};
 use crate::messages::{Reply, Request};
 use crate::server::Node;
 use crate::store::Entries;
@@ -39,14 +38,15 @@ impl Node {
             let is_first = |key: &str| rings.now.owners(rings.layout.partition_of(key)).first() == Some(&self.me);
             let old = self.store.tombstones(self.params.grace()).into_iter();
             let mut old: Entries = old.filter(|(key, _)| is_first(key)).take(BATCH).collect();
-            let others = self.others(&[Status::Joining, Status::Up, Status::Leaving, Status::Draining]);
+            let others = self.others(&Status::MEMBERS);
             if old.is_empty() || !self.has_gossiped.get() {
                 continue;
             }
+            reachable!("ring: the grace period of a tombstone ends");
+            observe!(PurgeProposed { keys: old.len() as u64 });
             if !planted!("ring.tombstones-purged-early") {
-                for reply in
-                    self.ask_all(&others, &Request::MayPurge(old.clone(), self.view.members(Clone::clone))).await
-                {
+                let proposal = Request::MayPurge(old.clone(), Members::clone(&self.view.members()));
+                for (_, reply) in self.ask_all(&others, &proposal).await {
                     let Some(Reply::Keys(agreed)) = reply else {
                         reachable!("ring: a tombstone is kept because a node is silent");
                         old.clear();
@@ -59,19 +59,12 @@ impl Node {
             if buggify!("ring.forgets-late") {
                 time::sleep(self.params.grace() / 2).await;
             }
-            if !old.is_empty() && self.or_restart(self.store.remove(&old).await).is_some() {
+            // A node that has joined meanwhile was not asked.
+            let is_due = || self.view.is_current(&rings);
+            if !old.is_empty() && self.or_restart(self.store.remove(&old, is_due).await) == Some(true) {
                 observe!(TombstonesPurged { keys: old.len() as u64 });
                 self.ask_all(&others, &Request::Purge(old)).await;
             }
         }
-    }
-
-    async fn ask_all(&self, nodes: &[NodeId], request: &Request) -> Vec<Option<Reply>> {
-        let mut tasks = Tasks::default();
-        for &other in nodes {
-            let (node, request) = (self.clone(), request.clone());
-            tasks.spawn(async move { node.ask(other, &request).await });
-        }
-        tasks.join().await
     }
 }

@@ -37,8 +37,18 @@ pub enum Conflicts {
 pub struct Context(Map<Actor, u64>);
 
 impl Context {
-    fn has(&self, Dot(actor, count): Dot) -> bool {
-        self.0.get(&actor).is_some_and(|seen| *seen >= count)
+    /// The highest counter of an actor; 0 if none was seen.
+    pub(crate) fn count(&self, actor: Actor) -> u64 {
+        self.0.get(&actor).copied().unwrap_or(0)
+    }
+
+    /// The highest dot of each actor.
+    pub(crate) fn dots(&self) -> impl Iterator<Item = Dot> {
+        self.0.iter().map(|(actor, count)| Dot(*actor, *count))
+    }
+
+    pub(crate) fn has(&self, Dot(actor, count): Dot) -> bool {
+        self.count(actor) >= count
     }
 
     fn add(&mut self, Dot(actor, count): Dot) {
@@ -46,23 +56,23 @@ impl Context {
         *seen = count.max(*seen);
     }
 
-    fn merge(&mut self, other: &Context) {
-        other.0.iter().for_each(|(actor, count)| self.add(Dot(*actor, *count)));
+    pub(crate) fn merge(&mut self, other: &Context) {
+        other.dots().for_each(|dot| self.add(dot));
     }
 
     /// Whether it dominates or equals another one.
     pub fn covers(&self, other: &Context) -> bool {
-        other.0.iter().all(|(actor, count)| self.has(Dot(*actor, *count)))
+        other.dots().all(|dot| self.has(dot))
     }
 }
 
 /// The result of one write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-struct Sibling {
+pub(crate) struct Sibling {
     /// None for a delete.
-    value: Option<u64>,
+    pub value: Option<u64>,
     /// When it was written, by the clock of the node that did, in nanoseconds.
-    at: u64,
+    pub at: u64,
 }
 
 /// A write of a client.
@@ -77,8 +87,8 @@ pub struct Write {
 /// What a node knows of a key.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Versions {
-    seen: Context,
-    siblings: Map<Dot, Sibling>,
+    pub(crate) seen: Context,
+    pub(crate) siblings: Map<Dot, Sibling>,
 }
 
 impl Versions {
@@ -111,7 +121,7 @@ impl Versions {
             Conflicts::LastWriterWins => {}
         }
         self.seen.merge(context);
-        let dot = Dot(actor, self.seen.0.get(&actor).copied().unwrap_or(0) + 1);
+        let dot = Dot(actor, self.seen.count(actor) + 1);
         self.seen.add(dot);
         self.siblings.insert(dot, Sibling { value: *value, at });
         self.resolve(conflicts);

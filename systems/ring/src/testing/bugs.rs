@@ -3,16 +3,20 @@
 use sim::{Manifest, System};
 
 pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
-    m.planted("ring.write-replaces-all").breaks(["nothing-lost"]).found_by("partition", 15).found_by("swarm", 15);
-    m.planted("ring.repair-replaces")
-        .breaks(["nothing-lost", "always"])
+    m.planted("ring.write-replaces-all")
+        .breaks(["always:ring.write-replaces-what-was-seen"])
         .found_by("partition", 15)
         .found_by("swarm", 15);
-    m.planted("ring.virtual-nodes-counted").breaks(["always"]).found_by("partition", 15).found_by("swarm", 15);
+    m.planted("ring.repair-replaces")
+        .breaks(["always:ring.merge-is-a-join"])
+        .found_by("partition", 15)
+        .found_by("swarm", 15);
+    m.planted("ring.virtual-nodes-counted").breaks(["placement"]).found_by("partition", 15).found_by("swarm", 25);
+    m.planted("ring.load-bound-exceeded").breaks(["placement:load"]).found_by("members-swarm", 50);
     m.planted("ring.acknowledged-before-sync")
-        .breaks(["nothing-lost"])
+        .breaks(["always:ring.synced-before-applied"])
         .found_by("power-loss", 15)
-        .found_by("swarm", 30);
+        .found_by("swarm", 15);
     m.planted("ring.unknown-reported-as-done").breaks(["nothing-lost"]).found_by("partition", 15).found_by("swarm", 30);
     m.planted("ring.non-monotonic-reads")
         .breaks(["session-guarantees"])
@@ -23,23 +27,41 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .found_by("partition", 15)
         .found_by("swarm", 15);
     m.planted("ring.reads-up-to-a-loss")
-        .breaks(["nothing-lost", "session-guarantees"])
-        .found_by("power-loss", 60)
-        .found_by("rot-swarm", 300);
-    m.planted("ring.hint-dropped").breaks(["nothing-lost"]).found_by("hinted-handoff", 15).found_by("swarm", 100);
-    m.planted("ring.dots-reused")
-        .breaks(["nothing-lost", "always"])
-        .found_by("hinted-handoff", 60)
-        .found_by("swarm", 100);
-    m.planted("ring.executes-again").breaks(["no-resurrection"]).found_by("deletes", 15).found_by("swarm", 100);
+        .breaks(["restored-state", "unique-writes"])
+        .found_by("power-loss", 100)
+        .found_by("rot-swarm", 30);
+    m.planted("ring.snapshot-forgets-requests").breaks(["restored-state:requests"]).found_by("swarm", 30);
+    m.planted("ring.hint-dropped").breaks(["safe-deletion:hint"]).found_by("hinted-handoff", 15).found_by("swarm", 30);
+    m.planted("ring.dots-reused").breaks(["unique-writes:dot"]).found_by("hinted-handoff", 15).found_by("swarm", 30);
+    m.planted("ring.executes-again").breaks(["unique-writes:request"]).found_by("deletes", 15).found_by("swarm", 15);
     m.planted("ring.tombstones-purged-early")
-        .breaks(["no-resurrection"])
+        .breaks(["safe-deletion:tombstone"])
         .found_by("deletes", 15)
-        .found_by("swarm", 300);
+        .found_by("swarm", 60);
+    m.planted("ring.anti-entropy-only-pulls").breaks(["anti-entropy"]).found_by("swarm", 15);
     m.planted("ring.strict-quorum-counts-fallbacks")
-        .breaks(["fresh-reads"])
+        .breaks(["always:ring.fallbacks-replace-silent-owners"])
         .found_by("strict", 15)
-        .found_by("swarm", 1_500);
-    m.planted("ring.suspicion-never-refuted").breaks(["liveness"]).found_by("partition", 15).found_by("swarm", 15);
-    m.planted("ring.leaves-with-its-keys").breaks(["nothing-lost"]).found_by("members", 15).found_by("swarm", 100);
+        .found_by("swarm", 40);
+    m.planted("ring.suspicion-never-refuted")
+        .breaks(["always:ring.later-entries-win"])
+        .found_by("partition", 15)
+        .found_by("swarm", 15);
+    m.planted("ring.old-suspicion-counts").breaks(["always:ring.suspects-die-at-the-timeout"]).found_by("swarm", 15);
+    m.planted("ring.leaves-with-its-keys")
+        .breaks(["safe-deletion:all", "always:ring.status-changes-when-due"])
+        .found_by("members", 15)
+        .found_by("members-swarm", 15);
+    m.planted("ring.reads-skip-next-owners")
+        .breaks(["always:ring.all-owners-are-asked"])
+        .found_by("strict-members", 15)
+        .found_by("members-swarm", 15);
+    m.planted("ring.old-views-accepted")
+        .breaks(["always:ring.other-views-are-refused"])
+        .found_by("strict-members", 15)
+        .found_by("members-swarm", 15);
+    m.planted("ring.only-the-changing-node-transfers")
+        .breaks(["always:ring.transfer-reaches-next-owners", "acknowledged-on-quorum"])
+        .found_by("strict-members", 15)
+        .found_by("members-swarm", 15);
 }

@@ -1,12 +1,8 @@
 //! What operators do: nodes join and leave, and crashed nodes are removed. What the arguments leave open is drawn.
 //!
-//! A ring with strict quorums keeps its nodes, and these actions do nothing: a node that has not heard of a change yet
-//! would read from the wrong owners.
-//!
-//! # Panics
-//!
-//! An action that names a node that does not exist fails its run. One that does not fit the ring of that moment, such
-//! as a join of a member, is refused.
+//! An action that can never happen with the system's parameters is an error of the scenario. One that does not fit the
+//! ring of that moment, such as a join of a member, is refused. With strict quorums, nodes also refuse a change while
+//! they know of another one.
 
 use std::cell::Cell;
 use std::ops::ControlFlow;
@@ -18,12 +14,11 @@ use serde::{Deserialize, Serialize};
 use sim::collections::Set;
 use sim::{Client, NodeId, rand, rpc, time};
 
-use super::workload;
+use super::workload::{Settled, settled};
 use crate::Params;
 use crate::client::nodes;
 use crate::members::{Health, Members, Status};
 use crate::messages::{PORT, Reply, Request, Ring};
-use crate::view::View;
 
 /// Arguments of `ring.join`, `ring.leave` and `ring.remove`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -47,10 +42,51 @@ sim::node_local! {
     static SHRINKS: Cell<bool> = Cell::new(false);
 }
 
+/// The precondition of all actions: the node exists, and the ring can have more nodes than a key has owners or than it
+/// has at first.
+fn can_change(params: &Params, args: &Which, can_grow: bool) -> Result<(), String> {
+    let (all, replicas) = (params.nodes + params.spares, params.replicas);
+    match args.node {
+        Some(nth) if nth >= all => Err(format!(
+            "there is no node {nth} to act on\nlabel: expected a `node` from 0 to {}\nhelp: raise `nodes` or `spares`",
+            all - 1
+        )),
+        _ if all <= replicas && !can_grow => Err(format!(
+            "the members cannot change: all {all} nodes are needed for `replicas = {replicas}`\n\
+             help: raise `nodes` or `spares`"
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// The precondition of `ring.join`.
+pub(super) fn can_join(cx: &Client<Params>, args: Which) -> Result<(), String> {
+    can_change(&cx.params, &args, cx.params.spares > 0)
+}
+
+/// The precondition of `ring.leave`.
+pub(super) fn can_leave(cx: &Client<Params>, args: Which) -> Result<(), String> {
+    can_change(&cx.params, &args, false)
+}
+
+/// The precondition of `ring.remove`: no quorum is the removed node alone.
+pub(super) fn can_remove(cx: &Client<Params>, args: Which) -> Result<(), String> {
+    can_change(&cx.params, &args, false)?;
+    let (quorum, harm) = match &cx.params {
+        params if params.write_quorum() == 1 => ("write_quorum", "have the only copy of a write"),
+        params if params.is_strict() && params.read_quorum() == 1 => ("read_quorum", "go on with stale reads"),
+        _ => return Ok(()),
+    };
+    Err(format!(
+        "a removed node could {harm}\nlabel: expected a `{quorum}` of 2 or more, found 1\n\
+         help: raise `{quorum}` and `replicas`, or use `ring.leave`"
+    ))
+}
+
 /// A node joins the ring.
-pub async fn join(cx: Client<Params>, args: Which) {
+pub async fn join(_: Client<Params>, args: Which) {
     let fits = |members: &Members, node| members.get(node).is_some_and(|member| member.status == Status::Left);
-    act(&cx, &args, fits, |node| (Some(node), Request::Join)).await;
+    act(&args, fits, |node| (Some(node), Request::Join)).await;
 }
 
 /// A node leaves the ring, if more nodes stay than a key has owners. One after another: the next one must know that
@@ -62,20 +98,19 @@ pub async fn leave(cx: Client<Params>, args: Which) {
         let are_alive = up.iter().all(|node| members.is_alive(*node));
         are_alive && up.len() > owners && up.contains(&node)
     };
-    one_at_a_time(&cx, async || act(&cx, &args, fits, |node| (Some(node), Request::Leave)).await).await;
+    one_at_a_time(&cx, async || act(&args, fits, |node| (Some(node), Request::Leave)).await).await;
 }
 
 /// A crashed node is removed, and its disk counts as lost. Only if all others are up, and have copies of what it had.
 pub async fn remove(cx: Client<Params>, args: Which) {
     let owners = cx.params.replicas;
-    let has_copies = owners.min(cx.params.write_quorum) > 1;
     let fits = |members: &Members, node| {
         let others: Vec<NodeId> = members.with(&[Status::Up]).into_iter().filter(|other| *other != node).collect();
         let is_dead = members.get(node).is_some_and(|of| of.status == Status::Up && of.health == Health::Dead);
         let are_up = members.is_settled() && others.iter().all(|other| members.is_alive(*other));
-        has_copies && is_dead && are_up && others.len() >= owners
+        is_dead && are_up && others.len() >= owners
     };
-    one_at_a_time(&cx, async || act(&cx, &args, fits, |node| (None, Request::Remove(node))).await).await;
+    one_at_a_time(&cx, async || act(&args, fits, |node| (None, Request::Remove(node))).await).await;
 }
 
 /// Shrinks the ring, and waits until the remaining nodes have all that they own. Does nothing while another node is
@@ -94,39 +129,32 @@ async fn one_at_a_time(cx: &Client<Params>, act: impl AsyncFn() -> bool) {
 
 /// Whether all nodes agree on the ring, no hints are left, and each owner of a key has a version of it.
 async fn is_whole(params: &Params) -> bool {
-    let (known, keys) = workload::statuses(params).await;
-    let Some(members) = known.first().filter(|members| members.is_settled()) else { return false };
-    let rings = View::new(members.clone(), params.layout()).rings();
-    let has_its_own = |(node, has): (NodeId, &Set<String>)| {
-        let owns = |key: &&String| rings.now.owners(rings.layout.partition_of(key)).contains(&node);
-        keys.values().flatten().filter(owns).all(|key| has.contains(key))
-    };
-    known.iter().all(|other| other.statuses() == members.statuses())
-        && keys.iter().all(|(node, has)| has_its_own((*node, has)))
+    let Some(Settled { ring, keys, .. }) = settled(params).await else { return false };
+    let is_on = |key: &String, owner: &NodeId| keys.get(owner).is_some_and(|has: &Set<String>| has.contains(key));
+    keys.values().flatten().all(|key| ring.owners(params.layout().partition_of(key)).iter().all(|of| is_on(key, of)))
 }
 
 /// Looks at what a node knows of the members, and sends a request to a node that fits, or to any node, until one has
-/// done it. Says whether one has.
+/// done it. Says whether one may have.
 async fn act(
-    cx: &Client<Params>,
     args: &Which,
     fits: impl Fn(&Members, NodeId) -> bool,
     request: impl Fn(NodeId) -> (Option<NodeId>, Request),
 ) -> bool {
     let all = nodes().nodes();
-    let named = args.node.map(|nth| *all.get(nth).unwrap_or_else(|| panic!("there is no node {nth} to act on")));
-    if cx.params.is_strict() {
-        return false;
-    }
+    // Once a request is sent, no other node is chosen: the request may take effect although its reply is lost.
+    let (named, chosen) = (args.node.map(|nth| all[nth]), Cell::new(None));
     let any = |of: &[NodeId]| of[rand::below(of.len() as u64) as usize];
     let ask = async |node: NodeId, request: &Request| rpc::call::<Ring>(node.port(PORT), request, ATTEMPT).await.ok();
-    let is_named = |node: &NodeId| named.is_none_or(|named| named == *node);
+    let is_named = |node: &NodeId| chosen.get().or(named).is_none_or(|named| named == *node);
     let done = retry(time::now() + TIMEOUT, Pause::Fixed(PAUSE), async || {
         if let Some(Reply::Status { members, .. }) = ask(any(&all), &Request::Status).await {
             let fitting: Vec<NodeId> =
                 all.iter().copied().filter(|node| is_named(node) && fits(&members, *node)).collect();
             if !fitting.is_empty() {
-                let (to, request) = request(any(&fitting));
+                let node = any(&fitting);
+                chosen.set(Some(node));
+                let (to, request) = request(node);
                 if let Some(Reply::Ok) = ask(to.unwrap_or_else(|| any(&all)), &request).await {
                     return ControlFlow::Break(());
                 }
@@ -134,5 +162,6 @@ async fn act(
         }
         ControlFlow::Continue(())
     });
-    done.await.is_some()
+    done.await;
+    chosen.get().is_some()
 }

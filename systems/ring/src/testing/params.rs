@@ -23,15 +23,15 @@ kit::args! {
         /// The number of partitions of the key space: a power of two, up to 65,536.
         #[schemars(range(min = 1, max = 65_536))]
         partitions: u32 = 32,
-        /// N: the number of nodes that own a key: 1 to 10.
+        /// N: the number of nodes that own a key: 1 to 10. All nodes own it while the ring has fewer.
         #[schemars(range(min = 1, max = 10))]
         replicas: usize = 3,
-        /// R: how many owners answer a read: 1 or more, and all owners if there are fewer.
+        /// R: how many owners must answer a read: 1 to N. By default 1 with sloppy quorums, and otherwise a majority.
         #[schemars(range(min = 1, max = 10))]
-        read_quorum: usize = 2,
-        /// W: how many nodes have a write before it is acknowledged: 1 or more, and all owners if there are fewer.
+        read_quorum: Option<usize> = None,
+        /// W: how many nodes have a write before it is acknowledged: 1 to N. By default a majority of N.
         #[schemars(range(min = 1, max = 10))]
-        write_quorum: usize = 2,
+        write_quorum: Option<usize> = None,
         /// Sloppy quorums with hinted handoff; strict quorums if false.
         sloppy: bool = true,
         /// How conflicts between concurrent writes are resolved.
@@ -40,7 +40,8 @@ kit::args! {
         /// number, as with `zones` of `[run]`.
         #[schemars(range(min = 1, max = 100))]
         zones: u16 = 1,
-        /// By how much a node may own more than the average, as a share of it; 0 is without a bound.
+        /// By how much a node may own more than the average, as a share of it; 0 is without a bound. Not with
+        /// `zones`.
         #[schemars(range(min = 0, max = 1_000))]
         load_bound: f64 = 0.0,
         /// How long a node waits for another one.
@@ -75,6 +76,14 @@ impl Params {
         Duration::from_millis(self.attempt_ms)
     }
 
+    pub(crate) fn read_quorum(&self) -> usize {
+        self.read_quorum.unwrap_or(if self.sloppy { 1 } else { self.replicas / 2 + 1 })
+    }
+
+    pub(crate) fn write_quorum(&self) -> usize {
+        self.write_quorum.unwrap_or(self.replicas / 2 + 1)
+    }
+
     pub(crate) fn grace(&self) -> Duration {
         Duration::from_millis(self.grace_ms)
     }
@@ -91,15 +100,30 @@ impl Params {
 
     /// What is wrong with the parameters, apart from numbers out of bounds.
     pub(crate) fn problem(&self) -> Option<String> {
-        let partitions = self.partitions;
-        (!partitions.is_power_of_two()).then(|| format!("`partitions` must be a power of two, and is {partitions}"))
+        let Params { partitions, replicas, zones, load_bound, .. } = *self;
+        let all = self.nodes + self.spares;
+        let quorums = [("read_quorum", self.read_quorum()), ("write_quorum", self.write_quorum())];
+        Some(if !partitions.is_power_of_two() {
+            format!("`partitions` must be a power of two, and is {partitions}")
+        } else if replicas > all {
+            format!(
+                "`replicas` is {replicas}, and there are {all} nodes and spares\nhelp: set `replicas` to {all} or less"
+            )
+        } else if let Some((name, quorum)) = quorums.into_iter().find(|(_, quorum)| *quorum > replicas) {
+            format!("`{name}` is {quorum}, and `replicas` is {replicas}\nhelp: lower `{name}`, or leave it out")
+        } else if zones > 1 && load_bound > 0.0 {
+            format!(
+                "`zones = {zones}` conflicts with `load_bound = {load_bound}`: the nodes of a small zone must own more \
+                 than others\nhelp: leave one of them out"
+            )
+        } else {
+            return None;
+        })
     }
 
-    /// Whether a read must reflect every write that was acknowledged before it began: quorums are strict, R + W > N,
-    /// and the owners never change.
+    /// Whether a read must reflect every write that was acknowledged before it began: quorums are strict, and
+    /// R + W > N.
     pub fn is_strict(&self) -> bool {
-        let owners = self.replicas.min(self.nodes);
-        let overlap = self.read_quorum.min(owners) + self.write_quorum.min(owners) > owners;
-        overlap && !self.sloppy && self.spares == 0 && self.conflicts == Conflicts::Siblings
+        !self.sloppy && self.read_quorum() + self.write_quorum() > self.replicas
     }
 }

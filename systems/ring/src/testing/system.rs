@@ -2,7 +2,10 @@
 
 use sim::{Cluster, DynSystem, Manifest, Phase, System};
 
-use super::checks::{FreshReads, NoResurrection, NothingLost, RingOp, SessionGuarantees};
+use super::checks::{
+    AntiEntropy, FreshReads, NoResurrection, NothingLost, OnQuorum, Placement, RestoredState, RingOp, SafeDeletion,
+    SessionGuarantees, UniqueWrites,
+};
 use super::metrics::OnOwners;
 use super::{bugs, operator, workload};
 use crate::client::NODE;
@@ -34,12 +37,23 @@ impl System for RingStore {
             .action("ring.join", operator::join)
             .action("ring.leave", operator::leave)
             .action("ring.remove", operator::remove)
+            .precondition("registers", workload::can_run_registers)
+            .precondition("mixed", workload::can_run_mixed)
+            .precondition("ring.join", operator::can_join)
+            .precondition("ring.leave", operator::can_leave)
+            .precondition("ring.remove", operator::can_remove)
             .suggest(Phase::Main, "mixed")
             .suggest(Phase::Final, "settle");
         m.check::<NothingLost>()
             .check::<NoResurrection>()
             .check::<SessionGuarantees>()
             .check::<FreshReads>()
+            .invariant::<Placement>()
+            .invariant::<RestoredState>()
+            .invariant::<UniqueWrites>()
+            .invariant::<SafeDeletion>()
+            .invariant::<AntiEntropy>()
+            .invariant::<OnQuorum>()
             .consistency::<OnOwners>()
             .work::<Stored>();
         bugs::declare(m);

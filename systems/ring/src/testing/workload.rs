@@ -4,16 +4,16 @@ use std::time::Duration;
 
 use kit::workload::{Pace, Registers};
 use sim::collections::{Map, Set};
-use sim::{NodeId, OpError, rand, rpc, time};
+use sim::{NodeId, rand, rpc, time};
 
 use super::checks::RingOp;
 use super::metrics;
 use crate::Params;
 use crate::client::{Client, nodes};
+use crate::hashing::HashRing;
 use crate::members::{Health, Members, Status};
 use crate::messages::{PORT, Reply, Request, Ring};
 use crate::version::Conflicts;
-use crate::view::View;
 
 /// Gets and puts. A put replaces what its client has last seen of the key.
 pub async fn registers(cx: sim::Client<Params>, args: Registers) {
@@ -37,6 +37,24 @@ pub async fn mixed(cx: sim::Client<Params>, args: Mixed) {
     run(cx, args.pace(), args.keys, args.reads, args.deletes).await;
 }
 
+/// The precondition of `registers`.
+pub(super) fn can_run_registers(_: &sim::Client<Params>, args: Registers) -> Result<(), String> {
+    can_run(args.keys, &[("reads", args.reads)])
+}
+
+/// The precondition of `mixed`.
+pub(super) fn can_run_mixed(_: &sim::Client<Params>, args: Mixed) -> Result<(), String> {
+    can_run(args.keys, &[("reads", args.reads), ("deletes", args.deletes)])
+}
+
+fn can_run(keys: u64, shares: &[(&str, f64)]) -> Result<(), String> {
+    match shares.iter().find(|(_, share)| !(0.0..=1.0).contains(share)) {
+        _ if keys == 0 => Err("the workload has no keys\nlabel: expected `keys` of 1 or more, found 0".to_owned()),
+        Some((name, share)) => Err(format!("`{name}` is not a share\nlabel: expected 0 to 1, found {share}")),
+        None => Ok(()),
+    }
+}
+
 async fn run(cx: sim::Client<Params>, pace: Pace, keys: u64, reads: f64, deletes: f64) {
     let (mut client, is_strict) = (Client::new(&cx.params), cx.params.is_strict());
     let by_time = cx.params.conflicts == Conflicts::LastWriterWins;
@@ -50,11 +68,11 @@ async fn run(cx: sim::Client<Params>, pace: Pace, keys: u64, reads: f64, deletes
         let replaces = client.seen(&key);
         // Half of the keys are never deleted: reads of them say more.
         if deletes > 0.0 && nth.is_multiple_of(2) && !replaces.is_empty() && rand::chance(deletes) {
-            let op = RingOp::Delete { key: key.clone(), replaces };
+            let op = RingOp::Delete { key: key.clone(), replaces, by_time };
             let _ = cx.record(op, client.put(&key, None, pace.deadline())).await;
             return;
         }
-        let value = number * 100 + cx.index as u64;
+        let value = number * 1_000 + cx.index as u64;
         let op = RingOp::Put { key: key.clone(), value, replaces, by_time };
         let put = async {
             metrics::begun(value);
@@ -73,24 +91,26 @@ kit::args! {
     }
 }
 
-/// Waits for convergence: all nodes agree on the members, no hints are left, no member is considered dead, and the
-/// owners of each key have equal versions. The last read returns those. A ring that never converges fails the run.
+/// Waits for convergence: all nodes agree on the members, none has a key that it does not own, no member is considered
+/// dead, and the owners of each key have equal versions. The last read returns those. A ring that never converges fails
+/// the run.
 pub async fn settle(cx: sim::Client<Params>, args: Settle) {
     if cx.index > 0 {
         return;
     }
+    let last = cx.invoke(RingOp::Last);
     // On a lossy network nodes suspect each other again and again, so each only has to be alive at some time.
     let mut alive: Set<NodeId> = Set::new();
     let values = loop {
-        let (known, keys) = statuses(&cx.params).await;
-        if let Some(members) = agreed(&known, &mut alive)
-            && let Some(values) = agreed_values(&cx.params, members, keys.into_values().flatten().collect()).await
+        if let Some(Settled { tables, ring, keys }) = settled(&cx.params).await
+            && were_alive(&tables, &mut alive)
+            && let Some(values) = agreed_values(&cx.params, &ring, keys.into_values().flatten().collect()).await
         {
             break values;
         }
         time::sleep(Duration::from_millis(args.poll_ms)).await;
     };
-    let _ = cx.record(RingOp::Last, async { Ok::<_, OpError>(values) }).await;
+    last.ok(values);
 }
 
 async fn ask(params: &Params, node: NodeId, request: Request) -> Option<Reply> {
@@ -98,40 +118,47 @@ async fn ask(params: &Params, node: NodeId, request: Request) -> Option<Reply> {
     rpc::call::<Ring>(node.port(PORT), &request, rpc::CallOptions::timeout(4 * attempt).retry(attempt / 4)).await.ok()
 }
 
-/// The membership table and the keys of each node, if all answer and none holds hints.
-pub(super) async fn statuses(params: &Params) -> (Vec<Members>, Map<NodeId, Set<String>>) {
-    let (mut known, mut all): (Vec<Members>, Map<_, _>) = Default::default();
-    for node in nodes().nodes() {
-        match ask(params, node, Request::Status).await {
-            Some(Reply::Status { members, keys, has_hints: false }) => {
-                known.push(members);
-                all.insert(node, keys.into_iter().collect());
-            }
-            _ => return Default::default(),
-        }
-    }
-    (known, all)
+/// A ring in which nothing is left to move.
+pub(super) struct Settled {
+    /// The membership table of each node.
+    tables: Vec<Members>,
+    pub ring: HashRing,
+    /// The keys of each node.
+    pub keys: Map<NodeId, Set<String>>,
 }
 
-/// The members, if all nodes know the same, and each member was taken for alive by all at some time.
-fn agreed<'k>(known: &'k [Members], alive: &mut Set<NodeId>) -> Option<&'k Members> {
-    let members = known.first()?;
-    if known.iter().any(|other| other.statuses() != members.statuses()) {
-        return None;
+/// The ring, if all nodes answer and have one view, none joins or leaves, and each owns all keys that it has.
+pub(super) async fn settled(params: &Params) -> Option<Settled> {
+    let (mut tables, mut all): (Vec<Members>, Map<NodeId, Set<String>>) = Default::default();
+    for node in nodes().nodes() {
+        let Reply::Status { members, keys } = ask(params, node, Request::Status).await? else { return None };
+        if !members.is_settled() || tables.first().is_some_and(|first| !members.has_view_of(first)) {
+            return None;
+        }
+        tables.push(members);
+        all.insert(node, keys.into_iter().collect());
     }
-    let is_dead = |node: NodeId| known.iter().any(|all| all.get(node).is_none_or(|of| of.health == Health::Dead));
-    let up = members.with(&[Status::Up]);
+    let (layout, up) = (params.layout(), tables.first()?.with(&[Status::Up]));
+    let ring = HashRing::new(&up, layout);
+    let owns_all =
+        |(node, keys): (_, &Set<String>)| keys.iter().all(|key| ring.owners(layout.partition_of(key)).contains(node));
+    (!up.is_empty() && all.iter().all(owns_all)).then_some(Settled { tables, ring, keys: all })
+}
+
+/// Whether each member was taken for alive by all at some time.
+fn were_alive(tables: &[Members], alive: &mut Set<NodeId>) -> bool {
+    let is_dead = |node: NodeId| tables.iter().any(|all| all.get(node).is_none_or(|of| of.health == Health::Dead));
+    let up = tables[0].with(&[Status::Up]);
     alive.extend(up.iter().filter(|node| !is_dead(**node)));
-    (!up.is_empty() && up.iter().all(|node| alive.contains(node)) && members.is_settled()).then_some(members)
+    up.iter().all(|node| alive.contains(node))
 }
 
 /// The values of all keys, if the owners of each have the same.
-async fn agreed_values(params: &Params, members: &Members, keys: Set<String>) -> Option<Vec<u64>> {
-    let rings = View::new(members.clone(), params.layout()).rings();
+async fn agreed_values(params: &Params, ring: &HashRing, keys: Set<String>) -> Option<Vec<u64>> {
     let mut values = Vec::new();
     for key in keys {
         let mut found = Vec::new();
-        for owner in rings.now.owners(rings.layout.partition_of(&key)) {
+        for owner in ring.owners(params.layout().partition_of(&key)) {
             match ask(params, *owner, Request::Read(key.clone())).await? {
                 Reply::Versions(versions) => found.push(versions),
                 // It knows a newer ring.

@@ -1,4 +1,4 @@
-//! The checks, judged from what clients did and saw.
+//! The checks of what clients did and saw.
 
 use serde::Serialize;
 use sim::check::linearizable::{Operation, Outcome};
@@ -34,6 +34,8 @@ pub enum RingOp {
         key: String,
         /// The values that the client had seen.
         replaces: Vec<u64>,
+        /// As for a put.
+        by_time: bool,
     },
     /// Reads all keys after the replicas have converged.
     Last,
@@ -58,14 +60,24 @@ impl Op for RingOp {
 #[derive(Default)]
 struct Written {
     writes: Map<u64, Put>,
-    /// What each delete has replaced, and whether it was acknowledged.
-    deletes: Vec<(Vec<u64>, bool)>,
-    reads: Vec<(u64, Vec<u64>)>,
+    deletes: Vec<Put>,
+    reads: Vec<Get>,
+    /// Whether the last read has begun.
+    settles: bool,
     /// None if the run did not get so far.
     last: Option<Vec<u64>>,
 }
 
-/// A write of a value.
+/// A read that has returned.
+struct Get {
+    key: String,
+    is_strict: bool,
+    invoked: u64,
+    at: u64,
+    values: Vec<u64>,
+}
+
+/// A write of a value, or a delete.
 struct Put {
     key: String,
     replaces: Vec<u64>,
@@ -74,21 +86,31 @@ struct Put {
     acknowledged: Option<u64>,
 }
 
+impl Put {
+    /// Whether it was acknowledged before that time. The last writer wins by this order, if clocks agree.
+    fn ended_before(&self, time: u64) -> bool {
+        self.acknowledged.is_some_and(|ended| ended < time)
+    }
+}
+
 impl Written {
     fn of(run: &Finished) -> Written {
         let mut all = Written::default();
         for operation in run.history.of::<RingOp>() {
             let invoked = operation.invoked;
+            let acknowledged = if let Outcome::Ok { at, .. } = operation.outcome { Some(at) } else { None };
+            all.settles |= operation.op == RingOp::Last;
             match (operation.op, operation.outcome) {
                 (_, Outcome::Failed { .. }) => {}
-                (RingOp::Put { key, value, replaces, by_time }, outcome) => {
-                    let acknowledged = if let Outcome::Ok { at, .. } = outcome { Some(at) } else { None };
+                (RingOp::Put { key, value, replaces, by_time }, _) => {
                     all.writes.insert(value, Put { key, replaces, by_time, invoked, acknowledged });
                 }
-                (RingOp::Delete { replaces, .. }, outcome) => {
-                    all.deletes.push((replaces, matches!(outcome, Outcome::Ok { .. })));
+                (RingOp::Delete { key, replaces, by_time }, _) => {
+                    all.deletes.push(Put { key, replaces, by_time, invoked, acknowledged });
                 }
-                (RingOp::Get { .. }, Outcome::Ok { at, ret }) => all.reads.push((at, ret)),
+                (RingOp::Get { key, is_strict }, Outcome::Ok { at, ret }) => {
+                    all.reads.push(Get { key, is_strict, invoked, at, values: ret });
+                }
                 (RingOp::Last, Outcome::Ok { ret, .. }) => all.last = Some(ret),
                 (RingOp::Get { .. } | RingOp::Last, Outcome::Unknown) => {}
             }
@@ -107,6 +129,17 @@ impl Written {
         known
     }
 
+    /// Where the last writer wins: whether these values of its key are a write or may have replaced it. Without a
+    /// value, a delete must have replaced it.
+    fn reflect_by_time(&self, values: &[u64], write: &Put) -> bool {
+        let deletes = self.deletes.iter().filter(|delete| values.is_empty() && delete.key == write.key);
+        values
+            .iter()
+            .filter_map(|value| self.writes.get(value))
+            .chain(deletes)
+            .any(|by| !by.ended_before(write.invoked))
+    }
+
     /// The final values of a key.
     fn left(&self, key: &str) -> Vec<u64> {
         let last = self.last.iter().flatten().copied();
@@ -116,7 +149,7 @@ impl Written {
 
 /// No acknowledged write is lost: its value is there in the end, or was replaced by a write whose client had seen it,
 /// and that one is not lost either. Where the last writer wins, a write may be replaced by any that did not end before
-/// it began. And nobody reads a value that was never written.
+/// it began. And nobody reads a value that was never written. Without the workload `settle` the verdict is unknown.
 pub struct NothingLost;
 
 impl Check for NothingLost {
@@ -124,19 +157,22 @@ impl Check for NothingLost {
 
     fn check(run: &Finished) -> Result<Verdict, String> {
         let all = Written::of(run);
-        for (at, values) in &all.reads {
+        for Get { at, values, .. } in &all.reads {
             if let Some(value) = values.iter().find(|value| !all.writes.contains_key(value)) {
                 let text = format!("a client read {value}, which nobody wrote");
                 return Ok(Verdict::Fail(Violation::about("unwritten", text).at(*at)));
             }
         }
+        if run.healed_ns.is_some() && !all.settles {
+            return Ok(Verdict::Unknown("nothing has read what is left: add the final workload `settle`".to_owned()));
+        }
+        // The run has ended with another failure.
         let Some(last) = &all.last else { return Ok(Verdict::Pass) };
-        let deleted = all.deletes.iter().flat_map(|(replaces, _)| replaces);
+        let deleted = all.deletes.iter().flat_map(|delete| &delete.replaces);
         let known = all.past(last.iter().chain(deleted).copied());
-        let is_later = |put: &Put, than: &Put| put.acknowledged.is_none_or(|ended| ended >= than.invoked);
         let is_lost = |(value, put): &(&u64, &Put)| {
-            let mut left = all.left(&put.key).into_iter().filter_map(|value| all.writes.get(&value));
-            let is_replaced = if put.by_time { left.any(|other| is_later(other, put)) } else { known.contains(value) };
+            let is_replaced =
+                if put.by_time { all.reflect_by_time(&all.left(&put.key), put) } else { known.contains(value) };
             put.acknowledged.is_some() && !is_replaced
         };
         Ok(all.writes.iter().find(is_lost).map_or(Verdict::Pass, |(value, Put { key, .. })| {
@@ -148,7 +184,8 @@ impl Check for NothingLost {
     }
 }
 
-/// A value that an acknowledged write or delete has replaced is never resurrected.
+/// A value that an acknowledged write or delete has replaced is never resurrected. Where the last writer wins, a
+/// delete replaces the values that were acknowledged before it began.
 pub struct NoResurrection;
 
 impl Check for NoResurrection {
@@ -156,11 +193,12 @@ impl Check for NoResurrection {
 
     fn check(run: &Finished) -> Result<Verdict, String> {
         let all = Written::of(run);
-        let puts = all.writes.values().filter(|put| put.acknowledged.is_some() && !put.by_time);
-        let deletes = all.deletes.iter().filter(|(_, is_acknowledged)| *is_acknowledged).map(|(replaces, _)| replaces);
-        let by_time = all.writes.values().any(|put| put.by_time);
-        let replaced = all.past(puts.map(|put| &put.replaces).chain(deletes).flatten().copied());
-        let back = all.last.iter().flatten().find(|value| replaced.contains(value) && !by_time);
+        let acknowledged = all.writes.values().chain(&all.deletes).filter(|write| write.acknowledged.is_some());
+        let replaced = all.past(acknowledged.filter(|write| !write.by_time).flat_map(|write| &write.replaces).copied());
+        let deletes = || all.deletes.iter().filter(|delete| delete.by_time && delete.acknowledged.is_some());
+        let is_deleted = |put: &Put| deletes().any(|delete| delete.key == put.key && put.ended_before(delete.invoked));
+        let is_back = |value: &&u64| replaced.contains(value) || all.writes.get(value).is_some_and(is_deleted);
+        let back = all.last.iter().flatten().find(is_back);
         Ok(back.map_or(Verdict::Pass, |value| {
             let text = format!("{value} is resurrected: it was overwritten or deleted, and is there in the end");
             Verdict::Fail(Violation::new(text))
@@ -169,7 +207,7 @@ impl Check for NoResurrection {
 }
 
 /// Per key: read-your-writes, monotonic reads, and writes-follow-reads. See [`sessions`]. Deleted keys are left out: a
-/// read does not say that it has seen a delete.
+/// read does not say that it has seen a delete. Where the last writer wins, these guarantees are not given.
 pub struct SessionGuarantees;
 
 impl Check for SessionGuarantees {
@@ -184,13 +222,22 @@ impl Check for SessionGuarantees {
 }
 
 /// A read reflects every write that was acknowledged before it began, where the quorums of reads and writes overlap.
-/// Keys that somebody has deleted are left out.
+/// With siblings, keys that somebody has deleted are left out.
 pub struct FreshReads;
 
 impl Check for FreshReads {
     const NAME: &'static str = "fresh-reads";
 
     fn check(run: &Finished) -> Result<Verdict, String> {
+        let all = Written::of(run);
+        let by_time: Vec<&Put> = all.writes.values().chain(&all.deletes).filter(|write| write.by_time).collect();
+        for Get { key, invoked, at, values, .. } in all.reads.iter().filter(|read| read.is_strict) {
+            let mut due = by_time.iter().filter(|write| write.key == *key && write.ended_before(*invoked));
+            if due.any(|write| !all.reflect_by_time(values, write)) {
+                let text = format!("a read of {key} returned {values:?}, and a later write ended before it began");
+                return Ok(Verdict::Fail(Violation::about("stale", text).at(*at)));
+            }
+        }
         let history = run.history.of::<RingOp>();
         let deleted = deleted(&history);
         let access = |op, ret| {

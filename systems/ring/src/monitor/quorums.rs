@@ -1,0 +1,88 @@
+//! The rules of a coordinator (Dynamo, sections 4.5 and 4.6).
+
+use sim::collections::{Map, Set};
+use sim::event::note;
+use sim::{NodeId, always, group};
+
+use super::{Call, versions};
+use crate::members::Status;
+use crate::messages::{Reply, Request};
+use crate::notes::Acknowledged;
+use crate::server::Node;
+use crate::version::Versions;
+
+/// A read asks the owners, and succeeds exactly if a quorum answers. It returns the merge of all answers, and sends
+/// that to each owner that had less. `own` is the coordinator's copy.
+pub(super) fn read(node: &Node, key: &str, own: &Versions, reply: &Reply) {
+    let step = node.monitor.step();
+    let calls = step.calls.borrow();
+    let [now, next] = step.rings.owners(step.rings.layout.partition_of(key));
+    let rings = if node.params.sloppy { [now, now] } else { [now, next] };
+    let owners: Set<NodeId> = rings.concat().into_iter().collect();
+    let reads: Vec<&Call> = calls.iter().filter(|call| matches!(call.request, Request::Read(_))).collect();
+    let mut answers: Map<NodeId, &Versions> = Map::from([(node.me, own)]);
+    for call in &reads {
+        if let Some(Reply::Versions(versions)) = &call.reply {
+            answers.insert(call.to, versions);
+        }
+    }
+    answers.retain(|from, _| owners.contains(from));
+    let missing = |of: &[NodeId]| of.iter().filter(|owner| !answers.contains_key(*owner)).count();
+    let has_quorum = rings.iter().all(|of| missing(of) <= of.len().saturating_sub(node.params.read_quorum()));
+    let Reply::Found(all, _, is_complete) = reply else {
+        return always!(!has_quorum || reads.is_empty(), "ring.read-with-quorum-succeeds", "{key}: {answers:?}");
+    };
+    coordinates(node, &owners, &reads);
+    always!(has_quorum, "ring.read-has-quorum", "{key}: {answers:?} of {rings:?}");
+    always!(*is_complete == (answers.len() == owners.len()), "ring.complete-read-has-all-owners", "{key}");
+    versions::merged(&answers.values().copied().collect::<Vec<_>>(), all, node.params.conflicts);
+    for (owner, _) in answers.iter().filter(|(_, versions)| **versions != all) {
+        let is_repaired = calls.iter().any(|call| call.to == *owner && sends(call, key, all));
+        always!(is_repaired, "ring.read-repairs-stale-owners", "{key} at {owner:?}");
+    }
+}
+
+/// A write goes to the owners. With sloppy quorums, the first fallback nodes that answer replace the owners that do
+/// not. It is acknowledged exactly if enough different nodes have stored it.
+pub(super) fn written(node: &Node, key: &str, versions: &Versions, as_hint: bool, is_done: bool) {
+    let (step, sloppy) = (node.monitor.step(), node.params.sloppy);
+    let calls = step.calls.borrow();
+    let partition = step.rings.layout.partition_of(key);
+    let rings = step.rings.owners(partition);
+    let owners: Set<NodeId> = rings.concat().into_iter().collect();
+    let takes_hints = sloppy && as_hint && step.status_of(node.me) < Some(Status::Draining);
+    always!(owners.contains(&node.me) || takes_hints, "ring.owners-coordinate-writes", "{key}");
+    let writes: Vec<&Call> = calls.iter().filter(|call| sends(call, key, versions)).collect();
+    coordinates(node, &owners, &writes);
+    let stored: Set<NodeId> = writes.iter().filter(|call| call.is_ok()).map(|call| call.to).chain([node.me]).collect();
+    let mut lacks = if sloppy { owners.difference(&stored).count() } else { 0 };
+    for other in step.rings.now.fallbacks(partition).into_iter().filter(|of| *of != node.me && !owners.contains(of)) {
+        let is_asked = writes.iter().any(|call| call.to == other);
+        let is_right = if lacks > 0 { is_asked || !step.was_alive(node, other) } else { !is_asked };
+        always!(is_right, "ring.fallbacks-replace-silent-owners", "{key} lacks {lacks}; {other:?} asked: {is_asked}");
+        lacks -= usize::from(lacks > 0 && stored.contains(&other));
+    }
+    let hints = if sloppy { stored.difference(&owners).count() } else { 0 };
+    let missing = |of: &[NodeId]| of.iter().filter(|owner| !stored.contains(*owner)).count();
+    let has_quorum = rings.iter().all(|of| missing(of) <= hints + of.len().saturating_sub(node.params.write_quorum()));
+    let is_due = has_quorum && (sloppy || node.view.is_current(&step.rings));
+    always!(is_done == is_due, "ring.write-has-quorum", "{key}: {stored:?} of {rings:?}; acknowledged: {is_done}");
+    if is_done {
+        note(Acknowledged(key.to_owned(), versions.context().clone()));
+    }
+}
+
+/// A coordinator has gossiped since its start, and asks all owners: with sloppy quorums, all that are alive.
+fn coordinates(node: &Node, owners: &Set<NodeId>, calls: &[&Call]) {
+    let (step, sloppy) = (node.monitor.step(), node.params.sloppy);
+    always!(node.monitor.records.has_heard.get() || group::home().nodes().len() == 1, "ring.coordinator-has-gossiped");
+    let is_due = |owner: &&NodeId| **owner != node.me && (!sloppy || step.was_alive(node, **owner));
+    let skipped = owners.iter().filter(is_due).find(|owner| calls.iter().all(|call| call.to != **owner));
+    always!(skipped.is_none(), "ring.all-owners-are-asked", "not {skipped:?}");
+    let changes = step.members.with(&[Status::Joining, Status::Leaving, Status::Removing]).len();
+    always!(sloppy || changes <= 1 && calls.iter().all(|call| call.is_fenced), "ring.strict-quorums-are-fenced");
+}
+
+fn sends(call: &Call, key: &str, versions: &Versions) -> bool {
+    matches!(&call.request, Request::Merge(entries) if entries.get(key) == Some(versions))
+}

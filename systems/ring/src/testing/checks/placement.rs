@@ -1,0 +1,102 @@
+//! The owners of partitions: see [`Placement`].
+
+use std::rc::Rc;
+
+use sim::NodeId;
+use sim::check::{Invariant, Violation};
+use sim::collections::{Map, Set};
+use sim::event::On;
+
+use crate::hashing::{HashRing, Layout};
+use crate::members::Status;
+use crate::notes::Viewed;
+use crate::view::Rings;
+
+/// The most partitions of a ring whose preference lists are computed again, from the distances of all positions.
+const SAMPLE: u32 = 64;
+
+/// In each ring of each view, every member has its virtual nodes (`members`). A partition has N distinct owners
+/// (`owners`), in as many zones as possible (`zones`), and no node exceeds the load bound (`load`). Owners and fallback
+/// nodes are those that follow the partition on the circle (`order`). Nodes with the same members compute the same ring
+/// (`agreement`).
+#[derive(Default)]
+pub struct Placement {
+    /// The first view that had a ring of these nodes.
+    checked: Map<Vec<NodeId>, Rc<Rings>>,
+}
+
+fn ensure(holds: bool, about: &str, text: impl FnOnce() -> String) -> Result<(), Violation> {
+    if holds { Ok(()) } else { Err(Violation::about(about, text())) }
+}
+
+fn nodes_of(ring: &HashRing) -> Vec<NodeId> {
+    ring.positions().iter().map(|(_, node)| *node).collect::<Set<_>>().into_iter().collect()
+}
+
+fn check(ring: &HashRing, nodes: &[NodeId], layout: Layout) -> Result<(), Violation> {
+    let positions = ring.positions().iter().map(|(position, _)| *position).collect::<Set<_>>().len();
+    let due = nodes.len() * layout.virtual_nodes as usize;
+    ensure(positions == due, "members", || format!("{nodes:?} have {positions} positions, not {due}"))?;
+    let zone = |node: &NodeId| node.index() % usize::from(layout.zones);
+    let zones = |of: &[NodeId]| of.iter().map(zone).collect::<Set<_>>().len();
+    let (count, mut loads) = (layout.replicas.min(nodes.len()), Map::<NodeId, u32>::new());
+    for partition in 0..layout.partitions {
+        let owners = ring.owners(partition);
+        let text = || format!("{owners:?} own partition {partition}, of {nodes:?}");
+        ensure(owners.len() == count && owners.iter().collect::<Set<_>>().len() == count, "owners", text)?;
+        ensure(zones(owners) == zones(nodes).min(count), "zones", text)?;
+        owners.iter().for_each(|owner| *loads.entry(*owner).or_default() += 1);
+        if !partition.is_multiple_of(layout.partitions.div_ceil(SAMPLE)) {
+            continue;
+        }
+        let mut distances: Map<NodeId, u64> = Map::new();
+        for (position, node) in ring.positions() {
+            let distance = distances.entry(*node).or_insert(u64::MAX);
+            *distance = position.wrapping_sub(layout.start(partition)).min(*distance);
+        }
+        let mut order = nodes.to_vec();
+        order.sort_by_key(|node| distances.get(node));
+        let mut taken = Set::new();
+        let (first, rest): (Vec<NodeId>, Vec<NodeId>) = order.iter().partition(|node| taken.insert(zone(node)));
+        ensure(layout.load_bound > 0.0 || *owners == [first, rest].concat()[..count], "order", text)?;
+        order.retain(|node| !owners.contains(node));
+        ensure(ring.fallbacks(partition) == order, "order", || {
+            format!("{order:?} are not the fallbacks of {owners:?}")
+        })?;
+    }
+    let average = f64::from(layout.partitions) * count as f64 / nodes.len() as f64;
+    let most = (average * (1.0 + layout.load_bound)).ceil();
+    let is_bounded = layout.load_bound == 0.0 || loads.values().all(|load| f64::from(*load) <= most);
+    ensure(is_bounded, "load", || format!("a node may own {most} partitions, and they own {loads:?}"))
+}
+
+impl Invariant for Placement {
+    const NAME: &'static str = "placement";
+
+    fn subscribe(on: &mut On<Self>) {
+        on.note::<Viewed>(|this, _, Viewed(rings)| {
+            let now = rings.members.with(&[Status::Up, Status::Leaving, Status::Removing]);
+            let changing = rings.members.with(&[Status::Joining, Status::Leaving, Status::Removing]);
+            let next = rings.next.as_ref().map_or(now.clone(), nodes_of);
+            let all = rings.members.iter().map(|(node, _)| node);
+            let changed: Vec<NodeId> = all.filter(|node| now.contains(node) != next.contains(node)).collect();
+            // The next ring has all changes, or the first. There is none if it would be empty.
+            let is_first =
+                changed.len() == 1 && changing.contains(&changed[0]) && changed.first() == rings.changes.first();
+            let is_next = changed == changing || is_first || changing == now;
+            let text =
+                || format!("the ring goes from {:?} to {next:?}, with {:?}", nodes_of(&rings.now), rings.members);
+            ensure(nodes_of(&rings.now) == now && is_next, "members", text)?;
+            for (ring, nodes) in [(&rings.now, now)].into_iter().chain(rings.next.as_ref().map(|ring| (ring, next))) {
+                if let Some(first) = this.checked.get(&nodes).filter(|first| first.layout == rings.layout) {
+                    let is_same = first.now == *ring || first.next.as_ref() == Some(ring);
+                    ensure(is_same, "agreement", || format!("has another ring of {nodes:?} than an earlier view"))?;
+                } else {
+                    check(ring, &nodes, rings.layout)?;
+                    this.checked.insert(nodes, rings.clone());
+                }
+            }
+            Ok(())
+        });
+    }
+}
