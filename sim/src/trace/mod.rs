@@ -4,4 +4,4 @@ mod causes;
 pub(crate) mod digest;
 pub(crate) mod record;
 
-pub use record::{Kind, Message, Record, Recorder, Sink, Task};
+pub use record::{DISK_FAULT, Kind, Message, Record, Recorder, Sink, Task};

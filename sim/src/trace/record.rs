@@ -5,6 +5,10 @@ use serde::{Deserialize, Serialize};
 use super::causes::{Causes, TaskId};
 use crate::base::{Addr, NodeId};
 
+/// The beginning of the text of a [`Kind::Disk`] record that reports a fault: an operation that failed or misbehaved,
+/// damage to a sector, or the losses of a crash.
+pub const DISK_FAULT: &str = "fault: ";
+
 /// The kind of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -22,7 +26,7 @@ pub enum Kind {
     Recv,
     /// A message was lost, and why.
     Drop,
-    /// A disk operation.
+    /// A disk operation, or a fault of a disk: see [`DISK_FAULT`].
     Disk,
     /// A protocol event that the system reported.
     Event,

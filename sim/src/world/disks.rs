@@ -5,7 +5,7 @@ use crate::base::NodeId;
 use crate::base::seed::{GOLDEN_RATIO, fold};
 use crate::devices::disk::{Counts, Disk};
 use crate::trace::digest::{Tag, hash_bytes};
-use crate::trace::record::Kind;
+use crate::trace::record::{DISK_FAULT, Kind};
 
 impl World {
     #[inline]
@@ -28,9 +28,8 @@ impl World {
         if kept + lost + kept_dir_ops + lost_dir_ops + bytes > 0 {
             self.record(node, Kind::Disk, |_| {
                 let kept = format!("kept {kept} sectors and {kept_dir_ops} directory operations");
-                format!(
-                    "crash lost {bytes} unsynced bytes in {lost} sectors, and {lost_dir_ops} directory operations; {kept}"
-                )
+                let lost = format!("{bytes} unsynced bytes in {lost} sectors, and {lost_dir_ops} directory operations");
+                format!("{DISK_FAULT}crash lost {lost}; {kept}")
             });
         }
     }
@@ -59,11 +58,18 @@ impl World {
         self.record(here, Kind::Disk, |_| format!("{op} {}", text()).trim_end().to_owned());
     }
 
-    /// Records a fault of the running node's device in digest and trace.
-    pub(crate) fn record_disk_fault(&mut self, what: &'static str) {
+    /// Records in digest and trace that the running node's device has failed an operation on `path`.
+    pub(crate) fn record_disk_fault(&mut self, what: &'static str, path: &str) {
         let here = self.kernel.here();
         self.kernel.hash(Tag::Disk, u64::from(here.0), hash_bytes(what.as_bytes()));
-        self.record(here, Kind::Disk, |_| what.to_owned());
+        self.trace_disk_fault(what, path);
+    }
+
+    /// As [`World::record_disk_fault`], for a fault that the digest has in the result of its operation.
+    #[cold]
+    pub(crate) fn trace_disk_fault(&mut self, what: &'static str, path: &str) {
+        let here = self.kernel.here();
+        self.record(here, Kind::Disk, |_| format!("{DISK_FAULT}{what}: {path}"));
     }
 
     /// Flips one bit in each of some sectors of a disk.
@@ -88,7 +94,7 @@ impl World {
         let Some((path, sector)) = hit else { return };
         let which = hash_bytes(what.as_bytes()) ^ hash_bytes(path.as_bytes()).rotate_left(1) ^ sector.rotate_left(2);
         self.kernel.hash(Tag::Disk, u64::from(node.0), which);
-        self.record(node, Kind::Disk, |_| format!("{what} {path} sector {sector}"));
+        self.record(node, Kind::Disk, |_| format!("{DISK_FAULT}{what}: {path} sector {sector}"));
     }
 }
 

@@ -91,14 +91,17 @@ impl File {
         self.access.may_read()?;
         // A read at the end of the file is short.
         let passes = self.inode.content.borrow().readable(limit, offset);
-        let wrong_bit = request::read(passes).await?;
+        let wrong_bit = request::read(&self.path, passes).await?;
         let read = self.with(|world, inode| {
             let buf = buffer(inode.content.borrow().readable(limit, offset));
             let read = inode.content.borrow().read(buf, offset);
             if read.is_ok() && world.mutations.is_on(Mutation::StaleReads) {
                 read_stale(world, inode, buf, offset);
             }
-            world.effects.bad_reads += u64::from(read.is_err());
+            if read.is_err() {
+                world.effects.bad_reads += 1;
+                world.trace_disk_fault("read failed at a bad sector", &self.path);
+            }
             let n = read.as_ref().map_or(u64::MAX, |&n| n as u64);
             world.record_disk_op("read", inode.number, fold(offset ^ GOLDEN_RATIO, n ^ GOLDEN_RATIO), || {
                 format!("{}: {limit} bytes at {offset}", self.path)
@@ -107,7 +110,7 @@ impl File {
         });
         let buf = read.await?;
         if let Some(bit) = wrong_bit {
-            request::flip(buf, bit);
+            request::flip(&self.path, buf, bit);
         }
         Ok(buf.len())
     }
@@ -162,7 +165,7 @@ impl File {
     /// Writes as many bytes as fit. Returns their offset and their number.
     async fn write_to(&self, data: &[u8], at: At) -> io::Result<(u64, usize)> {
         self.access.may_write()?;
-        let failed = request::write().await.err();
+        let failed = request::write(&self.path).await.err();
         let data = match failed {
             Some(part) => &data[..part.below(data.len() as u64 + 1) as usize],
             None => data,
@@ -178,13 +181,20 @@ impl File {
             drop(content);
             let n = match &written {
                 Ok(n) => {
-                    world.effects.short_writes += u64::from(*n < data.len());
+                    if *n < data.len() {
+                        world.effects.short_writes += 1;
+                        world.trace_disk_fault("write was cut short", &self.path);
+                    }
                     *n as u64
                 }
                 Err(error) => {
-                    let is_full = error.kind() == io::ErrorKind::StorageFull;
-                    world.effects.disk_full += u64::from(is_full);
-                    world.effects.bad_reads += u64::from(error.raw_os_error() == Some(libc::EIO));
+                    if error.kind() == io::ErrorKind::StorageFull {
+                        world.effects.disk_full += 1;
+                        world.trace_disk_fault("write failed for lack of space", &self.path);
+                    } else if error.raw_os_error() == Some(libc::EIO) {
+                        world.effects.bad_reads += 1;
+                        world.trace_disk_fault("write failed at a bad sector", &self.path);
+                    }
                     u64::MAX
                 }
             };
@@ -211,8 +221,10 @@ impl File {
         self.with(|world, inode| {
             let stamp = world.disk().stamp();
             let done = inode.content.borrow_mut().set_len(len, stamp);
-            let is_full = done.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::StorageFull);
-            world.effects.disk_full += u64::from(is_full);
+            if done.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::StorageFull) {
+                world.effects.disk_full += 1;
+                world.trace_disk_fault("set_len failed for lack of space", &self.path);
+            }
             world.record_disk_op("set_len", inode.number, len ^ u64::from(done.is_err()) << 63, || {
                 format!("{}: {len}", self.path)
             });
@@ -246,7 +258,7 @@ impl File {
         });
         let bytes = bytes.await?;
         let _running = RunningSync(&self.inode);
-        let synced = request::sync(bytes).await;
+        let synced = request::sync(&self.path, bytes).await;
         self.with(|world, inode| {
             if matches!(synced, Synced::Done(_))
                 && let Some(draw) = world.draw_mutation(Mutation::SyncWritesAPart)
@@ -261,6 +273,9 @@ impl File {
                 Synced::Done(misdirection) => {
                     let (written, misdirected) = world.disk().finish_misdirected(inode, misdirection);
                     world.effects.misdirected += misdirected;
+                    if misdirected > 0 {
+                        world.trace_disk_fault("sync wrote to a wrong sector", &self.path);
+                    }
                     (written ^ misdirected << 32, Ok(()))
                 }
                 Synced::Failed(pages, draw) => {

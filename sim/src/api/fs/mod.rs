@@ -189,7 +189,7 @@ pub async fn sync_dir(path: impl AsRef<Path>) -> io::Result<()> {
         disk.namespace().directory(path).map(|dir| (dir, disk.written()))
     });
     let (dir, since) = begun.await?;
-    let synced = request::sync(0).await;
+    let synced = request::sync(path, 0).await;
     on_disk(|world| {
         let (what, result) = match synced {
             Synced::Done(_) if world.mutates(Mutation::DirSyncDoesNothing) => (0, Ok(())),

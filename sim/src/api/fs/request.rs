@@ -12,29 +12,29 @@ use crate::kernel::TimerId;
 use crate::world::{self, World};
 
 /// Waits for a read of up to `bytes`. A returned draw selects a bit to [`flip`].
-pub(super) async fn read(bytes: usize) -> io::Result<Option<Draw>> {
+pub(super) async fn read(path: &str, bytes: usize) -> io::Result<Option<Draw>> {
     let number = Request::new(Operation::Read(bytes as u64)).await;
     world::with(|world| {
         world.disk().device.end_read(number).inspect_err(|_| {
             world.effects.read_errors += 1;
-            world.record_disk_fault("read failed");
+            world.record_disk_fault("read failed", path);
         })
     })
 }
 
 /// Waits for a write. The draw of a failed write decides how much of it is performed.
-pub(super) async fn write() -> Result<(), Draw> {
+pub(super) async fn write(path: &str) -> Result<(), Draw> {
     let number = Request::new(Operation::Write).await;
     world::with(|world| {
         world.disk().device.end_write(number).inspect_err(|_| {
             world.effects.write_errors += 1;
-            world.record_disk_fault("write failed");
+            world.record_disk_fault("write failed", path);
         })
     })
 }
 
 /// Waits for a sync of this many bytes.
-pub(super) async fn sync(bytes: u64) -> Synced {
+pub(super) async fn sync(path: &str, bytes: u64) -> Synced {
     let number = Request::new(Operation::Sync(bytes)).await;
     world::with(|world| {
         let synced = world.disk().device.end_sync(number);
@@ -42,11 +42,11 @@ pub(super) async fn sync(bytes: u64) -> Synced {
             Synced::Done(_) => {}
             Synced::Failed(..) => {
                 world.effects.sync_errors += 1;
-                world.record_disk_fault("sync failed");
+                world.record_disk_fault("sync failed", path);
             }
             Synced::Lied => {
                 world.effects.lies += 1;
-                world.record_disk_fault("sync did nothing");
+                world.record_disk_fault("sync did nothing", path);
             }
         }
         synced
@@ -54,13 +54,13 @@ pub(super) async fn sync(bytes: u64) -> Synced {
 }
 
 /// Flips the bit that the draw selects.
-pub(super) fn flip(bytes: &mut [u8], bit: Draw) {
+pub(super) fn flip(path: &str, bytes: &mut [u8], bit: Draw) {
     if !bytes.is_empty() {
         let bit = bit.below(bytes.len() as u64 * 8) as usize;
         bytes[bit / 8] ^= 1 << (bit % 8);
         world::with(|world| {
             world.effects.corrupt_reads += 1;
-            world.record_disk_fault("read a wrong bit");
+            world.record_disk_fault("read a wrong bit", path);
         });
     }
 }

@@ -203,7 +203,7 @@ fn a_crash_at_an_observation_takes_effect_there() {
     // Nothing of the rest of the poll: no send, no write, no observation, no task.
     let noise = [Kind::Send, Kind::Disk, Kind::Op, Kind::Log];
     let own = records[at + 1..end].iter().filter(|record| record.node == server && noise.contains(&record.kind));
-    let own: Vec<&Record> = own.filter(|record| !record.text.starts_with("crash lost")).collect();
+    let own: Vec<&Record> = own.filter(|record| !record.text.starts_with("fault: crash lost")).collect();
     assert!(own.is_empty(), "{own:?}");
     for kind in ["handled", "spawned", "written"] {
         assert_eq!(events(&records[at..end], &format!("toy.{kind}")).len(), 0, "{kind}");

@@ -11,7 +11,10 @@
 //! - the events that the violated invariant saw, if its explanation names their numbers;
 //! - the failing node's last steps, its last message from each peer, and the messages lost since then;
 //! - role changes, crashes and faults, and whether the failing node could know of them.
+//!
+//! `disks` selects the last faults of disks: failed operations, damage, and the losses of crashes.
 
+mod disks;
 mod message;
 mod nodes;
 mod operations;
@@ -189,6 +192,7 @@ impl<'a> Narrator<'a> {
         told.iter().for_each(|&op| self.tell_forwarding(op));
         self.tell_invariant_events();
         self.tell_last_step();
+        self.tell_disk_faults();
         let clients: BTreeSet<&str> = told.iter().map(|&op| &*self.history[op].node).collect();
         self.tell_roles(began, &clients);
         let failure = self.run.failure().map_or(String::new(), |failure| failure.signature.clone());

@@ -149,6 +149,10 @@ impl Narrator<'_> {
                     self.add(span.event, 85, format!("{node} is paused{lasts}"))
                 }
                 SpanKind::Paused => {}
+                // A stall or a slow disk leaves no other record, and may have begun long before.
+                SpanKind::Fault if span.text.starts_with("disk") => {
+                    self.add(span.event, 70, format!("fault: {}{lasts}", span.text))
+                }
                 SpanKind::Fault if span.text.starts_with("crash") || span.from < began => {}
                 SpanKind::Fault if span.text.split(' ').any(|word| others.contains(word)) => {}
                 SpanKind::Fault => self.add(span.event, 40, format!("fault: {}{lasts}", span.text)),

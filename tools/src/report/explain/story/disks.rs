@@ -1,0 +1,35 @@
+//! The disks' side of a story: failed operations, damage, and the losses of crashes.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use sim::trace::{DISK_FAULT, Kind};
+
+use super::Narrator;
+use super::message::truncated;
+
+/// The most sentences about disks.
+const MAX_FAULTS: usize = 8;
+
+impl Narrator<'_> {
+    /// Describes the last fault of each kind on each disk, however long ago: damage stays until it is read. The disk of
+    /// the failing node comes first, then the latest faults.
+    pub(super) fn tell_disk_faults(&mut self) {
+        let mut last = BTreeMap::new();
+        for (event, record) in self.run.records[..self.at].iter().enumerate() {
+            let Some(fault) = record.text.strip_prefix(DISK_FAULT).filter(|_| record.kind == Kind::Disk) else {
+                continue;
+            };
+            // The kind ends before the file or the first number.
+            let kind = fault.split(|c: char| c == ':' || c.is_ascii_digit()).next();
+            let known = last.entry((record.node.as_deref().unwrap_or_default(), kind)).or_insert((event, fault, 0));
+            *known = (event, fault, known.2 + 1);
+        }
+        let mut faults: Vec<_> = last.into_iter().collect();
+        faults.sort_by_key(|((node, _), (event, ..))| Reverse((Some(*node) == self.node, *event)));
+        for ((node, _), (event, fault, count)) in faults.into_iter().take(MAX_FAULTS) {
+            let repeats = if count > 1 { format!(" (the last of {count})") } else { String::new() };
+            self.add(event, 86, format!("{node}'s disk: {}{repeats}", truncated(fault)));
+        }
+    }
+}
