@@ -1,11 +1,12 @@
 //! Violations, as text and as data.
 
 use std::fmt::{self, Display};
+use std::panic::Location;
 
 use serde::{Deserialize, Serialize};
 
 /// A property that an oracle found violated.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Eq)]
 pub struct Violation {
     /// Distinguishes the bugs that one oracle finds; often empty. As part of the signature, it must not depend on the
     /// seed.
@@ -16,15 +17,27 @@ pub struct Violation {
     pub explanation: String,
     /// The explanation as data, if the oracle provides it.
     pub details: Option<Box<Details>>,
+    /// The source line that reported the violation, which tells the rules of one oracle apart. `==` ignores it.
+    pub site: &'static Location<'static>,
+}
+
+impl PartialEq for Violation {
+    fn eq(&self, other: &Violation) -> bool {
+        let Violation { about, at_ns, explanation, details, site: _ } = self;
+        (about, at_ns, explanation, details) == (&other.about, &other.at_ns, &other.explanation, &other.details)
+    }
 }
 
 impl Violation {
     /// A violation without a subject: its signature is the oracle's name.
+    #[track_caller]
     pub fn new(explanation: impl Into<String>) -> Violation {
-        Violation { about: String::new(), at_ns: None, explanation: explanation.into(), details: None }
+        let site = Location::caller();
+        Violation { about: String::new(), at_ns: None, explanation: explanation.into(), details: None, site }
     }
 
     /// A violation of a certain kind. `about` is part of the signature, so it must not depend on the seed.
+    #[track_caller]
     pub fn about(about: impl Into<String>, explanation: impl Into<String>) -> Violation {
         Violation { about: about.into(), ..Violation::new(explanation) }
     }

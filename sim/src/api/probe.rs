@@ -115,7 +115,7 @@ fn violated(site: &'static Probe, details: Box<dyn FnOnce() -> String + '_>) {
             let node = world.name_of(world.kernel.current.node);
             let text = format!("{node}: `{}` does not hold at {}:{} {details}", site.name, site.file, site.line);
             let failure = Failure::new(format!("always:{}", site.name), world.kernel.now, text.trim_end().to_owned());
-            world.report_violation(failure);
+            world.report_violation(failure.reported_at(site.file, site.line));
         });
     }
 }

@@ -1,4 +1,6 @@
-//! Violations that oracles find, and the failures that runs report. The same bug always has the same signature.
+//! Violations that oracles find, and the failures that runs report, with their signatures and identities.
+
+use std::fmt::Display;
 
 use check::linearizable::Explanation;
 use check::transactions::Cycle;
@@ -10,9 +12,19 @@ use super::glob_matches;
 /// One violation in one run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Failure {
-    /// The signature, the same for the same bug with all seeds: the kind of check, its name and its subject, but no
-    /// times, keys or line numbers.
+    /// The signature, the same for the same bug with all seeds and in later commits: the kind of check, its name and
+    /// its subject, but no times, keys or line numbers. Files that are kept name failures by it.
     pub signature: String,
+    /// The identity, which tells apart the bugs that share a signature. Sweeps count bugs by it, and shrinking keeps
+    /// it. It is the same with all seeds, but only within one build.
+    ///
+    /// | failure | identity |
+    /// |---|---|
+    /// | a panic | its place: `panic:kv/src/server.rs:120:9` |
+    /// | a history that is not linearizable | the kind of operation that has no place: `linearizable:scan` |
+    /// | an assertion, a refused call, another violation | the signature and the line that reported it |
+    /// | an isolation anomaly, a lack of progress, all others | the signature |
+    pub identity: String,
     /// The virtual time of the failure, in nanoseconds.
     pub at_ns: u64,
     /// The explanation.
@@ -26,15 +38,36 @@ pub struct Failure {
 }
 
 impl Failure {
-    /// A failure without details.
+    /// A failure without details, whose identity is its signature.
     pub fn new(signature: impl Into<String>, at_ns: u64, explanation: impl Into<String>) -> Failure {
+        let signature = signature.into();
         Failure {
-            signature: signature.into(),
+            identity: signature.clone(),
+            signature,
             at_ns,
             explanation: explanation.into(),
             details: None,
             subscriptions: Vec::new(),
         }
+    }
+
+    /// The failure for a violation that `oracle` found.
+    pub(crate) fn of_violation(oracle: &str, violation: &Violation, at_ns: u64, explanation: String) -> Failure {
+        let Violation { about, details, site, .. } = violation;
+        let signature = if about.is_empty() { oracle.to_owned() } else { format!("{oracle}:{about}") };
+        let failure = Failure { details: details.clone(), ..Failure::new(signature, at_ns, explanation) };
+        // The checkers that give details report all violations from one line.
+        if details.is_some() { failure } else { failure.reported_at(site.file(), site.line()) }
+    }
+
+    /// Appends `detail` to the identity.
+    pub(crate) fn refined(self, detail: impl Display) -> Failure {
+        Failure { identity: format!("{}:{detail}", self.identity), ..self }
+    }
+
+    /// Appends a source line to the identity.
+    pub(crate) fn reported_at(self, file: &str, line: u32) -> Failure {
+        self.refined(format_args!("{}:{line}", short(file)))
     }
 
     /// Why the history is not linearizable, if that is the failure.
@@ -53,10 +86,10 @@ impl Failure {
         }
     }
 
-    /// Whether the signature is `name`, or begins with `name` and a colon. A `name` with `*` is a pattern for the whole
-    /// signature.
+    /// Whether the signature or the identity is `name`, or the signature begins with `name` and a colon. A `name` with
+    /// `*` is a pattern for the whole signature.
     pub fn matches(&self, name: &str) -> bool {
-        is_of(&self.signature, name) || glob_matches(name, &self.signature)
+        is_of(&self.signature, name) || glob_matches(name, &self.signature) || self.identity == name
     }
 
     /// Whether the failure [matches](Failure::matches) any of these names.
@@ -70,9 +103,13 @@ pub(crate) fn is_of(signature: &str, name: &str) -> bool {
     signature.strip_prefix(name).is_some_and(|rest| rest.is_empty() || rest.starts_with(':'))
 }
 
-/// The signature of a violation that `oracle` found.
-pub(crate) fn signature(oracle: &str, violation: &Violation) -> String {
-    if violation.about.is_empty() { oracle.to_owned() } else { format!("{oracle}:{}", violation.about) }
+/// Drops the path above the crate, which differs between machines.
+pub(crate) fn short(file: &str) -> &str {
+    let folders = ["/src/", "/tests/", "/examples/", "/benches/"];
+    match folders.iter().filter_map(|folder| file.rfind(folder)).max() {
+        Some(at) => file[..at].rfind('/').map_or(file, |cut| &file[cut + 1..]),
+        None => file,
+    }
 }
 
 /// Returns a [`Violation`](crate::check::Violation) from an oracle, unless a condition holds. The explanation is

@@ -22,6 +22,7 @@
 //! | `std::thread::sleep` in [`crate::task::blocking`] | virtual |
 //! | blocking in real time: `std::thread::sleep` elsewhere, `park_timeout`, `recv_timeout`, `Condvar::wait_timeout`, the timed waits of pthreads and semaphores | refused |
 //! | `std::process::exit` and `abort` | the end of the run, as a failure that names the caller |
+//! | `std::panic::set_hook` and `take_hook` | a hook that replaces the simulator's is dropped; one that wraps it lasts until the next run |
 //! | stdout and stderr, `/dev/null`, and the files that a backtrace reads | passed through |
 //! | environment variables, the time zone, `Thread::id`, addresses of memory, `static` variables that outlive a run (also those of `ahash`, `foldhash`, `fastrand` and the C library's `rand`), `rdtsc` and `rdrand`, raw system calls on other platforms; `vfork`, `execl` and `syslog` on other architectures than x86-64 | passed through; only `--verify` finds them |
 //! | a lock that another task holds | passed through: the run hangs, and the hang report names the source line |
@@ -52,10 +53,11 @@ mod intercept {
 mod refuse;
 
 use std::hash::{BuildHasher, Hasher};
-use std::panic::{AssertUnwindSafe, catch_unwind};
 
 pub use crate::world::fatal::FATAL_PREFIX;
-use crate::world::{self, Config, panics};
+pub use crate::world::hook::is_panic_hook_taken;
+use crate::world::panics::{self, Panic};
+use crate::world::{self, Config, hook};
 pub use hang::report_hangs_on;
 
 /// The harness itself failed: nothing is known about the system.
@@ -93,7 +95,7 @@ fn on_new_thread(config: Config, program: &mut (dyn FnMut() + Send)) -> Result<(
         let thread = std::thread::Builder::new().name(format!("seed {}", config.seed.0)).stack_size(STACK);
         let thread = thread.spawn_scoped(scope, || in_new_world(config, program));
         let ended = thread.map_err(|error| HarnessError::Thread(error.to_string()))?.join();
-        ended.map_err(|payload| HarnessError::Panic(panics::message(payload.as_ref())))?
+        ended.map_err(|payload| HarnessError::Panic(Panic::caught(payload).message()))?
     })
 }
 
@@ -105,13 +107,13 @@ fn in_new_world(config: Config, program: &mut dyn FnMut()) -> Result<(), Harness
     if !hash_keys_come_from(config.seed.0) {
         return Err(HarnessError::HashKeys);
     }
-    panics::capture();
+    hook::install();
     let _running = hang::Running::begin();
     runtime.block_on(async {
         let _entered = world::enter(config);
-        let ended = catch_unwind(AssertUnwindSafe(program));
+        let ended = panics::catch(program);
         world::end();
-        ended.map_err(|payload| HarnessError::Panic(panics::located(payload.as_ref())))
+        ended.map_err(|panic| HarnessError::Panic(panic.message()))
     })
 }
 

@@ -68,7 +68,7 @@ pub(super) fn is_refused(kind: Kind, call: &str, about: Option<&str>) -> bool {
         let about = about.map(|about| format!("{about:?}")).unwrap_or_default();
         let text = format!("{whose} called {call}({about}) {caller}: {}", kind.help());
         world.record(world.kernel.current.node, Line::Failure, |_| text.clone());
-        world.fail(Failure::new(caller.signature(call), world.kernel.now, text));
+        world.fail(Failure::new(caller.signature(call), world.kernel.now, text).refined(caller.line()));
         true
     };
     // A call while the world is borrowed comes from the simulator or its recorder, and passes.

@@ -6,7 +6,6 @@ use std::rc::Rc;
 use super::injector::Injector;
 use super::phases::Ended;
 use super::prepare::Run;
-use crate::base::failure;
 use crate::base::seed::{Key, Purpose, Seed};
 use crate::base::{Failure, NodeId, Stamp, Violation};
 use crate::devices::disk::Disk;
@@ -117,7 +116,7 @@ impl Ended<'_> {
                 && let Err(violation) = verdict.unwrap_or_else(stuck)
             {
                 let text = format!("{}: {}", world.name_of(node), violation.explanation);
-                failures.push(Failure::new(failure::signature(check, &violation), 0, text));
+                failures.push(Failure::of_violation(check, &violation, 0, text));
             }
             for failure in failures {
                 let explanation = format!("in {}: {}", origin.describe(), failure.explanation);

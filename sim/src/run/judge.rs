@@ -1,10 +1,7 @@
 //! The third stage of a run: checks, expectations and metrics. A run in which nothing happened is vacuous, and fails.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
-
 use super::phases::Ended;
 use crate::base::Failure;
-use crate::base::failure;
 use crate::check::Verdict;
 use crate::metric::Metrics;
 use crate::scenario::plan::{DECLARED, KNOWN};
@@ -71,18 +68,33 @@ impl<'a> Ended<'a> {
             return None;
         }
         let end = self.finished.end_ns;
-        Some(match catch_unwind(AssertUnwindSafe(|| check(&self.finished))) {
+        Some(match panics::catch(|| check(&self.finished)) {
             Ok(Ok(Verdict::Pass)) => return None,
             Ok(Ok(Verdict::Fail(violation))) => {
-                let (signature, at_ns) = (failure::signature(name, &violation), violation.at_ns.unwrap_or(end));
-                Failure { details: violation.details, ..Failure::new(signature, at_ns, violation.explanation) }
+                let at_ns = violation.at_ns.unwrap_or(end);
+                let failure = Failure::of_violation(name, &violation, at_ns, violation.explanation.clone());
+                match self.unplaced_kind(&failure) {
+                    Some(kind) => failure.refined(kind),
+                    None => failure,
+                }
             }
             Ok(Ok(Verdict::Unknown(why))) => Failure::new(format!("unknown:{name}"), end, why),
             Ok(Err(error)) => Failure::new(format!("check-error:{name}"), end, error),
-            Err(payload) => {
-                panics::failure(&format!("check-panic:{name}"), end, &format!("the check `{name}`"), payload.as_ref())
-            }
+            Err(panic) => panic.failure(&format!("check-panic:{name}"), end, &format!("the check `{name}`")),
         })
+    }
+
+    /// The kind of the operation that has no place in a linearization. Of several, the first to complete counts: the
+    /// others may only wait for it.
+    fn unplaced_kind(&self, failure: &Failure) -> Option<&'static str> {
+        let unplaced = failure.linearization()?.operations.iter().filter(|step| step.place.is_none());
+        let step = unplaced.min_by_key(|step| step.ended_ns)?;
+        let mut entries = self.finished.history.entries().iter();
+        let entry = entries.find(|entry| {
+            (entry.process, entry.invoked, entry.ended.map(|(at, _)| at))
+                == (step.process, step.invoked_ns, step.ended_ns)
+        });
+        entry.map(|entry| entry.kind)
     }
 
     fn unmet_expectations(&self) -> Vec<Failure> {

@@ -37,8 +37,8 @@ pub use max_down::MaxDown;
 pub use parse::Draft;
 pub(crate) use parse::Scenario;
 pub use plan::{
-    Action, DECLARED, Every, Exact, Expect, FaultRule, Frozen, ImagesTable, KNOWN, Panics, Plan, RunTable, Weighted,
-    What, When, WorkloadTable,
+    Action, DECLARED, Every, Exact, Expect, FaultRule, Frozen, ImagesTable, KNOWN, Panics, Plan, Replay, RunTable,
+    Weighted, What, When, WorkloadTable,
 };
 pub use read::read;
 pub use schema::schema;

@@ -57,6 +57,9 @@ pub struct Plan {
     /// Only in frozen files: the identity of the original run.
     #[serde(default)]
     pub frozen: Option<Frozen>,
+    /// The run that is meant when a command names the file without a seed. Runs and sweeps ignore it.
+    #[serde(default)]
+    pub replay: Option<Replay>,
     /// Every draw that was made: its key path, such as `system.servers` or `fault[cut].at`, and its value as TOML.
     #[serde(skip)]
     pub draws: Vec<(String, String)>,
@@ -415,6 +418,17 @@ pub struct Frozen {
     pub buggify: Vec<String>,
     /// The world digest of the original run, in hexadecimal. A replay must match it.
     pub world: String,
+}
+
+/// `[replay]`: one run of the scenario, usually the failing run that `dst shrink` has left.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Replay {
+    /// The seed.
+    pub seed: u64,
+    /// The planted bugs that are on.
+    #[serde(default)]
+    pub planted: Vec<String>,
 }
 
 /// `[expect]`: bounds on the counters of runs, and expected failures.

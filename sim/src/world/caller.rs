@@ -4,6 +4,8 @@
 
 use std::fmt::{self, Display, Formatter};
 
+use crate::base::failure::short;
+
 /// A source location.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Site {
@@ -95,16 +97,16 @@ impl Backtrace {
         Backtrace(frames)
     }
 
-    /// The file to blame for a panic in `file`: the innermost file of the crate under test. That crate is the outermost
-    /// library on the stack. Without a library, a panic in std belongs to its caller.
-    pub(super) fn culprit<'a>(&'a self, file: &'a str) -> &'a str {
-        let mut files = [file].into_iter().chain(self.0.iter().map(|(_, site)| site.file.as_str()));
+    /// The file and the line to blame for a panic at `place`: the innermost frame of the crate under test. That crate
+    /// is the outermost library on the stack. Without a library, a panic in std belongs to its caller.
+    pub(super) fn culprit<'a>(&'a self, place: (&'a str, u32)) -> (&'a str, u32) {
+        let mut sites = [place].into_iter().chain(self.0.iter().map(|(_, site)| (site.file.as_str(), site.line)));
         let crate_of = |file: &'a str| short(file).split('/').next();
-        let found = match files.clone().rfind(|file| is_library(file)) {
-            Some(library) => files.find(|file| crate_of(file) == crate_of(library)),
-            None => files.find(|file| !is_skipped(file)),
+        let found = match sites.clone().rfind(|(file, _)| is_library(file)) {
+            Some((library, _)) => sites.find(|(file, _)| crate_of(file) == crate_of(library)),
+            None => sites.find(|(file, _)| !is_skipped(file)),
         };
-        found.filter(|_| !self.0.is_empty()).unwrap_or(file)
+        found.filter(|_| !self.0.is_empty()).unwrap_or(place)
     }
 }
 
@@ -149,8 +151,17 @@ impl Caller {
 
     /// The signature of a refused call. It names the project's own file if there is one.
     pub(crate) fn signature(&self, call: &str) -> String {
-        let file = self.from.as_ref().or(self.call.as_ref()).map_or("?", |site| short(&site.file));
+        let file = self.blamed().map_or("?", |site| short(&site.file));
         format!("boundary:{}:{file}", call.replace(' ', "-"))
+    }
+
+    /// The line in the file of the signature; 0 if it is unknown.
+    pub(crate) fn line(&self) -> u32 {
+        self.blamed().map_or(0, |site| site.line)
+    }
+
+    fn blamed(&self) -> Option<&Site> {
+        self.from.as_ref().or(self.call.as_ref())
     }
 }
 
@@ -190,15 +201,6 @@ impl Display for Site {
     }
 }
 
-/// Drops the path above the crate, which differs between machines.
-pub(super) fn short(file: &str) -> &str {
-    let folders = ["/src/", "/tests/", "/examples/", "/benches/"];
-    match folders.iter().filter_map(|folder| file.rfind(folder)).max() {
-        Some(at) => file[..at].rfind('/').map_or(file, |cut| &file[cut + 1..]),
-        None => file,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -214,10 +216,10 @@ mod tests {
         let of = |files: &[&str]| {
             Backtrace(files.iter().map(|&file| (String::new(), Site { file: file.to_owned(), line: 1 })).collect())
         };
-        assert_eq!(of(&[bytes, own, log, api, own]).culprit(bytes), log);
-        assert_eq!(of(&[log, api, own]).culprit(std), log);
-        assert_eq!(of(&[own]).culprit(std), own);
-        assert_eq!(of(&[]).culprit(bytes), bytes);
+        assert_eq!(of(&[bytes, own, log, api, own]).culprit((bytes, 7)), (log, 1));
+        assert_eq!(of(&[log, api, own]).culprit((std, 7)), (log, 1));
+        assert_eq!(of(&[own]).culprit((std, 7)), (own, 1));
+        assert_eq!(of(&[]).culprit((bytes, 7)), (bytes, 7));
     }
 
     #[test]

@@ -121,7 +121,7 @@ mod tests {
     use super::*;
     use crate::observation::event::{Booted, Event};
     use crate::observation::listeners::Scope;
-    use crate::world::{end, panics, subscribe};
+    use crate::world::{end, hook, subscribe};
 
     /// Whether each field is set.
     fn fields() -> [bool; 6] {
@@ -151,7 +151,7 @@ mod tests {
 
     #[test]
     fn nothing_of_a_run_is_left_for_the_next() {
-        panics::capture();
+        hook::install();
         let nodes = Rc::new(Cell::new(None));
         let filled = madsim::runtime::Runtime::new().block_on(async {
             let _entered = enter(Config { planted: vec!["bug".to_owned()], ..Config::default() });

@@ -1,7 +1,6 @@
 //! The loop that performs the kernel's steps.
 
 use std::mem::ManuallyDrop;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::task::{Context, Waker};
 use std::time::Duration;
 
@@ -24,7 +23,7 @@ pub(crate) fn run_to(horizon: u64) -> Stop {
     with(|world| world.kernel.horizon = horizon);
     loop {
         // One `catch_unwind` around the whole loop instead of one around each poll: a panic is rare, a poll is not.
-        match catch_unwind(AssertUnwindSafe(drive)) {
+        match panics::catch(drive) {
             Ok(stop) => {
                 with(|world| {
                     world.kernel.current = Current::HOST;
@@ -32,8 +31,8 @@ pub(crate) fn run_to(horizon: u64) -> Stop {
                 });
                 return stop;
             }
-            Err(payload) => {
-                panics::in_task(payload);
+            Err(panic) => {
+                panics::in_task(&panic);
                 drop_deferred();
             }
         }
@@ -70,13 +69,13 @@ pub(crate) fn drop_deferred() {
                 DeferredDrop::Waker(_) => before,
             };
             with(|world| world.kernel.current = owner);
-            let dropped = catch_unwind(AssertUnwindSafe(|| match deferred {
+            let dropped = panics::catch(|| match deferred {
                 DeferredDrop::Future(_, future) => drop(future),
                 DeferredDrop::Local(_, value) => drop(value),
                 DeferredDrop::Waker(waker) => drop(waker),
-            }));
-            if let Err(payload) = dropped {
-                panics::in_destructor(owner, payload);
+            });
+            if let Err(panic) = dropped {
+                panics::in_destructor(owner, &panic);
             }
         }
     }

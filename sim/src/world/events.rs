@@ -5,7 +5,6 @@ use std::fmt::Debug;
 use std::rc::Rc;
 
 use super::{World, guarded, try_with, with};
-use crate::base::failure;
 use crate::base::{Failure, GroupId, NodeId, Violation};
 use crate::observation::event::{AnyEvent, Event, EventKind, Moment};
 use crate::observation::listeners::{Listener, Scope, Subscription};
@@ -181,7 +180,7 @@ fn fail(owner: &'static str, scope: Scope, moment: &Moment, violation: &Violatio
             scope == Scope::System || world.nodes.get(moment.node.index()).is_some_and(|node| node.role == group);
         let of = if is_default { String::new() } else { format!(", of {group}") };
         let text = format!("{node}{of}: {}", violation.explanation);
-        let failure = Failure::new(failure::signature(owner, violation), moment.at_ns, text);
+        let failure = Failure::of_violation(owner, violation, moment.at_ns, text);
         world.report_violation(Failure { subscriptions: world.listeners.subscriptions_of(owner), ..failure });
     });
 }

@@ -11,7 +11,7 @@
 //! | `network`, `disks` | the devices, connected to schedule, counters, digest and trace |
 //! | `events`, `log` | dispatch of events to listeners, and of log lines to the trace |
 //! | `mutation` | mutations: planted bugs in the simulated environment |
-//! | `panics`, `fatal`, `caller` | failures of the code under test, with node, task and source line |
+//! | `panics`, `hook`, `fatal`, `caller` | failures of the code under test, with node, task and source line |
 //!
 //! # Contracts
 //!
@@ -37,6 +37,7 @@ mod disks;
 mod drive;
 mod events;
 pub(crate) mod fatal;
+pub(crate) mod hook;
 mod lifecycle;
 pub(crate) mod log;
 mod mutation;

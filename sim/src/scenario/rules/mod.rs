@@ -82,7 +82,7 @@ impl Rules<'_> {
         let mut too_large = Vec::new();
         for (key, value) in self.tree {
             // The seed is a `u64`.
-            if key.get_ref() != "frozen" {
+            if key.get_ref() != "frozen" && key.get_ref() != "replay" {
                 large_integers(value, &mut too_large);
             }
         }
