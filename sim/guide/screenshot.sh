@@ -17,7 +17,7 @@ folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT
 cd "$folder"
 "$dst" shrink "$root/scenarios/primary_backup/swarm.toml" 2 --planted pb.stale-read -o small.toml
-"$dst" explain small.toml 2 --planted pb.stale-read
+"$dst" explain small.toml
 
 # The page opens at the failure. Zoom in on the write and the read that misses it; the times are nanoseconds.
 echo '<script>ready.then(() => page.timeline.show(858_200_000, 872_500_000))</script>' >>run.html

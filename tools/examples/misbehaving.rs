@@ -9,9 +9,10 @@ use std::hint::black_box;
 use std::io::Write;
 use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
+use std::panic;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Once};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -46,7 +47,20 @@ enum How {
     Exit,
     /// Exit as if all was well.
     Succeed,
+    AbortElsewhere,
+    /// Replace the panic hook by a silent one.
+    SetHook,
+    /// Take the panic hook, and never give it back.
+    KeepHook,
+    /// Once in a process, wrap the panic hook in one that exits.
+    WrapHook,
     Panic,
+    Unwrap,
+    UnwrapElsewhere,
+    /// Panic with a word in the message that differs between the seeds.
+    PanicWithKey,
+    /// Panic with a payload that panics when it is dropped.
+    PanicWithPayload,
     /// Panic in a destructor while another panic unwinds.
     PanicTwice,
     /// Panic in a process that has made other runs before, and abort in a fresh one.
@@ -131,6 +145,8 @@ impl Check for Greedy {
         Ok(Verdict::Pass)
     }
 }
+
+static WRAP_HOOK: Once = Once::new();
 
 static HAS_DIFFERED: AtomicBool = AtomicBool::new(false);
 
@@ -269,7 +285,25 @@ fn misbehave(how: How) {
         How::Slow => compute(3_000_000_000),
         How::Exit => std::process::exit(7),
         How::Succeed => std::process::exit(0),
+        How::AbortElsewhere => {
+            // The compiler would merge two calls with nothing before them.
+            eprintln!("elsewhere");
+            std::process::abort()
+        }
+        How::SetHook => panic::set_hook(Box::new(|_| {})),
+        How::KeepHook => std::mem::forget(panic::take_hook()),
+        How::WrapHook => WRAP_HOOK.call_once(|| {
+            let inner = panic::take_hook();
+            panic::set_hook(Box::new(move |info| {
+                inner(info);
+                std::process::exit(9)
+            }));
+        }),
         How::Panic => panic!("a bug"),
+        How::Unwrap => black_box(None).unwrap(),
+        How::UnwrapElsewhere => black_box(None).unwrap(),
+        How::PanicWithKey => panic!("{} is missing", ["apple", "pear", "plum"][seed() as usize % 3]),
+        How::PanicWithPayload => panic::panic_any(Panics),
         How::PanicTwice => {
             let _panics = Panics;
             panic!("the first panic");

@@ -89,6 +89,12 @@ pub(crate) fn signature(signature: &str) -> String {
     clipped(300, signature).replace(['\n', '\r'], " ")
 }
 
+/// A text as comment lines of TOML, in which control characters are not allowed.
+pub(crate) fn toml_comment(text: &str) -> String {
+    let escaped = |c: char| if c.is_control() { c.escape_debug().to_string() } else { c.to_string() };
+    text.lines().map(|line| format!("# {}\n", line.chars().map(escaped).collect::<String>())).collect()
+}
+
 /// Every line two columns further to the right.
 pub(crate) fn indented(text: &str) -> String {
     text.lines().map(|line| format!("  {line}").trim_end().to_owned() + "\n").collect()

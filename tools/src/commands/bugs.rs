@@ -13,7 +13,7 @@ use sim::system::PlantedInfo;
 use crate::base::exit::{BadInput, BadScenarios, Exit};
 use crate::base::{cpu, text};
 use crate::commands::console::Console;
-use crate::commands::flags::Parallel;
+use crate::commands::flags::{Known, Parallel};
 use crate::report::table;
 use crate::runner::batch::Batch;
 use crate::runner::corpus::search as declared;
@@ -44,6 +44,8 @@ pub(crate) struct BugsArgs {
     /// The most seeds of one search
     #[arg(long, value_name = "N", default_value_t = 3000, value_parser = clap::value_parser!(u64).range(1..=MAX_SEEDS))]
     pub seeds: u64,
+    #[command(flatten)]
+    pub known: Known,
     #[command(flatten)]
     pub parallel: Parallel,
     /// Print one JSON object for each row
@@ -143,7 +145,8 @@ fn pairs<'a>(args: &BugsArgs, registry: &'a Registry<'_>) -> Result<Vec<Pair<'a>
                 .map(|search| search.ready(registry))
                 .collect::<Result<_>>()?,
         };
-        for target in targets {
+        for mut target in targets {
+            target.loaded.scenario.add_known(&args.known.signatures);
             reject_frozen(&target.loaded)?;
             let breaks = oracles(bug, target.loaded.entry, &args.checks)?;
             pairs.push(Pair { bug: PlantedInfo { breaks, ..bug.clone() }, target });

@@ -33,6 +33,8 @@ pub(crate) struct DiffArgs {
     #[command(flatten)]
     pub planted: Planted,
     #[command(flatten)]
+    pub known: Known,
+    #[command(flatten)]
     pub parallel: Parallel,
     /// Print one JSON object
     #[arg(long)]
@@ -62,7 +64,7 @@ moment on.";
 pub(crate) fn run(args: &DiffArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
     let batch = args.parallel.batch(workers, console).interruptible()?;
     let of = |scenario: &str, seed: Option<&String>| {
-        let run = run_args(scenario, seed, &args.planted)?;
+        let run = run_args(scenario, seed, args)?;
         let (target, seed) = origin::of(&run, registry)?;
         if run.scenario.is_dir() {
             let report =
@@ -74,7 +76,7 @@ pub(crate) fn run(args: &DiffArgs, registry: &Registry<'_>, console: &Console, w
     };
     let (names, divergence) = match &args.runs[..] {
         [scenario, seed @ ..] if args.nearest && seed.len() < 2 => {
-            let run = run_args(scenario, seed.first(), &args.planted)?;
+            let run = run_args(scenario, seed.first(), args)?;
             let (target, seed) = origin::of(&run, registry)?;
             let (first, second) = nearest::find(&target, &origin::failing(&target, seed, &run, &batch)?, &batch)?;
             compare(first, second, &batch)?
@@ -106,7 +108,7 @@ pub(crate) fn run(args: &DiffArgs, registry: &Registry<'_>, console: &Console, w
 const FORMS: &str = "`diff SCENARIO A B` with two seeds, `diff FILE FILE` with two frozen runs or two traces, or \
                      `diff SCENARIO SEED --nearest`";
 
-fn run_args(scenario: &str, seed: Option<&String>, planted: &Planted) -> Result<RunArgs> {
+fn run_args(scenario: &str, seed: Option<&String>, args: &DiffArgs) -> Result<RunArgs> {
     let number = |seed: &String| {
         let wrong = || BadInput::error(format!("`{seed}` is not a seed"), FORMS);
         seed.parse::<u64>().map_err(|_| wrong())
@@ -114,8 +116,8 @@ fn run_args(scenario: &str, seed: Option<&String>, planted: &Planted) -> Result<
     Ok(RunArgs {
         scenario: scenario.into(),
         seed: seed.map(number).transpose()?,
-        planted: planted.clone(),
-        known: Known::default(),
+        planted: args.planted.clone(),
+        known: args.known.clone(),
     })
 }
 

@@ -20,7 +20,7 @@ pub(crate) struct RunArgs {
     /// A scenario file, a frozen run, an entry of the seed corpus, or a folder that `sweep --out` wrote
     #[arg(value_name = "SCENARIO")]
     pub scenario: PathBuf,
-    /// The seed; only an ordinary scenario takes one
+    /// The seed; shrunk scenarios, frozen runs and corpus entries have their own
     #[arg(value_name = "SEED")]
     pub seed: Option<u64>,
     #[command(flatten)]
@@ -38,9 +38,9 @@ pub(crate) struct Planted {
 }
 
 /// `--known`
-#[derive(Clone, Debug, Default, Args)]
+#[derive(Clone, Debug, Args)]
 pub(crate) struct Known {
-    /// Tolerate failures with this signature, and count them: as `known` in `[expect]`
+    /// Tolerate failures with this signature or identity, and count them: as `known` in `[expect]`
     #[arg(id = "known", long = "known", value_name = "SIGNATURE")]
     pub signatures: Vec<String>,
 }

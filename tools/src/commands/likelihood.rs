@@ -71,6 +71,7 @@ pub(crate) fn run(args: &LikelihoodArgs, registry: &Registry<'_>, console: &Cons
         console.json(&json!({
             "type": "likelihood",
             "signature": failing.failure.signature,
+            "identity": failing.failure.identity,
             "at_ns": failing.failure.at_ns,
             "only": args.only.map(Stream::name),
             "tries": tries,
@@ -98,7 +99,7 @@ pub(crate) fn run(args: &LikelihoodArgs, registry: &Registry<'_>, console: &Cons
 /// If the run does not fail, or a run cannot be made.
 pub(crate) fn html(target: &Target<'_>, run: &Recording, batch: &Batch) -> Result<String> {
     let (seed, tries) = (run.report.seed, u64::from(TRIES));
-    let failure = &failing::failure(target, seed, &run.report)?;
+    let failure = &failing::failure(&target.task(), seed, &run.report)?;
     let samples = &Search { target, seed, failure, only: None, tries }.measure(batch, MOMENTS.into())?;
     let chart =
         Chart { samples, tries, failure, faults: &run.report.faults, only: None, replay: &target.replay_line(seed) };

@@ -50,9 +50,10 @@ fn load<'a>(args: &RunArgs, registry: &'a Registry<'_>) -> Result<(Target<'a>, u
         let (seed, planted) = (frozen.seed, frozen.planted.clone());
         return Ok((Target { loaded, planted }, seed));
     }
-    loaded.entry.check_planted(&args.planted.names)?;
-    match args.seed {
-        Some(seed) => Ok((Target { loaded, planted: args.planted.names.clone() }, seed)),
+    let (seed, planted) = loaded.named_run(args.seed, &args.planted.names);
+    loaded.entry.check_planted(&planted)?;
+    match seed {
+        Some(seed) => Ok((Target { loaded, planted }, seed)),
         None => Err(BadInput::error(
             format!("which seed? `{shown}` is a scenario, and each seed of it is another run"),
             format!("give one that fails; to look for one: cargo dst sweep {shown}"),

@@ -45,12 +45,13 @@ const EXAMPLES: &str = "\
 Examples:
   # the smallest scenario that fails as this seed does
   cargo dst shrink scenarios/kv/crash.toml 28 --planted rsm.reply-recomputed
-  # write it to a file, and replay that with the seed that the command prints
+  # write it to a file, which has its seed and its planted bugs, and replay that
   cargo dst shrink scenarios/kv/crash.toml 28 --planted rsm.reply-recomputed -o small.toml
-  cargo dst replay small.toml 30 --planted rsm.reply-recomputed
+  cargo dst replay small.toml
 
-A candidate counts as failing only if its first violation has the same signature. Faults go first, then nodes, clients and \
-operations, then time, settings and digits. The same command gives the same file on every machine, unless --for or Ctrl-C \
+A candidate counts as failing only if its first violation has the same identity: a panic at the same line, or \
+the same kind of operation without a place in a linearization. Planted bugs that the failure does not need go first, then faults, \
+nodes, clients and operations, then time, settings and digits. The result is no larger than the original run. The same command gives the same file on every machine, unless --for or Ctrl-C \
 ends the search early. The file then has the smallest scenario so far, and says so.";
 
 /// Runs the command.

@@ -132,6 +132,7 @@ pub(crate) fn object(report: &Report, planted: &[String]) -> serde_json::Value {
         "world": report.world,
         "verdict": report.outcome,
         "signature": failure.map(|failure| &failure.signature),
+        "identity": failure.map(|failure| &failure.identity),
         "at_ns": failure.map(|failure| failure.at_ns),
         "explanation": failure.map(|failure| &failure.explanation),
         "also": report.later_failures,

@@ -4,14 +4,12 @@ use std::path::Path;
 use std::time::Duration;
 
 use serde_json::json;
-use sim::Report;
 
-use crate::base::text::{self, count, short};
+use crate::base::text::{self, count, short, toml_comment};
 use crate::runner::shrink::Original;
-use crate::runner::shrink::case::Case;
 use crate::runner::shrink::judge::Cutoff;
-use crate::runner::shrink::passes::nodes;
 use crate::runner::shrink::search::Shrunk;
+use crate::runner::shrink::size::Size;
 use crate::runner::shrink::triggers::{Necessity, SEEDS};
 use crate::runner::target::Target;
 
@@ -27,39 +25,47 @@ pub(crate) struct Output<'a> {
     pub cpu: Duration,
 }
 
-/// How large a case and its run are.
-struct Size {
-    faults: usize,
-    nodes: usize,
-    clients: usize,
-    operations: u64,
-    virtual_ns: u64,
-}
-
 impl Output<'_> {
     /// The scenario file, with its replay line.
     pub(crate) fn scenario(&self, file: Option<&Path>) -> String {
-        let signature = &self.original.failure.signature;
-        let from = self.target.loaded.scenario.path().escape_debug();
-        let mut text = format!("# `{signature}`, shrunk from seed {} of {from}\n", self.original.case.seed);
-        text += &format!("# Replay it: {}\n", self.replay(file));
+        let (case, from) = (&self.shrunk.case, self.target.loaded.scenario.path());
+        let signature = text::signature(&self.original.failure.signature);
+        let mut head = format!("`{signature}`, shrunk from seed {} of {from}\n", self.original.case.seed);
+        head += &format!("Replay it: {}\n", self.replay(file));
         let comments = match &self.shrunk.necessity {
             Some(necessity) => {
-                text += &format!("# Failure rate: {} of the next {SEEDS} seeds.\n", necessity.with);
+                head += &format!("Failure rate: {} of the next {SEEDS} seeds.\n", necessity.with);
                 comments(necessity)
             }
             None => Vec::new(),
         };
         if let Some(why) = self.unfinished() {
-            text += &format!("# This scenario may not be minimal: {why}.\n");
+            head += &format!("This scenario may not be minimal: {why}.\n");
         }
-        text + "\n" + &self.shrunk.case.text(&self.target.loaded.entry.description.suggested, &comments)
+        head.extend(self.notes().iter().map(|note| format!("Note: {note}.\n")));
+        let tables = case.text(&self.target.loaded.entry.description.suggested, &comments);
+        format!("{}\n{}\n{tables}", toml_comment(&head), case.replay_table())
     }
 
     /// The command that replays the result.
     pub(crate) fn replay(&self, file: Option<&Path>) -> String {
         let name = file.map_or_else(|| "FILE".to_owned(), |file| file.display().to_string());
-        text::replay_line(&name, self.shrunk.case.seed, &self.target.planted)
+        format!("cargo dst replay {}", text::quoted(&name))
+    }
+
+    /// How the result differs from the original, other than by being smaller.
+    fn notes(&self) -> Vec<String> {
+        let Shrunk { case, innocent, .. } = self.shrunk;
+        let note = |bug: &String| match innocent.contains(bug) {
+            false => {
+                format!("this may be another bug than the original: {bug}, which is off now, may have caused that")
+            }
+            true => format!("the failure does not need {bug}, which is off now"),
+        };
+        let off = self.original.case.planted.iter().filter(|bug| !case.planted.contains(bug));
+        let (before, after) = self.sizes();
+        let larger = "without the exact moments of its faults the run is larger, and no smaller one was found";
+        off.map(note).chain((!after.is_within(&before)).then(|| larger.to_owned())).collect()
     }
 
     /// The reason why the search ended early, if it did.
@@ -78,15 +84,16 @@ impl Output<'_> {
         let row = |name: &str, before: String, after: String| format!("{name:<12}{before:>8}{after:>8}\n");
         let number = |name, before: u64, after: u64| row(name, before.to_string(), after.to_string());
         let mut text = row("", "before".to_owned(), "after".to_owned());
-        text += &number("faults", before.faults as u64, after.faults as u64);
-        text += &number("nodes", before.nodes as u64, after.nodes as u64);
-        text += &number("clients", before.clients as u64, after.clients as u64);
+        text += &number("faults", before.faults, after.faults);
+        text += &number("nodes", before.nodes, after.nodes);
+        text += &number("clients", before.clients, after.clients);
         text += &number("operations", before.operations, after.operations);
         text += &row("virtual time", short(before.virtual_ns), short(after.virtual_ns));
         text += &format!("{}, {:.1}s of CPU\n", count(self.shrunk.runs, "candidate"), self.cpu.as_secs_f64());
         if let Some(why) = self.unfinished() {
             text += &format!("the scenario may not be minimal: {why}\n");
         }
+        text.extend(self.notes().iter().map(|note| format!("{note}\n")));
         match file {
             Some(_) => text + &format!("{}\n", self.replay(file)),
             None => text,
@@ -99,40 +106,24 @@ impl Output<'_> {
         json!({
             "type": "shrunk",
             "signature": self.original.failure.signature,
+            "identity": self.original.failure.identity,
             "system": self.target.loaded.entry.description.name,
-            "planted": self.target.planted,
+            "planted": self.shrunk.case.planted,
             "seed": self.shrunk.case.seed,
-            "before": before.json(),
-            "after": after.json(),
+            "before": before,
+            "after": after,
             "candidates": self.shrunk.runs,
             "cpu_seconds": self.cpu.as_secs_f64(),
             "unfinished": self.unfinished(),
+            "notes": self.notes(),
             "scenario": self.scenario(file),
         })
     }
 
     fn sizes(&self) -> (Size, Size) {
-        let size = |case: &Case, report: &Report| {
-            let entry = self.target.loaded.entry;
-            let of_ops = |name: &str| report.counters.get(name).copied().unwrap_or(0);
-            Size {
-                faults: case.faults.len(),
-                nodes: nodes::of(case, entry).map_or(0, |nodes| nodes.len()),
-                clients: nodes::clients(case, entry),
-                operations: ["ops_ok", "ops_failed", "ops_unknown"].into_iter().map(of_ops).sum(),
-                virtual_ns: report.virtual_ns,
-            }
-        };
-        (size(&self.original.case, &self.original.report), size(&self.shrunk.case, &self.shrunk.report))
-    }
-}
-
-impl Size {
-    fn json(&self) -> serde_json::Value {
-        let Size { faults, nodes, clients, operations, virtual_ns } = self;
-        json!({
-            "faults": faults, "nodes": nodes, "clients": clients, "operations": operations, "virtual_ns": virtual_ns,
-        })
+        let Output { original, shrunk, .. } = self;
+        let entry = self.target.loaded.entry;
+        (Size::of(&original.case, &original.report, entry), Size::of(&shrunk.case, &shrunk.report, entry))
     }
 }
 

@@ -8,6 +8,7 @@ use crate::base::text;
 use crate::runner::batch::Batch;
 use crate::runner::target::Target;
 use crate::runner::worker::Run;
+use crate::runner::worker::task::Task;
 
 /// A failing run: the starting point of `shrink`, `diff --nearest` and `likelihood`.
 pub(crate) struct FailingRun {
@@ -26,11 +27,20 @@ impl FailingRun {
     ///
     /// If the run passes, is vacuous or does not finish.
     pub(crate) fn of(target: &Target<'_>, seed: u64, batch: &Batch) -> Result<FailingRun> {
-        let report = batch.with_runner(&[target.task()], |runner| {
-            runner.freeze(Run { scenario: 0, seed }).map_err(|why| unfinished(&why, &target.replay_line(seed)))
+        FailingRun::of_task(&target.task(), seed, batch)
+    }
+
+    /// As [`FailingRun::of`], for a task.
+    ///
+    /// # Errors
+    ///
+    /// If the run passes, is vacuous or does not finish.
+    pub(crate) fn of_task(task: &Task<'_>, seed: u64, batch: &Batch) -> Result<FailingRun> {
+        let report = batch.with_runner(std::slice::from_ref(task), |runner| {
+            runner.freeze(Run { scenario: 0, seed }).map_err(|why| unfinished(&why, &task.replay_line(seed)))
         });
         let mut report = *report?;
-        let failure = failure(target, seed, &report)?;
+        let failure = failure(task, seed, &report)?;
         let frozen = report.frozen.take().context("the report lacks the frozen run")?;
         Ok(FailingRun { report, failure, frozen })
     }
@@ -49,16 +59,16 @@ pub(crate) fn unfinished(why: &str, replay: &str) -> anyhow::Error {
 /// # Errors
 ///
 /// If the run passes, is vacuous or has no verdict.
-pub(crate) fn failure(target: &Target<'_>, seed: u64, report: &Report) -> Result<Failure> {
-    let path = text::quoted(target.loaded.scenario.path());
-    let planted = text::planted_flags(&target.planted);
+pub(crate) fn failure(task: &Task<'_>, seed: u64, report: &Report) -> Result<Failure> {
+    let path = text::quoted(task.scenario.path());
+    let flags = text::planted_flags(&task.planted) + &text::known_flags(&task.scenario);
     let Some(failure) = report.failure.as_ref().or(report.declared.as_ref()) else {
         let title = format!("the run of seed {seed} passes: it has no failure to look into");
-        return Err(BadInput::error(title, format!("look for a seed that fails: cargo dst sweep {path}{planted}")));
+        return Err(BadInput::error(title, format!("look for a seed that fails: cargo dst sweep {path}{flags}")));
     };
     if ["vacuous:", "unknown:"].iter().any(|kind| failure.signature.starts_with(kind)) {
         let title = format!("the run of seed {seed} ends with `{}`, which is no bug", failure.signature);
-        return Err(BadInput::error(title, format!("see why: cargo dst replay {path} {seed}{planted}")));
+        return Err(BadInput::error(title, format!("see why: cargo dst replay {path} {seed}{flags}")));
     }
     Ok(failure.clone())
 }

@@ -75,7 +75,7 @@ impl Search<'_> {
             progress.made(1);
             let Run { scenario, seed } = runs[nth];
             let fails = report.is_some_and(|report| {
-                report.violations().next().is_some_and(|failure| failure.signature == self.failure.signature)
+                report.violations().next().is_some_and(|failure| failure.identity == self.failure.identity)
             });
             let sample = &mut samples[scenario];
             sample.failed += u64::from(fails);

@@ -45,14 +45,15 @@ pub(crate) fn find<'a>(target: &Target<'a>, failing: &FailingRun, batch: &Batch)
     let path = target.loaded.scenario.path();
     let frozen = Scenario::parse("frozen.toml", &failing.frozen).context("the frozen run is not right")?;
     let plan = frozen.plan(seed).context("the frozen run is not right")?;
-    let parts: Vec<&str> = failing.frozen.split(FAULT).collect();
+    // A string may contain the separator, too. The one before the name of a fault is real.
+    let names = plan.faults.iter().filter_map(|fault| fault.name.as_ref());
+    let starts: Vec<usize> = names.filter_map(|name| failing.frozen[..name.span().start].rfind(FAULT)).collect();
     let mut candidates: Vec<(u64, Side<'a>)> = Vec::new();
     for (index, fault) in plan.faults.iter().enumerate() {
         let Some(exact) = fault.exact.filter(|exact| exact.ns <= failing.failure.at_ns) else { continue };
-        let mut parts = parts.clone();
-        parts.remove(index + 1);
-        let scenario =
-            Scenario::parse("frozen.toml", &parts.join(FAULT)).context("a fault of the frozen run is not right")?;
+        let mut text = failing.frozen.clone();
+        text.drain(starts[index]..starts.get(index + 1).copied().unwrap_or(text.len()));
+        let scenario = Scenario::parse("frozen.toml", &text).context("a fault of the frozen run is not right")?;
         let line = failing.report.faults.get(index).map_or("", |line| line.trim());
         let name = format!("{path} seed {seed} without the fault {line}");
         let task = Task::new(scenario, target.loaded.entry.system, Vec::new());
@@ -73,7 +74,8 @@ pub(crate) fn find<'a>(target: &Target<'a>, failing: &FailingRun, batch: &Batch)
     let runs: Vec<Run> = others.iter().enumerate().map(|(scenario, (_, seed))| Run { scenario, seed: *seed }).collect();
     let mut found = None;
     batch.run(&tasks, &runs, |nth, report| match report {
-        Some(report) if report.outcome == Outcome::Pass => {
+        // A run that fails as its scenario declares has passed, but is no contrast.
+        Some(report) if report.outcome == Outcome::Pass && report.declared.is_none() => {
             found = Some(nth);
             ControlFlow::Break(())
         }

@@ -9,7 +9,6 @@ use sim::trace::{Kind, Record, Recorder};
 use sim::{DynSystem, Failure, Report, RunOptions};
 
 use crate::base::exit::BadScenarios;
-use crate::base::text;
 use crate::runner::worker::task::{self, Task};
 
 /// A run, event by event.
@@ -77,12 +76,7 @@ impl Recording {
                 record.causes.iter_mut().for_each(|cause| *cause -= dropped as u64);
             }
         }
-        let path = task.scenario.path();
-        let replay = match plan.frozen {
-            Some(_) => format!("cargo dst replay {}", text::quoted(path)),
-            None => text::replay_line(path, seed, &task.planted),
-        };
-        Ok(Recording { nodes, records, dropped, report, replay: replay + &text::known_flags(&task.scenario) })
+        Ok(Recording { nodes, records, dropped, report, replay: task.replay_line(seed) })
     }
 
     /// The command line that applies a subcommand, such as `replay`, to this run.

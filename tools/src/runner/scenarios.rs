@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 use sim::Scenario;
-use sim::scenario::Frozen;
 use sim::scenario::{Diagnostic, Draft, ScenarioError, Source, suggest};
+use sim::scenario::{Frozen, Replay};
 use twox_hash::XxHash3_128;
 
 use crate::base::exit::{BadInput, BadScenarios};
@@ -47,11 +47,23 @@ pub(crate) struct Loaded<'a> {
     pub entry: &'a Entry<'a>,
     /// The `[frozen]` table; `None` for an ordinary scenario.
     pub frozen: Option<Frozen>,
+    /// The `[replay]` table.
+    pub replay: Option<Replay>,
     /// The `[expect]` table, with its implied bounds.
     pub expect: sim::scenario::Expect,
 }
 
 impl Loaded<'_> {
+    /// The seed and the planted bugs that a command line means. Without a seed it means the run of `[replay]`, whose
+    /// planted bugs `planted` replaces.
+    pub(crate) fn named_run(&self, seed: Option<u64>, planted: &[String]) -> (Option<u64>, Vec<String>) {
+        match self.replay.as_ref().filter(|_| seed.is_none() && self.frozen.is_none()) {
+            Some(replay) if planted.is_empty() => (Some(replay.seed), replay.planted.clone()),
+            Some(replay) => (Some(replay.seed), planted.to_vec()),
+            None => (seed, planted.to_vec()),
+        }
+    }
+
     /// Identifies the version of the scenario: XXH3-128 of its text, in hexadecimal.
     pub(crate) fn hash(&self) -> String {
         format!(
@@ -172,7 +184,7 @@ fn load_draft<'a>(draft: &Draft, registry: &'a Registry<'_>) -> Result<Loaded<'a
         (Some(entry), Some(scenario)) if !findings.has_errors() => {
             let plan = scenario.plan(0)?;
             let expect = sim::scenario::Expect { sweep: plan.expect_sweep(), ..plan.expect };
-            Ok(Loaded { scenario, entry, frozen: plan.frozen, expect })
+            Ok(Loaded { scenario, entry, frozen: plan.frozen, replay: plan.replay, expect })
         }
         _ => Err(findings),
     }

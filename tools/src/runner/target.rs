@@ -1,6 +1,5 @@
 //! What to run: a scenario with its planted bugs.
 
-use crate::base::text;
 use crate::runner::scenarios::Loaded;
 use crate::runner::worker::task::Task;
 
@@ -17,13 +16,8 @@ impl<'a> Target<'a> {
         Task::new(scenario.clone(), entry.system, planted.clone())
     }
 
-    /// The command that replays one of its runs. A frozen run brings its seed and planted bugs.
+    /// The command that replays one of its runs.
     pub(crate) fn replay_line(&self, seed: u64) -> String {
-        let path = self.loaded.scenario.path();
-        let line = match self.loaded.frozen {
-            None => text::replay_line(path, seed, &self.planted),
-            Some(_) => format!("cargo dst replay {}", text::quoted(path)),
-        };
-        line + &text::known_flags(&self.loaded.scenario)
+        self.task().replay_line(seed)
     }
 }

@@ -55,14 +55,18 @@ fn shrink(bug: &Bug, jobs: &str) -> Result<Json, String> {
 /// The faults and nodes without which the result still fails in the same way.
 fn removable(shrunk: &Json) -> Vec<String> {
     let system = systems::all().into_iter().find(|system| shrunk["system"] == system.description().name).unwrap();
-    // `None` unless the run has the signature; otherwise whether the run is vacuous too.
+    // `None` unless the run has the identity and is no larger than the original; otherwise whether the run is vacuous too.
     let run = |table: &Table| {
         let scenario = Scenario::parse("minimal.toml", &table.to_string()).ok()?;
         let options =
             RunOptions { planted: serde_json::from_value(shrunk["planted"].clone()).unwrap(), ..RunOptions::default() };
         let report = sim::run(&*system, &scenario, shrunk["seed"].as_u64().unwrap(), options).ok()?;
         let is_vacuous = report.violations().any(|failure| failure.signature.starts_with("vacuous:"));
-        (shrunk["signature"] == report.failure?.signature).then_some(is_vacuous)
+        let operations: u64 =
+            ["ops_ok", "ops_failed", "ops_unknown"].iter().filter_map(|name| report.counters.get(*name)).sum();
+        let is_within = |measure: &str, size: u64| shrunk["before"][measure].as_u64().is_none_or(|most| size <= most);
+        let is_small = is_within("operations", operations) && is_within("virtual_ns", report.virtual_ns);
+        (is_small && report.failure?.matches(shrunk["identity"].as_str().unwrap())).then_some(is_vacuous)
     };
     let scenario: Table = shrunk["scenario"].as_str().unwrap().parse().unwrap();
     let may_be_vacuous = run(&scenario).unwrap_or_else(|| panic!("the failure is not reproduced: {shrunk}"));
@@ -131,7 +135,7 @@ fn without_name(table: &Table, name: &str) -> Option<Table> {
 
 #[test]
 fn results_are_1_minimal_and_independent_of_jobs() {
-    for name in ["pb.stale-read", "raft.early-append-acked"] {
+    for name in ["pb.stale-read", "raft.candidate-before-sync"] {
         let bug = bugs().into_iter().find(|bug| bug.name == name).unwrap();
         let shrunk = shrink(&bug, "1").unwrap();
         assert_eq!(removable(&shrunk), [""; 0], "{shrunk}");
@@ -145,7 +149,7 @@ fn needless_faults_nodes_and_clients_are_noticed() {
         system = { name = "raft", servers = 3, clients = 2 }
         fault = [{ at = "5s", for = "1ms", do = { pause = "server-2" } }]"#;
     let padded = serde_json::json!({
-        "system": "raft", "planted": ["raft.append-before-sync"], "signature": "committed-on-disks", "seed": 0, "scenario": scenario,
+        "system": "raft", "planted": ["raft.append-before-sync"], "identity": "committed-on-disks", "seed": 0, "scenario": scenario,
     });
     let found = removable(&padded);
     for needless in ["fault 0", "server-0", "server-1", "server-2", "client-0", "client-1"] {

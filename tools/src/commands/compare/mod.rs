@@ -23,6 +23,7 @@ use sim::{Outcome, RunOptions};
 
 use crate::base::exit::{BadInput, BadScenarios, Exit};
 use crate::commands::console::Console;
+use crate::commands::flags::Known;
 use crate::runner::registry::Registry;
 use crate::runner::scenarios::{self, Loaded};
 use crate::runner::worker::task::{self, Task};
@@ -41,6 +42,8 @@ pub(crate) struct CompareArgs {
     /// The number of runs of each system, with the seeds from 0 on
     #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=100_000))]
     pub seeds: u64,
+    #[command(flatten)]
+    pub known: Known,
     /// Print one JSON object
     #[arg(long)]
     pub json: bool,
@@ -97,7 +100,7 @@ pub(crate) fn run(args: &CompareArgs, registry: &Registry<'_>, console: &Console
         return Err(BadInput::error(title, "name another system"));
     }
     let other = scenarios::load_as(&args.scenario, &args.with, registry).map_err(BadScenarios::from)?;
-    let sides = [measure(&own, args.seeds)?, measure(&other, args.seeds)?];
+    let sides = [measure(&own, args)?, measure(&other, args)?];
     if let Some(side) = sides.iter().find(|side| !side.seen.keys().any(|place| matches!(place, Place::During(_)))) {
         let title =
             format!("no client of `{}` read or wrote a key in a partition: there is nothing to compare", side.system);
@@ -115,10 +118,11 @@ pub(crate) fn run(args: &CompareArgs, registry: &Registry<'_>, console: &Console
 }
 
 /// Runs a system with all seeds.
-fn measure(loaded: &Loaded<'_>, seeds: u64) -> Result<Side> {
-    let task = Task::new(loaded.scenario.clone(), loaded.entry.system, Vec::new());
+fn measure(loaded: &Loaded<'_>, args: &CompareArgs) -> Result<Side> {
+    let mut task = Task::new(loaded.scenario.clone(), loaded.entry.system, Vec::new());
+    task.scenario.add_known(&args.known.signatures);
     let mut side = Side { system: loaded.entry.description.name.clone(), failed: 0, seen: BTreeMap::new() };
-    for seed in 0..seeds {
+    for seed in 0..args.seeds {
         let (partitions, recorder) = Partitions::recorder();
         let options = RunOptions { recorder: Some(recorder), history: true, ..RunOptions::default() };
         let report = task::run(&task, seed, options).into_report()?;

@@ -60,8 +60,11 @@ pub(crate) fn run(args: &PruneArgs, registry: &Registry<'_>, console: &Console, 
         return Err(BadScenarios(errors).into());
     }
     let (mut broken, mut duplicates) = (Vec::new(), Vec::new());
+    let mut identities = BTreeMap::new();
     corpus::check_all(&ready, &args.parallel.batch(workers, console), |case, checked| {
         let (path, checked) = (case.name(), checked?);
+        let failure = checked.report.as_ref().and_then(|report| report.violations().next());
+        identities.insert(path.clone(), failure.map(|failure| failure.identity.clone()));
         match checked.status {
             Status::Held => {}
             Status::Drifted => drop(obsolete.insert(path, format!("{DRIFTED}: {}", checked.what))),
@@ -76,7 +79,8 @@ pub(crate) fn run(args: &PruneArgs, registry: &Registry<'_>, console: &Console, 
         Case::Search(_) => None,
     });
     for entry in entries.filter(|entry| !obsolete.contains_key(&entry.path)).collect::<Vec<_>>() {
-        match kept.iter().find(|earlier| is_duplicate(earlier, entry)) {
+        let is_same_bug = |other: &Entry| identities.get(&other.path) == identities.get(&entry.path);
+        match kept.iter().find(|earlier| is_duplicate(earlier, entry) && is_same_bug(earlier)) {
             Some(earlier) => duplicates.push((entry.path.clone(), format!("duplicate of {}", earlier.path))),
             None => kept.push(entry),
         }

@@ -11,7 +11,7 @@ use sim::system::{Description, EventInfo, Instance, Suggested};
 use toml::{Table, Value};
 
 use crate::base::exit::BadInput;
-use crate::base::text::{WIDTH, list};
+use crate::base::text::{WIDTH, list, toml_comment};
 use crate::runner::registry::Entry;
 
 /// The text of a scenario for a system.
@@ -67,19 +67,24 @@ fn instance(entry: &Entry<'_>) -> Result<(Box<dyn Instance>, Table)> {
 }
 
 fn system(description: &Description, instance: &dyn Instance, needed: &Table) -> String {
-    let mut text = format!("# {}\n[system]\nname = {}\n", description.doc, quoted(&description.name));
+    let mut text = format!("{}[system]\nname = {}\n", toml_comment(&description.doc), quoted(&description.name));
     let (tables, values): (Vec<_>, Vec<_>) = instance.params().into_iter().partition(|(_, value)| value.is_table());
     for (key, value) in values {
-        let comment = if needed.contains_key(&key) { "" } else { "#" };
-        let _ = writeln!(text, "{comment}{key} = {value}");
+        let line = format!("{key} = {value}\n");
+        text += &if needed.contains_key(&key) { line } else { disabled(&line) };
     }
     for (name, table) in tables {
         let _ = write!(text, "\n#[system.{name}]\n");
         for (key, value) in table.as_table().into_iter().flatten() {
-            let _ = writeln!(text, "#{key} = {value}");
+            text += &disabled(&format!("{key} = {value}"));
         }
     }
     text + "\n"
+}
+
+/// A setting as a comment. A string may have several lines.
+fn disabled(setting: &str) -> String {
+    setting.lines().map(|line| format!("#{line}\n")).collect()
 }
 
 fn workloads(description: &Description) -> String {
@@ -168,8 +173,7 @@ fn comment(title: &str, names: &[String]) -> String {
         return String::new();
     }
     let width = title.len() + 4;
-    let lines = list(WIDTH, &format!("{title}:"), width, names.iter().cloned(), ", ");
-    lines.lines().map(|line| format!("# {line}\n")).collect()
+    toml_comment(&list(WIDTH, &format!("{title}:"), width, names.iter().cloned(), ", "))
 }
 
 fn quoted(text: &str) -> String {

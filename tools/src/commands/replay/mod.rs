@@ -42,7 +42,7 @@ pub(crate) struct ReplayArgs {
     /// A scenario file, a frozen run, or an entry of the seed corpus
     #[arg(value_name = "SCENARIO")]
     pub scenario: PathBuf,
-    /// The seed; frozen runs and corpus entries have their own
+    /// The seed; shrunk scenarios, frozen runs and corpus entries have their own
     #[arg(value_name = "SEED")]
     pub seed: Option<u64>,
     #[command(flatten)]
@@ -157,6 +157,8 @@ fn replay(
     registry.check_planted(&args.planted.names)?;
     let mut loaded = scenarios::load_one(&args.scenario, registry).map_err(BadScenarios::from)?;
     loaded.scenario.add_known(&args.known.signatures);
+    let (named, names) = loaded.named_run(args.seed, &args.planted.names);
+    let args = &ReplayArgs { seed: named, planted: Planted { names }, ..args.clone() };
     let seed = seed(args, &loaded)?;
     check_planted(args, &loaded)?;
     if let Some(file) = &args.freeze {

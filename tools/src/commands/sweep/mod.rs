@@ -262,6 +262,10 @@ fn targets<'a>(
     let all = loaded.len();
     let target = |mut loaded: Loaded<'a>| {
         loaded.scenario.add_known(&args.known.signatures);
+        if let Some(replay) = loaded.replay.as_ref().filter(|replay| planted.is_empty() && !replay.planted.is_empty()) {
+            let (path, flags) = (loaded.scenario.path(), text::planted_flags(&replay.planted));
+            console.say(&format!("a sweep ignores `[replay]` of {path}; for its planted bugs add{flags}\n"));
+        }
         let planted = match &loaded.frozen {
             None => loaded.entry.planted(planted),
             Some(frozen) => frozen.planted.clone(),
@@ -337,6 +341,7 @@ fn failure_line(report: &Report) -> serde_json::Value {
     json!({
         "type": "failure",
         "signature": failure.map(|failure| &failure.signature),
+        "identity": failure.map(|failure| &failure.identity),
         "system": report.system,
         "scenario": report.scenario,
         "seed": report.seed,

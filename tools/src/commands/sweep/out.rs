@@ -1,7 +1,7 @@
 //! `--out DIR`: a folder for each distinct failure, with everything about the run that shows it best.
 //!
 //! A worker repeats that run with a recorder. Each folder is written under a temporary name, and then replaces the
-//! older folder of the same failure. Its name depends only on the system and the signature. Folders of earlier sweeps
+//! older folder of the same failure. Its name depends only on the system and the identity. Folders of earlier sweeps
 //! have a marker file and are removed at the end; other files stay.
 
 use std::cell::RefCell;
@@ -187,10 +187,10 @@ fn mark_of(place: &Path) -> Option<Mark> {
 
 /// The name of a failure's folder: readable, and different for different failures.
 fn name(failure: &Failure) -> String {
-    let Failure { system, signature, .. } = failure;
+    let Failure { system, signature, identity, .. } = failure;
     let words = signature.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
     let slug: String = words.collect::<Vec<_>>().join("-").to_lowercase().chars().take(LONGEST_SLUG).collect();
-    let hash = XxHash3_64::oneshot(format!("{system}\0{signature}").as_bytes()) >> 32;
+    let hash = XxHash3_64::oneshot(format!("{system}\0{signature}\0{identity}").as_bytes()) >> 32;
     let slug = if slug.is_empty() { "failure" } else { slug.trim_end_matches('-') };
     format!("{slug}-{hash:08x}")
 }
@@ -263,10 +263,10 @@ fn write_run(worker: Option<Remote<'_>>, task: &Task<'_>, seed: u64, folder: &Pa
 
 fn difference(failure: &Failure, report: &Report) -> Option<String> {
     let again = report.failure.as_ref();
-    let what = if again.map(|again| &again.signature) != Some(&failure.signature) {
+    let what = if again.map(|again| &again.identity) != Some(&failure.identity) {
         match again {
             None => "the run did not fail".to_owned(),
-            Some(again) => format!("the run failed with {}", code(&again.signature)),
+            Some(again) => format!("the run failed with {}", code(&again.identity)),
         }
     } else if (again.map(|again| again.at_ns), report.events) != (failure.at_ns, failure.events) {
         "the run failed in the same way, but not at the same time".to_owned()
@@ -275,7 +275,7 @@ fn difference(failure: &Failure, report: &Report) -> Option<String> {
     };
     Some(format!(
         "In the sweep this was {}, but when it was repeated {what}: it depends on more than its seed.",
-        code(&failure.signature)
+        code(&failure.identity)
     ))
 }
 

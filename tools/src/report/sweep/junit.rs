@@ -114,7 +114,7 @@ fn scenario(row: &ScenarioRow, summary: &Summary) -> TestCase {
     texts.extend(shown.iter().map(|failure| bug(failure, row)));
     texts.extend((failures.len() > shown.len()).then(|| format!("and {} more\n", failures.len() - shown.len())));
     let texts = texts.join("\n");
-    let signatures = shown.iter().map(|failure| text::signature(&failure.signature));
+    let signatures = shown.iter().map(|failure| text::signature(failure.name_among(&summary.failures)));
     let signatures: Vec<String> =
         signatures.chain(unmet.iter().map(|unmet| format!("expect:{}", unmet.name))).collect();
     let status = if let Some(wrong) = wrong {

@@ -35,7 +35,11 @@ pub(super) fn page(summary: &Summary) -> String {
     let harness = harness.iter().filter(|(n, _)| *n > 0).map(|(n, what)| format!("{} {what}", count(*n, "seed")));
     let harness = format!("The harness failed: {}", harness.collect::<Vec<_>>().join(", "));
     page.section(&harness, "", summary.harness.iter().map(|harness| run_error(&harness.error)));
-    page.section(&findings(&summary.failures, 0), "", summary.failures.iter().map(bug));
+    page.section(
+        &findings(&summary.failures, 0),
+        "",
+        summary.failures.iter().map(|failure| bug(failure, &summary.failures)),
+    );
     let unmet = |unmet: &Unmet| [&unmet.scenario, &unmet.explanation, &unmet.replay].map(|cell| code(cell));
     let head = ["scenario", "expectation", "sweep"];
     page.table("Unmet expectations of the sweep", head, summary.unmet.iter().map(unmet));
@@ -109,11 +113,11 @@ impl Page {
     }
 }
 
-fn bug(failure: &Failure) -> String {
-    let Failure { signature, system, scenario, seed, .. } = failure;
+fn bug(failure: &Failure, all: &[Failure]) -> String {
+    let Failure { system, scenario, seed, .. } = failure;
     let place =
         format!("{}; the shortest is {} seed {seed}{}", count(failure.count, "run"), code(scenario), at(failure));
-    let mut text = format!("\n### {} in {}\n\n{place}\n\n", code(signature), code(system));
+    let mut text = format!("\n### {} in {}\n\n{place}\n\n", code(failure.name_among(all)), code(system));
     let commands = std::iter::once(failure.how_to_repeat().to_owned()).chain(failure.next_steps());
     text += &block("console", &commands.collect::<Vec<_>>().join("\n"));
     text += &format!("\n{}", excerpt(&failure.explanation));

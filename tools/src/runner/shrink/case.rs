@@ -22,6 +22,8 @@ pub(crate) const SECTIONS: [&str; 5] = ["system", "run", "network", "disk", "ima
 pub(crate) struct Case {
     /// The seed.
     pub seed: u64,
+    /// The planted bugs that are on.
+    pub planted: Vec<String>,
     /// The tables named in [`SECTIONS`], without default values.
     pub sections: [Table; 5],
     /// All workloads, including the system's suggested ones.
@@ -48,7 +50,7 @@ impl Case {
         entry: &Entry<'_>,
     ) -> Result<Case> {
         // A seed may have more bits than a number of TOML.
-        let text = text.replacen(&format!("\n[frozen]\nseed = {seed}\n"), "\n[frozen]\n", 1);
+        let text = text.replace(&format!("\n[frozen]\nseed = {seed}\n"), "\n[frozen]\n");
         let mut all: Table = text.parse().context("the frozen run is no TOML")?;
         let tables = |value: Option<Value>| -> Vec<Table> {
             let list = value.and_then(|value| value.try_into::<Vec<Table>>().ok());
@@ -67,7 +69,8 @@ impl Case {
         }
         let of_expect = |key: &str| Some((key.to_owned(), all.get("expect")?.get(key)?.clone()));
         let known = ["known", "stop_at_known"].into_iter().filter_map(of_expect).collect();
-        let mut case = Case { seed, sections, workloads, faults, expect, known };
+        let planted = all.get("frozen").and_then(|frozen| frozen.get("planted")?.clone().try_into().ok());
+        let mut case = Case { seed, planted: planted.unwrap_or_default(), sections, workloads, faults, expect, known };
         for (section, defaults) in case.sections.iter_mut().zip(defaults(entry)) {
             drop_defaults(section, &defaults);
         }
@@ -133,6 +136,13 @@ impl Case {
             }
         }
         all
+    }
+
+    /// The table `[replay]`, with the seed and the planted bugs.
+    pub(crate) fn replay_table(&self) -> String {
+        let planted = if self.planted.is_empty() { String::new() } else { line("planted", &value(&self.planted)) };
+        // By hand, because a serializer of TOML refuses seeds that do not fit into 63 bits.
+        format!("[replay]\nseed = {}\n{planted}", self.seed)
     }
 
     /// The scenario file, with a comment before each fault that has one.
@@ -328,7 +338,7 @@ fn section(name: &str, table: &Table) -> String {
     }
     text += "\n";
     for (key, value) in table.iter().filter(|(_, value)| has_header(value)) {
-        text += &section(&format!("{name}.{key}"), value.as_table().expect("a table has a header"));
+        text += &section(&format!("{name}.{}", quoted_key(key)), value.as_table().expect("a table has a header"));
     }
     text
 }
@@ -340,9 +350,13 @@ fn entry(name: &str, table: &Table, order: &[&str]) -> String {
 }
 
 fn line(key: &str, value: &Value) -> String {
-    let is_bare = !key.is_empty() && key.chars().all(|c| c.is_ascii_alphanumeric() || "_-".contains(c));
-    let key = if is_bare { key.to_owned() } else { inline(&Value::String(key.to_owned())) };
-    format!("{key} = {}\n", inline(value))
+    format!("{} = {}\n", quoted_key(key), inline(value))
+}
+
+/// A key, quoted if necessary. Unlike a string, a key must stay on one line.
+fn quoted_key(key: &str) -> String {
+    let line = Table::from_iter([(key.to_owned(), Value::Integer(0))]).to_string();
+    line.trim_end_matches(" = 0\n").to_owned()
 }
 
 fn inline(value: &Value) -> String {

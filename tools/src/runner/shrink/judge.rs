@@ -3,7 +3,7 @@
 //! The accepted candidate and the count of runs depend on that order alone: discarded speculative runs do not count.
 
 use std::collections::BTreeSet;
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 use std::time::Instant;
 
 use anyhow::{Result, anyhow};
@@ -12,6 +12,7 @@ use twox_hash::XxHash3_128;
 
 use super::case::Case;
 use super::observations::Observations;
+use super::size::Size;
 use crate::runner::batch::Batch;
 use crate::runner::observer::Progress;
 use crate::runner::registry::Entry;
@@ -28,10 +29,10 @@ const PATH: &str = "candidate.toml";
 pub(crate) struct Judge<'a> {
     /// The system.
     pub entry: &'a Entry<'a>,
-    /// The planted bugs that are on.
-    pub planted: &'a [String],
-    /// The signature of the original failure.
-    pub signature: &'a str,
+    /// The identity of the original failure.
+    pub identity: &'a str,
+    /// The size that no candidate may exceed, if there is one.
+    pub bound: Option<Size>,
     /// Whether vacuous runs count, because the original run was vacuous too.
     pub may_be_vacuous: bool,
     /// Makes the runs.
@@ -69,34 +70,45 @@ impl Judge<'_> {
         }
     }
 
-    /// The first of the candidates that fails as the original did, and its report.
+    /// The first of the candidates that fails as the original did, and its report. One that fails so without its
+    /// planted bugs does not count: it fails for another reason.
     ///
     /// # Errors
     ///
     /// If the runs cannot be made.
     pub(crate) fn first(&mut self, candidates: &[Case]) -> Result<Option<(usize, Report)>> {
-        self.first_with_world(candidates, None)
+        let mut from = 0;
+        while let Some((nth, report)) = self.first_failing(&candidates[from..], None)? {
+            let case = &candidates[from + nth];
+            let sound = Case { planted: Vec::new(), ..case.clone() };
+            if case.planted.is_empty() || self.reproductions(&[sound], 0..1)?[0].is_empty() {
+                return Ok((!self.batch.stop.is_interrupted()).then_some((from + nth, report)));
+            }
+            self.rejected.insert(self.text_and_hash(case).1);
+            from += nth + 1;
+        }
+        Ok(None)
     }
 
-    /// Like [`Judge::first`], but the run must also have the digest `world`, if given.
+    /// The first of the candidates that fails as the original did, and its report. The run must have the digest
+    /// `world`, if given.
     ///
     /// # Errors
     ///
     /// If the runs cannot be made.
-    pub(crate) fn first_with_world(
+    pub(crate) fn first_failing(
         &mut self,
         candidates: &[Case],
         world: Option<&str>,
     ) -> Result<Option<(usize, Report)>> {
         let mut open = Vec::new();
         for (index, case) in candidates.iter().enumerate() {
-            let text = case.text(&self.entry.description.suggested, &[]);
-            let hash = XxHash3_128::oneshot(format!("{}\n{text}", case.seed).as_bytes());
+            let (text, hash) = self.text_and_hash(case);
             if !self.rejected.contains(&hash)
                 && open.iter().all(|(_, other, _, _)| *other != hash)
                 && let Ok(scenario) = Scenario::parse(PATH, &text)
             {
-                open.push((index, hash, case.seed, scenario));
+                open.push((index, hash, case, scenario));
             }
             let is_last = index + 1 == candidates.len();
             if open.len() < BATCH && !is_last || open.is_empty() {
@@ -107,15 +119,15 @@ impl Judge<'_> {
             if self.cutoff().is_some() {
                 return Ok(None);
             }
-            let tasks: Vec<Task<'_>> = batch.iter().map(|(_, _, _, scenario)| self.task(scenario)).collect();
-            let run = |(scenario, (_, _, seed, _)): (usize, &(_, _, u64, _))| Run { scenario, seed: *seed };
+            let tasks: Vec<Task<'_>> = batch.iter().map(|(_, _, case, scenario)| self.task(case, scenario)).collect();
+            let run = |(scenario, (_, _, case, _)): (usize, &(_, _, &Case, _))| Run { scenario, seed: case.seed };
             let runs: Vec<Run> = batch.iter().enumerate().map(run).collect();
             let mut found = None;
             let mut judged = 0;
             self.batch.run(&tasks, &runs, |nth, report| {
                 judged = nth + 1;
-                match report.filter(|report| self.reproduces(report) && world.is_none_or(|world| report.world == world))
-                {
+                let report = report.filter(|report| self.reproduces(report) && self.fits(batch[nth].2, report));
+                match report.filter(|report| world.is_none_or(|world| report.world == world)) {
                     None => ControlFlow::Continue(()),
                     Some(report) => {
                         found = Some((nth, report));
@@ -142,21 +154,29 @@ impl Judge<'_> {
     /// # Errors
     ///
     /// If the runs cannot be made.
-    pub(crate) fn rates(&mut self, cases: &[Case], seeds: u64) -> Result<Vec<u64>> {
-        let mut rates = vec![0; cases.len()];
-        let parsed = cases.iter().map(|case| Scenario::parse(PATH, &case.text(&self.entry.description.suggested, &[])));
-        let scenarios = parsed.collect::<Result<Vec<_>, _>>().map_err(|error| anyhow!("{error}"))?;
-        let seeds_of = |(scenario, case): (usize, &Case)| {
-            let seed = case.seed;
-            (1..=seeds).map(move |n| Run { scenario, seed: seed.wrapping_add(n) })
-        };
-        let runs: Vec<Run> = cases.iter().enumerate().flat_map(seeds_of).collect();
-        let tasks: Vec<Task<'_>> = scenarios.iter().map(|scenario| self.task(scenario)).collect();
+    pub(crate) fn rates(&self, cases: &[Case], seeds: u64) -> Result<Vec<u64>> {
+        Ok(self.reproductions(cases, 1..seeds + 1)?.iter().map(|reports| reports.len() as u64).collect())
+    }
+
+    /// For each case, the runs that reproduce the failure, of its seed plus each of `offsets`. These runs do not count
+    /// against the limit.
+    ///
+    /// # Errors
+    ///
+    /// If the runs cannot be made.
+    pub(crate) fn reproductions(&self, cases: &[Case], offsets: Range<u64>) -> Result<Vec<Vec<Report>>> {
+        let mut found = vec![Vec::new(); cases.len()];
+        let (mut tasks, mut runs) = (Vec::new(), Vec::new());
+        for (index, case) in cases.iter().enumerate() {
+            let scenario = Scenario::parse(PATH, &self.text_and_hash(case).0).map_err(|error| anyhow!("{error}"))?;
+            tasks.push(self.task(case, &scenario));
+            runs.extend(offsets.clone().map(|offset| Run { scenario: index, seed: case.seed.wrapping_add(offset) }));
+        }
         self.batch.run(&tasks, &runs, |nth, report| {
-            rates[nth / seeds as usize] += u64::from(report.is_some_and(|report| self.reproduces(&report)));
+            found[runs[nth].scenario].extend(report.filter(|report| self.reproduces(report)).map(|report| *report));
             ControlFlow::Continue(())
         })?;
-        Ok(rates)
+        Ok(found)
     }
 
     /// Runs a case and returns its observations.
@@ -167,22 +187,33 @@ impl Judge<'_> {
     pub(crate) fn observations(&self, case: &Case) -> Result<Observations> {
         let text = case.text(&self.entry.description.suggested, &[]);
         let scenario = Scenario::parse(PATH, &text).map_err(|error| anyhow!("{error}"))?;
-        let observations = self.batch.with_runner(&[self.task(&scenario)], |runner| {
+        let observations = self.batch.with_runner(&[self.task(case, &scenario)], |runner| {
             Observations::of(Run { scenario: 0, seed: case.seed }, runner, &self.entry.description.ops)
         });
         // After an interruption nothing is tried any more.
         if self.batch.stop.is_interrupted() { Ok(Observations::default()) } else { observations }
     }
 
-    /// Whether the first violation has the original signature. A vacuous run does not count, because the scenario must
+    /// Whether the first violation has the original identity. A vacuous run does not count, because the scenario must
     /// pass once the bug is fixed.
     fn reproduces(&self, report: &Report) -> bool {
-        report.failure.as_ref().is_some_and(|failure| failure.signature == self.signature)
+        report.failure.as_ref().is_some_and(|failure| failure.identity == self.identity)
             && (self.may_be_vacuous || !is_vacuous(report))
     }
 
-    fn task(&self, scenario: &Scenario) -> Task<'_> {
-        Task::new(scenario.clone(), self.entry.system, self.planted.to_vec())
+    fn fits(&self, case: &Case, report: &Report) -> bool {
+        self.bound.is_none_or(|bound| Size::of(case, report, self.entry).is_within(&bound))
+    }
+
+    /// The scenario of a case, and a hash of its run.
+    fn text_and_hash(&self, case: &Case) -> (String, u128) {
+        let text = case.text(&self.entry.description.suggested, &[]);
+        let hash = XxHash3_128::oneshot((case.replay_table() + &text).as_bytes());
+        (text, hash)
+    }
+
+    fn task(&self, case: &Case, scenario: &Scenario) -> Task<'_> {
+        Task::new(scenario.clone(), self.entry.system, case.planted.clone())
     }
 }
 

@@ -7,6 +7,8 @@
 //! | `passes` | the ways to simplify a case |
 //! | `triggers` | event triggers in place of times, and the necessity of each fault |
 //! | `observations` | the events of a run that can trigger a fault |
+//! | `planted` | the planted bugs that the failure needs |
+//! | `size` | the measures in which the result must not exceed the original |
 //! | `judge` | runs candidates and checks whether they reproduce the failure |
 //!
 //! Candidates are judged in their order, so the result is the same with any number of jobs.
@@ -15,7 +17,9 @@ pub(crate) mod case;
 pub(crate) mod judge;
 mod observations;
 pub(crate) mod passes;
+mod planted;
 pub(crate) mod search;
+pub(crate) mod size;
 pub(crate) mod triggers;
 
 use std::collections::BTreeSet;
@@ -26,11 +30,14 @@ use sim::{Failure, Report};
 
 use crate::runner::batch::Batch;
 use crate::runner::failing::FailingRun;
+use crate::runner::registry::Entry;
 use crate::runner::target::Target;
 use crate::runner::worker::Run;
+use crate::runner::worker::task::Task;
 use case::Case;
 use judge::Judge;
 use observations::Observations;
+use planted::Needed;
 use search::Shrunk;
 
 /// The default of `--shrink-runs`.
@@ -48,20 +55,28 @@ pub(crate) fn smallest(
     limit: u64,
     time: Option<Duration>,
 ) -> Result<(Original, Shrunk)> {
-    let original = Original::of(failing, target, batch)?;
+    let deadline = time.and_then(|time| Instant::now().checked_add(time));
+    let Needed { task, innocent } = planted::needed(target, &failing, batch)?;
+    let original = Original::of(failing, target.task(), target.loaded.entry, batch)?;
+    let mut reduced = None;
+    if task.planted != original.case.planted && !batch.stop.is_interrupted() {
+        let failing = FailingRun::of_task(&task, original.report.seed, batch)?;
+        reduced = Some(Original::of(failing, task, target.loaded.entry, batch)?);
+    }
+    let start = reduced.as_ref().unwrap_or(&original);
     let judge = Judge {
         entry: target.loaded.entry,
-        planted: &target.planted,
-        signature: &original.failure.signature,
+        identity: &original.failure.identity,
+        bound: None,
         batch,
         progress: batch.observer.search(limit),
         left: limit,
-        deadline: time.and_then(|time| Instant::now().checked_add(time)),
-        may_be_vacuous: judge::is_vacuous(&original.report),
+        deadline,
+        may_be_vacuous: judge::is_vacuous(&start.report),
         rejected: BTreeSet::new(),
     };
-    let shrunk = search::smallest(&original, judge)?;
-    Ok((original, shrunk))
+    let shrunk = search::smallest(&original, start, judge)?;
+    Ok((original, Shrunk { innocent, ..shrunk }))
 }
 
 /// The run before shrinking.
@@ -76,11 +91,11 @@ pub(crate) struct Original {
 
 impl Original {
     /// Makes a case of the run.
-    fn of(failing: FailingRun, target: &Target<'_>, batch: &Batch) -> Result<Original> {
+    fn of(failing: FailingRun, task: Task<'_>, entry: &Entry<'_>, batch: &Batch) -> Result<Original> {
         let FailingRun { report, failure, frozen } = failing;
-        let (run, ops) = (Run { scenario: 0, seed: report.seed }, &target.loaded.entry.description.ops);
-        let observations = batch.with_runner(&[target.task()], |runner| Observations::of(run, runner, ops))?;
-        let case = Case::of_frozen(&frozen, report.seed, &observations, &failure.signature, target.loaded.entry)?;
+        let (run, ops) = (Run { scenario: 0, seed: report.seed }, &entry.description.ops);
+        let observations = batch.with_runner(&[task], |runner| Observations::of(run, runner, ops))?;
+        let case = Case::of_frozen(&frozen, report.seed, &observations, &failure.signature, entry)?;
         Ok(Original { failure, report, case })
     }
 }

@@ -1,6 +1,6 @@
 //! The search: first simpler cases with the same seed, then other seeds, then event triggers and role names.
 
-use anyhow::{Result, anyhow};
+use anyhow::Result;
 use sim::Report;
 use toml::Value;
 
@@ -8,7 +8,9 @@ use super::Original;
 use super::case::Case;
 use super::judge::{Cutoff, Judge};
 use super::passes::{self, Context, Pass};
+use super::size::Size;
 use super::triggers::{self, Necessity};
+use crate::base::exit::BadInput;
 
 /// The result of a search.
 pub(crate) struct Shrunk {
@@ -16,6 +18,8 @@ pub(crate) struct Shrunk {
     pub case: Case,
     /// Its run.
     pub report: Report,
+    /// The planted bugs that the original failure did not need. Any other that is off now may have caused it.
+    pub innocent: Vec<String>,
     /// How many candidates were run.
     pub runs: u64,
     /// The failure rates with all faults and without each. `None` if the search ended early.
@@ -28,34 +32,76 @@ struct Search<'a> {
     case: Case,
     report: Report,
     judge: Judge<'a>,
+    /// The size of the original run.
+    original: Size,
+    /// The last case that was within that size, or else the first case.
+    fallback: (Case, Report),
+    /// The most candidates to spend in a row on cases above that size.
+    patience: u64,
+    /// The rest of the budget, while the case is above that size.
+    withheld: u64,
 }
 
-/// Searches for the smallest case that reproduces the failure.
+/// The number of seeds that are tried if the case does not reproduce the failure with its own.
+const OTHER_SEEDS: u64 = 8;
+
+/// Searches for the smallest case that reproduces the failure. `start` is the original run, perhaps with fewer
+/// planted bugs.
 ///
 /// # Errors
 ///
 /// If the runs cannot be made.
-pub(crate) fn smallest(original: &Original, mut judge: Judge<'_>) -> Result<Shrunk> {
-    let (case, limit) = (&original.case, judge.left);
-    judge.progress.now(case.size());
-    let report = match judge.first(std::slice::from_ref(case))? {
-        Some((_, report)) => report,
-        None if judge.left == limit && judge.cutoff().is_some() => original.report.clone(),
-        None => return Err(anyhow!("without the exact moments of its faults the run does not fail in the same way")),
-    };
-    let mut search = Search { case: case.clone(), report, judge };
-    // The reserve makes the result 1-minimal even if the exploration uses up its budget.
-    let reserve = limit / 5;
+pub(crate) fn smallest(original: &Original, start: &Original, mut judge: Judge<'_>) -> Result<Shrunk> {
+    let (limit, size) = (judge.left, Size::of(&original.case, &original.report, judge.entry));
+    judge.progress.now(original.case.size());
+    let (case, report) = first_case(start, &mut judge)?;
+    let fallback = (case.clone(), report.clone());
+    let mut search = Search { case, report, judge, original: size, fallback, patience: limit / 4, withheld: 0 };
+    // The reserve is for making the result 1-minimal even if the exploration uses up its budget.
+    let reserve = (limit / 5).min(search.judge.left);
     search.judge.left -= reserve;
+    // The way to a small run may lead through larger ones, so the bound applies only afterwards.
     search.explore()?;
+    search.judge.bound = Some(size);
+    search.judge.left += std::mem::take(&mut search.withheld);
+    if !search.fits() {
+        (search.case, search.report) = search.fallback.clone();
+        search.explore()?;
+    }
     let exploration_cutoff = search.judge.cutoff();
     search.judge.left += reserve;
     search.finish()?;
-    let Search { case, report, mut judge } = search;
+    // With fewer planted bugs the run may have grown.
+    if !search.fits()
+        && let Some(report) = search.judge.reproductions(std::slice::from_ref(&original.case), 0..1)?[0].pop()
+    {
+        search.take(original.case.clone(), report);
+    }
+    let Search { case, report, mut judge, .. } = search;
     // Failure rates are not worth their runs for an unfinished result.
     let necessity = judge.cutoff().is_none().then(|| triggers::necessity(&mut judge, &case)).transpose()?;
     let necessity = necessity.filter(|_| !judge.batch.stop.is_interrupted());
-    Ok(Shrunk { case, report, runs: limit - judge.left, necessity, cutoff: judge.cutoff().or(exploration_cutoff) })
+    let cutoff = judge.cutoff().or(exploration_cutoff);
+    Ok(Shrunk { case, report, innocent: Vec::new(), runs: limit - judge.left, necessity, cutoff })
+}
+
+/// The case that the search starts from. Its faults have lost their exact moments, so it may need another seed.
+fn first_case(original: &Original, judge: &mut Judge<'_>) -> Result<(Case, Report)> {
+    let (own, limit) = (&original.case, judge.left);
+    for offset in 0..=OTHER_SEEDS {
+        let case = Case { seed: own.seed.wrapping_add(offset), ..own.clone() };
+        if let Some((_, report)) = judge.first_failing(std::slice::from_ref(&case), None)? {
+            return Ok((case, report));
+        }
+    }
+    if judge.left == limit && judge.cutoff().is_some() {
+        return Ok((own.clone(), original.report.clone()));
+    }
+    let identity = judge.identity;
+    Err(BadInput::error(
+        format!("shrinking cannot keep the failure `{identity}`: it needs the exact moments of the run's faults"),
+        "shrink another seed that fails, or keep this run as it is, with `cargo dst replay --freeze`",
+    ))
 }
 
 impl Search<'_> {
@@ -116,6 +162,17 @@ impl Search<'_> {
     fn take(&mut self, case: Case, report: Report) {
         self.judge.progress.now(case.size());
         (self.case, self.report) = (case, report);
+        if self.fits() {
+            self.fallback = (self.case.clone(), self.report.clone());
+            self.judge.left += std::mem::take(&mut self.withheld);
+        } else if self.judge.bound.is_none() && self.judge.left > self.patience {
+            self.withheld = std::mem::replace(&mut self.judge.left, self.patience) - self.patience;
+        }
+    }
+
+    /// Whether the run is no larger than the original.
+    fn fits(&self) -> bool {
+        Size::of(&self.case, &self.report, self.judge.entry).is_within(&self.original)
     }
 
     /// Writes `leader` for `server-3` where that is the same run, and `server` for a list of all servers.
@@ -142,7 +199,7 @@ impl Search<'_> {
             let proposed = self.case.with_faults(&by_role);
             let rest = proposed.get(from..).unwrap_or_default();
             let world = self.report.world.clone();
-            let Some((taken, report)) = self.judge.first_with_world(rest, Some(&world))? else { return Ok(()) };
+            let Some((taken, report)) = self.judge.first_failing(rest, Some(&world))? else { return Ok(()) };
             self.take(rest[taken].clone(), report);
             from += taken;
         }

@@ -1,4 +1,4 @@
-//! Distinct bugs: failures are grouped by system and signature.
+//! Distinct bugs: failures are grouped by system and identity.
 
 use std::collections::BTreeMap;
 
@@ -28,6 +28,8 @@ pub(crate) struct Example {
     pub events: u64,
     /// The digest of the run.
     pub digest: String,
+    /// The signature of its failure.
+    pub signature: String,
     /// When the failure came.
     pub at_ns: u64,
     /// The oracle's explanation.
@@ -37,12 +39,12 @@ pub(crate) struct Example {
 /// How many examples are kept besides the best one.
 pub(crate) const EXAMPLES: usize = 5;
 
-/// The bugs that a sweep has found, by system and signature. Its size depends on how many there are, not on how many
+/// The bugs that a sweep has found, by system and identity. Its size depends on how many there are, not on how many
 /// runs.
 #[derive(Clone, Default)]
 pub(crate) struct Bugs {
-    /// By system and signature.
-    pub by_signature: BTreeMap<(String, String), Bug>,
+    /// By system and identity.
+    pub by_identity: BTreeMap<(String, String), Bug>,
     /// The number of runs with each secondary violation, by system and signature.
     pub also: BTreeMap<(String, String), u64>,
 }
@@ -63,11 +65,12 @@ impl Bugs {
             seed: report.seed,
             events: report.events,
             digest: report.digest.clone(),
+            signature: failure.signature.clone(),
             at_ns: failure.at_ns,
             explanation: failure.explanation.clone(),
         };
         let mut is_new = false;
-        let bug = self.by_signature.entry(key(&failure.signature)).or_insert_with(|| {
+        let bug = self.by_identity.entry(key(&failure.identity)).or_insert_with(|| {
             is_new = true;
             Bug { count: 0, scenarios: BTreeMap::new(), best: example(), examples: Vec::new() }
         });
@@ -85,6 +88,9 @@ impl Bugs {
 
     /// Violations that were never the earliest of any run.
     pub(crate) fn only_later(&self) -> impl Iterator<Item = (&(String, String), u64)> {
-        self.also.iter().filter(|(key, _)| !self.by_signature.contains_key(*key)).map(|(key, count)| (key, *count))
+        let is_first = |(system, signature): &(String, String)| {
+            self.by_identity.iter().any(|((of, _), bug)| of == system && bug.best.signature == *signature)
+        };
+        self.also.iter().filter(move |(key, _)| !is_first(key)).map(|(key, count)| (key, *count))
     }
 }

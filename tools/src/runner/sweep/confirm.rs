@@ -16,9 +16,9 @@ const WARM_UP_RUNS: u64 = 3;
 
 /// Repeats the run of each bug, and counts differing runs as nondeterministic.
 pub(crate) fn confirm(tally: &mut Tally<'_>, runners: &Runners<'_>, stop: &Stop) {
-    let bugs = tally.bugs.by_signature.iter().map(|((_, signature), bug)| {
+    let bugs = tally.bugs.by_identity.iter().map(|((_, identity), bug)| {
         let run = Run { scenario: bug.best.scenario, seed: bug.best.seed };
-        (run, differs(signature, &bug.best, run, runners, stop))
+        (run, differs(identity, &bug.best, run, runners, stop))
     });
     let differing: Vec<(Run, String)> = bugs.filter_map(|(run, how)| Some((run, how?))).collect();
     for (run, how) in differing {
@@ -27,15 +27,15 @@ pub(crate) fn confirm(tally: &mut Tally<'_>, runners: &Runners<'_>, stop: &Stop)
 }
 
 /// How the run differs in a fresh process, if it does.
-fn differs(signature: &str, best: &Example, run: Run, runners: &Runners<'_>, stop: &Stop) -> Option<String> {
-    if was_killed_externally(signature) {
+fn differs(identity: &str, best: &Example, run: Run, runners: &Runners<'_>, stop: &Stop) -> Option<String> {
+    if was_killed_externally(&best.signature) {
         return None;
     }
     let mut fresh = runners.runner_on(Side::First, stop);
     let (ran, _) = fresh.run(run)?;
     let what = match ran {
         RunResult::Ended(again) => {
-            let what = compare(signature, best, &again)?;
+            let what = compare(identity, best, &again)?;
             if death::is_death(&again) {
                 what
             } else {
@@ -47,7 +47,7 @@ fn differs(signature: &str, best: &Example, run: Run, runners: &Runners<'_>, sto
         }
         RunResult::BadScenario(_) => "its scenario was invalid".to_owned(),
     };
-    Some(format!("it is not reproducible: in the sweep it failed with {signature}; in a fresh process {what}"))
+    Some(format!("it is not reproducible: in the sweep it failed with {identity}; in a fresh process {what}"))
 }
 
 /// Whether the run's process was killed from outside, which cannot be reproduced.
@@ -56,11 +56,11 @@ fn was_killed_externally(signature: &str) -> bool {
 }
 
 /// How the run in a fresh process differs.
-fn compare(signature: &str, best: &Example, again: &Report) -> Option<String> {
+fn compare(identity: &str, best: &Example, again: &Report) -> Option<String> {
     match again.violations().next() {
         None if again.outcome == Outcome::Pass => Some("it passed".to_owned()),
         None => Some("a check of it gave up".to_owned()),
-        Some(other) if other.signature != signature => Some(format!("it failed with {}", other.signature)),
+        Some(other) if other.identity != identity => Some(format!("it failed with {}", other.identity)),
         Some(_) if death::is_death(again) || again.digest == best.digest => None,
         Some(_) => Some("it failed in the same way, but not at the same time or place".to_owned()),
     }

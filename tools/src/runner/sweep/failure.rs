@@ -13,6 +13,9 @@ use crate::runner::worker::death;
 pub(crate) struct Failure {
     /// The signature, which is the same for the same bug with all seeds.
     pub signature: String,
+    /// The identity, which tells apart the bugs that share a signature, within one build.
+    #[serde(default)]
+    pub identity: String,
     /// The system.
     pub system: String,
     /// The number of runs with the bug.
@@ -45,6 +48,14 @@ pub(crate) struct Failure {
 }
 
 impl Failure {
+    /// The name in a report of `all` bugs: the signature, or the identity if another bug has that signature too.
+    pub(crate) fn name_among(&self, all: &[Failure]) -> &str {
+        let is_sibling = |other: &Failure| {
+            (&other.system, &other.signature) == (&self.system, &self.signature) && other.identity != self.identity
+        };
+        if all.iter().any(is_sibling) { &self.identity } else { &self.signature }
+    }
+
     /// The commands for debugging the failure: to replay or find the smallest scenario, and to explain the run.
     pub(crate) fn next_steps(&self) -> Vec<String> {
         let shrink = self.shrink();
@@ -82,13 +93,14 @@ pub(crate) struct Example {
     pub seed: u64,
 }
 
-pub(super) fn failure(system: String, signature: String, bug: Bug, targets: &[Target<'_>]) -> Failure {
+pub(super) fn failure(system: String, identity: String, bug: Bug, targets: &[Target<'_>]) -> Failure {
     let path = |scenario: usize| targets[scenario].loaded.scenario.path().to_owned();
     let best = bug.best;
     Failure {
         // The virtual time of a process's death is unknown.
-        at_ns: (!signature.starts_with(death::PREFIX)).then_some(best.at_ns),
-        signature,
+        at_ns: (!best.signature.starts_with(death::PREFIX)).then_some(best.at_ns),
+        signature: best.signature,
+        identity,
         system,
         count: bug.count,
         replay: targets[best.scenario].replay_line(best.seed),

@@ -89,7 +89,7 @@ impl Summary {
         }
         let order: Vec<&str> = self.scenarios.iter().map(|row| row.path.as_str()).collect();
         for failure in failures {
-            match self.failures.iter_mut().find(|known| known.is(&failure.system, &failure.signature)) {
+            match self.failures.iter_mut().find(|known| known.is_same_bug(&failure)) {
                 Some(known) => known.add(failure, &order),
                 None => self.failures.push(failure),
             }
@@ -153,6 +153,13 @@ impl ScenarioRow {
 impl Failure {
     fn is(&self, system: &str, signature: &str) -> bool {
         self.system == system && self.signature == signature
+    }
+
+    /// A failure without an identity has its signature for one.
+    fn is_same_bug(&self, other: &Failure) -> bool {
+        let is_identified = !self.identity.is_empty();
+        (&self.system, &self.identity) == (&other.system, &other.identity)
+            && (is_identified || self.signature == other.signature)
     }
 
     /// Adds the runs of another shard that show the same bug. `order` has the scenarios as they are taken in turn.

@@ -244,10 +244,10 @@ impl Summary {
             count,
         });
         let only_later = only_later.collect();
-        let failures = tally.bugs.by_signature.into_iter();
-        let failures = failures.map(|((system, signature), bug)| {
+        let failures = tally.bugs.by_identity.into_iter();
+        let failures = failures.map(|((system, identity), bug)| {
             let repeats = !tally.unrepeated.contains(&(bug.best.scenario, bug.best.seed));
-            Failure { repeats, ..failure(system, signature, bug, targets) }
+            Failure { repeats, ..failure(system, identity, bug, targets) }
         });
         let failures = failures.collect();
         let mut counters = Counters::new();

@@ -58,10 +58,12 @@ pub(crate) fn failure(death: Death, output: &[String]) -> Failure {
             }
         },
     };
+    let mut place = None;
     // The run's own explanation of an exit or a hang is the most precise.
     if let Some((signature, explanation)) = output.iter().rev().find_map(|line| parse_exit_message(line)) {
         if matches!(death, Death::Ended(_)) && !says(OVERFLOW) && !says(NO_MEMORY) {
             (how, text) = (signature.to_owned(), String::new());
+            place = blamed_place(explanation);
         }
         text = format!("{text}{}{explanation}", if text.is_empty() { "" } else { "\n" });
     }
@@ -73,7 +75,17 @@ pub(crate) fn failure(death: Death, output: &[String]) -> Failure {
             text += &format!("\n  {}", without_thread_id(line));
         }
     }
-    Failure::new(format!("{PREFIX}{how}"), 0, text)
+    let failure = Failure::new(format!("{PREFIX}{how}"), 0, text);
+    match place {
+        Some(place) => Failure { identity: format!("{}:{place}", failure.signature), ..failure },
+        None => failure,
+    }
+}
+
+/// The source line in a run's own explanation: that of its first panic, or of its call of `exit` or `abort`.
+fn blamed_place(explanation: &str) -> Option<&str> {
+    let (_, rest) = explanation.split_once(" panicked at ").or_else(|| explanation.split_once(") at "))?;
+    rest.split(' ').next().map(|place| place.trim_end_matches([':', ','])).filter(|place| place.contains(':'))
 }
 
 /// Parses the signature and the explanation that a run prints before it ends its process.

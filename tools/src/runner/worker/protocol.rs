@@ -100,6 +100,8 @@ pub(crate) enum Reply {
         took_ns: u64,
         /// The outcome of the run.
         end: End,
+        /// Whether the worker ends now, because the run has left state that would change later runs.
+        is_last: bool,
     },
     /// A hash for each line of a trace.
     Hashes(Vec<u64>),

@@ -138,7 +138,10 @@ impl<'a> Remote<'a> {
         let received = self.process.as_mut()?.receive(since + limit, self.stop);
         let died = |failure| RunResult::Ended(Box::new(death::report(&self.tasks[run.scenario], run.seed, failure)));
         let ran = match received {
-            Received::Reply(Reply::Ran { seed, took_ns, end }) if seed == run.seed => {
+            Received::Reply(Reply::Ran { seed, took_ns, end, is_last }) if seed == run.seed => {
+                if is_last {
+                    self.process = None;
+                }
                 self.made += 1;
                 self.protocol_errors = 0;
                 return Some((self.ran(run, end), Duration::from_nanos(took_ns)));

@@ -66,6 +66,9 @@ pub(crate) fn run(registry: &Registry<'_>, writers: &Writers) -> Result<Exit> {
             // Too large for the codec: nothing was written yet.
             send(&stream, &too_large(&reply, &error.to_string()))?;
         }
+        if matches!(reply, Reply::Ran { is_last: true, .. }) {
+            break;
+        }
     }
     Ok(Exit::Passed)
 }
@@ -147,7 +150,10 @@ fn answer(request: Request, runner: &mut InProcess<'_>, tasks: &[Task<'_>], writ
             // Output without a final newline would otherwise be lost, or attributed to the next run.
             let _ = io::stdout().flush();
             match made {
-                Some((ran, took)) => Reply::Ran { seed, took_ns: took.as_nanos() as u64, end: end(ran) },
+                Some((ran, took)) => {
+                    let is_last = sim::boundary::is_panic_hook_taken();
+                    Reply::Ran { seed, took_ns: took.as_nanos() as u64, end: end(ran), is_last }
+                }
                 None => Reply::Cannot("the sweep has ended".to_owned()),
             }
         }
@@ -189,7 +195,7 @@ fn mark() {
 fn too_large(reply: &Reply, error: &str) -> Reply {
     let why = format!("the reply cannot be sent: {error}");
     match reply {
-        Reply::Ran { seed, took_ns, .. } => Reply::Ran { seed: *seed, took_ns: *took_ns, end: End::Broken(why) },
+        &Reply::Ran { seed, took_ns, is_last, .. } => Reply::Ran { seed, took_ns, end: End::Broken(why), is_last },
         _ => Reply::Cannot(why),
     }
 }

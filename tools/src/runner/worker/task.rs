@@ -3,9 +3,11 @@
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
+use sim::scenario::Replay;
 use sim::{DynSystem, Reseed, RunError, RunOptions, Scenario};
 
 use super::RunResult;
+use crate::base::text;
 
 /// A scenario to run, with any seed.
 pub(crate) struct Task<'a> {
@@ -26,6 +28,18 @@ impl<'a> Task<'a> {
     /// A task with all oracles and without reseeding.
     pub(crate) fn new(scenario: Scenario, system: &'a dyn DynSystem, planted: Vec<String>) -> Task<'a> {
         Task { scenario, system, planted, reseed: None, checks: Vec::new() }
+    }
+
+    /// The command that replays one of its runs. It leaves out the seed and the planted bugs if the file has them.
+    pub(crate) fn replay_line(&self, seed: u64) -> String {
+        let is_this_run = |replay: Replay| replay.seed == seed && replay.planted == self.planted;
+        let plan = self.scenario.plan(seed);
+        let line = if plan.is_ok_and(|plan| plan.frozen.is_some() || plan.replay.is_some_and(is_this_run)) {
+            format!("cargo dst replay {}", text::quoted(self.scenario.path()))
+        } else {
+            text::replay_line(self.scenario.path(), seed, &self.planted)
+        };
+        line + &text::known_flags(&self.scenario)
     }
 }
 

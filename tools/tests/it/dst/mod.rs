@@ -8,6 +8,7 @@ mod detection;
 mod diff;
 mod explain;
 mod export;
+mod identity;
 mod list;
 mod merge;
 mod pages;

@@ -9,6 +9,7 @@ mod deaths;
 mod determinism;
 mod endings;
 mod interruption;
+mod panics;
 mod throughput;
 
 use std::collections::BTreeSet;

@@ -36,11 +36,11 @@ fn bugs(failures: &[Failure], width: usize, full: usize, most: usize) -> String 
         return String::new();
     }
     let mut text = format!("{}\n", findings(failures, 0).red().bold());
-    text.extend(failures.iter().take(full).map(|failure| bug(failure, width)));
+    text.extend(failures.iter().take(full).map(|failure| bug(failure, failures, width)));
     if failures.len() > full {
         text += "\n";
         for failure in failures.iter().take(most).skip(full) {
-            text += &format!("{}    {}\n", title(failure), failure.how_to_repeat().cyan());
+            text += &format!("{}    {}\n", title(failure, failures), failure.how_to_repeat().cyan());
         }
         let more = if failures.len() > most { format!("and {} more; ", failures.len() - most) } else { String::new() };
         text += &format!("  {more}--verbose shows all in full\n");
@@ -48,24 +48,25 @@ fn bugs(failures: &[Failure], width: usize, full: usize, most: usize) -> String 
     text
 }
 
-fn title(failure: &Failure) -> String {
+fn title(failure: &Failure, all: &[Failure]) -> String {
     let how_often = match failure.scenarios.len() {
         1 => count(failure.count, "run"),
         n => format!("{} of {n} scenarios", count(failure.count, "run")),
     };
-    format!("  {}  {}, {how_often}\n", text::signature(&failure.signature).red().bold(), failure.system)
+    format!("  {}  {}, {how_often}\n", text::signature(failure.name_among(all)).red().bold(), failure.system)
 }
 
-fn bug(failure: &Failure, width: usize) -> String {
+fn bug(failure: &Failure, all: &[Failure], width: usize) -> String {
     let Failure { signature, scenario, seed, .. } = failure;
     let at = failure.at_ns.map_or(String::new(), |at_ns| format!(" at {}", Stamp(at_ns)));
     let place = format!("{}{scenario} seed {seed}{at}", if failure.count > 1 { "shortest: " } else { "" });
-    // The reason for an unmet expectation is at the end, so the text is not truncated.
-    let explanation = match signature.starts_with("expect:") {
-        true => paragraph(&failure.explanation, width),
-        false => format!("    {}\n", text::one_line(width - 4, &failure.explanation)),
+    // The reason for an unmet expectation and the message of a panic are at the end, so these texts get more room.
+    let explanation = match signature.split(':').next() {
+        Some("expect") => paragraph(&failure.explanation, width),
+        Some("panic" | "check-panic") => paragraph(&text::one_line(3 * width, &failure.explanation), width),
+        _ => format!("    {}\n", text::one_line(width - 4, &failure.explanation)),
     };
-    let mut text = format!("\n{}    {place}\n{explanation}", title(failure));
+    let mut text = format!("\n{}    {place}\n{explanation}", title(failure, all));
     text += &format!("    {}\n", failure.how_to_repeat().cyan());
     for next in failure.next_steps() {
         text += &format!("    {}\n", next.cyan());

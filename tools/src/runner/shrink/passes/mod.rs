@@ -2,6 +2,7 @@
 //!
 //! | module | removes |
 //! |---|---|
+//! | `planted` | planted bugs, if several are left |
 //! | `faults` | faults, many at a time and then each |
 //! | `nodes` | nodes and clients |
 //! | `work` | workloads, operations and time |
@@ -10,6 +11,7 @@
 
 mod faults;
 pub(crate) mod nodes;
+mod planted;
 mod settings;
 mod times;
 mod work;
@@ -37,6 +39,7 @@ pub(crate) trait Pass {
 /// Passes that change the seed. They run when the current seed allows no further reduction.
 pub(crate) fn with_other_seeds() -> Vec<Box<dyn Pass>> {
     vec![
+        Box::new(faults::OtherSeeds { pass: planted::Planted, seeds: 8 }),
         Box::new(faults::OtherSeeds { pass: faults::Chunks { size: usize::MAX }, seeds: 8 }),
         Box::new(faults::OtherSeeds { pass: faults::Chunks { size: 1 }, seeds: 4 }),
         Box::new(faults::OtherSeeds { pass: nodes::Nodes, seeds: 2 }),
@@ -51,6 +54,7 @@ pub(crate) fn single_removals() -> Vec<Box<dyn Pass>> {
 /// The passes that remove something, the most effective first.
 pub(crate) fn structural() -> Vec<Box<dyn Pass>> {
     let mut all: Vec<Box<dyn Pass>> = Vec::new();
+    all.push(Box::new(planted::Planted));
     all.extend(faults::passes());
     all.push(Box::new(nodes::Nodes));
     all.push(Box::new(nodes::Renumber));

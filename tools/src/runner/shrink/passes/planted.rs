@@ -1,0 +1,18 @@
+//! Fewer planted bugs.
+
+use super::{Context, Pass};
+use crate::runner::shrink::case::Case;
+
+/// Switches off single planted bugs. A run that needs several usually needs all but one for its timing alone.
+pub(crate) struct Planted;
+
+impl Pass for Planted {
+    fn propose(&self, case: &Case, _: &Context<'_>) -> Vec<Case> {
+        let without = |index| {
+            let mut case = case.clone();
+            case.planted.remove(index);
+            case
+        };
+        (0..if case.planted.len() > 1 { case.planted.len() } else { 0 }).map(without).collect()
+    }
+}

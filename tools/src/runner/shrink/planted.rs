@@ -1,0 +1,75 @@
+//! Switches off the planted bugs that a failure does not need, so that the search cannot drift to one of them.
+//!
+//! A bug that is switched off may also change the timing of the run, so the failure need not stay at its time.
+
+use std::ops::ControlFlow;
+
+use anyhow::{Context, Result};
+use sim::{Failure, Scenario};
+use toml::Value;
+
+use crate::runner::batch::Batch;
+use crate::runner::failing::FailingRun;
+use crate::runner::target::Target;
+use crate::runner::worker::Run;
+use crate::runner::worker::task::Task;
+
+/// The run with the planted bugs that its failure needs.
+pub(crate) struct Needed<'a> {
+    /// The scenario, with these bugs.
+    pub task: Task<'a>,
+    /// The other bugs, without those that may yet have caused the failure: it changed without them, and alone they
+    /// cause one of the same identity.
+    pub innocent: Vec<String>,
+}
+
+/// Removes bugs for as long as the failure stays, first those that do not change it.
+///
+/// # Errors
+///
+/// If the runs cannot be made.
+pub(crate) fn needed<'a>(target: &Target<'a>, failing: &FailingRun, batch: &Batch) -> Result<Needed<'a>> {
+    let (scenario, original) = (without_planted(target, failing)?, &failing.failure);
+    let task = |planted| Task::new(scenario.clone(), target.loaded.entry.system, planted);
+    // The failures with the original identity, each with the index of its set of bugs.
+    let failures = |sets: Vec<Vec<String>>| -> Result<Vec<(usize, Failure)>> {
+        let tasks: Vec<Task<'_>> = sets.into_iter().map(task).collect();
+        let runs: Vec<Run> = (0..tasks.len()).map(|scenario| Run { scenario, seed: failing.report.seed }).collect();
+        let mut found = Vec::new();
+        batch.run(&tasks, &runs, |index, report| {
+            let failure = report.and_then(|report| report.violations().next().cloned());
+            found.extend(failure.filter(|failure| failure.identity == original.identity).map(|it| (index, it)));
+            ControlFlow::Continue(())
+        })?;
+        Ok(found)
+    };
+    // Some failures always come at the end of the run, so the same time does not prove the same failure.
+    let distance = |failure: &Failure, bugs: usize| (failure != original, bugs, failure.at_ns.abs_diff(original.at_ns));
+    let (mut planted, mut innocent, mut last) = (target.planted.clone(), Vec::new(), original.clone());
+    planted.sort_unstable();
+    planted.dedup();
+    while !planted.is_empty() {
+        let without = |index| [&planted[..index], &planted[index + 1..]].concat();
+        let alone = planted.iter().filter(|_| planted.len() > 2).map(|bug| vec![bug.clone()]);
+        let fewer: Vec<Vec<String>> = alone.chain((0..planted.len()).map(without)).collect();
+        let nearest = failures(fewer.clone())?.into_iter().min_by_key(|(index, it)| distance(it, fewer[*index].len()));
+        let Some((index, nearest)) = nearest else { break };
+        for bug in planted.extract_if(.., |bug| !fewer[index].contains(bug)) {
+            if nearest == last || failures(vec![vec![bug.clone()]])?.is_empty() {
+                innocent.push(bug);
+            }
+        }
+        last = nearest;
+    }
+    Ok(Needed { task: task(planted), innocent })
+}
+
+/// The scenario of the run. A frozen file would switch its planted bugs on by itself.
+fn without_planted(target: &Target<'_>, failing: &FailingRun) -> Result<Scenario> {
+    let Some(frozen) = &target.loaded.frozen else { return Ok(target.loaded.scenario.clone()) };
+    let mut planted = frozen.planted.clone();
+    planted.sort_unstable();
+    planted.dedup();
+    let text = failing.frozen.replace(&format!("\nplanted = {}\n", Value::from(planted)), "\n");
+    Scenario::parse(target.loaded.scenario.path(), &text).context("the frozen run is not right")
+}
