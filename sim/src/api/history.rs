@@ -3,13 +3,13 @@
 //! An operation begins with [`invoke`] and ends with one of [`Call::ok`], [`Call::fail`] (it certainly did not happen)
 //! and [`Call::unknown`] (it may have, or may yet). A call that is dropped is unknown. A process (in the sense of
 //! linearizability: one operation at a time) whose operation ended unknown is retired, and its node continues as a new
-//! one.
+//! one. A node with concurrent operations has a process for each.
 
 use std::marker::PhantomData;
 use std::rc::Rc;
 
+use crate::observation::history::{AnyOp, OpError, Value};
 pub use crate::observation::history::{Ended, Entry, History, Line, Op};
-use crate::observation::history::{OpError, Value};
 use crate::trace::digest::{Tag, ValueHasher};
 use crate::trace::record::Kind;
 use crate::world;
@@ -59,7 +59,7 @@ impl<O: Op> Drop for Call<O> {
 }
 
 /// Returns the index of the operation; `None` on a crashed node.
-fn begin(kind: &'static str, hash: u64, op: Rc<dyn Value>) -> Option<usize> {
+fn begin(kind: &'static str, hash: u64, op: Rc<dyn AnyOp>) -> Option<usize> {
     let text = world::format_if_shown(Kind::Op, &op).unwrap_or_default();
     let (index, observation, listeners) = world::with(|world| {
         let observation = world.next_observation(None)?;

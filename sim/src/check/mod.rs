@@ -11,6 +11,7 @@ mod image;
 mod ops;
 pub mod transactions;
 
+use std::any::{TypeId, type_name};
 use std::marker::PhantomData;
 
 pub use ::check::{Details, Violation, linearizable, ordered, sessions};
@@ -47,6 +48,7 @@ impl From<linearizable::Verdict> for Verdict {
                 Verdict::Fail(Violation { details, ..Violation::new(found.explanation).at(found.at) })
             }
             linearizable::Verdict::Exhausted { .. } => Verdict::Unknown(verdict.to_string()),
+            linearizable::Verdict::Unchecked { why } => Verdict::Unknown(why),
         }
     }
 }
@@ -67,6 +69,24 @@ pub struct Finished {
 }
 
 impl Finished {
+    /// The verdict of a check of the operations `O` that has nothing to check, because none of them succeeded.
+    ///
+    /// It is unknown if clients invoked such kinds of operation, perhaps with another type. It is a pass if they did
+    /// not, as in a scenario of another workload, or if nothing at all succeeded: that run fails as vacuous.
+    pub fn without_a_success<O: Op>(&self) -> Option<Verdict> {
+        (!self.history.has_ok_of(TypeId::of::<O>())).then(|| self.unchecked(O::KINDS, type_name::<O>()))
+    }
+
+    fn unchecked(&self, kinds: &[&str], op: &str) -> Verdict {
+        let invoked = self.history.entries().iter().filter(|entry| kinds.contains(&entry.kind)).count();
+        if invoked == 0 || self.history.ok_count() == 0 {
+            return Verdict::Pass;
+        }
+        Verdict::Unknown(format!(
+            "nothing was checked: of {invoked} operations of the kinds {kinds:?}, no `{op}` succeeded"
+        ))
+    }
+
     /// The name of a node.
     pub(crate) fn name_of(&self, node: NodeId) -> String {
         self.nodes.get(node.index()).map_or_else(|| format!("{node:?}"), |node| node.name.clone())
@@ -172,6 +192,9 @@ where
     const NAME: &'static str = "linearizable";
 
     fn check(run: &Finished) -> Result<Verdict, String> {
+        if let Some(verdict) = run.without_a_success::<M::Op>() {
+            return Ok(verdict);
+        }
         let operations = run.history.of::<M::Op>();
         Ok(linearizable::check_named::<M>(&operations, &|process| run.client_of(process), run.budget).into())
     }

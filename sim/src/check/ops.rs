@@ -4,9 +4,9 @@ use ::check::models::*;
 
 use crate::api::history::Op;
 
-/// Implements [`Op`] with one kind for each variant.
+/// Implements [`Op`] with the name of its model, and one kind for each variant.
 macro_rules! ops {
-    ($($op:ident -> $ret:ty { $($variant:ident = $kind:literal),+ })+) => {$(
+    ($($op:ident -> $ret:ty, $model:literal { $($variant:ident = $kind:literal),+ })+) => {$(
         impl Op for $op {
             type Ret = $ret;
             const KINDS: &'static [&'static str] = &[$($kind),+];
@@ -16,19 +16,23 @@ macro_rules! ops {
                     $($op::$variant { .. } => $kind),+
                 }
             }
+
+            fn model(&self) -> Option<&'static str> {
+                Some($model)
+            }
         }
     )+};
 }
 
 ops! {
-    CounterOp -> CounterRet { Read = "read", Add = "add", FetchAdd = "fetch_add" }
-    KvOp -> KvRet { Get = "get", Put = "put", Append = "append" }
-    ListOp -> ListRet { Read = "read", Append = "append", Insert = "insert", Pop = "pop" }
-    LockOp -> LockRet { Acquire = "acquire", TryAcquire = "try_acquire", Release = "release" }
-    QueueOp -> QueueRet { Enqueue = "enqueue", Dequeue = "dequeue" }
-    RegisterOp -> RegisterRet { Read = "read", Write = "write", Cas = "cas" }
-    SetOp -> SetRet { Add = "add", Remove = "remove", Contains = "contains", Read = "read" }
-    StoreOp -> StoreRet { Get = "get", Put = "put", Append = "append", Cas = "cas", Delete = "delete", Scan = "scan" }
+    CounterOp -> CounterRet, "counter" { Read = "read", Add = "add", FetchAdd = "fetch_add" }
+    KvOp -> KvRet, "kv" { Get = "get", Put = "put", Append = "append" }
+    ListOp -> ListRet, "list" { Read = "read", Append = "append", Insert = "insert", Pop = "pop" }
+    LockOp -> LockRet, "mutex" { Acquire = "acquire", TryAcquire = "try_acquire", Release = "release" }
+    QueueOp -> QueueRet, "queue" { Enqueue = "enqueue", Dequeue = "dequeue" }
+    RegisterOp -> RegisterRet, "register" { Read = "read", Write = "write", Cas = "cas" }
+    SetOp -> SetRet, "set" { Add = "add", Remove = "remove", Contains = "contains", Read = "read" }
+    StoreOp -> StoreRet, "store" { Get = "get", Put = "put", Append = "append", Cas = "cas", Delete = "delete", Scan = "scan" }
 }
 
 impl<O: Op> Op for KeyedOp<O> {

@@ -28,6 +28,15 @@ impl Debug for Txn {
 impl Op for Txn {
     type Ret = Vec<Access>;
     const KINDS: &'static [&'static str] = &["transaction"];
+
+    fn model(&self) -> Option<&'static str> {
+        let has_registers = self.accesses.iter().any(|one| matches!(one, Access::Read { .. } | Access::Write { .. }));
+        Some(if has_registers { "rw-register" } else { "list-append" })
+    }
+
+    fn level(&self) -> Option<Level> {
+        Some(self.level)
+    }
 }
 
 /// Each transaction has the isolation level that its client requested. If clients ask for different levels, the history
@@ -40,6 +49,9 @@ impl Check for Isolated {
     const NAME: &'static str = "isolation";
 
     fn check(run: &Finished) -> Result<Verdict, String> {
+        if let Some(verdict) = run.without_a_success::<Txn>() {
+            return Ok(verdict);
+        }
         let mut level: Option<Level> = None;
         let operations = run.history.of::<Txn>().into_iter();
         let transactions: Vec<Transaction> = operations

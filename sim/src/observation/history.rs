@@ -1,11 +1,13 @@
 //! The history of client operations, as data.
 
-use std::any::Any;
+use std::any::{Any, TypeId};
 use std::fmt::Debug;
 use std::hash::Hash;
 use std::rc::Rc;
 
+use check::lines::NO_MODEL;
 pub use check::lines::{Ended, Line};
+use check::transactions::Level;
 use check::{Operation, Outcome};
 use serde::Serialize;
 
@@ -21,6 +23,16 @@ pub trait Op: Clone + Debug + Hash + Serialize + 'static {
     fn kind(&self) -> &'static str {
         let [kind] = Self::KINDS else { panic!("`Op::kind` must say which of {:?} {self:?} is", Self::KINDS) };
         kind
+    }
+    /// The [model](check::jepsen::Model::names) that `dst check-history` checks an export of the operation against.
+    /// `Debug` of the operation and its result must then give what the model reads. Without a model, the verdict on
+    /// an export is unknown.
+    fn model(&self) -> Option<&'static str> {
+        None
+    }
+    /// The isolation level that a transaction asks for, for an export.
+    fn level(&self) -> Option<Level> {
+        None
     }
 }
 
@@ -48,11 +60,23 @@ pub struct Entry {
     pub invoked: u64,
     /// When and how it ended; `None` if it never did.
     pub ended: Option<(u64, Ended)>,
-    op: Rc<dyn Value>,
+    op: Rc<dyn AnyOp>,
     ret: Option<Rc<dyn Value>>,
 }
 
-/// A type-erased operation or result.
+/// A type-erased operation.
+pub(crate) trait AnyOp: Value {
+    /// [`Op::model`] and [`Op::level`].
+    fn checked_as(&self) -> (Option<&'static str>, Option<Level>);
+}
+
+impl<O: Op> AnyOp for O {
+    fn checked_as(&self) -> (Option<&'static str>, Option<Level>) {
+        (self.model(), self.level())
+    }
+}
+
+/// A type-erased result.
 pub(crate) trait Value: Any + Debug {}
 
 impl<T: Any + Debug> Value for T {}
@@ -67,14 +91,14 @@ impl Debug for Entry {
 #[derive(Clone, Debug, Default)]
 pub struct History {
     entries: Vec<Entry>,
-    /// The current process of each node, by node index; 0 if it has none.
-    processes: Vec<u32>,
+    /// The processes without an open operation, with their nodes.
+    idle: Vec<(NodeId, u32)>,
     next_process: u32,
 }
 
 impl History {
     /// Adds an invoked operation, and returns its index.
-    pub(crate) fn begin(&mut self, node: NodeId, kind: &'static str, invoked: u64, op: Rc<dyn Value>) -> usize {
+    pub(crate) fn begin(&mut self, node: NodeId, kind: &'static str, invoked: u64, op: Rc<dyn AnyOp>) -> usize {
         let process = self.process_of(node);
         self.entries.push(Entry { process, node, kind, invoked, ended: None, op, ret: None });
         self.entries.len() - 1
@@ -85,21 +109,18 @@ impl History {
         let Some(entry) = self.entries.get_mut(index) else { return };
         entry.ended = Some((now, how));
         entry.ret = ret.filter(|_| how == Ended::Ok).cloned();
-        if how == Ended::Unknown {
-            self.processes[entry.node.index()] = 0;
+        if how != Ended::Unknown {
+            self.idle.push((entry.node, entry.process));
         }
     }
 
+    /// An idle process of the node, or a new one: concurrent operations of a node have different processes.
     fn process_of(&mut self, node: NodeId) -> u32 {
-        if self.processes.len() <= node.index() {
-            self.processes.resize(node.index() + 1, 0);
+        if let Some(place) = self.idle.iter().position(|(of, _)| *of == node) {
+            return self.idle.remove(place).1;
         }
-        let process = &mut self.processes[node.index()];
-        if *process == 0 {
-            self.next_process += 1;
-            *process = self.next_process;
-        }
-        *process
+        self.next_process += 1;
+        self.next_process
     }
 
     /// All operations.
@@ -118,6 +139,8 @@ impl History {
             process: entry.process,
             node: name_of(entry.node),
             kind: entry.kind.to_owned(),
+            model: Some(entry.op.checked_as().0.unwrap_or(NO_MODEL).to_owned()),
+            level: entry.op.checked_as().1.map(Level::name),
             input: format!("{:?}", entry.op),
             outcome: entry.ended.map(|(_, how)| how),
             output: entry.ret.as_ref().map(|ret| format!("{ret:?}")),
@@ -130,6 +153,12 @@ impl History {
     /// How many operations ended with a result.
     pub(crate) fn ok_count(&self) -> u64 {
         self.entries.iter().filter(|entry| matches!(entry.ended, Some((_, Ended::Ok)))).count() as u64
+    }
+
+    /// Whether an operation of this type ended with a result.
+    pub(crate) fn has_ok_of(&self, op: TypeId) -> bool {
+        let is_ok = |entry: &&Entry| matches!(entry.ended, Some((_, Ended::Ok)));
+        self.entries.iter().filter(is_ok).any(|entry| (&*entry.op as &dyn Any).type_id() == op)
     }
 
     /// How many operations of nodes have begun and not ended.
@@ -178,7 +207,15 @@ pub(crate) mod tests {
 
     /// An arbitrary operation of a node.
     pub(crate) fn entry(node: u16, invoked: u64, ended: Option<(u64, Ended)>) -> Entry {
-        Entry { process: 1, node: NodeId(node), kind: "op", invoked, ended, op: Rc::new(()), ret: None }
+        Entry {
+            process: 1,
+            node: NodeId(node),
+            kind: "op",
+            invoked,
+            ended,
+            op: Rc::new(check::models::CounterOp::Read),
+            ret: None,
+        }
     }
 
     #[test]

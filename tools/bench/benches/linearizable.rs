@@ -95,7 +95,7 @@ fn time<M: Model>(history: &[Operation<M::Op, M::Ret>]) -> (Option<bool>, f64) {
         accepted = match verdict {
             Verdict::Linearizable { .. } => Some(true),
             Verdict::Violation(_) => Some(false),
-            Verdict::Exhausted { .. } => None,
+            Verdict::Exhausted { .. } | Verdict::Unchecked { .. } => None,
         };
         if began.elapsed() > 100 * WHILE {
             break;

@@ -53,7 +53,8 @@ Examples:
   # the history of a bundle in the other format
   cargo dst export history.edn --history history.jsonl
 
-A process whose operation ended with an unknown outcome goes on under a new number, as in Jepsen.";
+As in Jepsen, a process has one operation at a time, and none after an unknown outcome. Each operation names its model and \
+its isolation level, so `dst check-history` needs no flags.";
 
 /// Runs the command.
 ///

@@ -1,155 +1,335 @@
-//! One parser for EDN (<https://github.com/edn-format/edn>) and JSON, which is nearly a subset of it.
+//! One reader for EDN (<https://github.com/edn-format/edn>) and JSON, which is nearly a subset of it.
 //!
-//! It keeps the position of each event for error messages, and reads all escapes of JSON's strings, which
-//! [`write`](super::write()) produces. Tags are dropped. Tokens that JSON lacks become strings.
+//! It also reads what Clojure prints beyond EDN: ratios, `##Inf`, namespaced maps, metadata, regular expressions and
+//! `#object[..]`. It takes one event at a time, so a file is never in memory as a tree.
 
-use serde_json::{Map, Number, Value};
+use std::str::FromStr;
 
-use super::Event;
+use super::value::{Value, number};
 use crate::ParseError;
 
-/// Bounds the recursion of the parser.
-const MAX_DEPTH: usize = 64;
+/// Bounds the recursion of the reader, and of all code that walks a value.
+const MAX_DEPTH: usize = 200;
 
-/// The values of a file. A vector at the top stands for its items.
-pub(super) fn events(text: &str) -> Result<Vec<Event>, ParseError> {
-    let mut parser = Parser { rest: text, line: 1, column: 1, depth: 0 };
-    let mut events = Vec::new();
-    while parser.skip().map(|()| !parser.rest.is_empty())? {
-        if parser.eat("[")? {
-            while !parser.eat("]")? {
-                events.push(parser.event()?);
-            }
-        } else {
-            events.push(parser.event()?);
-        }
-    }
-    Ok(events)
+/// A byte offset in the text, with its line and column.
+#[derive(Clone, Copy)]
+pub(super) struct Place {
+    pub offset: usize,
+    pub line: usize,
+    pub column: usize,
 }
 
-struct Parser<'a> {
-    rest: &'a str,
-    /// The position of `rest`.
-    line: usize,
-    column: usize,
-    depth: usize,
-}
-
-impl<'a> Parser<'a> {
-    fn error(&self, message: impl Into<String>) -> ParseError {
+impl Place {
+    pub(super) fn error(self, message: impl Into<String>) -> ParseError {
         ParseError { line: self.line, column: self.column, message: message.into() }
     }
+}
 
-    /// Consumes and returns the next `len` bytes.
-    fn advance(&mut self, len: usize) -> &'a str {
-        let (taken, rest) = self.rest.split_at(len);
-        for c in taken.chars() {
-            (self.line, self.column) = if c == '\n' { (self.line + 1, 1) } else { (self.line, self.column + 1) };
+/// Calls `each` with the events of a file, in order. A vector or a list at the top stands for its items.
+pub(super) fn events(
+    text: &str,
+    each: &mut dyn FnMut(Place, Value) -> Result<(), ParseError>,
+) -> Result<(), ParseError> {
+    let mut reader = Reader::new(text);
+    let is_table = reader.skip()?.is_some_and(|first| !b"{[(#^".contains(&first));
+    let mut event = |reader: &mut Reader<'_>| {
+        reader.is_edn = false;
+        each(reader.place(reader.at), if is_table { reader.row()? } else { reader.value()? })
+    };
+    while let Some(next) = reader.skip()? {
+        if is_table || !b"[(".contains(&next) {
+            event(&mut reader)?;
+            continue;
         }
-        self.rest = rest;
-        taken
+        let open = reader.place(reader.at);
+        reader.at += 1;
+        while !reader.closes(if next == b'[' { b']' } else { b')' }, open.offset)? {
+            event(&mut reader)?;
+        }
+    }
+    Ok(())
+}
+
+impl FromStr for Value {
+    type Err = ParseError;
+
+    fn from_str(text: &str) -> Result<Value, ParseError> {
+        let mut reader = Reader::new(text);
+        let value = reader.value()?;
+        if reader.skip()?.is_some() {
+            Err(reader.error(reader.at, "expected one value, found more"))
+        } else {
+            Ok(value)
+        }
+    }
+}
+
+struct Reader<'a> {
+    text: &'a str,
+    /// The offset of the next byte.
+    at: usize,
+    /// The place that was last asked for. Lines are counted from there, so all counting is linear.
+    known: Place,
+    depth: usize,
+    /// Whether the current event has a keyword as a key. Then `{"a" :1}` holds a keyword, and not JSON's colon.
+    is_edn: bool,
+}
+
+const BEGINNING: Place = Place { offset: 0, line: 1, column: 1 };
+
+impl<'a> Reader<'a> {
+    fn new(text: &'a str) -> Self {
+        let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+        Reader { text, at: 0, known: BEGINNING, depth: 0, is_edn: false }
     }
 
-    fn advance_while(&mut self, goes_on: impl Fn(char) -> bool) -> &'a str {
-        self.advance(self.rest.find(|c| !goes_on(c)).unwrap_or(self.rest.len()))
+    fn place(&mut self, offset: usize) -> Place {
+        let from = if offset < self.known.offset { BEGINNING } else { self.known };
+        let between = &self.text[from.offset..offset];
+        let (line, column) = match between.rfind('\n') {
+            Some(last) => (from.line + between.matches('\n').count(), between[last..].chars().count()),
+            None => (from.line, from.column + between.chars().count()),
+        };
+        self.known = Place { offset, line, column };
+        self.known
     }
 
-    /// Skips whitespace, commas, comments and discarded values.
-    fn skip(&mut self) -> Result<(), ParseError> {
+    fn error(&mut self, offset: usize, message: impl Into<String>) -> ParseError {
+        self.place(offset).error(message)
+    }
+
+    fn rest(&self) -> &'a str {
+        &self.text[self.at..]
+    }
+
+    /// Skips whitespace, commas, comments and discarded values. Returns the next byte.
+    fn skip(&mut self) -> Result<Option<u8>, ParseError> {
         loop {
-            self.advance_while(|c| c.is_whitespace() || c == ',');
-            if self.rest.starts_with(';') {
-                self.advance_while(|c| c != '\n');
-            } else if self.rest.starts_with("#_") {
-                self.advance(2);
-                self.value()?;
-            } else {
-                return Ok(());
+            match self.text.as_bytes()[self.at..] {
+                [b' ' | b',' | b'\t'..=b'\r', ..] => self.at += 1,
+                [b';', ..] => self.at += self.rest().find('\n').unwrap_or(self.rest().len()),
+                [b'#', b'_', ..] => {
+                    self.at += 2;
+                    self.value()?;
+                }
+                [next, ..] => return Ok(Some(next)),
+                [] => return Ok(None),
             }
         }
     }
 
-    fn eat(&mut self, token: &str) -> Result<bool, ParseError> {
-        self.skip()?;
-        let is_next = self.rest.starts_with(token);
-        self.advance(if is_next { token.len() } else { 0 });
-        Ok(is_next)
+    /// Consumes `close` if it is next. `open` is the offset of the collection.
+    fn closes(&mut self, close: u8, open: usize) -> Result<bool, ParseError> {
+        let Some(next) = self.skip()? else {
+            let message = format!("no `{}` ends what begins here; the file may have been cut off", char::from(close));
+            return Err(self.error(open, message));
+        };
+        self.at += usize::from(next == close);
+        Ok(next == close)
     }
 
-    fn event(&mut self) -> Result<Event, ParseError> {
-        Ok(Event { line: self.line, column: self.column, fields: self.value()? })
+    /// A line of Jepsen's `history.txt` or of its log: process, type, function and value, and then perhaps an error.
+    fn row(&mut self) -> Result<Value, ParseError> {
+        let (whole, start) = (self.text, self.at);
+        let line = self.rest().lines().next().unwrap_or_default();
+        let logger = ["jepsen.util - ", "jepsen.util: "].iter().find_map(|name| Some(line.find(name)? + name.len()));
+        self.at += logger.unwrap_or(0);
+        self.text = &whole[..start + line.len()];
+        let names = ["process", "type", "f", "value"];
+        let fields: Result<_, _> = names.iter().map(|&name| Ok((Value::Keyword(name.into()), self.value()?))).collect();
+        (self.text, self.at) = (whole, start + line.len());
+        let expected =
+            "expected an event: a map with `:type`, or a line with a process, a type, a function and a value";
+        fields.map(Value::Map).map_err(|_: ParseError| self.error(start, expected))
     }
 
     fn value(&mut self) -> Result<Value, ParseError> {
         if self.depth == MAX_DEPTH {
-            return Err(self.error(format!("values are nested more than {MAX_DEPTH} deep")));
+            return Err(self.error(self.at, format!("values are nested more than {MAX_DEPTH} deep")));
         }
         self.depth += 1;
-        let value = self.collection()?.map_or_else(|| self.scalar(), Ok);
+        let value = self.nested();
         self.depth -= 1;
         value
     }
 
-    fn collection(&mut self) -> Result<Option<Value>, ParseError> {
-        for (open, close) in [("[", "]"), ("(", ")"), ("#{", "}")] {
-            if self.eat(open)? {
-                let mut items = Vec::new();
-                while !self.eat(close)? {
-                    items.push(self.value()?);
+    fn nested(&mut self) -> Result<Value, ParseError> {
+        let Some(next) = self.skip()? else {
+            return Err(self.error(self.at, "expected a value; the file may have been cut off"));
+        };
+        match next {
+            b'[' => Ok(Value::Seq(self.items(b']')?.into())),
+            b'(' => Ok(Value::Seq(self.items(b')')?.into())),
+            b'{' => self.map(None),
+            b'"' => self.string(),
+            b'\\' => self.character(),
+            b'#' => self.dispatch(),
+            b'^' => {
+                self.at += 1;
+                self.value()?;
+                self.value()
+            }
+            b']' | b')' | b'}' => Err(self.error(self.at, format!("expected a value, found `{}`", char::from(next)))),
+            _ => self.atom(),
+        }
+    }
+
+    /// The items of the collection that opens here.
+    fn items(&mut self, close: u8) -> Result<Vec<Value>, ParseError> {
+        let (open, mut items) = (self.at, Vec::new());
+        self.at += 1;
+        while !self.closes(close, open)? {
+            items.push(self.value()?);
+        }
+        Ok(items)
+    }
+
+    fn map(&mut self, namespace: Option<&str>) -> Result<Value, ParseError> {
+        let (open, mut fields) = (self.at, Vec::with_capacity(8));
+        self.at += 1;
+        while !self.closes(b'}', open)? {
+            let mut key = self.value()?;
+            self.is_edn |= matches!(key, Value::Keyword(_));
+            if !self.is_edn && matches!(key, Value::String(_)) && self.skip()? == Some(b':') {
+                let after = &self.rest()[1..];
+                let is_literal =
+                    ["true", "false", "null", "NaN", "Infinity"].iter().any(|word| after.starts_with(word));
+                self.at += usize::from(is_literal || !after.starts_with(char::is_alphabetic));
+            }
+            if let (Some(namespace), Value::Keyword(name) | Value::Symbol(name)) = (namespace, &mut key) {
+                match name.split_once('/') {
+                    Some(("_", bare)) => *name = bare.into(),
+                    Some(_) => {}
+                    None => *name = format!("{namespace}/{name}").into(),
                 }
-                return Ok(Some(Value::Array(items)));
             }
+            fields.push((key, self.value()?));
         }
-        if !self.eat("{")? {
-            return Ok(None);
+        fields.sort_unstable_by(|one, other| one.0.cmp(&other.0));
+        match fields.windows(2).find(|two| two[0].0 == two[1].0) {
+            Some(two) => Err(self.error(open, format!("the map has the key `{}` twice", two[0].0.short()))),
+            None => Ok(Value::Map(fields.into())),
         }
-        let mut fields = Map::new();
-        while !self.eat("}")? {
-            let is_quoted = self.rest.starts_with('"');
-            let key = self.value()?;
-            // JSON's colon. That of a keyword has a space before it and none after it.
-            if is_quoted && self.rest.starts_with(':') {
-                self.advance(1);
-            } else {
-                self.eat(": ")?;
-            }
-            fields.insert(key.as_str().map_or_else(|| key.to_string(), str::to_owned), self.value()?);
-        }
-        Ok(Some(Value::Object(fields)))
     }
 
-    fn scalar(&mut self) -> Result<Value, ParseError> {
-        if self.rest.starts_with('"') {
-            return self.string().map(Value::String);
+    /// What begins with `#`.
+    fn dispatch(&mut self) -> Result<Value, ParseError> {
+        let start = self.at;
+        self.at += 1;
+        let tagged = |tag: &str, value| Value::Tagged(Box::new((tag.into(), value)));
+        if self.rest().starts_with('{') {
+            let mut items = self.items(b'}')?;
+            crate::sort::ascending(&mut items);
+            items.dedup();
+            return Ok(Value::Set(items.into()));
         }
-        // The character after a backslash may be a delimiter.
-        let escaped = self.rest.strip_prefix('\\').and_then(|rest| rest.chars().next()).map_or(0, |c| 1 + c.len_utf8());
-        let len = self.rest[escaped..].find(|c: char| c.is_whitespace() || "[](){}\",;".contains(c));
-        let token = self.advance(len.map_or(self.rest.len(), |len| escaped + len));
-        Ok(match token {
-            "" => return Err(self.error("expected a value; the file may have been cut off")),
-            "nil" | "null" => Value::Null,
-            "true" | "false" => Value::Bool(token == "true"),
-            _ if token.starts_with('#') && !token.starts_with("##") => self.value()?,
-            _ => match token.trim_start_matches('+').trim_end_matches(['N', 'M']).parse::<Number>() {
-                Ok(number) => Value::Number(number),
-                Err(_) => token.strip_prefix(':').unwrap_or(token).into(),
-            },
-        })
+        if self.rest().starts_with('"') {
+            return Ok(tagged("", Value::String(self.quoted()?.into())));
+        }
+        let tag = self.token();
+        match tag.as_bytes() {
+            b"#Inf" | b"#-Inf" | b"#NaN" => Ok(Value::Number(format!("#{tag}").into())),
+            [b'\'', _, ..] => Ok(Value::Symbol(format!("#{tag}").into())),
+            [b':', _, ..] if self.skip()? == Some(b'{') => self.map(Some(&tag[1..])),
+            _ if tag.starts_with(char::is_alphabetic) => Ok(tagged(tag, self.value()?)),
+            _ => Err(self.error(start, format!("expected a tag or a set, found `#{tag}`"))),
+        }
     }
 
-    fn string(&mut self) -> Result<String, ParseError> {
-        let mut is_escaped = true;
-        let is_end = |c| {
-            let is_end = c == '"' && !is_escaped;
-            is_escaped = c == '\\' && !is_escaped;
+    /// Consumes the text up to the next delimiter.
+    fn token(&mut self) -> &'a str {
+        let rest = self.rest();
+        let is_delimiter = |byte| {
+            matches!(byte, b' ' | b',' | b'\t'..=b'\r' | b'[' | b']' | b'(' | b')' | b'{' | b'}' | b'"' | b';' | b'\\')
+        };
+        let len = rest.bytes().position(is_delimiter).unwrap_or(rest.len());
+        self.at += len;
+        &rest[..len]
+    }
+
+    fn atom(&mut self) -> Result<Value, ParseError> {
+        let (start, token) = (self.at, self.token());
+        match token.as_bytes() {
+            [b'0'..=b'9', ..] | [b'+' | b'-', b'0'..=b'9', ..] => {
+                number(token).ok_or_else(|| self.error(start, format!("expected a number, found `{token}`")))
+            }
+            b":" => Err(self.error(start, "expected a value, found `:`")),
+            [b':', ..] => Ok(Value::Keyword(token[1..].into())),
+            b"nil" | b"null" => Ok(Value::Nil),
+            b"true" | b"false" => Ok(Value::Bool(token == "true")),
+            _ => Ok(Value::Symbol(token.into())),
+        }
+    }
+
+    fn character(&mut self) -> Result<Value, ParseError> {
+        let start = self.at;
+        // The first character may be a delimiter.
+        self.at += 1;
+        self.at += self.rest().chars().next().map_or(0, char::len_utf8);
+        self.token();
+        let name = &self.text[start + 1..self.at];
+        let code = |digits, radix| {
+            u32::from_str_radix(digits, radix).ok().map(|code| char::from_u32(code).unwrap_or('\u{fffd}'))
+        };
+        let c = match name {
+            "newline" => Some('\n'),
+            "return" => Some('\r'),
+            "space" => Some(' '),
+            "tab" => Some('\t'),
+            "formfeed" => Some('\u{c}'),
+            "backspace" => Some('\u{8}'),
+            _ if name.chars().count() == 1 => name.chars().next(),
+            _ if name.starts_with('u') => code(&name[1..], 16),
+            _ => name.strip_prefix('o').and_then(|digits| code(digits, 8)),
+        };
+        c.map(Value::Char).ok_or_else(|| self.error(start, format!("expected a character, found `\\{name}`")))
+    }
+
+    /// Consumes a string, and returns the text between its quotes.
+    fn quoted(&mut self) -> Result<&'a str, ParseError> {
+        let (inside, mut is_escaped) = (&self.rest()[1..], false);
+        let is_end = |byte| {
+            let is_end = byte == b'"' && !is_escaped;
+            is_escaped = byte == b'\\' && !is_escaped;
             is_end
         };
-        let len = 1 + self.rest.find(is_end).ok_or_else(|| self.error("a string that does not end"))?;
-        // Unlike JSON, EDN allows line breaks and tabs in a string.
-        let json = self.rest[..len].replace('\n', "\\n").replace('\r', "\\r").replace('\t', "\\t");
-        let string = serde_json::from_str(&json).map_err(|_| self.error("a string with an invalid escape"))?;
-        self.advance(len);
-        Ok(string)
+        let len = inside.bytes().position(is_end).ok_or_else(|| self.error(self.at, "a string that does not end"))?;
+        self.at += len + 2;
+        Ok(&inside[..len])
     }
+
+    fn string(&mut self) -> Result<Value, ParseError> {
+        let (start, raw) = (self.at, self.quoted()?);
+        let text = if raw.contains('\\') { unescaped(raw) } else { Some(raw.to_owned()) };
+        text.map(|text| Value::String(text.into())).ok_or_else(|| self.error(start, "a string with an invalid escape"))
+    }
+}
+
+/// The escapes are those of Java and JSON, so they stand for UTF-16. An unpaired surrogate keeps its escape.
+fn unescaped(raw: &str) -> Option<String> {
+    let (mut units, mut rest) = (Vec::with_capacity(raw.len()), raw);
+    while let Some((before, after)) = rest.split_once('\\') {
+        units.extend(before.encode_utf16());
+        let (unit, len) = match *after.as_bytes().first()? {
+            b'n' => (10, 1),
+            b'r' => (13, 1),
+            b't' => (9, 1),
+            b'f' => (12, 1),
+            b'b' => (8, 1),
+            b'u' => (u16::from_str_radix(after.get(1..5)?, 16).ok()?, 5),
+            same @ (b'"' | b'\\' | b'/') => (same.into(), 1),
+            _ => return None,
+        };
+        units.push(unit);
+        rest = &after[len..];
+    }
+    units.extend(rest.encode_utf16());
+    let mut text = String::with_capacity(units.len());
+    for c in char::decode_utf16(units) {
+        match c {
+            Ok(c) => text.push(c),
+            Err(error) => text += &format!("\\u{:04x}", error.unpaired_surrogate()),
+        }
+    }
+    Some(text)
 }

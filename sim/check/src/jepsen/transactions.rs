@@ -1,10 +1,12 @@
 //! Transactions as Elle reads them: `:value` is a vector of micro-operations.
 
-use serde_json::Value;
-
-use super::decode::{expected, items, natural};
-use super::write::edn_of;
-use crate::transactions::Access;
+use super::history::{Call, Misfit};
+use super::legend::Legend;
+use super::objects::micro_op;
+use super::{Error, History, Model, Value};
+use crate::hash::FixedMap;
+use crate::transactions::{Access, Isolation, Level, Order, Status, Transaction};
+use crate::{Outcome, ParseError};
 
 /// Elle's two kinds of transactional workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,55 +18,171 @@ pub enum Workload {
     RwRegister,
 }
 
-/// The micro-operations of a transaction. Only those of a committed transaction have results.
-pub(super) fn accesses(workload: Workload, value: &Value, is_committed: bool) -> Result<Vec<Access>, String> {
-    let all = items(value).ok_or("`:value` must be a vector of accesses")?;
-    all.iter().map(|one| access(workload, one, is_committed)).collect()
-}
-
-/// The values of a list; `nil` is an empty one.
-fn list(value: &Value) -> Result<Vec<u64>, String> {
-    match items(value) {
-        Some(list) => list.iter().map(natural).collect(),
-        None if value.is_null() => Ok(Vec::new()),
-        None => Err(expected("a list", value)),
+impl Workload {
+    pub(super) fn of(model: Model) -> Workload {
+        if model == Model::RwRegister { Workload::RwRegister } else { Workload::ListAppend }
     }
 }
 
-/// `[:append 3 1]`, `[:r 3 [1 2]]`, `[:w 3 1]`, `[:r 3 nil]`, `[:scan [3 5] [[3 [1 2]]]]`
-fn access(workload: Workload, value: &Value, is_committed: bool) -> Result<Access, String> {
-    let Some([what, key, value]) = items(value) else {
-        return Err(expected("an access such as `[:r 3 nil]`", value));
-    };
-    let found = is_committed.then_some(value);
-    if what.as_str() == Some("scan") && workload == Workload::ListAppend {
-        return scan(key, found);
+impl History {
+    /// The transactions, for [`transactions::check`](crate::transactions::check). Keys and values other than small
+    /// integers get numbers. The times are positions in the file: [`History::place`] names them.
+    ///
+    /// # Errors
+    ///
+    /// At the first event that does not fit the workload, or that writes a value to a key for the second time.
+    pub fn transactions(&self, workload: Workload) -> Result<Vec<Transaction>, ParseError> {
+        transactions(&self.calls(), workload, None, &Legend::new(self)).map_err(|misfit| self.error(misfit))
     }
-    let key = natural(key)?;
-    match (what.as_str(), workload) {
-        (Some("append"), Workload::ListAppend) => Ok(Access::Append { key, value: natural(value)? }),
-        (Some("w"), Workload::RwRegister) => Ok(Access::Write { key, value: natural(value)? }),
-        (Some("r"), Workload::RwRegister) => {
-            let read = |value: &Value| if value.is_null() { Ok(None) } else { natural(value).map(Some) };
-            Ok(Access::Read { key, found: found.map(read).transpose()? })
+}
+
+/// A read of the `initial` value is a read of a register that was not written.
+pub(super) fn transactions<'h>(
+    calls: &[Call<'h>],
+    workload: Workload,
+    initial: Option<&Value>,
+    legend: &Legend<'h>,
+) -> Result<Vec<Transaction>, Misfit> {
+    let is_scan = |step: &Value| micro_op(step).is_ok_and(|(f, ..)| f == "scan");
+    let has_scans = calls.iter().flat_map(|call| call.argument().items().unwrap_or_default()).any(is_scan);
+    let mut writers = FixedMap::default();
+    let mut transaction = |call: &Call<'h>| {
+        let (steps, status) = match call.outcome() {
+            Outcome::Ok { at, .. } => (call.output, Status::Committed { at }),
+            Outcome::Failed { .. } => (call.input, Status::Aborted),
+            Outcome::Unknown => (call.input, Status::Unknown),
+        };
+        let workload = call.field("model").and_then(Value::name).and_then(Model::named).map_or(workload, Workload::of);
+        let reader = Reader { workload, initial, legend, has_scans, has_results: call.ok().is_some() };
+        let steps = steps.items().ok_or_else(|| steps.is_not("`:value` to be a vector of micro-operations"))?;
+        let accesses = steps.iter().map(|step| reader.access(step)).collect::<Result<Vec<_>, _>>()?;
+        for access in accesses.iter().filter(|_| status != Status::Aborted) {
+            if let Access::Append { key, value } | Access::Write { key, value } = *access
+                && let Some(first) = writers.insert((key, value), call.ok().unwrap_or(call.pair.invoked))
+            {
+                let (write, first) = (legend.restored(&format!("{value} to key {key}")), legend.history.place(first));
+                return Err(format!("a second write of {write}, after that of {first}; each write needs a new value"));
+            }
         }
-        (Some("r"), _) => Ok(Access::List { key, found: found.map(list).transpose()? }),
-        _ => Err(format!("unknown access `{}`", edn_of(what))),
+        Ok(Transaction { process: call.pair.process, invoked: call.pair.invoked, accesses, status })
+    };
+    calls.iter().map(|call| transaction(call).map_err(|why| call.bad_output(why))).collect()
+}
+
+/// Reads the micro-operations of one transaction.
+struct Reader<'a, 'h> {
+    workload: Workload,
+    initial: Option<&'a Value>,
+    legend: &'a Legend<'h>,
+    /// Whether the history has scans, which need the order of the keys.
+    has_scans: bool,
+    has_results: bool,
+}
+
+impl<'h> Reader<'_, 'h> {
+    fn access(&self, step: &'h Value) -> Result<Access, String> {
+        let (f, key, value) = micro_op(step)?;
+        let found = self.has_results.then_some(value);
+        let is_initial = value.is_nil() || Some(value) == self.initial;
+        Ok(match (f, self.workload) {
+            ("append", Workload::ListAppend) => Access::Append { key: self.key(key)?, value: self.legend.code(value) },
+            ("r" | "read", Workload::ListAppend) => {
+                Access::List { key: self.key(key)?, found: found.map(|list| self.list(list)).transpose()? }
+            }
+            ("scan", Workload::ListAppend) => {
+                let [from, to] = key.pair().ok_or_else(|| key.is_not("a range of keys such as `[3 5]`"))?;
+                let found = found.map(|pairs| self.lists(pairs)).transpose()?;
+                Access::Scan { from: self.key(from)?, to: self.key(to)?, found }
+            }
+            ("w" | "write", Workload::RwRegister) if is_initial => {
+                return Err(step.is_not("a write of a new value, and not of the initial one"));
+            }
+            ("w" | "write", Workload::RwRegister) => {
+                Access::Write { key: self.key(key)?, value: self.legend.code(value) }
+            }
+            ("r" | "read", Workload::RwRegister) => {
+                let found = found.map(|value| (!is_initial).then(|| self.legend.code(value)));
+                Access::Read { key: self.key(key)?, found }
+            }
+            (_, Workload::ListAppend) => return Err(step.is_not("`[:append key value]` or `[:r key list]`")),
+            (_, Workload::RwRegister) => return Err(step.is_not("`[:w key value]` or `[:r key value]`")),
+        })
+    }
+
+    fn key(&self, key: &'h Value) -> Result<u64, String> {
+        match self.has_scans {
+            true => key.natural().map_err(|_| key.is_not("an integer from 0 as a key, since the history has scans")),
+            false => Ok(self.legend.code(key)),
+        }
+    }
+
+    fn list(&self, list: &'h Value) -> Result<Vec<u64>, String> {
+        Ok(list.list()?.iter().map(|value| self.legend.code(value)).collect())
+    }
+
+    /// The result of a scan.
+    fn lists(&self, pairs: &'h Value) -> Result<Vec<(u64, Vec<u64>)>, String> {
+        let pair = |pair: &'h Value| {
+            let [key, list] = pair.pair().ok_or_else(|| pair.is_not("a key with its list, such as `[3 [1 2]]`"))?;
+            Ok((self.key(key)?, self.list(list)?))
+        };
+        pairs.list()?.iter().map(pair).collect()
     }
 }
 
-/// All lists of the keys from the first to the one before the second.
-fn scan(range: &Value, found: Option<&Value>) -> Result<Access, String> {
-    let Some([from, to]) = items(range) else {
-        return Err(expected("a range of keys such as `[3 5]`", range));
-    };
-    let pair = |pair: &Value| match items(pair) {
-        Some([key, value]) => Ok((natural(key)?, list(value)?)),
-        _ => Err(expected("a key with its list, such as `[3 [1 2]]`", pair)),
-    };
-    let read = |value: &Value| match items(value) {
-        Some(pairs) => pairs.iter().map(pair).collect(),
-        None => Err(expected("the keys of a scan with their lists", value)),
-    };
-    Ok(Access::Scan { from: natural(from)?, to: natural(to)?, found: found.map(read).transpose()? })
+/// A level that is asked for. One that the checker does not know lies between two that it knows: it holds if the
+/// stronger one does, and is violated if the weaker one is.
+pub(super) struct Wanted {
+    pub name: String,
+    pub weaker: Level,
+    pub stronger: Level,
+}
+
+/// The other levels of Elle's `consistency_model.clj`, each with its name in Adya's thesis if it has one.
+const BETWEEN: [(&str, &str, Isolation, Isolation); 11] = {
+    use Isolation::*;
+    [
+        ("cursor-stability", "PL-CS", ReadCommitted, RepeatableRead),
+        ("monotonic-view", "PL-2L", ReadCommitted, SnapshotIsolation),
+        ("monotonic-snapshot-read", "PL-MSR", ReadCommitted, SnapshotIsolation),
+        ("consistent-view", "PL-2+", MonotonicAtomicView, SnapshotIsolation),
+        ("forward-consistent-view", "PL-FCV", MonotonicAtomicView, SnapshotIsolation),
+        ("update-serializable", "PL-3U", MonotonicAtomicView, Serializable),
+        ("read-atomic", "", MonotonicAtomicView, SnapshotIsolation),
+        ("update-atomic", "", MonotonicAtomicView, SnapshotIsolation),
+        ("causal-cerone", "", MonotonicAtomicView, SnapshotIsolation),
+        ("parallel-snapshot-isolation", "", MonotonicAtomicView, SnapshotIsolation),
+        ("prefix", "", MonotonicAtomicView, SnapshotIsolation),
+    ]
+};
+
+impl Wanted {
+    pub(super) fn named(name: &str) -> Result<Wanted, Error> {
+        if let Some(level) = Level::named(name) {
+            return Ok(level.into());
+        }
+        let bare = name.trim_start_matches(':');
+        let is_it = |known: &str| !known.is_empty() && known.eq_ignore_ascii_case(bare);
+        let Some((name, _, weaker, stronger)) = BETWEEN.into_iter().find(|(name, adya, ..)| is_it(name) || is_it(adya))
+        else {
+            let plain = Level::all().filter(|level| level.order == Order::Any).map(Level::name);
+            let help = format!(
+                "levels: {}; each also with `strong-session-` or `strong-` in front; strict-serializable; and Elle's {}",
+                plain.collect::<Vec<_>>().join(", "),
+                BETWEEN.map(|(name, ..)| name).join(", ")
+            );
+            return Err(Error::options(format!("unknown isolation level `{name}`"), help));
+        };
+        Ok(Wanted {
+            name: name.replace('-', " "),
+            weaker: weaker.with(Order::Any),
+            stronger: stronger.with(Order::Any),
+        })
+    }
+}
+
+impl From<Level> for Wanted {
+    fn from(level: Level) -> Wanted {
+        Wanted { name: level.to_string(), weaker: level, stronger: level }
+    }
 }

@@ -5,72 +5,127 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use crate::lines::{Ended, Line, parse_debug};
+use crate::sort;
 
-/// Numbers the processes as Jepsen does. Client `i` of `n` begins as process `i`. After each unknown outcome it
-/// continues as a new process, whose number is higher by `n`. A client is a [node](Line::node).
+/// Numbers the processes as Jepsen does: each has one operation at a time, and none after an unknown outcome. Client
+/// `i` of `n` begins as process `i`. Whenever it needs another process, the number is higher by `n`. A client is a
+/// [node](Line::node).
 pub fn renumbered(lines: &[Line]) -> Vec<Line> {
     let mut clients: Vec<&str> = lines.iter().map(|line| &*line.node).collect();
-    clients.sort_unstable();
+    sort::ascending(&mut clients);
     clients.dedup();
-    let mut crashes = vec![0; clients.len()];
-    let number = |line: &Line| {
+    let mut used = vec![0; clients.len()];
+    // For each process of `lines`: the new processes that it may use again, and from when.
+    let mut idle: BTreeMap<(usize, u32), Vec<(u32, u64)>> = BTreeMap::new();
+    let (mut renumbered, mut order) = (lines.to_vec(), (0..lines.len()).collect::<Vec<_>>());
+    sort::by_key(&mut order, |op| lines[*op].invoked_ns);
+    for op in order {
+        let line = &lines[op];
         let client = clients.binary_search(&&*line.node).unwrap_or(0);
-        let process = (client + crashes[client] * clients.len()) as u32;
-        crashes[client] += usize::from(matches!(line.outcome, None | Some(Ended::Unknown)));
-        Line { process, ..line.clone() }
-    };
-    lines.iter().map(number).collect()
+        let idle = idle.entry((client, line.process)).or_default();
+        let process = match idle.iter().position(|(_, from)| *from <= line.invoked_ns) {
+            Some(place) => idle.remove(place).0,
+            None => {
+                used[client] += 1;
+                (client + (used[client] - 1) * clients.len()) as u32
+            }
+        };
+        if let (Some(Ended::Ok | Ended::Failed), Some(ended)) = (line.outcome, line.ended_ns) {
+            idle.push((process, ended));
+        }
+        renumbered[op].process = process;
+    }
+    renumbered
 }
 
-/// The history as EDN: an event for each invocation and each completion, in order of time, one in each line.
+/// The history as EDN, with [renumbered] processes: an event for each invocation and each completion, one in each line.
 ///
-/// `:value` is the operation or its result as [data](parse_debug). The fields `:input` and `:output` keep the original
-/// text, so that [`History::lines`](super::History::lines) loses nothing.
+/// If a completion comes before an invocation in the file, it did in the run, also where their times are equal. For
+/// that, `lines` with equal times must be in the order of their invocations.
+///
+/// `:value` is the argument or the result as [data](parse_debug), in the form that the [models](super::Model) read.
+/// The fields `:input` and `:output` keep the original text, so that [`History::lines`](super::History::lines) loses
+/// nothing.
 pub fn write(lines: &[Line]) -> String {
+    let lines = renumbered(lines);
+    order(&lines).into_iter().enumerate().map(|(index, (op, is_end))| event(&lines[op], index, is_end)).collect()
+}
+
+/// The events of renumbered lines in the order of the file: the index of the line, and whether it is the completion.
+pub(super) fn order(lines: &[Line]) -> Vec<(usize, bool)> {
     let invocations = lines.iter().enumerate().map(|(op, line)| (line.invoked_ns, false, op));
-    let ends = lines.iter().enumerate().filter_map(|(op, line)| Some((line.ended_ns?, true, op)));
+    let ends = lines.iter().enumerate().filter_map(|(op, line)| Some((line.ended_ns?.max(line.invoked_ns), true, op)));
     let mut events: Vec<_> = invocations.chain(ends).collect();
     // At equal times invocations come first, so the operations count as concurrent: the weaker claim.
-    events.sort_unstable();
-    let (mut out, mut index) = (String::new(), 0);
-    let mut pending: BTreeMap<u32, usize> = BTreeMap::new();
-    let mut put = |op: usize, is_end: bool| {
-        out += &event(&lines[op], index, is_end);
-        index += 1;
-    };
+    sort::ascending(&mut events);
+    let (mut order, mut open) = (Vec::new(), BTreeMap::new());
     for (_, is_end, op) in events {
-        // A process has one operation at a time: the last one ends before the next one begins, if at the same moment.
-        let last = pending.remove(&lines[op].process);
         if !is_end {
-            last.into_iter().filter(|last| lines[*last].ended_ns.is_some()).for_each(|last| put(last, true));
-            pending.insert(lines[op].process, op);
-            put(op, false);
-        } else if last == Some(op) {
-            put(op, true);
-        } else if let Some(last) = last {
-            // This response was already written, before the process's current invocation.
-            pending.insert(lines[op].process, last);
+            // But the last operation of the same process has ended before, if at the same time.
+            order.extend(open.insert(lines[op].process, op).map(|last| (last, true)));
+            order.push((op, false));
+        } else if open.get(&lines[op].process) == Some(&op) {
+            open.remove(&lines[op].process);
+            order.push((op, true));
         }
     }
-    out
+    order
 }
 
-/// `{:index 0, :time 500, :type :invoke, :process 3, :f :put, :value {:key "k"}, :node "client-3", :input "Put { key:
-/// \"k\" }"}`
+/// `{:index 0, :time 500, :type :invoke, :process 3, :f :put, :key "k", :value "v", :model :kv, :node "client-3", ..}`
 fn event(line: &Line, index: usize, is_end: bool) -> String {
-    let Line { process, kind, node, input, output, .. } = line;
-    let (at, what, key, text) = match (is_end, line.outcome) {
-        (false, _) => (line.invoked_ns, "invoke", "input", input),
-        (true, Some(Ended::Ok)) => (line.ended_ns.unwrap_or(0), "ok", "output", output.as_ref().unwrap_or(input)),
-        (true, Some(Ended::Failed)) => (line.ended_ns.unwrap_or(0), "fail", "input", input),
-        (true, _) => (line.ended_ns.unwrap_or(0), "info", "input", input),
+    let (what, at) = match (is_end, line.outcome) {
+        (false, _) => ("invoke", Some(line.invoked_ns)),
+        (true, Some(Ended::Ok)) => ("ok", line.ended_ns),
+        (true, Some(Ended::Failed)) => ("fail", line.ended_ns),
+        (true, _) => ("info", line.ended_ns),
     };
-    let value = parse_debug(text);
-    let value = transaction(&value).unwrap_or_else(|| edn_of(&value));
-    let (node, text) = (Value::from(&**node), Value::from(&**text));
-    format!(
-        "{{:index {index}, :time {at}, :type :{what}, :process {process}, :f :{kind}, :value {value}, :node {node}, :{key} {text}}}\n"
-    )
+    let (key, argument) = argument(line);
+    let output = line.output.as_deref().filter(|_| what == "ok");
+    // Where there is no result to report, Jepsen repeats the argument.
+    let value = output.filter(|output| !matches!(*output, "Done" | "Swapped(true)")).map_or(argument, parse_debug);
+    let quoted = |text: &str| Value::from(text).to_string();
+    let fields = [
+        ("index", Some(index.to_string())),
+        ("time", at.map(|at| at.to_string())),
+        ("type", Some(keyword(what))),
+        ("process", Some(line.process.to_string())),
+        ("f", Some(keyword(&line.kind))),
+        ("key", key.as_ref().map(edn_of)),
+        ("value", Some(transaction(&value).unwrap_or_else(|| edn_of(&value)))),
+        ("model", line.model.as_deref().filter(|_| !is_end).map(keyword)),
+        ("level", line.level.as_deref().filter(|_| !is_end).map(keyword)),
+        ("node", Some(quoted(&line.node))),
+        ("input", (!is_end).then(|| quoted(&line.input))),
+        ("output", output.map(quoted)),
+    ];
+    let fields: Vec<String> =
+        fields.into_iter().filter_map(|(name, value)| Some(format!(":{name} {}", value?))).collect();
+    format!("{{{}}}\n", fields.join(", "))
+}
+
+/// The field `key` of an operation, and the rest of it: nothing, one value, a pair or a map.
+fn argument(line: &Line) -> (Option<Value>, Value) {
+    let mut fields = match parse_debug(&line.input) {
+        Value::Object(fields) => fields,
+        Value::String(name) if name.eq_ignore_ascii_case(&line.kind) => return (None, Value::Null),
+        other => return (None, other),
+    };
+    let key = fields.remove("key");
+    let pair = [["expected", "new"], ["at", "value"]].into_iter().find_map(|[one, other]| {
+        (fields.len() == 2).then_some(Value::Array(vec![fields.get(one)?.clone(), fields.get(other)?.clone()]))
+    });
+    match fields.len() {
+        0 | 1 => (key, fields.into_values().next().unwrap_or_default()),
+        _ => (key, pair.unwrap_or(Value::Object(fields))),
+    }
+}
+
+/// A name as a keyword, or as a string if it has other characters.
+fn keyword(name: &str) -> String {
+    let is_word =
+        name.starts_with(char::is_alphabetic) && name.chars().all(|c| c.is_alphanumeric() || "_-.".contains(c));
+    if is_word { format!(":{name}") } else { Value::from(name).to_string() }
 }
 
 /// What Elle reads: `[[:append 3 1] [:r 4 [1 2]]]`. `None` if the value is not a list of accesses (see
@@ -86,15 +141,13 @@ fn transaction(value: &Value) -> Option<String> {
 }
 
 /// A value as EDN.
-pub(super) fn edn_of(value: &Value) -> String {
+fn edn_of(value: &Value) -> String {
     let joined = |items: Vec<String>, with: &str| items.join(with);
     match value {
         Value::Null => "nil".to_owned(),
         Value::Array(items) => format!("[{}]", joined(items.iter().map(edn_of).collect(), " ")),
         Value::Object(fields) => {
-            let is_word = |key: &str| !key.is_empty() && key.chars().all(|c| c.is_alphanumeric() || "_-.".contains(c));
-            let key = |key: &str| if is_word(key) { format!(":{key}") } else { Value::from(key).to_string() };
-            let fields = fields.iter().map(|(name, value)| format!("{} {}", key(name), edn_of(value)));
+            let fields = fields.iter().map(|(name, value)| format!("{} {}", keyword(name), edn_of(value)));
             format!("{{{}}}", joined(fields.collect(), ", "))
         }
         // Strings and numbers are as in JSON.

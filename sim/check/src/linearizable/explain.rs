@@ -274,6 +274,10 @@ fn shorten(text: &str) -> String {
     let half = SHOWN_CHARS / 2;
     let start: String = chars[..half].iter().collect();
     let end: String = chars[chars.len() - half..].iter().collect();
+    // A part of a number would be another number.
+    let is_digit = |c: char| c.is_ascii_digit();
+    let start = if is_digit(chars[half]) { start.trim_end_matches(is_digit) } else { &start };
+    let end = if is_digit(chars[chars.len() - half - 1]) { end.trim_start_matches(is_digit) } else { &end };
     format!("{start} ... {end}")
 }
 

@@ -179,10 +179,15 @@ pub enum Verdict {
         /// Steps taken over all parts.
         steps: u64,
     },
+    /// Nothing was checked: no operation succeeded, or one completed before it was invoked.
+    Unchecked {
+        /// The reason, in words.
+        why: String,
+    },
 }
 
 impl Verdict {
-    /// Whether the history is linearizable. An exhausted budget is not a pass.
+    /// Whether the history is linearizable. An exhausted budget is not a pass, nor is an unchecked history.
     pub fn is_linearizable(&self) -> bool {
         matches!(self, Verdict::Linearizable { .. })
     }
@@ -195,6 +200,7 @@ impl Display for Verdict {
             Verdict::Linearizable { .. } => f.write_str("linearizable"),
             Verdict::Violation(violation) => f.write_str(&violation.explanation),
             Verdict::Exhausted { part, steps } => write!(f, "{steps} steps on {part} were not enough to decide"),
+            Verdict::Unchecked { why } => f.write_str(why),
         }
     }
 }
@@ -207,10 +213,6 @@ impl Display for Verdict {
 /// ten seconds. A history without concurrency needs memory linear in its length.
 ///
 /// Only the times of the operations matter, not their order in `history`.
-///
-/// # Panics
-///
-/// If an operation completed before it was invoked.
 pub fn check<M: Model>(history: &[Operation<M::Op, M::Ret>], budget: u64) -> Verdict {
     check_named::<M>(history, &|process| format!("p{process}"), budget)
 }
@@ -225,6 +227,9 @@ pub fn check_named<M: Model>(
 }
 
 fn check_dyn(history: &mut dyn DynHistory, client: &dyn Fn(u32) -> String, budget: u64) -> Verdict {
+    if let Some(why) = why_unchecked(history) {
+        return Verdict::Unchecked { why };
+    }
     let mut found = Found { steps: 0, exhausted: None, earliest: None };
     for part in partition::partition(history) {
         for key in projected::project(history, &part) {
@@ -241,6 +246,23 @@ fn check_dyn(history: &mut dyn DynHistory, client: &dyn Fn(u32) -> String, budge
         (None, Some(part)) => Verdict::Exhausted { part, steps },
         (None, None) => Verdict::Linearizable { steps },
     }
+}
+
+fn why_unchecked(history: &dyn DynHistory) -> Option<String> {
+    let mut has_succeeded = false;
+    for index in 0..history.keys().len() {
+        let Operation { invoked, outcome, .. } = history.timing(index);
+        has_succeeded |= outcome.ret().is_some();
+        if let Outcome::Ok { at, .. } | Outcome::Failed { at } = outcome
+            && at < invoked
+        {
+            let op = history.describe(index, false);
+            return Some(format!(
+                "operation {index}, {op}, completed at {at} ns, before its invocation at {invoked} ns"
+            ));
+        }
+    }
+    (!has_succeeded).then(|| "no operation succeeded, so nothing was checked".to_owned())
 }
 
 /// The results so far.

@@ -91,7 +91,6 @@ pub(super) fn name(history: &dyn DynHistory, keys: &[KeyId]) -> String {
 pub(super) fn partition(history: &dyn DynHistory) -> Vec<Part> {
     let (mut singles, mut ranges, mut of_all) = (Vec::new(), Vec::new(), Vec::new());
     for (index, keys) in history.keys().iter().enumerate() {
-        assert_ordered(history, index);
         match *keys {
             None => {}
             Some(Keys::One(key)) => singles.push((key, Some(index))),
@@ -145,19 +144,6 @@ fn entry(history: &dyn DynHistory, index: usize, keys: KeySet) -> Entry {
     let timing = history.timing(index);
     let at = if let Outcome::Ok { at, .. } = timing.outcome { Some(at) } else { None };
     Entry { index, rank: index as u32, projection: None, invoked: timing.invoked, at, keys }
-}
-
-fn assert_ordered(history: &dyn DynHistory, index: usize) {
-    let timing = history.timing(index);
-    if let Outcome::Ok { at, .. } | Outcome::Failed { at } = timing.outcome {
-        assert!(
-            timing.invoked <= at,
-            "operation {index} ({}) completed at {at} ns, before its invocation at {} ns: \
-             the history was recorded wrongly",
-            history.describe(index, false),
-            timing.invoked,
-        );
-    }
 }
 
 #[cfg(test)]

@@ -42,8 +42,7 @@ fn reject(history: &[KvOperation], at: u64) -> Violation {
 }
 
 #[test]
-fn nothing_and_sequential_histories_are_accepted() {
-    assert_eq!(check::<Kv>(&[], 0), Verdict::Linearizable { steps: 0 });
+fn sequential_histories_are_accepted() {
     let history =
         [get(0, "x", 0, 1, ""), put(0, "x", "a", 2, done(3)), append("x", "b", 4, done(5)), get(0, "x", 6, 7, "ab")];
     assert_eq!(check::<Kv>(&history, BUDGET), Verdict::Linearizable { steps: 4 });
@@ -136,7 +135,6 @@ fn an_unknown_operation_may_take_effect_late() {
 #[test]
 fn an_unknown_operation_may_never_take_effect() {
     accept(&[put(0, "x", "a", 0, Outcome::Unknown), get(1, "x", 1_000, 1_001, ""), get(1, "x", 2_000, 2_001, "")]);
-    accept(&[put(0, "x", "a", 0, Outcome::Unknown)]);
 }
 
 #[test]
@@ -263,7 +261,7 @@ fn keys_that_scans_connect_cost_little_more_than_apart() {
     let steps = |history: &[Operation<StoreOp, StoreRet>]| match check::<Store>(history, 1_000_000) {
         Verdict::Linearizable { steps } => steps,
         Verdict::Violation(violation) => violation.steps,
-        Verdict::Exhausted { steps, .. } => panic!("exhausted after {steps}"),
+        undecided => panic!("{undecided}"),
     };
     assert!(steps(&history) < 10 * history.len() as u64, "{}", steps(&history));
     let Outcome::Ok { ret: StoreRet::Pairs(pairs), .. } = &mut history.last_mut().unwrap().outcome else { panic!() };
@@ -319,7 +317,14 @@ fn the_readme_shows_what_its_example_prints() {
 }
 
 #[test]
-#[should_panic(expected = "before its invocation")]
-fn time_running_backwards_panics() {
-    check::<Kv>(&[get(0, "x", 10, 9, "")], BUDGET);
+fn nothing_checked_is_no_pass() {
+    let why = |history: &[_]| match check::<Kv>(history, BUDGET) {
+        Verdict::Unchecked { why } => why,
+        verdict => panic!("{verdict:?}"),
+    };
+    assert!(why(&[get(0, "x", 10, 9, "")]).ends_with("completed at 9 ns, before its invocation at 10 ns"));
+    let ended = |outcome| Operation { outcome, ..get(0, "x", 10, 20, "") };
+    for history in [&[][..], &[ended(Outcome::Unknown), ended(Outcome::Failed { at: 20 })]] {
+        assert_eq!(why(history), "no operation succeeded, so nothing was checked");
+    }
 }

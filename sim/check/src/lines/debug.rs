@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 /// | Rust | JSON |
 /// |---|---|
 /// | `Put { key: "k", value: 1 }`, `{ term: 3 }` | an object; the name of a variant is left out |
-/// | `Cas("k", Some(1), 2)`, `[1, 2]` | a list |
+/// | `Cas("k", Some(1), 2)`, `[1, 2]`, `{1, 2}` | a list |
 /// | `Value(1)`, `Some(1)` | the content |
 /// | `None`, `()` | null |
 /// | `Done`, `server-0` | a string |
@@ -47,7 +47,11 @@ impl<'a> Reader<'a> {
         }
         let word = self.word();
         if self.eat("{") {
-            return self.fields();
+            let inside = self.rest;
+            return self.fields().or_else(|| {
+                self.rest = inside;
+                word.is_empty().then(|| self.items("}").map(Value::Array))?
+            });
         }
         if self.eat("(") {
             let mut items = self.items(")")?;
@@ -137,6 +141,7 @@ mod tests {
                 "{ view: 3, primary: server-0, up: [server-1, server-2] }",
                 json!({ "view": 3, "primary": "server-0", "up": ["server-1", "server-2"] }),
             ),
+            ("Values({1, 2})", json!([1, 2])),
             ("Value(None)", json!(null)),
             ("()", json!(null)),
             ("Deleted(true)", json!(true)),

@@ -10,6 +10,9 @@ use serde::{Deserialize, Serialize};
 use crate::ParseError;
 pub use debug::parse_debug;
 
+/// The [`Line::model`] of an operation that only the checks of its own system can judge.
+pub const NO_MODEL: &str = "none";
+
 /// One operation as text, for tools that do not know its type.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Line {
@@ -19,6 +22,10 @@ pub struct Line {
     pub node: String,
     /// The kind of operation.
     pub kind: String,
+    /// The [name](crate::jepsen::Model::names) of the model that the operation is checked against, or [`NO_MODEL`].
+    pub model: Option<String>,
+    /// The [name](crate::transactions::Level::name) of the isolation level that a transaction asked for.
+    pub level: Option<String>,
     /// The operation, as `Debug` shows it.
     pub input: String,
     /// How it ended; none if it never did.
@@ -63,15 +70,23 @@ pub fn to_json(lines: &[Line]) -> String {
 ///
 /// # Errors
 ///
-/// At the first line that is not empty and is no [`Line`].
+/// At the first line that is not empty and is no [`Line`], or whose outcome does not fit its times.
 pub fn from_json(text: &str) -> Result<Vec<Line>, ParseError> {
     let numbered = text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty());
     let read = |(index, line): (usize, &str)| {
-        serde_json::from_str(line).map_err(|error| {
+        let at = |column, message| ParseError { line: index + 1, column, message };
+        let line: Line = serde_json::from_str(line).map_err(|error| {
             let message = error.to_string();
-            let message = message.split(" at line ").next().unwrap_or_default().to_owned();
-            ParseError { line: index + 1, column: error.column().max(1), message }
-        })
+            at(error.column().max(1), message.split(" at line ").next().unwrap_or_default().to_owned())
+        })?;
+        match (line.outcome, line.ended_ns) {
+            (None, None) => Ok(line),
+            (Some(_), Some(ended)) if ended >= line.invoked_ns => Ok(line),
+            _ => Err(at(
+                1,
+                "expected both or none of `outcome` and `ended_ns`, and no end before `invoked_ns`".to_owned(),
+            )),
+        }
     };
     numbered.map(read).collect()
 }

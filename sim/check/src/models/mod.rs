@@ -3,6 +3,7 @@
 //! | model | operations | independent parts |
 //! |---|---|---|
 //! | [`Register`] | read, write, compare-and-set | nothing |
+//! | [`MultiRegister`] | atomic sequences of reads and writes | nothing |
 //! | [`Kv`] | get, put, append | keys |
 //! | [`KvMap`] | the same, as one object | nothing |
 //! | [`Store`] | get, put, append, compare-and-set, delete, scan | keys that no scan connects |
@@ -22,6 +23,7 @@ mod kv;
 mod list;
 mod lock;
 mod map_state;
+mod multi_register;
 mod queue;
 mod register;
 mod set;
@@ -34,6 +36,7 @@ pub use kv::{Kv, KvMap, KvOp, KvRet};
 pub use list::{List, ListOp, ListRet};
 pub use lock::{Lock, LockOp, LockRet, LockState};
 pub use map_state::MapState;
+pub use multi_register::{MicroOp, MultiRegister};
 pub use queue::{Queue, QueueOp, QueueRet};
 pub use register::{Register, RegisterOp, RegisterRet, RegisterState};
 pub use set::{Set, SetOp, SetRet};

@@ -295,7 +295,7 @@ mod tests {
         match check::<Store>(history, 10_000) {
             Verdict::Linearizable { .. } => None,
             Verdict::Violation(violation) => Some(violation.part),
-            Verdict::Exhausted { .. } => panic!("exhausted"),
+            undecided => panic!("{undecided}"),
         }
     }
 

@@ -301,7 +301,8 @@ impl Explainer<'_> {
         let accesses: Vec<String> = self.index.history[node as usize].accesses.iter().map(Access::to_string).collect();
         let mut accesses = accesses.join(", ");
         if let Some((cut, _)) = accesses.char_indices().nth(CHARS) {
-            accesses.truncate(cut);
+            // A part of a number would be another number.
+            accesses.truncate(accesses[..cut].trim_end_matches(|c: char| c.is_ascii_digit()).len());
             accesses.push_str(" ...");
         }
         accesses

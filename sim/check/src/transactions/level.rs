@@ -81,6 +81,31 @@ impl Level {
         self.isolation.implies(other.isolation) && self.order >= other.order
     }
 
+    /// The level's name in Elle: `strict-serializable`, `strong-session-snapshot-isolation`.
+    pub fn name(self) -> String {
+        self.to_string().replace("strictly", "strict").replace(' ', "-")
+    }
+
+    /// The level with this [name](Level::name), or another that Elle has for it: `strong-serializable`, `PL-2`. The
+    /// case does not matter, nor does the colon of a keyword.
+    pub fn named(name: &str) -> Option<Level> {
+        let name = name.trim_start_matches(':').to_ascii_lowercase();
+        let prefixes = [("strong-session-", Order::Session), ("strong-", Order::RealTime), ("", Order::Any)];
+        let (rest, order) = match &*name {
+            "strict-serializable" | "strictly-serializable" | "strict-1sr" | "pl-ss" => ("pl-3", Order::RealTime),
+            _ => prefixes.into_iter().find_map(|(prefix, order)| Some((name.strip_prefix(prefix)?, order)))?,
+        };
+        let isolation = match rest {
+            "pl-1" => Isolation::ReadUncommitted,
+            "pl-2" => Isolation::ReadCommitted,
+            "pl-2.99" => Isolation::RepeatableRead,
+            "pl-si" => Isolation::SnapshotIsolation,
+            "pl-3" | "1sr" | "conflict-serializable" => Isolation::Serializable,
+            _ => Isolation::ALL.into_iter().find(|isolation| isolation.with(Order::Any).name() == rest)?,
+        };
+        Some(isolation.with(order))
+    }
+
     /// The strongest level that both imply.
     #[must_use]
     pub fn common(self, other: Level) -> Level {
@@ -134,5 +159,9 @@ mod tests {
         assert_eq!(name(Isolation::Serializable, Order::Session), "strong session serializable");
         assert_eq!(name(Isolation::SnapshotIsolation, Order::RealTime), "strong snapshot isolation");
         assert_eq!(name(Isolation::ReadCommitted, Order::Any), "read committed");
+        assert!(Level::all().all(|level| Level::named(&level.name()) == Some(level)));
+        assert_eq!(Level::named(":strong-serializable").map(Level::name).as_deref(), Some("strict-serializable"));
+        assert_eq!(Level::named("strong-session-PL-2"), Some(Isolation::ReadCommitted.with(Order::Session)));
+        assert_eq!(Level::named("strong-"), None);
     }
 }

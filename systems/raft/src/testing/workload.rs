@@ -41,6 +41,10 @@ impl Op for LogOp {
             LogOp::Read => "read",
         }
     }
+
+    fn model(&self) -> Option<&'static str> {
+        Some("log")
+    }
 }
 
 kit::args! {

@@ -3,6 +3,7 @@
 //! | module | what |
 //! |---|---|
 //! | [`binary`], [`compare`], [`corpus`], [`detection`], [`new`] | the commands |
+//! | [`exports`] | the history of each system, exported and read back |
 //! | [`minimal`] | shrinking of the planted bugs |
 //! | [`schema`] | the schema of scenarios, over all scenario files |
 //! | [`examples`] | the commands in help texts, READMEs and docs |
@@ -15,6 +16,7 @@ mod compare;
 mod corpus;
 mod detection;
 mod examples;
+mod exports;
 mod guide;
 mod minimal;
 mod new;

@@ -5,10 +5,9 @@
 
 use std::fmt::Write as _;
 
-use sim::Stamp;
 use sim::check::transactions::{Cycle, Involved};
 
-use super::linearization::escaped;
+use super::linearization::{Clock, escaped};
 
 /// Width of a column, of the names to the left, and of the arrows to the right, in pixels.
 const COLUMN: usize = 90;
@@ -20,7 +19,7 @@ const BAR: usize = 20;
 const TIMES: usize = 24;
 
 /// Renders the picture. The same transactions give the same bytes.
-pub(crate) fn html(cycle: &Cycle) -> String {
+pub(crate) fn html(cycle: &Cycle, clock: Clock<'_>) -> String {
     let mut html = format!("<p><b>{}.</b>", escaped(&cycle.title));
     let is_cycle = cycle.transactions.iter().any(|one| one.why.is_some());
     html += match is_cycle {
@@ -29,7 +28,7 @@ pub(crate) fn html(cycle: &Cycle) -> String {
         }
         false => "</p>\n",
     };
-    html += &drawing(&cycle.transactions, is_cycle);
+    html += &drawing(&cycle.transactions, is_cycle, clock);
     html += "<table>\n<tr><th></th><th>client</th><th>transaction</th><th>why it comes before the next</th></tr>\n";
     for (n, Involved { client, accesses, why, .. }) in (1..).zip(&cycle.transactions) {
         let why = escaped(why.as_deref().unwrap_or_default());
@@ -44,7 +43,7 @@ pub(crate) fn html(cycle: &Cycle) -> String {
     html + "</table>\n"
 }
 
-fn drawing(transactions: &[Involved], is_cycle: bool) -> String {
+fn drawing(transactions: &[Involved], is_cycle: bool, clock: Clock<'_>) -> String {
     let mut moments: Vec<u64> =
         transactions.iter().flat_map(|one| [Some(one.invoked_ns), one.ended_ns]).flatten().collect();
     moments.sort_unstable();
@@ -56,7 +55,7 @@ fn drawing(transactions: &[Involved], is_cycle: bool) -> String {
     for moment in &moments {
         let x = x(*moment);
         writeln!(svg, "<line class=\"grid\" x1=\"{x}\" y1=\"{TIMES}\" x2=\"{x}\" y2=\"{height}\"/>").ok();
-        writeln!(svg, "<text class=\"time\" x=\"{x}\" y=\"14\">{}</text>", Stamp(*moment)).ok();
+        writeln!(svg, "<text class=\"time\" x=\"{x}\" y=\"14\">{}</text>", clock(*moment)).ok();
     }
     let middle = |lane: usize| TIMES + lane * LANE + LANE / 2;
     for (lane, one) in transactions.iter().enumerate() {
@@ -96,6 +95,7 @@ fn drawing(transactions: &[Involved], is_cycle: bool) -> String {
 mod tests {
     use sim::check::transactions::{Access, Status, Transaction, check};
 
+    use super::super::linearization::virtual_time;
     use super::*;
 
     #[test]
@@ -119,6 +119,6 @@ mod tests {
             status: Status::Committed { at: 95 },
         };
         let report = check(&[transaction(1, 0, 1, 2), transaction(2, 10, 2, 1), last], 1_000);
-        insta::assert_snapshot!(html(&report.anomalies[0].cycle));
+        insta::assert_snapshot!(html(&report.anomalies[0].cycle, &virtual_time));
     }
 }

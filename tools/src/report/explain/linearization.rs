@@ -22,15 +22,23 @@ const LETTER: usize = 7;
 /// The number of columns between two time labels.
 const LABELLED: usize = 4;
 
+/// Shows a time: as virtual time in a run, as a line in a file.
+pub(crate) type Clock<'a> = &'a dyn Fn(u64) -> String;
+
+/// The [`Clock`] of a run.
+pub(crate) fn virtual_time(ns: u64) -> String {
+    Stamp(ns).to_string()
+}
+
 /// Renders the picture. The same explanation gives the same bytes.
-pub(crate) fn html(explanation: &Explanation) -> String {
+pub(crate) fn html(explanation: &Explanation, clock: Clock<'_>) -> String {
     let Explanation { model, part, placed, unplaced, hidden, .. } = explanation;
     let from = if explanation.at_is_exact { "from" } else { "at the latest from" };
     let mut html = format!(
         "<p><b>{}.</b> No linearization explains the history {from} {}. The longest linearizable prefix has {placed} of the {} operations \
          completed by then; what has no place in it is red.",
         escaped(&format!("{model}: the operations on {part} are not linearizable")),
-        Stamp(explanation.at_ns),
+        clock(explanation.at_ns),
         placed + unplaced,
     );
     if *hidden > 0 {
@@ -41,12 +49,12 @@ pub(crate) fn html(explanation: &Explanation) -> String {
     html += "</p>\n<p>A lane is a process, a bar an operation from invocation to completion; dashed ones had not completed, and \
              are assumed to have taken effect. A numbered point is a linearization point. Time is not to scale: each invocation \
              and response has its column.</p>\n";
-    html += &drawing(&explanation.operations);
-    html + &table(explanation)
+    html += &drawing(&explanation.operations, clock);
+    html + &table(explanation, clock)
 }
 
 /// The lanes with their bars.
-fn drawing(operations: &[Step]) -> String {
+fn drawing(operations: &[Step], clock: Clock<'_>) -> String {
     let mut moments: Vec<u64> =
         operations.iter().flat_map(|step| [Some(step.invoked_ns), step.ended_ns]).flatten().collect();
     moments.sort_unstable();
@@ -62,11 +70,12 @@ fn drawing(operations: &[Step]) -> String {
     for (place, moment) in moments.iter().enumerate().step_by(LABELLED) {
         let x = NAMES + place * COLUMN;
         writeln!(svg, "<line class=\"grid\" x1=\"{x}\" y1=\"{TIMES}\" x2=\"{x}\" y2=\"{height}\"/>").ok();
-        writeln!(svg, "<text class=\"time\" x=\"{x}\" y=\"14\">{}</text>", Stamp(*moment)).ok();
+        writeln!(svg, "<text class=\"time\" x=\"{x}\" y=\"14\">{}</text>", clock(*moment)).ok();
     }
     for (lane, process) in processes.iter().enumerate() {
         let y = TIMES + lane * LANE + LANE / 2;
         let client = operations.iter().find(|step| step.process == *process).map_or("", |step| &step.client);
+        let client = escaped(&fitting(client, NAMES / LETTER));
         writeln!(svg, "<text class=\"lane\" x=\"4\" y=\"{}\">{client}</text>", y + 4).ok();
     }
 
@@ -90,7 +99,7 @@ fn drawing(operations: &[Step]) -> String {
             svg,
             "<g><title>{}</title><rect class=\"{class}\" x=\"{from}\" y=\"{y}\" width=\"{wide}\" height=\"{BAR}\" rx=\"3\"/>\
              <text class=\"op\" x=\"{}\" y=\"{}\">{text}</text></g>",
-            escaped(&hover(step)),
+            escaped(&hover(step, clock)),
             from + 5,
             y + 15,
         )
@@ -110,7 +119,7 @@ fn drawing(operations: &[Step]) -> String {
     svg + &points + "</svg>\n</div>\n"
 }
 
-fn table(explanation: &Explanation) -> String {
+fn table(explanation: &Explanation, clock: Clock<'_>) -> String {
     let mut rows =
         "<table>\n<tr><th></th><th>client</th><th>operation</th><th>time</th><th>state after it</th></tr>\n".to_owned();
     for step in &explanation.operations {
@@ -121,7 +130,7 @@ fn table(explanation: &Explanation) -> String {
             None => escaped(&kept_out(step)),
         };
         let words = escaped(&words(step));
-        let (client, when) = (escaped(&step.client), when(step));
+        let (client, when) = (escaped(&step.client), when(step, clock));
         writeln!(
             rows,
             "<tr class=\"{class}\"><td>{place}</td><td>{client}</td><td>{words}</td><td>{when}</td><td>{state}</td></tr>"
@@ -137,21 +146,21 @@ fn words(step: &Step) -> String {
     output.as_ref().map_or(input.clone(), |output| format!("{input} -> {output}"))
 }
 
-fn when(step: &Step) -> String {
-    let ended = step.ended_ns.map_or("open".to_owned(), |ended| Stamp(ended).to_string());
-    format!("{} .. {ended}", Stamp(step.invoked_ns))
+fn when(step: &Step, clock: Clock<'_>) -> String {
+    let ended = step.ended_ns.map_or("open".to_owned(), clock);
+    format!("{} .. {ended}", clock(step.invoked_ns))
 }
 
 fn kept_out(step: &Step) -> String {
     [step.why.as_deref(), step.needs.as_deref()].into_iter().flatten().collect::<Vec<_>>().join("; ")
 }
 
-fn hover(step: &Step) -> String {
+fn hover(step: &Step, clock: Clock<'_>) -> String {
     let what = match &step.state {
         Some(state) => format!("state after it: {state}"),
         None => kept_out(step),
     };
-    format!("{} {}\n{}\n{what}", step.client, words(step), when(step))
+    format!("{} {}\n{}\n{what}", step.client, words(step), when(step, clock))
 }
 
 /// Truncates a text to `letters` characters.
@@ -209,12 +218,12 @@ mod tests {
 
     #[test]
     fn the_picture_as_a_whole() {
-        insta::assert_snapshot!("linearization", html(&explanation("b")));
+        insta::assert_snapshot!("linearization", html(&explanation("b"), &virtual_time));
     }
 
     #[test]
     fn what_values_contain_is_shown_and_does_nothing() {
-        let page = html(&explanation("</svg><script>alert('x')</script>\u{7}&"));
+        let page = html(&explanation("</svg><script>alert('x')</script>\u{7}&"), &virtual_time);
         assert!(!page.contains("<script>") && page.contains("&lt;script&gt;"), "{page}");
         assert_eq!(page.matches("</svg>").count(), 1);
         assert_eq!(escaped("a&b<c>\"d'\u{1}"), "a&amp;b&lt;c&gt;&quot;d&#39;\u{fffd}");
@@ -230,7 +239,7 @@ mod tests {
 
     #[test]
     fn every_point_is_on_its_bar() {
-        let page = html(&explanation("b"));
+        let page = html(&explanation("b"), &virtual_time);
         let numbers = |line: &str, key: &str| -> usize {
             let rest = line.split(&format!(" {key}=\"")).nth(1).unwrap();
             rest.split('"').next().unwrap().parse().unwrap()

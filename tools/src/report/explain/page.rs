@@ -6,10 +6,11 @@ use std::io::Read;
 use std::path::Path;
 
 use anyhow::Result;
+use sim::check::Details;
 use sim::{Outcome, Stamp};
 
 use super::cycle;
-use super::linearization::{self, escaped};
+use super::linearization::{self, Clock, escaped, virtual_time};
 use super::pack::pack;
 use super::story::Story;
 use crate::base::text;
@@ -57,6 +58,29 @@ pub(crate) fn html(run: &Recording, likelihood: Option<String>) -> Result<String
     Ok(filled(PAGE, &values))
 }
 
+/// The page of a failing history in `file`: the picture of its violation, if there is one, and the verdict in words.
+/// A history has no events, so the page has no timeline.
+pub(crate) fn of_history(file: &str, said: &str, details: Option<&Details>, clock: Clock<'_>) -> String {
+    let (head, _) = PAGE.split_once("<section").expect("the panes follow the header");
+    let values = [
+        ("title", escaped(&format!("fail: {file}"))),
+        ("verdict", "fail".to_owned()),
+        ("signature", escaped(file)),
+        ("replay", String::new()),
+        ("style", format!("{STYLE}.pane {{ height: auto; flex: none; resize: none }}\n")),
+    ];
+    let picture = details.map(|details| match details {
+        Details::Linearization(explanation) => linearization::html(explanation, clock),
+        Details::Cycle(found) => cycle::html(found, clock),
+    });
+    let picture = picture.map_or(String::new(), |picture| format!("<div class=\"pane history\">{picture}</div>\n"));
+    format!(
+        "{}{picture}<div class=\"pane\"><pre>{}</pre></div>\n</body>\n</html>\n",
+        filled(head, &values),
+        escaped(said)
+    )
+}
+
 /// Whether a file is a page that this command wrote.
 pub(crate) fn is_page(file: &Path) -> bool {
     let mark = PAGE.lines().take(2).collect::<Vec<_>>().join("\n");
@@ -102,10 +126,13 @@ fn panes(run: &Recording, likelihood: Option<String>) -> (String, String) {
         parts.push(("Check", said));
     }
     if let Some(explanation) = report.violations().find_map(|failure| failure.linearization()) {
-        parts.push(("Linearization", format!("<div class=\"history\">{}</div>", linearization::html(explanation))));
+        parts.push((
+            "Linearization",
+            format!("<div class=\"history\">{}</div>", linearization::html(explanation, &virtual_time)),
+        ));
     }
     if let Some(found) = report.violations().find_map(|failure| failure.cycle()) {
-        parts.push(("Transactions", format!("<div class=\"history\">{}</div>", cycle::html(found))));
+        parts.push(("Transactions", format!("<div class=\"history\">{}</div>", cycle::html(found, &virtual_time))));
     }
     if run.failure().is_some() {
         let hint = || {

@@ -1,10 +1,16 @@
 //! `dst check-history`
 
 use std::fs;
+use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use sim::check::Linearizable;
+use sim::models::{CounterOp, CounterRet, Register, RegisterOp, RegisterRet};
+use sim::{Client, Cluster, Manifest, NoArgs, System, time};
 use tools::Exit;
 
-use super::dst;
+use super::{dst, dst_of};
 
 /// Runs the command on a file with this text.
 fn judged(text: &str, flags: &str, exit: Exit) -> String {
@@ -33,64 +39,71 @@ fn transactions_are_judged_by_the_level_that_is_asked_for() {
     assert!(wrong.contains("unknown isolation level `serialisable`"), "{wrong}");
 }
 
-#[test]
-fn registers_and_keys_are_judged_by_the_order_in_real_time() {
-    let read = |value: &str| {
-        format!(
-            "[{{:process 0, :type :invoke, :f :write, :value 1}} {{:process 0, :type :ok, :f :write, :value 1}}
-              {{:process 1, :type :invoke, :f :read, :value nil}} {{:process 1, :type :ok, :f :read, :value {value}}}]"
-        )
-    };
-    judged(&read("1"), "--model register", Exit::Passed);
-    judged(&read("nil"), "--model register", Exit::BugFound);
-    let kv = |value: &str| {
-        format!(
-            "{{:process 0, :type :invoke, :f :append, :key \"k\", :value \"a\"}}
-             {{:process 0, :type :info, :f :append, :key \"k\", :value \"a\"}}
-             {{:process 1, :type :invoke, :f :get, :key \"k\", :value nil}}
-             {{:process 1, :type :ok, :f :get, :key \"k\", :value \"{value}\"}}"
-        )
-    };
-    judged(&kv("a"), "--model kv", Exit::Passed);
-    judged(&kv(""), "--model kv", Exit::Passed);
-    judged(&kv("b"), "--model kv", Exit::BugFound);
+/// One successful operation.
+fn call(f: &str, input: &str, output: &str) -> String {
+    let event = |kind, value| format!("{{:process \"<a>\", :type :{kind}, :f :{f}, :value {value}}}\n");
+    event("invoke", input) + &event("ok", output)
 }
 
 #[test]
-fn each_model_is_checked_alone_and_for_each_key() {
-    for (model, first, (f, value)) in [
-        ("register", "write", ("read", "nil")),
-        ("counter", "add", ("read", "0")),
-        ("set", "add", ("read", "#{}")),
-        ("list", "append", ("read", "[]")),
-        ("queue", "enqueue", ("dequeue", "nil")),
-        ("lock", "acquire", ("acquire", "2")),
+fn each_flag_has_its_effect() {
+    for (history, model, flag) in [
+        (call("read", "nil", "-1"), "cas-register", "--initial -1"),
+        (call("write", "[1 2]", "[1 2]") + &call("read", "nil", "[3 nil]"), "register", "--independent"),
+        (call("write", "1", "1") + &call("read", "[1 nil]", "1"), "register --initial 0", "--no-independent"),
+        (call("add", "1", "1") + &call("read", "nil", "[]") + &call("read", "nil", "[1]"), "set", "--level eventual"),
+        (call("read", "nil", "[-1 2]"), "bank --initial 1", "--allow-negative-balances"),
     ] {
-        let call = |f: &str, value: &str| {
-            let event = |kind| format!("{{:process 0, :type :{kind}, :f :{f}, :value {value}}}\n");
-            event("invoke") + &event("ok")
-        };
-        // The second call finds the initial state, although the first one has changed it.
-        let flags = format!("--model {model}");
-        judged(&call(f, value), &flags, Exit::Passed);
-        let explained = judged(&(call(first, "1") + &call(f, value)), &flags, Exit::BugFound);
-        assert!(explained.starts_with(&format!("2 operations\n{model}: ")), "{explained}");
-        let on = |key: &str| call(first, "[:x 1]") + &call(f, &format!("[{key} {value}]"));
-        judged(&on(":y"), &format!("{flags} --independent"), Exit::Passed);
-        judged(&on(":x"), &format!("{flags} --independent"), Exit::BugFound);
+        let without = if flag == "--no-independent" { Exit::BadInput } else { Exit::BugFound };
+        judged(&history, &format!("--model {model}"), without);
+        judged(&history, &format!("--model {model} {flag}"), Exit::Passed);
     }
-    judged("", "--model kv --independent", Exit::BadInput);
+    judged(&call("read", "nil", "nil").repeat(2), "--model register --budget 1", Exit::BugFound);
+    let level = judged("", "--model register --level serializable", Exit::BadInput);
+    assert!(level.contains("the model register has no level `serializable`"), "{level}");
+}
+
+#[test]
+fn json_has_the_verdict_and_the_counts() {
+    let nothing = WRITE_SKEW.replace(":ok", ":info");
+    for (history, flags, exit, verdict, ok) in [
+        (WRITE_SKEW, "--level snapshot-isolation", Exit::Passed, "pass", 2),
+        (WRITE_SKEW, "", Exit::BugFound, "fail", 2),
+        (&nothing, "", Exit::BugFound, "unknown", 0),
+    ] {
+        let found: Value =
+            serde_json::from_str(&judged(history, &format!("--model list-append --json {flags}"), exit)).unwrap();
+        let found = ["verdict", "operations", "ok", "failed", "unknown", "skipped"].map(|name| &found[name]);
+        assert_eq!(json!(found), json!([verdict, 2, ok, 0, 2 - ok, 1]));
+    }
+}
+
+#[test]
+fn a_failing_history_gets_a_page() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("page.html");
+    let flags = |model: &str| format!("--model {model} -o {}", file.display());
+    assert!(judged(&call("read", "nil", "nil"), &flags("register"), Exit::Passed).contains("no page"));
+    assert!(!file.exists());
+    judged(&call("read", "nil", "\"<b>\""), &flags("register"), Exit::BugFound);
+    let page = fs::read_to_string(&file).unwrap();
+    assert!(page.contains("<rect class=\"stuck\"") && page.contains("<td>line 1 .. line 2</td>"), "{page}");
+    assert!(page.contains("&lt;b&gt;") && !page.contains("<a>"), "{page}");
+    judged(WRITE_SKEW, &flags("list-append"), Exit::BugFound);
+    assert!(fs::read_to_string(&file).unwrap().contains("<path class=\"arrow\""));
+    fs::write(&file, "mine").unwrap();
+    judged(WRITE_SKEW, &flags("list-append"), Exit::BadInput);
 }
 
 #[test]
 fn mistakes_are_shown_with_their_line() {
-    let missing = judged("{:process 0, :type :ok, :value []}", "--model list-append", Exit::BadInput);
-    assert!(missing.contains("history.edn:1:1: a completion without an invocation"), "{missing}");
+    let missing = judged("{:process 1, :type :invoke} {:process 0, :type :ok}", "--model list-append", Exit::BadInput);
+    assert!(missing.contains("history.edn:1:29: a completion without an invocation"), "{missing}");
     let open = judged("{:process 0\n", "--model list-append", Exit::BadInput);
     assert!(open.contains("history.edn:"), "{open}");
     let other = "\n{:process 0, :type :invoke, :value [[:push 1 2]]}";
     let other = judged(other, "--model list-append", Exit::BadInput);
-    assert!(other.contains("history.edn:2:1: unknown access"), "{other}");
+    assert!(other.contains("history.edn:2:1: expected `[:append key value]`"), "{other}");
 }
 
 /// What a run writes for other checkers is what this one reads.
@@ -99,7 +112,7 @@ fn an_exported_history_is_judged() {
     let folder = tempfile::tempdir().unwrap();
     let (lines, edn) = (folder.path().join("run.jsonl"), folder.path().join("run.edn"));
     let line = |process: u32, input: &str, output: &str, from: u64, to: u64| {
-        serde_json::json!({
+        json!({
             "process": process, "node": format!("client-{process}"), "kind": "transaction", "input": input,
             "outcome": "ok", "output": output, "invoked_ns": from, "ended_ns": to,
         })
@@ -117,6 +130,64 @@ fn an_exported_history_is_judged() {
         dst(&format!("export {} --history {} --force", lines.display(), edn.display())).expect(Exit::Passed);
         assert!(fs::read_to_string(&edn).unwrap().contains(written));
         let judged = dst(&format!("check-history {} --model list-append", edn.display())).expect(Exit::BugFound);
-        assert!(judged.out.starts_with("3 transactions\n\nG-single"), "{}", judged.out);
+        assert!(judged.out.contains("skipped\n\nG-single"), "{}", judged.out);
     }
+}
+
+/// A register in the client's memory. Its operations overlap, and end at the moments at which others begin.
+struct Local;
+
+#[derive(Clone, Serialize, Deserialize, schemars::JsonSchema)]
+struct Params {
+    /// Whether the operations are recorded as those of a counter, which no check reads.
+    miscounts: bool,
+}
+
+impl System for Local {
+    type Params = Params;
+
+    fn describe(m: &mut Manifest<Self>) {
+        m.name("local", "A register without a server.").client_role("client").ops::<RegisterOp>();
+        m.check::<Linearizable<Register>>().workload("overlap", async |cx: Client<Params>, _: NoArgs| {
+            for value in 0..3 {
+                if cx.params.miscounts {
+                    cx.invoke(CounterOp::Read).ok(CounterRet::Value(0));
+                    continue;
+                }
+                let (read, write) = (cx.invoke(RegisterOp::Read), cx.invoke(RegisterOp::Write { value }));
+                time::sleep(Duration::from_millis(1)).await;
+                write.ok(RegisterRet::Done);
+                read.ok(RegisterRet::Value(Some(value)));
+            }
+        });
+    }
+
+    fn build(&self, _: &Params, cluster: &mut Cluster) {
+        cluster.nodes("client", 1);
+    }
+}
+
+/// Runs `command` on seed 1 of a scenario of [`Local`].
+fn on_local(miscounts: bool, command: &str, flags: &str) -> super::Ended {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("local.toml");
+    let scenario = "description = 'Overlaps'\nworkload = [{ name = 'overlap', phase = 'final' }]\nrun.main = '1s'";
+    fs::write(&file, format!("{scenario}\nsystem = {{ name = 'local', miscounts = {miscounts} }}\n")).unwrap();
+    dst_of(&[Box::new(Local)], &format!("{command} {} 1 {flags}", file.display()))
+}
+
+#[test]
+fn concurrent_operations_of_a_client_are_exported_as_different_processes() {
+    on_local(false, "replay", "").expect(Exit::Passed);
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("run.edn");
+    on_local(false, "export", &format!("--history {}", file.display())).expect(Exit::Passed);
+    let said = judged(&fs::read_to_string(file).unwrap(), "", Exit::Passed);
+    assert!(said.ends_with(" ok, 0 failed, 0 unknown; 0 events skipped\nlinearizable\n"), "{said}");
+}
+
+#[test]
+fn a_run_whose_check_finds_nothing_to_check_is_unknown() {
+    let run = on_local(true, "replay", "--json").expect(Exit::BugFound).last();
+    assert_eq!(json!([run["verdict"], run["signature"]]), json!(["unknown", "unknown:linearizable"]));
 }

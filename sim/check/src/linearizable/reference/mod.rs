@@ -99,6 +99,7 @@ fn agree_on<M: Object>(cases: u32, histories: impl Strategy<Value = History<M>>)
                     verify::<M>(&history, &violation)?;
                 }
                 Verdict::Exhausted { .. } => prop_assert!(false, "exhausted"),
+                Verdict::Unchecked { .. } => prop_assert!(history.iter().all(|one| one.outcome.ret().is_none())),
             }
             Ok(())
         })

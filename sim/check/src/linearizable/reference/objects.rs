@@ -14,6 +14,7 @@ impl Object for Counter {}
 impl Object for KvMap {}
 impl Object for List {}
 impl Object for Lock {}
+impl Object for MultiRegister {}
 impl Object for Queue {}
 impl Object for Register {}
 impl Object for Set {}
@@ -29,6 +30,29 @@ impl Object for Kv {
     fn object(op: &KvOp) -> String {
         op.key().to_owned()
     }
+}
+
+#[test]
+fn multi_register_verdicts_are_those_of_brute_force() {
+    let step =
+        (any::<bool>(), 0..2i64, proptest::option::of(0..2i64)).prop_map(|(is_read, key, value)| match is_read {
+            true => (MicroOp::Read { key }, value),
+            false => (MicroOp::Write { key, value }, None),
+        });
+    let what = prop::collection::vec(step, 1..3).prop_map(|steps| steps.into_iter().unzip());
+    agree::<MultiRegister, _>(what, || {
+        let mut registers = [None; 2];
+        move |op: &Vec<MicroOp>| {
+            let step = |step: &MicroOp| match *step {
+                MicroOp::Read { key } => registers[key as usize],
+                MicroOp::Write { key, value } => {
+                    registers[key as usize] = value;
+                    None
+                }
+            };
+            Some(op.iter().map(step).collect())
+        }
+    });
 }
 
 #[test]

@@ -275,6 +275,7 @@ fn judge(history: &[Operation<StoreOp, StoreRet>]) -> Result {
         Verdict::Linearizable { .. } => Ok(()),
         Verdict::Violation(violation) => Err(format!("not linearizable: {}", violation.explanation)),
         Verdict::Exhausted { part, steps } => Err(format!("no verdict on {part} after {steps} steps")),
+        Verdict::Unchecked { why } => Err(why),
     }
 }
 

@@ -1,0 +1,403 @@
+//! Events, paired into operations.
+//!
+//! The checkers get *positions* in place of times: the offset of an event in the file, plus [`START`].
+
+use std::mem::take;
+
+use serde::Serialize;
+
+use super::syntax::{self, Place};
+use super::{Value, write};
+use crate::hash::FixedMap;
+use crate::lines::{self, Ended, Line};
+use crate::violation::Stamp;
+use crate::{Operation, Outcome, ParseError};
+
+/// The position of the file's first byte. The operations that make the initial state come before it.
+pub(super) const START: u64 = 1 << 32;
+
+/// A parsed history: invocations, each with its completion.
+#[derive(Clone, Debug, Default)]
+pub struct History {
+    pairs: Vec<Pair>,
+    /// One for each event of a client, in order.
+    marks: Vec<Mark>,
+    /// The name of each process, by its number.
+    processes: Vec<Value>,
+    /// The number of events that are no operations of clients.
+    skipped: usize,
+    /// Whether the file has invocations, and not only completions.
+    pub(super) has_invocations: bool,
+}
+
+/// How the operations of a history ended.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Counts {
+    /// All operations: the sum of the next three.
+    pub operations: usize,
+    /// Operations that ended with `:ok`.
+    pub ok: usize,
+    /// Operations that ended with `:fail`.
+    pub failed: usize,
+    /// Operations that ended with `:info`, or never.
+    pub unknown: usize,
+    /// Events that were not checked: those of the nemesis, and of operations that name another `:model`.
+    pub skipped: usize,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Mark {
+    position: u64,
+    pub line: u32,
+    column: u32,
+    pub time: Option<u64>,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Pair {
+    pub process: u32,
+    f: Box<str>,
+    /// The position of the invocation; without one, just after the last completion of the process.
+    pub invoked: u64,
+    /// The invocation, or else a copy of the completion.
+    invocation: Event,
+    completion: Option<(Ended, Event)>,
+}
+
+#[derive(Clone, Debug)]
+struct Event {
+    position: u64,
+    value: Value,
+    /// A map of the fields that are not in every event.
+    rest: Value,
+}
+
+/// A mistake in the event at a position.
+pub(super) struct Misfit(pub u64, pub String);
+
+/// An operation, as a model reads it.
+#[derive(Clone, Copy)]
+pub(super) struct Call<'h> {
+    pub pair: &'h Pair,
+    /// The `:value` of the invocation.
+    pub input: &'h Value,
+    /// The `:value` of an `:ok`; otherwise `nil`.
+    pub output: &'h Value,
+}
+
+impl<'h> Call<'h> {
+    pub(super) fn f(&self) -> &'h str {
+        &self.pair.f
+    }
+
+    /// A further field of the invocation or the completion.
+    pub(super) fn field(&self, name: &str) -> Option<&'h Value> {
+        let Pair { invocation, completion, .. } = self.pair;
+        invocation.rest.field(name).or_else(|| completion.as_ref()?.1.rest.field(name))
+    }
+
+    pub(super) fn outcome(&self) -> Outcome<()> {
+        match &self.pair.completion {
+            Some((Ended::Ok, event)) => Outcome::Ok { at: event.position, ret: () },
+            Some((Ended::Failed, event)) => Outcome::Failed { at: event.position },
+            _ => Outcome::Unknown,
+        }
+    }
+
+    /// The position of an `:ok`.
+    pub(super) fn ok(&self) -> Option<u64> {
+        if let Outcome::Ok { at, .. } = self.outcome() { Some(at) } else { None }
+    }
+
+    /// The argument. Some clients choose it themselves, and report it only in the completion.
+    pub(super) fn argument(&self) -> &'h Value {
+        if self.input.is_nil() { self.output } else { self.input }
+    }
+
+    /// The number of events in the file, if it has invocations.
+    pub(super) fn events(&self) -> usize {
+        1 + usize::from(self.pair.completion.is_some())
+    }
+
+    /// A mistake in the invocation.
+    pub(super) fn bad_input(&self, message: String) -> Misfit {
+        Misfit(self.pair.invocation.position, message)
+    }
+
+    /// A mistake in the `:ok`, if there is one.
+    pub(super) fn bad_output(&self, message: String) -> Misfit {
+        Misfit(self.ok().unwrap_or(self.pair.invocation.position), message)
+    }
+
+    /// The error for a function that is none of `names`.
+    pub(super) fn is_not(&self, names: &str) -> String {
+        let found = if self.f().is_empty() { "none".to_owned() } else { format!("`:{}`", self.f()) };
+        format!("expected `:f` to be {names}, found {found}")
+    }
+}
+
+/// The operations of a model: `op` reads an invocation, and `ret` its `:ok`.
+pub(super) fn operations<'h, O, R>(
+    calls: &[Call<'h>],
+    op: impl Fn(&Call<'h>) -> Result<O, String>,
+    ret: impl Fn(&O, &Call<'h>) -> Result<R, String>,
+) -> Result<Vec<Operation<O, R>>, Misfit> {
+    let mut operations = Vec::with_capacity(calls.len() + 1);
+    for call in calls {
+        let op = op(call).map_err(|message| call.bad_input(message))?;
+        let outcome = match call.outcome() {
+            Outcome::Ok { at, .. } => Outcome::Ok { at, ret: ret(&op, call).map_err(|why| call.bad_output(why))? },
+            Outcome::Failed { at } => Outcome::Failed { at },
+            Outcome::Unknown => Outcome::Unknown,
+        };
+        operations.push(Operation { process: call.pair.process, op, invoked: call.pair.invoked, outcome });
+    }
+    Ok(operations)
+}
+
+/// The history so far, and the state of each process.
+#[derive(Default)]
+struct Pairing {
+    history: History,
+    current: FixedMap<Value, Process>,
+}
+
+struct Process {
+    number: u32,
+    /// The index of its open operation.
+    open: Option<usize>,
+    /// The earliest position of its next invocation.
+    idle_from: u64,
+}
+
+impl Pairing {
+    fn add(&mut self, place: Place, event: Value) -> Result<(), ParseError> {
+        let Pairing { history, current } = self;
+        let event = if let Value::Tagged(record) = event { record.1 } else { event };
+        let Value::Map(fields) = event else { return Err(place.error(event.is_not("an event: a map with `:type`"))) };
+        let [mut what, mut name, mut f, mut time, mut value] = [const { Value::Nil }; 5];
+        let mut rest = Vec::new();
+        for (key, field) in fields {
+            match key.name() {
+                Some("type") => what = field,
+                Some("process") => name = field,
+                Some("f") => f = field,
+                Some("time") => time = field,
+                Some("value") => value = field,
+                Some("index" | "error" | "exception") => {}
+                _ => rest.push((key, field)),
+            }
+        }
+        let ended = match what.name() {
+            Some("invoke") => None,
+            Some("ok") => Some(Ended::Ok),
+            Some("fail") => Some(Ended::Failed),
+            Some("info") => Some(Ended::Unknown),
+            _ => return Err(place.error(what.is_not("`:type` to be `:invoke`, `:ok`, `:fail` or `:info`"))),
+        };
+        if name.name() == Some("nemesis") {
+            history.skipped += 1;
+            return Ok(());
+        }
+        let f: Box<str> = if f.is_nil() { "".into() } else { f.name().map_or_else(|| f.to_string().into(), Box::from) };
+        let position = START + place.offset as u64;
+        let (line, column) = (place.line as u32, place.column as u32);
+        history.marks.push(Mark { position, line, column, time: time.natural().ok() });
+        let event = Event { position, value, rest: Value::Map(rest.into()) };
+        let process = current.entry(name.clone()).or_insert_with(|| {
+            history.processes.push(name.clone());
+            Process { number: history.processes.len() as u32 - 1, open: None, idle_from: START - 1 }
+        });
+        match (ended, take(&mut process.open)) {
+            (None, Some(open)) => {
+                let since = history.place(history.pairs[open].invoked);
+                let message = format!(
+                    "process {} invokes an operation while that of {since} is open; give concurrent operations \
+                     different `:process`es",
+                    name.short()
+                );
+                return Err(place.error(message));
+            }
+            (None, None) => {
+                (process.open, history.has_invocations) = (Some(history.pairs.len()), true);
+                let process = process.number;
+                history.pairs.push(Pair { process, f, invoked: position, invocation: event, completion: None });
+            }
+            (Some(ended), Some(open)) => {
+                let Pair { f: invoked_f, invoked, .. } = &history.pairs[open];
+                if !f.is_empty() && !invoked_f.is_empty() && f != *invoked_f {
+                    let since = history.place(*invoked);
+                    return Err(
+                        place.error(format!("expected the completion of `:{invoked_f}` of {since}, found `:{f}`"))
+                    );
+                }
+                history.pairs[open].completion = Some((ended, event));
+            }
+            (Some(ended), None) => {
+                let (invoked, invocation) = (process.idle_from, event.clone());
+                history.pairs.push(Pair {
+                    process: process.number,
+                    f,
+                    invoked,
+                    invocation,
+                    completion: Some((ended, event)),
+                });
+            }
+        }
+        process.idle_from = position + 1;
+        // The operation may still take effect, so what follows under this name is not in its session.
+        if ended == Some(Ended::Unknown) {
+            current.remove(&name);
+        }
+        Ok(())
+    }
+
+    /// A file has no invocations at all, or one for each completion of a client.
+    fn finish(self) -> Result<History, ParseError> {
+        let mut history = self.history;
+        if history.has_invocations {
+            let is_alone = |pair: &mut Pair| pair.invoked != pair.invocation.position;
+            for pair in history.pairs.extract_if(.., is_alone).collect::<Vec<_>>() {
+                // As in Jepsen, a process that is no number may report events, as the nemesis does.
+                let is_named = history.processes[pair.process as usize].name().is_some();
+                if !is_named || !matches!(pair.completion, Some((Ended::Unknown, _))) {
+                    let message = "a completion without an invocation".to_owned();
+                    return Err(history.error(Misfit(pair.invocation.position, message)));
+                }
+                history.skipped += 1;
+            }
+        }
+        Ok(history)
+    }
+}
+
+impl History {
+    /// Parses a history in any of the [formats](super), and pairs invocations with completions. The time is linear.
+    ///
+    /// # Errors
+    ///
+    /// At a syntax error, a value that is no event, an invocation by a process that has an open operation, or a
+    /// completion that fits no invocation.
+    pub fn parse(text: &str) -> Result<History, ParseError> {
+        let first = text.trim_start().lines().next().and_then(|line| line.parse::<Value>().ok());
+        if first.is_some_and(|first| first.field("invoked_ns").is_some() && first.field("type").is_none()) {
+            return History::of_lines(text);
+        }
+        let mut pairing = Pairing::default();
+        syntax::events(text, &mut |place, event| pairing.add(place, event))?;
+        pairing.finish()
+    }
+
+    /// The history in a file of [`Line`]s. Each event has the place of its line.
+    fn of_lines(text: &str) -> Result<History, ParseError> {
+        let lines = lines::from_json(text)?;
+        let numbers = (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty()).map(|(number, _)| number);
+        let (numbers, mut history): (Vec<u32>, _) = (numbers.collect(), History::parse(&write(&lines))?);
+        for (mark, (op, _)) in history.marks.iter_mut().zip(write::order(&write::renumbered(&lines))) {
+            mark.line = numbers[op];
+        }
+        Ok(history)
+    }
+
+    /// The operations for [`linearizable::check`](crate::linearizable::check), with a model of your own. `op` reads
+    /// the `:f` and the `:value` of an invocation, and `ret` the `:value` of its `:ok`. The times are positions in the
+    /// file: [`History::place`] names them.
+    ///
+    /// # Errors
+    ///
+    /// The first error of `op` or `ret`, at its event.
+    pub fn operations<O, R>(
+        &self,
+        op: impl Fn(&str, &Value) -> Result<O, String>,
+        ret: impl Fn(&O, &Value) -> Result<R, String>,
+    ) -> Result<Vec<Operation<O, R>>, ParseError> {
+        operations(&self.calls(), |call| op(call.f(), call.input), |op, call| ret(op, call.output))
+            .map_err(|misfit| self.error(misfit))
+    }
+
+    /// The operations as text: the inverse of [`write()`].
+    ///
+    /// # Errors
+    ///
+    /// At the first operation that [`write()`] has not written.
+    pub fn lines(&self) -> Result<Vec<Line>, ParseError> {
+        let line = |call: &Call<'_>| {
+            let text = |name| match call.field(name) {
+                Some(Value::String(text) | Value::Keyword(text)) => Some(text.to_string()),
+                _ => None,
+            };
+            let Pair { process, invoked, completion, .. } = call.pair;
+            Some(Line {
+                process: self.processes[*process as usize].natural().ok()?.try_into().ok()?,
+                node: text("node")?,
+                kind: call.f().to_owned(),
+                model: text("model"),
+                level: text("level"),
+                input: text("input")?,
+                outcome: completion.as_ref().map(|(ended, _)| *ended),
+                output: text("output"),
+                invoked_ns: self.mark(*invoked)?.time?,
+                ended_ns: completion.as_ref().and_then(|(_, event)| self.mark(event.position)?.time),
+            })
+        };
+        let foreign = "expected an exported operation, with `:process`, `:time`, `:node` and `:input`";
+        self.calls().iter().map(|call| line(call).ok_or_else(|| self.error(call.bad_input(foreign.into())))).collect()
+    }
+
+    /// A position as a place in the file: `line 7`, or `line 1:95` where events share a line.
+    pub fn place(&self, position: u64) -> String {
+        let Some(index) = self.index(position) else { return "the start".to_owned() };
+        let Mark { line, column, .. } = self.marks[index];
+        let before = index.checked_sub(1).map(|before| self.marks[before]);
+        let is_shared = before.is_some_and(|before| before.line == line && before.column != column);
+        if is_shared { format!("line {line}:{column}") } else { format!("line {line}") }
+    }
+
+    /// The place with the event's `:time`, if it has one: `line 7 at 0.000000120s`.
+    pub(super) fn moment(&self, position: u64) -> String {
+        let time = self.mark(position).and_then(|mark| mark.time);
+        self.place(position) + &time.map_or(String::new(), |time| format!(" at {}", Stamp(time)))
+    }
+
+    /// The number of the last event at or before a position.
+    pub(super) fn index(&self, position: u64) -> Option<usize> {
+        self.marks.partition_point(|mark| mark.position <= position).checked_sub(1)
+    }
+
+    pub(super) fn mark(&self, position: u64) -> Option<Mark> {
+        Some(self.marks[self.index(position)?])
+    }
+
+    pub(super) fn error(&self, Misfit(position, message): Misfit) -> ParseError {
+        let (line, column) = self.mark(position).map_or((1, 1), |mark| (mark.line as usize, mark.column as usize));
+        ParseError { line, column, message }
+    }
+
+    /// The name of a process in explanations. The process of the initial state has no number in the file.
+    pub(super) fn process(&self, number: u32) -> String {
+        match self.processes.get(number as usize) {
+            Some(Value::Nil) => "the process".to_owned(),
+            Some(name) => format!("process {}", name.short()),
+            None => "initially".to_owned(),
+        }
+    }
+
+    pub(super) fn calls(&self) -> Vec<Call<'_>> {
+        fn call(pair: &Pair) -> Call<'_> {
+            let output = match &pair.completion {
+                Some((Ended::Ok, event)) => &event.value,
+                _ => &Value::Nil,
+            };
+            Call { pair, input: &pair.invocation.value, output }
+        }
+        self.pairs.iter().map(call).collect()
+    }
+
+    /// The counts of `calls`. `left_out` is the number of events of the other operations.
+    pub(super) fn counts(&self, calls: &[Call<'_>], left_out: usize) -> Counts {
+        let ok = calls.iter().filter(|call| call.ok().is_some()).count();
+        let unknown = calls.iter().filter(|call| call.outcome() == Outcome::Unknown).count();
+        let operations = calls.len();
+        Counts { operations, ok, failed: operations - ok - unknown, unknown, skipped: self.skipped + left_out }
+    }
+}

@@ -1,0 +1,62 @@
+//! Histories of many objects, in which each `:value` is `[key value]`, as `jepsen.independent` writes them.
+
+use super::history::{Call, Misfit};
+use super::{Model, Value};
+use crate::hash::FixedMap;
+
+/// The functions whose invocations have no argument.
+const WITHOUT_ARGUMENT: [&str; 6] = ["read", "dequeue", "drain", "pop", "acquire", "release"];
+
+/// Whether every argument is a pair. They may be tuples, or the values of one object.
+pub(super) fn are_pairs(calls: &[Call<'_>]) -> bool {
+    let arguments = || calls.iter().filter(|call| !call.input.is_nil());
+    arguments().any(|call| call.f() != "cas") && arguments().all(|call| call.input.pair().is_some())
+}
+
+/// Whether the values are surely tuples: as the operations of one object, they would make no sense.
+pub(super) fn is_recognised(calls: &[Call<'_>], model: Model, has_invocations: bool) -> bool {
+    let has_only_a_key = |call: &Call<'_>| {
+        has_invocations && WITHOUT_ARGUMENT.contains(&call.f()) && matches!(call.input.pair(), Some([_, Value::Nil]))
+    };
+    let is_tuple = |call: &Call<'_>| match call.input.pair() {
+        Some([key, _]) if key.items().is_some() => false,
+        Some([_, value]) if call.f() == "cas" => value.pair().is_some(),
+        Some(_) if call.f() == "read" && model == Model::Bank => false,
+        Some(_) => matches!(model, Model::Counter | Model::MultiRegister | Model::Bank),
+        None => false,
+    };
+    calls.iter().any(has_only_a_key)
+        || calls.iter().all(|call| call.input.pair().is_some()) && calls.iter().any(is_tuple)
+}
+
+/// The operations of each key without the key, in order of the keys' first use.
+pub(super) fn split<'h>(calls: &[Call<'h>]) -> Result<Vec<(&'h Value, Vec<Call<'h>>)>, Misfit> {
+    let (mut indexes, mut objects) = (FixedMap::default(), Vec::new());
+    let tuple = |value: &'h Value| match value.pair() {
+        Some([key, value]) => Ok((Some(key), value)),
+        None if value.is_nil() => Ok((None, value)),
+        None => Err(value.is_not("`:value [key value]`")),
+    };
+    for call in calls {
+        let (key, input) = tuple(call.input).map_err(|why| call.bad_input(why))?;
+        // A compare-and-set may say only that it has not swapped.
+        let (returned, output) = match call.output {
+            Value::Bool(_) => (None, call.output),
+            _ => tuple(call.output).map_err(|why| call.bad_output(why))?,
+        };
+        let key = match (key, returned) {
+            (Some(key), Some(returned)) if key != returned => {
+                return Err(call.bad_output(returned.is_not(&format!("the key `{}` of the invocation", key.short()))));
+            }
+            (Some(key), _) | (_, Some(key)) => key,
+            (None, None) if call.f() == "read" && call.ok().is_none() => continue,
+            (None, None) => return Err(call.bad_input(call.input.is_not("`:value [key value]`"))),
+        };
+        let index = *indexes.entry(key).or_insert_with(|| {
+            objects.push((key, Vec::new()));
+            objects.len() - 1
+        });
+        objects[index].1.push(Call { input, output, ..*call });
+    }
+    Ok(objects)
+}

@@ -1,0 +1,332 @@
+//! From a history and options to a verdict.
+
+use std::fmt::{self, Display};
+
+use serde::Serialize;
+
+use super::history::{Call, Misfit};
+use super::legend::Legend;
+use super::objects::{Finding, Object};
+use super::transactions::{Wanted, Workload, transactions};
+use super::{Counts, Error, History, Model, Options, Value, bank, independent, queue};
+use crate::lines::NO_MODEL;
+use crate::transactions::{Isolation, Level, Order, check_named};
+use crate::{Details, Violation};
+
+/// Whether a history has the property that was asked for.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Verdict {
+    /// The property holds, and at least one operation succeeded.
+    Pass,
+    /// The property is violated.
+    Fail,
+    /// Nothing could be checked, or the search was incomplete. This is no pass.
+    #[default]
+    Unknown,
+}
+
+/// The result of [`History::check`]. It is shown as the counts, the notes, the anomalies and the explanation.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Judgement {
+    /// The verdict.
+    pub verdict: Verdict,
+    /// The name of the model; `None` for exported operations that have none.
+    pub model: Option<&'static str>,
+    /// How the operations ended.
+    #[serde(flatten)]
+    pub counts: Counts,
+    /// The number of objects, if each `:value` was read as `[key value]`.
+    pub keys: Option<usize>,
+    /// How the history was read, where there was a choice.
+    pub notes: Vec<String>,
+    /// The verdict in words.
+    pub explanation: String,
+    /// The anomalies of transactions, also those that the level allows.
+    pub anomalies: Vec<Anomaly>,
+    /// The isolation levels that are proven to hold.
+    pub holds: Vec<String>,
+    /// The violation as data, for a picture. Its times are positions: [`History::place`] names them.
+    #[serde(skip)]
+    pub details: Option<Box<Details>>,
+}
+
+/// An anomaly of transactions, in the terms of the file.
+#[derive(Clone, Debug, Serialize)]
+pub struct Anomaly {
+    /// The usual name, such as `G-single`.
+    pub name: String,
+    /// The line of the last commit among its transactions.
+    pub line: Option<u32>,
+    /// The `:time` of that commit.
+    pub at_ns: Option<u64>,
+    /// The anomaly in a few lines.
+    pub explanation: String,
+}
+
+impl Display for Judgement {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Counts { operations, ok, failed, unknown, skipped } = self.counts;
+        let is_transactional = self.model.and_then(Model::named).is_some_and(Model::is_transactional);
+        let operations = counted(operations, if is_transactional { "transaction" } else { "operation" });
+        writeln!(
+            f,
+            "{operations}: {ok} ok, {failed} failed, {unknown} unknown; {} skipped",
+            counted(skipped, "event")
+        )?;
+        self.notes.iter().try_for_each(|note| writeln!(f, "note: {note}"))?;
+        self.anomalies.iter().try_for_each(|anomaly| writeln!(f, "\n{}: {}", anomaly.name, anomaly.explanation))?;
+        let gap = if self.anomalies.is_empty() { "" } else { "\n" };
+        let unknown = if self.verdict == Verdict::Unknown { "unknown: " } else { "" };
+        write!(f, "{gap}{unknown}{}", self.explanation)
+    }
+}
+
+fn counted(count: usize, one: &str) -> String {
+    format!("{count} {one}{}", if count == 1 { "" } else { "s" })
+}
+
+const NOTHING_SUCCEEDED: &str = "no operation succeeded, so nothing was checked";
+
+/// The `:model` of an exported operation; `Some(None)` if it says that it has none.
+fn exported_model(call: &Call<'_>) -> Option<Option<Model>> {
+    let name = call.field("model")?.name()?;
+    if name == NO_MODEL { Some(None) } else { Model::named(name).map(Some) }
+}
+
+/// Whether the operations of an `exported` model are checked when `wanted` is asked for.
+fn is_checked_as(exported: Model, wanted: Model) -> bool {
+    exported == wanted || exported.is_transactional() && wanted.is_transactional()
+}
+
+impl History {
+    /// Checks the history. Verdict and explanation depend only on the file and the options.
+    ///
+    /// # Errors
+    ///
+    /// If an event does not fit the model, or an option does not apply to it.
+    pub fn check(&self, options: &Options) -> Result<Judgement, Error> {
+        let mut calls = self.calls();
+        let Some(model) = choose_model(&calls, options.model)? else {
+            let explanation = "these exported operations have no model: only the checks of their system can judge them";
+            return Ok(Judgement {
+                counts: self.counts(&calls, 0),
+                explanation: explanation.into(),
+                ..Judgement::default()
+            });
+        };
+        refuse_what_does_not_apply(model, options)?;
+        let is_other = |call: &mut Call<'_>| {
+            exported_model(call).is_some_and(|own| !own.is_some_and(|own| is_checked_as(own, model)))
+        };
+        let left_out: usize = calls.extract_if(.., is_other).map(|call| call.events()).sum();
+        let mut judgement =
+            Judgement { model: Some(model.names()[0]), counts: self.counts(&calls, left_out), ..Judgement::default() };
+        if left_out > 0 {
+            judgement.notes.push(format!(
+                "{left_out} of the skipped events belong to operations that are not of the model {model}"
+            ));
+        }
+        if !self.has_invocations && !calls.is_empty() {
+            judgement.notes.push(
+                "there are no invocations, so each operation may have begun as soon as its process was idle".into(),
+            );
+        }
+        let judge = Judge { legend: Legend::new(self), model, options };
+        match model.is_transactional() {
+            true => judge.transactions(&calls, &mut judgement)?,
+            false => judge.objects(calls, &mut judgement).map_err(|misfit| self.error(misfit))?,
+        }
+        Ok(judgement)
+    }
+}
+
+/// The model that is asked for, or that an exported history names. `None` if it says that it has none.
+fn choose_model(calls: &[Call<'_>], wanted: Option<Model>) -> Result<Option<Model>, Error> {
+    let exported = || calls.iter().filter_map(exported_model).flatten();
+    let Some(first) = exported().next() else {
+        return match wanted {
+            _ if !calls.is_empty() && calls.iter().all(|call| exported_model(call).is_some()) => Ok(None),
+            Some(wanted) => Ok(Some(wanted)),
+            None => Err(Error::options("the history does not name its model", "say which model its operations have")),
+        };
+    };
+    match wanted {
+        Some(wanted) if exported().any(|own| is_checked_as(own, wanted)) => Ok(Some(wanted)),
+        Some(Model::Kv) if first == Model::Store => Ok(Some(first)),
+        None if exported().all(|own| is_checked_as(own, first)) => Ok(Some(first)),
+        None => Err(Error::options("the history has operations of several models", "say which model to check")),
+        Some(wanted) => {
+            Err(Error::options(format!("the history is of the model {first}, not {wanted}"), "leave out the model"))
+        }
+    }
+}
+
+fn refuse_what_does_not_apply(model: Model, options: &Options) -> Result<(), Error> {
+    use Model::*;
+    let refuse = |what: &str, help: &str| Err(Error::options(format!("the model {model} has no {what}"), help));
+    if options.independent == Some(true) && matches!(model, ListAppend | RwRegister | Kv | Store) {
+        return refuse("independent objects", "its operations have keys already");
+    }
+    if options.allow_negative_balances && model != Bank {
+        return refuse("balances", "only a bank can allow negative ones");
+    }
+    let levels: &[&str] = match model {
+        Counter => &["linearizable", "bounds", "eventual"],
+        Set | Queue => &["linearizable", "eventual"],
+        Bank => &[],
+        _ => &["linearizable"],
+    };
+    if let Some(level) = options.level.as_deref().filter(|level| !model.is_transactional() && !levels.contains(level)) {
+        let help =
+            if levels.is_empty() { "leave out the level".into() } else { format!("its levels: {}", levels.join(", ")) };
+        return refuse(&format!("level `{level}`"), &help);
+    }
+    let Some(initial) = &options.initial else { return Ok(()) };
+    let fits = match model {
+        Register | MultiRegister | RwRegister => Ok(()),
+        Counter => initial.integer().map(drop),
+        Set => initial.elements().map(drop),
+        List | Queue => initial.list().map(drop),
+        Bank => bank::total(initial).map(drop),
+        ListAppend | Kv | Store | Lock | Log => {
+            return refuse("initial value", "begin the history with operations that make it");
+        }
+    };
+    fits.map_err(|why| Error::options(format!("the initial value does not fit the model {model}"), why))
+}
+
+/// The operations of one object, with its key if there are several.
+type Subhistory<'h> = (Option<&'h Value>, Vec<Call<'h>>);
+
+struct Judge<'h> {
+    legend: Legend<'h>,
+    model: Model,
+    options: &'h Options,
+}
+
+impl<'h> Judge<'h> {
+    fn objects(&self, calls: Vec<Call<'h>>, judgement: &mut Judgement) -> Result<(), Misfit> {
+        let Judge { ref legend, model, options } = *self;
+        let [is_eventual, is_bounded] = ["eventual", "bounds"].map(|level| options.level.as_deref() == Some(level));
+        if model == Model::Queue
+            && !is_eventual
+            && calls.iter().any(|call| queue::is_unordered_drain(legend.history, call))
+        {
+            judgement
+                .notes
+                .push("a drain is a set or overlaps other operations, so its own order is not checked".into());
+        }
+        let (mut earliest, mut unknown): (Option<Violation>, _) = (None, None);
+        for (key, calls) in self.split(calls, judgement)? {
+            let object = Object { calls: &calls, legend, options };
+            let finding = match model {
+                Model::Bank => object.bank()?,
+                Model::Set if is_eventual => object.eventual_set()?,
+                Model::Counter if is_eventual => object.eventual_counter()?,
+                Model::Counter if is_bounded => object.bounded_counter()?,
+                Model::Queue if is_eventual => object.eventual_queue()?,
+                _ => object.linearizability(model)?,
+            };
+            let key = key.map_or(String::new(), |key| format!("key {}: ", key.short()));
+            match finding {
+                Finding::Fail(mut found) if earliest.as_ref().is_none_or(|earliest| found.at_ns < earliest.at_ns) => {
+                    legend.restore(&mut found);
+                    found.explanation.insert_str(0, &key);
+                    if let Some(Details::Linearization(data)) = found.details.as_deref_mut() {
+                        data.model.insert_str(0, &key);
+                    }
+                    earliest = Some(found);
+                }
+                // A key on which nothing succeeded takes nothing from the verdict on the others.
+                Finding::Unknown(why) if calls.iter().any(|call| call.ok().is_some()) => {
+                    unknown.get_or_insert(key + &legend.restored(&why));
+                }
+                _ => {}
+            }
+        }
+        (judgement.verdict, judgement.explanation) = match (earliest, unknown) {
+            _ if judgement.counts.ok == 0 => (Verdict::Unknown, NOTHING_SUCCEEDED.to_owned()),
+            (Some(violation), _) => {
+                judgement.details = violation.details;
+                (Verdict::Fail, violation.explanation)
+            }
+            (None, Some(why)) => (Verdict::Unknown, why),
+            (None, None) if model == Model::Bank => (Verdict::Pass, "every read has the same total".to_owned()),
+            (None, None) if is_bounded => (Verdict::Pass, "every read is within its bounds".to_owned()),
+            (None, None) if is_eventual => {
+                (Verdict::Pass, "nothing is lost in the end, and nothing is made up".to_owned())
+            }
+            (None, None) => (Verdict::Pass, "linearizable".to_owned()),
+        };
+        Ok(())
+    }
+
+    fn split(&self, calls: Vec<Call<'h>>, judgement: &mut Judgement) -> Result<Vec<Subhistory<'h>>, Misfit> {
+        let has_keys = matches!(self.model, Model::Kv | Model::Store);
+        let is_recognised =
+            || !has_keys && independent::is_recognised(&calls, self.model, self.legend.history.has_invocations);
+        if !self.options.independent.unwrap_or_else(is_recognised) {
+            let may_be_tuples =
+                matches!(self.model, Model::Register | Model::Set | Model::List | Model::Queue | Model::Lock);
+            if may_be_tuples && self.options.independent.is_none() && independent::are_pairs(&calls) {
+                judgement.notes.push(
+                    "the pairs in `:value` are read as values of one object, not as independent `[key value]`".into(),
+                );
+            }
+            return Ok(vec![(None, calls)]);
+        }
+        let objects = independent::split(&calls)?;
+        judgement.keys = Some(objects.len());
+        judgement
+            .notes
+            .push(format!("each `:value` is read as `[key value]`: {}", counted(objects.len(), "independent key")));
+        Ok(objects.into_iter().map(|(key, calls)| (Some(key), calls)).collect())
+    }
+
+    fn transactions(&self, calls: &[Call<'h>], judgement: &mut Judgement) -> Result<(), Error> {
+        let Judge { ref legend, model, options } = *self;
+        let history = legend.history;
+        let exported = calls.iter().filter_map(|call| Level::named(call.field("level")?.name()?)).reduce(Level::common);
+        let wanted = match &options.level {
+            Some(name) => Wanted::named(name)?,
+            None => exported.unwrap_or(Isolation::Serializable.with(Order::RealTime)).into(),
+        };
+        let all = transactions(calls, Workload::of(model), options.initial.as_ref(), legend)
+            .map_err(|misfit| history.error(misfit))?;
+        if judgement.counts.ok == 0 {
+            judgement.explanation = NOTHING_SUCCEEDED.to_owned();
+            return Ok(());
+        }
+        let report = check_named(&all, &|process| history.process(process), options.budget);
+        for anomaly in &report.anomalies {
+            let (mark, explanation) = (history.mark(anomaly.at), legend.restored(&anomaly.explanation));
+            let (line, at_ns) = (mark.map(|mark| mark.line), mark.and_then(|mark| mark.time));
+            judgement.anomalies.push(Anomaly { name: anomaly.name(), line, at_ns, explanation });
+        }
+        let held: Vec<Level> = Level::all().filter(|level| report.holds(*level)).collect();
+        judgement.holds = held.iter().map(Level::to_string).collect();
+        let Wanted { name, weaker, stronger } = wanted;
+        let (verdict, text) = if let Some(worst) = report.worst(weaker) {
+            let details = Some(Box::new(Details::Cycle(worst.cycle.clone())));
+            let mut violation = Violation { details, ..Violation::new("") };
+            legend.restore(&mut violation);
+            judgement.details = violation.details;
+            (Verdict::Fail, format!("not {name}"))
+        } else if report.holds(stronger) {
+            (Verdict::Pass, name)
+        } else if weaker == stronger {
+            (Verdict::Unknown, format!("no violation found, but the search was incomplete, so {name} is not proven"))
+        } else {
+            (Verdict::Unknown, format!("no violation found of {weaker}, but {name} is proven only through {stronger}"))
+        };
+        let is_implied = |level: &&Level| held.iter().any(|other| other != *level && other.common(**level) == **level);
+        let strongest: Vec<String> = held.iter().filter(|level| !is_implied(level)).map(Level::to_string).collect();
+        judgement.verdict = verdict;
+        judgement.explanation = match strongest.is_empty() {
+            true => format!("{text}. No level is proven"),
+            false => format!("{text}. The strongest that holds: {}", strongest.join(", ")),
+        };
+        Ok(())
+    }
+}

@@ -1,0 +1,273 @@
+//! Linearizability of one object: the events of each model.
+
+use super::history::{Call, Misfit, operations};
+use super::legend::Legend;
+use super::{Model, Options, Value};
+use crate::linearizable::{self, Verdict};
+use crate::models::*;
+use crate::{Details, Operation, Outcome, Violation, ordered};
+
+/// The steps of a search that only explains a known violation.
+const EXPLANATION: u64 = 200_000;
+
+/// The verdict on one object.
+pub(super) enum Finding {
+    Pass,
+    /// The violation has codes and positions, for [`Legend::restore`].
+    Fail(Violation),
+    Unknown(String),
+}
+
+impl Finding {
+    /// A violation that shows at a position.
+    pub(super) fn fail(at: u64, explanation: String) -> Finding {
+        Finding::Fail(Violation::new(explanation).at(at))
+    }
+}
+
+/// The operations of one object, with all that their check needs.
+pub(super) struct Object<'a, 'h> {
+    pub calls: &'a [Call<'h>],
+    pub legend: &'a Legend<'h>,
+    pub options: &'h Options,
+}
+
+type Operations<M> = Vec<Operation<<M as linearizable::Model>::Op, <M as linearizable::Model>::Ret>>;
+
+impl<'h> Object<'_, 'h> {
+    pub(super) fn linearizability(&self, model: Model) -> Result<Finding, Misfit> {
+        let budget = self.options.budget;
+        Ok(match model {
+            Model::Register => self.search::<Register>(&self.register()?, budget),
+            Model::MultiRegister => self.linearizable_registers(&self.multi_register()?),
+            Model::Kv => self.search::<Kv>(&self.kv()?, budget),
+            Model::Store => self.search::<Store>(&self.store()?, budget),
+            Model::Counter => self.linearizable_counter(&self.counter()?),
+            Model::Set => self.linearizable_set(self.set()?),
+            Model::List => self.search::<List>(&self.list()?, budget),
+            Model::Queue => self.search::<Queue>(&self.queue()?, budget),
+            Model::Lock => self.search::<Lock>(&self.lock()?, budget),
+            Model::Log => self.log()?,
+            Model::Bank | Model::ListAppend | Model::RwRegister => unreachable!("{model} has a check of its own"),
+        })
+    }
+
+    pub(super) fn search<M: linearizable::Model>(&self, operations: &Operations<M>, budget: u64) -> Finding {
+        match linearizable::check_named::<M>(operations, &|process| self.legend.history.process(process), budget) {
+            Verdict::Linearizable { .. } => Finding::Pass,
+            Verdict::Violation(found) => {
+                let details = Some(Box::new(Details::Linearization(found.data)));
+                Finding::Fail(Violation { details, ..Violation::new(found.explanation).at(found.at) })
+            }
+            undecided @ Verdict::Exhausted { .. } => Finding::Unknown(format!("{undecided}: raise the budget")),
+            Verdict::Unchecked { why } => Finding::Unknown(why),
+        }
+    }
+
+    /// The search, after a cheaper check that may have found a violation. The search then only explains it better.
+    pub(super) fn search_after<M: linearizable::Model>(
+        &self,
+        operations: &Operations<M>,
+        found: Option<Finding>,
+    ) -> Finding {
+        let budget = self.options.budget.min(if found.is_some() { EXPLANATION } else { u64::MAX });
+        match (self.search::<M>(operations, budget), found) {
+            (Finding::Unknown(_), Some(found)) => found,
+            (finding, _) => finding,
+        }
+    }
+
+    pub(super) fn code(&self, value: &'h Value) -> i64 {
+        self.legend.code(value)
+    }
+
+    /// The code of a value that is not `nil`.
+    pub(super) fn optional(&self, value: &'h Value) -> Option<i64> {
+        (!value.is_nil()).then(|| self.code(value))
+    }
+
+    /// The argument of an operation whose `:ok` repeats it. Jepsen's checkers read that one, so the two must agree.
+    pub(super) fn repeated(call: &Call<'h>) -> Result<(), String> {
+        let is_same = call.output == call.argument() || matches!(call.output, Value::Nil | Value::Bool(_));
+        if is_same {
+            Ok(())
+        } else {
+            Err(call.output.is_not(&format!("`{}`, as in the invocation", call.input.short())))
+        }
+    }
+
+    /// Adds the operations that make the initial state. They come one after another, before all others.
+    pub(super) fn begin_with<O, R>(operations: &mut Vec<Operation<O, R>>, first: impl IntoIterator<Item = (O, R)>) {
+        operations.extend((0..).zip(first).map(|(n, (op, ret))| Operation::ok(u32::MAX, 2 * n..2 * n + 1, op, ret)));
+    }
+
+    /// The items of the initial value.
+    pub(super) fn initial_items(&self) -> impl Iterator<Item = i64> {
+        let items = self.options.initial.as_ref().and_then(|initial| initial.elements().ok());
+        items.unwrap_or_default().iter().map(|item| self.code(item))
+    }
+
+    fn register(&self) -> Result<Operations<Register>, Misfit> {
+        // The model cannot write or expect "no value". Where a history does, `nil` is a value that is written first.
+        let has_nil = |call: &Call<'_>| match call.f() {
+            "write" => call.argument().is_nil(),
+            f => f == "cas" && call.argument().pair().is_some_and(|pair| pair.iter().any(Value::is_nil)),
+        };
+        let initial = self.options.initial.as_ref().or_else(|| self.calls.iter().any(has_nil).then_some(&Value::Nil));
+        let op = |call: &Call<'h>| match (call.f(), call.argument()) {
+            ("read", _) => Ok(RegisterOp::Read),
+            ("write", value) => Ok(RegisterOp::Write { value: self.code(value) }),
+            ("cas", value) => {
+                let [old, new] = value.pair().ok_or_else(|| value.is_not("`:value [old new]`"))?;
+                Ok(RegisterOp::Cas { expected: self.code(old), new: self.code(new) })
+            }
+            _ => Err(call.is_not("`:read`, `:write` or `:cas`")),
+        };
+        let mut all = operations(self.calls, op, |op, call| match op {
+            RegisterOp::Read if initial.is_some() => Ok(RegisterRet::Value(Some(self.code(call.output)))),
+            RegisterOp::Read => Ok(RegisterRet::Value(self.optional(call.output))),
+            RegisterOp::Write { .. } => Self::repeated(call).map(|()| RegisterRet::Done),
+            RegisterOp::Cas { .. } => Self::repeated(call).map(|()| RegisterRet::Swapped(has_succeeded(call))),
+        })?;
+        Self::begin_with(
+            &mut all,
+            initial.map(|value| (RegisterOp::Write { value: self.code(value) }, RegisterRet::Done)),
+        );
+        Ok(all)
+    }
+
+    fn kv(&self) -> Result<Operations<Kv>, Misfit> {
+        let value = |value: &Value| text(value).unwrap_or_default();
+        let op = |call: &Call<'h>| match call.f() {
+            "get" => Ok(KvOp::Get { key: key(call)? }),
+            "put" => Ok(KvOp::Put { key: key(call)?, value: value(call.argument()) }),
+            "append" => Ok(KvOp::Append { key: key(call)?, value: string(call.argument())? }),
+            _ => Err(call.is_not("`:get`, `:put` or `:append`")),
+        };
+        operations(self.calls, op, |op, call| {
+            Ok(if matches!(op, KvOp::Get { .. }) { KvRet::Value(value(call.output)) } else { KvRet::Done })
+        })
+    }
+
+    fn store(&self) -> Result<Operations<Store>, Misfit> {
+        let some = |value: &Value| text(value).ok_or_else(|| value.is_not("a value"));
+        let op = |call: &Call<'h>| match (call.f(), call.argument()) {
+            ("get", _) => Ok(StoreOp::Get { key: key(call)? }),
+            ("put", value) => Ok(StoreOp::Put { key: key(call)?, value: some(value)? }),
+            ("append", value) => Ok(StoreOp::Append { key: key(call)?, value: string(value)? }),
+            ("delete", _) => Ok(StoreOp::Delete { key: key(call)? }),
+            ("cas", value) => {
+                let [old, new] = value.pair().ok_or_else(|| value.is_not("`:value [old new]`"))?;
+                Ok(StoreOp::Cas { key: key(call)?, expected: text(old), new: some(new)? })
+            }
+            ("scan", range) => {
+                let bound = |name| string(range.field(name).ok_or_else(|| range.is_not("`{:from key, :to key}`"))?);
+                let limit = range.field("limit").map_or(Ok(u64::MAX), Value::natural)?.try_into().unwrap_or(usize::MAX);
+                Ok(StoreOp::Scan { from: bound("from")?, to: bound("to")?, limit })
+            }
+            _ => Err(call.is_not("`:get`, `:put`, `:append`, `:cas`, `:delete` or `:scan`")),
+        };
+        let pair = |pair: &Value| {
+            let [key, value] = pair.pair().ok_or_else(|| pair.is_not("`[key value]`"))?;
+            Ok((string(key)?, some(value)?))
+        };
+        operations(self.calls, op, |op, call| {
+            Ok(match op {
+                StoreOp::Get { .. } => StoreRet::Value(text(call.output)),
+                StoreOp::Put { .. } | StoreOp::Append { .. } => StoreRet::Done,
+                StoreOp::Cas { .. } => StoreRet::Swapped(has_succeeded(call)),
+                StoreOp::Delete { .. } => StoreRet::Deleted(call.output.boolean()?),
+                StoreOp::Scan { .. } => {
+                    StoreRet::Pairs(call.output.list()?.iter().map(pair).collect::<Result<_, String>>()?)
+                }
+            })
+        })
+    }
+
+    fn list(&self) -> Result<Operations<List>, Misfit> {
+        let op = |call: &Call<'h>| match (call.f(), call.argument()) {
+            ("read", _) => Ok(ListOp::Read),
+            ("append", value) => Ok(ListOp::Append { value: self.code(value) }),
+            ("insert", value) => {
+                let [at, value] = value.pair().ok_or_else(|| value.is_not("`:value [index value]`"))?;
+                Ok(ListOp::Insert { at: at.natural()?.try_into().unwrap_or(usize::MAX), value: self.code(value) })
+            }
+            ("pop", _) => Ok(ListOp::Pop),
+            _ => Err(call.is_not("`:read`, `:append`, `:insert` or `:pop`")),
+        };
+        let mut all = operations(self.calls, op, |op, call| {
+            Ok(match op {
+                ListOp::Read => ListRet::Values(call.output.list()?.iter().map(|item| self.code(item)).collect()),
+                ListOp::Pop => ListRet::Popped(self.optional(call.output)),
+                ListOp::Append { .. } | ListOp::Insert { .. } => ListRet::Done,
+            })
+        })?;
+        Self::begin_with(&mut all, self.initial_items().map(|value| (ListOp::Append { value }, ListRet::Done)));
+        Ok(all)
+    }
+
+    /// Without owners, all operations have the owner `nil`, so any process may release, as in Knossos.
+    fn lock(&self) -> Result<Operations<Lock>, Misfit> {
+        let op = |call: &Call<'h>| match (call.f(), self.legend.code(call.input)) {
+            ("acquire", owner) => Ok(LockOp::Acquire { owner }),
+            ("try-acquire" | "try_acquire", owner) => Ok(LockOp::TryAcquire { owner }),
+            ("release", owner) => Ok(LockOp::Release { owner }),
+            _ => Err(call.is_not("`:acquire`, `:try-acquire` or `:release`")),
+        };
+        operations(self.calls, op, |op, call| {
+            Ok(if matches!(op, LockOp::Acquire { .. }) {
+                LockRet::Done
+            } else {
+                LockRet::Succeeded(has_succeeded(call))
+            })
+        })
+    }
+
+    fn log(&self) -> Result<Finding, Misfit> {
+        let op = |call: &Call<'h>| match call.f() {
+            "append" => Ok(ordered::Access::Append as fn(u64) -> ordered::Access),
+            "read" => Ok(ordered::Access::Read as fn(u64) -> ordered::Access),
+            _ => Err(call.is_not("`:append` or `:read`")),
+        };
+        let all = operations(self.calls, op, |_, call| call.output.natural())?;
+        let Err(Violation { at_ns, explanation, .. }) = ordered::check(&all, |access, index| Some(access(*index)))
+        else {
+            return Ok(Finding::Pass);
+        };
+        let at = at_ns.unwrap_or_default();
+        Ok(Finding::fail(at, format!("log: {}: {explanation}", self.legend.history.place(at))))
+    }
+}
+
+/// The completed operations, each with the position of its `:ok` and its result.
+pub(super) fn completed<O, R>(all: &[Operation<O, R>]) -> impl Iterator<Item = (&Operation<O, R>, u64, &R)> {
+    all.iter().filter_map(|one| if let Outcome::Ok { at, ret } = &one.outcome { Some((one, *at, ret)) } else { None })
+}
+
+/// The function, the key and the value of `[:r 3 nil]`. A read may lack its `nil`.
+pub(super) fn micro_op(step: &Value) -> Result<(&str, &Value, &Value), String> {
+    match step.items() {
+        Some([f, key, value]) => f.name().map(|f| (f, key, value)),
+        Some([f, key]) => f.name().filter(|f| matches!(*f, "r" | "read" | "scan")).map(|f| (f, key, &Value::Nil)),
+        _ => None,
+    }
+    .ok_or_else(|| step.is_not("a micro-operation such as `[:r 3 nil]`"))
+}
+
+/// An `:ok` is a success, unless its `:value` is `false`.
+fn has_succeeded(call: &Call<'_>) -> bool {
+    *call.output != Value::Bool(false)
+}
+
+/// A string as it is, and any other value but `nil` as EDN in angle brackets, so that `1` and `"1"` differ.
+fn text(value: &Value) -> Option<String> {
+    (!value.is_nil()).then(|| string(value).unwrap_or_else(|_| format!("<{value}>")))
+}
+
+fn string(value: &Value) -> Result<String, String> {
+    if let Value::String(text) = value { Ok(text.to_string()) } else { Err(value.is_not("a string")) }
+}
+
+fn key(call: &Call<'_>) -> Result<String, String> {
+    call.field("key").and_then(text).ok_or_else(|| "expected a field `:key`".to_owned())
+}

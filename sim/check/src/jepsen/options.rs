@@ -1,0 +1,170 @@
+//! How a history is to be read and checked.
+
+use std::fmt::{self, Display};
+
+use super::Value;
+use crate::ParseError;
+
+/// The data that the operations of a history read and write. [`Model::reads`] has the events of each.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Model {
+    /// Transactions on lists, as in Elle.
+    ListAppend,
+    /// Transactions on registers, as in Elle.
+    RwRegister,
+    /// A [`Register`](crate::models::Register).
+    Register,
+    /// A [`MultiRegister`](crate::models::MultiRegister).
+    MultiRegister,
+    /// A [`Kv`](crate::models::Kv).
+    Kv,
+    /// A [`Store`](crate::models::Store).
+    Store,
+    /// A [`Counter`](crate::models::Counter).
+    Counter,
+    /// A [`Set`](crate::models::Set).
+    Set,
+    /// A [`List`](crate::models::List).
+    List,
+    /// A [`Queue`](crate::models::Queue).
+    Queue,
+    /// A [`Lock`](crate::models::Lock).
+    Lock,
+    /// An append-only log, for [`ordered`](crate::ordered).
+    Log,
+    /// Accounts with a constant total.
+    Bank,
+}
+
+impl Model {
+    /// All models.
+    pub const ALL: [Model; 13] = {
+        use Model::*;
+        [ListAppend, RwRegister, Register, MultiRegister, Kv, Store, Counter, Set, List, Queue, Lock, Log, Bank]
+    };
+
+    /// The model's name, and then its names in Knossos and Maelstrom.
+    pub fn names(self) -> &'static [&'static str] {
+        match self {
+            Model::ListAppend => &["list-append", "txn-list-append"],
+            Model::RwRegister => &["rw-register", "txn-rw-register"],
+            Model::Register => &["register", "cas-register", "lin-kv"],
+            Model::MultiRegister => &["multi-register"],
+            Model::Kv => &["kv"],
+            Model::Store => &["store"],
+            Model::Counter => &["counter"],
+            Model::Set => &["set"],
+            Model::List => &["list"],
+            Model::Queue => &["queue", "fifo-queue"],
+            Model::Lock => &["mutex", "lock"],
+            Model::Log => &["log"],
+            Model::Bank => &["bank"],
+        }
+    }
+
+    /// The model with one of these [names](Model::names).
+    pub fn named(name: &str) -> Option<Model> {
+        Model::ALL.into_iter().find(|model| model.names().contains(&name))
+    }
+
+    /// The `:f` and the `:value` of the model's invocations, in one line. After `->` comes the `:value` of an `:ok`.
+    pub fn reads(self) -> &'static str {
+        match self {
+            Model::ListAppend => "Transactions on lists: `[[:append 3 1] [:r 4 [1 2]] [:scan [3 5] [[4 [1 2]]]]]`",
+            Model::RwRegister => "Transactions on registers: `[[:w 3 1] [:r 4 2]]`; each write has a new value",
+            Model::Register => "`:read`, `:write 3`, `:cas [old new]`; also Maelstrom's lin-kv",
+            Model::MultiRegister => "Atomic steps on registers: `[[:write :x 1] [:read :y 2]]`; values may repeat",
+            Model::Kv => "Strings that begin empty, with a field `:key`: `:get`, `:put \"a\"`, `:append \"a\"`",
+            Model::Store => {
+                "As kv, but keys begin absent: also `:cas [old new]`, `:delete`, `:scan {:from \"a\", :to \"b\"}`"
+            }
+            Model::Counter => "`:read`, `:add 3`, `:fetch-add 3` -> the count before",
+            Model::Set => "`:read`, `:add 3`, `:remove 3`, `:contains 3` -> true or false",
+            Model::List => "`:read`, `:append 3`, `:insert [index 3]`, `:pop`",
+            Model::Queue => "First in, first out: `:enqueue 3`, `:dequeue`, `:drain` -> all that was left",
+            Model::Lock => "`:acquire`, `:release`, `:try-acquire`; with the owner as `:value`, only it may release",
+            Model::Log => "`:append` -> the entry's index, `:read` -> the last index",
+            Model::Bank => "`:transfer`, `:read` -> `{account balance}`: the total is constant, no balance is negative",
+        }
+    }
+
+    pub(super) fn is_transactional(self) -> bool {
+        matches!(self, Model::ListAppend | Model::RwRegister)
+    }
+}
+
+impl Display for Model {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.names()[0])
+    }
+}
+
+/// The options of [`History::check`](super::History::check). One that does not apply to the model is an error.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// The model. An exported history names its own.
+    pub model: Option<Model>,
+    /// For transactions, an isolation level by its name in Elle; by default that of an exported history, or strict
+    /// serializability. For objects `linearizable`, the default, or for a set, a counter or a queue `eventual`.
+    /// A counter also has `bounds`.
+    pub level: Option<String>,
+    /// Whether each `:value` is `[key value]`, with one object for each key. By default, where that is unambiguous.
+    pub independent: Option<bool>,
+    /// The state before the first operation, of each object: a value, a count or a collection. For a multi-register,
+    /// a map or the value of all keys. For a bank, the balances or their total.
+    pub initial: Option<Value>,
+    /// Whether the balances of a bank may be negative.
+    pub allow_negative_balances: bool,
+    /// The most steps of each search.
+    pub budget: u64,
+}
+
+impl Default for Options {
+    fn default() -> Options {
+        let (model, level, independent, initial) = (None, None, None, None);
+        Options { model, level, independent, initial, allow_negative_balances: false, budget: crate::BUDGET }
+    }
+}
+
+impl From<Model> for Options {
+    fn from(model: Model) -> Options {
+        Options { model: Some(model), ..Options::default() }
+    }
+}
+
+/// Why a history cannot be checked.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Error {
+    /// An event is malformed, or does not fit the model.
+    Event(ParseError),
+    /// The options do not fit the model or the history.
+    Options {
+        /// What is wrong.
+        mistake: String,
+        /// What to do.
+        help: String,
+    },
+}
+
+impl Error {
+    pub(super) fn options(mistake: impl Into<String>, help: impl Into<String>) -> Error {
+        Error::Options { mistake: mistake.into(), help: help.into() }
+    }
+}
+
+impl From<ParseError> for Error {
+    fn from(error: ParseError) -> Error {
+        Error::Event(error)
+    }
+}
+
+impl Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Error::Event(error) => error.fmt(f),
+            Error::Options { mistake, help } => write!(f, "{mistake}; {help}"),
+        }
+    }
+}
+
+impl std::error::Error for Error {}

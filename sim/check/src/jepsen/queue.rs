@@ -1,0 +1,127 @@
+//! Queues: linearizable, or without any order as in Jepsen's `total-queue`.
+
+use std::collections::BTreeMap;
+
+use super::history::{Call, Misfit, operations};
+use super::objects::{Finding, Object, completed};
+use super::{History, Value};
+use crate::models::{QueueOp, QueueRet};
+use crate::violation::Stamp;
+use crate::{Operation, Outcome};
+
+type Operations = Vec<Operation<QueueOp, QueueRet>>;
+
+/// Whether a completed drain has no order that the check can use: it is a set, or other events fall into its interval.
+pub(super) fn is_unordered_drain(history: &History, call: &Call<'_>) -> bool {
+    let Some(at) = call.ok().filter(|_| call.f() == "drain") else { return false };
+    let is_alone = history.index(call.pair.invoked).map(|index| index + 1) == history.index(at);
+    !history.has_invocations || !is_alone || matches!(call.output, Value::Set(_))
+}
+
+impl<'h> Object<'_, 'h> {
+    /// A drain is a dequeue for each of its elements, and one that finds the queue empty.
+    pub(super) fn queue(&self) -> Result<Operations, Misfit> {
+        let (drains, calls): (Vec<_>, Vec<_>) = self.calls.iter().partition(|call| call.f() == "drain");
+        let op = |call: &Call<'h>| match call.f() {
+            "enqueue" if call.argument().is_nil() => Err(call.argument().is_not("a value to enqueue")),
+            "enqueue" => Ok(QueueOp::Enqueue { value: self.code(call.argument()) }),
+            "dequeue" => Ok(QueueOp::Dequeue),
+            _ => Err(call.is_not("`:enqueue`, `:dequeue` or `:drain`")),
+        };
+        let mut all = operations(&calls, op, |op, call| match op {
+            QueueOp::Enqueue { .. } => Self::repeated(call).map(|()| QueueRet::Done),
+            QueueOp::Dequeue => Ok(QueueRet::Value(self.optional(call.output))),
+        })?;
+        Self::begin_with(&mut all, self.initial_items().map(|value| (QueueOp::Enqueue { value }, QueueRet::Done)));
+        for drain in &drains {
+            let Some(at) = drain.ok() else { continue };
+            let elements = drain.output.elements().map_err(|why| drain.bad_output(why))?;
+            let is_unordered = is_unordered_drain(self.legend.history, drain);
+            for (n, found) in (0..).zip(elements.iter().map(|one| Some(self.code(one))).chain([None])) {
+                // An element has two bytes or more, so these positions lie within the completion's text.
+                let during = if is_unordered { drain.pair.invoked..at } else { at + 2 * n..at + 2 * n + 1 };
+                all.push(Operation::ok(drain.pair.process, during, QueueOp::Dequeue, QueueRet::Value(found)));
+            }
+        }
+        // The first drain with an unknown outcome may have taken all that nobody else got.
+        if let Some(drain) = drains.iter().find(|drain| drain.outcome() == Outcome::Unknown) {
+            let missing: i64 =
+                balances(&all).values().map(|balance| (balance.attempted - balance.dequeued).max(0)).sum();
+            all.extend(
+                (0..missing).map(|_| Operation::unknown(drain.pair.process, drain.pair.invoked, QueueOp::Dequeue)),
+            );
+        }
+        Ok(all)
+    }
+
+    /// All that is dequeued was enqueued, and all that was enqueued is dequeued in the end, perhaps more than once.
+    pub(super) fn eventual_queue(&self) -> Result<Finding, Misfit> {
+        let all = self.queue()?;
+        let balances = balances(&all);
+        for (_, at, ret) in completed(&all) {
+            if let QueueRet::Value(Some(value)) = ret
+                && balances[value].first.is_none_or(|invoked| invoked > at)
+            {
+                return Ok(Finding::fail(
+                    at,
+                    format!("queue: {value} is dequeued at {}, but was not enqueued", Stamp(at)),
+                ));
+            }
+        }
+        // What is missing after the last drain is lost, unless a dequeue with an unknown outcome has taken it.
+        let drained = self.calls.iter().rfind(|call| call.f() == "drain" && call.ok().is_some());
+        let until = drained.map_or(u64::MAX, |drain| drain.pair.invoked);
+        let mut left: BTreeMap<i64, i64> = balances.iter().map(|(value, balance)| (*value, balance.dequeued)).collect();
+        let mut missing = Vec::new();
+        for (one, at, _) in completed(&all).filter(|(_, at, _)| *at < until) {
+            if let QueueOp::Enqueue { value } = one.op {
+                let left = left.entry(value).or_default();
+                *left -= 1;
+                missing.extend((*left < 0).then_some((value, at)));
+            }
+        }
+        let unknown = all.iter().filter(|one| one.op == QueueOp::Dequeue && one.outcome == Outcome::Unknown).count();
+        let count = missing.len();
+        Ok(match (missing.first(), drained.and_then(Call::ok)) {
+            (Some((value, since)), Some(at)) if count > unknown => {
+                let (since, drain) = (Stamp(*since), Stamp(at));
+                let text = format!(
+                    "queue: {value}, enqueued at {since}, is missing after the drain of {drain}; {count} missing in all, \
+                     with {unknown} unknown dequeues"
+                );
+                Finding::fail(at, text)
+            }
+            (Some(_), None) => {
+                Finding::Unknown(format!("the queue was never drained, and may still have {count} elements"))
+            }
+            _ => Finding::Pass,
+        })
+    }
+}
+
+/// What happened to one value.
+#[derive(Default)]
+struct Balance {
+    /// The number of enqueues that did not fail, and the first of their invocations.
+    attempted: i64,
+    first: Option<u64>,
+    dequeued: i64,
+}
+
+fn balances(all: &Operations) -> BTreeMap<i64, Balance> {
+    let mut balances: BTreeMap<i64, Balance> = BTreeMap::new();
+    for one in all {
+        match (&one.op, &one.outcome) {
+            (QueueOp::Enqueue { value }, Outcome::Ok { .. } | Outcome::Unknown) => {
+                let balance = balances.entry(*value).or_default();
+                balance.attempted += 1;
+                balance.first = Some(balance.first.map_or(one.invoked, |first| first.min(one.invoked)));
+            }
+            (_, Outcome::Ok { ret: QueueRet::Value(Some(value)), .. }) => {
+                balances.entry(*value).or_default().dequeued += 1
+            }
+            _ => {}
+        }
+    }
+    balances
+}

@@ -1,0 +1,225 @@
+//! Sets: linearizable, or eventually consistent as in Jepsen's `set-full`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::Value;
+use super::history::{Call, Misfit, operations};
+use super::objects::{Finding, Object, completed};
+use crate::models::{Set, SetOp, SetRet};
+use crate::violation::Stamp;
+use crate::{Operation, Outcome, sort};
+
+type Operations = Vec<Operation<SetOp, SetRet>>;
+
+impl<'h> Object<'_, 'h> {
+    pub(super) fn set(&self) -> Result<Operations, Misfit> {
+        let op = |call: &Call<'h>| match call.f() {
+            "read" => Ok(SetOp::Read),
+            "add" => Ok(SetOp::Add { value: self.code(call.argument()) }),
+            "remove" => Ok(SetOp::Remove { value: self.code(call.argument()) }),
+            "contains" => Ok(SetOp::Contains { value: self.code(call.input) }),
+            _ => Err(call.is_not("`:read`, `:add`, `:remove` or `:contains`")),
+        };
+        let mut all = operations(self.calls, op, |op, call| match (op, call.output) {
+            (SetOp::Read, found) => Ok(SetRet::Values(found.elements()?.iter().map(|one| self.code(one)).collect())),
+            (SetOp::Contains { .. }, found) => Ok(SetRet::WasPresent(found.boolean()?)),
+            // Only in an exported history is the meaning of such a result known.
+            (_, Value::Bool(was)) if call.field("model").is_some() => Ok(SetRet::WasPresent(*was)),
+            _ => Self::repeated(call).map(|()| SetRet::Done),
+        })?;
+        Self::begin_with(&mut all, self.initial_items().map(|value| (SetOp::Add { value }, SetRet::Done)));
+        Ok(all)
+    }
+
+    /// The verdict if nothing was read, or if a read has an element twice.
+    fn set_without_search(&self, all: &Operations) -> Option<Finding> {
+        if completed(all).all(|(.., ret)| *ret == SetRet::Done) {
+            return Some(Finding::Unknown("the set was never read, so nothing was checked".to_owned()));
+        }
+        let (call, at) = self.calls.iter().zip(all).find_map(|(call, one)| match &one.outcome {
+            Outcome::Ok { at, ret: SetRet::Values(found) } if found.len() < call.output.elements().ok()?.len() => {
+                Some((call, *at))
+            }
+            _ => None,
+        })?;
+        let mut seen = BTreeSet::new();
+        let twice = call.output.elements().ok()?.iter().map(|one| self.code(one)).find(|one| !seen.insert(*one))?;
+        Some(Finding::fail(at, format!("set: the read of {} has {twice} twice", Stamp(at))))
+    }
+
+    /// A set that only grows is decided without a search. The search then explains a violation by few elements.
+    pub(super) fn linearizable_set(&self, mut all: Operations) -> Finding {
+        if let Some(finding) = self.set_without_search(&all) {
+            return finding;
+        }
+        if !only_grows(&all) {
+            return self.search::<Set>(&all, self.options.budget);
+        }
+        let Err(witnesses) = linearize(&all) else { return Finding::Pass };
+        let elements = additions(&all).len();
+        keep_only(&mut all, &witnesses);
+        match self.search::<Set>(&all, self.options.budget) {
+            Finding::Fail(mut violation) if elements > additions(&all).len() => {
+                violation.explanation += &format!("\nelements other than {witnesses:?} are not shown");
+                Finding::Fail(violation)
+            }
+            finding => finding,
+        }
+    }
+
+    /// No read has an element that was not added, and each final read has all that was added or read before it began.
+    pub(super) fn eventual_set(&self) -> Result<Finding, Misfit> {
+        if let Some(call) = self.calls.iter().find(|call| !matches!(call.f(), "add" | "read")) {
+            return Err(call.bad_input(call.is_not("`:add` or `:read` at the level `eventual`")));
+        }
+        let all = self.set()?;
+        if let Some(finding) = self.set_without_search(&all) {
+            return Ok(finding);
+        }
+        let mut added = additions(&all);
+        for (_, at, found) in reads(&all) {
+            for element in found {
+                match added.get_mut(element) {
+                    Some((invoked, known)) if *invoked < at => *known = at.min(*known),
+                    _ => {
+                        return Ok(Finding::fail(
+                            at,
+                            format!("set: the read of {} has {element}, which was not added", Stamp(at)),
+                        ));
+                    }
+                }
+            }
+        }
+        let finals = self.final_reads();
+        for (invoked, at, found) in reads(&all).filter(|(_, at, _)| finals.contains(at)) {
+            let lost: Vec<_> =
+                added.iter().filter(|(one, (_, known))| *known < invoked && !found.contains(one)).collect();
+            if let Some((first, (_, known))) = lost.first() {
+                let (read, known, count) = (Stamp(at), Stamp(*known), lost.len());
+                let text = format!(
+                    "set: the final read of {read} lacks {first}, which was in the set at {known}; {count} lost in all"
+                );
+                return Ok(Finding::fail(at, text));
+            }
+        }
+        Ok(Finding::Pass)
+    }
+
+    /// The positions of the `:ok`s of the reads with `:final? true`, or else of the read that began last.
+    pub(super) fn final_reads(&self) -> Vec<u64> {
+        let reads = || self.calls.iter().filter(|call| call.f() == "read");
+        let marked: Vec<_> = reads().filter(|call| call.field("final?") == Some(&Value::Bool(true))).collect();
+        match marked.iter().filter_map(|call| call.ok()).collect::<Vec<_>>() {
+            finals if finals.is_empty() => reads().filter_map(Call::ok).next_back().into_iter().collect(),
+            finals => finals,
+        }
+    }
+}
+
+fn only_grows(all: &Operations) -> bool {
+    let is_plain = |one: &Operation<SetOp, SetRet>| !matches!(one.outcome.ret(), Some(SetRet::WasPresent(_)));
+    all.iter().all(|one| matches!(one.op, SetOp::Add { .. } | SetOp::Read) && is_plain(one))
+}
+
+/// Removes all other elements from the history.
+fn keep_only(all: &mut Operations, witnesses: &BTreeSet<i64>) {
+    all.retain(|one| !matches!(one.op, SetOp::Add { value } if !witnesses.contains(&value)));
+    for one in all {
+        if let Outcome::Ok { ret: SetRet::Values(found), .. } = &mut one.outcome {
+            *found = witnesses.iter().copied().filter(|one| found.contains(one)).collect();
+        }
+    }
+}
+
+/// The completed reads: invocation, completion and result.
+fn reads(all: &Operations) -> impl Iterator<Item = (u64, u64, &BTreeSet<i64>)> {
+    completed(all).filter_map(
+        |(one, at, ret)| if let SetRet::Values(found) = ret { Some((one.invoked, at, found)) } else { None },
+    )
+}
+
+/// When each element may have entered the set: from the first invocation of an addition to the first completion.
+fn additions(all: &Operations) -> BTreeMap<i64, (u64, u64)> {
+    let mut added = BTreeMap::new();
+    for one in all {
+        let (SetOp::Add { value }, Outcome::Ok { .. } | Outcome::Unknown) = (&one.op, &one.outcome) else { continue };
+        let at = if let Outcome::Ok { at, .. } = one.outcome { at } else { u64::MAX };
+        let (from, to) = added.entry(*value).or_insert((one.invoked, at));
+        (*from, *to) = (one.invoked.min(*from), at.min(*to));
+    }
+    added
+}
+
+/// Decides a set that only grows. The error has at most two elements whose operations alone are not linearizable.
+///
+/// The reads must form a chain by inclusion, and an element enters just before the first read that has it. That leaves
+/// open only the order among equal reads and among the elements between two reads, so real time can be compared.
+fn linearize(all: &Operations) -> Result<(), BTreeSet<i64>> {
+    let mut reads: Vec<_> = reads(all).collect();
+    sort::by_key(&mut reads, |(invoked, _, found)| (found.len(), *invoked));
+    let added = additions(all);
+    // The operations in their order: the interval, and an element that ties the operation to its place.
+    let mut order: Vec<(u64, u64, Option<i64>)> = Vec::new();
+    let mut before = &BTreeSet::new();
+    for (invoked, at, found) in reads {
+        let mut new: Vec<i64> = found.difference(before).copied().collect();
+        if let Some(missing) = before.difference(found).next() {
+            return Err([*missing, new[0]].into());
+        }
+        sort::by_key(&mut new, |element| added.get(element));
+        for element in new {
+            let (from, to) = added.get(&element).ok_or([element])?;
+            order.push((*from, *to, Some(element)));
+        }
+        order.push((invoked, at, None));
+        before = found;
+    }
+    let mut unread: Vec<_> = added.iter().filter(|(element, _)| !before.contains(element)).collect();
+    sort::by_key(&mut unread, |(_, interval)| **interval);
+    order.extend(unread.into_iter().map(|(element, (from, to))| (*from, *to, Some(*element))));
+    let mut latest = 0;
+    for (place, &(invoked, at, element)) in order.iter().enumerate() {
+        if at < order[latest].0 {
+            // Two reads differ by the elements between them.
+            let between = || order[latest..place].iter().find_map(|(.., element)| *element);
+            return Err([order[latest].2.or(element).or_else(between), element].into_iter().flatten().collect());
+        }
+        if invoked > order[latest].0 {
+            latest = place;
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::linearizable::{Verdict, check};
+
+    fn operation() -> impl Strategy<Value = Operation<SetOp, SetRet>> {
+        (0..8_u8, 0..3_i64, prop::collection::btree_set(0..3_i64, 0..3), 0..12_u64, 0..9_u64).prop_map(
+            |(kind, value, found, from, len)| match kind {
+                0..3 => Operation::ok(0, from..from + len, SetOp::Add { value }, SetRet::Done),
+                3 | 4 => Operation::unknown(0, from / 4, SetOp::Add { value }),
+                5 => Operation::failed(0, from..from + len, SetOp::Add { value }),
+                _ => Operation::ok(0, from..from + len, SetOp::Read, SetRet::Values(found)),
+            },
+        )
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { cases: 5_000, failure_persistence: None, ..ProptestConfig::default() })]
+        #[test]
+        fn the_search_agrees_and_finds_the_violation_among_the_witnesses(mut all in prop::collection::vec(operation(), 1..9)) {
+            let is_violated = |all: &Operations| matches!(check::<Set>(all, 100_000), Verdict::Violation(_));
+            let decided = linearize(&all);
+            prop_assert_eq!(decided.is_err(), is_violated(&all));
+            if let Err(witnesses) = decided {
+                keep_only(&mut all, &witnesses);
+                prop_assert!(is_violated(&all));
+            }
+        }
+    }
+}

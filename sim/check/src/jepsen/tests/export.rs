@@ -1,0 +1,139 @@
+//! Histories that are written and read back.
+
+use std::fmt::Debug;
+
+use proptest::prelude::*;
+
+use super::*;
+use crate::lines::{Ended, Line, NO_MODEL, from_json, to_json};
+use crate::models::*;
+
+fn line(client: u32, input: &str, invoked_ns: u64, ended: Option<(u64, Ended)>, output: Option<&str>) -> Line {
+    Line {
+        process: client,
+        node: format!("client-{client}"),
+        kind: input.split([' ', '(']).next().unwrap().to_lowercase().replace("fetchadd", "fetch_add"),
+        model: Some("store".to_owned()),
+        level: None,
+        input: input.to_owned(),
+        outcome: ended.map(|(_, how)| how),
+        output: output.map(str::to_owned),
+        invoked_ns,
+        ended_ns: ended.map(|(at, _)| at),
+    }
+}
+
+fn history() -> Vec<Line> {
+    vec![
+        line(0, r#"Put { key: "k", value: "1" }"#, 5, Some((10, Ended::Ok)), Some("Done")),
+        line(1, r#"Cas { key: "k", expected: None, new: "\"" }"#, 5, Some((12, Ended::Unknown)), None),
+        line(0, r#"Get { key: "k" }"#, 10, Some((20, Ended::Failed)), None),
+        line(1, r#"Get { key: "k" }"#, 13, None, None),
+        line(1, r#"Get { key: "k" }"#, 14, Some((15, Ended::Ok)), Some("Value(None)")),
+    ]
+}
+
+#[test]
+fn the_edn_is_as_jepsen_has_it() {
+    insta::assert_snapshot!("edn", write(&history()));
+}
+
+#[test]
+fn both_formats_are_read_as_they_were_written() {
+    let history = renumbered(&history());
+    assert_eq!(History::parse(&write(&history)).unwrap().lines().unwrap(), history);
+    assert_eq!(from_json(&to_json(&history)).unwrap(), history);
+    assert!(History::parse(&edn("0 write 1")).unwrap().lines().is_err());
+    let said = judged(&to_json(&history), Options::default()).unwrap().to_string();
+    assert!(said.contains("get(k) -> nothing  [line 5 at 0.000000014s .. line 5 at 0.000000015s]"), "{said}");
+    let backwards = to_json(&[line(0, "Read", 5, Some((4, Ended::Failed)), None)]);
+    assert!(History::parse(&backwards).unwrap_err().message.contains("no end before `invoked_ns`"));
+}
+
+/// The verdict on the export of one client's operations.
+fn read_back<O: Debug, R: Debug>(model: &str, calls: &[(O, R)]) -> Verdict {
+    let line = |(n, (op, ret)): (u64, &(O, R))| Line {
+        model: Some(model.to_owned()),
+        ..line(0, &format!("{op:?}"), n, Some((n + 1, Ended::Ok)), Some(&format!("{ret:?}")))
+    };
+    judged(&write(&(0..).zip(calls).map(line).collect::<Vec<_>>()), Options::default()).unwrap().verdict
+}
+
+/// The calls are right, and without the first they are wrong.
+#[track_caller]
+fn is_read_back<O: Debug, R: Debug>(model: &str, calls: &[(O, R)]) {
+    assert_eq!((read_back(model, calls), read_back(model, &calls[1..])), (Pass, Fail));
+}
+
+#[test]
+fn the_operations_of_each_model_are_read_back() {
+    let cas = |expected, swapped| (RegisterOp::Cas { expected, new: 2 }, RegisterRet::Swapped(swapped));
+    let read = (RegisterOp::Read, RegisterRet::Value(Some(2)));
+    is_read_back("register", &[(RegisterOp::Write { value: 1 }, RegisterRet::Done), cas(3, false), cas(1, true), read]);
+    is_read_back(
+        "counter",
+        &[(CounterOp::Add { by: 2 }, CounterRet::Done), (CounterOp::FetchAdd { by: 1 }, CounterRet::Value(2))],
+    );
+    let set = |values: &[i64]| (SetOp::Read, SetRet::Values(values.iter().copied().collect()));
+    is_read_back(
+        "set",
+        &[
+            (SetOp::Add { value: 1 }, SetRet::WasPresent(false)),
+            set(&[1]),
+            (SetOp::Remove { value: 1 }, SetRet::Done),
+            set(&[]),
+        ],
+    );
+    is_read_back(
+        "list",
+        &[(ListOp::Insert { at: 0, value: 7 }, ListRet::Done), (ListOp::Pop, ListRet::Popped(Some(7)))],
+    );
+    is_read_back(
+        "queue",
+        &[(QueueOp::Enqueue { value: 1 }, QueueRet::Done), (QueueOp::Dequeue, QueueRet::Value(Some(1)))],
+    );
+    is_read_back(
+        "mutex",
+        &[(LockOp::Acquire { owner: 1 }, LockRet::Done), (LockOp::Release { owner: 1 }, LockRet::Succeeded(true))],
+    );
+    let (key, value) = (String::from("\u{7}é"), String::from("Done"));
+    let put = (StoreOp::Put { key: key.clone(), value: value.clone() }, StoreRet::Done);
+    let get = (StoreOp::Get { key: key.clone() }, StoreRet::Value(Some(value.clone())));
+    let scan = StoreOp::Scan { from: String::new(), to: "z".into(), limit: usize::MAX };
+    is_read_back("store", &[put, get, (scan, StoreRet::Pairs(vec![(key, value)]))]);
+}
+
+#[test]
+fn operations_of_another_model_or_of_none_are_not_judged() {
+    let own = Line { model: Some(NO_MODEL.to_owned()), ..line(2, "Acquire(1)", 1, Some((2, Ended::Ok)), Some("Done")) };
+    assert_eq!(judged(&write(&[own.clone(), own.clone()]), Model::Lock).unwrap().verdict, Unknown);
+    let mixed = write(&[own, history().remove(0)]);
+    let judgement = judged(&mixed, Model::Kv).unwrap();
+    assert_eq!((judgement.verdict, judgement.counts.operations, judgement.counts.skipped), (Pass, 1, 2));
+    assert!(judged(&mixed, Model::Lock).unwrap_err().to_string().contains("of the model store, not mutex"));
+}
+
+proptest! {
+    /// Clients have concurrent operations, and many times are equal.
+    #[test]
+    fn an_export_obeys_jepsens_reading(ops in prop::collection::vec((0..2_u32, 0..6_u64, 0..3_u64, 0..5_usize), 1..9)) {
+        let outcomes = [None, Some(Ended::Unknown), Some(Ended::Failed), Some(Ended::Ok), Some(Ended::Ok)];
+        let of = |&(client, from, len, how): &(u32, u64, u64, usize)| line(client, "Read", from, outcomes[how].map(|how| (from + len, how)), None);
+        let mut lines: Vec<Line> = ops.iter().map(of).collect();
+        lines.sort_by_key(|line| line.invoked_ns);
+        let history = History::parse(&write(&lines)).unwrap();
+        let lines = renumbered(&lines);
+        prop_assert_eq!(&history.lines().unwrap(), &lines);
+        let read = history.operations(|_, _| Ok(()), |(), _| Ok(())).unwrap();
+        for (n, (one, line)) in read.iter().zip(&lines).enumerate() {
+            for (later, later_line) in read.iter().zip(&lines).skip(n + 1) {
+                let (crate::Outcome::Ok { at, .. } | crate::Outcome::Failed { at }) = one.outcome else {
+                    prop_assert_ne!(line.process, later_line.process);
+                    continue;
+                };
+                let ended = line.ended_ns.unwrap();
+                prop_assert!(ended == later_line.invoked_ns || (ended < later_line.invoked_ns) == (at < later.invoked));
+            }
+        }
+    }
+}

@@ -1,0 +1,138 @@
+//! Each model, with a history that it accepts and one that it rejects.
+
+use super::*;
+
+#[test]
+fn register() {
+    decides(Model::Register, "0 read nil; 0 write 1; 0 cas [1 :a]", "0 read nil -> :a", "0 read nil -> \"a\"");
+    decides(Model::Register, "0 write 1", "0 read nil -> 1N", "0 read nil -> 1.0");
+    decides(Model::Register, "0 write 1", "0 cas [2 3] -> false", "0 cas [1 3] -> false");
+    decides(Model::Register, "0 read nil; 0 cas [nil 1]; 0 write nil", "0 read nil", "0 read nil -> 1");
+    decides(beginning(Model::Register, "0"), "0 cas [:x [0 1]]", "0 read [:y nil] -> [:y 0]", "0 read [:y nil]");
+}
+
+#[test]
+fn multi_register() {
+    let read = |x, y| format!("1 txn [[:read :x nil] [:read :y nil]] -> [[:read :x {x}] [:read :y {y}]]");
+    let open = "0 txn [[:write :x 1] [:write :y 1]]; 0 invoke txn [[:write :x 2] [:write :y 2]]";
+    decides(Model::MultiRegister, open, &read(2, 2), &read(2, 1));
+    for initial in ["0", "{:x 0, :y 0}"] {
+        decides(beginning(Model::MultiRegister, initial), "0 txn [[:w :x 1] [:r :x 1]]", &read(1, 0), &read(0, 0));
+    }
+    // The search of all keys would try all subsets of the unknown writes.
+    let unknown: String = (2..40).map(|n| format!("{n} invoke txn [[:w {n} 1]];")).collect();
+    let stale = format!("{unknown} 0 txn [[:r :x nil] [:w :x 1] [:r :x 1] [:w :y 1]]; {}", read(1, 1));
+    let small = Options { budget: 1_000, ..Model::MultiRegister.into() };
+    decides(small, &stale, "0 txn [[:r :y 1] [:w :y nil]]; 0 txn [[:r :y nil]]", "0 txn [[:r :y nil] [:w :y 2]]");
+    assert!(error("0 txn [[:w 1 1]] -> [[:w 1 2]]", Model::MultiRegister).starts_with("2:1: expected the reads"));
+}
+
+#[test]
+fn kv_and_store() {
+    decides(Model::Kv, "0 put \"a\" :key 1; 0 append \"b\" :key 1", "0 get nil :key \"1\"", "0 get nil :key 1");
+    decides(Model::Kv, "0 put 1 :key :k", "0 get 1 :key :k", "0 get \"1\" :key :k");
+    let before = r#"0 put "1" :key "a"; 0 cas [nil "2"] :key "b"; 0 delete nil :key "a" -> true"#;
+    let scan = |found| format!(r#"0 scan {{:from "a", :to "c"}} -> {found}"#);
+    decides(Model::Store, before, &scan(r#"[["b" "2"]]"#), &scan("[]"));
+}
+
+#[test]
+fn counter() {
+    let before = "0 add 3; 0 fetch-add -1 -> 3; 1 invoke add 5; 0 read nil -> 7";
+    decides(Model::Counter, before, "0 read nil -> 7", "0 read nil -> 2");
+    decides(beginning(Model::Counter, "-4"), "0 add 1", "0 read nil -> -3", "0 read nil -> 1");
+    let eventual = at_level(Model::Counter, "eventual");
+    decides(eventual.clone(), "0 add 3; 1 invoke add -5; 0 read nil -> 0", "0 read nil -> -2", "0 read nil -> 1");
+    assert_eq!(verdict("0 add 3; 0 read nil :final? true -> 0; 1 read nil -> 3", eventual), Fail);
+    decides(at_level(Model::Counter, "bounds"), "0 add 3; 1 invoke add -2", "0 read nil -> 2", "0 read nil -> 4");
+    // The search alone would try all subsets.
+    let unknown: String = (1..60).map(|n| format!("{n} invoke add {}; 0 add 1;", n * n)).collect();
+    assert_eq!(verdict(&(unknown + "0 read nil -> 58"), Options { budget: 100, ..Model::Counter.into() }), Fail);
+}
+
+#[test]
+fn set() {
+    decides(
+        Model::Set,
+        "0 add :a; 0 add 2; 0 remove :a; 0 contains :a -> false",
+        "0 read nil -> #{2}",
+        "0 read nil -> [:a 2]",
+    );
+    decides(Model::Set, "0 add 1; 1 invoke add 2; 0 read nil -> [2 1]", "0 read nil -> #{1 2}", "0 read nil -> #{1}");
+    decides(beginning(Model::Set, "#{1}"), "0 add 2", "0 read nil -> [1 2]", "0 read nil -> [1 2 2]");
+    let stale = "0 add 1; 1 invoke add 2; 0 read nil -> #{2}";
+    assert_eq!(verdict(stale, Model::Set), Fail);
+    for wrong in ["#{1}", "#{2}", "#{1 2 3}"] {
+        decides(at_level(Model::Set, "eventual"), stale, "0 read nil -> #{1 2}", &format!("0 read nil -> {wrong}"));
+    }
+}
+
+#[test]
+fn list_lock_and_log() {
+    let list = "0 append 2; 0 insert [0 :c]; 0 pop nil -> 2";
+    decides(beginning(Model::List, "[1]"), list, "0 read nil -> [:c 1]", "0 read nil -> [1 :c]");
+    decides(Model::Lock, "0 acquire nil", "1 release nil", "1 acquire nil");
+    decides(Model::Lock, "0 acquire \"n1\"; 1 try-acquire \"n2\" -> false", "0 release \"n1\"", "1 release \"n2\"");
+    decides(Model::Log, "0 append :a -> 1; 0 append :b -> 2", "0 read nil -> 2", "0 read nil -> 1");
+}
+
+#[test]
+fn queue() {
+    let three = "0 dequeue nil; 0 enqueue :a; 0 enqueue 2; 0 enqueue 3";
+    decides(Model::Queue, three, "0 dequeue nil -> :a", "0 dequeue nil -> 2");
+    decides(beginning(Model::Queue, "[1]"), "0 enqueue 2", "0 drain nil -> [1 2]", "0 drain nil -> [2 1]");
+    decides(Model::Queue, three, "0 drain nil -> #{3 2 :a}", "0 drain nil -> [:a 2]");
+    decides(
+        Model::Queue,
+        &format!("{three}; 1 invoke drain nil; 0 drain nil -> [:a 3]"),
+        "1 ok drain [2]",
+        "1 ok drain []",
+    );
+    decides(Model::Queue, &format!("{three}; 1 invoke drain nil"), "0 dequeue nil", "0 dequeue nil -> 4");
+    let eventual = at_level(Model::Queue, "eventual");
+    for wrong in ["[3 2 2]", "[:a 2 3 4]"] {
+        decides(eventual.clone(), three, "0 drain nil -> [3 2 :a 2]", &format!("0 drain nil -> {wrong}"));
+    }
+    decides(eventual.clone(), &format!("{three}; 1 invoke dequeue nil"), "0 drain nil -> [3 2]", "0 drain nil -> [3]");
+    assert_eq!(verdict(three, eventual), Unknown);
+}
+
+#[test]
+fn bank() {
+    let before = "0 read nil -> {0 10, 1 0}; 0 transfer {:from 0, :to 1, :amount 3}";
+    for wrong in ["{0 10, 1 3}", "{0 11, 1 -1}", "{0 10, 1 nil}"] {
+        decides(Model::Bank, before, "0 read nil -> [7 3]", &format!("0 read nil -> {wrong}"));
+    }
+    let overdrawn = Options { allow_negative_balances: true, ..beginning(Model::Bank, "9") };
+    decides(overdrawn, "0 transfer nil", "0 read nil -> {0 10, 1 -1}", "0 read nil -> {0 10, 1 0}");
+    assert_eq!((verdict(before, Model::Bank), verdict("0 transfer nil", Model::Bank)), (Unknown, Unknown));
+}
+
+#[test]
+fn transactions() {
+    let skew = "0 invoke txn []; 1 txn [[:r :x nil] [:append :y 1]]; 0 ok txn [[:r :y nil] [:append :x 1]]; \
+                2 txn [[:r :x [1]] [:r :y [1]]]";
+    let of = |rows, level| verdict(rows, at_level(Model::ListAppend, level));
+    assert_eq!(
+        ["strict-serializable", "PL-SI", "read-atomic", "update-serializable"].map(|level| of(skew, level)),
+        [Fail, Pass, Pass, Unknown]
+    );
+    assert_eq!(of("0 txn [[:r 1 [1]]]", "read-atomic"), Fail);
+    decides(
+        beginning(Model::RwRegister, "0"),
+        "0 txn [[:r :x 0] [:w :x -1]]",
+        "0 txn [[:r :x -1]]",
+        "0 txn [[:r :x 0]]",
+    );
+    let open = "1 invoke txn [[:w 1 2]]; 0 txn [[:w 1 1]]; 1 ok txn [[:w 1 2]]; 0 txn [[:r 1 1]]";
+    let spent = judged(&edn(open), Options { budget: 0, ..Model::RwRegister.into() }).unwrap();
+    assert_eq!((verdict(open, Model::RwRegister), spent.verdict), (Pass, Unknown));
+    assert!(spent.explanation.starts_with("no violation found"), "{spent}");
+    let twice = error("0 txn [[:append :x :a]]; 1 invoke txn [[:append :x :a]]", Model::ListAppend);
+    assert_eq!(twice, "3:1: a second write of :a to key :x, after that of line 2; each write needs a new value");
+    assert!(error("0 txn [[:w 1 nil]]", Model::RwRegister).contains("not of the initial one"));
+    assert!(error("0 txn [[:w 1 1]]", Model::ListAppend).contains("expected `[:append key value]`"));
+    assert!(
+        error("0 txn [[:append :x 1] [:scan [1 2] []]]", Model::ListAppend).contains("since the history has scans")
+    );
+}

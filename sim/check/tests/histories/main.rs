@@ -1,0 +1,33 @@
+//! Small histories in Jepsen's format with their right verdicts, which are in `expected.tsv`.
+
+use std::fs;
+use std::path::Path;
+
+use check::jepsen::{History, Model, Options, Value, Verdict};
+
+#[test]
+fn every_verdict_is_right() {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/histories");
+    let read = |name: &str| fs::read_to_string(folder.join(name)).unwrap();
+    let table = read("expected.tsv");
+    let mut wrong = Vec::new();
+    for row in table.lines().skip(1) {
+        let [file, model, right, why] = row.split('\t').collect::<Vec<_>>()[..] else { panic!("{row}") };
+        let initial = (file == "initial-zero").then_some(Value::Int(0));
+        let options = Options { initial, ..Model::named(model).unwrap().into() };
+        let found =
+            History::parse(&read(&format!("{file}.edn"))).map_err(Into::into).and_then(|all| all.check(&options));
+        let verdict = match found.as_ref().map(|judgement| judgement.verdict) {
+            Ok(Verdict::Pass) => "pass",
+            Ok(Verdict::Fail) => "fail",
+            Ok(Verdict::Unknown) => "unknown",
+            Err(_) => "bad input",
+        };
+        if !right.split('|').any(|right| right == verdict) {
+            wrong.push(format!("{file}: {verdict}, not {right}: {why}"));
+        }
+    }
+    assert_eq!(wrong, [""; 0]);
+    let files = fs::read_dir(&folder).unwrap().count();
+    assert_eq!(table.lines().count() - 1, files - 2, "each history has a row");
+}
