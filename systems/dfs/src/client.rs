@@ -5,10 +5,9 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use kit::retry::{Pause, retry};
+use kit::retry::{Attempt, Backoff, Pause, retry};
 use kit::session::{RequestId, Requests};
 use sim::collections::Map;
-use sim::rpc::CallOptions;
 use sim::time::Instant;
 use sim::{NodeId, OpError, node, planted, rand, rpc, time};
 
@@ -21,6 +20,8 @@ use crate::{Params, messages, record};
 
 /// The pause before another attempt.
 const PAUSE: Pause = Pause::UpTo(Duration::from_millis(20));
+/// After so many timeouts in a row a client waits longer for chunkservers.
+const ROUND: usize = 4;
 
 /// Why an operation has no result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -70,6 +71,8 @@ pub struct Client {
     params: Rc<Params>,
     master: rsm::Client<Master>,
     requests: Requests,
+    reads: Rc<Backoff>,
+    mutations: Rc<Backoff>,
     /// The cache of chunk locations, by file and chunk index.
     located: Map<(String, u32), (Instant, Located)>,
     /// The chunk that a record is appended to.
@@ -93,6 +96,9 @@ impl Client {
             params: params.clone(),
             master: rsm::Client::new(masters(), params.timeouts()),
             requests: Requests::begin(),
+            reads: Rc::new(Backoff::new(params.attempt(), ROUND)),
+            // The primary may have to get a lease first.
+            mutations: Rc::new(Backoff::new(10 * params.attempt(), ROUND).retransmitting(4 * params.attempt())),
             located: Map::new(),
             last: Map::new(),
             asks: None,
@@ -263,8 +269,8 @@ impl Client {
         len: u32,
         deadline: Instant,
     ) -> Result<(Bytes, u32), Error> {
-        let timeout = self.params.attempt();
-        let read = retry(deadline, PAUSE, async || {
+        let backoff = self.reads.clone();
+        let read = backoff.retry(deadline, PAUSE, async |attempt| {
             let located = match self.locate(path, nth, deadline).await {
                 Ok(Some(located)) => located,
                 Ok(None) => return ControlFlow::Break(Ok((Bytes::new(), 0))),
@@ -288,8 +294,8 @@ impl Client {
             }
             for server in servers {
                 let request = Request::Read(located.handle, from, len);
-                let reply = rpc::call::<ChunkService>(server.port(PORT), &request, timeout).await;
-                if let Ok(messages::Reply::Data(bytes, len)) = reply {
+                let reply = attempt.call::<ChunkService>(server.port(PORT), &request).await;
+                if let Some(messages::Reply::Data(bytes, len)) = reply {
                     return ControlFlow::Break(Ok((bytes, len)));
                 }
             }
@@ -415,62 +421,65 @@ impl Client {
         data: Bytes,
         deadline: Instant,
     ) -> Result<Mutated, Error> {
-        let mut aim: Option<(Located, NodeId)> = None;
-        let (mut is_pushed, mut must_prepare, mut is_sent) = (false, false, false);
-        while time::now() < deadline {
-            let Some((located, primary)) = &mut aim else {
-                let located = match must_prepare {
-                    true => self.prepare(path, nth, deadline).await,
-                    false => self.locate(path, nth, deadline).await,
-                };
-                let located = located.map_err(|error| match error {
-                    Error::Op(_) if !is_sent => OpError::Failed.into(),
-                    // Also if the name is gone: the file may have had the mutation before.
-                    Error::Op(_) | Error::Name(_) if is_sent => OpError::Unknown.into(),
-                    error => error,
-                })?;
-                must_prepare |= located.is_none();
-                // The first one may be out of reach.
-                let first = located.iter().map(|located| located.servers.len() as u64).filter(|_| is_sent).max();
-                let first = first.filter(|servers| *servers > 0).map_or(0, rand::below) as usize;
-                aim = located.and_then(|located| Some((located.clone(), *located.servers.get(first)?)));
-                is_pushed = false;
-                if aim.is_none() {
-                    self.located.remove(&(path.to_owned(), nth));
-                    time::sleep(PAUSE.draw()).await;
-                }
-                continue;
+        let (backoff, mut must_prepare, mut is_sent) = (self.mutations.clone(), false, false);
+        let mutated = backoff.retry(deadline, PAUSE, async |attempt| {
+            let located = match must_prepare {
+                true => self.prepare(path, nth, deadline).await,
+                false => self.locate(path, nth, deadline).await,
             };
-            if !is_pushed {
-                is_pushed = self.push(id, &data, &located.servers).await;
+            let located = match located {
+                Ok(located) => located,
+                Err(Error::Op(_)) if !is_sent => return ControlFlow::Break(Err(OpError::Failed.into())),
+                // Also if the name is gone: the file may have had the mutation before.
+                Err(Error::Op(_) | Error::Name(_)) if is_sent => {
+                    return ControlFlow::Break(Err(OpError::Unknown.into()));
+                }
+                Err(error) => return ControlFlow::Break(Err(error)),
+            };
+            must_prepare |= located.is_none();
+            if let Some(located) = located.filter(|located| !located.servers.is_empty()) {
+                // The first one may be out of reach.
+                let first = if is_sent { rand::below(located.servers.len() as u64) as usize } else { 0 };
+                is_sent = true;
+                match self.ask_primary(attempt, located.servers[first], located, (id, offset, &data)).await {
+                    Some(messages::Reply::Written(at)) => return ControlFlow::Break(Ok(Mutated::At(at))),
+                    Some(messages::Reply::Full) => return ControlFlow::Break(Ok(Mutated::Full)),
+                    refused => must_prepare = refused == Some(messages::Reply::AskMaster),
+                }
             }
-            let Located { file, handle, version, .. } = *located;
+            self.located.remove(&(path.to_owned(), nth));
+            ControlFlow::Continue(())
+        });
+        let mutated = mutated.await;
+        mutated.unwrap_or(Err(if is_sent { OpError::Unknown } else { OpError::Failed }.into()))
+    }
+
+    /// Pushes the data of a mutation, and follows redirections until a server gives another reply.
+    async fn ask_primary(
+        &self,
+        attempt: Attempt<'_>,
+        mut primary: NodeId,
+        Located { file, handle, mut version, mut servers, .. }: Located,
+        (id, offset, data): (RequestId, Option<u32>, &Bytes),
+    ) -> Option<messages::Reply> {
+        let mut is_pushed = false;
+        loop {
+            is_pushed = is_pushed || self.push(id, data, &servers).await;
             let request = Request::Mutate { file, handle, version, id, offset };
-            is_sent = true;
-            // The primary may have to get a lease first.
-            let options = CallOptions::timeout(10 * self.params.attempt()).retry(4 * self.params.attempt());
-            match rpc::call::<ChunkService>(primary.port(PORT), &request, options).await {
-                Ok(messages::Reply::Written(at)) => return Ok(Mutated::At(at)),
-                Ok(messages::Reply::Full) => return Ok(Mutated::Full),
-                Ok(messages::Reply::Version(version)) => located.version = version,
-                Ok(messages::Reply::Primary(other)) => *primary = other,
-                Ok(messages::Reply::NoData) => {
+            match attempt.call::<ChunkService>(primary.port(PORT), &request).await? {
+                messages::Reply::Version(newer) => version = newer,
+                messages::Reply::Primary(other) => primary = other,
+                messages::Reply::NoData => {
                     // The master left out a member that it considered dead, and that member holds the lease now.
-                    if !located.servers.contains(primary) {
+                    if !servers.contains(&primary) {
                         sim::reachable!("dfs: a client hears of a primary that the master has not named");
-                        located.servers.push(*primary);
+                        servers.push(primary);
                     }
                     is_pushed = false;
                 }
-                refused => {
-                    must_prepare = refused == Ok(messages::Reply::AskMaster);
-                    self.located.remove(&(path.to_owned(), nth));
-                    aim = None;
-                    time::sleep(PAUSE.draw()).await;
-                }
+                reply => return Some(reply),
             }
         }
-        Err(if is_sent { OpError::Unknown } else { OpError::Failed }.into())
     }
 
     /// Pushes data along a chain of all servers, beginning with any. False if one of them does not get it.

@@ -4,27 +4,29 @@
 use std::ops::ControlFlow;
 use std::time::Duration;
 
-use kit::retry::{Pause, retry};
+use kit::retry::{Attempt, Backoff, Pause};
 use kit::session::Requests;
-use sim::rpc::{self, CallOptions};
 use sim::{Addr, OpError, node, planted, time};
 
 use crate::messages::{Answer, Call, PORT, Service};
 use crate::state::{Lost, Record};
 
-/// How long a client waits for one answer.
+/// How long a client waits for one answer at first.
 const ATTEMPT: Duration = Duration::from_millis(250);
+/// After so many timeouts in a row it waits longer.
+const ROUND: usize = 4;
 /// The pause before a retry.
 const PAUSE: Pause = Pause::Fixed(Duration::from_millis(20));
 
 /// A client of the journal.
 pub struct Client {
     requests: Requests,
+    backoff: Backoff,
 }
 
 impl Default for Client {
     fn default() -> Self {
-        Client { requests: Requests::begin() }
+        Client { requests: Requests::begin(), backoff: Backoff::new(ATTEMPT, ROUND) }
     }
 }
 
@@ -47,7 +49,7 @@ impl Client {
     pub async fn append(&self, record: &Record, within: Duration) -> Result<u64, OpError> {
         let call = Call::Append(record.clone());
         let mut outcome = if planted!("journal.refused-is-failed") { OpError::Failed } else { OpError::Unknown };
-        let index = retry(time::now() + within, PAUSE, async || match ask(&call).await {
+        let index = self.backoff.retry(time::now() + within, PAUSE, async |attempt| match ask(attempt, &call).await {
             Some(Answer::Appended(index)) => ControlFlow::Break(Ok(index)),
             Some(Answer::TooLarge) => ControlFlow::Break(Err(OpError::Failed)),
             Some(Answer::Refused) => ControlFlow::Continue(()),
@@ -65,14 +67,15 @@ impl Client {
     ///
     /// [`OpError::Unknown`] when the time is up.
     pub async fn read(&self, within: Duration) -> Result<(Vec<(u64, Record)>, Vec<Lost>), OpError> {
-        let contents = retry(time::now() + within, PAUSE, async || match ask(&Call::Read).await {
-            Some(Answer::Contents(records, lost)) => ControlFlow::Break((records, lost)),
-            _ => ControlFlow::Continue(()),
-        });
-        contents.await.ok_or(OpError::Unknown)
+        let contents =
+            self.backoff.retry(time::now() + within, PAUSE, async |attempt| match ask(attempt, &Call::Read).await {
+                Some(Answer::Contents(records, lost)) => ControlFlow::Break(Ok((records, lost))),
+                _ => ControlFlow::Continue(()),
+            });
+        contents.await.unwrap_or(Err(OpError::Unknown))
     }
 }
 
-async fn ask(call: &Call) -> Option<Answer> {
-    rpc::call::<Service>(journal(), call, CallOptions::timeout(ATTEMPT)).await.ok()
+async fn ask(attempt: Attempt<'_>, call: &Call) -> Option<Answer> {
+    attempt.call::<Service>(journal(), call).await
 }

@@ -3,18 +3,19 @@
 use std::ops::ControlFlow;
 use std::time::Duration;
 
-use kit::retry::{Pause, retry};
+use kit::retry::{Attempt, Backoff, Pause};
 use kit::session::Requests;
 use sim::models::{KvOp, KvRet};
-use sim::rpc::{self, CallOptions};
 use sim::{NodeId, OpError, node, sometimes, time};
 
 use crate::messages::{Answer, Call, PORT, Service, VIEW_PORT, ViewRequest, ViewService};
 use crate::notes::Begun;
 use crate::store::Request;
 
-/// How long a client waits for one answer.
+/// How long a client waits for one answer at first.
 const ATTEMPT: Duration = Duration::from_millis(200);
+/// After so many timeouts it waits longer. A change of view takes fewer.
+const ROUND: usize = 8;
 /// The pause before a retry.
 const PAUSE: Pause = Pause::Fixed(Duration::from_millis(30));
 
@@ -22,12 +23,13 @@ const PAUSE: Pause = Pause::Fixed(Duration::from_millis(30));
 /// fails.
 pub struct Client {
     requests: Requests,
+    backoff: Backoff,
     primary: Option<NodeId>,
 }
 
 impl Default for Client {
     fn default() -> Self {
-        Client { requests: Requests::begin(), primary: None }
+        Client { requests: Requests::begin(), backoff: Backoff::new(ATTEMPT, ROUND), primary: None }
     }
 }
 
@@ -44,34 +46,25 @@ impl Client {
         }
         let call = Call::Execute(Request { id, op });
         let mut attempts = 0;
-        let result = retry(time::now() + within, PAUSE, async || {
+        let result = self.backoff.retry(time::now() + within, PAUSE, async |attempt| {
             attempts += 1;
             sometimes!(attempts > 3, "pb: a client needs more than three attempts");
-            match self.attempt(&call).await {
-                Some(result) => ControlFlow::Break(result),
-                None => ControlFlow::Continue(()),
+            if self.primary.is_none() {
+                self.primary = find_primary(attempt).await;
             }
+            if let Some(primary) = self.primary
+                && let Some(Answer::Done(result)) = attempt.call::<Service>(primary.port(PORT), &call).await
+            {
+                return ControlFlow::Break(Ok(result));
+            }
+            self.primary = None;
+            ControlFlow::Continue(())
         });
-        result.await.ok_or(OpError::Unknown)
+        result.await.unwrap_or(Err(OpError::Unknown))
     }
+}
 
-    async fn attempt(&mut self, call: &Call) -> Option<KvRet> {
-        let primary = self.find_primary().await?;
-        match rpc::call::<Service>(primary.port(PORT), call, CallOptions::timeout(ATTEMPT)).await {
-            Ok(Answer::Done(result)) => Some(result),
-            _ => {
-                self.primary = None;
-                None
-            }
-        }
-    }
-
-    async fn find_primary(&mut self) -> Option<NodeId> {
-        if self.primary.is_none() {
-            let service = node::lookup("view-0")?.port(VIEW_PORT);
-            let view = rpc::call::<ViewService>(service, &ViewRequest::Get, ATTEMPT).await.ok()?.view;
-            self.primary = view.primary.map(|primary| primary.node);
-        }
-        self.primary
-    }
+async fn find_primary(attempt: Attempt<'_>) -> Option<NodeId> {
+    let service = node::lookup("view-0")?.port(VIEW_PORT);
+    Some(attempt.call::<ViewService>(service, &ViewRequest::Get).await?.view.primary?.node)
 }

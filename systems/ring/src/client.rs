@@ -4,11 +4,11 @@ use std::ops::ControlFlow;
 use std::rc::Rc;
 use std::time::Duration;
 
-use kit::retry::{Backoff, Pause, Route, retry};
+use kit::retry::{Backoff, Pause, Route};
 use kit::session::Requests;
 use sim::collections::Map;
 use sim::time::Instant;
-use sim::{GroupId, NodeId, OpError, group, planted, rand, rpc, time};
+use sim::{GroupId, NodeId, OpError, group, planted, rand, time};
 
 use crate::Params;
 use crate::messages::{PORT, Reply, Request, Ring};
@@ -36,7 +36,7 @@ struct Known {
 /// could resurrect a value that was overwritten meanwhile.
 pub struct Client {
     params: Rc<Params>,
-    backoff: Backoff,
+    backoff: Rc<Backoff>,
     route: Route,
     requests: Requests,
     known: Map<String, Known>,
@@ -49,13 +49,16 @@ pub struct Client {
 /// How long a client avoids a node that has not answered.
 const AVOIDED: Duration = Duration::from_secs(1);
 
+/// The pause before a retry.
+const PAUSE: Pause = Pause::UpTo(Duration::from_millis(20));
+
 impl Client {
     /// A client that has seen nothing yet.
     pub fn new(params: &Rc<Params>) -> Client {
         let nodes = nodes().addrs(PORT);
         Client {
             params: params.clone(),
-            backoff: Backoff::new(Duration::from_millis(params.client_ms), nodes.len()),
+            backoff: Rc::new(Backoff::new(Duration::from_millis(params.client_ms), nodes.len())),
             route: Route::from_any(nodes),
             requests: Requests::begin(),
             known: Map::new(),
@@ -99,14 +102,14 @@ impl Client {
 
     /// Asks any node, and another one if that has no answer.
     async fn ask(&mut self, request: Request, deadline: Instant) -> Option<Reply> {
-        let reply = retry(deadline, Pause::UpTo(Duration::from_millis(20)), async || {
-            match self.backoff.call::<Ring>(self.route.next(), &request, deadline).await {
+        let reply = self.backoff.retry(deadline, PAUSE, async |attempt| {
+            match attempt.call::<Ring>(self.route.next(), &request).await {
                 Some(Reply::Failed) | None => self.route.anywhere(),
-                Some(reply) => return ControlFlow::Break(reply),
+                Some(reply) => return ControlFlow::Break(Ok::<_, ()>(reply)),
             }
             ControlFlow::Continue(())
         });
-        reply.await
+        reply.await?.ok()
     }
 
     /// Merges a node's answer into the session, and returns the merged values.
@@ -137,40 +140,41 @@ impl Client {
             _ => Default::default(),
         };
         let write = Write { context, value };
-        while time::now() < deadline {
+        let backoff = self.backoff.clone();
+        let written = backoff.retry(deadline, PAUSE, async |attempt| {
             if self.owners.get(key).is_none_or(Vec::is_empty) {
                 let owners = self.ask(Request::Owners(key.to_owned()), deadline).await;
-                let Some(Reply::Owners(owners)) = owners else { break };
+                let Some(Reply::Owners(owners)) = owners else { return ControlFlow::Break(Err(OpError::Failed)) };
                 self.owners.insert(key.to_owned(), owners);
             }
-            let Some((node, as_hint)) = self.choose(key) else {
-                time::sleep(rand::duration(Duration::ZERO, Duration::from_millis(20))).await;
-                continue;
-            };
+            let Some((node, as_hint)) = self.choose(key) else { return ControlFlow::Continue(()) };
             // Each attempt is another request: a node never executes one that it has refused.
             let id = self.requests.next_id();
             let request = Request::Put { key: key.to_owned(), id, write: write.clone(), as_hint };
-            let timeout = Duration::from_millis(self.params.client_ms).min(deadline - time::now());
-            let reply = rpc::call::<Ring>(node.port(PORT), &request, timeout).await;
-            match reply {
-                Ok(Reply::Written(..)) if planted!("ring.own-writes-forgotten") => {
-                    return Ok(value.into_iter().collect());
+            match attempt.call::<Ring>(node.port(PORT), &request).await {
+                Some(Reply::Written(..)) if planted!("ring.own-writes-forgotten") => {
+                    return ControlFlow::Break(Ok(value.into_iter().collect()));
                 }
-                Ok(Reply::Written(versions, true)) => return Ok(self.remember(key, &versions)),
-                Ok(Reply::Owners(owners)) => drop(self.owners.insert(key.to_owned(), owners)),
+                Some(Reply::Written(versions, true)) => return ControlFlow::Break(Ok(self.remember(key, &versions))),
+                Some(Reply::Owners(owners)) => drop(self.owners.insert(key.to_owned(), owners)),
                 // Nothing was done.
-                Ok(Reply::Failed) => drop(self.silent.insert(node, time::now() + AVOIDED / 10)),
+                Some(Reply::Failed) => drop(self.silent.insert(node, time::now() + AVOIDED / 10)),
                 reply => {
                     // A node that missed its write quorum has answered all the same.
-                    if !matches!(reply, Ok(Reply::Written(..))) {
+                    if !matches!(reply, Some(Reply::Written(..))) {
                         self.silent.insert(node, time::now() + AVOIDED);
                     }
                     let is_done = planted!("ring.unknown-reported-as-done");
-                    return if is_done { Ok(value.into_iter().collect()) } else { Err(OpError::Unknown) };
+                    return ControlFlow::Break(if is_done {
+                        Ok(value.into_iter().collect())
+                    } else {
+                        Err(OpError::Unknown)
+                    });
                 }
             }
-        }
-        Err(OpError::Failed)
+            ControlFlow::Continue(())
+        });
+        written.await.unwrap_or(Err(OpError::Failed))
     }
 
     /// A coordinator for a write, and whether it is a fallback node and not an owner.

@@ -36,9 +36,6 @@ pub struct Client {
 /// How long a client pauses before it asks again for a shard that nobody serves.
 const PAUSE: Pause = Pause::UpTo(Duration::from_millis(20));
 
-/// How often a client tries one group before it asks the controller again.
-const ATTEMPTS: u32 = 2;
-
 impl Client {
     /// A client that knows no configuration yet.
     pub fn new(params: Rc<Params>) -> Client {
@@ -142,7 +139,7 @@ impl Client {
     async fn owner(&mut self, shard: ShardId, deadline: Instant) -> Option<(&mut rsm::Client<Group>, Instant)> {
         note(ClientStep::Routes { client: self.id, config: self.config.number });
         if self.in_doubt.remove(&shard) || self.config.owner(shard).is_none() {
-            let until = self.until(deadline);
+            let until = self.until(self.controller.timeout(), deadline);
             if let Ok(controller::Answer::Config(Some(config))) =
                 self.controller.query(controller::Query::Latest, until).await
             {
@@ -154,7 +151,7 @@ impl Client {
             self.groups.insert(gid, groups::group_client(&self.params, gid)?);
         }
         // Counted from now: an unresponsive controller must not use up the time of the group.
-        let until = self.until(deadline);
+        let until = self.until(self.groups.get(&gid)?.timeout(), deadline);
         Some((self.groups.get_mut(&gid)?, until))
     }
 
@@ -175,8 +172,9 @@ impl Client {
         self.in_doubt.insert(shard);
     }
 
-    /// The deadline for the attempts on one group.
-    fn until(&self, deadline: Instant) -> Instant {
-        deadline.min(time::now() + ATTEMPTS * Duration::from_millis(self.params.attempt_ms))
+    /// The deadline for the attempts on one group, whose client has this timeout by now: time for one whole attempt
+    /// besides a short one.
+    fn until(&self, timeout: Duration, deadline: Instant) -> Instant {
+        deadline.min(time::now() + timeout + Duration::from_millis(self.params.attempt_ms))
     }
 }

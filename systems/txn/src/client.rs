@@ -8,7 +8,7 @@ use kit::retry::{Pause, retry};
 use sim::check::transactions::{Access, Key};
 use sim::collections::Map;
 use sim::time::Instant;
-use sim::{OpError, always, buggify, planted, rand, time};
+use sim::{OpError, always, buggify, planted, time};
 
 use crate::clock::Clock;
 use crate::groups::Coordinators;
@@ -74,23 +74,24 @@ impl Client {
         let deadline = time::now() + within;
         // The versions of a three-phase commit have no common order.
         let only_reads = only_reads && self.params.protocol == Protocol::TwoPhase;
-        let (mut age, mut attempts) = (None, 0);
-        while time::now() < deadline {
-            let Some(mode) = self.begin(only_reads, &mut age, deadline).await else { break };
+        let mut age = None;
+        // The pause grows: the conflicting transactions need time to end.
+        let result = retry(deadline, Pause::Linear(PAUSE), async || {
+            let Some(mode) = self.begin(only_reads, &mut age, deadline).await else {
+                return ControlFlow::Break(Err(OpError::Failed));
+            };
             let mut transaction = Transaction { client: self, mode, deadline };
             match code(&mut transaction).await {
                 Ok(value) => match transaction.commit().await {
-                    Some(true) => return Ok(value),
+                    Some(true) => return ControlFlow::Break(Ok(value)),
                     Some(false) => {}
-                    None => return Err(OpError::Unknown),
+                    None => return ControlFlow::Break(Err(OpError::Unknown)),
                 },
                 Err(Aborted) => transaction.abort(),
             }
-            // Back off: the conflicting transactions need time to end.
-            attempts = (attempts + 1).min(10);
-            time::sleep(rand::duration(Duration::ZERO, attempts * PAUSE)).await;
-        }
-        Err(OpError::Failed)
+            ControlFlow::Continue(())
+        });
+        result.await.unwrap_or(Err(OpError::Failed))
     }
 
     async fn begin(&mut self, only_reads: bool, age: &mut Option<TxnId>, deadline: Instant) -> Option<Mode> {

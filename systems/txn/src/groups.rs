@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 use std::time::Duration;
 
-use kit::retry::{Backoff, Pause, Route, retry};
+use kit::retry::{Backoff, Pause, Route};
 use sim::time::Instant;
 use sim::{GroupId, buggify, group, rand, time};
 
@@ -59,16 +59,14 @@ impl Coordinators {
     /// Sends a request until the leader answers. None after the deadline. The request may arrive several times.
     pub async fn ask(&mut self, request: &Request, deadline: Instant) -> Option<Reply> {
         let pause = Pause::UpTo(Duration::from_millis(20));
-        let reply = retry(deadline, pause, async || {
-            let reply = self.backoff.call::<Coordination>(self.route.next(), request, deadline).await;
-            self.backoff.record(!matches!(reply, None | Some(Reply::NotLeader(_))));
-            match reply {
+        let reply = self.backoff.retry(deadline, pause, async |attempt| {
+            match attempt.call::<Coordination>(self.route.next(), request).await {
                 Some(Reply::NotLeader(leader)) => self.route.redirect(leader),
-                Some(reply) => return ControlFlow::Break(reply),
+                Some(reply) => return ControlFlow::Break(Ok::<_, ()>(reply)),
                 None => self.route.anywhere(),
             }
             ControlFlow::Continue(())
         });
-        reply.await
+        reply.await?.ok()
     }
 }

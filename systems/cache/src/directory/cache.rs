@@ -1,9 +1,11 @@
 //! The cache of a client.
 
 use std::cell::{OnceCell, RefCell};
+use std::ops::ControlFlow;
 use std::rc::Rc;
 use std::time::Duration;
 
+use kit::retry::{Backoff, Pause, never};
 use kit::session::Requests;
 use sim::collections::Map;
 use sim::rpc::{Incoming, Server};
@@ -49,6 +51,7 @@ impl Copy {
 pub struct Cache {
     params: Rc<Params>,
     directory: NodeId,
+    backoff: Backoff,
     copies: RefCell<Map<LineId, Copy>>,
     /// Some copy has another state.
     changed: Notify,
@@ -66,6 +69,7 @@ impl Cache {
                 let cache = Rc::new(Cache {
                     params: params.clone(),
                     directory: node::of_role(DIRECTORY)[0],
+                    backoff: Backoff::new(params.cache_attempt(), 8),
                     copies: RefCell::default(),
                     changed: Notify::new(),
                 });
@@ -192,19 +196,21 @@ impl Cache {
                 let mut copies = self.copies.borrow_mut();
                 Request::Get(line, copies.get_mut(&line).expect("it is there").requests.next_id(), writes)
             };
-            let grant = loop {
-                if let Some(Reply::Granted(grant)) = self.call(&request).await {
-                    break grant;
-                }
-            };
-            if self.take(line, grant, sent) {
+            if let Some(Reply::Granted(grant)) = self.call(&request).await
+                && self.take(line, grant, sent)
+            {
                 return;
             }
         }
     }
 
+    /// Repeats a request until the directory replies.
     async fn call(&self, request: &Request) -> Option<Reply> {
-        rpc::call::<Directory>(self.directory.port(DIRECTORY_PORT), request, self.params.cache_attempt()).await.ok()
+        let reply = self.backoff.retry(never(), Pause::Fixed(Duration::ZERO), async |attempt| {
+            let reply = attempt.call::<Directory>(self.directory.port(DIRECTORY_PORT), request).await;
+            reply.map_or(ControlFlow::Continue(()), |reply| ControlFlow::Break(Ok::<_, ()>(reply)))
+        });
+        reply.await?.ok()
     }
 
     /// Installs a grant that was requested at `sent`. False if it is recalled or expired by now.
@@ -237,7 +243,9 @@ impl Cache {
             let copies = self.copies.borrow();
             Request::Put(line, copies[&line].epoch, copies[&line].value)
         };
-        while !planted!("cache.dirty-line-dropped") && self.call(&request).await.is_none() {}
+        if !planted!("cache.dirty-line-dropped") {
+            self.call(&request).await;
+        }
         self.step(line, Input::Done);
     }
 
@@ -304,7 +312,9 @@ impl Cache {
 
     async fn renew_line(self: Rc<Self>, line: LineId, epoch: Epoch) {
         let sent = time::now();
-        let is_renewed = self.call(&Request::Renew(line, epoch)).await.is_some();
+        // Sent once: the renewal of a recalled line gets no reply.
+        let (directory, request) = (self.directory.port(DIRECTORY_PORT), Request::Renew(line, epoch));
+        let is_renewed = rpc::call::<Directory>(directory, &request, self.backoff.timeout()).await.is_ok();
         sometimes!(!is_renewed, "cache: the renewal of a copy times out");
         self.expire(line);
         let mut copies = self.copies.borrow_mut();

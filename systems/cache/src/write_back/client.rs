@@ -1,9 +1,11 @@
 //! A client with its copies of lines.
 
 use std::cell::{Cell, OnceCell, RefCell};
+use std::ops::ControlFlow;
 use std::rc::Rc;
 use std::time::Duration;
 
+use kit::retry::{Pause, retry};
 use sim::collections::Map;
 use sim::rpc::{Incoming, Server};
 use sim::sync::Mutex;
@@ -97,25 +99,25 @@ impl Cache {
 
     async fn access(self: &Rc<Self>, id: LineId, new: Option<u64>, deadline: Instant) -> Result<u64, OpError> {
         let (line, mode) = (self.line(id), if new.is_some() { Mode::Exclusive } else { Mode::Shared });
-        while time::now() < deadline {
-            let Some(session) = self.sessions.begin(deadline).await else { continue };
+        let accessed = retry(deadline, Pause::UpTo(PAUSE), async || {
+            let Some(session) = self.sessions.begin(deadline).await else { return ControlFlow::Continue(()) };
             let others = {
                 let _guard = line.lock.lock().await;
                 match self.hold(id, &line, session, mode, deadline).await {
                     Ok(copy) => {
                         self.evict_if_full(id);
-                        return match new {
+                        return ControlFlow::Break(match new {
                             Some(value) => self.change(id, &line, copy, value, deadline).await,
                             None => Ok(copy.value),
-                        };
+                        });
                     }
                     Err(others) => others,
                 }
             };
             self.revoke(id, mode, others).await;
-            time::sleep(rand::duration(Duration::ZERO, PAUSE)).await;
-        }
-        Err(OpError::Failed)
+            ControlFlow::Continue(())
+        });
+        accessed.await.unwrap_or(Err(OpError::Failed))
     }
 
     fn line(&self, id: LineId) -> Rc<Line> {

@@ -3,12 +3,15 @@
 //! | module | contents |
 //! |---|---|
 //! | [`session`] | request ids, and the client table by which a server detects duplicates |
-//! | [`retry`] | retries until a deadline, and the choice of the next server |
+//! | [`retry`] | the retry loop with its deadline, pause and backoff, and the choice of the next server |
 //! | [`tasks`] | tasks that end with their owner |
 //! | [`workload`] | the arguments of workloads, and their pace |
 //!
 //! In every system the outcome of a client operation is a `Result` with [`sim::OpError`], which [`sim::Client::record`]
 //! writes into the history.
+
+// `args!` names the crate in an attribute, where `$crate` cannot stand.
+extern crate self as kit;
 
 pub mod retry;
 pub mod session;

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer};
 use sim::{Client, node, rand, time};
 
 /// The pace of a client. Arguments of a workload include it as three of their keys: see [`args!`](crate::args).
@@ -36,13 +38,42 @@ impl Pace {
     }
 }
 
+/// Reads a minimum and a maximum. For `#[serde(deserialize_with)]`.
+///
+/// # Errors
+///
+/// If the minimum is above the maximum.
+pub fn range<'de, D: Deserializer<'de>>(from: D) -> Result<(u64, u64), D::Error> {
+    match Deserialize::deserialize(from)? {
+        (least, most) if least > most => Err(D::Error::custom(format!(
+            "expected a minimum and then a maximum, found {least} and {most}\nhelp: write [{most}, {least}]"
+        ))),
+        range => Ok(range),
+    }
+}
+
+/// As [`range`], for the bytes of a request.
+///
+/// # Errors
+///
+/// Also if the maximum is above 4 MiB.
+pub fn sizes<'de, D: Deserializer<'de>>(from: D) -> Result<(u64, u64), D::Error> {
+    const MOST: u64 = 4 << 20;
+    match range(from)? {
+        (_, most) if most > MOST => Err(D::Error::custom(format!("expected at most {MOST} bytes, found {most}"))),
+        sizes => Ok(sizes),
+    }
+}
+
 crate::args! {
     /// Arguments of `registers`: gets and puts of whole values. Several systems have this workload, so that one
     /// scenario can compare them.
     pub struct Registers {
         /// How many keys there are.
+        #[schemars(range(min = 1))]
         keys: u64 = 6,
         /// Share of gets among the operations, 0 to 1.
+        #[schemars(range(min = 0, max = 1))]
         reads: f64 = 0.5,
     } paced { think_ms: (5, 100), deadline_ms: 2_000 }
 }
@@ -51,8 +82,10 @@ crate::args! {
     /// Arguments of `read-all`, which reads every key once.
     pub struct ReadAll {
         /// How many keys there are.
+        #[schemars(range(min = 1))]
         keys: u64 = 3,
         /// The timeout of a read, in milliseconds.
+        #[schemars(range(min = 1))]
         deadline_ms: u64 = 10_000,
     }
 }
@@ -136,8 +169,10 @@ macro_rules! args {
             pub struct $name {
                 $($(#[$doc])* $field: $type = $default,)*
                 /// The think time between operations: minimum and maximum, in milliseconds.
+                #[serde(deserialize_with = "kit::workload::range")]
                 think_ms: (u64, u64) = $think,
                 /// The timeout of an operation, in milliseconds.
+                #[schemars(range(min = 1))]
                 deadline_ms: u64 = $deadline,
                 /// The number of operations of a client; 0 is unlimited.
                 ops: u64 = 0,
@@ -156,8 +191,8 @@ macro_rules! args {
         $(#[$meta:meta])*
         pub struct $name:ident { $($(#[$doc:meta])* $field:ident : $type:ty = $default:expr),* $(,)? }
     ) => {
-        $(#[$meta])*
         #[derive(Clone, Debug, ::serde::Serialize, ::serde::Deserialize, ::schemars::JsonSchema)]
+        $(#[$meta])*
         #[serde(default, deny_unknown_fields)]
         pub struct $name { $($(#[$doc])* pub $field: $type),* }
 

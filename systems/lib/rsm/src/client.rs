@@ -3,9 +3,9 @@
 use std::ops::ControlFlow;
 use std::time::Duration;
 
-use kit::retry::{Backoff, Pause, Route, retry};
+use kit::retry::{Backoff, Pause, Route};
 use sim::time::Instant;
-use sim::{Addr, GroupId, OpError, buggify, planted, rpc, sometimes, time};
+use sim::{Addr, GroupId, OpError, buggify, planted, reachable, rpc, sometimes, time};
 
 use crate::monitor::{ClientMonitor, Response};
 use crate::notes::{OutcomeKind, RequestKind};
@@ -83,49 +83,23 @@ impl<S: StateMachine> Client<S> {
     pub async fn execute(&mut self, command: S::Command, deadline: Instant) -> Result<S::Reply, OpError> {
         self.monitor.begins(deadline);
         if self.session.as_ref().is_some_and(|session| time::now() > session.used + self.timeouts.session) {
+            reachable!("rsm: a client abandons its idle session");
             self.session = None;
         }
         if buggify!("rsm.needless-session") {
             self.session = None;
         }
         if self.session.is_none() {
-            self.session = self.open(deadline).await.map(|id| Session { id, number: 0, used: time::now() });
+            let opened = self.request(Request::Open, false, deadline).await;
+            if let Ok(Outcome::Opened(id)) = opened {
+                self.session = Some(Session { id, number: 0, used: time::now() });
+            }
         }
         let Some(session) = &mut self.session else { return self.end(Err(OpError::Failed)) };
         session.number += 1;
         notes::begun(self.group, session.id, session.number);
         let request = Request::Execute { session: session.id, number: session.number, command };
-        let mut request = service::Request::Client(request);
-        // From now on a delayed duplicate of the request may be executed, whatever the servers reply to another one.
-        let result = retry(deadline, self.pause(), async || {
-            match self.attempt(self.route.next(), &request, deadline).await {
-                Some(Reply::Done(Outcome::Executed(reply))) => {
-                    if let Some(session) = &mut self.session {
-                        session.used = time::now();
-                    }
-                    return ControlFlow::Break(Ok(reply));
-                }
-                Some(Reply::Done(Outcome::Expired | Outcome::Superseded)) => {
-                    self.session = None;
-                    return ControlFlow::Break(Err(OpError::Unknown));
-                }
-                Some(Reply::TooLarge) => return ControlFlow::Break(Err(OpError::Failed)),
-                Some(Reply::Elsewhere(leader)) => self.redirect(leader),
-                Some(_) | None => {
-                    self.route.anywhere();
-                    if let service::Request::Client(Request::Execute { number, .. }) = &mut request
-                        && planted!("rsm.client-counts-attempts")
-                    {
-                        *number += 1;
-                        if let Some(session) = &mut self.session {
-                            session.number += 1;
-                        }
-                    }
-                }
-            }
-            ControlFlow::Continue(())
-        });
-        let result = result.await.unwrap_or(Err(OpError::Unknown));
+        let result = self.request(request, false, deadline).await.and_then(reply_of);
         self.end(result)
     }
 
@@ -138,17 +112,7 @@ impl<S: StateMachine> Client<S> {
     /// deadline.
     pub async fn command(&mut self, command: S::Command, deadline: Instant) -> Result<S::Reply, OpError> {
         self.monitor.begins(deadline);
-        let request = service::Request::Client(Request::Command(command));
-        let result = retry(deadline, self.pause(), async || {
-            match self.attempt(self.route.next(), &request, deadline).await {
-                Some(Reply::Done(Outcome::Executed(reply))) => return ControlFlow::Break(Ok(reply)),
-                Some(Reply::TooLarge) => return ControlFlow::Break(Err(OpError::Failed)),
-                Some(Reply::Elsewhere(leader)) => self.redirect(leader),
-                Some(_) | None => self.route.anywhere(),
-            }
-            ControlFlow::Continue(())
-        });
-        let result = result.await.unwrap_or(Err(OpError::Unknown));
+        let result = self.request(Request::Command(command), false, deadline).await.and_then(reply_of);
         self.end(result)
     }
 
@@ -163,10 +127,7 @@ impl<S: StateMachine> Client<S> {
     ///
     /// [`OpError::Failed`] after the deadline, or if the query is too large for the log.
     pub async fn query(&mut self, query: S::Query, deadline: Instant) -> Result<S::Answer, OpError> {
-        self.monitor.begins(deadline);
-        let request = service::Request::Client(Request::Query(query));
-        let answer = self.ask_leader(&request, deadline, answer_of).await;
-        self.end(answer.ok_or(OpError::Failed))
+        self.answer(query, false, deadline).await
     }
 
     /// Sends a query to any server (a follower read). The answer is as fresh as the leader's. With
@@ -176,86 +137,90 @@ impl<S: StateMachine> Client<S> {
     ///
     /// As [`Client::query`].
     pub async fn query_anywhere(&mut self, query: S::Query, deadline: Instant) -> Result<S::Answer, OpError> {
+        self.answer(query, true, deadline).await
+    }
+
+    /// The timeout of the next request: see [`Backoff`].
+    pub fn timeout(&self) -> Duration {
+        self.backoff.timeout()
+    }
+
+    async fn answer(&mut self, query: S::Query, anywhere: bool, deadline: Instant) -> Result<S::Answer, OpError> {
         self.monitor.begins(deadline);
-        let request = service::Request::Client(Request::Query(query));
-        let answer =
-            retry(deadline, self.pause(), async || match self.attempt(self.route.any(), &request, deadline).await {
-                Some(Reply::Done(Outcome::Answered(answer))) => ControlFlow::Break(Some(answer)),
-                Some(Reply::TooLarge) => ControlFlow::Break(None),
-                _ => ControlFlow::Continue(()),
-            });
-        let answer = answer.await.flatten();
-        self.end(answer.ok_or(OpError::Failed))
-    }
-
-    async fn open(&mut self, deadline: Instant) -> Option<u64> {
-        let id_of = |outcome| match outcome {
-            Outcome::Opened(id) => Some(id),
-            _ => None,
+        let result = match self.request(Request::Query(query), anywhere, deadline).await {
+            Ok(Outcome::Answered(answer)) => Ok(answer),
+            _ => Err(OpError::Failed),
         };
-        self.ask_leader(&service::Request::Client(Request::Open), deadline, id_of).await
+        self.end(result)
     }
 
-    /// Sends a request to the leader until the outcome is the expected one.
-    async fn ask_leader<T>(
-        &mut self,
-        request: &service::Request<S>,
-        deadline: Instant,
-        expected: impl Fn(Outcome<S>) -> Option<T>,
-    ) -> Option<T> {
-        let answer = retry(deadline, self.pause(), async || {
-            match self.attempt(self.route.next(), request, deadline).await {
-                Some(Reply::Done(outcome)) => match expected(outcome) {
-                    Some(answer) => return ControlFlow::Break(Some(answer)),
-                    None => self.route.anywhere(),
-                },
-                Some(Reply::TooLarge) => return ControlFlow::Break(None),
-                Some(Reply::Elsewhere(leader)) => self.redirect(leader),
-                _ => self.route.anywhere(),
+    /// Sends a request to the leader, or to any server, until it has an outcome.
+    ///
+    /// At the deadline the outcome is unknown, also if all servers refused: a delayed duplicate may still be executed.
+    async fn request(&mut self, request: Request<S>, anywhere: bool, deadline: Instant) -> Result<Outcome<S>, OpError> {
+        let Client { backoff, route, session, monitor, timeouts, .. } = self;
+        let pause = Pause::UpTo(timeouts.pause * if buggify!("rsm.long-pause") { 10 } else { 1 });
+        let (mut kind, mut request) = (RequestKind::of(&request), service::Request::Client(request));
+        let result = backoff.retry(deadline, pause, async |attempt| {
+            let server = if anywhere { route.any() } else { route.next() };
+            if matches!(kind, RequestKind::Execute { .. } | RequestKind::Command) && buggify!("rsm.request-sent-twice")
+            {
+                let _ = rpc::send::<Service<S>>(server, &request);
+            }
+            monitor.sends(server, kind);
+            let reply = attempt.call::<Service<S>>(server, &request).await;
+            monitor.receives(response_of(reply.as_ref()));
+            sometimes!(reply.is_none(), "rsm: a request has no reply");
+            match reply {
+                Some(Reply::Done(outcome)) => {
+                    match (&outcome, kind, session.as_mut()) {
+                        (Outcome::Expired | Outcome::Superseded, ..) => *session = None,
+                        (_, RequestKind::Execute { .. }, Some(session)) => session.used = time::now(),
+                        _ => {}
+                    }
+                    return ControlFlow::Break(Ok(outcome));
+                }
+                Some(Reply::TooLarge) => return ControlFlow::Break(Err(OpError::Failed)),
+                _ if anywhere => {}
+                Some(Reply::Elsewhere(leader)) => {
+                    route.redirect(leader.filter(|_| !buggify!("rsm.leader-hint-ignored")))
+                }
+                _ => {
+                    route.anywhere();
+                    if let (service::Request::Client(Request::Execute { number, .. }), Some(session)) =
+                        (&mut request, session.as_mut())
+                        && planted!("rsm.client-counts-attempts")
+                    {
+                        session.number += 1;
+                        *number = session.number;
+                        kind = RequestKind::Execute { session: session.id, number: session.number };
+                    }
+                }
             }
             ControlFlow::Continue(())
         });
-        answer.await.flatten()
-    }
-
-    async fn attempt(&mut self, server: Addr, request: &service::Request<S>, deadline: Instant) -> Option<Reply<S>> {
-        let is_command = matches!(request, service::Request::Client(Request::Execute { .. } | Request::Command(_)));
-        if is_command && buggify!("rsm.request-sent-twice") {
-            let _ = rpc::send::<Service<S>>(server, request);
-        }
-        if let service::Request::Client(request) = request {
-            self.monitor.sends(server, RequestKind::of(request));
-        }
-        let reply = self.backoff.call::<Service<S>>(server, request, deadline).await;
-        self.backoff.record(matches!(reply, Some(Reply::Done(_) | Reply::TooLarge)));
-        self.monitor.receives(match &reply {
-            Some(Reply::Done(outcome)) => Response::Done(OutcomeKind::of(outcome)),
-            Some(Reply::TooLarge) => Response::TooLarge,
-            Some(_) => Response::Other,
-            None => Response::Nothing,
-        });
-        sometimes!(reply.is_none(), "rsm: a request has no reply");
-        reply
+        result.await.unwrap_or(Err(OpError::Unknown))
     }
 
     fn end<T>(&self, result: Result<T, OpError>) -> Result<T, OpError> {
         self.monitor.ends(result.as_ref().err().copied());
         result
     }
+}
 
-    fn redirect(&mut self, leader: Option<u64>) {
-        self.route.redirect(leader.filter(|_| !buggify!("rsm.leader-hint-ignored")));
-    }
-
-    fn pause(&self) -> Pause {
-        let longer = if buggify!("rsm.long-pause") { 10 } else { 1 };
-        Pause::UpTo(longer * self.timeouts.pause)
+/// The reply to a command. If its session has ended, the command may have been executed earlier.
+fn reply_of<S: StateMachine>(outcome: Outcome<S>) -> Result<S::Reply, OpError> {
+    match outcome {
+        Outcome::Executed(reply) => Ok(reply),
+        _ => Err(OpError::Unknown),
     }
 }
 
-fn answer_of<S: StateMachine>(outcome: Outcome<S>) -> Option<S::Answer> {
-    match outcome {
-        Outcome::Answered(answer) => Some(answer),
-        _ => None,
+fn response_of<S: StateMachine>(reply: Option<&Reply<S>>) -> Response {
+    match reply {
+        Some(Reply::Done(outcome)) => Response::Done(OutcomeKind::of(outcome)),
+        Some(Reply::TooLarge) => Response::TooLarge,
+        Some(_) => Response::Other,
+        None => Response::Nothing,
     }
 }

@@ -1,10 +1,12 @@
 //! What clients do.
 
+use std::ops::ControlFlow;
 use std::time::Duration;
 
+use kit::retry::{Attempt, Backoff, Pause, never};
 use kit::workload::ReadAll;
 use sim::models::KvOp;
-use sim::{NoArgs, node, rand, rpc, time};
+use sim::{NoArgs, node, rand};
 
 use crate::Params;
 use crate::client::Client;
@@ -73,11 +75,11 @@ pub async fn read_all(cx: sim::Client<Params>, args: ReadAll) {
 /// that nobody else has.
 pub async fn settle(cx: sim::Client<Params>, _: NoArgs) {
     let service = node::lookup("view-0").expect("there is a view service").port(VIEW_PORT);
-    loop {
-        let asked = rpc::call::<ViewService>(service, &ViewRequest::Get, Duration::from_millis(100)).await;
-        if asked.is_ok_and(|reply| reply.ready || cx.params.servers < 2 && reply.view.primary.is_some()) {
-            return;
+    let ask = async |attempt: Attempt<'_>| match attempt.call::<ViewService>(service, &ViewRequest::Get).await {
+        Some(reply) if reply.ready || cx.params.servers < 2 && reply.view.primary.is_some() => {
+            ControlFlow::Break(Ok::<(), ()>(()))
         }
-        time::sleep(Duration::from_millis(50)).await;
-    }
+        _ => ControlFlow::Continue(()),
+    };
+    Backoff::new(Duration::from_millis(100), 8).retry(never(), Pause::Fixed(Duration::from_millis(50)), ask).await;
 }

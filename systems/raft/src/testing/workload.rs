@@ -3,21 +3,19 @@
 use std::ops::ControlFlow;
 use std::time::Duration;
 
-use kit::retry::{Pause, Route, retry};
+use kit::retry::{Attempt, Backoff, Pause, Route};
 use raft::testing::operator::{MembershipArgs, Progress, TransferArgs};
 use raft::testing::{metrics, operator};
 use raft::{Index, events};
 use serde::Serialize;
 use sim::history::Op;
-use sim::{Client, GroupId, NoArgs, NodeId, OpError, group, rand, rpc, time};
+use sim::{Client, GroupId, NoArgs, NodeId, OpError, group, rand, time};
 
 use crate::Params;
 use crate::server::{LogService, PORTS, Reply, Request};
 
-/// How long a client waits for one answer.
+/// How long a client waits for one answer at first.
 const ATTEMPT: Duration = Duration::from_millis(500);
-/// How long an operator waits for one answer.
-const OPERATOR_ATTEMPT: Duration = Duration::from_millis(200);
 /// The pause before a retry.
 const PAUSE: Pause = Pause::Millis(1, 20);
 
@@ -51,30 +49,34 @@ kit::args! {
     /// Arguments of `mixed`.
     pub struct Mixed {
         /// Share of reads, 0 to 1.
+        #[schemars(range(min = 0, max = 1))]
         reads: f64 = 0.3,
         /// Share of reads that go to any server, not just to the leader.
+        #[schemars(range(min = 0, max = 1))]
         anywhere: f64 = 0.3,
         /// Share of reads that are entries of the log.
+        #[schemars(range(min = 0, max = 1))]
         by_log: f64 = 0.1,
         /// The least and the most bytes of a command.
+        #[serde(deserialize_with = "kit::workload::sizes")]
         bytes: (u64, u64) = (8, 200),
     } paced { think_ms: (5, 60), deadline_ms: 2_000 }
 }
 
 /// Appends and reads.
 pub(super) async fn mixed(cx: Client<Params>, args: Mixed) {
-    let (mut route, pace) = (Route::new(servers().addrs(PORTS[1])), args.pace());
+    let (mut client, pace) = (LogClient::new(), args.pace());
     let one = async |number| {
         let op = if rand::chance(args.reads) { LogOp::Read } else { LogOp::Append((cx.index as u64) << 32 | number) };
         if op == LogOp::Read && rand::chance(args.anywhere) {
-            route.anywhere();
+            client.route.anywhere();
         }
         let request = match op {
             LogOp::Append(id) => Request::Append(command(id, rand::between(args.bytes.0, args.bytes.1))),
             LogOp::Read if rand::chance(args.by_log) => Request::ReadByLog,
             LogOp::Read => Request::Read,
         };
-        let _ = cx.record(op, perform(&mut route, &request, pace.deadline())).await;
+        let _ = cx.record(op, client.perform(&request, pace.deadline())).await;
     };
     pace.run(&cx, one).await;
 }
@@ -82,7 +84,7 @@ pub(super) async fn mixed(cx: Client<Params>, args: Mixed) {
 /// Appends and reads once. The first client then waits until all members have applied what it read. There is no
 /// deadline: a cluster that does not converge after the faults have healed is a liveness failure.
 pub(super) async fn read_all(cx: Client<Params>, _: NoArgs) {
-    let mut route = Route::new(servers().addrs(PORTS[1]));
+    let mut client = LogClient::new();
     let within = Duration::from_secs(2);
     let last = (cx.index as u64) << 32 | u64::from(u32::MAX);
     let mut tries = 0;
@@ -92,15 +94,15 @@ pub(super) async fn read_all(cx: Client<Params>, _: NoArgs) {
         let id = last - tries;
         tries += 1;
         let append = Request::Append(command(id, 8));
-        if cx.record(LogOp::Append(id), perform(&mut route, &append, within)).await.is_err() {
+        if cx.record(LogOp::Append(id), client.perform(&append, within)).await.is_err() {
             continue;
         }
-        if let Ok(index) = cx.record(LogOp::Read, perform(&mut route, &Request::Read, within)).await {
+        if let Ok(index) = cx.record(LogOp::Read, client.perform(&Request::Read, within)).await {
             break index;
         }
     };
     if cx.index == 0 {
-        let status = async |server| match ask(server, &Request::Status, OPERATOR_ATTEMPT).await? {
+        let status = async |attempt: Attempt<'_>, server| match ask(attempt, server, &Request::Status).await? {
             Reply::Status(applied, members) => Some(Progress::Applied(applied, members)),
             Reply::Gone => Some(Progress::Gone),
             _ => None,
@@ -123,35 +125,48 @@ fn servers() -> GroupId {
     group::lookup(GROUP).expect("the system has servers")
 }
 
-/// Retries until a server has executed the request, or may have. Returns the index.
-async fn perform(route: &mut Route, request: &Request, within: Duration) -> Result<Index, OpError> {
-    let is_append = match request {
-        Request::Append(command) => {
-            sim::event::note_of(servers(), metrics::Asked { hash: events::hash_of(command) });
-            true
-        }
-        _ => false,
-    };
-    let done = retry(time::now() + within, PAUSE, async || {
-        match ask(route.next_id(), request, ATTEMPT).await {
-            Some(Reply::Appended(index) | Reply::Read(index)) => return ControlFlow::Break(Ok(index)),
-            // The server is the leader, but cannot answer yet.
-            Some(Reply::Refused(Some(leader))) if leader == route.next_id() => {}
-            Some(Reply::Refused(leader)) => route.redirect(leader),
-            // An append without a reply may have been committed.
-            Some(Reply::Unknown) | None if is_append => {
-                route.anywhere();
-                return ControlFlow::Break(Err(OpError::Unknown));
-            }
-            _ => route.anywhere(),
-        }
-        ControlFlow::Continue(())
-    });
-    done.await.unwrap_or(Err(OpError::Failed))
+struct LogClient {
+    route: Route,
+    backoff: Backoff,
 }
 
-async fn ask(server: u64, request: &Request, timeout: Duration) -> Option<Reply> {
-    rpc::call::<LogService>(NodeId::new(server as u16).port(PORTS[1]), request, timeout).await.ok()
+impl LogClient {
+    fn new() -> LogClient {
+        let servers = servers().addrs(PORTS[1]);
+        LogClient { backoff: Backoff::new(ATTEMPT, servers.len()), route: Route::new(servers) }
+    }
+
+    /// Retries until a server has executed the request, or may have. Returns the index.
+    async fn perform(&mut self, request: &Request, within: Duration) -> Result<Index, OpError> {
+        let LogClient { route, backoff } = self;
+        let is_append = match request {
+            Request::Append(command) => {
+                sim::event::note_of(servers(), metrics::Asked { hash: events::hash_of(command) });
+                true
+            }
+            _ => false,
+        };
+        let done = backoff.retry(time::now() + within, PAUSE, async |attempt| {
+            match ask(attempt, route.next_id(), request).await {
+                Some(Reply::Appended(index) | Reply::Read(index)) => return ControlFlow::Break(Ok(index)),
+                // The server is the leader, but cannot answer yet.
+                Some(Reply::Refused(Some(leader))) if leader == route.next_id() => {}
+                Some(Reply::Refused(leader)) => route.redirect(leader),
+                // An append without a reply may have been committed.
+                Some(Reply::Unknown) | None if is_append => {
+                    route.anywhere();
+                    return ControlFlow::Break(Err(OpError::Unknown));
+                }
+                _ => route.anywhere(),
+            }
+            ControlFlow::Continue(())
+        });
+        done.await.unwrap_or(Err(OpError::Failed))
+    }
+}
+
+async fn ask(attempt: Attempt<'_>, server: u64, request: &Request) -> Option<Reply> {
+    attempt.call::<LogService>(NodeId::new(server as u16).port(PORTS[1]), request).await
 }
 
 /// Transfers leadership.
@@ -168,7 +183,7 @@ pub(super) async fn members(_: Client<Params>, args: MembershipArgs) {
 }
 
 async fn send_to_leader(group: GroupId, request: Request) {
-    operator::send_to_leader(group, async |server| match ask(server, &request, OPERATOR_ATTEMPT).await {
+    operator::send_to_leader(group, async |attempt, server| match ask(attempt, server, &request).await {
         Some(Reply::Accepted) => Ok(()),
         Some(Reply::Refused(other)) => Err(other),
         _ => Err(None),

@@ -18,6 +18,7 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .found_by("power-loss", 15)
         .found_by("swarm", 15);
     m.planted("ring.unknown-reported-as-done").breaks(["nothing-lost"]).found_by("partition", 15).found_by("swarm", 30);
+    m.planted("retry.refusal-resets-backoff").breaks(["expect:ops_failed"]).found_by("slow-swarm", 5);
     m.planted("ring.non-monotonic-reads")
         .breaks(["session-guarantees"])
         .found_by("partition", 30)

@@ -8,11 +8,11 @@ use std::cell::Cell;
 use std::ops::ControlFlow;
 use std::time::Duration;
 
-use kit::retry::{Pause, retry};
+use kit::retry::{Backoff, Pause};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sim::collections::Set;
-use sim::{Client, NodeId, rand, rpc, time};
+use sim::{Client, NodeId, rand, time};
 
 use super::workload::{Settled, settled};
 use crate::Params;
@@ -31,7 +31,7 @@ pub struct Which {
 /// How long an operator tries.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// How long an operator waits for a node.
+/// How long an operator waits for a node at first.
 const ATTEMPT: Duration = Duration::from_millis(200);
 
 /// The pause before an operator looks again.
@@ -145,9 +145,10 @@ async fn act(
     // Once a request is sent, no other node is chosen: the request may take effect although its reply is lost.
     let (named, chosen) = (args.node.map(|nth| all[nth]), Cell::new(None));
     let any = |of: &[NodeId]| of[rand::below(of.len() as u64) as usize];
-    let ask = async |node: NodeId, request: &Request| rpc::call::<Ring>(node.port(PORT), request, ATTEMPT).await.ok();
     let is_named = |node: &NodeId| chosen.get().or(named).is_none_or(|named| named == *node);
-    let done = retry(time::now() + TIMEOUT, Pause::Fixed(PAUSE), async || {
+    let backoff = Backoff::new(ATTEMPT, all.len());
+    let done = backoff.retry(time::now() + TIMEOUT, Pause::Fixed(PAUSE), async |attempt| {
+        let ask = async |node: NodeId, request: &Request| attempt.call::<Ring>(node.port(PORT), request).await;
         if let Some(Reply::Status { members, .. }) = ask(any(&all), &Request::Status).await {
             let fitting: Vec<NodeId> =
                 all.iter().copied().filter(|node| is_named(node) && fits(&members, *node)).collect();
@@ -156,7 +157,7 @@ async fn act(
                 chosen.set(Some(node));
                 let (to, request) = request(node);
                 if let Some(Reply::Ok) = ask(to.unwrap_or_else(|| any(&all)), &request).await {
-                    return ControlFlow::Break(());
+                    return ControlFlow::Break(Ok::<(), ()>(()));
                 }
             }
         }

@@ -4,12 +4,14 @@
 //! An action concerns one group of servers: the group that its arguments name, or a random one. The arguments name a
 //! server by its position in the group, from 0: server 2 of the group `shard-1` is the node `shard-1-2`.
 
+use std::ops::ControlFlow;
 use std::time::Duration;
 
+use kit::retry::{Attempt, Backoff, Pause, never};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sim::collections::{Map, Set};
-use sim::{GroupId, group, rand, time};
+use sim::{GroupId, group, rand};
 
 use crate::Index;
 
@@ -53,6 +55,20 @@ pub struct MembershipArgs {
 impl MembershipArgs {
     /// The arguments for [`Manifest::positions`](sim::Manifest::positions).
     pub const POSITIONS: &[&str] = &["voters", "learners"];
+
+    /// For [`Manifest::precondition`](sim::Manifest::precondition).
+    ///
+    /// # Errors
+    ///
+    /// If no leader would make the change as it is named.
+    pub fn check(&self) -> Result<(), String> {
+        let Some(voters) = &self.voters else { return Ok(()) };
+        match self.learners.iter().flatten().find(|learner| voters.contains(learner)) {
+            Some(both) => Err(format!("server {both} is both a voter and a learner\nhelp: remove it from one list")),
+            None if voters.is_empty() => Err("a membership needs a voter\nhelp: omit `voters` to draw them".into()),
+            None => Ok(()),
+        }
+    }
 
     /// The ids of the voters and of the learners, drawn from the group by default.
     ///
@@ -111,18 +127,18 @@ pub enum Progress {
 /// Waits until all members of a group have applied `goal`. Without a goal, it is the last entry that a server had
 /// applied when all were asked for the first time. `ask` asks a server for its progress; a server that has reached a
 /// given goal is not asked again.
-pub async fn converged(group: GroupId, goal: Option<Index>, mut ask: impl AsyncFnMut(u64) -> Option<Progress>) {
+pub async fn converged(group: GroupId, goal: Option<Index>, ask: impl AsyncFn(Attempt<'_>, u64) -> Option<Progress>) {
     // Kept from round to round: on a bad network the servers hardly ever answer all at once, and applied indexes never
     // decrease.
     let mut applied: Map<u64, Index> = Map::new();
     let mut newest = (0, Vec::new());
     let (enough, mut goal) = (goal.unwrap_or(Index::MAX), goal.unwrap_or(0));
-    loop {
+    let round = async |attempt: Attempt<'_>| {
         for server in servers(group) {
             if applied.get(&server).is_some_and(|at| *at >= enough) {
                 continue;
             }
-            match ask(server).await {
+            match ask(attempt, server).await {
                 Some(Progress::Applied(at, members)) => {
                     applied.insert(server, at);
                     if at >= newest.0 {
@@ -136,10 +152,15 @@ pub async fn converged(group: GroupId, goal: Option<Index>, mut ask: impl AsyncF
         goal = if goal == 0 { newest.0 } else { goal };
         let has_goal = |member: &u64| applied.get(member).is_some_and(|at| *at >= goal);
         if goal > 0 && newest.0 >= goal && newest.1.iter().all(has_goal) {
-            return;
+            return ControlFlow::Break(Ok::<(), ()>(()));
         }
-        time::sleep(Duration::from_millis(50)).await;
-    }
+        ControlFlow::Continue(())
+    };
+    backoff(group).retry(never(), Pause::Fixed(Duration::from_millis(50)), round).await;
+}
+
+fn backoff(group: GroupId) -> Backoff {
+    Backoff::new(Duration::from_millis(200), group.nodes().len())
 }
 
 /// The number of attempts after which an operator may give up.
@@ -150,21 +171,25 @@ const ATTEMPTS: u32 = 10;
 ///
 /// The operator gives up after ten attempts, but not before it has asked the last named leader, or each server if none
 /// was named. Ten draws alone may all hit spares, which know no leader.
-pub async fn send_to_leader(group: GroupId, ask: impl AsyncFn(u64) -> Result<(), Option<u64>>) {
+pub async fn send_to_leader(group: GroupId, ask: impl AsyncFn(Attempt<'_>, u64) -> Result<(), Option<u64>>) {
     let servers = servers(group);
-    let (mut at, mut leader, mut asked) = (any(&servers), None, Set::new());
-    for attempt in 1.. {
-        asked.insert(at);
-        let Err(named) = ask(at).await else { return };
-        leader = named.or(leader);
-        at = named.unwrap_or_else(|| any(&servers));
-        time::sleep(Duration::from_millis(20)).await;
-        if attempt >= ATTEMPTS {
+    let (mut at, mut leader, mut asked, mut attempts) = (any(&servers), None, Set::new(), 0);
+    let send = async |attempt: Attempt<'_>| {
+        if attempts >= ATTEMPTS {
             let due = leader.as_ref().map_or(&servers[..], std::slice::from_ref);
-            let Some(&next) = due.iter().find(|server| !asked.contains(server)) else { return };
+            let Some(&next) = due.iter().find(|server| !asked.contains(*server)) else {
+                return ControlFlow::Break(Err(()));
+            };
             at = next;
         }
-    }
+        attempts += 1;
+        asked.insert(at);
+        let Err(named) = ask(attempt, at).await else { return ControlFlow::Break(Ok(())) };
+        leader = named.or(leader);
+        at = named.unwrap_or_else(|| any(&servers));
+        ControlFlow::Continue(())
+    };
+    backoff(group).retry(never(), Pause::Fixed(Duration::from_millis(20)), send).await;
 }
 
 #[cfg(test)]
@@ -181,7 +206,7 @@ mod tests {
             }
             let operator = sim.client("operator", async move {
                 let asked = RefCell::new(Vec::new());
-                let ask = async |server| {
+                let ask = async |_: Attempt<'_>, server| {
                     asked.borrow_mut().push(server);
                     answer(server)
                 };

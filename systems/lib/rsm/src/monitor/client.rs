@@ -40,8 +40,8 @@ pub(crate) struct ClientMonitor {
     silent: u32,
     stuck: u32,
     hasty: u32,
-    /// The number of refusals after a timeout, since the last success.
-    interruptions: u32,
+    /// The number of timeouts since the last outcome, and those that its latency stands for.
+    unserved: u32,
 }
 
 impl ClientMonitor {
@@ -58,7 +58,7 @@ impl ClientMonitor {
             silent: 0,
             stuck: 0,
             hasty: 0,
-            interruptions: 0,
+            unserved: 0,
         }
     }
 
@@ -100,16 +100,23 @@ impl ClientMonitor {
     pub(crate) fn receives(&mut self, response: Response) {
         let Some((asked, _)) = self.last else { return };
         let now = time::now();
-        if response == Response::Nothing {
-            let doublings = (self.silent / self.servers).max(self.interruptions / 16).min(3);
-            let due = self.deadline.min(self.at + self.timeouts.attempt * 2_u32.pow(doublings));
-            sometimes!(now + SLACK < due || now > due + SLACK, "rsm: an attempt does not end at its timeout");
+        let round = self.servers.max(8);
+        let doublings = (self.silent / self.servers).max(self.unserved / round).min(3);
+        let timeout = |doublings| self.timeouts.attempt * 2_u32.pow(doublings);
+        match response {
+            Response::Nothing => {
+                let due = self.deadline.min(self.at + timeout(doublings));
+                sometimes!(now + SLACK < due || now > due + SLACK, "rsm: an attempt does not end at its timeout");
+                self.unserved += 1;
+            }
+            Response::Done(_) => {
+                let needed = (0..doublings).find(|fewer| now - self.at <= timeout(*fewer)).unwrap_or(doublings);
+                (self.stuck, self.unserved) = (0, needed * round);
+            }
+            Response::TooLarge => self.stuck = 0,
+            Response::Other => {}
         }
-        self.interruptions += u32::from(response == Response::Other && self.silent > 0);
         self.silent = if response == Response::Nothing { self.silent + 1 } else { 0 };
-        if matches!(response, Response::Done(_) | Response::TooLarge) {
-            (self.stuck, self.interruptions) = (0, 0);
-        }
         match (asked, response, &mut self.session) {
             (_, Response::Done(OutcomeKind::Opened(id)), session) => *session = Some((id, 0, now)),
             (_, Response::Done(OutcomeKind::Expired | OutcomeKind::Superseded), session) => *session = None,

@@ -1,20 +1,14 @@
 //! Actions of operators: transfers of leadership, changes of the membership, and waiting until the replicas have
 //! converged.
 
-use std::time::Duration;
-
-use kit::retry::Backoff;
 use raft::testing::operator;
 use raft::testing::operator::{MembershipArgs, Progress, TransferArgs, group_of};
 use serde::{Deserialize, Serialize};
 use sim::task::boxed;
-use sim::{Addr, Client, GroupId, Manifest, NodeId, System, rpc, time};
+use sim::{Addr, Client, GroupId, Manifest, NodeId, System};
 
 use crate::service::{Admin, Reply, Request, Service};
 use crate::{At, PORT, StateMachine};
-
-/// How long an operator waits for a reply.
-const ATTEMPT: Duration = Duration::from_millis(200);
 
 /// Declares the actions `SYSTEM.transfer` and `SYSTEM.members` on groups of replicas: those whose servers have one of
 /// these roles.
@@ -23,7 +17,8 @@ pub fn declare<S: System>(m: &mut Manifest<S>, system: &str, roles: &'static [&'
     m.group_action(&transfers, roles, move |_: Client<S::Params>, args| transfer(args, roles))
         .positions(&transfers, TransferArgs::POSITIONS)
         .group_action(&changes, roles, move |_: Client<S::Params>, args| members(args, roles))
-        .positions(&changes, MembershipArgs::POSITIONS);
+        .positions(&changes, MembershipArgs::POSITIONS)
+        .precondition(&changes, |_, args: MembershipArgs| args.check());
 }
 
 /// Transfers leadership of the group that the arguments name, or of a random one of these roles.
@@ -43,14 +38,15 @@ pub async fn members(args: MembershipArgs, roles: &[&str]) {
 
 /// Waits until all members have applied what a server had applied at the beginning: see [`operator::converged`].
 pub async fn converged(group: GroupId) {
-    let (mut backoff, request) = (Backoff::new(ATTEMPT, group.nodes().len()), Request::Admin(Admin::Status));
-    let never = time::now() + Duration::MAX;
-    let status = async |server| match backoff.call::<Service<Any>>(address(server), &request, never).await? {
-        Reply::Status { applied, members } => Some(Progress::Applied(applied, members)),
-        Reply::Gone => Some(Progress::Gone),
-        _ => None,
-    };
-    operator::converged(group, None, status).await;
+    let request = Request::Admin(Admin::Status);
+    operator::converged(group, None, async |attempt, server| {
+        match attempt.call::<Service<Any>>(address(server), &request).await? {
+            Reply::Status { applied, members } => Some(Progress::Applied(applied, members)),
+            Reply::Gone => Some(Progress::Gone),
+            _ => None,
+        }
+    })
+    .await;
 }
 
 fn address(server: u64) -> Addr {
@@ -59,8 +55,8 @@ fn address(server: u64) -> Addr {
 
 async fn send_to_leader(group: GroupId, request: Admin) {
     let request = Request::Admin(request);
-    operator::send_to_leader(group, async |server| {
-        match rpc::call::<Service<Any>>(address(server), &request, ATTEMPT).await.ok() {
+    operator::send_to_leader(group, async |attempt, server| {
+        match attempt.call::<Service<Any>>(address(server), &request).await {
             Some(Reply::Begun) => Ok(()),
             Some(Reply::Elsewhere(other)) => Err(other),
             _ => Err(None),
