@@ -1,7 +1,7 @@
 //! Details for the checks that would crowd a trace. The server also notes its [`Params`](super::Params) when it boots.
 
 use kit::session::RequestId;
-use sim::time::{self, Duration, Instant};
+use sim::time::{self, Instant};
 use storage::StorageError;
 
 use crate::events::Contents;
@@ -43,6 +43,3 @@ impl Served {
 
 /// The log, a recovery or a snapshot has failed.
 pub(crate) struct Failed(pub StorageError);
-
-/// The server backs off for so long before the next recovery.
-pub(crate) struct BackingOff(pub Duration);

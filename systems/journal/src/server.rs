@@ -13,14 +13,14 @@ use sim::event::note;
 use sim::rpc::{self, Responder};
 use sim::sync::Notify;
 use sim::task::JoinHandle;
-use sim::{observe, planted, sometimes, task, time};
+use sim::{observe, planted, reachable, sometimes, task, time};
 use storage::StorageError;
 
 use crate::events::{
     Acked, Appended, Compacted, Poisoned, Recovering, SnapshotFailed, Snapshotted, Snapshotting, Unavailable,
 };
 use crate::messages::{Answer, Call, PORT, Service};
-use crate::notes::{BackingOff, Failed, Received, Replied, Served};
+use crate::notes::{Failed, Received, Replied, Served};
 use crate::recovery::Open;
 use crate::state::{Record, id_of};
 use crate::{Params, recovery};
@@ -62,12 +62,6 @@ pub async fn boot(params: Rc<Params>) {
     }
 }
 
-/// Backs off between a failure and the next recovery.
-async fn pause(backoff: Duration) {
-    note(BackingOff(backoff));
-    time::sleep(backoff).await;
-}
-
 impl Server {
     /// Opens the journal, and again whenever it has failed.
     async fn keep_open(self: Rc<Self>) {
@@ -82,6 +76,7 @@ impl Server {
                     self.failed.notified().await;
                     self.stop_compaction().await;
                     if recovered.elapsed() > BACKOFF.1 {
+                        reachable!("journal: the backoff begins anew after a healthy period");
                         (backoff, attempt) = (BACKOFF.0, 0);
                     }
                 }
@@ -91,7 +86,7 @@ impl Server {
                     observe!(Unavailable { full: error.is_full() });
                 }
             }
-            pause(backoff).await;
+            storage::back_off(backoff).await;
             backoff = (backoff * 2).min(BACKOFF.1);
         }
     }

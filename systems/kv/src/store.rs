@@ -6,7 +6,7 @@ use std::ops::Bound;
 use rsm::{At, StateMachine};
 use serde::{Deserialize, Serialize};
 use sim::models::{StoreOp, StoreRet};
-use sim::{OpError, reachable, sometimes};
+use sim::{OpError, always, planted, reachable, sometimes};
 use twox_hash::XxHash3_64;
 
 /// The size limits of a store. They must be the same at all replicas.
@@ -155,6 +155,14 @@ impl Store {
         }
         done
     }
+
+    /// A wrong size has a symptom only at the limit. The sum is cheap only in a small store.
+    fn check_size(&self) {
+        if self.map.len() <= 32 {
+            let sum: usize = self.map.iter().map(|(key, value)| PAIR + key.len() + value.len()).sum();
+            always!(self.bytes == sum, "kv.size-is-exact", "counts {} bytes, and has {sum}", self.bytes);
+        }
+    }
 }
 
 fn hash(key: &str, value: &str) -> u64 {
@@ -168,6 +176,7 @@ impl StateMachine for Store {
     type Answer = Answer;
 
     fn apply(&mut self, _: &At, command: Command) -> Reply {
+        self.check_size();
         match command {
             Command::Put(key, value) => self.set(key, value, Reply::Done),
             Command::Append(key, value) => {
@@ -188,7 +197,7 @@ impl StateMachine for Store {
             Command::Delete(key) => {
                 let removed = self.map.remove(&key);
                 if let Some(value) = &removed {
-                    self.bytes -= PAIR + key.len() + value.len();
+                    self.bytes -= key.len() + value.len() + if planted!("kv.delete-keeps-overhead") { 0 } else { PAIR };
                     self.hash ^= hash(&key, value);
                 }
                 Reply::Deleted(removed.is_some())

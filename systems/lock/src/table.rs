@@ -6,6 +6,7 @@ use rsm::{At, StateMachine};
 use serde::{Deserialize, Serialize};
 use sim::collections::Map;
 use sim::{planted, sometimes};
+use twox_hash::XxHash3_64;
 
 /// The bound on clock drift, as a fraction. A holder shortens its lease accordingly.
 pub const CLOCK_DRIFT: f64 = 0.05;
@@ -35,7 +36,9 @@ impl StateMachine for Table {
     type Answer = Option<Token>;
 
     fn apply(&mut self, at: &At, command: Command) -> Option<Token> {
+        let held = self.0.len();
         self.0.retain(|_, (_, until)| at.now < *until);
+        sometimes!(self.0.len() < held, "lock: a lease expires");
         match command {
             Command::Acquire(name, _) if self.0.contains_key(&name) => None,
             Command::Acquire(name, lease) => {
@@ -57,5 +60,9 @@ impl StateMachine for Table {
 
     fn query(&self, name: &String) -> Option<Token> {
         self.0.get(name).map(|(token, _)| *token)
+    }
+
+    fn digest(&self) -> u64 {
+        XxHash3_64::oneshot(&sim::codec::encode(self).expect("the table is small"))
     }
 }

@@ -31,7 +31,7 @@ impl System for Journal {
             .workload("read-all", workload::read_all)
             .suggest(Phase::Main, "append")
             .suggest(Phase::Final, "read-all");
-        m.events_in_module_of::<Asked>();
+        m.events_in_module_of::<Asked>().event::<storage::BackingOff>();
         m.protected::<OnlyDisk>();
         m.check::<Ordered>().invariant::<Durable>().invariant::<ReadBack>().invariant::<SnapshotRedundancy>();
         m.invariant::<Model>()

@@ -4,9 +4,10 @@
 use sim::{Manifest, System};
 
 pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
-    m.planted("kv.scan-in-pages").breaks(["linearizable"]).found_by("scans", 15).found_by("swarm", 230);
+    m.planted("kv.scan-in-pages").breaks(["linearizable"]).found_by("scans", 15).found_by("swarm", 700);
     m.planted("kv.swap-in-two-steps").breaks(["linearizable"]).found_by("scans", 15).found_by("swarm", 40);
     m.planted("kv.unknown-reported-as-failed").breaks(["linearizable"]).found_by("sessions", 15).found_by("swarm", 9);
+    m.planted("kv.delete-keeps-overhead").breaks(["always:kv.size-is-exact"]).found_by("swarm", 15);
     rsm(m);
 }
 
@@ -78,9 +79,13 @@ fn rsm<S: System>(m: &mut Manifest<S>) {
         .breaks(["always:rsm.log-is-bounded"])
         .found_by("snapshots", 15)
         .found_by("swarm", 15);
+    m.planted("rsm.loaded-sessions-not-indexed")
+        .breaks(["same-state:loaded"])
+        .found_by("snapshots", 5)
+        .found_by("swarm", 15);
     m.planted("rsm.disk-error-ends-applying")
         .breaks(["always:rsm.applies-while-raft-runs"])
-        .found_by("slow-loads", 15)
+        .found_by("slow-loads", 35)
         .found_by("swarm", 400);
     m.planted("rsm.stale-snapshot-state")
         .breaks(["session-rules", "same-state", "linearizable"])

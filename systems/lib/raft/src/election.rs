@@ -14,6 +14,8 @@ impl Core {
         if !self.log.is_promotable(self.id) {
             return self.reset_election_timer();
         }
+        sometimes!(self.leader.is_some(), "raft: a follower's election timeout elapses");
+        sometimes!(matches!(self.role, Role::PreCandidate(_)), "raft: a pre-vote times out");
         sometimes!(matches!(self.role, Role::Candidate(_)), "raft: an election ends without a winner");
         if self.config.pre_vote { self.start_pre_vote() } else { self.start_election(false) }
     }
@@ -67,6 +69,10 @@ impl Core {
         let up_to_date = last.is_up_to_date(self.log.last());
         sometimes!(!up_to_date, "raft: a pre-vote is refused because the candidate's log is behind");
         sometimes!(self.in_leader_lease(), "raft: a pre-vote is refused within the leader lease");
+        sometimes!(
+            self.config.stickiness && self.leader.is_some() && !self.in_leader_lease(),
+            "raft: a pre-vote arrives after the leader lease has expired"
+        );
         let granted =
             term > self.term && up_to_date && !self.in_leader_lease() && !buggify!("raft.needless-pre-vote-refusal");
         // A granted pre-vote names the candidate's future term; a refusal names this server's term.

@@ -2,16 +2,24 @@
 
 use std::rc::Rc;
 
+use sim::event::note_of;
 use sim::{GroupId, event, observe};
 
 use crate::core::Core;
 use crate::membership::Membership;
 use crate::messages::{Entry, Index, Payload};
+use crate::notes::SnapshotLoaded;
 
 event! {
     /// A server won an election.
     "raft.became_leader" => pub struct BecameLeader {
         /// The new leader's term.
+        pub term: u64,
+    }
+
+    /// A server's election timeout has elapsed. It asks for pre-votes or votes, and waits for them.
+    "raft.campaigning" => pub struct Campaigning {
+        /// The server's term.
         pub term: u64,
     }
 
@@ -63,6 +71,12 @@ event! {
         pub hash: u64,
         /// The term that the server leads; 0 if the server is not the leader.
         pub leads: u64,
+    }
+
+    /// A follower begins to wait for an append that later ones have overtaken.
+    "raft.append_missing" => pub struct AppendMissing {
+        /// The last entry of the follower's log.
+        pub last: u64,
     }
 
     /// An entry is durable on a server's disk.
@@ -137,6 +151,12 @@ event! {
         pub again: bool,
     }
 
+    /// A leader begins to wait for another server to take over, and rejects proposals meanwhile.
+    "raft.transferring" => pub struct Transferring {
+        /// The target's id.
+        pub to: u64,
+    }
+
     /// A leader sent `TimeoutNow`, which asks another server to start an election at once.
     "raft.timeout_now_sent" => pub struct TimeoutNowSent {
         /// The receiver's id.
@@ -207,6 +227,7 @@ pub(super) fn restored(group: GroupId, core: &Core) {
         last_term: log.last().term,
     };
     observe!(group: group, restored);
+    note_of(group, SnapshotLoaded(log.snapshot().last));
     let entries = log.entries_from(log.snapshot().last.index + 1);
     for entry in entries {
         let (index, term, hash) = (entry.index, entry.term, hash(entry));

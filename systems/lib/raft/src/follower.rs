@@ -40,9 +40,14 @@ pub(super) struct Pipeline {
 }
 
 impl Pipeline {
+    /// Whether an append is missing.
+    pub(crate) fn is_waiting(&self) -> bool {
+        !self.early.is_empty()
+    }
+
     /// The tick at which the early appends are refused.
     pub(crate) fn deadline(&self) -> u64 {
-        if self.early.is_empty() { u64::MAX } else { self.missing_since + GAP_TICKS + 1 }
+        if self.is_waiting() { self.missing_since + GAP_TICKS + 1 } else { u64::MAX }
     }
 
     /// Holds an append that came early. Of two with the same previous entry, one is a heartbeat or a repetition.

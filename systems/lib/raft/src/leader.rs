@@ -332,6 +332,7 @@ impl Core {
         let Role::Leader(leader) = &mut self.role else { return };
         let sent = leader.rounds.iter().rfind(|(of, _)| *of == round).map(|(_, at)| *at);
         let Some(of) = leader.progress.get_mut(from) else { return };
+        sometimes!(round > 0 && sent.is_none(), "raft: a round is acknowledged after the leader has forgotten it");
         of.acked_round = of.acked_round.max(round);
         let sent = if planted!("raft.lease-from-reply-time") { Some(self.now) } else { sent };
         of.round_sent_at = of.round_sent_at.max(sent.unwrap_or(0));

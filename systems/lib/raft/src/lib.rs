@@ -15,6 +15,7 @@
 //! | Committed entries are on the disks of a quorum, while [a majority of the disks](testing::checks::MajorityOfDisks) is undamaged | [`CommittedOnDisks`](testing::checks::CommittedOnDisks), `match-is-acknowledged` | `power-loss` |
 //! | A server votes once in a term, for an up-to-date log | [`DurableVote`](testing::checks::DurableVote), `votes-by-the-rules`, `follows-terms` | `voters` |
 //! | A server keeps its entries, or finds its disk damaged and stops taking part | [`Durability`](testing::checks::Durability), `keeps-acknowledged-entries`, `truncates-only-conflicts` | `bit-rot`, `unreliable` |
+//! | A server starts with the term, vote, log and membership of its disk, and with a snapshot of committed entries | [`Monotonic`](testing::checks::Monotonic), [`StateMachineSafety`](testing::checks::StateMachineSafety), `starts-with-its-disk`, `restored-log-is-contiguous`, `restored-term-covers-the-log` | `power-loss` |
 //! | Reads are linearizable; with leases while clocks drift by at most [`Config::clock_drift`] | [`FreshReads`](testing::checks::FreshReads), `reads-are-confirmed`, `reads-after-own-commit`, `respects-the-lease` | `leases` |
 //! | An election begins after one to two timeouts of silence | `no-early-election`, `election-in-time`, `heartbeats-in-time` | `timers` |
 //! | A server that comes back deposes no leader | `pre-vote-first`, `only-voters-campaign` | `undisturbed` |

@@ -47,6 +47,9 @@ impl Log {
         entries.into_iter().filter(|entry| entry.index > start).for_each(|entry| log.push(entry));
         log.durable = log.last().index;
         log.handed_out = log.durable;
+        if planted!("raft.restored-log-counts-as-committed") {
+            log.commit_index = log.durable;
+        }
         log
     }
 

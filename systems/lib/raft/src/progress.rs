@@ -2,6 +2,8 @@
 
 use std::collections::VecDeque;
 
+use sim::sometimes;
+
 use crate::config::Config;
 use crate::messages::{Id, Index, Position};
 
@@ -155,8 +157,13 @@ impl Progress {
     /// Allows the next message although no reply came: the message in flight, or its reply, may be lost.
     pub fn resume(&mut self) {
         match &mut self.state {
-            ReplicationState::Probe { awaiting_reply } | ReplicationState::Snapshot { awaiting_reply, .. } => {
-                *awaiting_reply = false
+            ReplicationState::Probe { awaiting_reply } => {
+                sometimes!(*awaiting_reply, "raft: a probe without a reply is sent again");
+                *awaiting_reply = false;
+            }
+            ReplicationState::Snapshot { awaiting_reply, .. } => {
+                sometimes!(*awaiting_reply, "raft: a snapshot chunk without a reply is sent again");
+                *awaiting_reply = false;
             }
             ReplicationState::Replicate => {}
         }

@@ -120,9 +120,11 @@ impl Core {
     /// most [`clock_drift`](super::Config::clock_drift).
     fn holds_leader_lease(&self) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
-        self.config.lease_reads
+        let may_hold = self.config.lease_reads
             && self.config.stickiness
-            && (!leader.timeout_now_sent && leader.transfer.is_none() || planted!("raft.lease-survives-transfer"))
-            && self.now < self.quorum_contact() + self.config.lease_ticks()
+            && (!leader.timeout_now_sent && leader.transfer.is_none() || planted!("raft.lease-survives-transfer"));
+        let holds = may_hold && self.now < self.quorum_contact() + self.config.lease_ticks();
+        sometimes!(may_hold && !holds && self.quorum_contact() > 0, "raft: a read finds the leader lease expired");
+        holds
     }
 }

@@ -80,6 +80,7 @@ extern crate self as rsm;
 mod client;
 mod clients;
 mod cluster;
+pub mod events;
 mod leadership;
 mod monitor;
 mod notes;

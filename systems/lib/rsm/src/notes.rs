@@ -1,5 +1,6 @@
 //! What replicas and clients report to checks and metrics without a record in the trace: see [`sim::event::note`].
 
+use std::fmt::{self, Debug, Write};
 use std::time::Duration;
 
 use raft::{Index, Term};
@@ -96,6 +97,25 @@ impl Loaded {
 /// A hash of a session: its id, its last use, and its last executed command.
 pub(crate) fn fingerprint(id: u64, (used, last): (Duration, Option<u64>)) -> u64 {
     XxHash3_64::oneshot_with_seed(id, &(used.as_nanos() << 64 | u128::from(last.unwrap_or(u64::MAX))).to_le_bytes())
+}
+
+/// A hash of the first 8 KiB of each value's `Debug` text. The limit bounds the cost of a large state.
+pub(crate) fn hash_of_debug(values: &[&dyn Debug]) -> u64 {
+    struct Prefix(Vec<u8>);
+    const LIMIT: usize = 8 << 10;
+
+    impl Write for Prefix {
+        fn write_str(&mut self, text: &str) -> fmt::Result {
+            self.0.extend_from_slice(&text.as_bytes()[..text.len().min(LIMIT - self.0.len())]);
+            if self.0.len() < LIMIT { Ok(()) } else { Err(fmt::Error) }
+        }
+    }
+
+    values.iter().fold(0, |hash, value| {
+        let mut prefix = Prefix(Vec::new());
+        let _ = write!(prefix, "{value:?}");
+        XxHash3_64::oneshot_with_seed(hash, &prefix.0)
+    })
 }
 
 /// The steps of a query, which is identified by the time of its arrival.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use raft::driver::{Applies, Apply, Raft, StartError};
 use raft::leader::ProposeError;
-use raft::notes::Settled;
+use raft::notes::{Settled, SnapshotState};
 use raft::waiting::{Decided, Waiting};
 use raft::{Id, Index, Term, events};
 use sim::event::note_of;
@@ -17,6 +17,7 @@ use sim::{always, buggify, codec, observe, planted, reachable, sometimes, time};
 use storage::StorageError;
 use storage::snapshot::Snapshot;
 
+use crate::events::{CommandDeferred, QueryWaiting};
 use crate::monitor::SnapshotMonitor;
 use crate::notes::{After, Loaded, OutcomeKind, Proposed, RequestKind, Step};
 use crate::session::{Limits, Outcome, Request, Sessions, Stamped};
@@ -95,7 +96,7 @@ impl<S: StateMachine> Replica<S> {
     /// As [`Raft::start`].
     pub async fn start(mut options: Options, initial: S) -> Result<Self, StartError> {
         options.raft.config.forward = false;
-        options.raft.config.lease_reads |= options.reads == Reads::Lease;
+        options.raft.config.lease_reads = options.reads == Reads::Lease;
         let monitor = SnapshotMonitor::new(&options);
         let (raft, applies) = Raft::start(options.raft).await?;
         let replica = Replica(Rc::new(Inner {
@@ -229,6 +230,7 @@ impl<S: StateMachine> Replica<S> {
         let result = match time::timeout(REQUEST_TIMEOUT, answered).await {
             Ok(answer) => answer.unwrap_or(Err(SubmitError::Unknown)),
             Err(_) => {
+                reachable!("rsm: a request times out before its entry is applied");
                 self.0.waiting.borrow_mut().remove(index, term);
                 Err(SubmitError::Unknown)
             }
@@ -242,13 +244,18 @@ impl<S: StateMachine> Replica<S> {
     /// Executes a command without a session, at least once: for a task on the leader. `None` if this replica does not
     /// lead any more, or the command is too large; then it may have been executed.
     pub async fn execute(&self, command: S::Command) -> Option<S::Reply> {
+        let mut is_deferred = false;
         while self.0.raft.leads().is_some() {
             match self.submit(Request::Command(command.clone())).await {
                 Ok(Outcome::Executed(reply)) => return Some(reply),
                 Err(SubmitError::TooLarge) => return None,
                 Err(SubmitError::NotLeader { .. }) if planted!("rsm.leader-gives-up-when-busy") => return None,
-                _ => time::sleep(RETRY_PAUSE).await,
+                _ => {}
             }
+            if !std::mem::replace(&mut is_deferred, true) {
+                observe!(group: self.0.raft.group(), CommandDeferred { term: self.0.raft.status().0 });
+            }
+            time::sleep(RETRY_PAUSE).await;
         }
         None
     }
@@ -290,11 +297,15 @@ impl<S: StateMachine> Replica<S> {
         sometimes!(self.applied() < index, "rsm: a query waits until its read index is applied");
         sometimes!(self.0.loading.get() && self.applied() >= index, "rsm: a query waits until a snapshot is loaded");
         let behind = || self.0.loading.get() || self.applied() < index;
+        if behind() {
+            observe!(group: self.0.raft.group(), QueryWaiting { index });
+        }
         while behind() && !planted!("rsm.answers-before-it-has-applied") {
             if self.0.raft.stopped().is_some() {
                 return Err(SubmitError::NotLeader { leader: None });
             }
             if time::timeout(REQUEST_TIMEOUT, self.0.progress.notified()).await.is_err() {
+                reachable!("rsm: a query times out before its read index is applied");
                 return Err(SubmitError::Unknown);
             }
         }
@@ -342,6 +353,9 @@ impl<S: StateMachine> Replica<S> {
                     self.load(&mut snapshot).await?;
                 }
                 note_of(inner.raft.group(), self.peek(|state| Loaded::new(index, state)));
+                if index > 0 {
+                    self.note_state(index, true);
+                }
                 for answer in inner.waiting.borrow_mut().skipped(index) {
                     reachable!("rsm: an installed snapshot skips the entry of a waiting request");
                     let _ = answer.send(Err(SubmitError::Unknown));
@@ -400,6 +414,10 @@ impl<S: StateMachine> Replica<S> {
         Ok(())
     }
 
+    fn note_state(&self, index: Index, is_loaded: bool) {
+        note_of(self.0.raft.group(), SnapshotState { index, hash: self.peek(Sessions::fingerprint), is_loaded });
+    }
+
     /// Completes the requests whose outcome an applied entry decides. An entry without a request has no outcome.
     fn complete(&self, index: Index, term: Term, outcome: Option<Outcome<S>>) {
         let is_same = |of, term| of == term || planted!("rsm.replies-by-index");
@@ -434,6 +452,7 @@ impl<S: StateMachine> Replica<S> {
         let inner = &*self.0;
         let Some(mut new) = inner.raft.begin_snapshot(inner.applied.get()).await? else { return Ok(()) };
         inner.compacting.set(inner.applied.get());
+        self.note_state(inner.applied.get(), false);
         let without_replies = planted!("rsm.snapshot-without-replies").then(|| {
             let mut state = inner.state.borrow().clone();
             state.forget_replies();

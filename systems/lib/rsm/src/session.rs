@@ -13,6 +13,7 @@ use storage::StorageError;
 use storage::snapshot::{Snapshot, Writer};
 use twox_hash::XxHash3_64;
 
+use crate::notes::hash_of_debug;
 use crate::{At, SessionTable, StateMachine};
 
 /// The limits of sessions. They must be the same at all replicas.
@@ -167,6 +168,12 @@ impl<S: StateMachine> Sessions<S> {
     /// The number of executed commands, and a hash of the history and the state.
     pub(super) fn digest(&self) -> (u64, u64) {
         (self.head.executed, self.head.history_hash ^ self.state.digest())
+    }
+
+    /// A hash of all fields in memory, also of those that a snapshot leaves out. Only the beginning of a
+    /// large one counts.
+    pub(super) fn fingerprint(&self) -> u64 {
+        hash_of_debug(&[&self.head, &self.sessions, &self.state])
     }
 
     /// For planted bugs: forgets all replies, as if they were in the memory of the leader only.

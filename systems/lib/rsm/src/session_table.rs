@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kit::session::Latest;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use sim::planted;
 use storage::StorageError;
 use storage::snapshot::{Snapshot, Writer};
 
@@ -142,6 +143,9 @@ impl<T: Copy + Ord + Serialize + DeserializeOwned, R: Serialize + DeserializeOwn
                 break;
             }
             sessions.extend(batch);
+        }
+        if planted!("rsm.loaded-sessions-not-indexed") {
+            return Ok(SessionTable { sessions, by_use: BTreeSet::new() });
         }
         Ok(sessions.into())
     }

@@ -59,7 +59,7 @@ mod window;
 pub use checkpointed::Checkpointed;
 pub use directory::{create_dir, replace};
 pub use error::StorageError;
-pub use restart::restart;
+pub use restart::{BackingOff, back_off, restart};
 pub use window::TRIES;
 
 /// The checksum of these numbers and a short header. One call over 64 bytes at most is much cheaper than a call for

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::io;
 
 use sim::fs::File;
+use sim::sometimes;
 use sim::time::{self, Duration};
 
 use crate::StorageError;
@@ -145,6 +146,7 @@ impl Window {
                 read => return read.map(|_| true).context("read", &self.path),
             }
         }
+        sometimes!(tries == TRIES, "storage: all attempts of a read fail");
         Ok(false)
     }
 }

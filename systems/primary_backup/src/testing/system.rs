@@ -35,7 +35,7 @@ impl System for PrimaryBackup {
             .suggest_on(Phase::Setup, "settle", "client-0")
             .suggest(Phase::Main, "mixed")
             .suggest(Phase::Final, "read-all");
-        m.events_in_module_of::<Applied>();
+        m.events_in_module_of::<Applied>().event::<storage::BackingOff>();
         m.selector::<Primary>().selector::<Backup>().protected::<LastCopy>();
         m.check::<Linearizable<Kv>>()
             .invariant::<OneServerPerView>()

@@ -75,6 +75,10 @@ fn votes_and_terms<S: System>(m: &mut Manifest<S>) {
 }
 
 fn replication<S: System>(m: &mut Manifest<S>) {
+    m.planted("raft.restored-log-counts-as-committed")
+        .breaks(["always:raft.starts-with-its-disk"])
+        .found_by("power-loss", 5)
+        .found_by("swarm", 15);
     m.planted("raft.append-before-sync")
         .breaks(["committed-on-disks", "leader-completeness", "monotonic", "transfer-target-up-to-date"])
         .found_by("slow-disk", 5)
@@ -138,6 +142,9 @@ fn replication<S: System>(m: &mut Manifest<S>) {
 }
 
 fn snapshots<S: System>(m: &mut Manifest<S>) {
+    m.planted("raft.snapshot-after-failed-sync")
+        .breaks(["always:raft.restored-term-covers-the-log"])
+        .found_by("failed-syncs-swarm", 110);
     m.planted("raft.log-cut-before-snapshot")
         .breaks(["durability"])
         .found_by("snapshot-crash", 670)

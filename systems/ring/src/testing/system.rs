@@ -30,7 +30,8 @@ impl System for RingStore {
         .role(NODE, server::boot)
         .client_role("client")
         .ops::<RingOp>()
-        .events_in_module_of::<Stored>();
+        .events_in_module_of::<Stored>()
+        .event::<storage::BackingOff>();
         m.workload("registers", workload::registers)
             .workload("mixed", workload::mixed)
             .workload("settle", workload::settle)

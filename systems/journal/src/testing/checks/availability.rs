@@ -13,7 +13,7 @@ use storage::StorageError;
 use crate::Params;
 use crate::events::{Poisoned, Recovered, Recovering};
 use crate::messages::Answer;
-use crate::notes::{BackingOff, Failed, Received, Replied, Served};
+use crate::notes::{Failed, Received, Replied, Served};
 
 /// The promised first and longest backoff. The check does not share them with the server.
 const BACKOFF: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(320));
@@ -82,7 +82,9 @@ impl Invariant for Availability {
             Ok(())
         });
         on.fold::<Poisoned>(|this, _, _| this.is_open = false);
-        on.note::<BackingOff>(|this, moment, BackingOff(backoff)| this.backs_off(moment.node, *backoff));
+        on.event::<storage::BackingOff>(|this, moment, event| {
+            this.backs_off(moment.node, Duration::from_millis(event.ms))
+        });
         on.note::<Received>(|this, _, copy| {
             let latest = this.latest.entry(copy.request.session).or_default();
             *latest = copy.request.number.max(*latest);

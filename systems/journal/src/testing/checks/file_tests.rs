@@ -16,7 +16,7 @@ use crate::events::{
     Snapshotting,
 };
 use crate::messages::Answer;
-use crate::notes::{BackingOff, Failed, Received, Replied, Served};
+use crate::notes::{Failed, Received, Replied, Served};
 use crate::recovery::Open;
 use crate::state::Record;
 use crate::{Params, recovery};
@@ -187,7 +187,7 @@ fn the_journal_needs_a_reason_not_to_serve() {
     let backs_off = |millis: &'static [u64]| {
         verdict::<Availability>(async move |_| {
             observe!(Poisoned { full: false });
-            millis.iter().for_each(|ms| note(BackingOff(Duration::from_millis(*ms))));
+            millis.iter().for_each(|ms| observe!(storage::BackingOff { ms: *ms }));
         })
     };
     assert_eq!(backs_off(&[5, 10, 20, 40, 80, 160, 320, 320]), "");

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use sim::sync::mpsc;
-use sim::{buggify, rand, time};
+use sim::{buggify, planted, rand, time};
 use storage::StorageError;
 
 use super::Raft;
@@ -49,9 +49,12 @@ impl Raft {
                         continue;
                     }
                     other => {
-                        if let Err(error) =
-                            self.finish(batch.take(), &mut written).await.and(self.snapshot(other).await)
-                        {
+                        // A snapshot must not be durable without the term in which it arrived.
+                        let mut done = self.finish(batch.take(), &mut written).await;
+                        if done.is_ok() || planted!("raft.snapshot-after-failed-sync") {
+                            done = done.and(self.snapshot(other).await);
+                        }
+                        if let Err(error) = done {
                             return self.fail(error);
                         }
                     }

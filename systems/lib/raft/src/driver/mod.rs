@@ -22,13 +22,13 @@ pub use disk::StartError;
 pub(super) use disk::position_in;
 use disk::{Disk, Found};
 use jobs::Job;
-use monitor::{Monitor, requests};
+use monitor::{Monitor, requests, starting};
 use sim::collections::Map;
 use sim::net::UdpSocket;
 use sim::sync::watch::{Receiver, Sender, channel};
 use sim::sync::{Notify, mpsc, oneshot};
 use sim::task::{JoinHandle, boxed};
-use sim::{GroupId, observe, planted, rand, task, time};
+use sim::{GroupId, observe, planted, rand, sometimes, task, time};
 pub use snapshots::NewSnapshot;
 use snapshots::{SnapshotFile, Wanted};
 use storage::StorageError;
@@ -174,7 +174,7 @@ impl Raft {
         let first = SnapshotMeta { membership: options.members.clone(), ..SnapshotMeta::default() };
         let Found { disk, restored, kept, state } =
             Disk::open(&options.dir, options.config.segment, first, options.empty_disk).await?;
-        let core = Core::new(options.id, options.config.clone(), restored, Box::new(rand::below));
+        let core = starting::start(options.id, options.config.clone(), restored);
         events::restored(options.group, &core);
         for entry in core.log().entries_from(core.log().snapshot().last.index + 1) {
             disk.report(options.group, entry.index, entry.term);
@@ -260,6 +260,7 @@ impl Raft {
         // The request of a follower, or the reply, may be lost.
         let election = self.0.options.config.tick() * self.0.options.config.election_ticks as u32;
         let answer = time::timeout(election, answered).await;
+        sometimes!(answer.is_err(), "raft: a request for a read index times out");
         self.0.state.borrow_mut().reads.remove(&request);
         let Some(index) = answer.ok().and_then(Result::ok).flatten() else {
             self.0.state.borrow_mut().unconfirmed_reads += 1;
@@ -276,7 +277,13 @@ impl Raft {
 
     /// Transfers leadership: see [`Core::transfer_leadership`].
     pub fn transfer_leadership(&self, to: Id) -> bool {
-        self.with(|core| requests::transfer_leadership(core, to))
+        self.with(|core| {
+            let has_begun = requests::transfer_leadership(core, to);
+            if has_begun {
+                observe!(group: self.group(), events::Transferring { to: to.0 });
+            }
+            has_begun
+        })
     }
 
     /// Compacts the log after the state machine has written its state: earlier entries are not needed any more. Returns

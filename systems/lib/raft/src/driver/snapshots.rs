@@ -19,6 +19,7 @@ use super::{Apply, Raft};
 use crate::core::{ChunkWanted, StoreChunk};
 use crate::events;
 use crate::messages::{Id, Index, Position, SnapshotMeta};
+use crate::notes::SnapshotLoaded;
 
 /// The newest snapshot on the disk: its last entry, the offset of the state in its data, and the number of bytes of the
 /// state.
@@ -182,6 +183,7 @@ impl Raft {
         if is_newer {
             let core = &self.0.state.borrow().core;
             observe!(group: self.group(), events::Installed { index, term, last: core.log().last().index });
+            sim::event::note_of(self.group(), SnapshotLoaded(core.log().snapshot().last));
             events::memberships(self.group(), core);
             let _ = self.0.applies.send(Apply::Snapshot { index, term, state: Some(Box::new(snapshot)) });
         }

@@ -14,7 +14,7 @@ use crate::events::BecameLeader;
 /// Declares the events, selectors, protections and invariants, for each group of nodes that runs Raft: see
 /// [`sim::group`].
 pub fn declare<S: System>(m: &mut Manifest<S>) {
-    m.events_in_module_of::<BecameLeader>();
+    m.events_in_module_of::<BecameLeader>().event::<storage::BackingOff>();
     declare_folds(&mut m.per_group());
 }
 

@@ -14,11 +14,13 @@ use sim::time::{self, Instant};
 use sim::{Manifest, NodeId, System, ensure};
 
 use crate::At;
+use crate::events::QueryWaiting;
 use crate::notes::{After, Loaded, OutcomeKind, Proposed, Queried, RequestKind, Step, fingerprint};
 
-/// Declares these invariants, and all that [`raft::testing::declare`] does.
+/// Declares these invariants, the events of replicas, and all that [`raft::testing::declare`] does.
 pub fn declare<S: System>(m: &mut Manifest<S>) {
     raft::testing::declare(m);
+    m.events_in_module_of::<QueryWaiting>();
     declare_folds(&mut m.per_group());
 }
 

@@ -8,6 +8,7 @@
 //! | file | rules |
 //! |---|---|
 //! | this file | the election timer; acknowledgements |
+//! | `starting` | the state that was restored from the disk |
 //! | `following` | the follower's log |
 //! | `voting` | terms, votes, pre-votes, the voter's side of a lease |
 //! | `leading` | heartbeats, check-quorum, commits, reads, the leader's side of a lease |
@@ -16,6 +17,7 @@
 pub(super) mod following;
 mod leading;
 pub(super) mod requests;
+pub(super) mod starting;
 #[cfg(test)]
 mod tests;
 mod voting;
@@ -95,6 +97,9 @@ impl Monitor {
         // A pre-candidate that tries again keeps its term and its role.
         let campaigns =
             before != (core.term(), discriminant(core.role())) || is_candidate && core.output.messages.len() > sent;
+        if campaigns && is_candidate {
+            observe!(group: self.group, events::Campaigning { term: core.term() });
+        }
         if campaigns || core.is_leader() || !may_campaign(core) {
             self.idle_since = now;
         }
@@ -126,7 +131,11 @@ impl Monitor {
             leading.receives(core, &message);
         }
         let (before, log) = (Before::new(core, &message), LogBefore::new(core, &message));
+        let was_waiting = core.pipeline.is_waiting();
         core.step(message);
+        if !was_waiting && core.pipeline.is_waiting() {
+            observe!(group: self.group, events::AppendMissing { last: core.log().last().index });
+        }
         self.voting.stepped(core, &before);
         log.check(core);
         always!(

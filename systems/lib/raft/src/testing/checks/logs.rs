@@ -6,6 +6,8 @@ use sim::collections::Map;
 use sim::event::{Booted, On};
 
 use crate::events::{Appended, Applied, Installed, Restored};
+use crate::messages::Position;
+use crate::notes::SnapshotLoaded;
 
 /// Leader Append-Only: a leader never overwrites or deletes entries in its log (section 5.3).
 #[derive(Default)]
@@ -60,6 +62,7 @@ impl Invariant for LogMatching {
 
 /// State Machine Safety: no two servers apply different entries at the same index (section 5.4.3). In each incarnation
 /// a server applies every entry once, in order (`order`), and never installs a snapshot older than its state (`back`).
+/// A snapshot that a server starts from or installs ends with an entry that was applied (`snapshot`).
 #[derive(Default)]
 pub struct StateMachineSafety {
     entries: Map<u64, (u64, u64)>,
@@ -81,6 +84,14 @@ impl Invariant for StateMachineSafety {
             }
             *applied = event.index;
             Ok(())
+        });
+        on.note::<SnapshotLoaded>(|this, _, &SnapshotLoaded(Position { index, term })| {
+            let applied = this.entries.get(&index).map_or(0, |(term, _)| *term);
+            if applied == term && (term > 0 || index == 0) {
+                return Ok(());
+            }
+            let text = format!("has a snapshot up to entry {index} of term {term}, which no server has applied");
+            Err(Violation::about("snapshot", text))
         });
         on.event::<Applied>(|this, moment, event| {
             let Applied { index, term, hash } = *event;
@@ -135,5 +146,17 @@ mod tests {
         assert_eq!(violations_of::<StateMachineSafety>(history(2, 9)), ["state-machine-safety:order"]);
         let back = vec![at(0, applied(1, 9)), at(0, || observe!(Installed { index: 1, term: 1, last: 1 }))];
         assert_eq!(violations_of::<StateMachineSafety>(back), ["state-machine-safety:back"]);
+    }
+
+    #[test]
+    fn a_snapshot_ends_with_an_applied_entry() {
+        for (index, term, violations) in [(0, 0, 0), (1, 2, 0), (1, 1, 1), (2, 2, 1), (2, 0, 1)] {
+            let loads = move || sim::event::note(SnapshotLoaded(Position { index, term }));
+            let history = vec![at(0, || observe!(Applied { index: 1, term: 2, hash: 0 })), at(1, loads)];
+            assert_eq!(
+                violations_of::<StateMachineSafety>(history),
+                ["state-machine-safety:snapshot"].repeat(violations)
+            );
+        }
     }
 }

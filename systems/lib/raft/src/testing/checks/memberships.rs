@@ -23,6 +23,11 @@ impl Voters {
 
     /// Whether every quorum of this membership shares a server with every quorum of `other`.
     pub(super) fn overlaps(&self, other: &Voters) -> bool {
+        // Majorities of one set overlap. That settles each correct change, without a search of exponential cost.
+        let is_shared = |set: &Vec<u64>| !set.is_empty() && (*set == other.incoming || *set == other.outgoing);
+        if is_shared(&self.incoming) || is_shared(&self.outgoing) {
+            return true;
+        }
         let mut all: Vec<u64> =
             [&self.incoming, &self.outgoing, &other.incoming, &other.outgoing].into_iter().flatten().copied().collect();
         all.sort_unstable();
@@ -87,5 +92,7 @@ mod tests {
         let (old, new) = (voters(&[1, 2, 3], &[]), voters(&[4, 5, 6], &[]));
         let joint = voters(&[4, 5, 6], &[1, 2, 3]);
         assert!(!old.overlaps(&new) && old.overlaps(&joint) && joint.overlaps(&new));
+        let many = Vec::from_iter(0..40);
+        assert!(voters(&many, &[]).overlaps(&voters(&[1], &many)));
     }
 }

@@ -1,22 +1,38 @@
 //! Replicated states: see [`SameState`].
 
 use sim::check::{Invariant, Violation};
-use sim::collections::Map;
+use sim::collections::{Map, Set};
+use sim::ensure;
 use sim::event::On;
 
 use crate::events::State;
+use crate::notes::SnapshotState;
 
-/// State machines at the same index have executed the same commands, also those restored from a snapshot.
+/// State machines at the same index have executed the same commands, also those restored from a snapshot. A
+/// loaded snapshot gives the state that was in memory when the snapshot was written (`loaded`).
 #[derive(Default)]
-pub struct SameState(Map<u64, (u64, u64)>);
+pub struct SameState {
+    executed: Map<u64, (u64, u64)>,
+    /// The index and the hash of each state that was written.
+    written: Set<(u64, u64)>,
+}
 
 impl Invariant for SameState {
     const NAME: &'static str = "same-state";
 
     fn subscribe(on: &mut On<Self>) {
+        on.note::<SnapshotState>(|this, _, &SnapshotState { index, hash, is_loaded }| {
+            let is_new = this.written.insert((index, hash));
+            ensure!(
+                !(is_loaded && is_new),
+                about = "loaded",
+                "loads another state than was written after entry {index}"
+            );
+            Ok(())
+        });
         on.event::<State>(|this, _, event| {
             let State { index, count, hash } = *event;
-            let first = *this.0.entry(index).or_insert((count, hash));
+            let first = *this.executed.entry(index).or_insert((count, hash));
             if first == (count, hash) {
                 return Ok(());
             }
@@ -41,5 +57,13 @@ mod tests {
         let history = |count| -> History { vec![at(0, state(2)), at(1, state(count))] };
         assert!(violations_of::<SameState>(history(2)).is_empty());
         assert_eq!(violations_of::<SameState>(history(3)), ["same-state"]);
+    }
+
+    #[test]
+    fn a_snapshot_gives_the_state_that_was_written() {
+        let state = |hash, is_loaded| move || sim::event::note(SnapshotState { index: 3, hash, is_loaded });
+        let history = |hash| -> History { vec![at(0, state(7, false)), at(1, state(hash, true))] };
+        assert!(violations_of::<SameState>(history(7)).is_empty());
+        assert_eq!(violations_of::<SameState>(history(8)), ["same-state:loaded"]);
     }
 }
