@@ -39,7 +39,7 @@ pub(crate) async fn boot(params: Rc<Params>) {
 
 /// A changed option may break its promise only in a rare schedule, such as a lease under the greatest drift.
 fn check_options(replica: &Replica<Numbers>, params: &Params) {
-    let config = Config { lease_reads: params.raft.lease_reads || params.reads == Reads::Lease, ..params.raft.clone() };
+    let config = Config { lease_reads: params.reads == Reads::Lease, ..params.raft.clone() };
     let limits = Limits { idle: Duration::from_millis(params.session_idle_ms), sessions: params.max_sessions };
     let found = (replica.raft().config(), replica.reads(), replica.limits());
     always!(found == (&config, params.reads, limits), "sequencer.options-arrive", "{found:?}");

@@ -47,8 +47,10 @@ kit::args! {
     /// Arguments of `append`.
     pub struct Append {
         /// The least and the most bytes of a record.
+        #[serde(deserialize_with = "kit::workload::sizes")]
         bytes: (u64, u64) = (8, 300),
         /// Share of reads, 0 to 1.
+        #[schemars(range(min = 0, max = 1))]
         reads: f64 = 0.03,
     } paced { think_ms: (5, 60), deadline_ms: 3_000 }
 }
@@ -69,6 +71,7 @@ kit::args! {
     /// Arguments of `read-all`.
     pub struct ReadAll {
         /// After this many milliseconds an operation is given up. The quiet phase ends earlier, and fails the run.
+        #[schemars(range(min = 1))]
         deadline_ms: u64 = 60_000,
     }
 }

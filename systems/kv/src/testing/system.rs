@@ -24,7 +24,7 @@ impl System for Kv {
         m.workload("mixed", workload::mixed)
             .workload("registers", workload::registers)
             .workload("boundaries", boundaries::boundaries)
-            .precondition("boundaries", boundaries::is_alone)
+            .precondition("boundaries", boundaries::fits_the_model)
             .workload("read-all", workload::read_all)
             .suggest(Phase::Main, "mixed")
             .suggest(Phase::Final, "read-all");

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize};
 use sim::planted;
 
 /// The configuration of a server. Times are in ticks. Every extension of the paper's basic algorithm can be switched
@@ -88,6 +89,39 @@ impl Default for Config {
 }
 
 impl Config {
+    /// Reads a configuration whose settings all have an effect. For `#[serde(deserialize_with)]`.
+    ///
+    /// # Errors
+    ///
+    /// Those of the format, and a [conflict](Config::conflict).
+    pub fn deserialize_valid<'de, D: Deserializer<'de>>(from: D) -> Result<Config, D::Error> {
+        let config = Config::deserialize(from)?;
+        config.conflict().map_or(Ok(config), |conflict| Err(D::Error::custom(conflict)))
+    }
+
+    /// Explains a pair of settings of which one defeats the other, if there is one.
+    pub fn conflict(&self) -> Option<String> {
+        let Config { election_ticks, heartbeat_ticks, clock_drift, lease_reads, .. } = *self;
+        Some(if heartbeat_ticks >= election_ticks {
+            format!(
+                "`heartbeat_ticks` must be below `election_ticks`\n\
+                 label: found {heartbeat_ticks} and {election_ticks}\n\
+                 help: otherwise followers start elections between two heartbeats"
+            )
+        } else if lease_reads && !self.stickiness {
+            "leases need `stickiness = true`\nhelp: set it, or read without leases".into()
+        } else if lease_reads && self.lease_ticks() == 0 {
+            format!(
+                "`clock_drift = {clock_drift}` leaves no lease of `election_ticks = {election_ticks}`\n\
+                 help: lower the drift, raise the ticks, or read without leases"
+            )
+        } else if !lease_reads && clock_drift != Config::default().clock_drift {
+            "`clock_drift` has no effect without leases\nhelp: remove it; the fault `clock` makes clocks drift".into()
+        } else {
+            return None;
+        })
+    }
+
     /// The length of a tick.
     pub fn tick(&self) -> Duration {
         Duration::from_millis(self.tick_ms)

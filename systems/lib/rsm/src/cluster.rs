@@ -22,12 +22,15 @@ pub fn servers() -> GroupId {
 ///
 /// The struct has the methods `replicas`, which gives the number of nodes in a group, `options`, which gives the
 /// [`Options`](crate::Options) of a node's replica, and `timeouts`, which gives the [`Timeouts`](crate::Timeouts) of
-/// its clients.
+/// its clients. Parameters of replicas that conflict are an error when they are read, so also in a `reconfigure`.
 #[macro_export]
 macro_rules! params {
     ($(#[$meta:meta])* pub struct $name:ident { $($own:tt)* }) => {
         $crate::private::args! {
             $(#[$meta])*
+            // The derived code becomes inherent functions, which the implementations below call.
+            #[serde(remote = "Self")]
+            #[schemars(!remote)]
             pub struct $name {
                 /// The number of servers that vote at the beginning, in each group: 1 to 100.
                 #[schemars(range(min = 1, max = 100))]
@@ -41,7 +44,6 @@ macro_rules! params {
                 /// How reads are answered: `log`, `index` or `lease`.
                 reads: $crate::Reads = $crate::Reads::Index,
                 /// The configuration of Raft.
-                #[serde(deserialize_with = "rsm::raft_config")]
                 raft: $crate::private::Config = $crate::private::Config::default(),
                 /// A snapshot replaces the log when the log has more bytes than this, and more than the last snapshot;
                 /// 0 is never.
@@ -61,6 +63,20 @@ macro_rules! params {
                 #[schemars(range(min = 1, max = 3_600_000))]
                 attempt_ms: u64 = 500,
                 $($own)*
+            }
+        }
+
+        impl ::serde::Serialize for $name {
+            fn serialize<S: ::serde::Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
+                $name::serialize(self, to)
+            }
+        }
+
+        impl<'de> ::serde::Deserialize<'de> for $name {
+            fn deserialize<D: ::serde::Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+                let params = $name::deserialize(from)?;
+                let conflict = $crate::private::conflict(&params.raft, params.reads, params.snapshot_bytes);
+                conflict.map_or(Ok(params), |conflict| Err(::serde::de::Error::custom(conflict)))
             }
         }
 

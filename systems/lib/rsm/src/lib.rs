@@ -30,6 +30,7 @@
 //! | promise | check | scenario of `kv` |
 //! |---|---|---|
 //! | The same commands everywhere | [`SameState`](raft::testing::checks::SameState) | `snapshots` |
+//! | A snapshot restores the whole state, with sessions and replies | [`SameState`](raft::testing::checks::SameState) | `snapshots` |
 //! | At most once; sessions end neither early nor late in the log time | [`SessionRules`](testing::checks::SessionRules) | `sessions` |
 //! | "Executed" and "not executed" are certain | [`CertainOutcomes`](raft::testing::checks::CertainOutcomes), `linearizable` | `partitions` |
 //! | Queries are linearizable | [`FreshQueries`](testing::checks::FreshQueries), `rsm.reads-at-its-index`, `linearizable` | `reads` |
@@ -74,9 +75,6 @@
 //! Practice", 2014, sections 6.3 and 6.4; the size of the log at which to make a snapshot: section 5.1.3. Stored
 //! replies to repeated requests: Liskov and Cowling, "Viewstamped Replication Revisited", 2012, section 4.
 
-// `params!` names the crate in an attribute, where `$crate` cannot stand.
-extern crate self as rsm;
-
 mod client;
 mod clients;
 mod cluster;
@@ -99,7 +97,7 @@ pub use clients::Clients;
 pub use cluster::{PORT, Params, SERVER, servers};
 pub use leadership::{Leadership, Stopped};
 pub use notes::Executed;
-pub use options::{Options, Reads, raft_config};
+pub use options::{Options, Reads};
 use raft::Index;
 pub use replica::{Replica, SubmitError};
 use serde::Serialize;
@@ -112,6 +110,8 @@ pub use session_table::{Session, SessionTable};
 pub mod private {
     pub use kit::args;
     pub use raft::Config;
+
+    pub use crate::options::conflict;
 }
 
 /// A value for the log, the network and snapshots.
@@ -132,7 +132,8 @@ pub struct At {
 /// A replicated state.
 ///
 /// The state may be of any size: snapshots divide it into [`Chunks`](sim::codec::Chunks). No command is applied while a
-/// snapshot is written; queries are answered.
+/// snapshot is written; queries are answered. A loaded state must have the `Debug` text of the saved one: a check
+/// compares the two, to find fields that a snapshot loses.
 pub trait StateMachine: Data {
     /// A command changes the state.
     type Command: Data;

@@ -3,8 +3,6 @@
 use raft::membership::Membership;
 use raft::{Config, Id, driver};
 use schemars::JsonSchema;
-use serde::de::Error as _;
-use serde::{Deserialize, Deserializer};
 use sim::{NodeId, group, node, planted};
 
 use crate::Limits;
@@ -24,23 +22,25 @@ pub enum Reads {
     Lease,
 }
 
-/// Reads `[system.raft]` of a system whose servers are replicas. For `#[serde(deserialize_with = "rsm::raft_config")]`.
-///
-/// # Errors
-///
-/// Errors of the configuration, and `forward = true`: see [`Options::raft`].
-pub fn raft_config<'de, D: Deserializer<'de>>(from: D) -> Result<Config, D::Error> {
-    let config = Config::deserialize(from)?;
-    match config.forward {
-        true => Err(D::Error::custom("`forward` is not for replicas: a client must learn where its command is")),
-        false => Ok(config),
-    }
+/// Explains a conflict between `[system.raft]` and the parameters of replicas, if there is one.
+pub fn conflict(raft: &Config, reads: Reads, snapshot_bytes: usize) -> Option<String> {
+    let conflict = if raft.forward {
+        "`raft.forward` is not for replicas: a client must learn where its command is\nhelp: remove it"
+    } else if raft.lease_reads {
+        "`raft.lease_reads` is not for replicas, whose `reads` decides\nhelp: set `reads = \"lease\"` instead"
+    } else if snapshot_bytes == 0 && raft.snapshot_chunk != Config::default().snapshot_chunk {
+        "`raft.snapshot_chunk` has no effect, since `snapshot_bytes = 0` makes no snapshots\nhelp: remove one of them"
+    } else {
+        return Config { lease_reads: reads == Reads::Lease, ..raft.clone() }.conflict();
+    };
+    Some(conflict.to_owned())
 }
 
 /// The options of a replica.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// The options of the Raft server. Forwarding is off, since the replica must know the index of each entry.
+    /// [`Options::reads`] decides about leases.
     pub raft: driver::Options,
     /// How queries are answered.
     pub reads: Reads,

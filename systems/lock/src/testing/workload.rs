@@ -20,19 +20,22 @@ impl Op for Acquire {
 }
 
 kit::args! {
-    /// Arguments of `mixed` and `each`.
-    pub struct Args {
+    /// Arguments of `mixed`.
+    pub struct Mixed {
         /// How many locks there are.
+        #[schemars(range(min = 1))]
         locks: u64 = 2,
         /// The least and the most milliseconds of a lease.
+        #[serde(deserialize_with = "kit::workload::range")]
         lease_ms: (u64, u64) = (200, 2_000),
         /// Share of locks that are not released.
+        #[schemars(range(min = 0, max = 1))]
         kept: f64 = 0.3,
     } paced { think_ms: (1, 50), deadline_ms: 2_000 }
 }
 
 /// Acquires locks, holds each for at most its lease, and releases most of them.
-pub async fn mixed(cx: Client<Params>, args: Args) {
+pub async fn mixed(cx: Client<Params>, args: Mixed) {
     let (mut client, pace) = (rsm::Client::new(rsm::servers(), cx.params.timeouts()), args.pace());
     let once = async |_| {
         let name = format!("l{}", rand::below(args.locks));
@@ -47,9 +50,22 @@ pub async fn mixed(cx: Client<Params>, args: Args) {
     pace.run(&cx, once).await;
 }
 
+kit::args! {
+    /// Arguments of `each`.
+    pub struct Each {
+        /// How many locks there are.
+        #[schemars(range(min = 1))]
+        locks: u64 = 2,
+        /// The timeout of an operation, in milliseconds.
+        #[schemars(range(min = 1))]
+        deadline_ms: u64 = 2_000,
+    }
+}
+
 /// Acquires each lock, retrying without a deadline: a lock that is never granted again is a liveness failure.
-pub async fn each(cx: Client<Params>, args: Args) {
-    let (mut client, within) = (rsm::Client::new(rsm::servers(), cx.params.timeouts()), args.pace().deadline());
+pub async fn each(cx: Client<Params>, args: Each) {
+    let (mut client, within) =
+        (rsm::Client::new(rsm::servers(), cx.params.timeouts()), Duration::from_millis(args.deadline_ms));
     for name in (0..args.locks).map(|lock| format!("l{lock}")) {
         let held = loop {
             let acquiring = acquire(&mut client, &name, Duration::from_secs(1), within);

@@ -18,6 +18,7 @@ pub struct Params {
     #[schemars(range(min = 1, max = 1_000))]
     pub clients: usize,
     /// The configuration of Raft.
+    #[serde(deserialize_with = "Config::deserialize_valid")]
     pub raft: Config,
     /// The number of entries between two snapshots; 0 is never.
     pub snapshot_every: u64,

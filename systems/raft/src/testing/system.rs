@@ -32,6 +32,7 @@ impl System for RaftLog {
             .positions("raft.transfer", TransferArgs::POSITIONS)
             .group_action("raft.members", &[GROUP], workload::members)
             .positions("raft.members", MembershipArgs::POSITIONS)
+            .precondition("raft.members", |_, args: MembershipArgs| args.check())
             .suggest(Phase::Main, "mixed")
             .suggest(Phase::Final, "read-all");
         raft::testing::declare(m);
@@ -43,5 +44,12 @@ impl System for RaftLog {
 
     fn build(&self, params: &Params, cluster: &mut Cluster) {
         cluster.nodes(GROUP, params.servers + params.spares).nodes("client", params.clients);
+        let tuning = |params: &Params| (params.snapshot_bytes, params.raft.snapshot_chunk);
+        if params.snapshot_every == 0 && tuning(params) != tuning(&Params::default()) {
+            cluster.refuse(
+                "`snapshot_bytes` and `raft.snapshot_chunk` have no effect with `snapshot_every = 0`\n\
+                 help: remove them, or make snapshots",
+            );
+        }
     }
 }

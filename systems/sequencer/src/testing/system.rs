@@ -25,6 +25,7 @@ impl System for Sequencer {
         m.workload("mixed", workload::mixed).suggest(Phase::Main, "mixed");
         m.workload("read-all", workload::read_all).suggest(Phase::Final, "read-all");
         m.workload("bursts", workload::bursts).workload("conformance", conformance::run);
+        m.precondition("conformance", conformance::is_undisturbed);
         m.workload("single-attempts", workload::single_attempts);
         operator::declare(m, "sequencer", &[rsm::SERVER]);
         rsm::testing::checks::declare(m);
@@ -37,6 +38,9 @@ impl System for Sequencer {
         cluster.nodes(rsm::SERVER, params.replicas()).nodes("client", params.clients);
         if !params.raft.noop {
             cluster.refuse("the sequencer needs `raft.noop = true`: a leader's task waits for an entry of its term");
+        }
+        if params.snapshot_bytes == 0 && params.expansion_percent != Params::default().expansion_percent {
+            cluster.refuse("`expansion_percent` has no effect with `snapshot_bytes = 0`\nhelp: remove one of them");
         }
     }
 }

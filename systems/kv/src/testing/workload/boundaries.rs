@@ -98,9 +98,14 @@ fn text(bytes: usize) -> String {
     letter.repeat(bytes / letter.len()) + &"z".repeat(bytes % letter.len())
 }
 
-/// The model knows only the writes of its own client.
-pub(in crate::testing) fn is_alone(cx: &sim::Client<Params>, _: Boundaries) -> Result<(), String> {
+/// The model knows only the writes of its own client, and not the limit of a log entry, which may hold two values.
+pub(in crate::testing) fn fits_the_model(cx: &sim::Client<Params>, _: Boundaries) -> Result<(), String> {
+    const LONGEST: usize = 500_000;
     match cx.count {
+        1 if cx.params.max_value.min(cx.params.max_bytes) > LONGEST => Err(format!(
+            "`boundaries` writes the longest values, which must fit a log entry\n\
+             help: set `max_value` to {LONGEST} or less"
+        )),
         1 => Ok(()),
         count => Err(format!(
             "`boundaries` must be the only writer\nlabel: expected 1 client, found {count}\nhelp: add `on = \"client-0\"`"

@@ -16,18 +16,25 @@ kit::args! {
     /// Arguments of `mixed`.
     pub struct Mixed {
         /// How many keys there are.
+        #[schemars(range(min = 1))]
         keys: u64 = 3,
         /// Share of gets among all operations, 0 to 1.
+        #[schemars(range(min = 0, max = 1))]
         reads: f64 = 0.4,
         /// Share of scans among the rest.
+        #[schemars(range(min = 0, max = 1))]
         scans: f64 = 0.05,
         /// Share of compare-and-swaps among the writes.
+        #[schemars(range(min = 0, max = 1))]
         swaps: f64 = 0.2,
         /// Share of deletes among the other writes.
+        #[schemars(range(min = 0, max = 1))]
         deletes: f64 = 0.1,
         /// Share of appends among the other writes; the rest are puts.
+        #[schemars(range(min = 0, max = 1))]
         appends: f64 = 0.7,
         /// Share of gets and scans that go to any server, not just to the leader.
+        #[schemars(range(min = 0, max = 1))]
         anywhere: f64 = 0.2,
         /// The number of bytes that are added to each value.
         #[schemars(range(max = 4_194_304))]

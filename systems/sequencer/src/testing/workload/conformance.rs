@@ -26,6 +26,22 @@ macro_rules! expect {
     }};
 }
 
+/// The expected replies name indexes and members, so nothing else may write, and the session must last.
+pub(crate) fn is_undisturbed(cx: &Client<Params>, _: NoArgs) -> Result<(), String> {
+    let params = &cx.params;
+    let needs = [
+        (cx.count == 1, "exactly one client"),
+        (params.spares == 0, "`spares = 0`"),
+        (params.heartbeat_ms == 0, "`heartbeat_ms = 0`"),
+        (params.callers_ms == 0, "`callers_ms = 0`"),
+        (params.session_idle_ms >= 1_000, "a `session_idle_ms` of at least 1000"),
+    ];
+    match needs.iter().find(|(holds, _)| !holds) {
+        Some((_, need)) => Err(format!("`conformance` needs {need}\nhelp: it expects the replies of an idle cluster")),
+        None => Ok(()),
+    }
+}
+
 pub(crate) async fn run(cx: Client<Params>, _: NoArgs) {
     let all = servers(rsm::servers());
     for &leader in all.iter().cycle().take_while(|_| cx.running()) {
