@@ -65,7 +65,7 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .found_by("snapshots", 300)
         .found_by("swarm", 600);
     m.planted("dfs.copies-without-the-source").breaks(["liveness"]).found_by("swarm", 1_500);
-    m.planted("dfs.readded-member-stays-excluded").breaks(["liveness"]).found_by("swarm", 1_500);
+    m.planted("dfs.readded-member-stays-excluded").breaks(["liveness"]).found_by("new-chunks-swarm", 250);
     m.planted("dfs.appends-without-its-replica")
         .breaks(["records-stay", "regular-reads", "on-all-members"])
         .found_by("swarm", 1_500);
