@@ -313,7 +313,7 @@ fn a_supervisor_starts_what_panics_again_if_the_scenario_says_so() {
     assert_eq!(run_with("server panics once", restarts, &format!("{MAIN}{late}{FINAL}")).failure, None);
     // Clients have no supervisor: their panics are those of the test.
     let client = run_with("client panics", restarts, MAIN).failure.unwrap();
-    assert!(client.signature.ends_with(":client # gives up"), "{}", client.signature);
+    assert!(client.explanation.ends_with(" gives up"), "{}", client.explanation);
 }
 
 #[test]
