@@ -12,7 +12,7 @@ use crate::metric::Measures;
 use crate::observation::coverage::Coverage;
 use crate::scenario::plan::{Panics, What};
 use crate::scenario::{self, Plan, Scenario, ScenarioError};
-use crate::system::{Description, DynSystem, Instance, NodeSpec, OPERATOR};
+use crate::system::{Description, DynSystem, Instance, NodeSpec, OPERATOR, check_replaced};
 use crate::trace::record::Recorder;
 use crate::world::{self, Config, World};
 
@@ -119,9 +119,9 @@ impl<'a> Run<'a> {
             for what in rule.what.get_ref().all() {
                 let read = match what {
                     What::Fault(Fault::Action { name, args, .. }) => instance.action_args(name, args.clone()).map(drop),
-                    What::Fault(fault) => fault.parameters().map_or(Ok(()), |with| {
-                        nodes.iter().try_for_each(|node| instance.boot(&node.role, Some(&with)).map(drop))
-                    }),
+                    What::Fault(fault) => fault
+                        .parameters()
+                        .map_or(Ok(()), |with| check_replaced(self.system, plan.system_params(), &with)),
                     What::Nemesis(_) => Ok(()),
                 };
                 read.map_err(|error| scenario.action_error(rule, &error))?;

@@ -16,7 +16,7 @@ use super::recovery::Suppressed;
 use super::warnings::Warnings;
 use crate::base::document::{ReadError, Step, Table};
 use crate::fault::Fault;
-use crate::system::{Description, DynSystem, Instance};
+use crate::system::{Description, DynSystem, Instance, check_replaced};
 
 /// The result of validating a draft.
 #[derive(Debug)]
@@ -107,7 +107,7 @@ impl SystemCheck<'_> {
         problems.extend(unknown.into_iter().filter(|problem| !self.suppressed.hides(problem)));
         if let Some(instance) = &instance {
             self.workloads(instance.as_ref(), problems);
-            self.faults(instance.as_ref(), problems);
+            self.faults(system, instance.as_ref(), problems);
         }
         // With a damaged table, defaults have replaced what the author meant.
         if let (Some(instance), Some(nodes), true) = (&instance, &nodes, problems.is_empty()) {
@@ -128,10 +128,7 @@ impl SystemCheck<'_> {
 
     /// Checks the tables of faults that only the system can read. With invalid ones, a `reconfigure` would restart
     /// nodes and change nothing, and an action would do nothing.
-    fn faults(&self, instance: &dyn Instance, problems: &mut Vec<Diagnostic>) {
-        let mut roles: Vec<String> = instance.nodes().into_iter().map(|node| node.role).collect();
-        roles.sort_unstable();
-        roles.dedup();
+    fn faults(&self, system: &dyn DynSystem, instance: &dyn Instance, problems: &mut Vec<Diagnostic>) {
         for rule in &self.plan.faults {
             for (index, what) in rule.what.get_ref().all().into_iter().enumerate() {
                 let within = rule.what.span();
@@ -147,9 +144,7 @@ impl SystemCheck<'_> {
                     }
                     What::Fault(fault) => {
                         let Some(with) = fault.parameters() else { continue };
-                        let read = |with: &toml::Table| {
-                            roles.iter().try_for_each(|role| instance.boot(role, Some(with)).map(drop))
-                        };
+                        let read = |with: &toml::Table| check_replaced(system, instance.params(), with);
                         let key = if matches!(fault, Fault::RestartAs { .. }) { "version" } else { "with" };
                         self.table(with, place(fault.name(), key), problems, false, read);
                     }

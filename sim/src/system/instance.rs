@@ -220,6 +220,16 @@ impl<S: System> Instance for Typed<S> {
     }
 }
 
+/// Checks the parameters that result if a fault replaces some of `params` by those of `with`.
+pub(crate) fn check_replaced(
+    system: &dyn DynSystem,
+    mut params: toml::Table,
+    with: &toml::Table,
+) -> Result<(), ReadError> {
+    overlay(&mut params, with);
+    system.instantiate(params).map(drop)
+}
+
 /// Merges `with` into `table`, recursively.
 fn overlay(table: &mut toml::Table, with: &toml::Table) {
     for (key, value) in with {

@@ -29,10 +29,10 @@ use cluster::Cluster;
 use cluster::MAX_NODES;
 pub use description::{Description, EventInfo, Suggested};
 pub(crate) use images::Opener;
-pub(crate) use instance::DynSystem;
 pub use instance::Schemas;
 #[doc(hidden)]
 pub use instance::{ClientSlot, Instance};
+pub(crate) use instance::{DynSystem, check_replaced};
 use manifest::Manifest;
 pub(crate) use manifest::NamedCheck;
 pub use planted::{Planted, PlantedInfo, Search};
