@@ -9,7 +9,7 @@ use std::marker::PhantomData;
 use std::rc::Rc;
 
 use crate::observation::history::{AnyOp, OpError, Value};
-pub use crate::observation::history::{Ended, Entry, History, Line, Op};
+pub use crate::observation::history::{Ended, Entry, History, Import, Line, Op};
 use crate::trace::digest::{Tag, ValueHasher};
 use crate::trace::record::Kind;
 use crate::world;

@@ -9,7 +9,8 @@ use check::lines::NO_MODEL;
 pub use check::lines::{Ended, Line};
 use check::transactions::Level;
 use check::{Operation, Outcome};
-use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde::{Deserializer, Serialize};
 
 use crate::base::NodeId;
 
@@ -25,14 +26,38 @@ pub trait Op: Clone + Debug + Hash + Serialize + 'static {
         kind
     }
     /// The [model](check::jepsen::Model::names) that `dst check-history` checks an export of the operation against.
-    /// `Debug` of the operation and its result must then give what the model reads. Without a model, the verdict on
-    /// an export is unknown.
+    /// `Debug` of the operation and its result must then give what the model reads. Without a model, the system's
+    /// own checks can judge an export: see [`Import`]. With neither, the verdict is unknown.
     fn model(&self) -> Option<&'static str> {
         None
     }
     /// The isolation level that a transaction asks for, for an export.
     fn level(&self) -> Option<Level> {
         None
+    }
+    /// A result in an export, in the syntax of `Debug`. Implement it if `Debug` of the result is only a summary.
+    fn export(ret: &Self::Ret) -> String {
+        format!("{ret:?}")
+    }
+}
+
+/// An operation without a [model](Op::model) that can be read back from an export. `dst check-history` then applies the
+/// checks that are declared with [`Manifest::check_of`](crate::Manifest::check_of).
+///
+/// An export has `Debug` of the operation and of its result as [data](check::lines::parse_debug), without the names of
+/// variants. If the type has several kinds, each must be the name of its variant for serde, as with
+/// `#[serde(rename_all = "snake_case")]`. Two such types of one system must not share a kind.
+pub trait Import: Op + DeserializeOwned {
+    /// Reads the result of this operation from the `:value` of its completion.
+    ///
+    /// # Errors
+    ///
+    /// If the value is no result of this operation.
+    fn ret<'de, D: Deserializer<'de>>(&self, value: D) -> Result<Self::Ret, D::Error>;
+
+    /// Whether the checks judge this result. The verdict on an export without such a result is unknown.
+    fn is_checked(&self, _ret: &Self::Ret) -> bool {
+        true
     }
 }
 
@@ -68,11 +93,17 @@ pub struct Entry {
 pub(crate) trait AnyOp: Value {
     /// [`Op::model`] and [`Op::level`].
     fn checked_as(&self) -> (Option<&'static str>, Option<Level>);
+    /// [`Op::export`] of a result of this operation.
+    fn exported(&self, ret: &dyn Any) -> Option<String>;
 }
 
 impl<O: Op> AnyOp for O {
     fn checked_as(&self) -> (Option<&'static str>, Option<Level>) {
         (self.model(), self.level())
+    }
+
+    fn exported(&self, ret: &dyn Any) -> Option<String> {
+        ret.downcast_ref().map(O::export)
     }
 }
 
@@ -100,6 +131,18 @@ impl History {
     /// Adds an invoked operation, and returns its index.
     pub(crate) fn begin(&mut self, node: NodeId, kind: &'static str, invoked: u64, op: Rc<dyn AnyOp>) -> usize {
         let process = self.process_of(node);
+        self.push(process, node, kind, invoked, op)
+    }
+
+    /// As [`History::begin`], for a given process.
+    pub(crate) fn push(
+        &mut self,
+        process: u32,
+        node: NodeId,
+        kind: &'static str,
+        invoked: u64,
+        op: Rc<dyn AnyOp>,
+    ) -> usize {
         self.entries.push(Entry { process, node, kind, invoked, ended: None, op, ret: None });
         self.entries.len() - 1
     }
@@ -141,9 +184,10 @@ impl History {
             kind: entry.kind.to_owned(),
             model: Some(entry.op.checked_as().0.unwrap_or(NO_MODEL).to_owned()),
             level: entry.op.checked_as().1.map(Level::name),
+            run: None,
             input: format!("{:?}", entry.op),
             outcome: entry.ended.map(|(_, how)| how),
-            output: entry.ret.as_ref().map(|ret| format!("{ret:?}")),
+            output: entry.ret.as_deref().and_then(|ret| entry.op.exported(ret as &dyn Any)),
             invoked_ns: entry.invoked,
             ended_ns: entry.ended.map(|(at, _)| at),
         };

@@ -63,7 +63,7 @@ impl<'a> Ended<'a> {
     }
 
     /// An error or a panic of a check is a failure, never a pass.
-    fn check(&self, NamedCheck { name, check }: &NamedCheck) -> Option<Failure> {
+    fn check(&self, NamedCheck { name, check, .. }: &NamedCheck) -> Option<Failure> {
         if !world::with(|world| world.is_checked(name)) {
             return None;
         }

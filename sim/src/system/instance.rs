@@ -2,6 +2,8 @@
 
 use std::rc::Rc;
 
+use ::check::ParseError;
+use ::check::jepsen::{Export, Findings};
 use schemars::{Schema, SchemaGenerator};
 use serde::de::Error as _;
 
@@ -9,7 +11,7 @@ use super::images::Snapshot;
 use super::manifest::{Manifest, NamedCheck, Task};
 use super::read::read;
 use super::shared::{NamedSelector, Protections};
-use super::{Client, Cluster, Description, NodeSpec, OPERATOR, ReadError, System, names};
+use super::{Client, Cluster, Description, NodeSpec, OPERATOR, ReadError, System, import, names};
 use crate::kernel::BoxFuture;
 use crate::metric::Measures;
 use crate::world::RoleMain;
@@ -21,6 +23,13 @@ pub trait DynSystem: sealed::Sealed + Send + Sync {
 
     /// The system's settings, with types, defaults and documentation.
     fn schemas(&self, generator: &mut SchemaGenerator) -> Schemas;
+
+    /// Applies the checks that are declared with [`Manifest::check_of`] to an export. Each may take `budget` steps.
+    ///
+    /// # Errors
+    ///
+    /// At the first event that is no operation or result of the system.
+    fn check_export(&self, export: &Export, budget: u64) -> Result<Findings, ParseError>;
 
     /// Reads parameters and builds the cluster.
     #[doc(hidden)]
@@ -108,6 +117,10 @@ impl<S: System> DynSystem for S {
         };
         let (workloads, actions) = (of(&manifest.workloads), of(&manifest.actions));
         Schemas { params: generator.subschema_for::<S::Params>(), workloads, actions }
+    }
+
+    fn check_export(&self, export: &Export, budget: u64) -> Result<Findings, ParseError> {
+        import::judge(&Manifest::<S>::of().checks, export, budget)
     }
 
     fn instantiate(&self, params: toml::Table) -> Result<Box<dyn Instance>, ReadError> {

@@ -9,12 +9,13 @@ use serde::de::{DeserializeOwned, Error as _};
 
 use super::description::Suggested;
 use super::images::{self, InstallImageCheck};
+use super::import::Reader;
 use super::planted::{Planted, PlantedInfo};
 use super::read::{complete, deserialize};
 use super::shared::{Install, PerGroup, Shared};
 use super::{Client, OPERATOR, Protect, ReadError, Selector, System};
 use crate::api::event::{Event, EventKind, Scope};
-use crate::api::history::Op;
+use crate::api::history::{Import, Op};
 use crate::base::Phase;
 use crate::check::{Check, Finished, ImageCheck, Invariant, Verdict};
 use crate::kernel::BoxFuture;
@@ -46,6 +47,8 @@ type Precondition<P> = Box<dyn Fn(&Client<P>, toml::Table) -> Result<(), ReadErr
 pub struct NamedCheck {
     pub(crate) name: &'static str,
     pub(crate) check: fn(&Finished) -> Result<Verdict, String>,
+    /// Reads the check's operations from an export.
+    pub(crate) reader: Option<Reader>,
 }
 
 /// Collects the roles, workloads, events, selectors, oracles and planted bugs of a system.
@@ -280,8 +283,18 @@ impl<S: System> Manifest<S> {
 
     /// Declares a check, which runs after the run.
     pub fn check<C: Check>(&mut self) -> &mut Self {
-        self.shared.description.checks.push(C::NAME.to_owned());
-        self.checks.push(NamedCheck { name: C::NAME, check: C::check });
+        self.add_check(NamedCheck { name: C::NAME, check: C::check, reader: None })
+    }
+
+    /// As [`Manifest::check`], for a check that reads only the operations `O`. `dst check-history` applies it to an
+    /// export too. There [`Finished::nodes`] has only the names of the nodes that invoked operations.
+    pub fn check_of<O: Import, C: Check>(&mut self) -> &mut Self {
+        self.add_check(NamedCheck { name: C::NAME, check: C::check, reader: Some(Reader::of::<O>()) })
+    }
+
+    fn add_check(&mut self, check: NamedCheck) -> &mut Self {
+        self.shared.description.checks.push(check.name.to_owned());
+        self.checks.push(check);
         self
     }
 

@@ -12,6 +12,7 @@ pub(crate) mod client;
 pub(crate) mod cluster;
 mod description;
 mod images;
+mod import;
 pub(crate) mod instance;
 pub(crate) mod manifest;
 mod names;

@@ -6,13 +6,13 @@
 use std::fmt;
 use std::rc::Rc;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use sim::event;
 
 use crate::state::{Lost, Record, State, id_of};
 
 /// What a read returned: the number and the identity of each record. It is shown as a summary: a read has hundreds.
-#[derive(Clone, Default, PartialEq, Eq, Hash, Serialize)]
+#[derive(Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Contents {
     /// Number and identity of each record, ascending.
     pub records: Vec<(u64, u64)>,

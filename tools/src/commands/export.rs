@@ -54,7 +54,7 @@ Examples:
   cargo dst export history.edn --history history.jsonl
 
 As in Jepsen, a process has one operation at a time, and none after an unknown outcome. Each operation names its model and \
-its isolation level, so `dst check-history` needs no flags.";
+its isolation level, or else its system, so `dst check-history` needs no flags.";
 
 /// Runs the command.
 ///

@@ -10,6 +10,7 @@
 //! | `:f`, `:value` | the operation and its argument or result: see [`Model::reads`] |
 //! | `:time` | nanoseconds, only for display |
 //! | `:model`, `:level` | in an exported history, how the operation is to be checked |
+//! | `:run` | in an exported history, the system whose own checks judge it: see [`History::check_export`] |
 //!
 //! The order of the events is that of the file. A completion belongs to the open invocation of its process, and an
 //! invocation without a completion has an unknown outcome. A file may have only completions, as Elle's examples do.
@@ -36,7 +37,7 @@
 //! | `legend` | values become integers for the checkers, and values again in explanations |
 //! | `objects`, `multi_register`, `set`, `counter`, `queue`, `bank`, `transactions` | each model's events and check |
 //! | `options`, `judge` | the choice of a check, and the verdict |
-//! | `write` | the export of a simulated run |
+//! | `write`, `system` | the export of a simulated run, and its operations that have no general model |
 
 mod bank;
 mod counter;
@@ -50,6 +51,7 @@ mod options;
 mod queue;
 mod set;
 mod syntax;
+mod system;
 #[cfg(test)]
 mod tests;
 mod transactions;
@@ -59,6 +61,7 @@ mod write;
 pub use history::{Counts, History};
 pub use judge::{Anomaly, Judgement, Verdict};
 pub use options::{Error, Model, Options};
+pub use system::{Event, Export, Exported, Findings};
 pub use transactions::Workload;
 pub use value::Value;
 pub use write::{renumbered, write};

@@ -100,7 +100,7 @@ impl Display for Model {
 }
 
 /// The options of [`History::check`](super::History::check). One that does not apply to the model is an error.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Options {
     /// The model. An exported history names its own.
     pub model: Option<Model>,

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-use sim::history::Op;
+use serde::{Deserialize, Deserializer, Serialize};
+use sim::history::{Import, Op};
 use sim::{OpError, always, observe, rand, time};
 
 use crate::Params;
@@ -12,6 +12,7 @@ use crate::events::{Answered, Asked, Audited, Contents, Listed, Reading};
 
 /// What a client asks of the journal, as the history has it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum JournalOp {
     /// Keep a record.
     Append {
@@ -39,6 +40,24 @@ impl Op for JournalOp {
         match self {
             JournalOp::Append { .. } => "append",
             JournalOp::Read => "read",
+        }
+    }
+
+    fn export(ret: &JournalRet) -> String {
+        match ret {
+            JournalRet::Appended(_) => format!("{ret:?}"),
+            JournalRet::Contents(Contents { records, lost }) => {
+                format!("Contents {{ records: {records:?}, lost: {lost:?} }}")
+            }
+        }
+    }
+}
+
+impl Import for JournalOp {
+    fn ret<'de, D: Deserializer<'de>>(&self, value: D) -> Result<Self::Ret, D::Error> {
+        match self {
+            JournalOp::Append { .. } => Deserialize::deserialize(value).map(JournalRet::Appended),
+            JournalOp::Read => Deserialize::deserialize(value).map(JournalRet::Contents),
         }
     }
 }

@@ -12,6 +12,7 @@ use sim::history::Ended;
 use sim::trace::Kind;
 
 use super::spans::{self, Span};
+use crate::base::text;
 use crate::runner::recording::Recording;
 
 /// The columns. The i-th element of each belongs to the i-th event.
@@ -159,7 +160,7 @@ fn operations(run: &Recording) -> Vec<Op> {
         let node = run.node(&line.node)?;
         let step = points.get(&(line.process, line.invoked_ns));
         let is_in_cycle = cycle.iter().any(|txn| (txn.process, txn.invoked_ns) == (line.process, line.invoked_ns));
-        let answer = line.output.as_ref().map_or(String::new(), |output| format!(" → {output}"));
+        let answer = line.output.as_ref().map_or(String::new(), |output| format!(" → {}", text::clipped(500, output)));
         Some(Op {
             node,
             from: line.invoked_ns,

@@ -1,13 +1,14 @@
 //! The checks of file contents, judged from the history of clients.
 
-use serde::Serialize;
+use serde::{Deserialize, Deserializer, Serialize};
 use sim::check::linearizable::{Operation, Outcome};
 use sim::check::{Check, Finished, Verdict, Violation};
 use sim::collections::{Map, Set};
-use sim::history::Op;
+use sim::history::{Import, Op};
 
 /// An operation on the content of a file.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum FileOp {
     /// Fills a part of a file with a value, which no other write has.
     Write {
@@ -76,6 +77,21 @@ impl Op for FileOp {
     }
 }
 
+impl Import for FileOp {
+    fn ret<'de, D: Deserializer<'de>>(&self, value: D) -> Result<Self::Ret, D::Error> {
+        match self {
+            FileOp::Write { .. } | FileOp::Snapshot { .. } => Ok(FileRet::Done),
+            FileOp::Read { .. } => Deserialize::deserialize(value).map(FileRet::Values),
+            FileOp::Append { .. } => Deserialize::deserialize(value).map(FileRet::At),
+            FileOp::Records { .. } => Deserialize::deserialize(value).map(FileRet::Records),
+        }
+    }
+
+    fn is_checked(&self, _: &Self::Ret) -> bool {
+        matches!(self, FileOp::Read { .. } | FileOp::Records { .. })
+    }
+}
+
 /// When an operation began, and when it ended well. One with an unknown outcome has no end.
 #[derive(Clone, Copy, Debug)]
 struct Span {
@@ -135,7 +151,9 @@ fn regular_reads(history: &[Operation<FileOp, FileRet>]) -> Result<(), Violation
         // A copy has what was there when it was made.
         let read = Span { invoked: operation.invoked.saturating_sub(*known_ns), ended: Some(*at) };
         let (mut source, mut read) = (file.clone(), read);
-        while let Some((from, made)) = source_of(&snapshots, &source) {
+        // The bound ends a cycle of copies, which an edited export may have.
+        for _ in 0..snapshots.len() {
+            let Some((from, made)) = source_of(&snapshots, &source) else { break };
             (source, read) = (from, made);
         }
         let none = Map::new();

@@ -1,14 +1,15 @@
 //! The checks of what clients did and saw.
 
-use serde::Serialize;
+use serde::{Deserialize, Deserializer, Serialize};
 use sim::check::linearizable::{Operation, Outcome};
 use sim::check::sessions::{self, Access, Write};
 use sim::check::{Check, Finished, Verdict, Violation};
 use sim::collections::{Map, Set};
-use sim::history::Op;
+use sim::history::{Import, Op};
 
 /// An operation of a client.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum RingOp {
     /// Reads a key.
     Get {
@@ -53,6 +54,16 @@ impl Op for RingOp {
             RingOp::Delete { .. } => "delete",
             RingOp::Last => "last",
         }
+    }
+}
+
+impl Import for RingOp {
+    fn ret<'de, D: Deserializer<'de>>(&self, value: D) -> Result<Self::Ret, D::Error> {
+        Deserialize::deserialize(value)
+    }
+
+    fn is_checked(&self, _: &Self::Ret) -> bool {
+        matches!(self, RingOp::Get { .. } | RingOp::Last)
     }
 }
 

@@ -77,7 +77,9 @@ impl<'a> Narrator<'a> {
                 self.add(event, weight, format!("{client} begins {input}{note}"));
             } else if Some(record.at_ns) == line.ended_ns {
                 let text = match (&line.output, line.outcome) {
-                    (Some(output), _) => format!("{client} has its answer: {input} returned {output}"),
+                    (Some(output), _) => {
+                        format!("{client} has its answer: {input} returned {}", text::clipped(500, output))
+                    }
                     (None, Some(Ended::Failed)) => format!("{client} is told that {input} did not happen"),
                     _ => format!("{client} gives up, and does not know whether {input} happened"),
                 };
