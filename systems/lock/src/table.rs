@@ -42,8 +42,12 @@ impl StateMachine for Table {
         match command {
             Command::Acquire(name, _) if self.0.contains_key(&name) => None,
             Command::Acquire(name, lease) => {
-                self.0.insert(name, (at.index, at.now + lease));
-                Some(at.index)
+                let token = match planted!("lock.tokens-reused") {
+                    true => self.0.values().map(|(token, _)| *token).max().unwrap_or(0) + 1,
+                    false => at.index,
+                };
+                self.0.insert(name, (token, at.now + lease));
+                Some(token)
             }
             Command::Release(name, token) => {
                 sometimes!(

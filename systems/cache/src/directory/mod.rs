@@ -16,6 +16,7 @@
 //! | A read returns the latest write | [`LatestValue`](crate::testing::checks::LatestValue) | `contention` |
 //! | Single writer, multiple readers: while a client writes, no other copy is valid, if clocks run within [`CLOCK_DRIFT`](super::CLOCK_DRIFT) | [`SingleWriter`](crate::testing::checks::SingleWriter) | `leases` |
 //! | A write is lost only if its client has crashed, or was not heard of for a lease, or if the directory has crashed | [`LatestValue`](crate::testing::checks::LatestValue) | `crashes`, `evictions` |
+//! | Clients read only what was written, and never again a write that was lost | [`ValidReads`](crate::testing::checks::ValidReads) | `crashes` |
 //! | The directory lists each valid copy, with a lease that outlasts it, and the writer as the owner | [`CopiesListed`](crate::testing::checks::CopiesListed) | `leases`, `directory-crash` |
 //! | The numbers of a line's grants ascend, also across crashes | [`NumbersAscend`](crate::testing::checks::NumbersAscend) | `directory-crash` |
 //! | A cache has at most `capacity` lines in stable states | `cache.capacity-is-kept` | `swarm` |

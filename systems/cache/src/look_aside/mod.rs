@@ -27,6 +27,7 @@
 //! | promise | check | scenario |
 //! |---|---|---|
 //! | A cached value was the latest at some moment within its time to live, whatever is cut off or crashes | [`BoundedStaleness`](crate::testing::checks::BoundedStaleness) | `gutter` |
+//! | No client reads a value that was overwritten for longer than a time to live | [`ValidReads`](crate::testing::checks::ValidReads) | `gutter` |
 //! | A cache server never answers with a value that it has invalidated | [`BoundedStaleness`](crate::testing::checks::BoundedStaleness) | `stale-fills` |
 //! | All clients use the same server of a cluster for a line | [`OneServer`](crate::testing::checks::OneServer) | `gutter` |
 //! | A server has at most `capacity` values | `cache.capacity-is-kept` | `look-aside-swarm` |

@@ -20,7 +20,7 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .found_by("overtaken", 15)
         .found_by("swarm", 60);
     m.planted("cache.stale-write-back-accepted")
-        .breaks(["copies-listed", "latest-value"])
+        .breaks(["copies-listed", "latest-value", "valid-reads"])
         .found_by("evictions", 15)
         .found_by("swarm", 60);
     m.planted("cache.lease-from-reply")
@@ -81,7 +81,7 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .found_by("stale-fills", 15)
         .found_by("look-aside-swarm", 15);
     m.planted("cache.hits-renew-values")
-        .breaks(["bounded-staleness"])
+        .breaks(["bounded-staleness", "valid-reads"])
         .found_by("gutter", 15)
         .found_by("look-aside-swarm", 60);
     m.planted("cache.old-copy-taken")

@@ -7,6 +7,7 @@ use sim::{Cluster, DynSystem, Manifest, Phase, System};
 
 use super::checks::{
     BoundedStaleness, CopiesListed, LatestValue, LocksCover, NumbersAscend, OneServer, ReplayedOnce, SingleWriter,
+    ValidReads,
 };
 use super::metrics::Coherent;
 use super::workload::CacheOp;
@@ -53,6 +54,7 @@ impl System for Caches {
         operator::declare(m, "cache", &[LOCKS, STORAGE, DATABASE]);
         rsm::testing::checks::declare(m);
         m.check::<Linearizable<models::Store>>()
+            .check_of::<CacheOp, ValidReads>()
             .invariant::<LatestValue>()
             .invariant::<SingleWriter>()
             .invariant::<ReplayedOnce>()

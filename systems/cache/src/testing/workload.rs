@@ -1,23 +1,42 @@
 //! What clients do.
 
+use std::hash::{Hash, Hasher};
 use std::time::Duration;
 
-use serde::Serialize;
-use sim::history::Op;
+use serde::{Deserialize, Deserializer, Serialize};
+use sim::history::{Import, Op};
 use sim::models::{StoreOp, StoreRet};
 use sim::{Client, rand, time};
 
 use super::metrics;
 use crate::client::Cache;
-use crate::{LineId, Params, Protocol};
+use crate::{CLOCK_DRIFT, LineId, Params, Protocol};
 
 /// An operation of a client. Where reads and writes are linearizable, they are in the history as [`StoreOp`]s.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum CacheOp {
     /// Reads a line.
-    Read(LineId),
+    Read(LineId, MaxAge),
     /// Writes a line. No other write has this value.
     Write(LineId, u64),
+}
+
+/// For how many nanoseconds a look-aside cache may answer with an overwritten value. Other protocols have none.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct MaxAge(pub Option<u64>);
+
+impl MaxAge {
+    /// The longest time to live, by a slow clock.
+    fn of(params: &Params) -> MaxAge {
+        let ttl = if params.gutters > 0 { params.ttl().max(params.gutter_ttl()) } else { params.ttl() };
+        MaxAge((params.protocol == Protocol::LookAside).then(|| (ttl.as_nanos() as f64 / (1.0 - CLOCK_DRIFT)) as u64))
+    }
+}
+
+/// It follows from the parameters, so it is no part of a digest.
+impl Hash for MaxAge {
+    fn hash<H: Hasher>(&self, _: &mut H) {}
 }
 
 impl Op for CacheOp {
@@ -27,9 +46,19 @@ impl Op for CacheOp {
 
     fn kind(&self) -> &'static str {
         match self {
-            CacheOp::Read(_) => "read",
+            CacheOp::Read(..) => "read",
             CacheOp::Write(..) => "write",
         }
+    }
+}
+
+impl Import for CacheOp {
+    fn ret<'de, D: Deserializer<'de>>(&self, value: D) -> Result<Self::Ret, D::Error> {
+        Deserialize::deserialize(value)
+    }
+
+    fn is_checked(&self, _: &Self::Ret) -> bool {
+        matches!(self, CacheOp::Read(..))
     }
 }
 
@@ -58,7 +87,7 @@ pub async fn mixed(cx: Client<Params>, args: Mixed) {
     let once = async |number: u64| {
         let line = rand::below(cx.params.lines.into()) as LineId;
         let op = match rand::chance(args.reads) {
-            true => CacheOp::Read(line),
+            true => CacheOp::Read(line, MaxAge::of(&cx.params)),
             false => CacheOp::Write(line, number * 100 + cx.index as u64),
         };
         perform(&cx, &cache, op, pace.deadline()).await;
@@ -69,7 +98,7 @@ pub async fn mixed(cx: Client<Params>, args: Mixed) {
 async fn perform(cx: &Client<Params>, cache: &Cache, op: CacheOp, within: Duration) -> bool {
     let work = async {
         match op {
-            CacheOp::Read(line) => cache.read(line, within).await,
+            CacheOp::Read(line, _) => cache.read(line, within).await,
             CacheOp::Write(line, value) => {
                 metrics::begun(value);
                 cache.write(line, value, within).await.map(|()| value)
@@ -80,7 +109,7 @@ async fn perform(cx: &Client<Params>, cache: &Cache, op: CacheOp, within: Durati
         return cx.record(op.clone(), work).await.is_ok();
     }
     let op = match op {
-        CacheOp::Read(line) => StoreOp::Get { key: line.to_string() },
+        CacheOp::Read(line, _) => StoreOp::Get { key: line.to_string() },
         CacheOp::Write(line, value) => StoreOp::Put { key: line.to_string(), value: value.to_string() },
     };
     let is_read = matches!(op, StoreOp::Get { .. });
@@ -114,7 +143,7 @@ pub async fn each(cx: Client<Params>, args: Each) {
             loop {
                 // An attempt that seems to have failed may take effect later.
                 value += 100;
-                let op = if writes { CacheOp::Write(line, value) } else { CacheOp::Read(line) };
+                let op = if writes { CacheOp::Write(line, value) } else { CacheOp::Read(line, MaxAge::of(&cx.params)) };
                 if perform(&cx, &cache, op, within).await {
                     break;
                 }

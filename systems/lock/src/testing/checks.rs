@@ -1,12 +1,30 @@
-//! The invariant, checked against the leases as the clients see them.
+//! The checks of leases and fencing tokens, as the clients see them.
 
-use sim::check::Invariant;
+use sim::check::ordered::{self, Access};
+use sim::check::{Check, Finished, Invariant, Verdict, Violation};
 use sim::collections::Map;
 use sim::event::{Crashed, On};
 use sim::{NodeId, ensure};
 
+use super::workload::Acquire;
 use crate::events::{Acquired, Released};
 use crate::table::{CLOCK_DRIFT, Token};
+
+/// No two grants have the same fencing token, and tokens ascend in real-time order, also across locks.
+pub struct TokensAscend;
+
+impl Check for TokensAscend {
+    const NAME: &'static str = "tokens-ascend";
+
+    fn check(run: &Finished) -> Result<Verdict, String> {
+        let found = ordered::check(&run.history.of::<Acquire>(), |_, held| Some(Access::Append(held.as_ref()?.token)));
+        let explained = |violation: Violation| {
+            let explanation = format!("with each token as the index of an append, {}", violation.explanation);
+            Violation { explanation, ..violation }
+        };
+        Ok(found.map_err(explained).into())
+    }
+}
 
 /// At most one client holds a lock, and fencing tokens increase.
 #[derive(Default)]

@@ -3,7 +3,7 @@
 use rsm::testing::operator;
 use sim::{Cluster, DynSystem, Manifest, Phase, System};
 
-use super::checks::MutualExclusion;
+use super::checks::{MutualExclusion, TokensAscend};
 use super::workload::Acquire;
 use super::{bugs, workload};
 use crate::Params;
@@ -28,7 +28,7 @@ impl System for Lock {
         m.workload("each", workload::each).suggest(Phase::Final, "each");
         operator::declare(m, "lock", &[rsm::SERVER]);
         rsm::testing::declare(m, |params| (params.options("lock"), Table::default()));
-        m.invariant::<MutualExclusion>();
+        m.invariant::<MutualExclusion>().check_of::<Acquire, TokensAscend>();
         bugs::declare(m);
     }
 

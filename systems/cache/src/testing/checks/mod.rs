@@ -1,7 +1,9 @@
 //! The checks, judged from what the caches do.
 
+mod history;
 mod state;
 
+pub use history::ValidReads;
 use raft::Index;
 use sim::check::{Invariant, Violation};
 use sim::collections::{Map, Set};
