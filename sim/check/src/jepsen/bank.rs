@@ -37,7 +37,8 @@ impl Object<'_, '_> {
             |is_read, call| is_read.then(|| Ok((call.output, balances(call.output)?))).transpose(),
         )?;
         let reads: Vec<_> = completed(&all).filter_map(|(_, at, read)| Some((at, read.as_ref()?))).collect();
-        let Some((first, (_, first_found))) = reads.first() else {
+        let is_empty = self.options.initial.is_none() && reads.iter().all(|(_, (_, found))| found.is_empty());
+        let Some((first, (_, first_found))) = reads.first().filter(|_| !is_empty) else {
             return Ok(Finding::Unknown("the accounts were never read, so nothing was checked".to_owned()));
         };
         let initial = self.options.initial.as_ref().and_then(|initial| total(initial).ok());
@@ -48,6 +49,10 @@ impl Object<'_, '_> {
         for (at, (accounts, found)) in &reads {
             let mistake = if found.contains(&None) {
                 "an account without a balance".to_owned()
+            } else if let (Some(Value::Map(known)), Value::Map(accounts)) = (&self.options.initial, accounts)
+                && let Some((account, _)) = accounts.iter().find(|(one, _)| known.iter().all(|(other, _)| one != other))
+            {
+                format!("the unknown account {}", account.short())
             } else if sum(found) != expected {
                 format!("the total {}, but {source} is {expected}", sum(found))
             } else if !self.options.allow_negative_balances && found.iter().flatten().any(|balance| *balance < 0) {

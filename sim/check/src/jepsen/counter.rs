@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use super::history::{Call, Misfit, operations};
 use super::objects::{Finding, Object, completed};
+use super::set::NO_FINAL_READ;
 use crate::models::{Counter, CounterOp, CounterRet};
 use crate::violation::Stamp;
 use crate::{Operation, Outcome, sort};
@@ -22,7 +23,7 @@ impl<'h> Object<'_, 'h> {
             _ => Err(call.is_not("`:read`, `:add` or `:fetch-add`")),
         };
         let mut all = operations(self.calls, op, |op, call| match op {
-            CounterOp::Add { .. } => Ok(CounterRet::Done),
+            CounterOp::Add { .. } => Self::repeated(call).map(|()| CounterRet::Done),
             // A counter that nobody has written may not exist yet.
             _ if call.output.is_nil() => Ok(CounterRet::Value(0)),
             _ => Ok(CounterRet::Value(call.output.integer()?)),
@@ -51,7 +52,7 @@ impl<'h> Object<'_, 'h> {
     pub(super) fn eventual_counter(&self) -> Result<Finding, Misfit> {
         let (all, finals) = (self.counter()?, self.final_reads());
         if finals.is_empty() {
-            return Ok(Finding::Unknown(UNREAD.to_owned()));
+            return Ok(Finding::Unknown(NO_FINAL_READ.to_owned()));
         }
         let mut steps = 0;
         for (read, at, found) in reads(&all).filter(|(_, at, _)| finals.contains(at)) {

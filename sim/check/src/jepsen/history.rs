@@ -229,12 +229,17 @@ impl Pairing {
                 history.pairs.push(Pair { process, f, invoked: position, invocation: event, completion: None });
             }
             (Some(ended), Some(open)) => {
-                let Pair { f: invoked_f, invoked, .. } = &history.pairs[open];
+                let Pair { f: invoked_f, invoked, invocation, .. } = &history.pairs[open];
                 if !f.is_empty() && !invoked_f.is_empty() && f != *invoked_f {
                     let since = history.place(*invoked);
                     return Err(
                         place.error(format!("expected the completion of `:{invoked_f}` of {since}, found `:{f}`"))
                     );
+                }
+                if let [Some(key), Some(other)] = [&invocation.rest, &event.rest].map(|rest| rest.field("key"))
+                    && key != other
+                {
+                    return Err(place.error(other.is_not(&format!("the `:key` `{}` of the invocation", key.short()))));
                 }
                 history.pairs[open].completion = Some((ended, event));
             }

@@ -26,7 +26,10 @@ pub(super) fn is_recognised(calls: &[Call<'_>], model: Model, has_invocations: b
         None => false,
     };
     calls.iter().any(has_only_a_key)
-        || calls.iter().all(|call| call.input.pair().is_some()) && calls.iter().any(is_tuple)
+        || calls.iter().all(|call| {
+            call.input.pair().is_some()
+                || call.f() == "read" && call.input.is_nil() && (call.output.is_nil() || call.output.pair().is_some())
+        }) && calls.iter().any(is_tuple)
 }
 
 /// The operations of each key without the key, in order of the keys' first use.

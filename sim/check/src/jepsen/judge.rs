@@ -8,7 +8,7 @@ use super::history::{Call, Misfit};
 use super::legend::Legend;
 use super::objects::{Finding, Object};
 use super::transactions::{Wanted, Workload, transactions};
-use super::{Counts, Error, History, Model, Options, Value, bank, independent, queue};
+use super::{Counts, Error, History, Model, Options, Value, bank, independent};
 use crate::lines::NO_MODEL;
 use crate::transactions::{Isolation, Level, Order, check_named};
 use crate::{Details, Violation};
@@ -222,14 +222,6 @@ impl<'h> Judge<'h> {
     fn objects(&self, calls: Vec<Call<'h>>, judgement: &mut Judgement) -> Result<(), Misfit> {
         let Judge { ref legend, model, options } = *self;
         let [is_eventual, is_bounded] = ["eventual", "bounds"].map(|level| options.level.as_deref() == Some(level));
-        if model == Model::Queue
-            && !is_eventual
-            && calls.iter().any(|call| queue::is_unordered_drain(legend.history, call))
-        {
-            judgement
-                .notes
-                .push("a drain is a set or overlaps other operations, so its own order is not checked".into());
-        }
         let (mut earliest, mut unknown): (Option<Violation>, _) = (None, None);
         for (key, calls) in self.split(calls, judgement)? {
             let object = Object { calls: &calls, legend, options };

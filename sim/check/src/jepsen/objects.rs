@@ -45,7 +45,7 @@ impl<'h> Object<'_, 'h> {
             Model::Counter => self.linearizable_counter(&self.counter()?),
             Model::Set => self.linearizable_set(self.set()?),
             Model::List => self.search::<List>(&self.list()?, budget),
-            Model::Queue => self.search::<Queue>(&self.queue()?, budget),
+            Model::Queue => self.linearizable_queue(&self.queue()?),
             Model::Lock => self.search::<Lock>(&self.lock()?, budget),
             Model::Log => self.log()?,
             Model::Bank | Model::ListAppend | Model::RwRegister => unreachable!("{model} has a check of its own"),
@@ -72,7 +72,7 @@ impl<'h> Object<'_, 'h> {
     ) -> Finding {
         let budget = self.options.budget.min(if found.is_some() { EXPLANATION } else { u64::MAX });
         match (self.search::<M>(operations, budget), found) {
-            (Finding::Unknown(_), Some(found)) => found,
+            (Finding::Unknown(_) | Finding::Pass, Some(found)) => found,
             (finding, _) => finding,
         }
     }
@@ -88,7 +88,7 @@ impl<'h> Object<'_, 'h> {
 
     /// The argument of an operation whose `:ok` repeats it. Jepsen's checkers read that one, so the two must agree.
     pub(super) fn repeated(call: &Call<'h>) -> Result<(), String> {
-        let is_same = call.output == call.argument() || matches!(call.output, Value::Nil | Value::Bool(_));
+        let is_same = call.output == call.argument() || matches!(call.output, Value::Nil | Value::Bool(true));
         if is_same {
             Ok(())
         } else {
@@ -127,7 +127,8 @@ impl<'h> Object<'_, 'h> {
             RegisterOp::Read if initial.is_some() => Ok(RegisterRet::Value(Some(self.code(call.output)))),
             RegisterOp::Read => Ok(RegisterRet::Value(self.optional(call.output))),
             RegisterOp::Write { .. } => Self::repeated(call).map(|()| RegisterRet::Done),
-            RegisterOp::Cas { .. } => Self::repeated(call).map(|()| RegisterRet::Swapped(has_succeeded(call))),
+            RegisterOp::Cas { .. } if !has_succeeded(call) => Ok(RegisterRet::Swapped(false)),
+            RegisterOp::Cas { .. } => Self::repeated(call).map(|()| RegisterRet::Swapped(true)),
         })?;
         Self::begin_with(
             &mut all,
@@ -144,8 +145,9 @@ impl<'h> Object<'_, 'h> {
             "append" => Ok(KvOp::Append { key: key(call)?, value: string(call.argument())? }),
             _ => Err(call.is_not("`:get`, `:put` or `:append`")),
         };
-        operations(self.calls, op, |op, call| {
-            Ok(if matches!(op, KvOp::Get { .. }) { KvRet::Value(value(call.output)) } else { KvRet::Done })
+        operations(self.calls, op, |op, call| match op {
+            KvOp::Get { .. } => Ok(KvRet::Value(value(call.output))),
+            _ => Self::repeated(call).map(|()| KvRet::Done),
         })
     }
 
@@ -174,7 +176,7 @@ impl<'h> Object<'_, 'h> {
         operations(self.calls, op, |op, call| {
             Ok(match op {
                 StoreOp::Get { .. } => StoreRet::Value(text(call.output)),
-                StoreOp::Put { .. } | StoreOp::Append { .. } => StoreRet::Done,
+                StoreOp::Put { .. } | StoreOp::Append { .. } => Self::repeated(call).map(|()| StoreRet::Done)?,
                 StoreOp::Cas { .. } => StoreRet::Swapped(has_succeeded(call)),
                 StoreOp::Delete { .. } => StoreRet::Deleted(call.output.boolean()?),
                 StoreOp::Scan { .. } => {
@@ -199,7 +201,7 @@ impl<'h> Object<'_, 'h> {
             Ok(match op {
                 ListOp::Read => ListRet::Values(call.output.list()?.iter().map(|item| self.code(item)).collect()),
                 ListOp::Pop => ListRet::Popped(self.optional(call.output)),
-                ListOp::Append { .. } | ListOp::Insert { .. } => ListRet::Done,
+                ListOp::Append { .. } | ListOp::Insert { .. } => Self::repeated(call).map(|()| ListRet::Done)?,
             })
         })?;
         Self::begin_with(&mut all, self.initial_items().map(|value| (ListOp::Append { value }, ListRet::Done)));
@@ -214,12 +216,12 @@ impl<'h> Object<'_, 'h> {
             ("release", owner) => Ok(LockOp::Release { owner }),
             _ => Err(call.is_not("`:acquire`, `:try-acquire` or `:release`")),
         };
-        operations(self.calls, op, |op, call| {
-            Ok(if matches!(op, LockOp::Acquire { .. }) {
-                LockRet::Done
-            } else {
-                LockRet::Succeeded(has_succeeded(call))
-            })
+        operations(self.calls, op, |op, call| match op {
+            LockOp::Acquire { .. } if has_succeeded(call) => Ok(LockRet::Done),
+            LockOp::Acquire { .. } => {
+                Err("an `:acquire` cannot return `false`: use `:fail` or `:try-acquire`".to_owned())
+            }
+            _ => Ok(LockRet::Succeeded(has_succeeded(call))),
         })
     }
 

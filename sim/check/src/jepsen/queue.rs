@@ -2,23 +2,38 @@
 
 use std::collections::BTreeMap;
 
+use super::Value;
 use super::history::{Call, Misfit, operations};
 use super::objects::{Finding, Object, completed};
-use super::{History, Value};
-use crate::models::{QueueOp, QueueRet};
+use crate::models::{Queue, QueueOp, QueueRet};
 use crate::violation::Stamp;
 use crate::{Operation, Outcome};
 
 type Operations = Vec<Operation<QueueOp, QueueRet>>;
 
-/// Whether a completed drain has no order that the check can use: it is a set, or other events fall into its interval.
-pub(super) fn is_unordered_drain(history: &History, call: &Call<'_>) -> bool {
-    let Some(at) = call.ok().filter(|_| call.f() == "drain") else { return false };
-    let is_alone = history.index(call.pair.invoked).map(|index| index + 1) == history.index(at);
-    !history.has_invocations || !is_alone || matches!(call.output, Value::Set(_))
-}
-
 impl<'h> Object<'_, 'h> {
+    /// Whether no other operation that may have an effect begins or ends during a call. Only then can the dequeues of a
+    /// drain be put in order without a claim about the others.
+    fn is_undisturbed(&self, call: &Call<'_>) -> bool {
+        let during = call.pair.invoked + 1..call.ok().unwrap_or(u64::MAX);
+        let mut others = self.calls.iter().filter(|other| !matches!(other.outcome(), Outcome::Failed { .. }));
+        self.legend.history.has_invocations
+            && others
+                .all(|other| !during.contains(&other.pair.invoked) && other.ok().is_none_or(|at| !during.contains(&at)))
+    }
+
+    pub(super) fn linearizable_queue(&self, all: &Operations) -> Finding {
+        let has_order = |call: &&Call<'_>| call.f() == "drain" && call.output.items().is_some_and(|all| all.len() > 1);
+        let unchecked = self.calls.iter().filter(has_order).find(|drain| !self.is_undisturbed(drain));
+        match (self.search::<Queue>(all, self.options.budget), unchecked) {
+            (Finding::Pass, Some(drain)) => Finding::Unknown(format!(
+                "no violation found, but the drain of {} overlaps other operations, so its order was not checked",
+                Stamp(drain.pair.invoked)
+            )),
+            (finding, _) => finding,
+        }
+    }
+
     /// A drain is a dequeue for each of its elements, and one that finds the queue empty.
     pub(super) fn queue(&self) -> Result<Operations, Misfit> {
         let (drains, calls): (Vec<_>, Vec<_>) = self.calls.iter().partition(|call| call.f() == "drain");
@@ -36,7 +51,7 @@ impl<'h> Object<'_, 'h> {
         for drain in &drains {
             let Some(at) = drain.ok() else { continue };
             let elements = drain.output.elements().map_err(|why| drain.bad_output(why))?;
-            let is_unordered = is_unordered_drain(self.legend.history, drain);
+            let is_unordered = matches!(drain.output, Value::Set(_)) || !self.is_undisturbed(drain);
             for (n, found) in (0..).zip(elements.iter().map(|one| Some(self.code(one))).chain([None])) {
                 // An element has two bytes or more, so these positions lie within the completion's text.
                 let during = if is_unordered { drain.pair.invoked..at } else { at + 2 * n..at + 2 * n + 1 };
@@ -73,7 +88,7 @@ impl<'h> Object<'_, 'h> {
         let until = drained.map_or(u64::MAX, |drain| drain.pair.invoked);
         let mut left: BTreeMap<i64, i64> = balances.iter().map(|(value, balance)| (*value, balance.dequeued)).collect();
         let mut missing = Vec::new();
-        for (one, at, _) in completed(&all).filter(|(_, at, _)| *at < until) {
+        for (one, at, _) in completed(&all) {
             if let QueueOp::Enqueue { value } = one.op {
                 let left = left.entry(value).or_default();
                 *left -= 1;
@@ -81,6 +96,7 @@ impl<'h> Object<'_, 'h> {
             }
         }
         let unknown = all.iter().filter(|one| one.op == QueueOp::Dequeue && one.outcome == Outcome::Unknown).count();
+        let later = missing.extract_if(.., |(_, at)| *at > until).count();
         let count = missing.len();
         Ok(match (missing.first(), drained.and_then(Call::ok)) {
             (Some((value, since)), Some(at)) if count > unknown => {
@@ -93,6 +109,9 @@ impl<'h> Object<'_, 'h> {
             }
             (Some(_), None) => {
                 Finding::Unknown(format!("the queue was never drained, and may still have {count} elements"))
+            }
+            _ if later > 0 => {
+                Finding::Unknown(format!("no drain follows {later} enqueues, whose elements may be lost"))
             }
             _ => Finding::Pass,
         })

@@ -11,6 +11,9 @@ use crate::{Operation, Outcome, sort};
 
 type Operations = Vec<Operation<SetOp, SetRet>>;
 
+pub(super) const NO_FINAL_READ: &str =
+    "no violation found, but no final read succeeded: one with `:final? true`, or else one after all additions";
+
 impl<'h> Object<'_, 'h> {
     pub(super) fn set(&self) -> Result<Operations, Misfit> {
         let op = |call: &Call<'h>| match call.f() {
@@ -91,6 +94,9 @@ impl<'h> Object<'_, 'h> {
             }
         }
         let finals = self.final_reads();
+        if finals.is_empty() {
+            return Ok(Finding::Unknown(NO_FINAL_READ.to_owned()));
+        }
         for (invoked, at, found) in reads(&all).filter(|(_, at, _)| finals.contains(at)) {
             let lost: Vec<_> =
                 added.iter().filter(|(one, (_, known))| *known < invoked && !found.contains(one)).collect();
@@ -105,14 +111,17 @@ impl<'h> Object<'_, 'h> {
         Ok(Finding::Pass)
     }
 
-    /// The positions of the `:ok`s of the reads with `:final? true`, or else of the read that began last.
+    /// The positions of the `:ok`s of the reads with `:final? true`. If there are no such reads, that of the last
+    /// successful read, provided that it began after all successful additions.
     pub(super) fn final_reads(&self) -> Vec<u64> {
-        let reads = || self.calls.iter().filter(|call| call.f() == "read");
-        let marked: Vec<_> = reads().filter(|call| call.field("final?") == Some(&Value::Bool(true))).collect();
-        match marked.iter().filter_map(|call| call.ok()).collect::<Vec<_>>() {
-            finals if finals.is_empty() => reads().filter_map(Call::ok).next_back().into_iter().collect(),
-            finals => finals,
+        let (reads, additions): (Vec<_>, Vec<_>) = self.calls.iter().partition(|call| call.f() == "read");
+        let is_marked = |call: &&&Call<'_>| call.field("final?") == Some(&Value::Bool(true));
+        if reads.iter().any(|call| is_marked(&call)) {
+            return reads.iter().filter(is_marked).filter_map(|call| call.ok()).collect();
         }
+        let added = additions.iter().filter_map(|call| call.ok()).max();
+        let late = reads.iter().filter(|call| added < Some(call.pair.invoked));
+        late.filter_map(|call| call.ok()).next_back().into_iter().collect()
     }
 }
 

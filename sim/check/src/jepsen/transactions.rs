@@ -54,8 +54,11 @@ pub(super) fn transactions<'h>(
         };
         let workload = call.field("model").and_then(Value::name).and_then(Model::named).map_or(workload, Workload::of);
         let reader = Reader { workload, initial, legend, has_scans, has_results: call.ok().is_some() };
-        let steps = steps.items().ok_or_else(|| steps.is_not("`:value` to be a vector of micro-operations"))?;
-        let accesses = steps.iter().map(|step| reader.access(step)).collect::<Result<Vec<_>, _>>()?;
+        let accesses = reader.accesses(steps)?;
+        let invoked = Reader { has_results: false, ..reader };
+        if reader.has_results && !call.input.is_nil() && invoked.accesses(call.input)? != invoked.accesses(steps)? {
+            return Err(steps.is_not(&format!("the micro-operations of the invocation, `{}`", call.input.short())));
+        }
         for access in accesses.iter().filter(|_| status != Status::Aborted) {
             if let Access::Append { key, value } | Access::Write { key, value } = *access
                 && let Some(first) = writers.insert((key, value), call.ok().unwrap_or(call.pair.invoked))
@@ -80,6 +83,11 @@ struct Reader<'a, 'h> {
 }
 
 impl<'h> Reader<'_, 'h> {
+    fn accesses(&self, steps: &'h Value) -> Result<Vec<Access>, String> {
+        let steps = steps.items().ok_or_else(|| steps.is_not("`:value` to be a vector of micro-operations"))?;
+        steps.iter().map(|step| self.access(step)).collect()
+    }
+
     fn access(&self, step: &'h Value) -> Result<Access, String> {
         let (f, key, value) = micro_op(step)?;
         let found = self.has_results.then_some(value);

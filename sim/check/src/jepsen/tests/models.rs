@@ -136,3 +136,55 @@ fn transactions() {
         error("0 txn [[:append :x 1] [:scan [1 2] []]]", Model::ListAppend).contains("since the history has scans")
     );
 }
+
+#[test]
+fn a_completion_that_contradicts_its_invocation_is_an_error() {
+    for (model, rows) in [
+        (Model::ListAppend, "0 txn [[:append 1 5]] -> []"),
+        (Model::RwRegister, "0 txn [[:w 1 5]] -> [[:w 2 6]]"),
+        (Model::Counter, "0 add 1 -> 5"),
+        (Model::List, "0 append 1 -> 2"),
+        (Model::Kv, "0 put 1 :key 1 -> 1 :key 2"),
+        (Model::Kv, "0 put 1 :key 1 -> 2 :key 1"),
+        (Model::Set, "0 add 1 -> false"),
+        (Model::Lock, "0 acquire nil -> false"),
+    ] {
+        assert!(error(rows, model).starts_with("2:1: "), "{rows}");
+    }
+}
+
+#[test]
+fn an_eventual_level_needs_a_final_read() {
+    for (model, empty) in [(Model::Set, "#{}"), (Model::Counter, "0")] {
+        for rows in [
+            format!("0 read nil -> {empty}; 0 add 1"),
+            format!("0 add 1; 0 read nil -> {empty}; 0 invoke read nil :final? true; 0 fail read nil"),
+        ] {
+            assert_eq!(verdict(&rows, at_level(model, "eventual")), Unknown, "{rows}");
+        }
+    }
+    assert_eq!(verdict("0 drain nil -> []; 0 enqueue 1", at_level(Model::Queue, "eventual")), Unknown);
+}
+
+#[test]
+fn the_order_of_a_drain_is_checked_or_the_verdict_is_unknown() {
+    let with = |during| format!("0 enqueue 1; 0 enqueue 2; 0 invoke drain nil; {during}; 0 ok drain [2 1]");
+    assert_eq!(verdict(&with("1 invoke enqueue 3; 1 fail enqueue 3"), Model::Queue), Fail);
+    assert_eq!(verdict(&with("1 invoke enqueue 3"), Model::Queue), Unknown);
+}
+
+#[test]
+fn a_read_may_learn_its_key_from_the_result() {
+    decides(Model::Register, "0 write [1 3]; 0 cas [1 [3 4]]", "0 read nil -> [1 4]", "0 read nil -> [1 3]");
+}
+
+#[test]
+fn a_bank_has_known_accounts() {
+    decides(
+        beginning(Model::Bank, "{0 5, 1 5}"),
+        "0 transfer nil",
+        "0 read nil -> {0 9, 1 1}",
+        "0 read nil -> {0 9, 7 1}",
+    );
+    assert_eq!(verdict("0 read nil -> {}; 0 read nil -> {}", Model::Bank), Unknown);
+}
