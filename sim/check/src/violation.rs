@@ -56,6 +56,9 @@ pub struct Explanation {
     pub model: String,
     /// The name of the part of the history: `key x`.
     pub part: String,
+    /// The number of keys that the violation needs.
+    #[serde(default)]
+    pub keys: usize,
     /// The time from which there is no linearization, in nanoseconds.
     pub at_ns: u64,
     /// Whether the history just before that time is known to be linearizable.

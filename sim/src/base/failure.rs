@@ -21,7 +21,7 @@ pub struct Failure {
     /// | failure | identity |
     /// |---|---|
     /// | a panic | its place: `panic:kv/src/server.rs:120:9` |
-    /// | a history that is not linearizable | the kind of operation that has no place: `linearizable:scan` |
+    /// | a history that is not linearizable | the kind of operation that has no place: `linearizable:get`, or `linearizable:scan:several-keys` if each key alone is linearizable |
     /// | an assertion, a refused call, another violation | the signature and the line that reported it |
     /// | an isolation anomaly, a lack of progress, all others | the signature |
     pub identity: String,

@@ -74,6 +74,9 @@ impl<'a> Ended<'a> {
                 let at_ns = violation.at_ns.unwrap_or(end);
                 let failure = Failure::of_violation(name, &violation, at_ns, violation.explanation.clone());
                 match self.unplaced_kind(&failure) {
+                    Some(kind) if failure.linearization().is_some_and(|data| data.keys > 1) => {
+                        failure.refined(format!("{kind}:several-keys"))
+                    }
                     Some(kind) => failure.refined(kind),
                     None => failure,
                 }

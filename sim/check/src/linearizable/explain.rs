@@ -68,6 +68,7 @@ pub enum Reason {
 /// The analysis of an illegal prefix.
 pub(super) struct Illegal {
     part: String,
+    keys: usize,
     pub at: u64,
     exact: bool,
     placed: Vec<Placed>,
@@ -150,6 +151,7 @@ pub(super) fn examine(history: &dyn DynHistory, part: &Part, prefix: &IllegalPre
     sort::ascending(&mut concerned);
     Illegal {
         part: partition::name(history, &keys),
+        keys: keys.len(),
         at: prefix.at,
         exact: prefix.exact,
         placed,
@@ -214,6 +216,7 @@ impl Illegal {
         Explanation {
             model: history.model().name.to_owned(),
             part: self.part.clone(),
+            keys: self.keys,
             at_ns: self.at,
             at_is_exact: self.exact,
             placed: completed,

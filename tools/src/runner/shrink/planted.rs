@@ -18,8 +18,8 @@ use crate::runner::worker::task::Task;
 pub(crate) struct Needed<'a> {
     /// The scenario, with these bugs.
     pub task: Task<'a>,
-    /// The other bugs, without those that may yet have caused the failure: it changed without them, and alone they
-    /// cause one of the same identity.
+    /// The other bugs, without those that may yet have caused the failure: it moved without them, or it changed and
+    /// alone they cause one of the same identity.
     pub innocent: Vec<String>,
 }
 
@@ -55,7 +55,7 @@ pub(crate) fn needed<'a>(target: &Target<'a>, failing: &FailingRun, batch: &Batc
         let nearest = failures(fewer.clone())?.into_iter().min_by_key(|(index, it)| distance(it, fewer[*index].len()));
         let Some((index, nearest)) = nearest else { break };
         for bug in planted.extract_if(.., |bug| !fewer[index].contains(bug)) {
-            if nearest == last || failures(vec![vec![bug.clone()]])?.is_empty() {
+            if nearest == last || nearest.at_ns == last.at_ns && failures(vec![vec![bug.clone()]])?.is_empty() {
                 innocent.push(bug);
             }
         }
