@@ -20,7 +20,7 @@ pub(crate) struct Stop {
 }
 
 impl Stop {
-    /// From now on the first SIGINT, SIGTERM or SIGHUP interrupts and the second one kills. A SIGHUP that is ignored,
+    /// From now on the first SIGINT, SIGTERM or SIGHUP interrupts, and a SIGINT after it kills. A SIGHUP that is ignored,
     /// as by nohup(1), stays ignored.
     ///
     /// # Errors
@@ -33,7 +33,10 @@ impl Stop {
                 continue;
             }
             // The order matters: the first signal sets the flag that makes the second signal fatal.
-            flag::register_conditional_default(signal, stop.interrupted.clone()).context("cannot catch signals")?;
+            // SIGTERM is never fatal, because timeout(1) sends it twice: to its child, and to the process group.
+            if signal == SIGINT {
+                flag::register_conditional_default(signal, stop.interrupted.clone()).context("cannot catch signals")?;
+            }
             flag::register(signal, stop.interrupted.clone()).context("cannot catch signals")?;
         }
         Ok(stop)

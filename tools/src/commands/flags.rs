@@ -9,6 +9,7 @@ use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use sim::{Stream, Time};
 
+use crate::base::exit::BadInput;
 use crate::commands::console::Console;
 use crate::runner::batch::Batch;
 use crate::runner::worker::Workers;
@@ -111,6 +112,12 @@ pub(crate) fn duration(text: &str) -> Result<Duration, String> {
 pub(crate) fn stream() -> impl TypedValueParser<Value = Stream> {
     let streams = PossibleValuesParser::new(Stream::ALL.map(Stream::name));
     streams.map(|name| name.parse().expect("one of the possible values"))
+}
+
+/// The error for `--expect-found` with several planted bugs in one scenario. A failure does not say which one caused it.
+pub(crate) fn several_expected(planted: &[String]) -> anyhow::Error {
+    let mistake = format!("--expect-found needs one planted bug for each system, found {}", planted.join(" and "));
+    BadInput::error(mistake, "search for each bug in a sweep of its own, as `dst bugs` does")
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@ use serde_json::Value;
 use crate::base::exit::{BadInput, Exit};
 use crate::base::text;
 use crate::commands::console::Console;
+use crate::commands::flags::several_expected;
 use crate::commands::reports::Reports;
 use crate::runner::pool::shard::Shard;
 use crate::runner::registry::Registry;
@@ -69,6 +70,9 @@ fn merge(args: &MergeArgs) -> Result<Summary> {
     if args.expect_found && summary.planted.is_empty() {
         let help = "give each shard `--planted NAME`, or leave out --expect-found";
         return Err(BadInput::error("these shards searched for no planted bug", help));
+    }
+    if let Some(row) = summary.scenarios.iter().find(|row| args.expect_found && row.planted.len() > 1) {
+        return Err(several_expected(&row.planted));
     }
     summary.unfinished = unfinished;
     summary.judge(Demands { expect_found: args.expect_found, strict: args.strict });

@@ -20,7 +20,7 @@ use crate::base::exit::{BadInput, BadScenarios, Exit};
 use crate::base::{cpu, text};
 use crate::commands::console::Console;
 use crate::commands::error;
-use crate::commands::flags::{Known, Parallel, Planted, duration};
+use crate::commands::flags::{Known, Parallel, Planted, duration, several_expected};
 use crate::commands::reports::Reports;
 use crate::report::sweep::{Files, NOT_ENDED};
 use crate::runner::batch::Batch;
@@ -273,6 +273,9 @@ fn targets<'a>(
         Target { loaded, planted }
     };
     let mut targets: Vec<Target<'a>> = loaded.into_iter().map(target).collect();
+    if let Some(target) = targets.iter().find(|target| args.expect_found && target.planted.len() > 1) {
+        return Err(several_expected(&target.planted));
+    }
     if !planted.is_empty() {
         targets.retain(|target| target.planted.iter().any(|name| planted.contains(name)));
         if let Some(name) = planted.iter().find(|name| targets.iter().all(|target| !target.planted.contains(name))) {

@@ -243,6 +243,8 @@ fn a_sweep_expects_that_planted_bugs_are_found() {
     assert_eq!((runs(&harmless), &harmless["failed"]), (20, &0.into()), "though no run failed");
     sweep("--planted forgetful.panics --expect-found").expect(Exit::BugFound);
     sweep("--expect-found").expect(Exit::BadInput);
+    // The failure of one bug would count for both.
+    sweep("--planted forgetful.stale --planted forgetful.harmless --expect-found").expect(Exit::BadInput);
 }
 
 #[test]
