@@ -9,7 +9,7 @@ use super::error::{Diagnostic, ScenarioError, suggest};
 use super::locate::{Item, Places};
 use super::max_down::MaxDown;
 use super::parse::Scenario;
-use super::plan::{Plan, What, When};
+use super::plan::{Plan, What, When, WorkloadTable};
 use super::target::{Target, Targets, ZONES};
 use super::translate::diagnostic;
 use crate::api::probe::{PROBES, ProbeKind};
@@ -51,6 +51,7 @@ pub(super) fn unknown_names(
             names.targets(on.get_ref(), false, &on.span());
         }
     }
+    names.exclusions(&plan.workloads);
     for rule in &plan.faults {
         let within = rule.what.span();
         for what in rule.what.get_ref().all() {
@@ -129,6 +130,18 @@ impl Names<'_> {
     fn report(&mut self, problem: Diagnostic) {
         if !self.problems.contains(&problem) {
             self.problems.push(problem);
+        }
+    }
+
+    fn exclusions(&mut self, workloads: &[WorkloadTable]) {
+        for (nth, name) in workloads.iter().map(|workload| workload.name.get_ref()).enumerate() {
+            let Some(excluded) = self.description.excluded.get(name) else { continue };
+            let mut others = workloads.iter().enumerate().filter(|(other, _)| *other != nth).map(|(_, it)| &it.name);
+            if let Some(other) = others.rfind(|other| excluded.contains(other.get_ref())) {
+                let problem = Diagnostic::error(format!("the workload `{name}` excludes `{}`", other.get_ref()));
+                let help = "put the two into different scenarios";
+                self.report(problem.at(other.span()).label(format!("cannot run with `{name}`")).help(help));
+            }
         }
     }
 

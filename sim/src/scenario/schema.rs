@@ -83,7 +83,7 @@ fn of_system(name: &str, schemas: &Schemas) -> Value {
     let workloads = schemas.workloads.iter().map(|(workload, args)| {
         json!({
             "if": { "properties": { "name": { "enum": [workload] } }, "required": ["name"] },
-            "then": { "properties": { "args": args } },
+            "then": { "properties": { "args": { "anyOf": [args, { "$ref": format!("#/{TYPES}/Draw") }] } } },
         })
     });
     let names: Vec<&String> = schemas.workloads.iter().map(|(name, _)| name).collect();

@@ -30,6 +30,9 @@ pub struct Description {
     /// The arguments of group actions that name nodes by their positions in the group.
     #[serde(skip)]
     pub positions: BTreeMap<String, Vec<String>>,
+    /// For a workload, those that must not be in one scenario with it.
+    #[serde(skip)]
+    pub excluded: BTreeMap<String, Vec<String>>,
     /// The default workloads for phases that a scenario does not specify, in the order of the phases.
     pub suggested: Vec<Suggested>,
     /// The kinds of its client operations.

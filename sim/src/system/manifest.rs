@@ -281,6 +281,14 @@ impl<S: System> Manifest<S> {
         self
     }
 
+    /// Declares that a scenario with this workload is an error if it has one of the `others` too. They may include the
+    /// workload itself, which then cannot occur twice.
+    pub fn excludes(&mut self, workload: &str, others: &[&str]) -> &mut Self {
+        let others = others.iter().map(|&other| other.to_owned()).collect();
+        self.shared.description.excluded.insert(workload.to_owned(), others);
+        self
+    }
+
     /// Declares a check, which runs after the run.
     pub fn check<C: Check>(&mut self) -> &mut Self {
         self.add_check(NamedCheck { name: C::NAME, check: C::check, reader: None })

@@ -7,7 +7,7 @@ use serde::Serialize;
 use serde::de::{DeserializeOwned, Error};
 use serde_json::Value as Json;
 
-use crate::base::document::{self, ReadError, Step, Value};
+use crate::base::document::{self, ErrorKind, ReadError, Step, Value};
 
 /// Reads a table. Its numbers must be within the bounds of the type's schema, which are those that editors show:
 /// `#[schemars(range(min = 1, max = 100))]`.
@@ -17,9 +17,12 @@ use crate::base::document::{self, ReadError, Step, Value};
 /// If a value has the wrong type, or a number is out of bounds.
 pub(super) fn read<T: DeserializeOwned + JsonSchema>(table: toml::Table) -> Result<T, ReadError> {
     let table = document::with_span(table.into(), &(0..0));
-    let typed = document::from_value(&table)?;
-    check_schema(table.get_ref(), SchemaGenerator::subschema_for::<T>)?;
-    Ok(typed)
+    let typed = document::from_value(&table);
+    // A type's own objection to a combination of values may only follow from one that is out of bounds.
+    if typed.as_ref().err().is_none_or(|error| matches!(*error.kind, ErrorKind::Custom { .. })) {
+        check_schema(table.get_ref(), SchemaGenerator::subschema_for::<T>)?;
+    }
+    typed
 }
 
 fn check_schema(table: &Value, schema: fn(&mut SchemaGenerator) -> Schema) -> Result<(), ReadError> {

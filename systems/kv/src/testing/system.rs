@@ -25,6 +25,7 @@ impl System for Kv {
             .workload("registers", workload::registers)
             .workload("boundaries", boundaries::boundaries)
             .precondition("boundaries", boundaries::fits_the_model)
+            .excludes("boundaries", &["boundaries", "mixed", "registers"])
             .workload("read-all", workload::read_all)
             .suggest(Phase::Main, "mixed")
             .suggest(Phase::Final, "read-all");

@@ -32,6 +32,8 @@ fn settings_that_would_have_no_effect_or_fail_in_the_run_are_reported() {
         ("raft.heartbeat_ticks = 10", "must be below `election_ticks`"),
         ("snapshot_bytes = 0\nraft.snapshot_chunk = 100", "makes no snapshots"),
         ("clients = 1\nmax_value = 2_000_000\n[[workload]]\nname = 'boundaries'", "must fit a log entry"),
+        ("clients = 2\n[[workload]]\nname = 'boundaries'", "must be the only writer"),
+        ("[[workload]]\nname = 'boundaries'\non = 'client-0'\n[[workload]]\nname = 'mixed'", "excludes `mixed`"),
         (&workload("think_ms = [9, 1]"), "a minimum and then a maximum"),
         (&workload("reads = 40"), "40"),
         (&members("voters = []"), "needs a voter"),

@@ -38,8 +38,6 @@ impl System for RingStore {
             .action("ring.join", operator::join)
             .action("ring.leave", operator::leave)
             .action("ring.remove", operator::remove)
-            .precondition("registers", workload::can_run_registers)
-            .precondition("mixed", workload::can_run_mixed)
             .precondition("ring.join", operator::can_join)
             .precondition("ring.leave", operator::can_leave)
             .precondition("ring.remove", operator::can_remove)

@@ -23,8 +23,8 @@ fn settings_that_cannot_take_effect_are_errors() {
         ("nodes = 2\nspares = 1", action("ring.leave", "{}"), "the members cannot change"),
         ("replicas = 1", action("ring.remove", "{}"), "the only copy of a write"),
         ("sloppy = false\nread_quorum = 1\nwrite_quorum = 3", action("ring.remove", "{}"), "stale reads"),
-        ("", workload("registers", "{ keys = 0 }"), "has no keys"),
-        ("", workload("mixed", "{ deletes = 1.5 }"), "`deletes` is not a share"),
+        ("", workload("registers", "{ keys = 0 }"), "expected 1 or more, found 0"),
+        ("", workload("mixed", "{ deletes = 1.5 }"), "expected 0 to 1, found 1.5"),
     ] {
         let scenario = with(&format!("[system]\nname = 'ring'\n{rest}"), system);
         let error = sim::run(&*crate::system(), &scenario, 0, RunOptions::default()).unwrap_err().to_string();

@@ -24,10 +24,13 @@ kit::args! {
     /// Arguments of `mixed`.
     pub struct Mixed {
         /// How many keys there are.
+        #[schemars(range(min = 1))]
         keys: u64 = 6,
         /// Share of gets among the operations, 0 to 1.
+        #[schemars(range(min = 0, max = 1))]
         reads: f64 = 0.5,
         /// Share of deletes among the others, 0 to 1. Every other key is never deleted.
+        #[schemars(range(min = 0, max = 1))]
         deletes: f64 = 0.3,
     } paced { think_ms: (5, 100), deadline_ms: 2_000 }
 }
@@ -35,24 +38,6 @@ kit::args! {
 /// Gets, puts and deletes.
 pub async fn mixed(cx: sim::Client<Params>, args: Mixed) {
     run(cx, args.pace(), args.keys, args.reads, args.deletes).await;
-}
-
-/// The precondition of `registers`.
-pub(super) fn can_run_registers(_: &sim::Client<Params>, args: Registers) -> Result<(), String> {
-    can_run(args.keys, &[("reads", args.reads)])
-}
-
-/// The precondition of `mixed`.
-pub(super) fn can_run_mixed(_: &sim::Client<Params>, args: Mixed) -> Result<(), String> {
-    can_run(args.keys, &[("reads", args.reads), ("deletes", args.deletes)])
-}
-
-fn can_run(keys: u64, shares: &[(&str, f64)]) -> Result<(), String> {
-    match shares.iter().find(|(_, share)| !(0.0..=1.0).contains(share)) {
-        _ if keys == 0 => Err("the workload has no keys\nlabel: expected `keys` of 1 or more, found 0".to_owned()),
-        Some((name, share)) => Err(format!("`{name}` is not a share\nlabel: expected 0 to 1, found {share}")),
-        None => Ok(()),
-    }
 }
 
 async fn run(cx: sim::Client<Params>, pace: Pace, keys: u64, reads: f64, deletes: f64) {

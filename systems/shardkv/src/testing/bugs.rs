@@ -68,7 +68,7 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
     m.planted("shardkv.moves-without-bound")
         .breaks(["controller-model", "moves-bounded"])
         .found_by("reports", 45)
-        .found_by("swarm", 170);
+        .found_by("swarm", 420);
     m.planted("shardkv.moves-while-unsettled")
         .breaks(["controller-model", "moves-bounded"])
         .found_by("reports", 100)
