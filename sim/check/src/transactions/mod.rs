@@ -15,9 +15,10 @@
 //! - Of *registers* ([`Access::Write`], [`Access::Read`]) a read reveals one version, and no order.
 //!
 //! Where reads leave the version order open, a search looks for one that the level allows. So each level is judged
-//! exactly: it [holds](Report::holds), or there is an [anomaly](Report::worst). Only in three cases neither is true:
+//! exactly: it [holds](Report::holds), or there is an [anomaly](Report::worst). Only in four cases neither is true:
 //!
 //! - The search has spent its budget. Lists that are all read at the end need no search.
+//! - No transaction has committed, so nothing was checked.
 //! - The values are [not unique](Report::ambiguous).
 //! - The level is read uncommitted, and the reads of a list contradict each other. They then show no version order.
 //!
@@ -241,7 +242,7 @@ pub fn check(history: &[Transaction], budget: u64) -> Report {
 pub fn check_named(history: &[Transaction], name: &dyn Fn(u32) -> String, budget: u64) -> Report {
     let history = with_committed_results(history);
     let index = index::Index::new(&history);
-    if index.ambiguous.is_some() {
+    if index.ambiguous.is_some() || index.committed().next().is_none() {
         return Report { anomalies: Vec::new(), ambiguous: index.ambiguous, witnessed: Vec::new() };
     }
     let graph = depend::dependencies(&index);

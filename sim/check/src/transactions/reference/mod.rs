@@ -20,6 +20,10 @@ fn compare(cases: u32, levels: &[Level], mut history: impl FnMut() -> Vec<Transa
     for _ in 0..cases {
         let history = history();
         let report = check(&history, 100_000);
+        if !history.iter().any(|transaction| matches!(transaction.status, Status::Committed { .. })) {
+            assert!(levels.iter().all(|level| !report.holds(*level) && report.worst(*level).is_none()));
+            continue;
+        }
         let explained: String = report.anomalies.iter().map(|anomaly| anomaly.explanation.clone() + "\n").collect();
         let is_contradictory = report.anomalies.iter().any(|anomaly| anomaly.name() == "incompatible-order");
         for (level, seen) in levels.iter().zip(&mut seen) {
