@@ -20,12 +20,9 @@ mod notes;
 pub mod testing;
 pub mod write_back;
 
-use std::hash::{BuildHasher, BuildHasherDefault, Hash};
-
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 pub use testing::{Params, system};
-use twox_hash::XxHash3_64;
 
 /// The number of a line.
 pub type LineId = u32;
@@ -46,9 +43,4 @@ pub enum Protocol {
     WriteBack,
     /// Clients read from cache servers, and from a database if those have nothing.
     LookAside,
-}
-
-/// The digest of a replicated state. It covers all fields, so `same-state` notices whatever a snapshot loses.
-fn digest(state: &impl Hash) -> u64 {
-    BuildHasherDefault::<XxHash3_64>::new().hash_one(state)
 }

@@ -65,7 +65,6 @@
 pub mod chunk;
 pub mod chunkserver;
 pub mod client;
-pub mod digest;
 pub mod events;
 mod maintenance;
 pub mod master;

@@ -6,7 +6,6 @@ use rsm::{At, StateMachine};
 use serde::{Deserialize, Serialize};
 use sim::collections::Map;
 use sim::{planted, sometimes};
-use twox_hash::XxHash3_64;
 
 /// The bound on clock drift, as a fraction. A holder shortens its lease accordingly.
 pub const CLOCK_DRIFT: f64 = 0.05;
@@ -15,7 +14,7 @@ pub const CLOCK_DRIFT: f64 = 0.05;
 pub type Token = u64;
 
 /// A command to the table.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Command {
     /// Grant the lock of that name for that long, if it is free.
     Acquire(String, Duration),
@@ -24,7 +23,7 @@ pub enum Command {
 }
 
 /// The locks that are held: the token of the grant, and when its lease expires, in the log time.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Table(Map<String, (Token, Duration)>);
 
 impl StateMachine for Table {
@@ -67,6 +66,6 @@ impl StateMachine for Table {
     }
 
     fn digest(&self) -> u64 {
-        XxHash3_64::oneshot(&sim::codec::encode(self).expect("the table is small"))
+        rsm::digest_of(self)
     }
 }

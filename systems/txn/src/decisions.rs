@@ -1,13 +1,10 @@
 //! The replicated state of the coordinator: its decisions to commit. What it has no record of is aborted (presumed
 //! abort: Mohan, Lindsay and Obermarck, 1986).
 
-use std::hash::{BuildHasher, BuildHasherDefault};
-
 use rsm::{At, StateMachine};
 use serde::{Deserialize, Serialize};
 use sim::collections::Map;
 use sim::{always, observe, planted, reachable};
-use twox_hash::XxHash3_64;
 
 use crate::events::{Begun, Committed, Ended};
 use crate::{ShardId, Ts, TxnId};
@@ -123,7 +120,7 @@ impl StateMachine for Decisions {
     }
 
     fn digest(&self) -> u64 {
-        BuildHasherDefault::<XxHash3_64>::new().hash_one(self)
+        rsm::digest_of(self)
     }
 }
 

@@ -41,7 +41,7 @@ impl StateMachine for Database {
     }
 
     fn digest(&self) -> u64 {
-        crate::digest(self)
+        rsm::digest_of(self)
     }
 }
 

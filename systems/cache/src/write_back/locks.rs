@@ -226,7 +226,7 @@ impl StateMachine for Locks {
     }
 
     fn digest(&self) -> u64 {
-        crate::digest(self)
+        rsm::digest_of(self)
     }
 
     /// Clients poll for a lock that another one holds. That needs no log entry.

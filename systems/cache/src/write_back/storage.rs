@@ -160,7 +160,7 @@ impl StateMachine for Storage {
     }
 
     fn digest(&self) -> u64 {
-        crate::digest(self)
+        rsm::digest_of(self)
     }
 }
 

@@ -17,7 +17,6 @@ use sim::collections::Map;
 use sim::{NodeId, always, observe, planted, reachable, sometimes};
 
 use crate::chunk::{Chunk, Lease, Origin};
-use crate::digest::digest_of;
 use crate::events::{GarbageCollected, Leased, Members, Shared, Trashed};
 use crate::namespace::{File, NameError, Namespace};
 use crate::placement::Servers;
@@ -70,7 +69,7 @@ impl StateMachine for Master {
     }
 
     fn digest(&self) -> u64 {
-        digest_of(self)
+        rsm::digest_of(self)
     }
 }
 

@@ -4,8 +4,8 @@ use sim::collections::Map;
 
 use super::blocks::checksum;
 use super::{Replica, path_of};
-use crate::digest::digest_of;
 use crate::{Handle, Version};
+use rsm::digest_of;
 
 /// The metadata of a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -162,8 +162,14 @@ pub trait StateMachine: Data {
     }
 
     /// A hash of the state, which is compared between replicas after each command. So it should be cheap. By default
-    /// only the executed commands are compared.
+    /// only the executed commands are compared. For a small state, use [`digest_of`].
     fn digest(&self) -> u64 {
         0
     }
+}
+
+/// A [digest](StateMachine::digest) of a whole state. It hashes the fields and not their encoding, so a field that a
+/// snapshot omits makes a difference.
+pub fn digest_of(state: &impl std::hash::Hash) -> u64 {
+    std::hash::BuildHasher::hash_one(&rustc_hash::FxBuildHasher, state)
 }

@@ -10,7 +10,6 @@ use std::time::Duration;
 pub use commands::{
     Answer, Attempt, Command, Instruction, Policy, Query, Reason, Reply, Spec, Split, Status, TaskId, Work,
 };
-use dfs::digest::digest_of;
 use kit::session::{Latest, Seen};
 use rsm::{At, StateMachine};
 use serde::{Deserialize, Serialize};
@@ -167,7 +166,7 @@ impl StateMachine for Scheduler {
     }
 
     fn digest(&self) -> u64 {
-        digest_of(self)
+        rsm::digest_of(self)
     }
 }
 

@@ -81,7 +81,7 @@ mod tests {
     use testkit::invariants::{at, violations_of};
 
     use super::*;
-    use crate::digest::digest_of;
+    use rsm::digest_of;
 
     #[test]
     fn recovery_finds_the_last_change_or_one_under_way() {
