@@ -93,7 +93,10 @@ impl Client {
         // No owner has anything after so long: the key was deleted and its tombstone purged.
         let session = Duration::from_millis(self.params.session_ms);
         let is_old = |known: &mut Known| known.at.elapsed() >= session;
-        if versions.is_empty() && is_complete && self.known.get_mut(key).is_some_and(is_old) {
+        // A strict quorum says the same at once, where no session guarantee needs the old value.
+        let is_fresh = self.params.is_strict() && self.params.conflicts == Conflicts::LastWriterWins;
+        if versions.is_empty() && self.known.get_mut(key).is_some_and(|known| is_fresh || is_complete && is_old(known))
+        {
             sim::reachable!("ring: a session forgets a key");
             self.known.remove(key);
         }

@@ -45,6 +45,7 @@
 //!
 //! With strict quorums, a change of members waits for every member but a removed one. Reads and writes fail while two
 //! changes are announced at once. A node that has lost data still counts for quorums, so a read may be stale then.
+//! With siblings, a client that has missed a delete and its tombstone keeps the deleted value in its session.
 //!
 //! # Sources
 //!
