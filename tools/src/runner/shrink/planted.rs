@@ -14,12 +14,15 @@ use crate::runner::target::Target;
 use crate::runner::worker::Run;
 use crate::runner::worker::task::Task;
 
+/// The number of seeds with which a bug is tried alone. One is too few, since the other bugs changed its timing.
+const SEEDS: u64 = 30;
+
 /// The run with the planted bugs that its failure needs.
 pub(crate) struct Needed<'a> {
     /// The scenario, with these bugs.
     pub task: Task<'a>,
-    /// The other bugs, without those that may yet have caused the failure: it moved without them, or it changed and
-    /// alone they cause one of the same identity.
+    /// The other bugs, without those that may yet have caused the failure: it changed without them, and alone they
+    /// cause one of the same identity with one of [`SEEDS`] seeds.
     pub innocent: Vec<String>,
 }
 
@@ -32,13 +35,17 @@ pub(crate) fn needed<'a>(target: &Target<'a>, failing: &FailingRun, batch: &Batc
     let (scenario, original) = (without_planted(target, failing)?, &failing.failure);
     let task = |planted| Task::new(scenario.clone(), target.loaded.entry.system, planted);
     // The failures with the original identity, each with the index of its set of bugs.
-    let failures = |sets: Vec<Vec<String>>| -> Result<Vec<(usize, Failure)>> {
+    let failures = |sets: Vec<Vec<String>>, seeds: u64| -> Result<Vec<(usize, Failure)>> {
         let tasks: Vec<Task<'_>> = sets.into_iter().map(task).collect();
-        let runs: Vec<Run> = (0..tasks.len()).map(|scenario| Run { scenario, seed: failing.report.seed }).collect();
+        let seeds = (0..seeds).map(|nth| failing.report.seed.wrapping_add(nth));
+        let runs: Vec<Run> =
+            seeds.flat_map(|seed| (0..tasks.len()).map(move |scenario| Run { scenario, seed })).collect();
         let mut found = Vec::new();
         batch.run(&tasks, &runs, |index, report| {
             let failure = report.and_then(|report| report.violations().next().cloned());
-            found.extend(failure.filter(|failure| failure.identity == original.identity).map(|it| (index, it)));
+            found.extend(
+                failure.filter(|failure| failure.identity == original.identity).map(|it| (runs[index].scenario, it)),
+            );
             ControlFlow::Continue(())
         })?;
         Ok(found)
@@ -52,10 +59,11 @@ pub(crate) fn needed<'a>(target: &Target<'a>, failing: &FailingRun, batch: &Batc
         let without = |index| [&planted[..index], &planted[index + 1..]].concat();
         let alone = planted.iter().filter(|_| planted.len() > 2).map(|bug| vec![bug.clone()]);
         let fewer: Vec<Vec<String>> = alone.chain((0..planted.len()).map(without)).collect();
-        let nearest = failures(fewer.clone())?.into_iter().min_by_key(|(index, it)| distance(it, fewer[*index].len()));
+        let nearest =
+            failures(fewer.clone(), 1)?.into_iter().min_by_key(|(index, it)| distance(it, fewer[*index].len()));
         let Some((index, nearest)) = nearest else { break };
         for bug in planted.extract_if(.., |bug| !fewer[index].contains(bug)) {
-            if nearest == last || nearest.at_ns == last.at_ns && failures(vec![vec![bug.clone()]])?.is_empty() {
+            if nearest == last || failures(vec![vec![bug.clone()]], SEEDS)?.is_empty() {
                 innocent.push(bug);
             }
         }
