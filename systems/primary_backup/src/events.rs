@@ -51,7 +51,7 @@ event! {
     /// A primary has not reached its backup. It blocks all operations, and pauses before it tries again.
     "pb.backing_off" => pub struct BackingOff {
         /// The number of the primary's view.
-        pub view: u64,
+        pub number: u64,
     }
 
     /// The view service received a ping.

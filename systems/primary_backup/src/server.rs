@@ -70,7 +70,7 @@ pub async fn boot(_: Rc<Params>) {
 }
 
 async fn back_off(view: View) {
-    observe!(BackingOff { view: view.number });
+    observe!(BackingOff { number: view.number });
     time::sleep(RETRY).await;
 }
 
