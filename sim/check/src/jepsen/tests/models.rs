@@ -110,8 +110,8 @@ fn bank() {
 
 #[test]
 fn transactions() {
-    let skew = "0 invoke txn []; 1 txn [[:r :x nil] [:append :y 1]]; 0 ok txn [[:r :y nil] [:append :x 1]]; \
-                2 txn [[:r :x [1]] [:r :y [1]]]";
+    let skew = "0 invoke txn [[:r :y nil] [:append :x 1]]; 1 txn [[:r :x nil] [:append :y 1]]; \
+                0 ok txn [[:r :y nil] [:append :x 1]]; 2 txn [[:r :x [1]] [:r :y [1]]]";
     let of = |rows, level| verdict(rows, at_level(Model::ListAppend, level));
     assert_eq!(
         ["strict-serializable", "PL-SI", "read-atomic", "update-serializable"].map(|level| of(skew, level)),
