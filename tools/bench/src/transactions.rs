@@ -159,23 +159,25 @@ fn holds(history: &History, level: String) -> bool {
     adya_check(history, Workload::ListAppend, &opts).valid != Valid::False
 }
 
-/// Both give the same verdict for every level.
+/// Both give the same verdict for every level, if ours has no budget to search for the order of unread appends. The
+/// other side has no such search, so it misses the violations that need one.
 fn agree(histories: u64) {
-    let (mut compared, mut violated) = (0, 0);
+    let (mut compared, mut violated, mut searched) = (0, 0, 0);
     for seed in 0..histories {
         for store in [Store::Serial, Store::Snapshot, Store::Deferred] {
             let history = history(store, 5 + seed as usize % 60, 8, seed);
-            let (report, other) = (check(&history, BUDGET), for_adya(&history));
+            let (report, whole, other) = (check(&history, 0), check(&history, BUDGET), for_adya(&history));
             for level in Level::all() {
                 let Some(name) = name(level) else { continue };
-                let (ours, theirs) = (report.holds(level), holds(&other, name));
+                let (ours, theirs) = (report.worst(level).is_none(), holds(&other, name));
                 compared += 1;
                 violated += u32::from(!ours);
+                searched += u32::from(ours && whole.worst(level).is_some());
                 assert_eq!(ours, theirs, "{store:?}, seed {seed}, {level}: {report:#?}\n{history:?}");
             }
         }
     }
-    println!("{compared} verdicts are the same, {violated} of them violations");
+    println!("{compared} verdicts are the same, {violated} of them violations; the search finds {searched} more");
 }
 
 /// The least of three times, in milliseconds.
