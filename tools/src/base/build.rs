@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::PathBuf;
+use std::process::Command;
 use std::sync::{LazyLock, OnceLock};
 
 use serde::{Deserialize, Serialize};
@@ -45,6 +46,11 @@ impl Build {
         self.commit != UNKNOWN && !self.commit.ends_with("-dirty")
     }
 
+    /// A text that is the same for builds without a [difference](Build::difference).
+    pub(crate) fn identity(&self) -> String {
+        if self.is_committed() { self.commit.clone() } else { format!("{} {}", self.commit, self.executable) }
+    }
+
     /// Why `other` is not known to be the same build.
     pub(crate) fn difference(&self, other: &Build) -> Option<String> {
         if self.commit != other.commit {
@@ -61,6 +67,33 @@ impl Build {
             format!("at commit {commit}, expected the executable {executable}, found {}", other.executable)
         })
     }
+}
+
+/// The place of a build in the history of its repository.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Revision {
+    /// The commit, with `-dirty` appended if there were uncommitted changes, or `unknown`.
+    pub commit: String,
+    /// When it was committed, in seconds since 1970, if git knows.
+    pub committed: Option<u64>,
+}
+
+impl Revision {
+    /// The argument of [`set_commit`], or else what is checked out in the current folder.
+    pub(crate) fn here() -> Revision {
+        let stamped = COMMIT.get().filter(|commit| **commit != UNKNOWN).map(|commit| (*commit).to_owned());
+        // No tag is to describe the commit.
+        let commit = stamped.or_else(|| git(&["describe", "--always", "--abbrev=64", "--dirty", "--exclude=*"]));
+        let time = |commit: &str| git(&["log", "-1", "--format=%ct", commit.trim_end_matches("-dirty"), "--"]);
+        let committed = commit.as_deref().and_then(time).and_then(|time| time.lines().last()?.parse().ok());
+        Revision { commit: commit.unwrap_or_else(|| UNKNOWN.to_owned()), committed }
+    }
+}
+
+/// The output of git, if it is installed and succeeds.
+fn git(args: &[&str]) -> Option<String> {
+    let output = Command::new("git").args(args).output().ok().filter(|output| output.status.success())?;
+    Some(String::from_utf8(output.stdout).ok()?.trim().to_owned())
 }
 
 fn executable() -> io::Result<String> {

@@ -35,7 +35,7 @@ pub(crate) fn run(args: &CompletionsArgs, cli: &Command, registry: &Registry<'_>
     let mut planted: Vec<String> = registry.planted_names().map(str::to_owned).collect();
     planted.sort_unstable();
     planted.dedup();
-    let mut command = with_values(visible(cli), &[("system", &systems), ("planted", &planted)]);
+    let mut command = with_values(visible(cli), &[("system", &systems), ("planted", &planted), ("canaries", &planted)]);
     let mut script = Vec::new();
     let name = command.get_name().to_owned();
     clap_complete::generate(args.shell, &mut command, name, &mut script);

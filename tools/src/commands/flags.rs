@@ -51,9 +51,9 @@ pub(crate) struct Known {
 pub(crate) struct Parallel {
     /// The number of parallel runs, which does not affect the result [default: one per core]
     #[arg(long, value_name = "J", value_parser = clap::value_parser!(u16).range(1..=1024))]
-    jobs: Option<u16>,
+    pub jobs: Option<u16>,
     #[command(flatten)]
-    limits: LimitFlags,
+    pub limits: LimitFlags,
 }
 
 impl Parallel {
@@ -88,10 +88,10 @@ const LEAST_MEMORY: u64 = 256 << 20;
 fn memory(text: &str) -> Result<Memory, String> {
     let expected = "expected a size such as 512MiB or 16GiB, or `none`";
     match text.trim() {
-        "none" | "0" => Ok(Memory(None)),
+        "none" | "0" => Ok(Memory(0)),
         text => match text.parse::<ByteSize>().map_err(|error| format!("{expected}: {error}"))?.as_u64() {
             bytes if bytes < LEAST_MEMORY => Err("must be at least 256MiB, which a worker needs for itself".to_owned()),
-            bytes => Ok(Memory(Some(bytes))),
+            bytes => Ok(Memory(bytes)),
         },
     }
 }
@@ -126,9 +126,9 @@ mod tests {
 
     #[test]
     fn memory_is_a_size_or_none() {
-        assert_eq!(memory("1GiB"), Ok(Memory(Some(1 << 30))));
-        assert_eq!(memory("2 GB"), Ok(Memory(Some(2_000_000_000))));
-        assert_eq!((memory("none"), memory("0")), (Ok(Memory(None)), Ok(Memory(None))));
+        assert_eq!(memory("1GiB"), Ok(Memory(1 << 30)));
+        assert_eq!(memory("2 GB"), Ok(Memory(2_000_000_000)));
+        assert_eq!((memory("none"), memory("0")), (Ok(Memory(0)), Ok(Memory(0))));
         assert!(memory("64KiB").unwrap_err().contains("at least"));
         assert!(memory("much").unwrap_err().contains("expected a size"));
     }

@@ -17,7 +17,6 @@ mod export;
 mod flags;
 mod likelihood;
 mod list;
-mod merge;
 mod mutate;
 mod new;
 mod origin;
@@ -60,7 +59,7 @@ enum Command {
     /// List systems, scenarios and faults
     List(list::ListArgs),
     /// Run scenarios with many seeds, and report the bugs found
-    Sweep(sweep::SweepArgs),
+    Sweep(Box<sweep::SweepArgs>),
     /// Repeat the run of one seed, with its faults and its trace
     Replay(replay::ReplayArgs),
     /// Find the smallest scenario that still fails as a seed does
@@ -86,7 +85,9 @@ enum Command {
     /// Write a scenario or a system to start from
     New(new::NewArgs),
     /// Merge the shards of a sweep
-    Merge(merge::MergeArgs),
+    Merge(sweep::merge::MergeArgs),
+    /// Run the rest of a shard that has not ended
+    Resume(sweep::resume::ResumeArgs),
     /// Keep runs as regression tests, and run them again
     #[command(subcommand)]
     Corpus(corpus::Command),
@@ -102,7 +103,7 @@ enum Command {
 
 /// The commands, as the help groups them.
 const GROUPS: [(&str, &[&str]); 4] = [
-    ("Find bugs", &["sweep", "merge", "compare", "check-history"]),
+    ("Find bugs", &["sweep", "merge", "resume", "compare", "check-history"]),
     ("Understand a failure", &["replay", "shrink", "explain", "diff", "likelihood", "export"]),
     ("Write scenarios and systems", &["list", "new", "check", "schema", "completions"]),
     ("Keep the tests effective", &["corpus", "bugs", "mutate"]),
@@ -184,7 +185,8 @@ fn dispatch(command: Command, systems: &[Box<dyn DynSystem>], console: &Console,
         Command::Check(args) => check::run(&args, &registry, console),
         Command::CheckHistory(args) => check_history::run(&args, &registry, console),
         Command::New(args) => new::run(&args, &registry, console),
-        Command::Merge(args) => merge::run(&args, &registry, console),
+        Command::Merge(args) => sweep::merge::run(&args, &registry, console, workers),
+        Command::Resume(args) => sweep::resume::run(&args, &registry, console, workers),
         Command::Corpus(command) => corpus::run(&command, &registry, console, workers),
         Command::Schema => schema::run(&registry, console),
         Command::Completions(args) => completions::run(&args, &Cli::command(), &registry, console),

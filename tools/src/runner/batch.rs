@@ -48,6 +48,11 @@ impl Batch {
         Ok(if self.workers == Workers::Processes { Batch { stop: Stop::on_signals()?, ..self } } else { self })
     }
 
+    /// The same batch for work after the end of this one. It reacts only to the next signal.
+    pub(crate) fn renewed(&self) -> Batch {
+        Batch { stop: self.stop.renewed(), observer: self.observer.clone(), ..*self }
+    }
+
     /// Prepares the runners of these tasks.
     ///
     /// # Errors
@@ -71,7 +76,7 @@ impl Batch {
     ) -> Result<()> {
         let runners = self.runners(tasks)?;
         let stop = self.stop.renewed();
-        let plan = Plan::of(runs.len(), 0..1, None);
+        let plan = Plan::of(runs.len() as u64);
         let mut consumer = ReportConsumer { take, broken: None };
         let listed = || ListPipeline { lane: Lane::new(&runners, &stop), runs };
         pool::in_order(self.jobs.min(runs.len()), listed, Schedule::new(&plan), &stop, &mut consumer);
@@ -111,7 +116,8 @@ impl Pipeline<RunResult> for ListPipeline<'_> {
         self.lane.begin(Job { run: self.runs[job.index as usize], ..job });
     }
     fn finish(&mut self) -> Option<Done<RunResult>> {
-        self.lane.finish()
+        let done = self.lane.finish()?;
+        Some(Done { job: Job { run: Run { scenario: 0, seed: done.job.index }, ..done.job }, ..done })
     }
 }
 

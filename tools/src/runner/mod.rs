@@ -8,6 +8,7 @@
 //! | `pool`, `batch` | parallel runs, with results in a fixed order |
 //! | `recording`, `divergence`, `metrics` | the events of a run, the first difference of two runs, percentiles |
 //! | `sweep` | many seeds of many scenarios, and their summary |
+//! | `results` | the folder in which the shards of sweeps keep their totals |
 //! | `failing`, `shrink`, `nearest`, `likelihood` | a failing run, and the searches that start from it |
 //! | `corpus`, `detection` | regression runs, and searches for planted bugs |
 
@@ -23,6 +24,7 @@ pub(crate) mod observer;
 pub(crate) mod pool;
 pub(crate) mod recording;
 pub(crate) mod registry;
+pub(crate) mod results;
 pub(crate) mod scenarios;
 pub(crate) mod shrink;
 pub(crate) mod sweep;

@@ -40,6 +40,7 @@ pub(crate) fn has(system: &str) -> bool {
 }
 
 /// A scenario that can be run.
+#[derive(Clone)]
 pub(crate) struct Loaded<'a> {
     /// The file.
     pub scenario: Scenario,

@@ -204,22 +204,28 @@ impl Example {
     }
 
     fn run(&self, folder: &Path, shown: &str) {
-        let out = run(folder, &self.args, shown);
-        let Some(into) = &self.into else { return };
-        fs::write(folder.join(into), out).unwrap();
+        let out = run(folder, &self.args.iter().map(|arg| expanded(folder, arg)).collect::<Vec<_>>(), shown);
+        if let Some(into) = &self.into {
+            fs::write(folder.join(into), out).unwrap();
+        }
         // The other machines.
         if let Some(at) = self.args.iter().position(|arg| arg.starts_with("slice:")) {
             let parts: usize = self.args[at].rsplit('/').next().unwrap().parse().unwrap();
             for part in 1..=parts {
                 let mut args = self.args.clone();
                 args[at] = format!("slice:{part}/{parts}");
-                let file = folder.join(format!("{part}.json"));
-                if !file.exists() {
-                    fs::write(file, run(folder, &args, shown)).unwrap();
-                }
+                run(folder, &args, shown);
             }
         }
     }
+}
+
+/// `FOLDER/*` as a shell expands it, if the folder has one entry.
+fn expanded(folder: &Path, word: &str) -> String {
+    let Some(parent) = word.strip_suffix("/*") else { return word.to_owned() };
+    let entries: Vec<_> = fs::read_dir(folder.join(parent)).unwrap().map(|entry| entry.unwrap().path()).collect();
+    assert_eq!(entries.len(), 1, "{word}");
+    entries[0].display().to_string()
 }
 
 /// The same command about less: few seeds, one scenario or entry if none is named.
@@ -242,8 +248,14 @@ fn cheaper(mut args: Vec<String>) -> Vec<String> {
             if paths.is_empty() || paths.iter().any(|path| !path.ends_with(".toml")) {
                 args.splice(1..=paths.len(), [SCENARIO.to_owned()]);
             }
-            // One for each shard.
-            if has("--shard") { &["--seeds", "4"] } else { &["--seeds", "1"] }
+            // One for each shard, and enough for the canary.
+            if has("--canary") {
+                &["--seeds", "200"]
+            } else if has("--shard") {
+                &["--seeds", "4"]
+            } else {
+                &["--seeds", "1"]
+            }
         }
         ["bugs", rest @ ..] if names_nothing(rest) => &["--seeds", "1", BUG],
         ["mutate" | "bugs", ..] => {
@@ -268,7 +280,7 @@ fn run(folder: &Path, args: &[String], shown: &str) -> Vec<u8> {
         false => (dst.to_owned(), folder.to_owned()),
     };
     let output = Command::new(program).current_dir(folder).args(args).output().unwrap();
-    let may_fail = ["sweep", "replay", "merge", "bugs"].contains(&args.first().map_or("", String::as_str));
+    let may_fail = ["sweep", "replay", "merge", "resume", "bugs"].contains(&args.first().map_or("", String::as_str));
     let code = output.status.code();
     let has = |flag: &str| args.iter().any(|arg| arg == flag);
     // A seed that is shown with a planted bug has it.

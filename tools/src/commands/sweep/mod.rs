@@ -1,47 +1,42 @@
-//! `dst sweep`: runs many seeds of many scenarios, and reports the bugs found.
+//! `dst sweep`: runs many seeds of many scenarios, and reports the bugs found. Also `dst resume` and `dst merge`, which
+//! continue a sweep from its folder of results.
+//!
+//! `targets` loads the scenarios. `local` makes the runs of this machine, with `progress` and a `checkpoint` for each
+//! new bug. `out` writes the bundles.
 
 mod checkpoint;
+mod local;
+pub(crate) mod merge;
 mod out;
 mod progress;
+pub(crate) mod resume;
+mod targets;
 
 use std::collections::BTreeSet;
 use std::num::NonZeroU64;
-use std::ops::{ControlFlow, Range};
+use std::ops::Range;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Result;
 use clap::Args;
-use owo_colors::OwoColorize;
-use serde_json::json;
-use sim::Report;
+use clap::builder::NonEmptyStringValueParser;
 
-use crate::base::exit::{BadInput, BadScenarios, Exit};
-use crate::base::{cpu, text};
+use crate::base::exit::{BadInput, Exit};
 use crate::commands::console::Console;
-use crate::commands::error;
-use crate::commands::flags::{Known, Parallel, Planted, duration, several_expected};
+use crate::commands::flags::{Known, Parallel, Planted, duration};
 use crate::commands::reports::Reports;
-use crate::report::sweep::{Files, NOT_ENDED};
-use crate::runner::batch::Batch;
-use crate::runner::pool::lane::Lane;
-use crate::runner::pool::plan::Plan;
-use crate::runner::pool::schedule::{Job, Schedule};
 use crate::runner::pool::shard::Shard;
-use crate::runner::pool::verify::Pair;
-use crate::runner::pool::{self, Done};
 use crate::runner::registry::Registry;
-use crate::runner::scenarios::{self, Loaded, Scope};
-use crate::runner::sweep::confirm;
-use crate::runner::sweep::summary::{Cost, Demands, Summary};
-use crate::runner::sweep::tally::{StopAfter, Tally};
-use crate::runner::target::Target;
-use crate::runner::worker::process::Side;
-use crate::runner::worker::task::Task;
-use crate::runner::worker::{Run, RunResult, Workers, death};
-use checkpoint::Checkpoint;
-use out::Out;
-use progress::Progress;
+use crate::runner::results::SweepFolder;
+use crate::runner::sweep::definition::{Definition, Request, SEEDS_OF_LABEL, StopAfter, first_seed_of};
+use crate::runner::sweep::summary::Demands;
+use crate::runner::worker::Workers;
+use local::Local;
+use out::Bundles;
+
+/// The time of a sweep that is given neither seeds nor a time.
+const DEFAULT_TIME: Duration = Duration::from_secs(60);
 
 /// `dst sweep`
 #[derive(Debug, Args)]
@@ -54,20 +49,30 @@ pub(crate) struct SweepArgs {
     /// The seeds of each scenario: A to B-1, or 0 to N-1
     #[arg(long, value_name = "A..B|N", value_parser = seeds)]
     pub seeds: Option<Range<u64>>,
+    /// Count the seeds from a number that is derived from LABEL, such as the date or the commit, and not from 0
+    #[arg(long, value_name = "LABEL", value_parser = NonEmptyStringValueParser::new())]
+    pub fresh: Option<String>,
     /// Start no run after this time; scenarios share the time equally, and each runs at least once [default: 60s,
     /// unless --seeds is given]
     #[arg(long = "for", value_name = "DURATION", value_parser = duration)]
     pub lasts: Option<Duration>,
     #[command(flatten)]
     pub parallel: Parallel,
-    /// Make only the I-th of every N runs; `cargo dst merge` merges the shards
-    #[arg(long, value_name = "slice:I/N", requires = "seeds", conflicts_with = "lasts")]
+    /// Make only the I-th of every N runs; `cargo dst merge` adds up the --results of the shards
+    #[arg(long, value_name = "slice:I/N")]
     pub shard: Option<Shard>,
+    /// Keep the results in DIR while the sweep goes on; the same command resumes from there
+    #[arg(long, value_name = "DIR")]
+    pub results: Option<PathBuf>,
     #[command(flatten)]
     pub planted: Planted,
     #[command(flatten)]
     pub known: Known,
-    /// Stop as soon as every bug of --planted is found; the exit code is 0 if each is, 1 if one is not
+    /// Also search for this planted bug, in runs that are not counted, and fail unless it is found
+    #[arg(long = "canary", value_name = "NAME", conflicts_with = "planted")]
+    pub canaries: Vec<String>,
+    /// Stop as soon as every bug of --planted, at most one of each system, is found; the exit code is 0 if each is, 1
+    /// if one is not
     #[arg(long, requires = "planted", conflicts_with_all = ["fail_fast", "max_failures", "shard"])]
     pub expect_found: bool,
     /// Judge every minimum of `[expect.sweep]`, however few runs there are
@@ -84,12 +89,8 @@ pub(crate) struct SweepArgs {
     pub max_failures: Option<NonZeroU64>,
     #[command(flatten)]
     pub reports: Reports,
-    /// Write a folder in DIR for each distinct bug, with the scenario, trace and history of its shortest run
-    #[arg(long, value_name = "DIR")]
-    pub out: Option<PathBuf>,
-    /// Do not search for the smallest failing scenario of each folder of --out
-    #[arg(long, requires = "out")]
-    pub no_shrink: bool,
+    #[command(flatten)]
+    pub bundles: Bundles,
 }
 
 const EXAMPLES: &str = "\
@@ -114,13 +115,17 @@ Examples:
   cargo dst sweep --seeds 200 --verify --json
   # for CI: a page, a test report, and a folder with trace and history for each distinct bug
   cargo dst sweep --seeds 200 --markdown summary.md --junit report.xml --out bugs
+  # each night: new seeds, and the proof that the sweep can find a bug
+  cargo dst sweep --fresh 2026-12-26 --for 1h --canary pb.stale-read --results results
   # half of the runs; see `cargo dst merge --help`
-  cargo dst sweep --seeds 1000 --shard slice:1/2 --json > 1.json
+  cargo dst sweep --seeds 1000 --shard slice:1/2 --results results
 
 With --planted, the sweep skips the systems without that bug, and reports whether it is found.
 
 A sweep runs seed 0 of every scenario, then seed 1, and so on. With --for, the scenario with the \
-least time so far is next.
+least time so far is next. Each shard has every N-th seed of each scenario, and the whole time.
+
+A canary is searched for first, in the scenarios of its system with the same seeds, for at most a tenth of the time.
 
 A minimum of `[expect.sweep]` is judged once its scenario has had 200 runs, or its own `sweep_seeds`. A shorter sweep \
 only lists the minimums that it has not reached. --strict judges them all, which suits fixed seeds that are known to \
@@ -139,7 +144,7 @@ and addresses. So --verify also finds state that a run leaves behind for the nex
 
 Ctrl-C, SIGTERM or SIGHUP stops a sweep and prints a summary; the exit code is 3 unless a bug was found. A second Ctrl-C \
 stops at once. A sweep that is killed leaves its bugs in --out, --junit and --markdown, and the two reports say that \
-it has not ended.";
+it has not ended. --results is written for each new bug, and at least every 30 seconds.";
 
 /// Parses a non-empty range of seeds: `A..B` or `N`.
 fn seeds(text: &str) -> Result<Range<u64>, String> {
@@ -154,206 +159,64 @@ fn seeds(text: &str) -> Result<Range<u64>, String> {
     if range.is_empty() { Err("this range has no seed".to_owned()) } else { Ok(range) }
 }
 
+impl SweepArgs {
+    /// The flags that choose the runs.
+    fn request(&self) -> Result<Request> {
+        let sorted = |names: &[String]| names.iter().cloned().collect::<BTreeSet<_>>().into_iter().collect();
+        let mut seeds = self.seeds.clone();
+        if let (Some(seeds), Some(label)) = (&mut seeds, &self.fresh) {
+            if seeds.end > SEEDS_OF_LABEL {
+                let title = format!("expected at most {SEEDS_OF_LABEL} seeds with --fresh, found {seeds:?}");
+                return Err(BadInput::error(title, "with --fresh, --seeds counts from the first seed of the label"));
+            }
+            *seeds = first_seed_of(label) + seeds.start..first_seed_of(label) + seeds.end;
+        }
+        let stop_after = match self.max_failures {
+            _ if self.expect_found => StopAfter::Found,
+            _ if self.fail_fast => StopAfter::Failures(1),
+            most => most.map_or(StopAfter::Never, |most| StopAfter::Failures(most.into())),
+        };
+        Ok(Request {
+            budget: self.lasts.or(seeds.is_none().then_some(DEFAULT_TIME)),
+            seeds,
+            label: self.fresh.clone(),
+            shards: self.shard.map_or(1, |shard| shard.of),
+            planted: sorted(&self.planted.names),
+            canaries: sorted(&self.canaries),
+            known: self.known.signatures.clone(),
+            verify: self.verify,
+            stop_after,
+            limits: self.parallel.limits.get(),
+        })
+    }
+}
+
 /// Sweeps.
 ///
 /// # Errors
 ///
 /// If there is nothing to run, a scenario is wrong, or the output cannot be written.
 pub(crate) fn run(args: &SweepArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
-    args.reports.of(registry, console, |files| sweep(args, registry, console, workers, files))
-}
-
-fn sweep(
-    args: &SweepArgs,
-    registry: &Registry<'_>,
-    console: &Console,
-    workers: Workers,
-    files: &Files,
-) -> Result<Summary> {
-    let mut planted = args.planted.names.clone();
-    planted.sort_unstable();
-    planted.dedup();
-    registry.check_planted(&planted)?;
-    let targets = targets(args, &planted, registry, console)?;
-    let out = args.out.as_deref().map(Out::check).transpose()?;
-    let batch = args.parallel.batch(workers, console).interruptible()?;
-    let (jobs, stop) = (batch.jobs, &batch.stop);
-    let tasks: Vec<Task<'_>> = targets.iter().map(Target::task).collect();
-    let runners = batch.runners(&tasks)?;
-    let frozen = targets.iter().map(|target| target.loaded.frozen.as_ref().map(|frozen| frozen.seed));
-    let plan = Plan::new(args.seeds.clone(), args.lasts, args.shard, frozen.collect());
-    console.say(&announcement(args, &targets, &plan));
-    let cpu_before = cpu::used();
-    let summarize = |tally: Tally<'_>, interrupted: bool, unfinished: Vec<String>| {
-        let cost = Cost { jobs, cpu: cpu::used().saturating_sub(cpu_before), interrupted };
-        let mut summary = Summary::new(tally, &plan, &targets, registry, &cost);
-        summary.unfinished = unfinished;
-        summary.judge(Demands { expect_found: args.expect_found, strict: args.strict });
-        summary
-    };
-    // The end of the sweep's runs must not end the runs for bundles.
-    let for_bundles = || Batch { stop: stop.renewed(), observer: batch.observer.clone(), ..batch };
-    let so_far = |tally: &Tally<'_>| summarize(tally.clone(), false, vec![NOT_ENDED.to_owned()]);
-    let mut sweep = Sweep {
-        tally: Tally::new(&plan, &targets, &planted, stop_after(args)),
-        checkpoint: Checkpoint::new(&so_far, files, out.as_ref(), &targets, for_bundles()),
-        progress: Progress::new(console, &plan),
-        targets: &targets,
-        console,
-        json: args.reports.json,
-        written: Ok(()),
-    };
-    let lane = || match args.verify {
-        true => Lane::Compared(Pair::new(runners.runner(stop), runners.runner_on(Side::Second, stop))),
-        false => Lane::new(&runners, stop),
-    };
-    pool::in_order(jobs, lane, Schedule::new(&plan), stop, &mut sweep);
-    let Sweep { mut tally, mut checkpoint, written, progress, .. } = sweep;
-    drop(progress);
-    checkpoint.flush(&tally);
-    confirm::confirm(&mut tally, &runners, &stop.renewed());
-
-    if let Some((run, error)) = &tally.bad_scenario {
-        error::print(&BadScenarios::from((**error).clone()).into(), console);
-        console.say(&format!("stopped: with seed {} the scenario is invalid (see above)\n", run.seed));
-    }
-    // A signal that came after the last run has interrupted nothing.
-    let interrupted = stop.is_interrupted() && tally.counts.runs + tally.broken.count < plan.total();
-    let mut summary = summarize(tally, interrupted, Vec::new());
-    let shrinks = !args.no_shrink && !interrupted;
-    let bundled = out.as_ref().map_or(Ok(()), |out| out.write(&mut summary, &targets, &for_bundles(), shrinks));
-    summary.errors.extend([written, bundled].into_iter().filter_map(Result::err).map(|error| format!("{error:#}")));
-    Ok(summary)
-}
-
-/// What the sweep is about to run, in one line.
-fn announcement(args: &SweepArgs, targets: &[Target<'_>], plan: &Plan) -> String {
-    let systems: BTreeSet<&str> = targets.iter().map(|target| target.loaded.scenario.system()).collect();
-    let systems = match systems.first() {
-        Some(only) if systems.len() == 1 => (*only).to_owned(),
-        _ => text::count(systems.len() as u64, "system"),
-    };
-    let extent = [
-        plan.seeds().map(|_| text::count(plan.total(), "run")),
-        plan.budget().map(|budget| format!("for {}", humantime::format_duration(budget))),
-        plan.shard().map(|shard| shard.to_string()),
-        args.verify.then(|| "each run twice".to_owned()),
-    ];
-    let extent: Vec<String> = extent.into_iter().flatten().collect();
-    format!("sweeping {} of {systems}: {}\n", text::count(targets.len() as u64, "scenario"), extent.join(", "))
-}
-
-fn stop_after(args: &SweepArgs) -> StopAfter {
-    match args.max_failures {
-        _ if args.expect_found => StopAfter::Found,
-        _ if args.fail_fast => StopAfter::Failures(1),
-        most => most.map_or(StopAfter::Never, |most| StopAfter::Failures(most.into())),
-    }
-}
-
-/// Loads and validates the requested scenarios.
-fn targets<'a>(
-    args: &SweepArgs,
-    planted: &[String],
-    registry: &'a Registry<'_>,
-    console: &Console,
-) -> Result<Vec<Target<'a>>> {
-    let loaded = scenarios::load(&scenarios::find(&args.scenarios, Scope::Ordinary)?, registry)?;
-    let all = loaded.len();
-    let target = |mut loaded: Loaded<'a>| {
-        loaded.scenario.add_known(&args.known.signatures);
-        if let Some(replay) = loaded.replay.as_ref().filter(|replay| planted.is_empty() && !replay.planted.is_empty()) {
-            let (path, flags) = (loaded.scenario.path(), text::planted_flags(&replay.planted));
-            console.say(&format!("a sweep ignores `[replay]` of {path}; for its planted bugs add{flags}\n"));
-        }
-        let planted = match &loaded.frozen {
-            None => loaded.entry.planted(planted),
-            Some(frozen) => frozen.planted.clone(),
+    args.reports.of(registry, console, |files| {
+        let request = args.request()?;
+        let targets = targets::named(&args.scenarios, &request, registry, console)?;
+        let definition = Definition::new(request, &targets);
+        let out = args.bundles.check()?;
+        let create = |results: &PathBuf| SweepFolder::create(results, definition.clone());
+        let folder = args.results.as_ref().map(create).transpose()?;
+        let local = Local {
+            definition: &definition,
+            targets: &targets,
+            folder: folder.as_ref(),
+            batch: args.parallel.batch(workers, console).interruptible()?,
+            demands: Demands { expect_found: args.expect_found, strict: args.strict },
+            registry,
+            console,
+            files,
+            json: args.reports.json,
+            out: out.as_ref(),
         };
-        Target { loaded, planted }
-    };
-    let mut targets: Vec<Target<'a>> = loaded.into_iter().map(target).collect();
-    if let Some(target) = targets.iter().find(|target| args.expect_found && target.planted.len() > 1) {
-        return Err(several_expected(&target.planted));
-    }
-    if !planted.is_empty() {
-        targets.retain(|target| target.planted.iter().any(|name| planted.contains(name)));
-        if let Some(name) = planted.iter().find(|name| targets.iter().all(|target| !target.planted.contains(name))) {
-            let has_it = registry.entries().iter().filter(|entry| entry.planted_info(name).is_some());
-            let systems: Vec<&str> = has_it.map(|entry| entry.description.name.as_str()).collect();
-            let help = format!("it is a bug of {}: name a scenario of that system", systems.join(" and of "));
-            return Err(BadInput::error(format!("no scenario here can show the planted bug `{name}`"), help));
-        }
-        if targets.len() < all {
-            let left_out = text::count((all - targets.len()) as u64, "scenario");
-            console.say(&format!("{left_out} left out: their systems do not have these planted bugs\n"));
-        }
-    }
-    Ok(targets)
-}
-
-/// The calling thread's part of a sweep: adds up, shows how far it is, writes failures as they come.
-struct Sweep<'a> {
-    tally: Tally<'a>,
-    checkpoint: Checkpoint<'a>,
-    progress: Progress<'a>,
-    targets: &'a [Target<'a>],
-    console: &'a Console,
-    json: bool,
-    written: Result<()>,
-}
-
-impl pool::Consumer<RunResult> for Sweep<'_> {
-    fn take(&mut self, done: Done<RunResult>) -> ControlFlow<()> {
-        let (mut line, mut found) = (None, None);
-        let flow = self.tally.add(done.job.run, done.result, done.took, |report, is_new| {
-            line = self.json.then(|| failure_line(report));
-            found = report.failure.as_ref().filter(|_| is_new).map(|failure| {
-                format!("{} in {} with seed {}", text::signature(&failure.signature), report.scenario, report.seed)
-            });
-        });
-        // Whoever kills the sweep at the sight of a bug finds it in the files.
-        if found.is_some() {
-            self.checkpoint.found(&self.tally);
-        }
-        if let Some(line) = line {
-            self.written = self.console.json(&line);
-        } else if let Some(found) = found {
-            self.console.say(&format!("{} {found}\n", "found".red().bold()));
-        }
-        if self.written.is_err() { ControlFlow::Break(()) } else { flow }
-    }
-
-    fn abandons(&self, scenario: usize) -> bool {
-        self.tally.rows[scenario].is_abandoned()
-    }
-
-    fn tick(&mut self, waited_for: Option<Job>) {
-        self.checkpoint.tick(&self.tally);
-        self.progress.show(self.tally.counts, || {
-            let Run { scenario, seed } = waited_for?.run;
-            Some(format!("{} seed {seed}", self.targets[scenario].loaded.scenario.path()))
-        });
-    }
-}
-
-/// A failed run as a line of JSON. Only the summary has the replay command, because the run must be confirmed first.
-fn failure_line(report: &Report) -> serde_json::Value {
-    let failure = report.failure.as_ref();
-    let also: Vec<&str> = report.later_failures.iter().map(|failure| failure.signature.as_str()).collect();
-    json!({
-        "type": "failure",
-        "signature": failure.map(|failure| &failure.signature),
-        "identity": failure.map(|failure| &failure.identity),
-        "system": report.system,
-        "scenario": report.scenario,
-        "seed": report.seed,
-        "verdict": report.outcome,
-        "at_ns": failure.filter(|_| !death::is_death(report)).map(|failure| failure.at_ns),
-        "explanation": failure.map(|failure| &failure.explanation),
-        "also": also,
-        "digest": report.digest,
-        "events": report.events,
+        local.run(args.shard)
     })
 }
 

@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use clap::Args;
 use sim::Report;
 use tempfile::TempDir;
 use twox_hash::XxHash3_64;
@@ -48,9 +49,37 @@ const MARK: &str = ".dst-bundle";
 /// The identity of a marker file: its inode number and its timestamp.
 type Mark = (u64, i64, i64);
 
+/// The flags for bundles.
+#[derive(Debug, Args)]
+pub(crate) struct Bundles {
+    /// Write a folder in DIR for each distinct bug, with the scenario, trace and history of its shortest run
+    #[arg(long, value_name = "DIR")]
+    out: Option<PathBuf>,
+    /// Do not search for the smallest failing scenario of each folder of --out
+    #[arg(long, requires = "out")]
+    no_shrink: bool,
+}
+
+impl Bundles {
+    /// Creates the folder if necessary, and checks before the sweep that it is writable.
+    ///
+    /// # Errors
+    ///
+    /// If the folder is not writable.
+    pub(super) fn check(&self) -> Result<Option<Out>> {
+        let Some(folder) = self.out.clone() else { return Ok(None) };
+        if let Err(error) = fs::create_dir_all(&folder).and_then(|()| beside(&folder)) {
+            let help = "name a folder, or a place where one can be made";
+            return Err(BadInput::error(format!("cannot make folders in `{}`: {error}", folder.display()), help));
+        }
+        Ok(Some(Out { earlier: marked(&folder), folder, shrinks: !self.no_shrink, early: RefCell::default() }))
+    }
+}
+
 /// Where the bundles go.
 pub(crate) struct Out {
     folder: PathBuf,
+    shrinks: bool,
     /// The bundles that were there before, and their marks.
     earlier: BTreeMap<PathBuf, Mark>,
     /// The bundles that this sweep wrote while it went on, and their marks.
@@ -58,37 +87,18 @@ pub(crate) struct Out {
 }
 
 impl Out {
-    /// Creates the folder if necessary, and checks before the sweep that it is writable.
-    ///
-    /// # Errors
-    ///
-    /// If the folder is not writable.
-    pub(crate) fn check(folder: &Path) -> Result<Out> {
-        let name = folder.display();
-        let made = fs::create_dir_all(folder).and_then(|()| beside(folder));
-        match made {
-            Ok(_) => Ok(Out { folder: folder.to_owned(), earlier: marked(folder), early: RefCell::default() }),
-            Err(error) => {
-                let help = "name a folder, or a place where one can be made";
-                Err(BadInput::error(format!("cannot make folders in `{name}`: {error}"), help))
-            }
+    /// Writes a bundle for each failure from a run in a fresh process, and records its path in the summary. Removes the
+    /// bundles of earlier sweeps, unless this sweep is a shard or was cut. A run that does not repeat, or a bundle that
+    /// cannot be written, is an error of the summary. A signal ends the work, and leaves the
+    /// [early](Out::write_early) bundles.
+    pub(crate) fn write(&self, summary: &mut Summary, targets: &[Target<'_>], batch: &Batch) {
+        if let Err(error) = self.write_all(summary, targets, batch) {
+            summary.errors.push(format!("{error:#}"));
         }
     }
 
-    /// Writes a bundle for each failure from a run in a fresh process, and records its path in the summary. Removes the
-    /// bundles of earlier sweeps, unless this sweep is a shard or was interrupted. A run that does not repeat is an
-    /// error of the summary. A signal ends the work, and leaves the [early](Out::write_early) bundles.
-    ///
-    /// # Errors
-    ///
-    /// If a bundle cannot be written.
-    pub(crate) fn write(
-        &self,
-        summary: &mut Summary,
-        targets: &[Target<'_>],
-        batch: &Batch,
-        shrinks: bool,
-    ) -> Result<()> {
+    fn write_all(&self, summary: &mut Summary, targets: &[Target<'_>], batch: &Batch) -> Result<()> {
+        let shrinks = self.shrinks && !summary.interrupted;
         for failure in &mut summary.failures {
             let Some(target) = target_of(failure, targets) else { continue };
             let place = self.folder.join(name(failure));
@@ -111,7 +121,7 @@ impl Out {
             failure.bundle = Some(place.display().to_string());
         }
         // A partial sweep does not replace the results of a complete sweep.
-        if summary.shard.is_none() && !summary.interrupted {
+        if summary.shard.is_none() && !summary.is_cut() {
             self.remove(&self.earlier)?;
         }
         self.remove(&self.early.borrow())

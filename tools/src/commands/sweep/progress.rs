@@ -6,7 +6,7 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 use crate::commands::console::Console;
 use crate::runner::pool::plan::Plan;
-use crate::runner::sweep::tally::Counts;
+use crate::runner::sweep::totals::Counts;
 
 /// The time until the first line of a log. The intervals then double, so that a short sweep writes few lines.
 const FIRST_INTERVAL: Duration = Duration::from_secs(5);

@@ -1,7 +1,8 @@
 //! The summary as a JUnit report for CI. A system is a test suite, and a scenario is a test case.
 //!
 //! The report has a failure or an error if and only if the exit code is not 0. What belongs to no scenario is in the
-//! suite `dst`: a case for each bug of `--expect-found`, and the case `sweep` if the sweep is incomplete or broken.
+//! suite `dst`: a case for each planted bug that must be found, and the case `sweep` if the sweep is incomplete or
+//! broken.
 
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use crate::base::text::{self, count};
 use crate::runner::sweep::failure::Failure;
 use crate::runner::sweep::planted::Search;
 use crate::runner::sweep::summary::{ScenarioRow, Summary, Unmet};
-use crate::runner::sweep::tally::RunError;
+use crate::runner::sweep::totals::RunError;
 use crate::runner::sweep::verdict::{Verdict, findings};
 
 /// The suite of the cases that are no scenario.
@@ -40,8 +41,8 @@ pub(super) fn report(summary: &Summary) -> Result<String> {
         summary.scenarios.iter().map(|row| (row.system.as_str(), scenario(row, summary))).collect();
     cases.sort_by_key(|(system, _)| *system);
     let verdict = summary.verdict();
-    if matches!(verdict, Verdict::Found | Verdict::NotFound) {
-        cases.extend(summary.planted.iter().map(|search| (OWN_SUITE, planted(search))));
+    if matches!(verdict, Verdict::Pass | Verdict::Found | Verdict::NotFound) {
+        cases.extend(summary.sought().iter().map(|search| (OWN_SUITE, planted(search))));
     }
     let is_red = cases.iter().any(|(_, case)| matches!(case.status, TestCaseStatus::NonSuccess { .. }));
     if verdict.exit() != Exit::Passed && (!is_red || summary.is_cut() || !summary.errors.is_empty()) {

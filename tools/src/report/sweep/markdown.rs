@@ -8,8 +8,9 @@ use crate::base::text::{self, count};
 use crate::report::markup::{block, code};
 use crate::report::metrics::COLUMNS;
 use crate::runner::sweep::failure::Failure;
+use crate::runner::sweep::planted::Search;
 use crate::runner::sweep::summary::{ScenarioRow, Summary, Unmet};
-use crate::runner::sweep::tally::RunError;
+use crate::runner::sweep::totals::RunError;
 use crate::runner::sweep::verdict::{Verdict, findings};
 
 /// How many lines of an explanation are shown; the bundle has all.
@@ -25,7 +26,9 @@ const PAGE_BYTES: usize = 96 << 10;
 pub(super) fn page(summary: &Summary) -> String {
     let shard = summary.shard.map_or(String::new(), |shard| format!(", in {shard}"));
     let (title, commit) = (summary.verdict().title(), code(&summary.build.commit));
-    let mut page = Page(format!("# {title}\n\n{}{shard}; commit {commit}\n", summary.extent()));
+    let fresh = |label: &String| format!("; seeds from {}, for {}", summary.first_seed, code(label));
+    let fresh = summary.label.as_ref().map(fresh).unwrap_or_default();
+    let mut page = Page(format!("# {title}\n\n{}{shard}; commit {commit}{fresh}\n", summary.extent()));
     let listed = |line: &String| format!("- {}\n", code(line));
     page.section("Not complete", "\n", summary.unfinished.iter().map(listed));
     page.section("Errors of the harness", "\n", summary.errors.iter().map(listed));
@@ -43,7 +46,8 @@ pub(super) fn page(summary: &Summary) -> String {
     let unmet = |unmet: &Unmet| [&unmet.scenario, &unmet.explanation, &unmet.replay].map(|cell| code(cell));
     let head = ["scenario", "expectation", "sweep"];
     page.table("Unmet expectations of the sweep", head, summary.unmet.iter().map(unmet));
-    page.planted(summary);
+    page.planted("Planted bugs", &summary.planted);
+    page.planted("Canaries", &summary.canaries);
     page.table("Scenarios", ["scenario", "runs", "pass", "fail", "unknown"], summary.scenarios.iter().map(scenario));
     let declared = summary.scenarios.iter().filter_map(|row| Some([code(&row.path), code(&row.declared()?)]));
     page.table("Counted as passed", ["scenario", "runs"], declared);
@@ -89,8 +93,8 @@ impl Page {
         self.section(title, &format!("\n{}|{}\n", line(head.map(str::to_owned)), "---|".repeat(N)), rows.map(line));
     }
 
-    fn planted(&mut self, summary: &Summary) {
-        let rows = summary.planted.iter().map(|search| {
+    fn planted(&mut self, title: &str, searches: &[Search]) {
+        let rows = searches.iter().map(|search| {
             let (found, by) = match (search.after_seeds, &search.first) {
                 (Some(seeds), Some(hit)) => (format!("after {}", count(seeds, "seed")), code(&hit.replay)),
                 (_, Some(hit)) => (format!("no, only {}", code(&hit.signature)), code(&hit.replay)),
@@ -98,7 +102,7 @@ impl Page {
             };
             [code(&search.name), found, by]
         });
-        self.table("Planted bugs", ["bug", "found", "by"], rows);
+        self.table(title, ["bug", "found", "by"], rows);
     }
 
     fn metrics(&mut self, summary: &Summary) {
@@ -139,10 +143,10 @@ fn excerpt(text: &str) -> String {
     block("text", &text.lines().take(MAX_LINES).chain(more).collect::<Vec<_>>().join("\n"))
 }
 
-fn scenario(ScenarioRow { path, counts, .. }: &ScenarioRow) -> [String; 5] {
+fn scenario(ScenarioRow { swept, counts, .. }: &ScenarioRow) -> [String; 5] {
     let [runs, passed, failed, unknown] =
         [counts.runs, counts.passed, counts.failed, counts.unknown].map(|n| n.to_string());
-    [code(path), runs, passed, failed, unknown]
+    [code(&swept.path), runs, passed, failed, unknown]
 }
 
 #[cfg(test)]

@@ -229,7 +229,7 @@ mod tests {
     }
 
     fn collect(threads: usize, runs: u64, last: u64, work: impl Fn(u64) -> Option<u64> + Sync) -> Vec<u64> {
-        let plan = Plan::of(1, 0..runs, None);
+        let plan = Plan::of(runs);
         let mut some = Collect(Vec::new(), last);
         let stop = Stop::default();
         in_order(threads, || Two(Vec::new(), &work), Schedule::new(&plan), &stop, &mut some);

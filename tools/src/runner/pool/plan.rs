@@ -1,94 +1,83 @@
-//! The extent of a sweep: the number of seeds, or the time.
+//! The extent of a sweep or a shard: its runs, and its time.
 
-use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use super::shard::Shard;
 use crate::runner::worker::Run;
 
-/// The default duration of a sweep.
-const DEFAULT_TIME: Duration = Duration::from_secs(60);
-
-/// How many runs a sweep makes, and how long it goes on.
+/// Which runs are made, and for how long.
 #[derive(Clone, Debug)]
 pub(crate) struct Plan {
-    /// Of each scenario, the seed of its only run, if it is frozen.
-    only: Vec<Option<u64>>,
-    seeds: Range<u64>,
-    has_seeds: bool,
-    shard: Option<Shard>,
+    slices: Vec<Slice>,
+    /// The distance between two seeds of a scenario.
+    step: u64,
     budget: Option<Duration>,
     began: Instant,
+    /// The time that passed before `began`.
+    spent: Duration,
+}
+
+/// The seeds of one scenario that belong to a shard.
+#[derive(Clone, Copy, Debug)]
+struct Slice {
+    /// The scenario's first seed in the whole sweep.
+    first_seed: u64,
+    /// The number of its seeds before the first one of this shard.
+    skipped: u64,
+    runs: u64,
 }
 
 impl Plan {
-    /// The plan that was asked for, beginning now. `only` has the seed of each scenario that is one run alone.
+    /// The part of a shard, beginning now. `seeds` has the first seed and the number of seeds of each scenario.
     pub(crate) fn new(
-        seeds: Option<Range<u64>>,
-        lasts: Option<Duration>,
-        shard: Option<Shard>,
-        only: Vec<Option<u64>>,
+        seeds: impl IntoIterator<Item = (u64, u64)>,
+        shard: Shard,
+        budget: Option<Duration>,
+        spent: Duration,
     ) -> Plan {
-        let default = seeds.is_none().then_some(DEFAULT_TIME);
-        Plan {
-            only,
-            has_seeds: seeds.is_some(),
-            seeds: seeds.unwrap_or(0..u64::MAX),
-            shard,
-            budget: lasts.or(default),
-            began: Instant::now(),
-        }
+        let mut number = 0;
+        let slices = seeds.into_iter().map(|(first_seed, count)| {
+            let skipped = shard.distance(number);
+            number += u128::from(count);
+            Slice { first_seed, skipped, runs: count.saturating_sub(skipped).div_ceil(shard.of) }
+        });
+        Plan { slices: slices.collect(), step: shard.of, budget, began: Instant::now(), spent }
     }
 
-    /// A plan for `seeds` of each scenario, with an optional time budget.
-    pub(crate) fn of(scenarios: usize, seeds: Range<u64>, budget: Option<Duration>) -> Plan {
-        Plan { only: vec![None; scenarios], seeds, has_seeds: true, shard: None, budget, began: Instant::now() }
+    /// So many runs of one scenario, from seed 0, without a limit of time.
+    pub(crate) fn of(runs: u64) -> Plan {
+        Plan::new([(0, runs)], Shard::WHOLE, None, Duration::ZERO)
     }
 
     /// How many runs there are, if time does not end them first.
     pub(crate) fn total(&self) -> u64 {
-        let all = (0..self.scenarios()).fold(0, |all: u64, scenario| all.saturating_add(self.seeds_of(scenario)));
-        self.shard.map_or(all, |shard| shard.part_of(all))
-    }
-
-    /// The n-th run, if they are taken in turn: the frozen ones, then seed by seed, each with every other scenario.
-    pub(crate) fn run(&self, nth: u64) -> Run {
-        let number = self.shard.map_or(nth, |shard| shard.number(nth));
-        let all = || self.only.iter().enumerate();
-        let mut frozen = all().filter_map(|(scenario, seed)| Some(Run { scenario, seed: (*seed)? }));
-        let frozen_runs = frozen.clone().count() as u64;
-        if number < frozen_runs {
-            return frozen.nth(number as usize).expect("there are so many");
-        }
-        let (number, scenarios) = (number - frozen_runs, self.scenarios() as u64 - frozen_runs);
-        let mut others = all().filter(|(_, only)| only.is_none());
-        let (scenario, _) = others.nth((number % scenarios) as usize).expect("the remainder is less than their number");
-        Run { scenario, seed: self.seed(scenario, number / scenarios) }
+        self.slices.iter().fold(0, |all, slice| all.saturating_add(slice.runs))
     }
 
     /// How many scenarios there are.
     pub(crate) fn scenarios(&self) -> usize {
-        self.only.len()
+        self.slices.len()
     }
 
-    /// How many seeds a scenario may have.
-    pub(crate) fn seeds_of(&self, scenario: usize) -> u64 {
-        self.only[scenario].map_or(self.seeds.end - self.seeds.start, |_| 1)
+    /// How many runs a scenario may have.
+    pub(super) fn runs_of(&self, scenario: usize) -> u64 {
+        self.slices[scenario].runs
     }
 
-    /// The n-th seed of a scenario.
-    pub(crate) fn seed(&self, scenario: usize, n: u64) -> u64 {
-        self.only[scenario].unwrap_or_else(|| self.seeds.start + n)
+    /// The position of a scenario's n-th run among its seeds in the whole sweep, if it has so many runs.
+    pub(super) fn position(&self, scenario: usize, n: u64) -> Option<u64> {
+        let Slice { skipped, runs, .. } = self.slices[scenario];
+        (n < runs).then(|| skipped + n * self.step)
     }
 
-    /// The number of seeds of a scenario up to and including this run.
-    pub(crate) fn seeds_until(&self, Run { scenario, seed }: Run) -> u64 {
-        self.only[scenario].map_or_else(|| seed - self.seeds.start + 1, |_| 1)
+    /// The n-th run of a scenario, if it has so many.
+    pub(super) fn run(&self, scenario: usize, n: u64) -> Option<Run> {
+        Some(Run { scenario, seed: self.slices[scenario].first_seed + self.position(scenario, n)? })
     }
 
     /// Whether no further run is to begin.
-    pub(crate) fn is_late(&self) -> bool {
-        self.budget.is_some_and(|budget| self.began.elapsed() >= budget)
+    pub(super) fn is_late(&self) -> bool {
+        self.budget.is_some_and(|budget| self.elapsed() >= budget)
     }
 
     /// The time budget, if any.
@@ -96,19 +85,9 @@ impl Plan {
         self.budget
     }
 
-    /// The seeds that were asked for, if any were.
-    pub(crate) fn seeds(&self) -> Option<&Range<u64>> {
-        self.has_seeds.then_some(&self.seeds)
-    }
-
-    /// Which part of a sweep this is, if it is not the whole.
-    pub(crate) fn shard(&self) -> Option<Shard> {
-        self.shard
-    }
-
-    /// The time since the sweep began.
+    /// The part of the budget that is spent.
     pub(crate) fn elapsed(&self) -> Duration {
-        self.began.elapsed()
+        self.spent + self.began.elapsed()
     }
 }
 
@@ -116,14 +95,26 @@ impl Plan {
 mod tests {
     use super::*;
 
+    fn runs(seeds: &[(u64, u64)], shard: Shard) -> Vec<(usize, u64)> {
+        let plan = &Plan::new(seeds.iter().copied(), shard, None, Duration::ZERO);
+        let runs = (0..seeds.len()).flat_map(|scenario| (0..).map_while(move |n| plan.run(scenario, n)));
+        runs.map(|run| (run.scenario, run.seed)).collect()
+    }
+
     #[test]
-    fn a_frozen_scenario_has_one_run_and_the_others_all_seeds() {
-        let plan = Plan { only: vec![None, Some(77), None], ..Plan::of(3, 5..7, None) };
-        let runs: Vec<_> = (0..plan.total()).map(|nth| plan.run(nth)).map(|run| (run.scenario, run.seed)).collect();
-        assert_eq!(runs, [(1, 77), (0, 5), (2, 5), (0, 6), (2, 6)]);
-        assert_eq!(plan.seeds_until(Run { scenario: 1, seed: 77 }), 1);
-        assert_eq!(plan.seeds_until(Run { scenario: 2, seed: 6 }), 2);
-        let alone = Plan { only: vec![Some(3)], ..Plan::of(1, 0..u64::MAX, None) };
-        assert_eq!((alone.total(), alone.run(0).seed), (1, 3));
+    fn shards_part_the_runs_evenly() {
+        let seeds = [(5, 4), (u64::MAX, 1), (5, 4), (5, 4)];
+        for of in 1..20 {
+            let shards: Vec<_> = (1..=of).map(|index| runs(&seeds, Shard { index, of })).collect();
+            assert!(shards.iter().all(|shard| shard.len().abs_diff(13 / of as usize) <= 1), "{shards:?}");
+            let mut all = shards.concat();
+            all.sort_unstable();
+            assert_eq!((all.len(), all), (13, runs(&seeds, Shard::WHOLE)), "{of} shards");
+        }
+    }
+
+    #[test]
+    fn each_shard_has_seeds_of_each_scenario() {
+        assert_eq!(runs(&[(0, 4), (0, 4)], Shard { index: 2, of: 2 }), [(0, 1), (0, 3), (1, 1), (1, 3)]);
     }
 }

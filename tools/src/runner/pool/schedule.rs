@@ -4,6 +4,7 @@
 //! scenario then gets the same share of time, not of runs, so that a scenario with long runs does not starve the
 //! others.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::plan::Plan;
@@ -22,8 +23,8 @@ pub(crate) struct Job {
 pub(crate) struct Schedule<'a> {
     plan: &'a Plan,
     begun: u64,
-    /// The number of the plan's runs that were begun or skipped.
-    turn: u64,
+    /// Without a budget, the next run of each scenario: the position of its seed, and the scenario.
+    turns: BTreeSet<(u64, usize)>,
     shares: Vec<Share>,
 }
 
@@ -52,27 +53,33 @@ impl Share {
 impl<'a> Schedule<'a> {
     /// Nothing has begun yet.
     pub(crate) fn new(plan: &'a Plan) -> Schedule<'a> {
-        Schedule { plan, begun: 0, turn: 0, shares: vec![Share::default(); plan.scenarios()] }
+        Schedule::resumed(plan, std::iter::repeat_n((0, Duration::ZERO), plan.scenarios()))
+    }
+
+    /// Each scenario has had so many of its runs, which took so long.
+    pub(crate) fn resumed(plan: &'a Plan, made: impl Iterator<Item = (u64, Duration)>) -> Schedule<'a> {
+        let share = |(runs, used)| Share { begun: runs, ended: runs, used, is_abandoned: false };
+        let shares: Vec<Share> = made.map(share).collect();
+        let turn = |(scenario, share): (usize, &Share)| Some((plan.position(scenario, share.begun)?, scenario));
+        Schedule { plan, begun: 0, turns: shares.iter().enumerate().filter_map(turn).collect(), shares }
     }
 
     /// The next run, if there is one to begin now. Every scenario has its first seed, however late it is.
     pub(crate) fn next(&mut self) -> Option<Job> {
-        let run = if self.plan.budget().is_some() { self.least_served()? } else { self.round_robin()? };
-        self.shares[run.scenario].begun += 1;
+        let scenario = if self.plan.budget().is_some() { self.least_served()? } else { self.round_robin()? };
+        let run = self.plan.run(scenario, self.shares[scenario].begun)?;
+        self.shares[scenario].begun += 1;
         self.begun += 1;
         Some(Job { index: self.begun - 1, run })
     }
 
-    fn round_robin(&mut self) -> Option<Run> {
-        // One round without a run means that all scenarios are abandoned.
-        for _ in 0..self.shares.len() {
-            let run = (self.turn < self.plan.total()).then(|| self.plan.run(self.turn))?;
-            self.turn += 1;
-            if !self.shares[run.scenario].is_abandoned {
-                return Some(run);
-            }
-        }
-        None
+    /// The scenario whose next seed is the earliest. The first scenario wins a tie.
+    fn round_robin(&mut self) -> Option<usize> {
+        let mut turns = std::iter::from_fn(|| self.turns.pop_first());
+        let (_, scenario) = turns.find(|(_, scenario)| !self.shares[*scenario].is_abandoned)?;
+        let next = self.plan.position(scenario, self.shares[scenario].begun + 1);
+        self.turns.extend(next.map(|position| (position, scenario)));
+        Some(scenario)
     }
 
     /// Begins no further run of a scenario.
@@ -80,16 +87,12 @@ impl<'a> Schedule<'a> {
         self.shares[scenario].is_abandoned = true;
     }
 
-    /// The next seed of the scenario with the least time used. The first scenario wins a tie.
-    fn least_served(&self) -> Option<Run> {
-        let open = self
-            .shares
-            .iter()
-            .enumerate()
-            .filter(|(index, share)| !share.is_abandoned && share.begun < self.plan.seeds_of(*index));
+    /// The scenario with the least time used. The first scenario wins a tie.
+    fn least_served(&self) -> Option<usize> {
+        let shares = self.shares.iter().enumerate();
+        let open = shares.filter(|(index, share)| !share.is_abandoned && share.begun < self.plan.runs_of(*index));
         let (scenario, share) = open.min_by_key(|(_, share)| (share.charged(), share.begun))?;
-        let late = share.begun > 0 && self.plan.is_late();
-        (!late).then(|| Run { scenario, seed: self.plan.seed(scenario, share.begun) })
+        (share.begun == 0 || !self.plan.is_late()).then_some(scenario)
     }
 
     /// A run has ended, and took this long.
@@ -103,10 +106,11 @@ impl<'a> Schedule<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::runner::pool::shard::Shard;
     use std::ops::Range;
 
     fn plan(seeds: Range<u64>, budget: Option<Duration>) -> Plan {
-        Plan::of(3, seeds, budget)
+        Plan::new([(seeds.start, seeds.end - seeds.start); 3], Shard::WHOLE, budget, Duration::ZERO)
     }
 
     fn all(schedule: &mut Schedule<'_>) -> Vec<(usize, u64)> {
@@ -117,6 +121,17 @@ mod tests {
     fn seeds_are_taken_in_turn() {
         let plan = plan(10..12, None);
         assert_eq!(all(&mut Schedule::new(&plan)), [(0, 10), (1, 10), (2, 10), (0, 11), (1, 11), (2, 11)]);
+    }
+
+    #[test]
+    fn a_resumed_schedule_has_the_remaining_runs() {
+        for budget in [None, Some(HOUR)] {
+            let plan = plan(10..12, budget);
+            let made = [2, 1, 0].map(|runs| (runs, Duration::from_secs(runs)));
+            let mut runs = all(&mut Schedule::resumed(&plan, made.into_iter()));
+            runs.sort_unstable();
+            assert_eq!(runs, [(1, 11), (2, 10), (2, 11)]);
+        }
     }
 
     #[test]

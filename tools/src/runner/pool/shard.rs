@@ -1,13 +1,15 @@
-//! Shards: the parts of a sweep, for several machines. The n-th of N shards makes every N-th run of the plan, starting
-//! with the n-th.
+//! Shards: the parts of a sweep, for several machines.
+//!
+//! The runs are numbered scenario by scenario, and the I-th of N shards makes every N-th of them, starting with the
+//! I-th. So each shard has every N-th seed of each scenario, and the numbers of their runs differ by one at most.
 
 use std::fmt;
 use std::str::FromStr;
 
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 /// One of several parts of a sweep.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Shard {
     /// The index of the shard, from 1.
     pub index: u64,
@@ -16,14 +18,13 @@ pub(crate) struct Shard {
 }
 
 impl Shard {
-    /// The number that this shard's n-th run has in the plan.
-    pub(crate) fn number(self, nth: u64) -> u64 {
-        nth.saturating_mul(self.of).saturating_add(self.index - 1)
-    }
+    /// All runs of a sweep.
+    pub(crate) const WHOLE: Shard = Shard { index: 1, of: 1 };
 
-    /// How many of `total` runs are this shard's.
-    pub(crate) fn part_of(self, total: u64) -> u64 {
-        total / self.of + u64::from(total % self.of >= self.index)
+    /// How many runs of other shards come between the run with this number and the next one of this shard.
+    pub(super) fn distance(self, number: u128) -> u64 {
+        let of = u128::from(self.of);
+        ((u128::from(self.index - 1) + of - number % of) % of) as u64
     }
 }
 
@@ -50,19 +51,6 @@ impl fmt::Display for Shard {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn shards_part_the_runs_among_them() {
-        for (total, of) in [(10, 3), (3, 5), (12, 4), (0, 2)] {
-            let mut all: Vec<u64> = Vec::new();
-            for index in 1..=of {
-                let shard = Shard { index, of };
-                all.extend((0..shard.part_of(total)).map(|nth| shard.number(nth)));
-            }
-            all.sort_unstable();
-            assert_eq!(all, (0..total).collect::<Vec<_>>(), "{total} runs, {of} shards");
-        }
-    }
 
     #[test]
     fn a_shard_is_a_slice_counted_from_one() {

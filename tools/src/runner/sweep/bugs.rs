@@ -2,10 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
 use sim::Report;
 
+use crate::runner::target::Target;
+
 /// A bug, and the shortest run that shows it.
-#[derive(Clone)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Bug {
     /// In how many runs it was the earliest violation.
     pub count: u64,
@@ -13,12 +16,27 @@ pub(crate) struct Bug {
     pub scenarios: BTreeMap<usize, u64>,
     /// The run with the fewest events; on a tie, the first.
     pub best: Example,
-    /// The first few runs, as scenario index and seed.
-    pub examples: Vec<(usize, u64)>,
+    /// The first few runs, as seed and scenario index.
+    pub examples: Vec<(u64, usize)>,
+}
+
+impl Bug {
+    /// Adds other runs with the same bug.
+    fn add(&mut self, other: Bug) {
+        self.count += other.count;
+        other.scenarios.into_iter().for_each(|(scenario, runs)| *self.scenarios.entry(scenario).or_default() += runs);
+        self.examples.extend(other.examples);
+        self.examples.sort_unstable();
+        self.examples.truncate(EXAMPLES);
+        let cost = |example: &Example| (example.events, example.seed, example.scenario);
+        if cost(&other.best) < cost(&self.best) {
+            self.best = other.best;
+        }
+    }
 }
 
 /// A run that shows a bug.
-#[derive(Clone)]
+#[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Example {
     /// Which scenario, by its index.
     pub scenario: usize,
@@ -34,14 +52,16 @@ pub(crate) struct Example {
     pub at_ns: u64,
     /// The oracle's explanation.
     pub explanation: String,
+    /// The command that replays the run.
+    pub replay: String,
 }
 
 /// How many examples are kept besides the best one.
-pub(crate) const EXAMPLES: usize = 5;
+const EXAMPLES: usize = 5;
 
 /// The bugs that a sweep has found, by system and identity. Its size depends on how many there are, not on how many
 /// runs.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Bugs {
     /// By system and identity.
     pub by_identity: BTreeMap<(String, String), Bug>,
@@ -51,7 +71,7 @@ pub(crate) struct Bugs {
 
 impl Bugs {
     /// Takes the failures of a run. Returns whether its bug was not known before.
-    pub(crate) fn add(&mut self, scenario: usize, report: &Report) -> bool {
+    pub(crate) fn add_run(&mut self, scenario: usize, target: &Target<'_>, report: &Report) -> bool {
         let Some(failure) = &report.failure else { return false };
         let key = |signature: &str| (report.system.clone(), signature.to_owned());
         let mut others: Vec<&str> = report.later_failures.iter().map(|also| also.signature.as_str()).collect();
@@ -60,7 +80,7 @@ impl Bugs {
         for other in others.into_iter().filter(|other| *other != failure.signature) {
             *self.also.entry(key(other)).or_default() += 1;
         }
-        let example = || Example {
+        let best = Example {
             scenario,
             seed: report.seed,
             events: report.events,
@@ -68,22 +88,27 @@ impl Bugs {
             signature: failure.signature.clone(),
             at_ns: failure.at_ns,
             explanation: failure.explanation.clone(),
+            replay: target.replay_line(report.seed),
         };
-        let mut is_new = false;
-        let bug = self.by_identity.entry(key(&failure.identity)).or_insert_with(|| {
-            is_new = true;
-            Bug { count: 0, scenarios: BTreeMap::new(), best: example(), examples: Vec::new() }
-        });
-        bug.count += 1;
-        *bug.scenarios.entry(scenario).or_default() += 1;
-        if bug.examples.len() < EXAMPLES {
-            bug.examples.push((scenario, report.seed));
+        let bug = Bug { count: 1, scenarios: [(scenario, 1)].into(), best, examples: vec![(report.seed, scenario)] };
+        self.insert(key(&failure.identity), bug)
+    }
+
+    /// Adds the bugs of other runs.
+    pub(crate) fn add(&mut self, other: Bugs) {
+        for (key, bug) in other.by_identity {
+            self.insert(key, bug);
         }
-        let cost = |example: &Example| (example.events, example.seed, example.scenario);
-        if (report.events, report.seed, scenario) < cost(&bug.best) {
-            bug.best = example();
+        other.also.into_iter().for_each(|(key, runs)| *self.also.entry(key).or_default() += runs);
+    }
+
+    /// Returns whether the bug was not known before.
+    fn insert(&mut self, key: (String, String), bug: Bug) -> bool {
+        match self.by_identity.get_mut(&key) {
+            Some(known) => known.add(bug),
+            None => return self.by_identity.insert(key, bug).is_none(),
         }
-        is_new
+        false
     }
 
     /// Violations that were never the earliest of any run.

@@ -16,7 +16,7 @@ const WARM_UP_RUNS: u64 = 3;
 
 /// Repeats the run of each bug, and counts differing runs as nondeterministic.
 pub(crate) fn confirm(tally: &mut Tally<'_>, runners: &Runners<'_>, stop: &Stop) {
-    let bugs = tally.bugs.by_identity.iter().map(|((_, identity), bug)| {
+    let bugs = tally.totals.bugs.by_identity.iter().map(|((_, identity), bug)| {
         let run = Run { scenario: bug.best.scenario, seed: bug.best.seed };
         (run, differs(identity, &bug.best, run, runners, stop))
     });

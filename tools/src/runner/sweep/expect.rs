@@ -54,7 +54,7 @@ impl Summary {
             None if is_exceeded => what,
             None => format!("{what}; {}", row.why()),
         };
-        let first = self.seeds.map_or(0, |[first, _]| first);
+        let first = self.first_seed;
         let end = match self.seeds {
             Some([_, end]) if is_exceeded => end,
             _ => first.saturating_add(runs.max(needed)),

@@ -2,19 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
 use super::bugs::Bug;
-use crate::runner::target::Target;
+use super::definition::Swept;
 use crate::runner::worker::death;
 
 /// A distinct bug.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize)]
 pub(crate) struct Failure {
     /// The signature, which is the same for the same bug with all seeds.
     pub signature: String,
     /// The identity, which tells apart the bugs that share a signature, within one build.
-    #[serde(default)]
     pub identity: String,
     /// The system.
     pub system: String,
@@ -34,7 +33,6 @@ pub(crate) struct Failure {
     pub replay: String,
     /// Whether the run was the same when it was repeated in a fresh process. If not, it depends on more than its
     /// seed, and `harness` has the difference.
-    #[serde(default = "yes")]
     pub repeats: bool,
     /// In how many runs of each scenario.
     pub scenarios: BTreeMap<String, u64>,
@@ -43,7 +41,6 @@ pub(crate) struct Failure {
     /// The folder with everything about that run, if bundles were asked for.
     pub bundle: Option<String>,
     /// The command that replays the smallest scenario with the same failure, if there is one in the bundle.
-    #[serde(default)]
     pub minimal: Option<String>,
 }
 
@@ -80,12 +77,8 @@ impl Failure {
     }
 }
 
-fn yes() -> bool {
-    true
-}
-
 /// A run that shows a bug.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize)]
 pub(crate) struct Example {
     /// The scenario.
     pub scenario: String,
@@ -93,8 +86,8 @@ pub(crate) struct Example {
     pub seed: u64,
 }
 
-pub(super) fn failure(system: String, identity: String, bug: Bug, targets: &[Target<'_>]) -> Failure {
-    let path = |scenario: usize| targets[scenario].loaded.scenario.path().to_owned();
+pub(super) fn failure(system: String, identity: String, bug: Bug, scenarios: &[Swept]) -> Failure {
+    let path = |scenario: usize| scenarios[scenario].path.clone();
     let best = bug.best;
     Failure {
         // The virtual time of a process's death is unknown.
@@ -103,7 +96,7 @@ pub(super) fn failure(system: String, identity: String, bug: Bug, targets: &[Tar
         identity,
         system,
         count: bug.count,
-        replay: targets[best.scenario].replay_line(best.seed),
+        replay: best.replay,
         scenario: path(best.scenario),
         seed: best.seed,
         events: best.events,
@@ -112,7 +105,7 @@ pub(super) fn failure(system: String, identity: String, bug: Bug, targets: &[Tar
         examples: bug
             .examples
             .iter()
-            .map(|(scenario, seed)| Example { scenario: path(*scenario), seed: *seed })
+            .map(|(seed, scenario)| Example { scenario: path(*scenario), seed: *seed })
             .collect(),
         repeats: true,
         bundle: None,

@@ -1,18 +1,22 @@
-//! The results of a sweep.
+//! What a sweep runs, and its results.
 //!
-//! `tally` counts the results of the runs (`bugs`, `planted`, `saturation`), and `confirm` repeats the run of each bug.
-//! `summary` has the totals (`failure`, `probes`), `merge` adds up the summaries of shards, `expect` judges the
-//! expectations, and `verdict` concludes. Results are counted in a fixed order, so the summary does not depend on the
-//! number of threads, except for the times; neither does the run at which a sweep stops.
+//! A `definition` determines the runs. `tally` counts their results into `totals` (`bugs`, `counters`, `coverage`,
+//! `planted`, `probes`), `confirm` repeats the run of each bug, and `canary` searches for a planted one. The totals of
+//! shards add up to those of the whole sweep. `summary` presents totals (`failure`), `expect` judges the expectations,
+//! and `verdict` concludes. Results are counted in a fixed order, so the summary does not depend on the number of
+//! threads, except for the times; neither does the run at which a sweep stops.
 
 mod bugs;
+pub(crate) mod canary;
 pub(crate) mod confirm;
+mod counters;
+pub(crate) mod coverage;
+pub(crate) mod definition;
 mod expect;
 pub(crate) mod failure;
-mod merge;
 pub(crate) mod planted;
-mod probes;
-pub(crate) mod saturation;
+pub(crate) mod probes;
 pub(crate) mod summary;
 pub(crate) mod tally;
+pub(crate) mod totals;
 pub(crate) mod verdict;

@@ -1,12 +1,13 @@
 //! Planted bugs that were switched on: whether the sweep found them, and how soon.
 
+use std::path::Path;
+
 use serde::{Deserialize, Serialize};
 use sim::system::PlantedInfo;
 use sim::{Failure, Report};
 
-use crate::runner::pool::plan::Plan;
 use crate::runner::target::Target;
-use crate::runner::worker::{Run, death};
+use crate::runner::worker::death;
 
 /// The result of the search for one planted bug.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -40,25 +41,31 @@ impl Search {
         Search { name: name.to_owned(), found: false, after_seeds: None, first: None }
     }
 
-    /// Records the result of a run.
-    pub(crate) fn see(&mut self, plan: &Plan, target: &Target<'_>, run: Run, report: &Report) {
-        if self.found || !target.planted.contains(&self.name) {
-            return;
-        }
-        let Some(info) = target.loaded.entry.planted_info(&self.name) else { return };
-        let hit = |signature: &str| Hit {
+    /// Records the result of a run whose seed has this position among those of its scenario.
+    pub(crate) fn see(&mut self, target: &Target<'_>, position: u64, report: &Report) {
+        let info = target.loaded.entry.planted_info(&self.name).filter(|_| target.planted.contains(&self.name));
+        let Some(shown) = info.map(|info| shown_by(info, report)) else { return };
+        let Some(failure) = shown.or_else(|| report.violations().next()) else { return };
+        let first = Hit {
             scenario: report.scenario.clone(),
             seed: report.seed,
-            signature: signature.to_owned(),
+            signature: failure.signature.clone(),
             replay: target.replay_line(report.seed),
         };
-        if let Some(failure) = shown_by(info, report) {
-            self.found = true;
-            self.after_seeds = Some(plan.seeds_until(run));
-            self.first = Some(hit(&failure.signature));
-        } else if let (Some(failure), None) = (report.violations().next(), &self.first) {
-            self.first = Some(hit(&failure.signature));
+        let (name, found) = (self.name.clone(), shown.is_some());
+        self.add(Search { name, found, after_seeds: found.then_some(position + 1), first: Some(first) });
+    }
+
+    /// Adds the result of other runs. The earlier hit wins.
+    pub(crate) fn add(&mut self, other: Search) {
+        if other.lateness() < self.lateness() {
+            *self = other;
         }
+    }
+
+    fn lateness(&self) -> impl Ord {
+        let first = self.first.as_ref().map(|hit| (hit.seed, Path::new(&hit.scenario)));
+        (!self.found, first.is_none(), first)
     }
 }
 

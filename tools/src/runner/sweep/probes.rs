@@ -20,7 +20,11 @@ pub(crate) struct MissedProbe {
 
 /// The `sometimes!` and `reachable!` sites that never held, although a swept scenario may reach them. `held` has the
 /// names that held, and `known` has all systems.
-pub(crate) fn never(held: &BTreeMap<String, u64>, targets: &[Target<'_>], known: &BTreeSet<&str>) -> Vec<MissedProbe> {
+pub(crate) fn never(
+    held: &BTreeMap<String, u64>,
+    targets: &[Target<'_>],
+    known: &BTreeSet<&str>,
+) -> BTreeSet<MissedProbe> {
     let lines = sites().filter(|probe| !held.contains_key(probe.name)).filter(|probe| {
         let reaching = targets.iter().filter(|target| !target.loaded.expect.is_unreachable(probe.name));
         let swept: BTreeSet<&str> = reaching.map(|target| target.loaded.scenario.system()).collect();
@@ -31,7 +35,7 @@ pub(crate) fn never(held: &BTreeMap<String, u64>, targets: &[Target<'_>], known:
         kind: if probe.kind == ProbeKind::Sometimes { "sometimes" } else { "reachable" }.to_owned(),
         at: format!("{}:{}", probe.file, probe.line),
     });
-    lines.collect::<BTreeSet<_>>().into_iter().collect()
+    lines.collect()
 }
 
 fn sites() -> impl Iterator<Item = &'static Probe> {

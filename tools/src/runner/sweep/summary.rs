@@ -1,29 +1,27 @@
 //! The summary of a sweep: the last line of `--json`, and the source of all reports.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::ops::Deref;
 
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use sim::Counters;
 use sim::metric::Metrics;
 use sim::scenario::Bounds;
 use sim::scenario::{DECLARED, KNOWN};
 
+use super::coverage::{Saturation, WINDOW};
+use super::definition::{Definition, Swept};
 use super::failure::{Failure, failure};
 use super::planted::Search;
-use super::probes::{self, MissedProbe};
-use super::saturation::{Coverage, Saturation};
-use super::tally::{Counts, Row, RunError, Tally, Warning};
+use super::probes::MissedProbe;
+use super::totals::{Counts, Row, RunError, Totals, Warning};
 use crate::base::build::Build;
 use crate::base::text;
 use crate::runner::metrics::Figures;
-use crate::runner::pool::plan::Plan;
 use crate::runner::pool::shard::Shard;
-use crate::runner::registry::Registry;
-use crate::runner::target::Target;
 
 /// The tag that identifies this line of JSON.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Kind {
     /// The line is a summary.
@@ -31,7 +29,7 @@ pub(crate) enum Kind {
 }
 
 /// The machine contract: fields are added, never renamed.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Serialize)]
 pub(crate) struct Summary {
     #[serde(rename = "type")]
     pub(super) kind: Kind,
@@ -40,8 +38,17 @@ pub(crate) struct Summary {
     pub build: Build,
     /// The seeds that were asked for, from the first to before the last; none if only time limits the sweep.
     pub seeds: Option<[u64; 2]>,
+    /// The first seed of each scenario.
+    pub first_seed: u64,
+    /// The label that the seeds are derived from.
+    pub label: Option<String>,
     /// Which part of the sweep this is; none if it is the whole.
     pub shard: Option<Shard>,
+    /// How many runs were asked for; none if only time limits the sweep.
+    pub asked: Option<u64>,
+    /// When the sweep began, in milliseconds since 1970.
+    #[serde(skip)]
+    pub began_ms: u64,
     /// All runs.
     #[serde(flatten)]
     pub counts: Counts,
@@ -60,8 +67,9 @@ pub(crate) struct Summary {
     /// Whether all seeds that were asked for were run; never so if only time was.
     pub complete: bool,
     /// Why runs or results are missing, one line each: shards that ended early, or a sweep that has not ended.
-    #[serde(default)]
     pub unfinished: Vec<String>,
+    /// The shards that have not ended. If there are any, the summary is partial.
+    pub unfinished_shards: Vec<u64>,
     /// What the sweep must show to pass.
     #[serde(flatten)]
     pub demands: Demands,
@@ -77,10 +85,8 @@ pub(crate) struct Summary {
     /// The probes that never held.
     pub never: Vec<MissedProbe>,
     /// Suspicious behaviour of systems that fails no run.
-    #[serde(default)]
     pub warnings: BTreeSet<Warning>,
     /// The expectations of `[expect.sweep]` that are not met, and fail the sweep.
-    #[serde(default)]
     pub unmet: Vec<Unmet>,
     /// Those that are not met so far, and that this sweep cannot judge.
     pub not_yet: Vec<Unmet>,
@@ -90,6 +96,8 @@ pub(crate) struct Summary {
     pub systems: BTreeMap<String, SystemRow>,
     /// Planted bugs that were switched on.
     pub planted: Vec<Search>,
+    /// Planted bugs that the sweep must find, in runs that are not counted.
+    pub canaries: Vec<Search>,
     /// How many seeds ran nondeterministically.
     pub nondeterministic: u64,
     /// How many runs the harness could not make.
@@ -99,13 +107,11 @@ pub(crate) struct Summary {
     /// The scenario that turned out to be wrong, with the seed that showed it: the sweep ended there.
     pub bad_scenario: Option<RunError>,
     /// Failures of the harness outside the runs, such as a file that cannot be written.
-    #[serde(default)]
     pub errors: Vec<String>,
 }
 
 /// The flags that change the verdict.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
+#[derive(Clone, Copy, Debug, Default, Serialize)]
 pub(crate) struct Demands {
     /// The sweep passes if it finds all planted bugs, and only then.
     pub expect_found: bool,
@@ -114,7 +120,7 @@ pub(crate) struct Demands {
 }
 
 /// How the harness failed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum HarnessKind {
     /// A seed ran nondeterministically.
@@ -124,7 +130,7 @@ pub(crate) enum HarnessKind {
 }
 
 /// A run without a verdict on the system.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize)]
 pub(crate) struct Harness {
     /// The kind of problem.
     pub kind: HarnessKind,
@@ -133,18 +139,8 @@ pub(crate) struct Harness {
     pub error: RunError,
 }
 
-/// The resources that a sweep used.
-pub(crate) struct Cost {
-    /// The number of parallel runs.
-    pub jobs: usize,
-    /// The CPU time of all processes.
-    pub cpu: Duration,
-    /// Whether a signal stopped the sweep.
-    pub interrupted: bool,
-}
-
 /// A violation that was never a run's earliest.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize)]
 pub(crate) struct Secondary {
     /// The system.
     pub system: String,
@@ -155,7 +151,7 @@ pub(crate) struct Secondary {
 }
 
 /// An expectation on a whole sweep that was not met.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize)]
 pub(crate) struct Unmet {
     /// The scenario.
     pub scenario: String,
@@ -176,16 +172,11 @@ pub(crate) struct Unmet {
 }
 
 /// The totals of one scenario.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize)]
 pub(crate) struct ScenarioRow {
-    /// The file.
-    pub path: String,
-    /// XXH3-128 of the scenario's text.
-    pub hash: String,
-    /// The system.
-    pub system: String,
-    /// The planted bugs that were on.
-    pub planted: Vec<String>,
+    /// The scenario.
+    #[serde(flatten)]
+    pub swept: Swept,
     /// The number of runs by outcome.
     #[serde(flatten)]
     pub counts: Counts,
@@ -200,144 +191,106 @@ pub(crate) struct ScenarioRow {
     /// The counters, summed over the runs.
     #[serde(rename = "dose")]
     pub counters: Counters,
-    /// The metrics of the system.
+    /// The metrics of the system, in [a sample](Definition::measured_seeds) of the runs.
     pub metrics: Figures,
-    /// The metrics in mergeable form. A finished summary has them only if it is a shard.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub histograms: Option<Metrics>,
-    /// Whether the last seeds still reached new situations. Absent for a shard, and for a hundred runs or fewer.
+    /// The number of situations that the runs reached.
+    pub situations: usize,
+    /// Whether more seeds would reach new situations. Absent for a hundred runs or fewer.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub saturation: Option<Saturation>,
-    /// The coverage in mergeable form. A finished summary has it only if it is a shard.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub coverage: Option<Coverage>,
-    /// The bounds on counters over a whole sweep.
-    pub expect: BTreeMap<String, Bounds>,
-    /// The number of runs that its minimums need, if the scenario states it.
-    pub sweep_seeds: Option<u64>,
-    /// Failures that the scenario is there to show: a run that fails so has passed.
-    pub fails: Vec<String>,
     /// Whether the sweep left the scenario early, because too many runs hung.
-    #[serde(default)]
     pub abandoned: bool,
 }
 
 /// The totals of all scenarios of a system.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize)]
 pub(crate) struct SystemRow {
     /// The metrics of the system.
     pub metrics: Figures,
 }
 
 impl Summary {
-    /// The totals, before they are [judged](Summary::judge).
-    pub(crate) fn new(
-        tally: Tally<'_>,
-        plan: &Plan,
-        targets: &[Target<'_>],
-        registry: &Registry<'_>,
-        cost: &Cost,
-    ) -> Summary {
-        let only_later = tally.bugs.only_later().map(|((system, signature), count)| Secondary {
+    /// The totals of a shard, or of the whole sweep, before they are [judged](Summary::judge).
+    pub(crate) fn new(definition: &Definition, shard: Option<Shard>, totals: Totals) -> Summary {
+        let Definition { build, request, scenarios: swept } = definition;
+        let (scenarios, systems) = rows(swept, &totals);
+        let only_later = totals.bugs.only_later().map(|((system, signature), count)| Secondary {
             system: system.clone(),
             signature: signature.clone(),
             count,
         });
         let only_later = only_later.collect();
-        let failures = tally.bugs.by_identity.into_iter();
-        let failures = failures.map(|((system, identity), bug)| {
-            let repeats = !tally.unrepeated.contains(&(bug.best.scenario, bug.best.seed));
-            Failure { repeats, ..failure(system, identity, bug, targets) }
+        let asked = request.seeds.as_ref().map(|_| definition.plan(shard.unwrap_or(Shard::WHOLE)).total());
+        let complete = asked == Some(totals.made());
+        let mut bugs: Vec<_> = totals.bugs.by_identity.into_iter().collect();
+        bugs.sort_by_key(|(_, bug)| (bug.best.scenario, bug.best.seed));
+        let failures = bugs.into_iter().map(|((system, identity), bug)| {
+            let repeats = !totals.unrepeated.contains(&(bug.best.scenario, bug.best.seed));
+            Failure { repeats, ..failure(system, identity, bug, swept) }
         });
-        let failures = failures.collect();
-        let mut counters = Counters::new();
-        for (name, count) in tally.rows.iter().flat_map(|row| &row.counters) {
-            *counters.entry(name.clone()).or_default() += count;
-        }
-        let virtual_ns = nanos(tally.rows.iter().map(|row| row.virtual_ns).sum());
+        let virtual_ns = nanos(totals.rows.iter().map(|row| row.virtual_ns).sum());
         let harness = |kind| move |error| Harness { kind, error };
-        let differing = tally.differing.first.into_iter().map(harness(HarnessKind::Nondeterministic));
-        let broken = tally.broken.first.into_iter().map(harness(HarnessKind::Broken));
+        let differing = totals.differing.first.into_iter().map(harness(HarnessKind::Nondeterministic));
+        let broken = totals.broken.first.into_iter().map(harness(HarnessKind::Broken));
         Summary {
             kind: Kind::Summary,
             version: env!("CARGO_PKG_VERSION").to_owned(),
-            build: Build::this(),
-            seeds: plan.seeds().map(|seeds| [seeds.start, seeds.end]),
-            shard: plan.shard(),
-            counts: tally.counts,
+            build: build.clone(),
+            seeds: request.seeds.as_ref().map(|seeds| [seeds.start, seeds.end]),
+            first_seed: request.first_seed(),
+            label: request.label.clone(),
+            shard,
+            asked,
+            began_ms: totals.cost.began_ms,
+            counts: totals.counts,
             virtual_seconds: seconds(virtual_ns),
             virtual_ns,
-            wall_seconds: plan.elapsed().as_secs_f64(),
-            cpu_seconds: cost.cpu.as_secs_f64(),
-            jobs: cost.jobs,
-            interrupted: cost.interrupted,
-            complete: plan.seeds().is_some()
-                && !cost.interrupted
-                && tally.counts.runs + tally.broken.count == plan.total(),
+            wall_seconds: totals.cost.wall.as_secs_f64(),
+            cpu_seconds: totals.cost.cpu.as_secs_f64(),
+            jobs: totals.cost.jobs,
+            interrupted: false,
+            complete,
             unfinished: Vec::new(),
+            unfinished_shards: Vec::new(),
             demands: Demands::default(),
-            failures,
+            failures: failures.collect(),
             only_later,
-            counters,
-            never: probes::never(&tally.sometimes, targets, &registry.names().collect()),
-            sometimes: tally.sometimes,
-            warnings: tally.warnings,
+            counters: totals.counters.sums(),
+            never: totals.never.into_iter().filter(|probe| !totals.sometimes.contains_key(&probe.name)).collect(),
+            sometimes: totals.sometimes,
+            warnings: totals.warnings,
             unmet: Vec::new(),
             not_yet: Vec::new(),
-            scenarios: targets.iter().zip(tally.rows).map(|(target, row)| scenario_row(target, row)).collect(),
-            systems: BTreeMap::new(),
-            planted: tally.searches,
-            nondeterministic: tally.differing.count,
-            harness_failures: tally.broken.count,
+            scenarios,
+            systems,
+            planted: totals.searches,
+            canaries: totals.canaries,
+            nondeterministic: totals.differing.count,
+            harness_failures: totals.broken.count,
             harness: differing.chain(broken).collect(),
-            bad_scenario: tally.bad_scenario.map(|(error, _)| error),
+            bad_scenario: totals.bad_scenario,
             errors: Vec::new(),
         }
     }
 
-    /// Completes the totals, once: computes the percentiles, judges the expectations, and sorts the failures by
-    /// scenario and seed.
+    /// Judges the expectations, once it is known whether the sweep was [cut](Summary::is_cut).
     pub(crate) fn judge(&mut self, demands: Demands) {
         self.demands = demands;
-        self.measure();
         self.judge_expectations();
-        let place = |path: &str| self.scenarios.iter().position(|row| row.path == path);
-        self.failures.sort_by(|a, b| {
-            let key = |failure: &Failure| (place(&failure.scenario), failure.seed);
-            key(a).cmp(&key(b)).then_with(|| (&a.system, &a.signature).cmp(&(&b.system, &b.signature)))
-        });
-    }
-
-    /// Computes percentiles and saturation. Only a shard keeps their sources, for the merge.
-    fn measure(&mut self) {
-        let mut systems: BTreeMap<&str, Metrics> = BTreeMap::new();
-        for row in &mut self.scenarios {
-            let histograms = row.histograms.get_or_insert_default();
-            row.metrics = Figures::from(&*histograms);
-            systems.entry(&row.system).or_default().add(histograms);
-        }
-        let systems = systems.into_iter();
-        self.systems =
-            systems.map(|(name, sum)| (name.to_owned(), SystemRow { metrics: Figures::from(&sum) })).collect();
-        if self.shard.is_none() {
-            for row in &mut self.scenarios {
-                row.histograms = None;
-                row.saturation = row.coverage.take().and_then(|coverage| coverage.saturation(row.counts.runs));
-            }
-        }
-    }
-
-    /// How many runs were asked for; none if only time limits the sweep.
-    pub(crate) fn asked(&self) -> Option<u64> {
-        let [first, end] = self.seeds?;
-        let all = (end - first).saturating_mul(self.scenarios.len() as u64);
-        Some(self.shard.map_or(all, |shard| shard.part_of(all)))
     }
 
     /// Whether the sweep ended before it had done what was asked, and not by a limit of its own. A sweep without a run
     /// counts as cut, because it has tested nothing.
     pub(crate) fn is_cut(&self) -> bool {
         self.interrupted || !self.unfinished.is_empty() || self.counts.runs == 0
+    }
+}
+
+impl Deref for ScenarioRow {
+    type Target = Swept;
+
+    fn deref(&self) -> &Swept {
+        &self.swept
     }
 }
 
@@ -358,30 +311,33 @@ fn nanos(virtual_ns: u128) -> u64 {
     u64::try_from(virtual_ns).unwrap_or(u64::MAX)
 }
 
-pub(super) fn seconds(virtual_ns: u64) -> f64 {
+fn seconds(virtual_ns: u64) -> f64 {
     virtual_ns as f64 / 1e9
 }
 
-fn scenario_row(target: &Target<'_>, row: Row) -> ScenarioRow {
-    let virtual_ns = nanos(row.virtual_ns);
-    ScenarioRow {
-        path: target.loaded.scenario.path().to_owned(),
-        hash: target.loaded.hash(),
-        system: target.loaded.scenario.system().to_owned(),
-        planted: target.planted.clone(),
-        abandoned: row.is_abandoned(),
-        counts: row.counts,
-        harness_failures: row.harness,
-        virtual_seconds: seconds(virtual_ns),
-        virtual_ns,
-        run_seconds: row.took.as_secs_f64(),
-        counters: row.counters,
-        metrics: Figures::default(),
-        histograms: Some(row.metrics),
-        saturation: None,
-        coverage: Some(row.coverage),
-        expect: target.loaded.expect.sweep.clone(),
-        sweep_seeds: target.loaded.expect.sweep_seeds,
-        fails: target.loaded.expect.fails.clone(),
+/// The rows of the scenarios, and those of their systems.
+fn rows(scenarios: &[Swept], totals: &Totals) -> (Vec<ScenarioRow>, BTreeMap<String, SystemRow>) {
+    let mut systems: BTreeMap<&str, Metrics> = BTreeMap::new();
+    let mut rows = Vec::new();
+    let counters = totals.counters.by_scenario(scenarios.len());
+    for (index, ((swept, row), counters)) in scenarios.iter().zip(&totals.rows).zip(counters).enumerate() {
+        let Row { counts, took, metrics, .. } = row;
+        systems.entry(&swept.system).or_default().add(metrics);
+        let (virtual_ns, saturation) = (nanos(row.virtual_ns), totals.coverage.saturation(index, counts.runs));
+        rows.push(ScenarioRow {
+            swept: swept.clone(),
+            counts: *counts,
+            harness_failures: row.broken + row.differing,
+            virtual_seconds: seconds(virtual_ns),
+            virtual_ns,
+            run_seconds: took.as_secs_f64(),
+            counters,
+            metrics: metrics.into(),
+            situations: saturation.situations,
+            saturation: (counts.runs > WINDOW).then_some(saturation),
+            abandoned: row.is_abandoned(),
+        });
     }
+    let system = |(name, sum): (&str, Metrics)| (name.to_owned(), SystemRow { metrics: Figures::from(&sum) });
+    (rows, systems.into_iter().map(system).collect())
 }

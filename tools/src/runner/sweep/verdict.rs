@@ -3,6 +3,7 @@
 use serde::Serialize;
 
 use super::failure::Failure;
+use super::planted::Search;
 use super::summary::Summary;
 use crate::base::exit::Exit;
 use crate::base::text::count;
@@ -15,7 +16,7 @@ pub(crate) enum Verdict {
     Pass,
     /// With `--expect-found`: every planted bug was found.
     Found,
-    /// With `--expect-found`: a planted bug was not found.
+    /// A planted bug of `--expect-found` or `--canary` was not found.
     NotFound,
     /// A run showed a bug of the system.
     Bug,
@@ -96,18 +97,27 @@ impl Summary {
             failed
         } else if self.is_cut() {
             Verdict::Incomplete
-        } else if !self.demands.expect_found {
-            Verdict::Pass
-        } else if self.planted.iter().all(|search| search.found) {
+        } else if self.sought().iter().any(|search| !search.found) {
+            Verdict::NotFound
+        } else if self.demands.expect_found {
             Verdict::Found
         } else {
-            Verdict::NotFound
+            Verdict::Pass
+        }
+    }
+
+    /// The planted bugs that the sweep must find. A shard leaves that to the merge.
+    pub(crate) fn sought(&self) -> &[Search] {
+        match self.shard {
+            Some(_) => &[],
+            None if self.demands.expect_found => &self.planted,
+            None => &self.canaries,
         }
     }
 
     /// The verdict and the runs in one line, which ends the screen.
     pub(crate) fn conclusion(&self) -> String {
-        let missed = self.planted.iter().filter(|search| !search.found).count() as u64;
+        let missed = self.sought().iter().filter(|search| !search.found).count() as u64;
         let word = match self.verdict() {
             Verdict::Pass => "PASS".to_owned(),
             Verdict::Found => format!("PASS, {} found", count(self.planted.len() as u64, "planted bug")),
@@ -125,8 +135,12 @@ impl Summary {
     /// The runs that were made, and how many were asked for if these are not all.
     pub(crate) fn extent(&self) -> String {
         let interrupted = if self.interrupted { "interrupted: " } else { "" };
-        let asked = self.asked().filter(|_| !self.complete).map(|asked| format!(", of {asked} asked for"));
-        format!("{interrupted}{}{}", self.counts.line(), asked.unwrap_or_default())
+        let partial = match self.unfinished_shards.len() as u64 {
+            0 => String::new(),
+            shards => format!("partial, {} not ended: ", count(shards, "shard")),
+        };
+        let asked = self.asked.filter(|_| !self.complete).map(|asked| format!(", of {asked} asked for"));
+        format!("{interrupted}{partial}{}{}", self.counts.line(), asked.unwrap_or_default())
     }
 
     /// The last line of `--json`: the summary with its verdict.

@@ -163,10 +163,9 @@ fn two_bugs_with_one_signature_are_counted_and_merged_as_two() {
         assert_eq!((&rest["failed"], &rest["failures"][0]["identity"]), (&other["count"], &other["identity"]));
 
         for shard in [1, 2] {
-            let summary = sweep(&format!("--json --shard slice:{shard}/2")).out;
-            fs::write(folder.0.path().join(format!("{shard}.json")), summary).unwrap();
+            sweep(&format!("--shard slice:{shard}/2 --results @/results"));
         }
-        assert_eq!(folder.dst("merge @/1.json @/2.json --json", Exit::BugFound).last()["failures"], bugs);
+        assert_eq!(folder.dst("merge @/results --json", Exit::BugFound).last()["failures"], bugs);
 
         let bundles = sweep("--json --out @/bugs --no-shrink").last()["failures"].clone();
         assert_ne!(bundles[0]["bundle"], bundles[1]["bundle"]);

@@ -1,7 +1,7 @@
-//! `dst sweep --shard` and `dst merge`
+//! `dst sweep --shard --results`, `dst merge` and `dst resume`
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -10,38 +10,56 @@ use tools::Exit;
 use super::sweep::lasting;
 use super::{Ended, dst};
 
-/// Sweeps in shards, each with its output in a file of its own.
-fn shards(flags: &str, of: u64) -> (TempDir, Vec<PathBuf>) {
-    let folder = tempfile::tempdir().unwrap();
-    let files = (1..=of).map(|index| {
-        let file = folder.path().join(format!("{index}.json"));
-        fs::write(&file, dst(&format!("sweep {flags} --shard slice:{index}/{of} --json")).out).unwrap();
-        file
-    });
-    let files = files.collect();
-    (folder, files)
-}
+/// A folder of results.
+pub(super) struct Results(TempDir);
 
-fn merge(files: &[PathBuf], flags: &str) -> Ended {
-    let files: Vec<String> = files.iter().map(|file| file.display().to_string()).collect();
-    dst(&format!("merge {} {flags}", files.join(" ")))
-}
+impl Results {
+    pub(super) fn new() -> Results {
+        Results(tempfile::tempdir().unwrap())
+    }
 
-/// Changes the summary in a file.
-fn edit(file: &Path, change: impl FnOnce(&mut Value)) {
-    let text = fs::read_to_string(file).unwrap();
-    let mut lines: Vec<&str> = text.lines().collect();
-    let mut summary: Value = serde_json::from_str(lines.pop().unwrap()).unwrap();
-    change(&mut summary);
-    let summary = summary.to_string();
-    lines.push(&summary);
-    fs::write(file, lines.join("\n")).unwrap();
+    /// The results of all shards of a sweep.
+    pub(super) fn of(flags: &str, of: u64) -> Results {
+        let results = Results::new();
+        (1..=of).for_each(|index| drop(results.dst(&format!("sweep {flags} --shard slice:{index}/{of} --results @"))));
+        results
+    }
+
+    /// `@` stands for the folder.
+    pub(super) fn dst(&self, line: &str) -> Ended {
+        dst(&line.replace('@', self.0.path().to_str().unwrap()))
+    }
+
+    fn sweeps(&self) -> Vec<PathBuf> {
+        fs::read_dir(self.0.path().join("sweeps")).unwrap().map(|entry| entry.unwrap().path()).collect()
+    }
+
+    /// A file of the only sweep.
+    fn file(&self, name: &str) -> PathBuf {
+        let [sweep] = &self.sweeps()[..] else { panic!("{:?}", self.sweeps()) };
+        sweep.join(name)
+    }
+
+    /// Changes the definition of the only sweep.
+    fn edit(&self, change: impl FnOnce(&mut Value)) {
+        let mut stored: Value = serde_json::from_slice(&fs::read(self.file("sweep.json")).unwrap()).unwrap();
+        change(&mut stored);
+        fs::write(self.file("sweep.json"), stored.to_string()).unwrap();
+    }
+
+    #[track_caller]
+    fn refuses(&self, line: &str, says: &str) {
+        let ended = self.dst(line).expect(Exit::BadInput);
+        assert_eq!((ended.out.as_str(), ended.err.matches("error:").count()), ("", 1), "{}", ended.err);
+        assert!(ended.err.contains(says) && ended.err.contains("help:"), "expected {says}\n{}", ended.err);
+    }
 }
 
 #[test]
 fn the_sum_of_the_shards_is_what_one_sweep_says() {
     for flags in [
         "tests/scenarios --seeds 20",
+        "tests/scenarios --seeds 3..9 --fresh monday --canary forgetful.stale --canary forgetful.harmless",
         "tests/scenarios --seeds 7..19 --planted forgetful.stale --planted forgetful.panics",
         "tests/scenarios/calm.toml --seeds 9 --planted forgetful.harmless",
         "tests/others/unmet.toml tests/others/vacuous.toml --seeds 5",
@@ -50,9 +68,7 @@ fn the_sum_of_the_shards_is_what_one_sweep_says() {
     ] {
         let whole = dst(&format!("sweep {flags} --json"));
         for of in [1, 2, 3, 7] {
-            let (_folder, mut files) = shards(flags, of);
-            files.reverse();
-            let sum = merge(&files, "--json");
+            let sum = Results::of(flags, of).dst("merge @ --json");
             assert_eq!(sum.exit, whole.exit, "{flags}: {}", sum.err);
             let (mut sum, mut whole) = (lasting(&sum), lasting(&whole));
             for summary in [&mut sum, &mut whole] {
@@ -73,26 +89,24 @@ fn the_screen_of_the_sum_is_the_screen_of_one_sweep() {
         lines.map(str::to_owned).collect::<Vec<_>>()
     };
     let flags = "tests/scenarios tests/others/unmet.toml --seeds 20";
-    let (_folder, files) = shards(flags, 3);
+    let results = Results::of(flags, 3);
     for verbose in ["", "--verbose"] {
         let whole = dst(&format!("sweep {flags} {verbose}")).expect(Exit::BugFound);
-        let sum = merge(&files, verbose).expect(Exit::BugFound);
+        let sum = results.dst(&format!("merge @ {verbose}")).expect(Exit::BugFound);
         assert_eq!(without_speed(&sum), without_speed(&whole));
-        assert_eq!(sum.err, "");
     }
 }
 
 #[test]
 fn shards_together_find_a_planted_bug_or_not() {
     let merged = |bug: &str| {
-        let (_folder, files) = shards(&format!("tests/scenarios/calm.toml --seeds 20 --planted {bug}"), 2);
-        merge(&files, "--json --expect-found").exit
+        let results = Results::of(&format!("tests/scenarios/calm.toml --seeds 20 --planted {bug}"), 2);
+        results.dst("merge @ --expect-found").exit
     };
     assert_eq!(merged("forgetful.stale"), Exit::Passed);
     assert_eq!(merged("forgetful.harmless"), Exit::BugFound);
-    let (_folder, files) = shards("tests/scenarios/calm.toml --seeds 2", 2);
-    let ended = merge(&files, "--expect-found").expect(Exit::BadInput);
-    assert!(ended.err.contains("these shards searched for no planted bug"), "{}", ended.err);
+    let results = Results::of("tests/scenarios/calm.toml --seeds 2", 2);
+    results.refuses("merge @ --expect-found", "these shards searched for no planted bug");
     dst("sweep --seeds 2 --shard slice:1/2 --planted forgetful.stale --expect-found").expect(Exit::BadInput);
 }
 
@@ -113,88 +127,142 @@ fn a_shard_makes_every_nth_run_and_judges_no_whole() {
     assert!(ended.out.contains("`cargo dst merge`"), "{}", ended.out);
 }
 
+/// The seeds of the runs that failed.
+fn failed_seeds(ended: &Ended) -> Vec<u64> {
+    ended.json().iter().filter(|line| line["type"] == "failure").map(|line| line["seed"].as_u64().unwrap()).collect()
+}
+
 #[test]
-fn shards_that_do_not_belong_together_are_refused() {
-    let (folder, files) = shards("tests/scenarios/calm.toml tests/scenarios/crash.toml --seeds 4", 2);
-    let first = files[0].clone();
-    let refuse = |files: &[PathBuf], says: &str| {
-        let ended = merge(files, "").expect(Exit::BadInput);
-        assert_eq!(ended.out, "");
-        assert_eq!(ended.err.lines().count(), 2, "one error with help: {}", ended.err);
-        assert!(ended.err.contains(says), "expected {says}\n{}", ended.err);
+fn a_label_has_its_own_seeds_and_prints_them() {
+    let sweep = |flags: &str| dst(&format!("sweep tests/others/vacuous.toml {flags}")).expect(Exit::BugFound);
+    let monday = sweep("--fresh monday --seeds 2..4 --json");
+    let first = monday.last()["first_seed"].as_u64().unwrap();
+    assert_eq!((failed_seeds(&monday), first % 1_000_000_000), (vec![first, first + 1], 2));
+    assert_eq!(failed_seeds(&sweep("--fresh monday --for 0s --json")), [first - 2]);
+    assert!(failed_seeds(&sweep("--fresh tuesday --seeds 1 --json"))[0].abs_diff(first) > 999_999_000);
+    let screen = sweep("--fresh monday --seeds 2..4");
+    assert!(screen.out.contains(&format!("seeds from {first}, for the label monday")), "{}", screen.out);
+    let replay = monday.last()["failures"][0]["replay"].as_str().unwrap().replace("cargo dst ", "");
+    dst(&replay).expect(Exit::BugFound);
+    Results::new().refuses("sweep tests/scenarios --fresh x --seeds 1000000001", "at most 1000000000 seeds");
+}
+
+#[test]
+fn shards_with_a_time_share_no_seed() {
+    let results = Results::new();
+    let shard = |index| {
+        let line = format!("sweep tests/others/vacuous.toml --for 200ms --shard slice:{index}/3 --results @ --json");
+        failed_seeds(&results.dst(&line))
     };
-    refuse(&files[..1], "shard 2 of 2 is missing: expected 2 shards, found 1 file");
-    refuse(&[first.clone(), files[1].clone(), first.clone()], "expected each shard once, found shard 1 of 2");
-    let other = folder.path().join("other.json");
+    let seeds = [1, 2, 3].map(shard);
+    for (index, seeds) in seeds.iter().enumerate() {
+        assert!(!seeds.is_empty() && (index as u64..).step_by(3).zip(seeds).all(|(a, b)| a == *b), "{seeds:?}");
+    }
+    let sum = results.dst("merge @ --json").expect(Exit::BugFound).last();
+    assert_eq!((&sum["runs"], &sum["unfinished"]), (&json!(seeds.concat().len()), &json!([])));
+    assert_eq!(shard(2), [0; 0], "its time is spent");
+}
+
+#[test]
+fn a_canary_must_be_found_and_its_runs_do_not_count() {
+    let sweep = |bug: &str| format!("tests/scenarios/calm.toml --seeds 20 --canary {bug}");
+    let found = dst(&format!("sweep {} --json", sweep("forgetful.stale"))).expect(Exit::Passed).last();
+    assert_eq!((&found["runs"], &found["failures"]), (&json!(20), &json!([])));
+    let replay = found["canaries"][0]["first"]["replay"].as_str().unwrap().replace("cargo dst ", "");
+    dst(&replay).expect(Exit::BugFound);
+    let results = Results::of(&sweep("forgetful.harmless"), 2);
+    let missed = results.dst("merge @ --junit @/r.xml").expect(Exit::BugFound);
+    assert!(missed.out.contains("forgetful.harmless  NOT FOUND"), "{}", missed.out);
+    assert!(fs::read_to_string(results.0.path().join("r.xml")).unwrap().contains(r#"type="not-found""#));
+    // Another shard may find it.
+    results.dst(&format!("resume {} 1", results.file("").display())).expect(Exit::Passed);
+    results.refuses(&format!("sweep {}", sweep("nothing")), "unknown planted bug");
+}
+
+#[test]
+fn a_partial_merge_has_its_bugs_and_names_the_commands_that_complete_it() {
+    for (flags, partial) in [
+        ("tests/scenarios/crash.toml --seeds 40", Exit::BugFound),
+        ("tests/scenarios/calm.toml --seeds 8", Exit::HarnessFailed),
+    ] {
+        let results = Results::of(flags, 4);
+        fs::remove_file(results.file("2.done")).unwrap();
+        let whole = fs::read(results.file("3.done")).unwrap();
+        fs::write(results.file("3.done"), &whole[..whole.len() - 5]).unwrap();
+        let sum = results.dst("merge @").expect(partial);
+        assert!(sum.out.lines().last().unwrap().contains("partial, 2 shards not ended"), "{}", sum.out);
+        assert!(sum.err.contains("shard 2 of 4 is missing") && sum.err.contains("3 of 4 is damaged"), "{}", sum.err);
+        assert_eq!(results.dst("merge @ --json").last()["unfinished_shards"], json!([2, 3]));
+        sum.err.lines().filter_map(|line| line.split_once("cargo dst ")).for_each(|(_, resume)| drop(dst(resume)));
+        assert_eq!(lasting(&results.dst("merge @ --json")), lasting(&dst(&format!("sweep {flags} --json"))));
+    }
+}
+
+#[test]
+fn a_flipped_bit_is_never_a_result() {
+    let results = Results::of("tests/scenarios/calm.toml --seeds 2", 1);
+    let whole = fs::read(results.file("1.done")).unwrap();
+    // The header of gzip has ten bytes that nothing depends on.
+    for at in (10..whole.len()).step_by(whole.len() / 20) {
+        let mut bytes = whole.clone();
+        bytes[at] ^= 4;
+        fs::write(results.file("1.done"), bytes).unwrap();
+        assert!(results.dst("merge @").expect(Exit::HarnessFailed).err.contains("is damaged"));
+    }
+}
+
+#[test]
+fn merge_never_guesses_the_sweep() {
+    let results = Results::new();
+    results.refuses("merge @", "expected a sweep in");
+    results.refuses("merge @/nowhere", "cannot read");
+    results.dst("sweep tests/scenarios/calm.toml --seeds 1 --fresh monday --results @").expect(Exit::Passed);
+    let monday = results.file("").display().to_string();
+    results.refuses("merge @ --fresh tuesday", "expected a sweep with the label tuesday");
+    results.refuses(&format!("sweep tests/scenarios --results {monday}"), "found the folder of one sweep");
+    results.dst("sweep tests/others/vacuous.toml --seeds 1 --fresh tuesday --results @").expect(Exit::BugFound);
+    results.refuses("merge @", "expected one sweep of this build");
+    results.dst("merge @ --fresh tuesday").expect(Exit::BugFound);
+    results.dst(&format!("merge {monday}")).expect(Exit::Passed);
+}
+
+#[test]
+fn what_is_of_another_sweep_is_refused() {
+    let flags = "tests/scenarios/calm.toml --seeds 4";
     type Change = fn(&mut Value);
-    let changes: [(Change, &str); 10] = [
-        (|sum| sum["build"]["commit"] = json!("c0ffee"), "it comes from another build"),
-        (|sum| sum["seeds"] = json!([0, 5]), "expected seeds 0..4"),
-        (|sum| sum["shard"]["of"] = json!(3), "expected one of 2 shards"),
-        (|sum| sum["shard"] = Value::Null, "expected a shard, found a whole sweep"),
-        (|sum| sum["scenarios"][1]["path"] = json!("a.toml"), "expected the scenario `tests/scenarios/crash.toml`"),
-        (|sum| drop(sum["scenarios"].as_array_mut().unwrap().pop()), "expected the scenario `tests/scenarios/crash"),
-        (|sum| sum["scenarios"][0]["hash"] = json!("00"), "expected `tests/scenarios/calm.toml` with the hash"),
-        (
-            |sum| sum["planted"] = json!([{ "name": "x", "found": false, "after_seeds": null, "first": null }]),
-            "expected no planted bug as in",
-        ),
-        (|sum| drop(sum.as_object_mut().unwrap().remove("dose")), "expected a summary of this version"),
-        (
-            |sum| drop(sum["scenarios"][0].as_object_mut().unwrap().remove("histograms")),
-            "expected `histograms` in the row",
-        ),
+    let another_build: Change = |it| it["definition"]["build"]["executable"] = json!("00");
+    let changes: [(Change, &str); 5] = [
+        (another_build, "is of another build: at commit unknown, expected the executable 00"),
+        (|it| it["definition"]["scenarios"][0]["hash"] = json!("00"), "expected the hash 00"),
+        (|it| it["definition"]["scenarios"][0]["path"] = json!("a.toml"), "expected the scenario `a.toml`"),
+        (|it| it["format"] = json!(0), "found format 0"),
+        (|it| it["definition"] = json!(7), "is damaged"),
     ];
     for (change, says) in changes {
-        fs::copy(&files[1], &other).unwrap();
-        edit(&other, change);
-        refuse(&[first.clone(), other.clone()], says);
-        refuse(&[first.clone(), other.clone()], "other.json`");
+        let results = Results::of(flags, 1);
+        results.edit(change);
+        results.refuses(&format!("resume {} 1", results.file("").display()), says);
     }
-    // The same commit says nothing if there were changes on top of it.
-    let dirty = |sum: &mut Value| sum["build"]["commit"] = json!("c0ffee-dirty");
-    fs::copy(&files[1], &other).unwrap();
-    let one = folder.path().join("one.json");
-    fs::copy(&first, &one).unwrap();
-    edit(&one, dirty);
-    edit(&other, dirty);
-    merge(&[one.clone(), other.clone()], "").expect(Exit::BugFound);
-    edit(&other, |sum| sum["build"]["executable"] = json!("00"));
-    refuse(&[one, other], "expected the executable");
+    let (results, other) = (Results::of(flags, 2), Results::of("tests/scenarios/calm.toml --seeds 5", 2));
+    results.refuses(&format!("resume {} 3", results.file("").display()), "expected a shard from 1 to 2, found 3");
+    results.refuses("resume @/unreachable 1", "which this machine must be able to reach");
+    for file in [results.file("1.done"), other.file("2.done")] {
+        fs::copy(file, results.file("2.done")).unwrap();
+        results.refuses("merge @", "expected shard 2 of the sweep");
+    }
+
+    let results = Results::new();
+    results.dst(&format!("sweep {flags} --shard slice:2/2 --results @"));
+    results.edit(another_build);
+    fs::rename(results.file(""), results.0.path().join("sweeps/other")).unwrap();
+    results.refuses("merge @", "found only those of others");
+    results.dst(&format!("sweep {flags} --shard slice:1/2 --results @"));
+    results.refuses("merge @", "other` is of another build");
 }
 
 #[test]
-fn files_that_are_no_shards_are_refused() {
-    let (folder, files) = shards("tests/others/vacuous.toml --seeds 4", 2);
-    let text = fs::read_to_string(&files[1]).unwrap();
-    let other = folder.path().join("other.json");
-    let only_failures = text.lines().next().unwrap().to_owned() + "\n";
-    for (text, says) in [
-        (&text[..text.len() - 10], "expected a JSON object in line 3"),
-        (&only_failures, "expected a summary in its last line, found a failure: it may be cut short"),
-        ("", "expected lines of JSON, found nothing"),
-        ("7\n", "found JSON of another kind"),
-        ("2 runs, 2 passed\n", "expected a JSON object in line 1"),
-    ] {
-        fs::write(&other, text).unwrap();
-        let ended = merge(&[files[0].clone(), other.clone()], "").expect(Exit::BadInput);
-        assert!(ended.err.contains("other.json` is not a shard") && ended.err.contains(says), "{says}: {}", ended.err);
-    }
-    let ended = merge(&[folder.path().join("nowhere.json")], "").expect(Exit::BadInput);
-    assert!(ended.err.contains("cannot read the shard"), "{}", ended.err);
-}
-
-#[test]
-fn an_incomplete_shard_is_no_pass() {
-    // A shard that stopped early with a bug: the sum has the bug, and says that it is not all.
-    let (_folder, files) = shards("tests/others/vacuous.toml --seeds 9 --fail-fast", 2);
-    let sum = merge(&files, "").expect(Exit::BugFound);
-    assert!(sum.err.contains("not complete: shard 1 of 2 ("), "{}", sum.err);
-    assert!(sum.err.contains("made 1 of its 5 runs"), "{}", sum.err);
-    // One that says of itself that it is not complete, and has no bug.
-    let (_folder, files) = shards("tests/others/unmet.toml --seeds 4", 2);
-    edit(&files[1], |sum| sum["complete"] = json!(false));
-    let sum = merge(&files, "--json").expect(Exit::HarnessFailed);
-    assert_eq!(sum.last()["complete"], false);
-    assert_eq!(sum.last()["not_yet"][0]["name"], "partition");
+fn a_merge_writes_the_bundles() {
+    let results = Results::of("tests/scenarios/crash.toml --seeds 20", 2);
+    let sum = results.dst("merge @ --json --out @/bugs --no-shrink").expect(Exit::BugFound).last();
+    dst(&format!("replay {}/frozen.toml", sum["failures"][0]["bundle"].as_str().unwrap())).expect(Exit::BugFound);
 }

@@ -6,6 +6,7 @@ use std::path::Path;
 use tools::Exit;
 
 use super::dst;
+use super::merge::Results;
 
 /// Sweeps, and returns both pages without what depends on the machine.
 fn pages(flags: &str, exit: Exit) -> (String, String) {
@@ -70,11 +71,7 @@ fn a_scenario_that_had_no_run_is_skipped() {
 fn merged_shards_have_the_same_pages() {
     let folder = tempfile::tempdir().unwrap();
     let file = |name: &str| folder.path().join(name).display().to_string();
-    for index in [1, 2] {
-        let ended = dst(&format!("sweep tests/scenarios --seeds 8 --shard slice:{index}/2 --json"));
-        fs::write(file(&index.to_string()), ended.out).unwrap();
-    }
-    dst(&format!("merge {} {} --markdown {}", file("1"), file("2"), file("sum.md")));
+    Results::of("tests/scenarios --seeds 8", 2).dst(&format!("merge @ --markdown {}", file("sum.md")));
     dst(&format!("sweep tests/scenarios --seeds 8 --markdown {}", file("whole.md")));
     assert_eq!(fs::read_to_string(file("sum.md")).unwrap(), fs::read_to_string(file("whole.md")).unwrap());
 }

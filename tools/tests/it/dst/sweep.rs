@@ -95,10 +95,6 @@ fn the_summary_has_the_metrics_of_each_scenario_and_of_each_system() {
     assert_eq!((&calm["balance"]["variation"]["count"], &calm["consistency"]), (&20.into(), &Value::Null));
     let system = &summary["systems"]["forgetful"]["metrics"];
     assert_eq!((&system["recovery"], &system["balance"]["max_over_mean"]["count"]), (&crash["recovery"], &40.into()));
-    // Only who is to be added up has whole histograms.
-    let has = |summary: &Value| summary["scenarios"][0].get("histograms").is_some();
-    let shard = dst("sweep tests/scenarios --seeds 20 --shard slice:1/2 --json").expect(Exit::BugFound).last();
-    assert!(has(&shard) && !has(&summary));
 }
 
 #[test]
@@ -309,7 +305,7 @@ fn what_only_worker_processes_can_do_is_not_ignored_without_them() {
 #[test]
 fn a_sweep_says_when_more_seeds_reach_nothing_new() {
     let out = dst("sweep tests/scenarios/calm.toml --seeds 130 --verbose").expect(Exit::Passed).out;
-    assert!(out.contains("new ones in 0 of the last 100 seeds: saturated"), "{out}");
+    assert!(out.contains("about 0 new in the next 100 seeds: saturated"), "{out}");
     assert!(out.contains("1 scenario saturated"), "{out}");
     let summary = dst("sweep tests/scenarios/calm.toml tests/scenarios/crash.toml --seeds 101 --json").last();
     let situations = |row: usize| summary["scenarios"][row]["saturation"]["situations"].as_u64().unwrap();

@@ -121,39 +121,38 @@ fn a_sweep_that_is_interrupted() {
 #[test]
 fn a_merge() {
     let folder = folder();
-    let save = |name: &str, ended: Ended| fs::write(folder.path().join(name), ended.out).unwrap();
-    let merge = |line: &str, flags: &str| dst(&folder, &format!("merge {line} {flags}")).end();
+    let merge = |line: &str, flags: &str| dst(&folder, &format!("merge results {line} {flags}")).end();
     for (sweep, line, verdict) in [
-        ("panics.toml --seeds 9 --fail-fast", "1 2", BUG),
-        ("unmet.toml --seeds 3", "1 2", PASS),
-        ("unmet.toml --seeds 3", "1 2 --strict", UNMET),
-        ("unmet.toml --seeds 4", "1 2", UNMET),
-        ("calm.toml --seeds 4 --planted misbehaving.forgets", "1 2 --expect-found", FOUND),
-        ("calm.toml --seeds 4 --planted misbehaving.harmless", "1 2 --expect-found", NOT_FOUND),
-        ("calm.toml --seeds 1", "1 2", PASS),
+        ("panics.toml --seeds 9 --fail-fast", "", BUG),
+        ("unmet.toml --seeds 3", "", PASS),
+        ("unmet.toml --seeds 3", "--strict", UNMET),
+        ("unmet.toml --seeds 4", "", UNMET),
+        ("calm.toml --seeds 4 --planted misbehaving.forgets", "--expect-found", FOUND),
+        ("calm.toml --seeds 4 --planted misbehaving.harmless", "--expect-found", NOT_FOUND),
+        ("calm.toml --seeds 4 --canary misbehaving.forgets", "", PASS),
+        ("calm.toml --seeds 4 --canary misbehaving.harmless", "", NOT_FOUND),
+        ("calm.toml --seeds 1", "", PASS),
     ] {
-        for i in ["1", "2"] {
-            save(i, dst(&folder, &format!("sweep {sweep} --shard slice:{i}/2 --jobs 1 --json")).end());
+        for i in [1, 2] {
+            dst(&folder, &format!("sweep {sweep} --shard slice:{i}/2 --jobs 1 --results results")).end();
         }
         agree(&folder, sweep, verdict, |flags| merge(line, flags));
+        fs::remove_dir_all(folder.path().join("results")).unwrap();
     }
-    save("1", signalled(&folder, "hangs.toml --shard slice:1/1 --json", Signal::SIGTERM));
-    agree(&folder, "a cut shard", INCOMPLETE, |flags| merge("1", flags));
+    signalled(&folder, "hangs.toml --results results", Signal::SIGTERM);
+    agree(&folder, "a cut shard", INCOMPLETE, |flags| merge("", flags));
 }
 
 #[test]
 fn bad_input_replaces_the_reports_of_an_earlier_sweep() {
     let folder = folder();
-    let shard = dst(&folder, "sweep calm.toml --seeds 2 --shard slice:1/2 --json").end().expect(0);
-    fs::write(folder.path().join("1"), shard.out).unwrap();
-    fs::write(folder.path().join("killed"), "").unwrap();
     for (line, says) in [
         ("sweep invalid.toml", "sedes"),
         ("sweep calm.toml --planted nothing", "unknown planted bug"),
         ("sweep calm.toml --out calm.toml", "cannot make folders"),
-        ("merge 1", "shard 2 of 2 is missing"),
-        ("merge 1 1", "expected each shard once"),
-        ("merge 1 killed", "is not a shard"),
+        ("sweep calm.toml --results calm.toml", "cannot write results"),
+        ("merge .", "expected a sweep"),
+        ("resume . 1", "expected the folder of a sweep"),
     ] {
         dst(&folder, &format!("{line} {FILES}")).end().expect(2);
         let (junit, markdown) = (read(&folder, "r.xml"), read(&folder, "r.md"));

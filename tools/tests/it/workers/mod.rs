@@ -10,6 +10,7 @@ mod determinism;
 mod endings;
 mod interruption;
 mod panics;
+mod resumption;
 mod throughput;
 
 use std::collections::BTreeSet;

@@ -4,7 +4,7 @@ use owo_colors::OwoColorize;
 
 use crate::base::text::{clipped, count};
 use crate::runner::sweep::summary::{Secondary, Summary};
-use crate::runner::sweep::tally::MAX_HANGS;
+use crate::runner::sweep::totals::MAX_HANGS;
 
 /// Without `--verbose`, a longer list is only counted.
 const MAX_ITEMS: usize = 2;

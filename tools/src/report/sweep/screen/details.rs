@@ -11,7 +11,8 @@ use super::{OPERATIONS, colored, numbers};
 use crate::base::text;
 use crate::report::metrics;
 use crate::runner::registry::Registry;
-use crate::runner::sweep::saturation::{Saturation, WINDOW};
+use crate::runner::sweep::coverage::{Saturation, WINDOW};
+use crate::runner::sweep::definition::Swept;
 use crate::runner::sweep::summary::{ScenarioRow, Summary};
 
 /// The column in which the lists of counters begin.
@@ -28,7 +29,7 @@ pub(super) fn sections(summary: &Summary, registry: &Registry<'_>, width: usize)
 }
 
 fn scenarios(rows: &[ScenarioRow], width: usize) -> String {
-    let rows = rows.iter().map(|ScenarioRow { path, counts, .. }| {
+    let rows = rows.iter().map(|ScenarioRow { swept: Swept { path, .. }, counts, .. }| {
         vec![
             Cell::new(path),
             Cell::new(counts.runs),
@@ -87,7 +88,7 @@ fn coverage(rows: &[ScenarioRow]) -> String {
     for (path, Saturation { situations, new_seeds }) in rows {
         let advice = if new_seeds == 0 { ": saturated, vary the scenario" } else { "" };
         text +=
-            &format!("  {path}: {situations} situations, new ones in {new_seeds} of the last {WINDOW} seeds{advice}\n");
+            &format!("  {path}: {situations} situations, about {new_seeds} new in the next {WINDOW} seeds{advice}\n");
     }
     text
 }

@@ -7,7 +7,7 @@ use crate::base::text::{self, count};
 use crate::runner::sweep::failure::Failure;
 use crate::runner::sweep::planted::Search;
 use crate::runner::sweep::summary::{Harness, Summary, Unmet};
-use crate::runner::sweep::tally::RunError;
+use crate::runner::sweep::totals::RunError;
 use crate::runner::sweep::verdict::findings;
 
 /// Without `--verbose`, this many bugs are shown in full.
@@ -25,7 +25,8 @@ pub(super) fn sections(summary: &Summary, width: usize, is_verbose: bool) -> Vec
     vec![
         bugs(&summary.failures, width, limit(FULL_BUGS), limit(MAX_BUGS)),
         unmet(&summary.unmet, width, limit(MAX_UNMET)),
-        planted(&summary.planted),
+        planted("planted bugs", &summary.planted),
+        planted("canaries", &summary.canaries),
         harness(summary, limit(MAX_HARNESS_FAILURES)),
     ]
 }
@@ -95,12 +96,12 @@ fn unmet(all: &[Unmet], width: usize, most: usize) -> String {
     text
 }
 
-fn planted(searches: &[Search]) -> String {
+fn planted(title: &str, searches: &[Search]) -> String {
     if searches.is_empty() {
         return String::new();
     }
     let width = searches.iter().map(|search| search.name.chars().count()).max().unwrap_or(0);
-    let mut text = format!("{}\n", "planted bugs".bold());
+    let mut text = format!("{}\n", title.bold());
     for search in searches {
         let name = format!("{:<width$}", search.name);
         text += &match (search.after_seeds, &search.first) {

@@ -10,7 +10,7 @@ use owo_colors::OwoColorize;
 use sim::fault::Fault as Kind;
 
 use crate::base::exit::Exit;
-use crate::base::text::count;
+use crate::base::text::{count, quoted};
 use crate::report::{metrics, table};
 use crate::runner::registry::Registry;
 use crate::runner::sweep::summary::{ScenarioRow, Summary};
@@ -82,10 +82,13 @@ fn verdict(summary: &Summary) -> String {
         let title = format!("{shard}: `cargo dst merge` checks the expectations on the whole sweep");
         text += &format!("{}\n", title.yellow());
     }
+    if let Some(label) = &summary.label {
+        text += &format!("seeds from {}, for the label {}\n", summary.first_seed, quoted(label));
+    }
     let Summary { counts, virtual_seconds, wall_seconds: wall, cpu_seconds: cpu, jobs, .. } = summary;
     let runs = counts.runs as f64;
     let jobs_text = count(*jobs as u64, "job");
-    let speed = format!("{wall:.1}s with {jobs_text}: {:.0} runs/s", runs / wall);
+    let speed = format!("{wall:.1}s with {jobs_text}: {:.0} runs/s", runs / wall.max(f64::MIN_POSITIVE));
     let virtual_time = format!("{:.0} virtual seconds per CPU-second", virtual_seconds / cpu.max(f64::MIN_POSITIVE));
     let verdict = summary.conclusion();
     let verdict = match summary.verdict().exit() {

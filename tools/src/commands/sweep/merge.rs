@@ -1,0 +1,88 @@
+//! `dst merge`: adds up the shards of a sweep to the summary of the whole sweep.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use anyhow::Result;
+use clap::Args;
+
+use super::out::Bundles;
+use super::targets;
+use crate::base::exit::{BadInput, Exit};
+use crate::commands::console::Console;
+use crate::commands::flags::several_expected;
+use crate::commands::reports::Reports;
+use crate::runner::batch::Batch;
+use crate::runner::registry::Registry;
+use crate::runner::results::find;
+use crate::runner::sweep::definition::{Definition, StopAfter};
+use crate::runner::sweep::summary::Demands;
+use crate::runner::worker::Workers;
+
+/// `dst merge`
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct MergeArgs {
+    /// The folder of `cargo dst sweep --results`, or the folder of one sweep in it
+    #[arg(value_name = "FOLDER")]
+    folder: PathBuf,
+    /// Choose the sweep with this label
+    #[arg(long, value_name = "LABEL")]
+    fresh: Option<String>,
+    /// Exit with 0 if every planted bug of the sweep was found, and with 1 if one was not
+    #[arg(long)]
+    expect_found: bool,
+    /// Judge every minimum of `[expect.sweep]`, however few runs there are
+    #[arg(long, conflicts_with = "expect_found")]
+    strict: bool,
+    #[command(flatten)]
+    reports: Reports,
+    #[command(flatten)]
+    bundles: Bundles,
+}
+
+const EXAMPLES: &str = "\
+Examples:
+  # on two machines
+  cargo dst sweep --seeds 1000 --shard slice:1/2 --results results
+  cargo dst sweep --seeds 1000 --shard slice:2/2 --results results
+  # on one of them: the summary and the exit code of the whole sweep
+  cargo dst merge results
+
+The machines share the folder, or their folders are copied into one. It may hold many sweeps: `merge` takes the one \
+of this build, and asks if there are several. `merge` also judges `[expect.sweep]` and the canaries.
+
+If a shard is missing, cut or still running, the summary has the bugs so far, says that it is partial, and prints the \
+command that finishes the shard. Its exit code is then 1 or 3.
+
+--out repeats runs, so it needs the build and the scenarios of the sweep.";
+
+/// Merges.
+///
+/// # Errors
+///
+/// If the folder does not hold the shards of one sweep, or the output cannot be written.
+pub(crate) fn run(args: &MergeArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
+    args.reports.of(registry, console, |_| {
+        let folder = find::one(&args.folder, args.fresh.as_deref())?;
+        let Definition { request, scenarios, .. } = &folder.definition;
+        let expect_found = args.expect_found || matches!(request.stop_after, StopAfter::Found);
+        if expect_found && request.planted.is_empty() {
+            let help = "give each shard `--planted NAME`, or leave out --expect-found";
+            return Err(BadInput::error("these shards searched for no planted bug", help));
+        }
+        if let Some(swept) = scenarios.iter().find(|swept| expect_found && swept.planted.len() > 1) {
+            return Err(several_expected(&swept.planted));
+        }
+        let out = args.bundles.check()?;
+        let targets = out.as_ref().map(|_| targets::of(&folder, registry)).transpose()?;
+        console.say(&format!("merging {}\n", folder.quoted()));
+        let mut summary = folder.merge()?;
+        summary.judge(Demands { expect_found, strict: args.strict });
+        if let Some((out, targets)) = out.zip(targets) {
+            let batch = Batch::new(workers, request.limits, Arc::new(console.clone())).interruptible()?;
+            out.write(&mut summary, &targets, &batch);
+        }
+        Ok(summary)
+    })
+}

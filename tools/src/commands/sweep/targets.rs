@@ -1,0 +1,104 @@
+//! Loads and validates the scenarios of a sweep.
+
+use std::path::PathBuf;
+
+use anyhow::Result;
+
+use crate::base::build::Build;
+use crate::base::exit::BadInput;
+use crate::base::text;
+use crate::commands::console::Console;
+use crate::commands::flags::several_expected;
+use crate::runner::registry::Registry;
+use crate::runner::results::SweepFolder;
+use crate::runner::scenarios::{self, Loaded, Scope};
+use crate::runner::sweep::canary;
+use crate::runner::sweep::definition::{Definition, Request, StopAfter};
+use crate::runner::target::Target;
+
+/// The scenarios that a command line names.
+///
+/// # Errors
+///
+/// If a scenario is wrong, or none can show a planted bug of the request.
+pub(super) fn named<'a>(
+    paths: &[PathBuf],
+    request: &Request,
+    registry: &'a Registry<'_>,
+    console: &Console,
+) -> Result<Vec<Target<'a>>> {
+    let Request { planted, canaries, .. } = request;
+    registry.check_planted(planted)?;
+    registry.check_planted(canaries)?;
+    let mut targets = load(&scenarios::find(paths, Scope::Ordinary)?, request, registry)?;
+    for Loaded { scenario, replay, .. } in targets.iter().map(|target| &target.loaded) {
+        if let Some(replay) = replay.as_ref().filter(|replay| planted.is_empty() && !replay.planted.is_empty()) {
+            let (path, flags) = (scenario.path(), text::planted_flags(&replay.planted));
+            console.say(&format!("a sweep ignores `[replay]` of {path}; for its planted bugs add{flags}\n"));
+        }
+    }
+    let expects_found = matches!(request.stop_after, StopAfter::Found);
+    if let Some(target) = targets.iter().find(|target| expects_found && target.planted.len() > 1) {
+        return Err(several_expected(&target.planted));
+    }
+    let all = targets.len();
+    targets.retain(|target| planted.is_empty() || target.planted.iter().any(|name| planted.contains(name)));
+    let not_planted = planted.iter().filter(|name| targets.iter().all(|target| !target.planted.contains(name)));
+    let without_scenario = canaries.iter().filter(|name| canary::targets(name, &targets).is_empty());
+    if let Some(name) = not_planted.chain(without_scenario).next() {
+        let has_it = registry.entries().iter().filter(|entry| entry.planted_info(name).is_some());
+        let systems: Vec<&str> = has_it.map(|entry| entry.description.name.as_str()).collect();
+        let help = match systems.is_empty() {
+            true => "name a planted bug, not a mutation".to_owned(),
+            false => format!("it is a bug of {}: name a scenario of that system", systems.join(" and of ")),
+        };
+        return Err(BadInput::error(format!("no scenario here can show the planted bug `{name}`"), help));
+    }
+    if targets.len() < all {
+        let left_out = text::count((all - targets.len()) as u64, "scenario");
+        console.say(&format!("{left_out} left out: their systems do not have these planted bugs\n"));
+    }
+    Ok(targets)
+}
+
+/// The scenarios of a sweep that another process has defined.
+///
+/// # Errors
+///
+/// If this program or a scenario is not the one of the sweep.
+pub(super) fn of<'a>(folder: &SweepFolder, registry: &'a Registry<'_>) -> Result<Vec<Target<'a>>> {
+    let Definition { build, request, scenarios: swept } = &folder.definition;
+    let sweep = folder.path.display();
+    if let Some(difference) = build.difference(&Build::this()) {
+        let help = "use the program that began the sweep, or build it from the same commit without changes";
+        return Err(BadInput::error(format!("the sweep `{sweep}` is of another build: {difference}"), help));
+    }
+    let help =
+        format!("run this in the folder of the project, with the scenarios of commit {}", folder.revision.commit);
+    let paths: Vec<PathBuf> = swept.iter().map(|swept| swept.path.clone().into()).collect();
+    if let Some(path) = paths.iter().find(|path| !path.is_file()) {
+        return Err(BadInput::error(
+            format!("expected the scenario `{}` of `{sweep}`, found none", path.display()),
+            help,
+        ));
+    }
+    let targets = load(&paths, request, registry)?;
+    if let Some((swept, target)) = swept.iter().zip(&targets).find(|(swept, target)| swept.hash != target.loaded.hash())
+    {
+        let hashes = format!("expected the hash {}, found {}", swept.hash, target.loaded.hash());
+        return Err(BadInput::error(format!("`{}` is not the scenario of `{sweep}`: {hashes}", swept.path), help));
+    }
+    Ok(targets)
+}
+
+fn load<'a>(paths: &[PathBuf], request: &Request, registry: &'a Registry<'_>) -> Result<Vec<Target<'a>>> {
+    let target = |mut loaded: Loaded<'a>| {
+        loaded.scenario.add_known(&request.known);
+        let planted = match &loaded.frozen {
+            None => loaded.entry.planted(&request.planted),
+            Some(frozen) => frozen.planted.clone(),
+        };
+        Target { loaded, planted }
+    };
+    Ok(scenarios::load(paths, registry)?.into_iter().map(target).collect())
+}

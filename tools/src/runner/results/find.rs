@@ -1,0 +1,92 @@
+//! Finds the sweep that a command means. It never guesses: the verdict of another sweep would be a wrong verdict.
+
+use std::fs;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+use anyhow::Result;
+
+use super::{DEFINITION, SWEEPS, SweepFolder};
+use crate::base::build::{Build, Revision};
+use crate::base::exit::BadInput;
+use crate::base::text;
+
+/// An error names at most so many sweeps.
+const LISTED: usize = 5;
+
+/// The folders of the sweeps in a folder of results, sorted.
+///
+/// # Errors
+///
+/// If the folder cannot be read.
+pub(crate) fn all(results: &Path) -> Result<Vec<PathBuf>> {
+    let entries = fs::read_dir(results).and_then(|_| match fs::read_dir(results.join(SWEEPS)) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
+        entries => entries?.map(|entry| Ok(entry?.path())).collect(),
+    });
+    let mut paths = entries.map_err(|error| {
+        let title = format!("expected a folder of results, but cannot read `{}`: {error}", results.display());
+        BadInput::error(title, "name the folder of `cargo dst sweep --results`")
+    })?;
+    paths.retain(|path| path.join(DEFINITION).exists());
+    paths.sort();
+    Ok(paths)
+}
+
+/// The sweep in the folder `named`. In a folder of results, that is the only sweep of this build with this label.
+///
+/// # Errors
+///
+/// If there is none or several, or if another build ran one of its shards.
+pub(crate) fn one(named: &Path, label: Option<&str>) -> Result<SweepFolder> {
+    let is_named = named.join(DEFINITION).exists();
+    let paths = if is_named { vec![named.to_owned()] } else { all(named)? };
+    let mut sweeps = paths.iter().map(|path| SweepFolder::open(path)).collect::<Result<Vec<_>>>()?;
+    sweeps.retain(|sweep| label.is_none() || sweep.definition.request.label.as_deref() == label);
+    let with_label = label.map_or(String::new(), |label| format!(" with the label {}", text::quoted(label)));
+    let place = format!("{with_label} in `{}`", named.display());
+    if sweeps.is_empty() {
+        let help = "give each shard this folder with `--results`, or copy their folders into it";
+        return Err(BadInput::error(format!("expected a sweep{place}, found none"), help));
+    }
+    let (build, commit) = (Build::this(), Revision::here().commit);
+    let is_ours =
+        |sweep: &SweepFolder| sweep.revision.commit == commit && sweep.definition.build.difference(&build).is_none();
+    let (mut ours, others): (Vec<_>, Vec<_>) = sweeps.into_iter().partition(|sweep| is_named || is_ours(sweep));
+    match ours.len() {
+        0 => Err(choose(format!("expected a sweep of this build{place}, found only those of others"), &others)),
+        1 => others.iter().try_for_each(|other| reject_stray(&ours[0], other)).map(|()| ours.remove(0)),
+        n => Err(choose(format!("expected one sweep of this build{place}, found {n}"), &ours)),
+    }
+}
+
+/// The error that asks to name one of these sweeps.
+fn choose(title: String, sweeps: &[SweepFolder]) -> anyhow::Error {
+    let mut sweeps: Vec<&SweepFolder> = sweeps.iter().collect();
+    sweeps.sort_by_cached_key(|sweep| std::cmp::Reverse(fs::metadata(&sweep.path).and_then(|it| it.modified()).ok()));
+    let line = |sweep: &&SweepFolder| {
+        let request = &sweep.definition.request;
+        let label = request.label.as_ref().map_or(String::new(), |label| format!(", label {}", text::quoted(label)));
+        let scenarios = text::count(sweep.definition.scenarios.len() as u64, "scenario");
+        format!("\n    {}  {scenarios}, {}{label}", sweep.quoted(), text::count(request.shards, "shard"))
+    };
+    let lines: String = sweeps.iter().take(LISTED).map(line).collect();
+    BadInput::error(title, format!("name the folder of a sweep; the latest first:{lines}"))
+}
+
+/// Rejects a sweep whose missing shards were run by another build, and so are in another folder.
+fn reject_stray(ours: &SweepFolder, other: &SweepFolder) -> Result<()> {
+    if ours.definition.runs_identity() != other.definition.runs_identity() {
+        return Ok(());
+    }
+    let (here, there) = (ours.begun(), other.begun());
+    let Some(index) = there.first().filter(|_| here.is_disjoint(&there)) else { return Ok(()) };
+    let difference = ours.definition.build.difference(&other.definition.build);
+    let commits = || format!("expected commit {}, found {}", ours.revision.commit, other.revision.commit);
+    let title = format!(
+        "shard {index} in `{}` is of another build: {}",
+        other.path.display(),
+        difference.unwrap_or_else(commits)
+    );
+    Err(BadInput::error(title, format!("run it with this build: cargo dst resume {} {index}", ours.quoted())))
+}

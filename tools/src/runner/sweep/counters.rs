@@ -1,0 +1,70 @@
+//! The counters of a sweep: a sum for each name and scenario.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use sim::Counters;
+
+/// The sums by name. Scenarios share most names, so a shard stores each name once.
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(crate) struct CounterTable(BTreeMap<String, Column>);
+
+/// The sums of one counter. Many counters have the same scenarios, and apart from the sums these compress well.
+#[derive(Clone, Default, Serialize, Deserialize)]
+struct Column {
+    /// Ascending.
+    scenarios: Vec<usize>,
+    sums: Vec<u64>,
+}
+
+impl Column {
+    fn add(&mut self, scenario: usize, count: u64) {
+        match self.scenarios.binary_search(&scenario) {
+            Ok(at) => self.sums[at] += count,
+            Err(at) => {
+                self.scenarios.insert(at, scenario);
+                self.sums.insert(at, count);
+            }
+        }
+    }
+
+    fn iter(&self) -> impl Iterator<Item = (usize, u64)> {
+        self.scenarios.iter().copied().zip(self.sums.iter().copied())
+    }
+}
+
+impl CounterTable {
+    /// Adds the counters of a run.
+    pub(super) fn add_run(&mut self, scenario: usize, counters: &Counters) {
+        for (name, &count) in counters {
+            match self.0.get_mut(name) {
+                Some(column) => column.add(scenario, count),
+                None => self.0.entry(name.clone()).or_default().add(scenario, count),
+            }
+        }
+    }
+
+    /// Adds other runs.
+    pub(super) fn add(&mut self, other: CounterTable) {
+        for (name, other) in other.0 {
+            let column = self.0.entry(name).or_default();
+            other.iter().for_each(|(scenario, count)| column.add(scenario, count));
+        }
+    }
+
+    /// The sums over all scenarios.
+    pub(super) fn sums(&self) -> Counters {
+        self.0.iter().map(|(name, column)| (name.clone(), column.sums.iter().sum())).collect()
+    }
+
+    /// The counters of each scenario.
+    pub(super) fn by_scenario(&self, scenarios: usize) -> Vec<Counters> {
+        let mut all = vec![Counters::new(); scenarios];
+        for (name, column) in &self.0 {
+            for (scenario, sum) in column.iter() {
+                all[scenario].insert(name.clone(), sum);
+            }
+        }
+        all
+    }
+}

@@ -1,0 +1,103 @@
+//! Coverage: the situations that the runs of each scenario reached. See [`sim::Report::coverage`].
+//!
+//! The next run is expected to reach as many new situations as were reached by only one run so far, divided by the
+//! number of runs. This is the estimator of Good and Turing; see Böhme, "STADS: Software Testing as Species Discovery",
+//! TOSEM 27(2), 2018. It depends neither on the order of the runs nor on their shards.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+/// The number of further seeds that saturation is judged by.
+pub(crate) const WINDOW: u64 = 100;
+
+/// The number of scenarios in one [`Bits`].
+const WIDTH: usize = u32::BITS as usize;
+
+/// Who reached each situation. The key is the scenario's index divided by [`WIDTH`], and the situation. Neighbouring
+/// scenarios have the same system and so the same situations, which makes this form small.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Coverage(BTreeMap<(usize, u16), Bits>);
+
+/// One bit for each scenario.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Bits {
+    reached: u32,
+    /// By exactly one run.
+    once: u32,
+}
+
+impl Bits {
+    fn add(&mut self, other: Bits) {
+        self.once = self.once & !other.reached | other.once & !self.reached;
+        self.reached |= other.reached;
+    }
+}
+
+/// The coverage of a scenario in two numbers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct Saturation {
+    /// The number of situations reached.
+    pub situations: usize,
+    /// How many of the next hundred seeds are expected to reach a new situation, at most.
+    pub new_seeds: u64,
+}
+
+impl Coverage {
+    /// Adds the situations of a run.
+    pub(super) fn add_run(&mut self, scenario: usize, situations: &[u16]) {
+        let bit = 1 << (scenario % WIDTH);
+        for &situation in situations {
+            self.0.entry((scenario / WIDTH, situation)).or_default().add(Bits { reached: bit, once: bit });
+        }
+    }
+
+    /// Adds other runs.
+    pub(super) fn add(&mut self, other: Coverage) {
+        other.0.into_iter().for_each(|(key, bits)| self.0.entry(key).or_default().add(bits));
+    }
+
+    /// The coverage of a scenario that had so many runs.
+    pub(super) fn saturation(&self, scenario: usize, runs: u64) -> Saturation {
+        let (group, bit) = (scenario / WIDTH, 1 << (scenario % WIDTH));
+        let (mut situations, mut once) = (0, 0);
+        for (_, bits) in self.0.range((group, 0)..=(group, u16::MAX)) {
+            situations += usize::from(bits.reached & bit != 0);
+            once += u64::from(bits.once & bit != 0);
+        }
+        Saturation { situations, new_seeds: ((once * WINDOW + runs / 2) / runs.max(1)).min(WINDOW) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SCENARIO: usize = 40;
+
+    /// All seeds reach one situation. Each tenth seed below 200 reaches its own, and shares one with the next seed.
+    fn of(seeds: impl Iterator<Item = u16>) -> Coverage {
+        let mut coverage = Coverage::default();
+        for seed in seeds {
+            let own = (seed < 200 && seed % 10 == 0).then_some(1000 + seed);
+            let shared = (seed < 200 && seed % 10 < 2).then_some(2000 + seed / 10);
+            coverage.add_run(SCENARIO, &[Some(0), own, shared].into_iter().flatten().collect::<Vec<_>>());
+        }
+        coverage
+    }
+
+    #[test]
+    fn situations_of_only_one_run_predict_new_ones() {
+        let saturation = |runs| of(0..runs).saturation(SCENARIO, runs.into());
+        assert_eq!(saturation(200), Saturation { situations: 41, new_seeds: 10 });
+        assert_eq!([2000, 5000].map(|runs| saturation(runs).new_seeds), [1, 0]);
+        assert_eq!([8, 41].map(|other| of(0..200).saturation(other, 0).situations), [0, 0]);
+    }
+
+    #[test]
+    fn shards_add_up_to_the_whole() {
+        let mut odd = of((1..200).step_by(2));
+        odd.add(of((0..200).step_by(2)));
+        assert_eq!(odd, of(0..200));
+    }
+}

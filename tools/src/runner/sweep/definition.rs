@@ -1,0 +1,162 @@
+//! The definition of a sweep: all that determines its runs.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use sim::scenario::Bounds;
+use twox_hash::XxHash3_64;
+
+use crate::base::build::Build;
+use crate::runner::pool::plan::Plan;
+use crate::runner::pool::shard::Shard;
+use crate::runner::target::Target;
+use crate::runner::worker::Run;
+use crate::runner::worker::limits::Limits;
+
+/// The number of seeds that belong to one label.
+pub(crate) const SEEDS_OF_LABEL: u64 = 1_000_000_000;
+/// The number of ranges that labels are mapped to. All their seeds are below 2^53, so JavaScript and jq keep them exact.
+const LABELS: u64 = 9_000_000;
+
+/// About so many runs of a sweep count for its metrics.
+const MEASURED_RUNS: u64 = 50_000;
+
+/// A build, what it was asked to run, and the scenarios.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Definition {
+    pub build: Build,
+    pub request: Request,
+    pub scenarios: Vec<Swept>,
+}
+
+/// The flags that choose the runs.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Request {
+    /// The seeds of each scenario; none if only time limits the sweep.
+    pub seeds: Option<Range<u64>>,
+    /// The label that the seeds are derived from.
+    pub label: Option<String>,
+    /// The time of each shard.
+    pub budget: Option<Duration>,
+    /// The number of shards.
+    pub shards: u64,
+    /// The planted bugs that are on, sorted.
+    pub planted: Vec<String>,
+    /// The planted bugs that are searched for in runs of their own, sorted.
+    pub canaries: Vec<String>,
+    /// The signatures of `--known`.
+    pub known: Vec<String>,
+    /// Whether each run is made twice.
+    pub verify: bool,
+    pub stop_after: StopAfter,
+    pub limits: Limits,
+}
+
+/// When a sweep or a shard ends before its last run.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum StopAfter {
+    /// The sweep never stops early.
+    Never,
+    /// After this many runs that did not pass.
+    Failures(u64),
+    /// When every planted bug is found.
+    Found,
+}
+
+/// What a summary must know of a scenario. A merge does not read the file.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Swept {
+    /// The file.
+    pub path: String,
+    /// XXH3-128 of the scenario's text.
+    pub hash: String,
+    /// The system.
+    pub system: String,
+    /// The planted bugs that are on.
+    pub planted: Vec<String>,
+    /// The seed of the only run of a frozen scenario.
+    pub frozen_seed: Option<u64>,
+    /// The bounds on counters over a whole sweep.
+    pub expect: BTreeMap<String, Bounds>,
+    /// The number of runs that its minimums need, if the scenario states it.
+    pub sweep_seeds: Option<u64>,
+    /// Failures that the scenario is there to show: a run that fails so has passed.
+    pub fails: Vec<String>,
+}
+
+/// The first seed of a label. It is above all seeds that a sweep without a label reaches.
+pub(crate) fn first_seed_of(label: &str) -> u64 {
+    (XxHash3_64::oneshot(label.as_bytes()) % LABELS + 1) * SEEDS_OF_LABEL
+}
+
+impl Request {
+    /// The first seed of each scenario.
+    pub(crate) fn first_seed(&self) -> u64 {
+        let first = self.seeds.as_ref().map(|seeds| seeds.start);
+        first.or_else(|| self.label.as_deref().map(first_seed_of)).unwrap_or(0)
+    }
+}
+
+impl Definition {
+    /// The sweep of these targets by this program.
+    pub(crate) fn new(request: Request, targets: &[Target<'_>]) -> Definition {
+        let swept = |Target { loaded, planted }: &Target<'_>| Swept {
+            path: loaded.scenario.path().to_owned(),
+            hash: loaded.hash(),
+            system: loaded.scenario.system().to_owned(),
+            planted: planted.clone(),
+            frozen_seed: loaded.frozen.as_ref().map(|frozen| frozen.seed),
+            expect: loaded.expect.sweep.clone(),
+            sweep_seeds: loaded.expect.sweep_seeds,
+            fails: loaded.expect.fails.clone(),
+        };
+        Definition { build: Build::this(), request, scenarios: targets.iter().map(swept).collect() }
+    }
+
+    /// The runs of a shard, beginning now.
+    pub(crate) fn plan(&self, shard: Shard) -> Plan {
+        self.resumed_plan(shard, Duration::ZERO)
+    }
+
+    /// The runs of a shard that has spent a part of its time.
+    pub(crate) fn resumed_plan(&self, shard: Shard, spent: Duration) -> Plan {
+        let first = self.request.first_seed();
+        let count = self.request.seeds.as_ref().map_or(u64::MAX, |seeds| seeds.end) - first;
+        let seeds = self.scenarios.iter().map(|swept| swept.frozen_seed.map_or((first, count), |seed| (seed, 1)));
+        Plan::new(seeds, shard, self.request.budget, spent)
+    }
+
+    /// The position of a run among the seeds of its scenario, from 0.
+    pub(super) fn position(&self, run: Run) -> u64 {
+        run.seed - self.scenarios[run.scenario].frozen_seed.unwrap_or_else(|| self.request.first_seed())
+    }
+
+    /// The number of first seeds of each scenario that count for the metrics. More would hardly move a percentile, but
+    /// would fill all buckets of all histograms in every shard.
+    pub(super) fn measured_seeds(&self) -> u64 {
+        MEASURED_RUNS.div_ceil(self.scenarios.len() as u64)
+    }
+
+    /// A text that two sweeps share if they ask for the same runs, whatever their builds and limits.
+    pub(crate) fn runs_identity(&self) -> String {
+        let request = Request { limits: Limits::default(), ..self.request.clone() };
+        let scenarios: Vec<_> = self.scenarios.iter().map(|swept| (&swept.path, &swept.hash)).collect();
+        serde_json::json!([request, scenarios]).to_string()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn labels_have_their_own_seeds_which_a_double_holds() {
+        let mut firsts: Vec<u64> = (1..=31).map(|day| first_seed_of(&format!("2026-12-{day:02}"))).collect();
+        firsts.sort_unstable();
+        assert!(firsts.windows(2).all(|pair| pair[0] + SEEDS_OF_LABEL <= pair[1]), "{firsts:?}");
+        const { assert!((LABELS + 1) * SEEDS_OF_LABEL < 1 << f64::MANTISSA_DIGITS) };
+    }
+}
