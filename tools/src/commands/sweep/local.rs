@@ -73,7 +73,7 @@ impl Local<'_> {
         let mut summary = Summary::new(self.definition, shard, totals);
         summary.interrupted = is_interrupted;
         summary.errors.extend(errors.iter().map(|error| format!("{error:#}")));
-        summary.judge(self.demands);
+        summary.judge(&self.demands);
         if let Some(out) = self.out {
             out.write(&mut summary, self.targets, &self.batch.renewed());
         }
@@ -119,7 +119,7 @@ impl Local<'_> {
         let so_far = |totals: &Totals| {
             let mut summary = Summary::new(definition, shard, current(totals));
             summary.unfinished.push(NOT_ENDED.to_owned());
-            summary.judge(self.demands);
+            summary.judge(&self.demands);
             summary
         };
         let mut sweep = Sweep {

@@ -17,6 +17,7 @@ use crate::runner::registry::Registry;
 use crate::runner::results::find;
 use crate::runner::sweep::definition::{Definition, StopAfter};
 use crate::runner::sweep::summary::Demands;
+use crate::runner::sweep::tolerated;
 use crate::runner::worker::Workers;
 
 /// `dst merge`
@@ -35,6 +36,9 @@ pub(crate) struct MergeArgs {
     /// Judge every minimum of `[expect.sweep]`, however few runs there are
     #[arg(long, conflicts_with = "expect_found")]
     strict: bool,
+    /// Do not fail for the bugs that FILE lists; see `cargo dst sweep --help`
+    #[arg(long, value_name = "FILE", conflicts_with = "expect_found")]
+    tolerate: Option<PathBuf>,
     #[command(flatten)]
     reports: Reports,
     #[command(flatten)]
@@ -74,14 +78,20 @@ pub(crate) fn run(args: &MergeArgs, registry: &Registry<'_>, console: &Console, 
         if let Some(swept) = scenarios.iter().find(|swept| expect_found && swept.planted.len() > 1) {
             return Err(several_expected(&swept.planted));
         }
+        if args.tolerate.is_some() && !matches!(request.stop_after, StopAfter::Never) {
+            let title = "--tolerate needs shards that go on after a bug, found shards that stop";
+            return Err(BadInput::error(title, "sweep without --fail-fast, --max-failures and --expect-found"));
+        }
+        let tolerated = args.tolerate.as_ref().map(|file| tolerated::load(file, registry)).transpose()?;
+        let demands = Demands { expect_found, strict: args.strict, tolerated: tolerated.unwrap_or_default() };
         let out = args.bundles.check()?;
         let targets = out.as_ref().map(|_| targets::of(&folder, registry)).transpose()?;
+        let batch = Batch::new(workers, request.limits, Arc::new(console.clone()));
         console.say(&format!("merging {}\n", folder.quoted()));
         let mut summary = folder.merge()?;
-        summary.judge(Demands { expect_found, strict: args.strict });
+        summary.judge(&demands);
         if let Some((out, targets)) = out.zip(targets) {
-            let batch = Batch::new(workers, request.limits, Arc::new(console.clone())).interruptible()?;
-            out.write(&mut summary, &targets, &batch);
+            out.write(&mut summary, &targets, &batch.interruptible()?);
         }
         Ok(summary)
     })

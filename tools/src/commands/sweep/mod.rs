@@ -31,6 +31,7 @@ use crate::runner::registry::Registry;
 use crate::runner::results::SweepFolder;
 use crate::runner::sweep::definition::{Definition, Request, SEEDS_OF_LABEL, StopAfter, first_seed_of};
 use crate::runner::sweep::summary::Demands;
+use crate::runner::sweep::tolerated;
 use crate::runner::worker::Workers;
 use local::Local;
 use out::Bundles;
@@ -78,6 +79,9 @@ pub(crate) struct SweepArgs {
     /// Judge every minimum of `[expect.sweep]`, however few runs there are
     #[arg(long, conflicts_with_all = ["expect_found", "shard"])]
     pub strict: bool,
+    /// Do not fail for the bugs that FILE lists, each with its system, signature and reason
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["expect_found", "fail_fast", "max_failures"])]
+    pub tolerate: Option<PathBuf>,
     /// Run every seed twice, the second time in another process and environment, to detect nondeterminism
     #[arg(long)]
     pub verify: bool,
@@ -124,6 +128,12 @@ With --planted, the sweep skips the systems without that bug, and reports whethe
 
 A sweep runs seed 0 of every scenario, then seed 1, and so on. With --for, the scenario with the \
 least time so far is next. Each shard has every N-th seed of each scenario, and the whole time.
+
+The file of --tolerate has a table for each bug. An entry that no longer occurs is reported.
+  [[tolerated]]
+  system = \"kv\"
+  signature = \"liveness:final\"
+  reason = \"a follower is slow to catch up; to be fixed with snapshots\"
 
 A canary is searched for first, in the scenarios of its system with the same seeds, for at most a tenth of the time.
 
@@ -201,6 +211,9 @@ pub(crate) fn run(args: &SweepArgs, registry: &Registry<'_>, console: &Console, 
         let request = args.request()?;
         let targets = targets::named(&args.scenarios, &request, registry, console)?;
         let definition = Definition::new(request, &targets);
+        let tolerated = args.tolerate.as_ref().map(|file| tolerated::load(file, registry)).transpose()?;
+        let demands =
+            Demands { expect_found: args.expect_found, strict: args.strict, tolerated: tolerated.unwrap_or_default() };
         let out = args.bundles.check()?;
         let create = |results: &PathBuf| SweepFolder::create(results, definition.clone());
         let folder = args.results.as_ref().map(create).transpose()?;
@@ -209,7 +222,7 @@ pub(crate) fn run(args: &SweepArgs, registry: &Registry<'_>, console: &Console, 
             targets: &targets,
             folder: folder.as_ref(),
             batch: args.parallel.batch(workers, console).interruptible()?,
-            demands: Demands { expect_found: args.expect_found, strict: args.strict },
+            demands,
             registry,
             console,
             files,

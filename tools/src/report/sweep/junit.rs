@@ -140,6 +140,10 @@ fn scenario(row: &ScenarioRow, summary: &Summary) -> TestCase {
     let mut out = row.counts.line() + &row.declared().map_or(String::new(), |declared| format!("; {declared}"));
     let not_yet = summary.not_yet.iter().filter(|unmet| unmet.scenario == row.path);
     out.extend(not_yet.map(|unmet| format!("\n{}", unmet.explanation)));
+    let tolerated = summary.tolerated.iter().filter(|it| it.failure.scenarios.contains_key(&row.path));
+    out.extend(
+        tolerated.take(MAX_FAILURES).map(|it| format!("\ntolerated ({}): {}", it.reason, bug(&it.failure, row))),
+    );
     if summary.demands.expect_found && !texts.is_empty() {
         out += &format!("\n{texts}");
     }

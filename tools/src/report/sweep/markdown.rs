@@ -10,6 +10,7 @@ use crate::report::metrics::COLUMNS;
 use crate::runner::sweep::failure::Failure;
 use crate::runner::sweep::planted::Search;
 use crate::runner::sweep::summary::{ScenarioRow, Summary, Unmet};
+use crate::runner::sweep::tolerated::Tolerated;
 use crate::runner::sweep::totals::RunError;
 use crate::runner::sweep::verdict::{Verdict, findings};
 
@@ -46,6 +47,7 @@ pub(super) fn page(summary: &Summary) -> String {
     let unmet = |unmet: &Unmet| [&unmet.scenario, &unmet.explanation, &unmet.replay].map(|cell| code(cell));
     let head = ["scenario", "expectation", "sweep"];
     page.table("Unmet expectations of the sweep", head, summary.unmet.iter().map(unmet));
+    page.tolerated(summary);
     page.planted("Planted bugs", &summary.planted);
     page.planted("Canaries", &summary.canaries);
     page.table("Scenarios", ["scenario", "runs", "pass", "fail", "unknown"], summary.scenarios.iter().map(scenario));
@@ -91,6 +93,17 @@ impl Page {
     fn table<const N: usize>(&mut self, title: &str, head: [&str; N], rows: impl Iterator<Item = [String; N]>) {
         let line = |cells: [String; N]| format!("| {} |\n", cells.map(|cell| cell.replace('|', r"\|")).join(" | "));
         self.section(title, &format!("\n{}|{}\n", line(head.map(str::to_owned)), "---|".repeat(N)), rows.map(line));
+    }
+
+    fn tolerated(&mut self, summary: &Summary) {
+        let rows = summary.tolerated.iter().map(|Tolerated { failure, reason }| {
+            let Failure { signature, system, count, .. } = failure;
+            [code(signature), code(system), count.to_string(), code(reason), code(failure.how_to_repeat())]
+        });
+        self.table("Tolerated bugs", ["bug", "system", "runs", "reason", "replay"], rows);
+        let rows =
+            summary.not_occurring.iter().map(|it| [&it.signature, &it.system, &it.reason].map(|cell| code(cell)));
+        self.table("Tolerated, but in no run", ["bug", "system", "reason"], rows);
     }
 
     fn planted(&mut self, title: &str, searches: &[Search]) {

@@ -14,6 +14,7 @@ use super::definition::{Definition, Swept};
 use super::failure::{Failure, failure};
 use super::planted::Search;
 use super::probes::MissedProbe;
+use super::tolerated::{Entry, Tolerated};
 use super::totals::{Counts, Row, RunError, Totals, Warning};
 use crate::base::build::Build;
 use crate::base::text;
@@ -75,6 +76,10 @@ pub(crate) struct Summary {
     pub demands: Demands,
     /// The distinct failures of runs, by the scenario and seed that show them best.
     pub failures: Vec<Failure>,
+    /// The failures that `--tolerate` covers. They are not among `failures`.
+    pub tolerated: Vec<Tolerated>,
+    /// The entries of `--tolerate` that cover no failure, although their system was swept.
+    pub not_occurring: Vec<Entry>,
     /// Violations that came only after another one of the same run.
     pub only_later: Vec<Secondary>,
     /// The counters, summed over the runs.
@@ -111,12 +116,15 @@ pub(crate) struct Summary {
 }
 
 /// The flags that change the verdict.
-#[derive(Clone, Copy, Debug, Default, Serialize)]
+#[derive(Clone, Debug, Default, Serialize)]
 pub(crate) struct Demands {
     /// The sweep passes if it finds all planted bugs, and only then.
     pub expect_found: bool,
     /// The sweep judges all minimums, however short it is.
     pub strict: bool,
+    /// The bugs that do not fail the sweep.
+    #[serde(skip)]
+    pub tolerated: Vec<Entry>,
 }
 
 /// How the harness failed.
@@ -254,6 +262,8 @@ impl Summary {
             unfinished_shards: Vec::new(),
             demands: Demands::default(),
             failures: failures.collect(),
+            tolerated: Vec::new(),
+            not_occurring: Vec::new(),
             only_later,
             counters: totals.counters.sums(),
             never: totals.never.into_iter().filter(|probe| !totals.sometimes.contains_key(&probe.name)).collect(),
@@ -273,9 +283,10 @@ impl Summary {
         }
     }
 
-    /// Judges the expectations, once it is known whether the sweep was [cut](Summary::is_cut).
-    pub(crate) fn judge(&mut self, demands: Demands) {
-        self.demands = demands;
+    /// Judges the bugs and the expectations, once it is known whether the sweep was [cut](Summary::is_cut).
+    pub(crate) fn judge(&mut self, demands: &Demands) {
+        self.demands = demands.clone();
+        self.tolerate(&demands.tolerated);
         self.judge_expectations();
     }
 

@@ -12,7 +12,7 @@ use crate::base::text::count;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Verdict {
-    /// All runs passed, and no expectation that was judged is unmet.
+    /// All runs passed or showed tolerated bugs, and no expectation that was judged is unmet.
     Pass,
     /// With `--expect-found`: every planted bug was found.
     Found,
@@ -119,7 +119,8 @@ impl Summary {
     pub(crate) fn conclusion(&self) -> String {
         let missed = self.sought().iter().filter(|search| !search.found).count() as u64;
         let word = match self.verdict() {
-            Verdict::Pass => "PASS".to_owned(),
+            Verdict::Pass if self.tolerated.is_empty() => "PASS".to_owned(),
+            Verdict::Pass => format!("PASS, {} tolerated", count(self.tolerated.len() as u64, "bug")),
             Verdict::Found => format!("PASS, {} found", count(self.planted.len() as u64, "planted bug")),
             Verdict::NotFound => format!("FAIL, {} not found", count(missed, "planted bug")),
             Verdict::Bug | Verdict::Unknown | Verdict::UnmetExpectation => {

@@ -11,7 +11,7 @@ use super::sweep::lasting;
 use super::{Ended, dst};
 
 /// A folder of results.
-pub(super) struct Results(TempDir);
+pub(super) struct Results(pub TempDir);
 
 impl Results {
     pub(super) fn new() -> Results {
@@ -48,7 +48,7 @@ impl Results {
     }
 
     #[track_caller]
-    fn refuses(&self, line: &str, says: &str) {
+    pub(super) fn refuses(&self, line: &str, says: &str) {
         let ended = self.dst(line).expect(Exit::BadInput);
         assert_eq!((ended.out.as_str(), ended.err.matches("error:").count()), ("", 1), "{}", ended.err);
         assert!(ended.err.contains(says) && ended.err.contains("help:"), "expected {says}\n{}", ended.err);

@@ -17,6 +17,7 @@ mod screen;
 mod shrink;
 mod sweep;
 mod system;
+mod tolerated;
 mod usage;
 mod width;
 

@@ -14,6 +14,7 @@ const FILES: &str = "--junit r.xml --markdown r.md";
 type Verdict = (&'static str, i32, &'static str, &'static str);
 
 const PASS: Verdict = ("pass", 0, "PASS: ", "# Passed\n");
+const TOLERATED: Verdict = ("pass", 0, "PASS, 1 bug tolerated: ", "# Passed\n");
 const FOUND: Verdict = ("found", 0, "PASS, 1 planted bug found: ", "# Passed: every planted bug");
 const NOT_FOUND: Verdict = ("not-found", 1, "FAIL, 1 planted bug not found: ", "# A planted bug was not found");
 const BUG: Verdict = ("bug", 1, "FAIL, 1 distinct bug: ", "# A bug was found");
@@ -121,9 +122,12 @@ fn a_sweep_that_is_interrupted() {
 #[test]
 fn a_merge() {
     let folder = folder();
+    let entry = "[[tolerated]]\nsystem = 'misbehaving'\nsignature = 'panic'\nreason = 'old'";
+    fs::write(folder.path().join("tolerated"), entry).unwrap();
     let merge = |line: &str, flags: &str| dst(&folder, &format!("merge results {line} {flags}")).end();
     for (sweep, line, verdict) in [
         ("panics.toml --seeds 9 --fail-fast", "", BUG),
+        ("panics.toml --seeds 9", "--tolerate tolerated", TOLERATED),
         ("unmet.toml --seeds 3", "", PASS),
         ("unmet.toml --seeds 3", "--strict", UNMET),
         ("unmet.toml --seeds 4", "", UNMET),

@@ -2,8 +2,9 @@
 
 use owo_colors::OwoColorize;
 
-use crate::base::text::{clipped, count};
-use crate::runner::sweep::summary::{Secondary, Summary};
+use crate::base::text::{clipped, count, signature};
+use crate::runner::sweep::summary::{ScenarioRow, Secondary, Summary};
+use crate::runner::sweep::tolerated::Tolerated;
 use crate::runner::sweep::totals::MAX_HANGS;
 
 /// Without `--verbose`, a longer list is only counted.
@@ -41,11 +42,23 @@ pub(super) fn text(summary: &Summary, is_verbose: bool) -> String {
     if text.is_empty() { text } else { format!("{}{hint}\n{text}", "needs attention".yellow().bold()) }
 }
 
-fn topics(summary: &Summary) -> [Topic; 8] {
+fn topics(summary: &Summary) -> [Topic; 11] {
     let topic = |noun, what, items| Topic { noun, what, items, most: MAX_ITEMS };
     let rows = || summary.scenarios.iter();
     let abandoned = rows().filter(|row| row.abandoned);
     let abandoned = abandoned.map(|row| format!("{}: abandoned after {MAX_HANGS} runs that hung", row.path));
+    let tolerated = summary.tolerated.iter().map(|Tolerated { failure, reason }| {
+        let (name, runs) = (signature(&failure.signature), count(failure.count, "run"));
+        format!("tolerated: {name} of {} in {runs} ({reason}): {}", failure.system, failure.how_to_repeat())
+    });
+    let not_occurring = summary.not_occurring.iter();
+    let not_occurring =
+        not_occurring.map(|entry| format!("tolerated, but in no run: {} of {}", entry.signature, entry.system));
+    let is_masked = |row: &&ScenarioRow| {
+        row.counts.passed == 0 && summary.tolerated.iter().any(|bug| bug.failure.scenarios.contains_key(&row.path))
+    };
+    let masked =
+        rows().filter(is_masked).map(|row| format!("{}: no run passed; a tolerated bug hides others", row.path));
     let warnings = summary.warnings.iter().map(|warning| format!("warning: {}: {}", warning.system, warning.text));
     let later = summary.only_later.iter().map(|Secondary { system, signature, count: runs }| {
         format!("{system}: {signature} in {}, each time after another violation", count(*runs, "run"))
@@ -59,6 +72,9 @@ fn topics(summary: &Summary) -> [Topic; 8] {
     let saturated = rows().filter(|row| row.saturation.is_some_and(|saturation| saturation.new_seeds == 0));
     let saturated = saturated.map(|row| row.path.clone());
     [
+        topic("bug", "tolerated", tolerated.collect()),
+        topic("bug", "tolerated, but in no run", not_occurring.collect()),
+        topic("scenario", "without a run that passed: a tolerated bug hides others", masked.collect()),
         topic("scenario", "abandoned, because runs hung", abandoned.collect()),
         topic("warning", "about the systems", warnings.collect()),
         topic("violation", "seen only after another one in the same run", later.collect()),
