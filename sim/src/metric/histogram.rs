@@ -16,6 +16,7 @@ pub struct Histogram {
     /// The exact minimum and maximum.
     bounds: Option<(u64, u64)>,
     /// Bucket and count, ascending, none of them empty.
+    #[serde(with = "columns")]
     buckets: Vec<(u16, u64)>,
 }
 
@@ -36,7 +37,7 @@ impl Histogram {
 
     /// The number of values.
     pub fn count(&self) -> u64 {
-        self.buckets.iter().map(|(_, count)| count).sum()
+        self.buckets.iter().fold(0, |sum, (_, count)| sum.saturating_add(*count))
     }
 
     /// The exact maximum.
@@ -63,9 +64,36 @@ impl Histogram {
 
     fn put(&mut self, bucket: u16, count: u64) {
         match self.buckets.binary_search_by_key(&bucket, |(known, _)| *known) {
-            Ok(at) => self.buckets[at].1 += count,
+            Ok(at) => self.buckets[at].1 = self.buckets[at].1.saturating_add(count),
             Err(at) => self.buckets.insert(at, (bucket, count)),
         }
+    }
+}
+
+/// The serialized form of the buckets: the differences between their numbers, and then their counts. Both are mostly
+/// small and alike, so they take one byte each as varints, and compress well.
+mod columns {
+    use serde::de::Error;
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    pub(super) fn serialize<S: Serializer>(buckets: &[(u16, u64)], to: S) -> Result<S::Ok, S::Error> {
+        let mut last = 0;
+        let rows = buckets.iter().map(|&(bucket, count)| (bucket - std::mem::replace(&mut last, bucket), count));
+        rows.collect::<(Vec<u16>, Vec<u64>)>().serialize(to)
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<(u16, u64)>, D::Error> {
+        let (steps, counts) = <(Vec<u16>, Vec<u64>)>::deserialize(from)?;
+        let is_valid =
+            steps.len() == counts.len() && !counts.contains(&0) && !steps.iter().skip(1).any(|step| *step == 0);
+        let mut last = 0_u16;
+        let buckets = steps.into_iter().zip(counts).map(|(step, count)| {
+            last = last.checked_add(step)?;
+            Some((last, count))
+        });
+        let buckets = buckets.collect::<Option<_>>().filter(|_| is_valid);
+        buckets
+            .ok_or_else(|| D::Error::custom("expected the ascending buckets of a histogram, each with a count above 0"))
     }
 }
 
@@ -123,7 +151,32 @@ mod tests {
         assert!(histogram.percentile(50).is_some());
     }
 
+    #[test]
+    fn buckets_are_serialized_as_differences_and_counts() {
+        let json = serde_json::to_string(&of(&[100, 101, 101, 104])).unwrap();
+        assert_eq!(json, r#"{"bounds":[100,104],"buckets":[[100,1,3],[1,2,1]]}"#);
+    }
+
+    #[test]
+    fn nonsense_is_an_error_or_harmless() {
+        let read =
+            |buckets: &str| serde_json::from_str::<Histogram>(&format!(r#"{{"bounds":[1,2],"buckets":{buckets}}}"#));
+        for buckets in ["[[1,1],[1]]", "[[1],[1,1]]", "[[1,0],[1,1]]", "[[1],[0]]", "[[65535,1],[1,1]]"] {
+            assert!(read(buckets).unwrap_err().to_string().starts_with("expected the ascending buckets"), "{buckets}");
+        }
+        let mut huge = read(&format!("[[1,1],[{0},{0}]]", u64::MAX)).unwrap();
+        huge.add(&huge.clone());
+        assert_eq!((huge.count(), huge.percentile(50)), (u64::MAX, Some(1)));
+    }
+
     proptest! {
+        #[test]
+        fn it_is_read_as_it_was_written(values in prop::collection::vec(any::<u64>(), 0..200)) {
+            use bincode::Options;
+            let bytes = bincode::options().serialize(&of(&values)).unwrap();
+            prop_assert_eq!(bincode::options().deserialize::<Histogram>(&bytes).unwrap(), of(&values));
+        }
+
         #[test]
         fn percentiles_are_within_one_percent(mut values in prop::collection::vec(any::<u64>().prop_map(|v| v >> (v % 64)), 1..200)) {
             let histogram = of(&values);
