@@ -24,6 +24,7 @@
 //! | [`Client`], [`history`], [`OpError`], [`Phase`] | workloads, and the history of their operations |
 //! | [`check`], [`models`], [`ensure!`] | invariants, checks of histories and of crash images |
 //! | [`metric`] | consistency latency, recovery time, load balance |
+//! | [`#[sim::test]`](test), [`scenario_tests!`], [`testing`] | functions and scenarios as tests of `cargo test` |
 //! | [`simulate`], [`Simulation`], [`Sim`], [`fault`] | tests that drive a world by hand, without a scenario |
 //! | [`Time`], [`Size`], [`Rate`], [`Latency`] | values with units, for settings |
 //!
@@ -90,6 +91,7 @@
 //!
 //! | layer | folders | contents |
 //! |---|---|---|
+//! | 10 | `testing` | the tests of `cargo test`: seeds, verdicts, commands that repeat a failure |
 //! | 9 | `run`, `host` | the programs that drive a world: a scenario's run, or a test |
 //! | 8 | `scenario` | scenario files |
 //! | 7 | `system` | the interface of a system under test |
@@ -123,6 +125,7 @@ mod observation;
 mod run;
 pub mod scenario;
 pub mod system;
+pub mod testing;
 pub mod trace;
 mod world;
 
@@ -137,6 +140,61 @@ pub use host::job::{Job, WaitError};
 pub use host::simulation::{ConfigError, Simulated, Simulation, SimulationBuilder, simulate};
 pub use host::{Injected, Sim};
 pub use kernel::{CpuModel, Policy};
+/// Makes a test of each scenario of a folder: `sim::scenario_tests!("scenarios", MySystem, seeds = 10);`
+///
+/// The folder is named as `cargo dst` is given it. It is looked for beside the source file, and then in each folder
+/// above, up to the root of the workspace. If there is none with a scenario, the tests do not compile.
+///
+/// One or more systems follow the folder: values of types that implement [`System`], or `*boxed` for a boxed
+/// [`DynSystem`]. The options `seeds` and `crate` are those of [`#[sim::test]`](test).
+///
+/// The test of `scenarios/kv/slow-leader.toml` is `scenario::kv_slow_leader`. It passes if each run passes.
+/// `[expect.sweep]` is left to sweeps. A failure prints the commands that replay, shrink and explain it. [`testing`]
+/// lists the variables that choose the seeds.
+///
+/// Cargo does not notice a new file. Until the next build, the test `scenario::added_since_the_build` runs it.
+/// For several folders, call the macro in a module for each.
+pub use macros::scenario_tests;
+/// Makes a function a test that runs in a new world for each seed.
+///
+/// | function | runs |
+/// |---|---|
+/// | `async fn name()`, `fn name()` | on a node of its own, with a clock, a disk and a network |
+/// | `fn name(sim: &Sim)` | outside of the world, and drives it: see [`Sim`] |
+///
+/// The test fails if the function panics, returns an `Err` or does not finish, and if the world has a [`Failure`], such
+/// as a panic in any task or a violated invariant. It prints the command that repeats the failure. With
+/// `#[should_panic]`, one of the seeds must fail. [`testing`] lists the variables that choose the seeds.
+///
+/// | option | meaning | default |
+/// |---|---|---|
+/// | `seeds = 100` | the number of seeds, a constant | 1 |
+/// | `timeout = Duration::from_secs(5)` | the virtual time that an `async fn` may take | an hour |
+/// | `world = Simulation::builder().plant(["bug"])` | the [settings](SimulationBuilder), except for the seed | the defaults |
+/// | `crate = seedbed` | the name of this crate, if `Cargo.toml` gives it another | `sim` |
+///
+/// ```test_harness
+/// use std::time::Duration;
+/// use sim::{Sim, WaitError, fs, time};
+///
+/// #[sim::test(seeds = 10)]
+/// async fn a_file_is_read_as_it_was_written() -> std::io::Result<()> {
+///     fs::File::create("file").await?.write_all_at(b"text", 0).await?;
+///     assert_eq!(fs::read("file").await?, b"text");
+///     Ok(())
+/// }
+///
+/// #[sim::test]
+/// fn a_crash_ends_the_tasks_of_a_node(sim: &Sim) -> Result<(), WaitError> {
+///     let second = Duration::from_secs(1);
+///     let (crashes, stays) = (sim.client("a", time::sleep(second)), sim.client("b", time::sleep(2 * second)));
+///     sim.crash(crashes.node());
+///     sim.wait(stays, 3 * second)?;
+///     assert!(!crashes.is_done());
+///     Ok(())
+/// }
+/// ```
+pub use macros::test;
 pub use observation::history::OpError;
 pub use run::report::{Outcome, Report};
 pub use run::reseed::{Reseed, Stream};
@@ -154,4 +212,7 @@ pub use world::Mutation;
 #[doc(hidden)]
 pub mod private {
     pub use {linkme, serde, tokio};
+
+    pub use crate::testing::function::{TIMEOUT, TestResult, on_a_node};
+    pub use crate::testing::scenario::package;
 }

@@ -105,6 +105,11 @@ impl Sim {
         while world::run_to(u64::MAX) == Stop::Horizon {}
     }
 
+    /// The seed of the run.
+    pub fn seed(&self) -> u64 {
+        world::with(|world| world.seed.0)
+    }
+
     /// Virtual nanoseconds since the run began.
     pub fn now_ns(&self) -> u64 {
         world::now()

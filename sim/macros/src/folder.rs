@@ -1,0 +1,172 @@
+//! `sim::scenario_tests!`: a `#[test]` for each scenario file of a folder.
+//!
+//! Cargo builds again when a file changes that the compiler has read, but not when a folder gets a new file. So one
+//! more test looks at the folder when it runs.
+
+use std::collections::BTreeSet;
+use std::path::{Component, Path, PathBuf};
+use std::{fs, io};
+
+use proc_macro2::{Span, TokenStream};
+use quote::quote;
+use syn::parse::{ParseStream, Parser};
+use syn::{Error, Expr, Ident, LitStr, Result, Token};
+
+use crate::options::Options;
+
+/// The test that runs the files which have no test of their own yet.
+const ADDED: &str = "added_since_the_build";
+
+/// The module of the tests. `source` is the file that calls the macro, and `package` the folder of its `Cargo.toml`.
+pub(crate) fn expand(input: TokenStream, source: &Path, package: &Path) -> Result<TokenStream> {
+    let (folder, systems, options) = arguments.parse2(input)?;
+    let (home, files) = find(&folder.value(), source, package).map_err(|why| Error::new(folder.span(), why))?;
+    let (sim, seeds) = (options.sim(), options.seeds());
+    let tests = files.iter().zip(names(&files)).map(|(file, name)| {
+        let path = Path::new(&folder.value()).join(file).display().to_string();
+        quote! {
+            #[::core::prelude::v1::test]
+            fn #name() {
+                // With this the compiler reads the file, and the test goes when the file goes.
+                const _: &[u8] =
+                    ::core::include_bytes!(::core::concat!(::core::env!("CARGO_MANIFEST_DIR"), "/", #home, "/", #path));
+                super::__scenario_test(::core::stringify!(#name), |test, systems, home| {
+                    test.scenario(systems, home, #path);
+                });
+            }
+        }
+    });
+    let added = Ident::new(ADDED, Span::call_site());
+    Ok(quote! {
+        mod scenario {
+            #(#tests)*
+
+            #[::core::prelude::v1::test]
+            fn #added() {
+                // Without a name, the line that repeats a failure still runs the file after the next build.
+                super::__scenario_test("", |test, systems, home| {
+                    test.other_scenarios(systems, home, #folder, &[#(#files),*]);
+                });
+            }
+        }
+
+        // Outside of the module, where the names of tests cannot hide those in the arguments.
+        #[cfg(test)]
+        fn __scenario_test(name: &str, run: fn(&#sim::testing::Test, &[&dyn #sim::DynSystem], &::std::path::Path)) {
+            let module = ::core::concat!(::core::module_path!(), "::scenario");
+            let test = #sim::testing::Test::in_module(module, name, #seeds);
+            run(&test, &[#(&#systems),*], &#sim::private::package(::core::env!("CARGO_MANIFEST_DIR")).join(#home));
+        }
+    })
+}
+
+fn arguments(input: ParseStream<'_>) -> Result<(LitStr, Vec<Expr>, Options)> {
+    let usage = "expected a folder and its systems, as in `scenario_tests!(\"scenarios\", MySystem, seeds = 10)`";
+    let folder: LitStr = input.parse().map_err(|error| Error::new(error.span(), usage))?;
+    let mut systems = Vec::new();
+    while !input.is_empty() {
+        input.parse::<Token![,]>()?;
+        if input.is_empty() || Options::follow(input) {
+            break;
+        }
+        systems.push(input.parse()?);
+    }
+    if systems.is_empty() {
+        return Err(Error::new(folder.span(), usage));
+    }
+    Ok((folder, systems, Options::parse(input, &["seeds", "crate"])?))
+}
+
+/// The nearest folder above `source` in which `folder` has scenarios, and these. It is relative to `package`, so that
+/// a copy of a project does not test the files of the original.
+fn find(folder: &str, source: &Path, package: &Path) -> std::result::Result<(String, Vec<String>), String> {
+    if !Path::new(folder).components().all(|part| matches!(part, Component::Normal(_))) {
+        return Err(format!("expected a path without `.` and `..`, as `cargo dst` is given it, found `{folder}`"));
+    }
+    let unreadable = |error| format!("cannot read the folder `{folder}`: {error}");
+    // Cargo names the files of a workspace from its root, so the search ends there.
+    for home in source.ancestors().skip(1).map(|home| Path::new(".").join(home)) {
+        let mut files = BTreeSet::new();
+        if home.join(folder).is_dir() {
+            walk(&home.join(folder), Path::new(""), &mut files).map_err(unreadable)?;
+        }
+        if !files.is_empty() {
+            let home = relative(&home, package).map_err(unreadable)?;
+            return Ok((home.display().to_string(), files.into_iter().collect()));
+        }
+    }
+    Err(format!("no scenario: expected `*.toml` files in a folder `{folder}`, beside or above {}", source.display()))
+}
+
+fn walk(folder: &Path, below: &Path, files: &mut BTreeSet<String>) -> io::Result<()> {
+    for entry in fs::read_dir(folder.join(below))? {
+        let entry = entry?;
+        let file = below.join(entry.file_name());
+        if entry.file_type()?.is_dir() {
+            walk(folder, &file, files)?;
+        } else if file.extension().is_some_and(|extension| extension == "toml") && entry.path().is_file() {
+            files.insert(file.display().to_string());
+        }
+    }
+    Ok(())
+}
+
+fn relative(to: &Path, from: &Path) -> io::Result<PathBuf> {
+    let (to, from) = (to.canonicalize()?, from.canonicalize()?);
+    let shared = to.components().zip(from.components()).take_while(|(to, from)| to == from).count();
+    Ok(from.components().skip(shared).map(|_| Component::ParentDir).chain(to.components().skip(shared)).collect())
+}
+
+/// A distinct name of a function for each file.
+fn names(files: &[String]) -> Vec<Ident> {
+    let mut taken = BTreeSet::from([ADDED.to_owned(), "gen".to_owned()]);
+    let name = |file: &String| {
+        let stem = file.strip_suffix(".toml").unwrap_or(file);
+        let words = stem.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
+        let mut plain = words.collect::<Vec<_>>().join("_").to_ascii_lowercase();
+        if !plain.starts_with(|c: char| c.is_ascii_lowercase()) {
+            plain.insert(0, '_');
+        }
+        let numbered = (2..).map(|number| format!("{plain}_{number}"));
+        let mut free = [plain.clone()].into_iter().chain(numbered).filter(|name| taken.insert(name.clone()));
+        // A keyword does not parse, except for `gen`.
+        free.find_map(|name| syn::parse_str(&name).ok()).expect("there are enough numbers")
+    };
+    files.iter().map(name).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn any_file_has_a_name_of_its_own() {
+        let files = ["kv/Slow-leader", "kv/slow_leader", "loop", "2pc", "é", ADDED].map(|stem| format!("{stem}.toml"));
+        let names: Vec<String> = names(&files).iter().map(Ident::to_string).collect();
+        assert_eq!(names, ["kv_slow_leader", "kv_slow_leader_2", "loop_2", "_2pc", "__2", "added_since_the_build_2"]);
+    }
+
+    #[test]
+    fn the_folder_is_the_nearest_with_scenarios() {
+        let found = |folder| find(folder, Path::new("../tests/macros/main.rs"), Path::new("."));
+        let files = || vec!["calm.toml".into(), "more/one-crash.toml".into()];
+        assert_eq!(found("scenarios"), Ok(("../tests/macros".into(), files())));
+        assert_eq!(found("tests/macros/scenarios"), Ok(("..".into(), files())));
+        for empty_or_missing in ["src", "no/such/folder"] {
+            assert!(found(empty_or_missing).unwrap_err().starts_with("no scenario: expected `*.toml` files"));
+        }
+        assert!(found("../scenarios").unwrap_err().starts_with("expected a path without"));
+    }
+
+    #[test]
+    fn each_mistake_has_its_error() {
+        for (input, expected) in [
+            ("Lock, \"scenarios\"", "expected a folder and its systems"),
+            ("\"scenarios\", seeds = 3", "expected a folder and its systems"),
+            ("\"scenarios\", Lock, timeout = 3", "unknown option `timeout`"),
+        ] {
+            let error = expand(input.parse().unwrap(), Path::new(""), Path::new("")).unwrap_err().to_string();
+            assert!(error.contains(expected), "{input}: {error}");
+        }
+    }
+}

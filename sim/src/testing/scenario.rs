@@ -1,0 +1,89 @@
+//! The test of a scenario file.
+
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use super::{Ran, Test, describe, quoted};
+use crate::run::report::Outcome;
+use crate::run::{RunOptions, run, validate};
+use crate::scenario::Scenario;
+use crate::system::DynSystem;
+
+impl Test {
+    /// Runs the scenario `file` on the one of the `systems` that it names. `home` is the folder in which `cargo dst` is
+    /// run, and `file` is relative to it.
+    ///
+    /// # Panics
+    ///
+    /// If the scenario is invalid, or a run does not pass. The message has the commands that repeat, replay, shrink and
+    /// explain that run.
+    #[track_caller]
+    pub fn scenario(&self, systems: &[&dyn DynSystem], home: &Path, file: &str) {
+        if let Err(why) = self.try_scenario(systems, home, file) {
+            panic!("{why}\n");
+        }
+    }
+
+    /// Runs the scenarios in `folder` that are not among the `known` ones.
+    #[doc(hidden)]
+    #[track_caller]
+    pub fn other_scenarios(&self, systems: &[&dyn DynSystem], home: &Path, folder: &str, known: &[&str]) {
+        let files = files(&home.join(folder)).unwrap_or_else(|error| panic!("cannot read `{folder}`: {error}"));
+        for file in files.iter().filter(|file| !known.iter().any(|known| Path::new(known) == *file)) {
+            self.scenario(systems, home, &Path::new(folder).join(file).display().to_string());
+        }
+    }
+
+    fn try_scenario(&self, systems: &[&dyn DynSystem], home: &Path, file: &str) -> Result<(), String> {
+        let text = fs::read_to_string(home.join(file)).map_err(|error| format!("cannot read `{file}`: {error}"))?;
+        let scenario = Scenario::parse(file, &text).map_err(|error| error.to_string())?;
+        let names: Vec<String> = systems.iter().map(|system| system.description().name).collect();
+        let Some(system) = names.iter().position(|name| name == scenario.system()).map(|at| systems[at]) else {
+            let (found, expected) = (scenario.system(), names.join(", "));
+            return Err(format!("`{file}` names the system `{found}`, expected one of the test's systems: {expected}"));
+        };
+        validate(system, &scenario).map_err(|error| error.to_string())?;
+
+        // A frozen file is one run, whatever the seed.
+        let is_frozen = scenario.plan(0).is_ok_and(|plan| plan.frozen.is_some());
+        let most = if is_frozen { 1 } else { usize::MAX };
+        let Some(failed) = self.first_failure(most, &|seed| one_run(system, &scenario, seed)) else { return Ok(()) };
+        let (with, seed) = if is_frozen { Default::default() } else { (" with seed", format!(" {}", failed.seed)) };
+        let mut text = format!("FAIL {file}{with}{seed}: {}\n\nrepeat:  {}", failed.why, self.command(&failed, false));
+        if failed.is_repeatable {
+            for command in ["replay", "shrink", "explain"] {
+                text += &format!("\n{:9}cargo dst {command} {}{seed}", format!("{command}:"), quoted(file));
+            }
+        }
+        Err(text)
+    }
+}
+
+fn one_run(system: &dyn DynSystem, scenario: &Scenario, seed: u64) -> Ran {
+    match run(system, scenario, seed, RunOptions::default()) {
+        Ok(report) if report.outcome == Outcome::Pass => Ran { digest: report.digest, verdict: Ok(()) },
+        Ok(report) => Ran { digest: report.digest, verdict: Err(report.failure.iter().map(describe).collect()) },
+        Err(error) => Ran { digest: String::new(), verdict: Err(error.to_string()) },
+    }
+}
+
+/// The scenario files below a folder, relative to it and sorted.
+fn files(folder: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut found = Vec::new();
+    for entry in fs::read_dir(folder)? {
+        let entry = entry?;
+        let (name, path) = (PathBuf::from(entry.file_name()), entry.path());
+        if entry.file_type()?.is_dir() {
+            found.extend(files(&path)?.iter().map(|file| name.join(file)));
+        } else if name.extension().is_some_and(|extension| extension == "toml") && path.is_file() {
+            found.push(name);
+        }
+    }
+    found.sort();
+    Ok(found)
+}
+
+/// The folder of the package under test, which may have moved since it was built in `built_in`.
+pub fn package(built_in: &str) -> PathBuf {
+    std::env::var_os("CARGO_MANIFEST_DIR").unwrap_or_else(|| built_in.into()).into()
+}

@@ -1,0 +1,7 @@
+//! `#[sim::test]` and `sim::scenario_tests!`. A program of its own, since [`outside`] starts it again and again.
+
+#![allow(clippy::disallowed_methods, reason = "the tests start processes, and write the machine's own files")]
+
+mod functions;
+mod outside;
+mod subjects;
