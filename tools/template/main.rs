@@ -200,3 +200,22 @@ impl System for FirstLock {
 fn main() -> ExitCode {
     tools::main(vec![Box::new(FirstLock)])
 }
+
+// ---- for `cargo test` ---------------------------------------------------------------------------------------------
+
+sim::scenario_tests!("scenarios", FirstLock, seeds = 10);
+
+#[sim::test(seeds = 20)]
+fn a_token_survives_a_crash(sim: &sim::Sim) -> Result<(), Box<dyn std::error::Error>> {
+    let server = sim.node("server", || async {});
+    sim.wait(sim.spawn(server, persist(7)), LEASE)??;
+    sim.crash(server);
+    sim.boot(server);
+    assert_eq!(sim.wait(sim.spawn(server, last_token()), LEASE)??, 7);
+    Ok(())
+}
+
+#[sim::test]
+async fn the_first_token_follows_zero() {
+    assert_eq!(last_token().await.unwrap(), 0);
+}

@@ -6,6 +6,7 @@
 //! | [`exports`] | the history of each system, exported and read back |
 //! | [`minimal`] | shrinking of the planted bugs |
 //! | [`schema`] | the schema of scenarios, over all scenario files |
+//! | [`template`] | the tests of the crate that `dst new system` writes |
 //! | [`examples`] | the commands in help texts, READMEs and docs |
 //! | [`guide`] | the output, scenarios and code that the README and the guide show; links |
 
@@ -21,6 +22,9 @@ mod guide;
 mod minimal;
 mod new;
 mod schema;
+#[allow(dead_code, reason = "it has a `main`")]
+#[path = "../../../template/main.rs"]
+mod template;
 
 use std::fs;
 use std::path::{Path, PathBuf};

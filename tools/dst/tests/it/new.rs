@@ -126,7 +126,7 @@ fn a_new_crate_compiles() {
     fs::copy(root.join("Cargo.lock"), crate_folder.join("Cargo.lock")).unwrap();
     let target = Path::new(env!("CARGO_BIN_EXE_dst")).ancestors().nth(2).unwrap();
     let checked = Command::new(env!("CARGO"))
-        .args(["check", "--offline", "--quiet"])
+        .args(["check", "--all-targets", "--offline", "--quiet"])
         .current_dir(&crate_folder)
         .env("CARGO_TARGET_DIR", target)
         .env_remove("RUSTFLAGS")
