@@ -139,8 +139,6 @@ async fn pad(wal: &Wal, state: &mut State) -> Result<(), StorageError> {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use kit::session::{RequestId, Session};
     use sim::fs;
 
@@ -162,35 +160,29 @@ mod tests {
         open.state.borrow().records().iter().map(|(index, record)| (*index, record.request.number)).collect()
     }
 
-    #[test]
-    fn a_number_that_the_snapshot_knows_is_not_given_out_again_by_a_log_that_lost_it() {
-        let run = sim::simulate(1, |sim| {
-            sim.node("journal-0", || async {
-                let params = Params::default();
-                {
-                    let first = open(&params).await.expect("the disk is sound");
-                    append(&first, 1..=5).await;
-                }
-                {
-                    let second = open(&params).await.expect("the disk is sound");
-                    let bytes = second.state.borrow().encode();
-                    let mut writer = second.store.begin(5).await.expect("there is space");
-                    writer.write(&bytes).await.expect("there is space");
-                    second.store.commit(writer).await.expect("there is space");
-                }
-                for name in fs::read_dir(LOG).await.expect("it is there") {
-                    fs::remove_file(&format!("{LOG}/{name}")).await.expect("it is there");
-                }
-                {
-                    let third = open(&params).await.expect("the disk is sound");
-                    assert_eq!((third.store.wal().first(), third.store.wal().last()), (1, 5));
-                    append(&third, 6..=6).await;
-                }
-                let fourth = open(&params).await.expect("the disk is sound");
-                assert_eq!(known(&fourth), (1..=6).map(|n| (n, n)).collect::<Vec<_>>());
-            });
-            sim.run_for(Duration::from_secs(5));
-        });
-        assert_eq!(run.expect("the world runs").failures, vec![]);
+    #[sim::test]
+    async fn a_number_that_the_snapshot_knows_is_not_given_out_again_by_a_log_that_lost_it() {
+        let params = Params::default();
+        {
+            let first = open(&params).await.expect("the disk is sound");
+            append(&first, 1..=5).await;
+        }
+        {
+            let second = open(&params).await.expect("the disk is sound");
+            let bytes = second.state.borrow().encode();
+            let mut writer = second.store.begin(5).await.expect("there is space");
+            writer.write(&bytes).await.expect("there is space");
+            second.store.commit(writer).await.expect("there is space");
+        }
+        for name in fs::read_dir(LOG).await.expect("it is there") {
+            fs::remove_file(&format!("{LOG}/{name}")).await.expect("it is there");
+        }
+        {
+            let third = open(&params).await.expect("the disk is sound");
+            assert_eq!((third.store.wal().first(), third.store.wal().last()), (1, 5));
+            append(&third, 6..=6).await;
+        }
+        let fourth = open(&params).await.expect("the disk is sound");
+        assert_eq!(known(&fourth), (1..=6).map(|n| (n, n)).collect::<Vec<_>>());
     }
 }

@@ -79,26 +79,18 @@ pub(super) async fn remove(job: JobId) {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
     use crate::scheduler::TaskId;
 
-    #[test]
-    fn the_outputs_of_other_jobs_stay() {
-        let run = sim::simulate(1, |sim| {
-            let left = sim.client("worker", async {
-                open().await.unwrap();
-                let attempt = |job| Attempt { task: TaskId { job, is_map: true, nth: 0 }, number: 1 };
-                for job in [7, 71] {
-                    write(attempt(job), &Mapped::default()).await.unwrap();
-                }
-                assert_eq!(jobs().await, [7, 71]);
-                remove(7).await;
-                jobs().await
-            });
-            sim.wait(left, Duration::from_secs(1))
-        });
-        assert_eq!(run.unwrap().value.unwrap(), [71]);
+    #[sim::test]
+    async fn the_outputs_of_other_jobs_stay() {
+        open().await.unwrap();
+        let attempt = |job| Attempt { task: TaskId { job, is_map: true, nth: 0 }, number: 1 };
+        for job in [7, 71] {
+            write(attempt(job), &Mapped::default()).await.unwrap();
+        }
+        assert_eq!(jobs().await, [7, 71]);
+        remove(7).await;
+        assert_eq!(jobs().await, [71]);
     }
 }

@@ -200,42 +200,38 @@ mod tests {
         nodes.iter().map(|node| all().filter(|owner| *owner == node).count()).collect()
     }
 
-    #[test]
+    #[sim::test]
     fn a_new_node_takes_its_share_and_nothing_else_moves() {
-        in_run(|| {
-            let new = NodeId::new(4);
-            let others: Vec<NodeId> = nodes(0..11).into_iter().filter(|node| *node != new).collect();
-            let (before, after) = (HashRing::new(&others, LAYOUT), HashRing::new(&nodes(0..11), LAYOUT));
-            let mut gained = 0;
-            for partition in 0..LAYOUT.partitions {
-                let of = |ring: &HashRing| ring.owners(partition).iter().copied().collect::<Set<_>>();
-                let come: Vec<NodeId> = of(&after).difference(&of(&before)).copied().collect();
-                assert!(come.is_empty() || come == [new], "partition {partition} moves to {come:?}");
-                gained += come.len();
-            }
-            let share = 1_024 * 3 / 11;
-            assert!((share * 2 / 3..share * 3 / 2).contains(&gained), "{gained} partitions, a fair share is {share}");
-        });
+        let new = NodeId::new(4);
+        let others: Vec<NodeId> = nodes(0..11).into_iter().filter(|node| *node != new).collect();
+        let (before, after) = (HashRing::new(&others, LAYOUT), HashRing::new(&nodes(0..11), LAYOUT));
+        let mut gained = 0;
+        for partition in 0..LAYOUT.partitions {
+            let of = |ring: &HashRing| ring.owners(partition).iter().copied().collect::<Set<_>>();
+            let come: Vec<NodeId> = of(&after).difference(&of(&before)).copied().collect();
+            assert!(come.is_empty() || come == [new], "partition {partition} moves to {come:?}");
+            gained += come.len();
+        }
+        let share = 1_024 * 3 / 11;
+        assert!((share * 2 / 3..share * 3 / 2).contains(&gained), "{gained} partitions, a fair share is {share}");
     }
 
-    #[test]
+    #[sim::test]
     fn a_bound_evens_the_loads_and_moves_little() {
-        in_run(|| {
-            let all = nodes(0..10);
-            let few = Layout { virtual_nodes: 4, ..LAYOUT };
-            let bounded = Layout { load_bound: 0.1, ..few };
-            let average = 1_024 * 3 / 10;
-            let most = |layout| *loads(&HashRing::new(&all, layout), &all).iter().max().unwrap();
-            assert!(most(few) > average * 13 / 10, "{} without a bound", most(few));
-            assert!(most(bounded) <= average * 11 / 10 + 1, "{} with a bound", most(bounded));
-            let (before, after) = (HashRing::new(&all, bounded), HashRing::new(&nodes(0..11), bounded));
-            let moved = (0..1_024).flat_map(|partition| {
-                let before = before.owners(partition);
-                after.owners(partition).iter().filter(move |owner| !before.contains(owner))
-            });
-            let moved = moved.count();
-            assert!(moved < 3 * average, "{moved} copies move, and {average} must");
+        let all = nodes(0..10);
+        let few = Layout { virtual_nodes: 4, ..LAYOUT };
+        let bounded = Layout { load_bound: 0.1, ..few };
+        let average = 1_024 * 3 / 10;
+        let most = |layout| *loads(&HashRing::new(&all, layout), &all).iter().max().unwrap();
+        assert!(most(few) > average * 13 / 10, "{} without a bound", most(few));
+        assert!(most(bounded) <= average * 11 / 10 + 1, "{} with a bound", most(bounded));
+        let (before, after) = (HashRing::new(&all, bounded), HashRing::new(&nodes(0..11), bounded));
+        let moved = (0..1_024).flat_map(|partition| {
+            let before = before.owners(partition);
+            after.owners(partition).iter().filter(move |owner| !before.contains(owner))
         });
+        let moved = moved.count();
+        assert!(moved < 3 * average, "{moved} copies move, and {average} must");
     }
 
     proptest! {

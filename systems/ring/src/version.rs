@@ -173,59 +173,53 @@ mod tests {
         Write { context: context.clone(), value: Some(value) }
     }
 
-    #[test]
+    #[sim::test]
     fn a_write_replaces_what_its_client_has_seen() {
-        in_run(|| {
-            let (mut one, none, keep) = (Versions::default(), Context::default(), Conflicts::Siblings);
-            one.write(1, &put(&none, 10), 0, keep);
-            let seen = one.context().clone();
-            let mut other = one.clone();
-            one.write(1, &put(&seen, 11), 0, keep);
-            other.write(2, &put(&seen, 12), 0, keep);
-            // Both have replaced 10, and neither has seen the other.
-            one.merge(&other, keep);
-            assert_eq!(one.values(), [11, 12]);
-            let seen = one.context().clone();
-            one.write(2, &put(&seen, 13), 0, keep);
-            other.merge(&one, keep);
-            assert_eq!(other.values(), [13]);
-            // Merging old versions changes nothing, not even after a delete.
-            let mut old = Versions::default();
-            old.write(1, &put(&none, 10), 0, keep);
-            other.merge(&old, keep);
-            assert_eq!(other.values(), [13]);
-            let delete = Write { context: other.context().clone(), value: None };
-            other.write(2, &delete, 0, keep);
-            other.merge(&old, keep);
-            assert!(other.is_tombstone() && other.values().is_empty());
-        });
+        let (mut one, none, keep) = (Versions::default(), Context::default(), Conflicts::Siblings);
+        one.write(1, &put(&none, 10), 0, keep);
+        let seen = one.context().clone();
+        let mut other = one.clone();
+        one.write(1, &put(&seen, 11), 0, keep);
+        other.write(2, &put(&seen, 12), 0, keep);
+        // Both have replaced 10, and neither has seen the other.
+        one.merge(&other, keep);
+        assert_eq!(one.values(), [11, 12]);
+        let seen = one.context().clone();
+        one.write(2, &put(&seen, 13), 0, keep);
+        other.merge(&one, keep);
+        assert_eq!(other.values(), [13]);
+        // Merging old versions changes nothing, not even after a delete.
+        let mut old = Versions::default();
+        old.write(1, &put(&none, 10), 0, keep);
+        other.merge(&old, keep);
+        assert_eq!(other.values(), [13]);
+        let delete = Write { context: other.context().clone(), value: None };
+        other.write(2, &delete, 0, keep);
+        other.merge(&old, keep);
+        assert!(other.is_tombstone() && other.values().is_empty());
     }
 
     /// Anti-entropy compares hashes, so they must cover the context too.
-    #[test]
+    #[sim::test]
     fn other_versions_have_another_hash() {
-        in_run(|| {
-            let (mut one, none, keep) = (Versions::default(), Context::default(), Conflicts::Siblings);
-            one.write(1, &put(&none, 10), 0, keep);
-            let mut other = one.clone();
-            assert_eq!(one.hash(), other.hash());
-            other.seen.add(Dot(2, 1));
-            assert_ne!(one.hash(), other.hash());
-        });
+        let (mut one, none, keep) = (Versions::default(), Context::default(), Conflicts::Siblings);
+        one.write(1, &put(&none, 10), 0, keep);
+        let mut other = one.clone();
+        assert_eq!(one.hash(), other.hash());
+        other.seen.add(Dot(2, 1));
+        assert_ne!(one.hash(), other.hash());
     }
 
-    #[test]
+    #[sim::test]
     fn the_last_writer_wins_by_its_clock() {
-        in_run(|| {
-            let (mut one, mut other, by_time) = (Versions::default(), Versions::default(), Conflicts::LastWriterWins);
-            one.write(1, &put(&Context::default(), 10), 7, by_time);
-            other.write(2, &put(&Context::default(), 11), 5, by_time);
-            // It has seen the value, and loses all the same.
-            let seen = one.context().clone();
-            other.write(2, &put(&seen, 12), 6, by_time);
-            other.merge(&one, by_time);
-            assert_eq!(other.values(), [10]);
-        });
+        let (mut one, mut other, by_time) = (Versions::default(), Versions::default(), Conflicts::LastWriterWins);
+        one.write(1, &put(&Context::default(), 10), 7, by_time);
+        other.write(2, &put(&Context::default(), 11), 5, by_time);
+        // It has seen the value, and loses all the same.
+        let seen = one.context().clone();
+        other.write(2, &put(&seen, 12), 6, by_time);
+        other.merge(&one, by_time);
+        assert_eq!(other.values(), [10]);
     }
 
     proptest! {

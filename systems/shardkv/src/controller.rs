@@ -282,15 +282,7 @@ mod tests {
 
     fn apply(controller: &mut Controller, change: Change, after: Option<u64>) -> Reply {
         let at = At { index: controller.configs.len() as u64, now: Duration::ZERO };
-        // Events are observed inside runs only.
-        let run = {
-            let mut controller = controller.clone();
-            let script = async move { (controller.apply(&at, Command::Change { change, after }), controller) };
-            sim::simulate(1, move |sim| sim.wait(sim.client("c", script), Duration::from_secs(1)).unwrap())
-        };
-        let (reply, after) = run.unwrap().value;
-        *controller = after;
-        reply
+        controller.apply(&at, Command::Change { change, after })
     }
 
     fn join(gids: &[Gid]) -> Change {
@@ -301,7 +293,7 @@ mod tests {
         Change::Leave(gids.iter().copied().collect())
     }
 
-    #[test]
+    #[sim::test]
     fn changes_make_configurations_that_all_stay_known() {
         let mut controller = Controller::new(10, [1], OFF);
         for (change, number) in [(join(&[2, 3]), 2), (Change::Move(0, 3), 3), (leave(&[1]), 4)] {
@@ -318,7 +310,7 @@ mod tests {
         assert_eq!(controller.query(&Query::Numbered(5)), Answer::Config(None));
     }
 
-    #[test]
+    #[sim::test]
     fn what_makes_no_sense_is_refused() {
         let mut controller = Controller::new(10, [1], OFF);
         let mut refused = |change| apply(&mut controller, change, None);
@@ -332,7 +324,7 @@ mod tests {
         assert_eq!(controller.latest().number, 1);
     }
 
-    #[test]
+    #[sim::test]
     fn a_change_that_was_decided_by_an_older_configuration_is_refused() {
         let mut controller = Controller::new(10, [1], OFF);
         assert_eq!(apply(&mut controller, join(&[2]), Some(1)), Reply::Configured(2));

@@ -207,15 +207,12 @@ mod tests {
         }
     }
 
-    #[test]
-    fn numbers_ascend_and_keep_their_lead_over_the_wall_clock() {
-        let script = async {
-            let mut numbers = Numbers::new();
-            let (first, second) = (numbers.next(), numbers.next());
-            numbers.advance_to(first + 60_000_000);
-            time::sleep(Duration::from_secs(1)).await;
-            (second - first, (numbers.next() - first) / 1_000_000)
-        };
-        assert_eq!(sim::simulate(1, |sim| sim.wait(sim.client("client", script), NOW)).unwrap().value, Ok((1, 61)));
+    #[sim::test]
+    async fn numbers_ascend_and_keep_their_lead_over_the_wall_clock() {
+        let mut numbers = Numbers::new();
+        let (first, second) = (numbers.next(), numbers.next());
+        numbers.advance_to(first + 60_000_000);
+        time::sleep(Duration::from_secs(1)).await;
+        assert_eq!((second - first, (numbers.next() - first) / 1_000_000), (1, 61));
     }
 }

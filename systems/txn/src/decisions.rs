@@ -167,23 +167,17 @@ mod tests {
     use super::*;
 
     /// The replies to these commands, in the entries from 1.
-    fn replies(commands: impl IntoIterator<Item = Command> + Send + 'static) -> Vec<Reply> {
-        let run = sim::simulate(1, |sim| {
-            let replies = sim.client("client", async {
-                let mut decisions = Decisions::default();
-                let entries = (1..).zip(commands).map(|(index, command)| (At { index, now: Duration::ZERO }, command));
-                entries.map(|(at, command)| decisions.apply(&at, command)).collect()
-            });
-            sim.wait(replies, Duration::from_secs(1)).unwrap()
-        });
-        run.unwrap().value
+    fn replies(commands: impl IntoIterator<Item = Command>) -> Vec<Reply> {
+        let mut decisions = Decisions::default();
+        let entries = (1..).zip(commands).map(|(index, command)| (At { index, now: Duration::ZERO }, command));
+        entries.map(|(at, command)| decisions.apply(&at, command)).collect()
     }
 
     fn txn(incarnation: u64) -> TxnId {
         TxnId { incarnation, number: 1 }
     }
 
-    #[test]
+    #[sim::test]
     fn an_earlier_incarnation_cannot_commit() {
         let commit = |incarnation| Command::Commit(txn(incarnation), Stamp::Index, vec![1]);
         let found = replies([Command::Begin, Command::Begin, commit(1), commit(2), commit(2)]);
@@ -192,7 +186,7 @@ mod tests {
         assert_eq!(found, expected);
     }
 
-    #[test]
+    #[sim::test]
     fn timestamps_ascend() {
         let commit = |incarnation, stamp| Command::Commit(txn(incarnation), stamp, vec![1]);
         let found =

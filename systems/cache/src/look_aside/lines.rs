@@ -146,10 +146,8 @@ mod tests {
     const SECOND: Duration = Duration::from_secs(1);
 
     /// A server with tokens of one second, and values of ten.
-    fn with<T: Send + 'static>(test: impl FnOnce(Lines, Instant) -> T + Send + 'static) -> T {
-        let limits = Limits { capacity: 2, ttl: 10 * SECOND, token: SECOND };
-        let client = async move { test(Lines::new(limits, 0), sim::time::now()) };
-        sim::simulate(1, |sim| sim.wait(sim.client("client", client), SECOND)).unwrap().value.unwrap()
+    fn server() -> (Lines, Instant) {
+        (Lines::new(Limits { capacity: 2, ttl: 10 * SECOND, token: SECOND }, 0), sim::time::now())
     }
 
     fn value(lines: &mut Lines, now: Instant) -> Option<u64> {
@@ -159,41 +157,38 @@ mod tests {
         }
     }
 
-    #[test]
+    #[sim::test]
     fn one_client_fills_a_line() {
-        with(|mut lines, now| {
-            let token = lines.token(7, now).unwrap();
-            assert_eq!(lines.token(7, now), None);
-            lines.fill(7, token, 10, None, now);
-            assert_eq!((value(&mut lines, now), value(&mut lines, now + 10 * SECOND)), (Some(10), None));
-            // A client that does not fill does not block the line.
-            lines.drop(7);
-            assert!(lines.token(7, now).is_some() && lines.token(7, now + SECOND).is_some());
-        });
+        let (mut lines, now) = server();
+        let token = lines.token(7, now).unwrap();
+        assert_eq!(lines.token(7, now), None);
+        lines.fill(7, token, 10, None, now);
+        assert_eq!((value(&mut lines, now), value(&mut lines, now + 10 * SECOND)), (Some(10), None));
+        // A client that does not fill does not block the line.
+        lines.drop(7);
+        assert!(lines.token(7, now).is_some() && lines.token(7, now + SECOND).is_some());
     }
 
-    #[test]
+    #[sim::test]
     fn a_value_from_before_a_change_is_refused() {
-        with(|mut lines, now| {
-            let token = lines.token(7, now).unwrap();
-            assert_eq!(lines.invalidate(0, 5, vec![(7, 5)]), 5);
-            lines.fill(7, token, 10, None, now);
-            assert_eq!(value(&mut lines, now), None);
-            for (position, expected) in [(4, None), (5, Some(10))] {
-                let token = lines.token(7, now + SECOND).unwrap();
-                lines.fill(7, token, 10, Some(Copied { position, left: SECOND }), now + SECOND);
-                assert_eq!(value(&mut lines, now + SECOND), expected, "a copy as of entry {position}");
-                lines.drop(7);
-            }
-        });
+        let (mut lines, now) = server();
+        let token = lines.token(7, now).unwrap();
+        assert_eq!(lines.invalidate(0, 5, vec![(7, 5)]), 5);
+        lines.fill(7, token, 10, None, now);
+        assert_eq!(value(&mut lines, now), None);
+        for (position, expected) in [(4, None), (5, Some(10))] {
+            let token = lines.token(7, now + SECOND).unwrap();
+            lines.fill(7, token, 10, Some(Copied { position, left: SECOND }), now + SECOND);
+            assert_eq!(value(&mut lines, now + SECOND), expected, "a copy as of entry {position}");
+            lines.drop(7);
+        }
     }
 
-    #[test]
+    #[sim::test]
     fn a_part_of_the_stream_that_is_missing_is_asked_for() {
-        with(|mut lines, _| {
-            assert_eq!(lines.invalidate(5, 6, vec![(7, 6)]), 0);
-            assert_eq!(lines.invalidate(0, 6, vec![(7, 6)]), 6);
-            assert_eq!(lines.invalidate(0, 4, vec![(7, 4)]), 6, "an earlier one that comes late");
-        });
+        let (mut lines, _) = server();
+        assert_eq!(lines.invalidate(5, 6, vec![(7, 6)]), 0);
+        assert_eq!(lines.invalidate(0, 6, vec![(7, 6)]), 6);
+        assert_eq!(lines.invalidate(0, 4, vec![(7, 4)]), 6, "an earlier one that comes late");
     }
 }

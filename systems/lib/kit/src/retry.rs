@@ -259,28 +259,16 @@ mod tests {
 
     use super::*;
 
-    fn in_world<T, F>(code: impl FnOnce() -> F + Send) -> T
-    where
-        T: Send + 'static,
-        F: Future<Output = T> + 'static,
-    {
-        let run = sim::simulate(1, |sim| sim.wait(sim.client("client", code()), Duration::from_secs(60)));
-        run.unwrap().value.unwrap()
-    }
-
-    #[test]
-    fn no_attempt_begins_after_the_deadline() {
-        let attempts = in_world(|| async {
-            let mut attempts = 0;
-            let deadline = time::now() + Duration::from_millis(100);
-            let none = retry(deadline, Pause::Fixed(Duration::from_millis(30)), async || {
-                attempts += 1;
-                ControlFlow::<()>::Continue(())
-            })
-            .await;
-            assert_eq!(none, None);
-            attempts
-        });
+    #[sim::test]
+    async fn no_attempt_begins_after_the_deadline() {
+        let mut attempts = 0;
+        let deadline = time::now() + Duration::from_millis(100);
+        let none = retry(deadline, Pause::Fixed(Duration::from_millis(30)), async || {
+            attempts += 1;
+            ControlFlow::<()>::Continue(())
+        })
+        .await;
+        assert_eq!(none, None);
         assert_eq!(attempts, 4, "at 0, 30, 60 and 90 ms");
     }
 
@@ -378,18 +366,16 @@ mod tests {
         });
     }
 
-    #[test]
+    #[sim::test]
     fn pauses_are_within_their_bounds() {
-        in_world(|| async {
-            let twenty = Duration::from_millis(20);
-            for _ in 0..100 {
-                assert_eq!(Pause::Fixed(twenty).draw(3), twenty);
-                assert!(Pause::UpTo(twenty).draw(3) <= twenty);
-                assert!(Pause::Linear(twenty).draw(1) <= twenty && Pause::Linear(twenty).draw(99) <= 10 * twenty);
-                let whole = Pause::Millis(5, 20).draw(3);
-                assert!((5..=20).contains(&whole.as_millis()) && whole.subsec_nanos().is_multiple_of(1_000_000));
-            }
-        });
+        let twenty = Duration::from_millis(20);
+        for _ in 0..100 {
+            assert_eq!(Pause::Fixed(twenty).draw(3), twenty);
+            assert!(Pause::UpTo(twenty).draw(3) <= twenty);
+            assert!(Pause::Linear(twenty).draw(1) <= twenty && Pause::Linear(twenty).draw(99) <= 10 * twenty);
+            let whole = Pause::Millis(5, 20).draw(3);
+            assert!((5..=20).contains(&whole.as_millis()) && whole.subsec_nanos().is_multiple_of(1_000_000));
+        }
     }
 
     #[test]
@@ -401,24 +387,22 @@ mod tests {
         }
     }
 
-    #[test]
+    #[sim::test]
     fn a_route_follows_names_that_are_news() {
-        in_world(|| async {
-            let servers = || (10..13).map(|node| NodeId::new(node).port(1)).collect();
-            let mut route = Route::new(servers());
-            assert_eq!(route.next_id(), 10);
-            route.redirect(Some(12));
-            assert_eq!(route.next(), NodeId::new(12).port(1));
-            let mut elsewhere = 0;
-            for _ in 0..100 {
-                // The server itself, an unknown server, no server: each leads to a random server.
-                for named in [Some(10), Some(7), None] {
-                    let mut route = Route::new(servers());
-                    route.redirect(named);
-                    elsewhere += u32::from(route.next_id() != 10);
-                }
+        let servers = || (10..13).map(|node| NodeId::new(node).port(1)).collect();
+        let mut route = Route::new(servers());
+        assert_eq!(route.next_id(), 10);
+        route.redirect(Some(12));
+        assert_eq!(route.next(), NodeId::new(12).port(1));
+        let mut elsewhere = 0;
+        for _ in 0..100 {
+            // The server itself, an unknown server, no server: each leads to a random server.
+            for named in [Some(10), Some(7), None] {
+                let mut route = Route::new(servers());
+                route.redirect(named);
+                elsewhere += u32::from(route.next_id() != 10);
             }
-            assert!((150..250).contains(&elsewhere), "{elsewhere} of 300");
-        });
+        }
+        assert!((150..250).contains(&elsewhere), "{elsewhere} of 300");
     }
 }

@@ -178,41 +178,34 @@ mod tests {
         assert_eq!(replies.seen(id(1, 5)), Seen::New);
     }
 
-    #[test]
-    fn no_two_sessions_have_one_name() {
+    #[sim::test]
+    fn no_two_sessions_have_one_name(sim: &sim::Sim) -> Result<(), sim::WaitError> {
         let begin_two = || async { [Session::begin(), Session::begin()] };
-        let run = sim::simulate(1, |sim| {
-            let second = Duration::from_secs(1);
-            let there = sim.wait(sim.client("client-0", begin_two()), second)?;
-            let other = sim.wait(sim.client("client-1", begin_two()), second)?;
-            let begun = std::rc::Rc::new(std::cell::RefCell::new(Vec::new()));
-            let out = begun.clone();
-            let again = sim.node("client-2", move || {
-                let out = out.clone();
-                async move { out.borrow_mut().push(Session::begin()) }
-            });
-            sim.run_for(second);
-            sim.crash(again);
-            sim.boot(again);
-            sim.run_for(second);
-            let mut all: Vec<Session> = [there, other].concat();
-            all.extend(begun.borrow().iter());
-            Ok::<_, sim::WaitError>(all)
+        let second = Duration::from_secs(1);
+        let there = sim.wait(sim.client("client-0", begin_two()), second)?;
+        let other = sim.wait(sim.client("client-1", begin_two()), second)?;
+        let begun = std::rc::Rc::new(std::cell::RefCell::new(Vec::new()));
+        let out = begun.clone();
+        let again = sim.node("client-2", move || {
+            let out = out.clone();
+            async move { out.borrow_mut().push(Session::begin()) }
         });
-        let mut all = run.unwrap().value.unwrap();
+        sim.run_for(second);
+        sim.crash(again);
+        sim.boot(again);
+        sim.run_for(second);
+        let mut all: Vec<Session> = [there, other].concat();
+        all.extend(begun.borrow().iter());
         assert_eq!(all.len(), 6);
         all.sort_unstable();
         all.dedup();
         assert_eq!(all.len(), 6, "{all:?}");
+        Ok(())
     }
 
-    #[test]
+    #[sim::test]
     fn requests_of_a_session_are_numbered_from_one() {
-        let numbers = async {
-            let mut requests = Requests::begin();
-            [requests.next_id().number, requests.next_id().number]
-        };
-        let run = sim::simulate(1, |sim| sim.wait(sim.client("client", numbers), Duration::from_secs(1)));
-        assert_eq!(run.unwrap().value, Ok([1, 2]));
+        let mut requests = Requests::begin();
+        assert_eq!([requests.next_id().number, requests.next_id().number], [1, 2]);
     }
 }

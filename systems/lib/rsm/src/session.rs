@@ -344,34 +344,23 @@ mod tests {
     }
 
     /// The state after it was written to a snapshot and read again.
-    fn saved_and_loaded(state: Sessions<Counter>) -> Sessions<Counter> {
-        let run = sim::simulate(1, |sim| {
-            let (tell, mut told) = sim::sync::mpsc::unbounded_channel();
-            sim.node("server-0", move || {
-                let (state, tell) = (state.clone(), tell.clone());
-                async move {
-                    let snapshots = Snapshots::open("snapshots").await.unwrap();
-                    let mut writer = snapshots.create(1).await.unwrap();
-                    state.save(&mut writer).await.unwrap();
-                    writer.commit().await.unwrap();
-                    let mut snapshot = snapshots.latest().await.unwrap().0.expect("it is there");
-                    let _ = tell.send(Sessions::load(&mut snapshot).await.unwrap());
-                }
-            });
-            sim.run_for(Duration::from_secs(1));
-            told.try_recv().expect("it comes to its end")
-        });
-        run.expect("the world runs").value
+    async fn saved_and_loaded(state: &Sessions<Counter>) -> Sessions<Counter> {
+        let snapshots = Snapshots::open("snapshots").await.unwrap();
+        let mut writer = snapshots.create(1).await.unwrap();
+        state.save(&mut writer).await.unwrap();
+        writer.commit().await.unwrap();
+        let mut snapshot = snapshots.latest().await.unwrap().0.expect("it is there");
+        Sessions::load(&mut snapshot).await.unwrap()
     }
 
-    #[test]
-    fn a_snapshot_has_the_sessions_and_their_replies() {
+    #[sim::test]
+    async fn a_snapshot_has_the_sessions_and_their_replies() {
         let mut state = counter(9 * BATCH);
         for index in 1..=2 * BATCH as u64 + 1 {
             open(&mut state, 0, index);
         }
         execute(&mut state, 1, 1, 1);
-        let mut restored = saved_and_loaded(state.clone());
+        let mut restored = saved_and_loaded(&state).await;
         assert_eq!(restored, state);
         assert_eq!(execute(&mut restored, 2, 1, 1), Outcome::Executed(1));
         assert_eq!(restored.digest(), {

@@ -132,8 +132,6 @@ impl Checkpointed {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use sim::fs::{self, OpenOptions};
 
     use super::*;
@@ -179,36 +177,30 @@ mod tests {
         last
     }
 
-    #[test]
-    fn either_of_the_two_snapshots_may_rot() {
-        let run = sim::simulate(1, |sim| {
-            sim.node("a", || async {
-                let mut rotten = Vec::new();
-                for round in 1..=6_u64 {
-                    let mut opened = open().await;
-                    assert_eq!(state(&mut opened).await, (round - 1) * 20);
-                    assert_eq!(opened.skipped.iter().map(|of| of.index).collect::<Vec<_>>(), rotten);
-                    append(&opened.store, round * 20 - 5).await;
-                    checkpoint(&opened.store).await;
-                    append(&opened.store, round * 20).await;
-                    assert!(round < 3 || opened.store.wal().first() > 1, "the log is cut");
-                    rotten.clear();
-                    if round % 2 == 0 {
-                        let newest = opened.store.newest().expect("there is one");
-                        let path = format!("snapshots/snapshot-{newest:016x}");
-                        let file = OpenOptions::new().write(true).open(&path).await.unwrap();
-                        file.write_all_at(&[0xff], 20).await.unwrap();
-                        rotten.push(newest);
-                    }
-                }
-                let mut opened = open().await;
-                assert!(opened.skipped.len() == 1 && opened.snapshot.is_some());
-                assert_eq!(fs::read_dir("snapshots").await.unwrap().len(), 2, "the rotten one shows what is lost");
-                state(&mut opened).await;
-                assert_eq!(fs::read_dir("snapshots").await.unwrap().len(), 1, "the rotten one is removed");
-            });
-            sim.run_for(Duration::from_secs(5));
-        });
-        assert_eq!(run.expect("the world runs").failures, vec![]);
+    #[sim::test]
+    async fn either_of_the_two_snapshots_may_rot() {
+        let mut rotten = Vec::new();
+        for round in 1..=6_u64 {
+            let mut opened = open().await;
+            assert_eq!(state(&mut opened).await, (round - 1) * 20);
+            assert_eq!(opened.skipped.iter().map(|of| of.index).collect::<Vec<_>>(), rotten);
+            append(&opened.store, round * 20 - 5).await;
+            checkpoint(&opened.store).await;
+            append(&opened.store, round * 20).await;
+            assert!(round < 3 || opened.store.wal().first() > 1, "the log is cut");
+            rotten.clear();
+            if round % 2 == 0 {
+                let newest = opened.store.newest().expect("there is one");
+                let path = format!("snapshots/snapshot-{newest:016x}");
+                let file = OpenOptions::new().write(true).open(&path).await.unwrap();
+                file.write_all_at(&[0xff], 20).await.unwrap();
+                rotten.push(newest);
+            }
+        }
+        let mut opened = open().await;
+        assert!(opened.skipped.len() == 1 && opened.snapshot.is_some());
+        assert_eq!(fs::read_dir("snapshots").await.unwrap().len(), 2, "the rotten one shows what is lost");
+        state(&mut opened).await;
+        assert_eq!(fs::read_dir("snapshots").await.unwrap().len(), 1, "the rotten one is removed");
     }
 }

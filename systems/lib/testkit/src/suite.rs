@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
+use std::num::NonZeroU64;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -10,6 +11,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use sim::event::EVENTS;
 use sim::system::{PlantedInfo, Search};
+use sim::testing::Test;
 use sim::{DynSystem, RunOptions, Scenario};
 use storage::snapshot::Snapshots;
 
@@ -17,7 +19,7 @@ use crate::any::any;
 use crate::scenarios::{Scenarios, root};
 
 /// The seeds of each scenario. Sweeps have more.
-const SEEDS: u64 = 2;
+const SEEDS: NonZeroU64 = NonZeroU64::new(2).unwrap();
 /// The most seeds that it may take until every event has happened.
 const SEEDS_FOR_EVENTS: u64 = 20;
 /// The number of runs of the swarm that are frozen.
@@ -29,7 +31,7 @@ const STATES: u64 = 256;
 ///
 /// | test | shows |
 /// |---|---|
-/// | `scenario::NAME` | the scenario passes with its first seeds |
+/// | `scenario::NAME` | the scenario passes, as a test of [`sim::scenario_tests!`] and with the same variables |
 /// | `planted::BUG::SCENARIO` | the scenario finds the bug, by a declared oracle and within the declared seeds |
 /// | `declarations` | the declarations have no errors, and a swarm finds each planted bug |
 /// | `events` | every event that the system declares does happen |
@@ -62,13 +64,11 @@ impl Suite {
     /// Runs the tests that the arguments of the process select.
     pub fn run(mut self) -> ExitCode {
         let (scenarios, rare) = (self.scenarios, self.rare);
-        for name in scenarios.names() {
-            self.add(format!("scenario::{name}"), move |of| {
-                let scenario = of.load(&name);
-                (0..SEEDS).for_each(|seed| drop(of.passes(&scenario, seed)));
-            });
-        }
         let description = scenarios.0().description();
+        for name in scenarios.names() {
+            let (test, file) = (format!("scenario::{name}"), format!("scenarios/{}/{name}.toml", description.name));
+            self.add(test.clone(), move |of| Test::new(test, SEEDS).scenario(&[&*of.0()], &root(), &file));
+        }
         let mut recorded = recorded_seeds();
         for bug in description.planted {
             for search in bug.found_by.clone() {

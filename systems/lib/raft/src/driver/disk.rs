@@ -266,49 +266,35 @@ mod tests {
         disk.store().commit(writer).await.unwrap();
     }
 
-    /// The indexes of the entries that a server finds when it starts after `story`.
-    fn found_after<F: Future<Output = ()> + 'static>(story: impl Fn(Disk) -> F + Send + 'static) -> Vec<Index> {
-        let run = sim::simulate(1, |sim| {
-            let (tell, mut told) = sim::sync::mpsc::unbounded_channel();
-            let story = std::rc::Rc::new(story);
-            sim.node("server-0", move || {
-                let (story, tell) = (story.clone(), tell.clone());
-                async move {
-                    story(open().await.disk).await;
-                    let _ = tell.send(open().await.restored.entries.iter().map(|entry| entry.index).collect());
-                }
-            });
-            sim.run_for(std::time::Duration::from_secs(1));
-            told.try_recv().expect("it came to its end")
-        });
-        run.expect("the world runs").value
+    /// The indexes of the entries that a server finds when it starts again.
+    async fn found_after(disk: Disk) -> Vec<Index> {
+        drop(disk);
+        open().await.restored.entries.iter().map(|entry| entry.index).collect()
     }
 
-    #[test]
-    fn entries_follow_a_leaders_snapshot_also_if_some_came_while_it_was_written() {
-        let found = found_after(|mut disk| async move {
-            disk.append(&persist(&[1, 2, 3])).unwrap();
-            save(&mut disk, 5).await;
-            disk.has_snapshot(Position { term: 1, index: 5 }, None).unwrap();
-            disk.append(&persist(&[4])).unwrap();
-            let last = disk.append(&persist(&[6, 7])).unwrap();
-            disk.store().wal().sync(last).await.unwrap();
-        });
-        assert_eq!(found, [6, 7]);
+    #[sim::test]
+    async fn entries_follow_a_leaders_snapshot_also_if_some_came_while_it_was_written() {
+        let mut disk = open().await.disk;
+        disk.append(&persist(&[1, 2, 3])).unwrap();
+        save(&mut disk, 5).await;
+        disk.has_snapshot(Position { term: 1, index: 5 }, None).unwrap();
+        disk.append(&persist(&[4])).unwrap();
+        let last = disk.append(&persist(&[6, 7])).unwrap();
+        disk.store().wal().sync(last).await.unwrap();
+        assert_eq!(found_after(disk).await, [6, 7]);
     }
 
-    #[test]
-    fn a_leaders_snapshot_that_the_log_does_not_know_yet_replaces_the_log_for_good() {
-        let found = found_after(|mut disk| async move {
-            let last = disk.append(&persist(&[1, 2, 3])).unwrap();
-            disk.store().wal().sync(last).await.unwrap();
-            save(&mut disk, 5).await;
-            drop(disk);
-            // The server crashes here, restarts, and gets the following records.
-            let mut disk = open().await.disk;
-            let last = disk.append(&persist(&[6])).unwrap();
-            disk.store().wal().sync(last).await.unwrap();
-        });
-        assert_eq!(found, [6]);
+    #[sim::test]
+    async fn a_leaders_snapshot_that_the_log_does_not_know_yet_replaces_the_log_for_good() {
+        let mut disk = open().await.disk;
+        let last = disk.append(&persist(&[1, 2, 3])).unwrap();
+        disk.store().wal().sync(last).await.unwrap();
+        save(&mut disk, 5).await;
+        drop(disk);
+        // The server crashes here, restarts, and gets the following records.
+        let mut disk = open().await.disk;
+        let last = disk.append(&persist(&[6])).unwrap();
+        disk.store().wal().sync(last).await.unwrap();
+        assert_eq!(found_after(disk).await, [6]);
     }
 }

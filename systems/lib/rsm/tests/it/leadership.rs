@@ -8,7 +8,7 @@ use std::time::Duration;
 use raft::{Config, Term};
 use rsm::{Options, Replica, Stopped, service};
 use sim::fault::Fault;
-use sim::{NodeId, Sim, rpc, simulate, task, time};
+use sim::{NodeId, Sim, rpc, task, time};
 use testkit::experiments::ms;
 
 use crate::counter::Counter;
@@ -82,49 +82,39 @@ async fn acts(id: u64, replica: Replica<Counter>, log: Log) {
     }
 }
 
-fn run<R: Send>(seed: u64, experiment: impl FnOnce(&Sim) -> R + Send) -> R {
-    let run = simulate(seed, experiment).unwrap_or_else(|error| panic!("{error}"));
-    assert_eq!(run.failures, [], "seed {seed}");
-    run.value
-}
-
 /// While a leader is paused the others elect another. When the pause is over, the first thing that it does is to look
 /// at its clock.
-#[test]
-fn a_paused_leader_learns_of_the_loss_before_it_acts() {
-    for seed in 0..20 {
-        let log = run(seed, |sim| {
-            let lab = Lab::new(sim, acts);
-            let mut term = 0;
-            for round in 0..4 {
-                let (leader, of) = lab.leader(term);
-                term = of;
-                sim.run_for(ms(200 + 3 * seed));
-                let paused = sim.inject(Fault::Pause(vec![lab.servers[leader]]));
-                sim.run_for(ms(1_000 + 100 * round));
-                drop(paused);
-                sim.run_for(ms(500));
-            }
-            lab.log.take()
-        });
-        let acts: Vec<_> = log.iter().filter(|of| of.2 == "acts").map(|of| of.1).collect();
-        assert!(acts.is_sorted(), "seed {seed}: a leader acted after the next one: {acts:?}");
-        assert!(acts.first() < acts.last(), "seed {seed}: there was one leader only");
-        for server in 0..SERVERS {
-            let of = log.iter().filter(|of| of.0 == server && of.2 != "acts").collect::<Vec<_>>();
-            // Each gain is followed by the loss of the same term, and terms ascend.
-            for pair in of.chunks(2) {
-                assert_eq!(pair[0].2, "gained", "seed {seed}");
-                assert!(pair.len() == 1 || (pair[0].1, "lost") == (pair[1].1, pair[1].2), "seed {seed}: {of:?}");
-            }
-            assert!(of.windows(2).all(|pair| pair[0].1 <= pair[1].1), "seed {seed}: {of:?}");
+#[sim::test(seeds = 20)]
+fn a_paused_leader_learns_of_the_loss_before_it_acts(sim: &Sim) {
+    let lab = Lab::new(sim, acts);
+    let mut term = 0;
+    for round in 0..4 {
+        let (leader, of) = lab.leader(term);
+        term = of;
+        sim.run_for(ms(200 + 3 * (sim.seed() % 20)));
+        let paused = sim.inject(Fault::Pause(vec![lab.servers[leader]]));
+        sim.run_for(ms(1_000 + 100 * round));
+        drop(paused);
+        sim.run_for(ms(500));
+    }
+    let log = lab.log.take();
+    let acts: Vec<_> = log.iter().filter(|of| of.2 == "acts").map(|of| of.1).collect();
+    assert!(acts.is_sorted(), "a leader acted after the next one: {acts:?}");
+    assert!(acts.first() < acts.last(), "there was one leader only");
+    for server in 0..SERVERS {
+        let of = log.iter().filter(|of| of.0 == server && of.2 != "acts").collect::<Vec<_>>();
+        // Each gain is followed by the loss of the same term, and terms ascend.
+        for pair in of.chunks(2) {
+            assert_eq!(pair[0].2, "gained");
+            assert!(pair.len() == 1 || (pair[0].1, "lost") == (pair[1].1, pair[1].2), "{of:?}");
         }
+        assert!(of.windows(2).all(|pair| pair[0].1 <= pair[1].1), "{of:?}");
     }
 }
 
 /// A watcher that does not look while leadership goes away and comes back finds both.
-#[test]
-fn two_leaderships_in_a_row_are_told_apart() {
+#[sim::test(seeds = 6)]
+fn two_leaderships_in_a_row_are_told_apart(sim: &Sim) {
     /// Looks every few seconds only.
     async fn looks_late(id: u64, replica: Replica<Counter>, log: Log) {
         let mut leadership = replica.leadership();
@@ -140,38 +130,33 @@ fn two_leaderships_in_a_row_are_told_apart() {
         }
     }
 
-    for seed in 0..6 {
-        let (server, first, log) = run(seed, |sim| {
-            let lab = Lab::new(sim, looks_late);
-            let (server, first) = lab.leader(0);
-            sim.run_for(ms(500));
-            let transfer = |from: usize, to: usize| {
-                let (at, request) = (lab.servers[from].port(2), service::Admin::Transfer(to as u64));
-                let job = sim.client(&format!("operator-{from}"), async move {
-                    rpc::call::<service::Service<Counter>>(at, &service::Request::Admin(request), LONG).await
-                });
-                let reply = sim.wait(job, LONG).expect("the operator comes to its end");
-                assert!(matches!(reply, Ok(service::Reply::Begun)), "{reply:?}");
-            };
-            let other = (server + 1) % SERVERS as usize;
-            transfer(server, other);
-            let (at, second) = lab.leader(first);
-            assert_eq!(at, other);
-            sim.run_for(ms(500));
-            transfer(other, server);
-            lab.leader(second);
-            sim.run_for(Duration::from_secs(10));
-            (server as u64, first, lab.log.take())
+    let lab = Lab::new(sim, looks_late);
+    let (server, first) = lab.leader(0);
+    sim.run_for(ms(500));
+    let transfer = |from: usize, to: usize| {
+        let (at, request) = (lab.servers[from].port(2), service::Admin::Transfer(to as u64));
+        let job = sim.client(&format!("operator-{from}"), async move {
+            rpc::call::<service::Service<Counter>>(at, &service::Request::Admin(request), LONG).await
         });
-        let of: Vec<_> = log.iter().filter(|of| of.0 == server).map(|of| (of.1, of.2)).collect();
-        assert_eq!(of[0], (first, "gained"), "seed {seed}");
-        assert_eq!(of[1], (first, "lost, and leads again"), "seed {seed}");
-        assert!(of[2].0 > first && of[2].1 == "gained", "seed {seed}: {of:?}");
-    }
+        let reply = sim.wait(job, LONG).expect("the operator comes to its end");
+        assert!(matches!(reply, Ok(service::Reply::Begun)), "{reply:?}");
+    };
+    let other = (server + 1) % SERVERS as usize;
+    transfer(server, other);
+    let (at, second) = lab.leader(first);
+    assert_eq!(at, other);
+    sim.run_for(ms(500));
+    transfer(other, server);
+    lab.leader(second);
+    sim.run_for(Duration::from_secs(10));
+    let of: Vec<_> = lab.log.take().iter().filter(|of| of.0 == server as u64).map(|of| (of.1, of.2)).collect();
+    assert_eq!(of[0], (first, "gained"));
+    assert_eq!(of[1], (first, "lost, and leads again"));
+    assert!(of[2].0 > first && of[2].1 == "gained", "{of:?}");
 }
 
-#[test]
-fn a_watch_ends_with_its_replica() {
+#[sim::test]
+fn a_watch_ends_with_its_replica(sim: &Sim) {
     async fn closes(_: u64, replica: Replica<Counter>, log: Log) {
         let mut leadership = replica.leadership();
         let Ok(term) = leadership.gained().await else { return };
@@ -186,10 +171,7 @@ fn a_watch_ends_with_its_replica() {
         log.borrow_mut().push((0, term, if none_any_more && nor_a_new_one { "ended" } else { "goes on" }));
     }
 
-    let log = run(1, |sim| {
-        let lab = Lab::new(sim, closes);
-        sim.until(LONG, || !lab.log.borrow().is_empty()).expect("the watch ends");
-        lab.log.take()
-    });
-    assert_eq!(log[0].2, "ended");
+    let lab = Lab::new(sim, closes);
+    sim.until(LONG, || !lab.log.borrow().is_empty()).expect("the watch ends");
+    assert_eq!(lab.log.borrow()[0].2, "ended");
 }

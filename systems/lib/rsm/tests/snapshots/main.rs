@@ -191,9 +191,9 @@ fn options(servers: u64, snapshot_bytes: usize) -> Options {
     Options { snapshot_bytes, ..Options::of_home_group("raft", config, servers as usize) }
 }
 
-fn run<R: Send + 'static>(seed: u64, experiment: impl FnOnce(&Sim) -> R + Send) -> R {
-    let run = simulate(seed, experiment).unwrap_or_else(|error| panic!("{error}"));
-    assert_eq!(run.failures, [], "seed {seed}");
+fn run<R: Send + 'static>(experiment: impl FnOnce(&Sim) -> R + Send) -> R {
+    let run = simulate(1, experiment).unwrap_or_else(|error| panic!("{error}"));
+    assert_eq!(run.failures, []);
     run.value
 }
 
@@ -206,7 +206,7 @@ fn large_page() -> Fill {
 
 /// What a virtual disk alone takes while such a snapshot is written, and when it is there.
 fn disk_alone(pages: usize) -> (isize, isize) {
-    run(1, |sim| {
+    run(|sim| {
         let job = sim.client("disk", async move {
             let snapshots = Snapshots::open("snapshots").await.unwrap();
             let before = live_from_here();
@@ -227,7 +227,7 @@ const LOG: usize = 50_000;
 
 /// The bytes of the state, and what the process took at most while a server made a snapshot of it.
 fn making(copies: bool) -> (usize, isize) {
-    run(1, move |sim| {
+    run(move |sim| {
         let lab = Lab::new(sim, 1, LOG);
         sim.until(LONG, || lab.replicas.borrow()[0].is_some()).unwrap();
         let replica = lab.replica(0);
@@ -255,7 +255,7 @@ fn making_a_snapshot_of_32_mib_takes_less_than_4_mib_of_memory() {
 
 #[test]
 fn a_fresh_follower_gets_32_mib_with_less_than_4_mib_of_memory() {
-    let (bytes, peak) = run(1, |sim| {
+    let (bytes, peak) = run(|sim| {
         let lab = Lab::new(sim, 3, LOG);
         sim.crash(lab.servers[2]);
         sim.until(LONG, || lab.replicas.borrow()[1].is_some()).unwrap();
@@ -287,60 +287,55 @@ fn a_fresh_follower_gets_32_mib_with_less_than_4_mib_of_memory() {
 // ---- crashes and damage ---------------------------------------------------------------------------------------------
 
 /// Two servers with a snapshot of 2 MiB, and one that has nothing and starts now.
-fn with_a_fresh_follower(seed: u64, experiment: impl FnOnce(&Lab) + Send) {
-    run(seed, |sim| {
-        let lab = Lab::new(sim, 3, 2_000);
-        sim.crash(lab.servers[2]);
-        sim.until(LONG, || lab.replicas.borrow()[1].is_some()).unwrap();
-        lab.fill(32, &large_page(), |count| count == 100);
-        sim.run_for(Duration::from_secs(1));
-        assert!((0..2).all(|at| lab.replica(at).raft().snapshot_index() > 20));
-        sim.boot(lab.servers[2]);
-        experiment(&lab);
-        lab.fill(32, &large_page(), |count| count == 5);
-        lab.same(2, 0);
-        assert_eq!(lab.bytes(2), 32 * PAGE);
+fn with_a_fresh_follower(sim: &Sim, experiment: impl FnOnce(&Lab)) {
+    let lab = Lab::new(sim, 3, 2_000);
+    sim.crash(lab.servers[2]);
+    sim.until(LONG, || lab.replicas.borrow()[1].is_some()).unwrap();
+    lab.fill(32, &large_page(), |count| count == 100);
+    sim.run_for(Duration::from_secs(1));
+    assert!((0..2).all(|at| lab.replica(at).raft().snapshot_index() > 20));
+    sim.boot(lab.servers[2]);
+    experiment(&lab);
+    lab.fill(32, &large_page(), |count| count == 5);
+    lab.same(2, 0);
+    assert_eq!(lab.bytes(2), 32 * PAGE);
+}
+
+#[sim::test(seeds = 12)]
+fn a_crash_of_either_side_while_a_snapshot_is_sent_is_survived(sim: &Sim) {
+    let seed = sim.seed() % 12;
+    with_a_fresh_follower(sim, |lab| {
+        for round in 0..4 {
+            lab.sim.run_for(Duration::from_millis(7 * (seed + 1) + 40 * round));
+            let crashed = match seed % 2 {
+                0 => lab.servers[2],
+                // The leader, or the one that is to be.
+                _ => lab.servers[round as usize % 2],
+            };
+            lab.sim.crash(crashed);
+            lab.sim.run_for(Duration::from_millis(100));
+            lab.sim.boot(crashed);
+        }
+        lab.sim.until(LONG, || lab.replicas.borrow().iter().all(Option::is_some)).unwrap();
     });
 }
 
-#[test]
-fn a_crash_of_either_side_while_a_snapshot_is_sent_is_survived() {
-    for seed in 0..12 {
-        with_a_fresh_follower(seed, |lab| {
-            for round in 0..4 {
-                lab.sim.run_for(Duration::from_millis(7 * (seed + 1) + 40 * round));
-                let crashed = match seed % 2 {
-                    0 => lab.servers[2],
-                    // The leader, or the one that is to be.
-                    _ => lab.servers[round as usize % 2],
-                };
-                lab.sim.crash(crashed);
-                lab.sim.run_for(Duration::from_millis(100));
-                lab.sim.boot(crashed);
-            }
-            lab.sim.until(LONG, || lab.replicas.borrow().iter().all(Option::is_some)).unwrap();
-        });
-    }
-}
-
 /// The leader finds the damage when it reads the piece that is to be sent, restarts, and does without that snapshot.
-#[test]
-fn a_damaged_piece_is_found_and_not_sent() {
-    for seed in 0..4 {
-        with_a_fresh_follower(seed, |lab| {
-            let leads = |at: &usize| lab.replica(*at).raft().status().1;
-            let leader = (0..2).find(leads).expect("one of the two leads");
-            let newest = lab.replica(leader).raft().snapshot_index();
-            let starts = lab.starts.borrow()[leader];
-            drop(lab.sim.inject(Fault::BitRot {
-                nodes: vec![lab.servers[leader]],
-                sectors: 32,
-                files: format!("raft/snapshots/snapshot-{newest:016x}"),
-            }));
-            lab.sim.until(LONG, || lab.starts.borrow()[leader] > starts).expect("it starts anew");
-            assert!(lab.replica(leader).raft().snapshot_index() < newest);
-        });
-    }
+#[sim::test(seeds = 4)]
+fn a_damaged_piece_is_found_and_not_sent(sim: &Sim) {
+    with_a_fresh_follower(sim, |lab| {
+        let leads = |at: &usize| lab.replica(*at).raft().status().1;
+        let leader = (0..2).find(leads).expect("one of the two leads");
+        let newest = lab.replica(leader).raft().snapshot_index();
+        let starts = lab.starts.borrow()[leader];
+        drop(lab.sim.inject(Fault::BitRot {
+            nodes: vec![lab.servers[leader]],
+            sectors: 32,
+            files: format!("raft/snapshots/snapshot-{newest:016x}"),
+        }));
+        lab.sim.until(LONG, || lab.starts.borrow()[leader] > starts).expect("it starts anew");
+        assert!(lab.replica(leader).raft().snapshot_index() < newest);
+    });
 }
 
 // ---- when -----------------------------------------------------------------------------------------------------------
@@ -348,7 +343,7 @@ fn a_damaged_piece_is_found_and_not_sent() {
 /// The bytes of snapshots that are written for each byte of the log, when a state of so many pages of so many bytes is
 /// written over and over, by commands of the pages' size.
 fn written_per_byte_applied(pages: usize, len: usize, rounds: usize) -> f64 {
-    run(1, move |sim| {
+    run(move |sim| {
         let lab = Lab::new(sim, 1, 4_000);
         sim.until(LONG, || lab.replicas.borrow()[0].is_some()).unwrap();
         let fill = Fill { page: 0, len, with: 0, padding: "p".repeat(len) };

@@ -10,7 +10,7 @@ type Rows = BTreeMap<u32, (u64, u64)>;
 
 #[test]
 fn a_state_above_the_limit_of_the_codec_is_never_in_memory_twice() {
-    let (bytes, saving, loading, size) = run(1, |sim| {
+    let (bytes, saving, loading, size) = run(|sim| {
         let job = sim.client("client", async {
             let state: Rows = (0..900_000).map(|index| (index as u32, (index * 7, index))).collect();
             let snapshots = Snapshots::open("snapshots").await.unwrap();

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use sim::fault::Fault;
 use sim::fs::{self, DiskConfig, OpenOptions};
-use sim::{Simulation, rand, simulate, time};
+use sim::{Simulation, rand, time};
 use storage::snapshot::{Snapshot, Snapshots};
 use storage::{StorageError, snapshot};
 
@@ -37,146 +37,117 @@ fn path(index: u64) -> String {
     format!("snapshots/snapshot-{index:016x}")
 }
 
-fn one_life(code: impl AsyncFn() + Send + 'static) {
-    let run = simulate(1, |sim| {
-        let done = Rc::new(RefCell::new(false));
-        let log = done.clone();
-        let code = Rc::new(code);
-        sim.node("a", move || {
-            let (log, code) = (log.clone(), code.clone());
-            async move {
-                code().await;
-                *log.borrow_mut() = true;
-            }
-        });
-        sim.run_for(Duration::from_secs(10));
-        done.take()
-    })
-    .unwrap();
-    assert_eq!((run.failures, run.value), (vec![], true));
+#[sim::test]
+async fn the_newest_is_read_and_the_one_before_is_kept() {
+    let snapshots = Snapshots::open("snapshots").await.unwrap();
+    assert!(snapshots.latest().await.unwrap().0.is_none());
+    for index in [10, 20, 30, 40] {
+        save(&snapshots, index).await.unwrap();
+    }
+    assert_eq!(snapshots.list().await.unwrap(), [30, 40]);
+    let (latest, skipped) = snapshots.latest().await.unwrap();
+    let latest = latest.unwrap();
+    assert_eq!((latest.index(), latest.path(), skipped.len()), (40, &*path(40), 0));
+    assert_eq!(load(latest).await.unwrap(), state(40));
+    let (index, bytes) = snapshot::decode(&fs::read(&path(30)).await.unwrap()).unwrap();
+    assert!(index == 30 && bytes == state(30));
+    // One that was begun and dropped was never there.
+    let mut writer = snapshots.create(50).await.unwrap();
+    writer.write(&[1; 100_000]).await.unwrap();
+    drop(writer);
+    assert_eq!(snapshots.list().await.unwrap(), [30, 40]);
+    let snapshots = Snapshots::open("snapshots").await.unwrap();
+    assert_eq!(fs::read_dir("snapshots").await.unwrap().len(), 2);
+    assert_eq!(snapshots.latest().await.unwrap().0.unwrap().index(), 40);
 }
 
-#[test]
-fn the_newest_is_read_and_the_one_before_is_kept() {
-    one_life(async || {
-        let snapshots = Snapshots::open("snapshots").await.unwrap();
-        assert!(snapshots.latest().await.unwrap().0.is_none());
-        for index in [10, 20, 30, 40] {
-            save(&snapshots, index).await.unwrap();
-        }
-        assert_eq!(snapshots.list().await.unwrap(), [30, 40]);
+#[sim::test]
+async fn one_that_is_damaged_anywhere_is_skipped_with_a_reason() {
+    let snapshots = Snapshots::open("snapshots").await.unwrap();
+    save(&snapshots, 1).await.unwrap();
+    save(&snapshots, 11).await.unwrap();
+    let whole = fs::read(&path(11)).await.unwrap();
+    assert!(whole.len() > 80_000);
+    for at in (0..whole.len()).step_by(3001).chain([0, 8, 12, 16, whole.len() - 1]) {
+        let file = OpenOptions::new().write(true).open(&path(11)).await.unwrap();
+        file.write_all_at(&[whole[at] ^ 16], at as u64).await.unwrap();
         let (latest, skipped) = snapshots.latest().await.unwrap();
-        let latest = latest.unwrap();
-        assert_eq!((latest.index(), latest.path(), skipped.len()), (40, &*path(40), 0));
-        assert_eq!(load(latest).await.unwrap(), state(40));
-        let (index, bytes) = snapshot::decode(&fs::read(&path(30)).await.unwrap()).unwrap();
-        assert!(index == 30 && bytes == state(30));
-        // One that was begun and dropped was never there.
-        let mut writer = snapshots.create(50).await.unwrap();
-        writer.write(&[1; 100_000]).await.unwrap();
-        drop(writer);
-        assert_eq!(snapshots.list().await.unwrap(), [30, 40]);
-        let snapshots = Snapshots::open("snapshots").await.unwrap();
-        assert_eq!(fs::read_dir("snapshots").await.unwrap().len(), 2);
-        assert_eq!(snapshots.latest().await.unwrap().0.unwrap().index(), 40);
-    });
+        assert_eq!((latest.unwrap().index(), skipped.len(), skipped[0].index), (1, 1, 11), "byte {at}");
+        assert!(matches!(&skipped[0].why, StorageError::Corrupt { .. }));
+        assert!(snapshot::decode(&fs::read(&path(11)).await.unwrap()).is_err());
+        file.write_all_at(&whole[at..=at], at as u64).await.unwrap();
+    }
+    for len in [0, 5, 8, 20, whole.len() - 16, whole.len() - 1] {
+        assert!(snapshot::decode(&whole[..len]).is_err(), "{len} bytes");
+    }
+    // One snapshot under the name of another.
+    fs::rename(&path(11), &path(12)).await.unwrap();
+    assert_eq!(snapshots.latest().await.unwrap().0.unwrap().index(), 1);
 }
 
-#[test]
-fn one_that_is_damaged_anywhere_is_skipped_with_a_reason() {
-    one_life(async || {
-        let snapshots = Snapshots::open("snapshots").await.unwrap();
-        save(&snapshots, 1).await.unwrap();
-        save(&snapshots, 11).await.unwrap();
-        let whole = fs::read(&path(11)).await.unwrap();
-        assert!(whole.len() > 80_000);
-        for at in (0..whole.len()).step_by(3001).chain([0, 8, 12, 16, whole.len() - 1]) {
-            let file = OpenOptions::new().write(true).open(&path(11)).await.unwrap();
-            file.write_all_at(&[whole[at] ^ 16], at as u64).await.unwrap();
-            let (latest, skipped) = snapshots.latest().await.unwrap();
-            assert_eq!((latest.unwrap().index(), skipped.len(), skipped[0].index), (1, 1, 11), "byte {at}");
-            assert!(matches!(&skipped[0].why, StorageError::Corrupt { .. }));
-            assert!(snapshot::decode(&fs::read(&path(11)).await.unwrap()).is_err());
-            file.write_all_at(&whole[at..=at], at as u64).await.unwrap();
-        }
-        for len in [0, 5, 8, 20, whole.len() - 16, whole.len() - 1] {
-            assert!(snapshot::decode(&whole[..len]).is_err(), "{len} bytes");
-        }
-        // One snapshot under the name of another.
-        fs::rename(&path(11), &path(12)).await.unwrap();
-        assert_eq!(snapshots.latest().await.unwrap().0.unwrap().index(), 1);
-    });
-}
-
-#[test]
-fn values_and_bytes_are_read_as_they_were_written() {
-    one_life(async || {
-        let snapshots = Snapshots::open("snapshots").await.unwrap();
-        let mut writer = snapshots.create(1).await.unwrap();
-        let pairs: Vec<(u64, String)> = (0..5_000).map(|n| (n, "x".repeat(n as usize % 50))).collect();
-        for pair in &pairs {
-            writer.put(pair).await.unwrap();
-        }
-        let len = writer.len();
-        writer.write(&state(13)).await.unwrap();
-        writer.commit().await.unwrap();
-        let mut snapshot = snapshots.open_verified(1).await.unwrap();
-        for pair in &pairs {
-            assert_eq!(snapshot.get::<(u64, String)>().await.unwrap(), *pair);
-        }
-        assert_eq!((snapshot.position(), snapshot.len()), (len, len + state(13).len() as u64));
-        assert_eq!(snapshot.read_exact(state(13).len()).await.unwrap(), state(13));
-        assert!(matches!(snapshot.get::<u64>().await, Err(StorageError::Corrupt { .. })), "there is nothing more");
-        snapshot.seek(0).await.unwrap();
-        let other = snapshot.get::<(u64, u64, u64)>().await;
-        assert!(matches!(other, Err(StorageError::Corrupt { .. })), "the value is of another type");
-    });
+#[sim::test]
+async fn values_and_bytes_are_read_as_they_were_written() {
+    let snapshots = Snapshots::open("snapshots").await.unwrap();
+    let mut writer = snapshots.create(1).await.unwrap();
+    let pairs: Vec<(u64, String)> = (0..5_000).map(|n| (n, "x".repeat(n as usize % 50))).collect();
+    for pair in &pairs {
+        writer.put(pair).await.unwrap();
+    }
+    let len = writer.len();
+    writer.write(&state(13)).await.unwrap();
+    writer.commit().await.unwrap();
+    let mut snapshot = snapshots.open_verified(1).await.unwrap();
+    for pair in &pairs {
+        assert_eq!(snapshot.get::<(u64, String)>().await.unwrap(), *pair);
+    }
+    assert_eq!((snapshot.position(), snapshot.len()), (len, len + state(13).len() as u64));
+    assert_eq!(snapshot.read_exact(state(13).len()).await.unwrap(), state(13));
+    assert!(matches!(snapshot.get::<u64>().await, Err(StorageError::Corrupt { .. })), "there is nothing more");
+    snapshot.seek(0).await.unwrap();
+    let other = snapshot.get::<(u64, u64, u64)>().await;
+    assert!(matches!(other, Err(StorageError::Corrupt { .. })), "the value is of another type");
 }
 
 /// A leader reads pieces of its snapshot in any order, and never a damaged one.
-#[test]
-fn any_part_is_found_by_its_offset() {
-    one_life(async || {
-        let snapshots = Snapshots::open("snapshots").await.unwrap();
-        save(&snapshots, 11).await.unwrap();
-        let (whole, file) = (state(11), OpenOptions::new().write(true).open(&path(11)).await.unwrap());
-        let damaged = 40_000;
-        let byte = fs::read(&path(11)).await.unwrap()[damaged];
-        for damages in [false, true] {
-            if damages {
-                file.write_all_at(&[byte ^ 1], damaged as u64).await.unwrap();
-            }
-            let mut snapshot = snapshots.open_at(11).await.unwrap();
-            let mut found = 0;
-            for offset in (0..=whole.len()).rev().step_by(997).chain([0, 32 << 10, 64 << 10]) {
-                let part = match snapshot.seek(offset as u64).await {
-                    Ok(()) => snapshot.read_up_to(1_000).await,
-                    Err(error) => Err(error),
-                };
-                match part {
-                    Ok(part) => assert_eq!(part, whole[offset..(offset + 1_000).min(whole.len())]),
-                    Err(StorageError::Corrupt { .. }) => found += 1,
-                    Err(error) => panic!("{error}"),
-                }
-            }
-            assert_eq!(found > 0, damages);
+#[sim::test]
+async fn any_part_is_found_by_its_offset() {
+    let snapshots = Snapshots::open("snapshots").await.unwrap();
+    save(&snapshots, 11).await.unwrap();
+    let (whole, file) = (state(11), OpenOptions::new().write(true).open(&path(11)).await.unwrap());
+    let damaged = 40_000;
+    let byte = fs::read(&path(11)).await.unwrap()[damaged];
+    for damages in [false, true] {
+        if damages {
+            file.write_all_at(&[byte ^ 1], damaged as u64).await.unwrap();
         }
-    });
+        let mut snapshot = snapshots.open_at(11).await.unwrap();
+        let mut found = 0;
+        for offset in (0..=whole.len()).rev().step_by(997).chain([0, 32 << 10, 64 << 10]) {
+            let part = match snapshot.seek(offset as u64).await {
+                Ok(()) => snapshot.read_up_to(1_000).await,
+                Err(error) => Err(error),
+            };
+            match part {
+                Ok(part) => assert_eq!(part, whole[offset..(offset + 1_000).min(whole.len())]),
+                Err(StorageError::Corrupt { .. }) => found += 1,
+                Err(error) => panic!("{error}"),
+            }
+        }
+        assert_eq!(found > 0, damages);
+    }
 }
 
-#[test]
-fn a_discarded_snapshot_leaves_no_temporary_file() {
-    one_life(async || {
-        let snapshots = Snapshots::open("snapshots").await.unwrap();
-        // Two of one index at a time: one of one's own, and one from elsewhere.
-        let (mut own, mut other) = (snapshots.create(7).await.unwrap(), snapshots.create(7).await.unwrap());
-        own.write(&state(7)).await.unwrap();
-        other.write(b"something else").await.unwrap();
-        other.discard().await;
-        own.commit().await.unwrap();
-        assert_eq!(fs::read_dir("snapshots").await.unwrap().len(), 1);
-        assert_eq!(load(snapshots.open_verified(7).await.unwrap()).await.unwrap(), state(7));
-    });
+#[sim::test]
+async fn a_discarded_snapshot_leaves_no_temporary_file() {
+    let snapshots = Snapshots::open("snapshots").await.unwrap();
+    // Two of one index at a time: one of one's own, and one from elsewhere.
+    let (mut own, mut other) = (snapshots.create(7).await.unwrap(), snapshots.create(7).await.unwrap());
+    own.write(&state(7)).await.unwrap();
+    other.write(b"something else").await.unwrap();
+    other.discard().await;
+    own.commit().await.unwrap();
+    assert_eq!(fs::read_dir("snapshots").await.unwrap().len(), 1);
+    assert_eq!(load(snapshots.open_verified(7).await.unwrap()).await.unwrap(), state(7));
 }
 
 /// What may be there, and what must.

@@ -94,10 +94,6 @@ fn lives(disks: DiskConfig, lives: u32, code: impl AsyncFn(u32) + Send + 'static
     assert_eq!(run.value, lives);
 }
 
-fn one_life(code: impl AsyncFn() + Send + 'static) {
-    lives(DiskConfig::default(), 1, async move |_| code().await);
-}
-
 /// Two batches, 1 to 3 and 4 to 6; then `harm`, and what the next life finds.
 fn after(harm: impl AsyncFn(Location) + Send + 'static, findings: &'static [Finding], last: u64, lost: &'static [u64]) {
     lives(DiskConfig::default(), 2, async move |life| {
@@ -283,58 +279,52 @@ fn many_callers_share_a_sync() {
     });
 }
 
-#[test]
-fn a_caller_that_stops_waiting_stops_nothing() {
-    one_life(async || {
-        let (wal, _) = open().await;
-        let index = wal.append(b"a").unwrap();
-        assert!(time::timeout(Duration::from_micros(10), wal.sync(index)).await.is_err());
-        time::sleep(Duration::from_millis(5)).await;
-        assert_eq!(wal.durable(), 1);
-        wal.sync(index).await.unwrap();
-    });
+#[sim::test]
+async fn a_caller_that_stops_waiting_stops_nothing() {
+    let (wal, _) = open().await;
+    let index = wal.append(b"a").unwrap();
+    assert!(time::timeout(Duration::from_micros(10), wal.sync(index)).await.is_err());
+    time::sleep(Duration::from_millis(5)).await;
+    assert_eq!(wal.durable(), 1);
+    wal.sync(index).await.unwrap();
 }
 
-#[test]
-fn a_log_has_one_writer() {
-    one_life(async || {
-        let (wal, _) = open().await;
-        let second = Wal::open(options()).await.unwrap_err();
-        assert!(matches!(second, StorageError::InUse { .. }), "{second}");
-        let clone = wal.clone();
-        drop(wal);
-        assert!(Wal::open(options()).await.is_err());
-        // Closed in the middle of a batch: the next one waits for its end.
-        let index = clone.append(b"a").unwrap();
-        let _ = time::timeout(Duration::from_micros(10), clone.sync(index)).await;
-        drop(clone);
-        let (wal, recovery) = open().await;
-        assert_eq!((recovery.last, wal.durable()), (1, 1));
-    });
+#[sim::test]
+async fn a_log_has_one_writer() {
+    let (wal, _) = open().await;
+    let second = Wal::open(options()).await.unwrap_err();
+    assert!(matches!(second, StorageError::InUse { .. }), "{second}");
+    let clone = wal.clone();
+    drop(wal);
+    assert!(Wal::open(options()).await.is_err());
+    // Closed in the middle of a batch: the next one waits for its end.
+    let index = clone.append(b"a").unwrap();
+    let _ = time::timeout(Duration::from_micros(10), clone.sync(index)).await;
+    drop(clone);
+    let (wal, recovery) = open().await;
+    assert_eq!((recovery.last, wal.durable()), (1, 1));
 }
 
-#[test]
-fn what_makes_no_sense_is_an_error() {
-    one_life(async || {
-        let (wal, _) = open().await;
-        let long = wal.append(&[0; 1025]).unwrap_err();
-        assert_eq!(long.to_string(), "a record of 1025 bytes is longer than the 1024 that the log allows");
-        let early = wal.sync(1).await.unwrap_err();
-        assert_eq!(early.to_string(), "there is no record 1: the log has 1 to 0");
-        append(&wal, 1..=400).await;
-        wal.truncate_prefix(300).await.unwrap();
-        let first = wal.first();
-        assert!((100..=300).contains(&first), "{first}");
-        assert_eq!(contents(&wal).await, all_but(first..=400, &[]));
-        let gone = wal.read(first - 1).next().await.unwrap_err();
-        assert!(matches!(gone, StorageError::OutOfRange { .. }), "{gone}");
-        assert_eq!(wal.read(401).next().await.unwrap(), None);
-        // A reader that waits at the end goes on when there is more.
-        let mut reader = wal.read(401);
-        assert_eq!(reader.next().await.unwrap(), None);
-        append(&wal, 401..=401).await;
-        assert!(matches!(reader.next().await.unwrap(), Some(Read::Record { index: 401, .. })));
-    });
+#[sim::test]
+async fn what_makes_no_sense_is_an_error() {
+    let (wal, _) = open().await;
+    let long = wal.append(&[0; 1025]).unwrap_err();
+    assert_eq!(long.to_string(), "a record of 1025 bytes is longer than the 1024 that the log allows");
+    let early = wal.sync(1).await.unwrap_err();
+    assert_eq!(early.to_string(), "there is no record 1: the log has 1 to 0");
+    append(&wal, 1..=400).await;
+    wal.truncate_prefix(300).await.unwrap();
+    let first = wal.first();
+    assert!((100..=300).contains(&first), "{first}");
+    assert_eq!(contents(&wal).await, all_but(first..=400, &[]));
+    let gone = wal.read(first - 1).next().await.unwrap_err();
+    assert!(matches!(gone, StorageError::OutOfRange { .. }), "{gone}");
+    assert_eq!(wal.read(401).next().await.unwrap(), None);
+    // A reader that waits at the end goes on when there is more.
+    let mut reader = wal.read(401);
+    assert_eq!(reader.next().await.unwrap(), None);
+    append(&wal, 401..=401).await;
+    assert!(matches!(reader.next().await.unwrap(), Some(Read::Record { index: 401, .. })));
 }
 
 /// Runs `code` on a node, and `during` on the host half a second later.

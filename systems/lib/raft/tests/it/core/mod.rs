@@ -95,27 +95,23 @@ fn chaos(seed: u64) -> Cluster {
     cluster
 }
 
-#[test]
-fn whatever_happens_servers_agree_and_go_on_when_all_is_healed() {
-    let seeds = std::env::var("RAFT_SEEDS").ok().and_then(|n| n.parse().ok()).unwrap_or(200);
-    let first = std::env::var("RAFT_FIRST").ok().and_then(|n| n.parse().ok()).unwrap_or(0);
-    for seed in first..first + seeds {
-        let mut cluster = std::panic::catch_unwind(|| chaos(seed)).unwrap_or_else(|_| panic!("seed {seed}"));
-        if !goes_on(&mut cluster) {
-            for (id, server) in &cluster.servers {
-                let core = server.core.as_ref().unwrap();
-                println!(
-                    "{id:?} t{} {:?} last {:?} durable {} committed {} members {:?}",
-                    core.term(),
-                    core.role(),
-                    core.log().last(),
-                    core.log().durable(),
-                    core.log().commit_index(),
-                    core.membership()
-                );
-            }
-            panic!("seed {seed}: no progress after the heal");
+#[sim::test(seeds = 200)]
+fn whatever_happens_servers_agree_and_go_on_when_all_is_healed(sim: &sim::Sim) {
+    let mut cluster = chaos(sim.seed());
+    if !goes_on(&mut cluster) {
+        for (id, server) in &cluster.servers {
+            let core = server.core.as_ref().unwrap();
+            println!(
+                "{id:?} t{} {:?} last {:?} durable {} committed {} members {:?}",
+                core.term(),
+                core.role(),
+                core.log().last(),
+                core.log().durable(),
+                core.log().commit_index(),
+                core.membership()
+            );
         }
+        panic!("no progress after the heal");
     }
 }
 
