@@ -14,13 +14,46 @@ pub(crate) const WINDOW: u64 = 100;
 /// The number of scenarios in one [`Bits`].
 const WIDTH: usize = u32::BITS as usize;
 
-/// Who reached each situation. The key is the scenario's index divided by [`WIDTH`], and the situation. Neighbouring
-/// scenarios have the same system and so the same situations, which makes this form small.
+/// Who reached each situation, by [`key`]. Neighbouring scenarios have the same system and so the same situations,
+/// which makes this form small.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Coverage(BTreeMap<(usize, u16), Bits>);
+#[serde(from = "Columns", into = "Columns")]
+pub(crate) struct Coverage(BTreeMap<u64, Bits>);
+
+/// The key of a situation, for [`WIDTH`] neighbouring scenarios.
+fn key(scenario: usize, situation: u16) -> u64 {
+    ((scenario / WIDTH) as u64) << u16::BITS | u64::from(situation)
+}
+
+/// The differences between the keys, and both fields of their [`Bits`]. This compresses to two thirds of the map.
+#[derive(Default, Serialize, Deserialize)]
+struct Columns(Vec<u64>, Vec<u32>, Vec<u32>);
+
+impl From<Coverage> for Columns {
+    fn from(coverage: Coverage) -> Columns {
+        let (mut columns, mut previous) = (Columns::default(), 0);
+        for (key, Bits { reached, once }) in coverage.0 {
+            columns.0.push(key - std::mem::replace(&mut previous, key));
+            columns.1.push(reached);
+            columns.2.push(once);
+        }
+        columns
+    }
+}
+
+impl From<Columns> for Coverage {
+    fn from(Columns(differences, reached, once): Columns) -> Coverage {
+        let mut key = 0_u64;
+        let entries = differences.into_iter().zip(reached).zip(once).map(|((difference, reached), once)| {
+            key = key.wrapping_add(difference);
+            (key, Bits { reached, once })
+        });
+        Coverage(entries.collect())
+    }
+}
 
 /// One bit for each scenario.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Bits {
     reached: u32,
     /// By exactly one run.
@@ -48,7 +81,7 @@ impl Coverage {
     pub(super) fn add_run(&mut self, scenario: usize, situations: &[u16]) {
         let bit = 1 << (scenario % WIDTH);
         for &situation in situations {
-            self.0.entry((scenario / WIDTH, situation)).or_default().add(Bits { reached: bit, once: bit });
+            self.0.entry(key(scenario, situation)).or_default().add(Bits { reached: bit, once: bit });
         }
     }
 
@@ -59,9 +92,9 @@ impl Coverage {
 
     /// The coverage of a scenario that had so many runs.
     pub(super) fn saturation(&self, scenario: usize, runs: u64) -> Saturation {
-        let (group, bit) = (scenario / WIDTH, 1 << (scenario % WIDTH));
+        let bit = 1 << (scenario % WIDTH);
         let (mut situations, mut once) = (0, 0);
-        for (_, bits) in self.0.range((group, 0)..=(group, u16::MAX)) {
+        for (_, bits) in self.0.range(key(scenario, 0)..=key(scenario, u16::MAX)) {
             situations += usize::from(bits.reached & bit != 0);
             once += u64::from(bits.once & bit != 0);
         }
@@ -98,6 +131,6 @@ mod tests {
     fn shards_add_up_to_the_whole() {
         let mut odd = of((1..200).step_by(2));
         odd.add(of((0..200).step_by(2)));
-        assert_eq!(odd, of(0..200));
+        assert_eq!(Coverage::from(Columns::from(odd)), of(0..200));
     }
 }

@@ -199,6 +199,19 @@ fn a_partial_merge_has_its_bugs_and_names_the_commands_that_complete_it() {
 }
 
 #[test]
+fn the_results_of_a_shard_do_not_grow_with_its_passing_runs() {
+    // Of so many shards, this one has one seed of those that count for the metrics.
+    let bytes = |runs: u64| {
+        let (results, seeds) = (Results::new(), runs * 50_000);
+        let line = format!("sweep tests/scenarios/calm.toml --seeds {seeds} --shard slice:1/50000 --results @ --json");
+        assert_eq!(results.dst(&line).expect(Exit::Passed).last()["passed"], runs);
+        fs::metadata(results.file("1.done")).unwrap().len()
+    };
+    let (few, many) = (bytes(10), bytes(500));
+    assert!(many < few + few / 10, "{few} bytes became {many}");
+}
+
+#[test]
 fn a_flipped_bit_is_never_a_result() {
     let results = Results::of("tests/scenarios/calm.toml --seeds 2", 1);
     let whole = fs::read(results.file("1.done")).unwrap();
