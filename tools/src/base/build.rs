@@ -43,7 +43,7 @@ impl Build {
 
     /// Whether the commit alone identifies the build.
     fn is_committed(&self) -> bool {
-        self.commit != UNKNOWN && !self.commit.ends_with("-dirty")
+        is_clean(&self.commit)
     }
 
     /// A text that is the same for builds without a [difference](Build::difference).
@@ -79,6 +79,11 @@ pub(crate) struct Revision {
 }
 
 impl Revision {
+    /// Whether the commit says what was built.
+    pub(crate) fn is_clean(&self) -> bool {
+        is_clean(&self.commit)
+    }
+
     /// The argument of [`set_commit`], or else what is checked out in the current folder.
     pub(crate) fn here() -> Revision {
         let stamped = COMMIT.get().filter(|commit| **commit != UNKNOWN).map(|commit| (*commit).to_owned());
@@ -88,6 +93,10 @@ impl Revision {
         let committed = commit.as_deref().and_then(time).and_then(|time| time.lines().last()?.parse().ok());
         Revision { commit: commit.unwrap_or_else(|| UNKNOWN.to_owned()), committed }
     }
+}
+
+fn is_clean(commit: &str) -> bool {
+    commit != UNKNOWN && !commit.ends_with("-dirty")
 }
 
 /// The output of git, if it is installed and succeeds.

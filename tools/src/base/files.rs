@@ -1,6 +1,7 @@
 //! Atomic file replacement: a file is written beside its place, then renamed.
 
-use std::io::{self, ErrorKind, Write};
+use std::fs::File;
+use std::io::{self, ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
@@ -66,6 +67,12 @@ pub(crate) fn create(file: &Path, content: impl AsRef<[u8]>, force: bool, what: 
 
 fn taken(file: &Path) -> anyhow::Error {
     BadInput::error(format!("`{}` already exists", file.display()), "choose another name, or replace it with --force")
+}
+
+/// Whether a file exists and begins with this text.
+pub(crate) fn begins_with(file: &Path, text: &str) -> bool {
+    let mut start = vec![0; text.len()];
+    File::open(file).and_then(|mut file| file.read_exact(&mut start)).is_ok_and(|()| start == text.as_bytes())
 }
 
 /// The folder that a file is in.

@@ -23,6 +23,7 @@ mod origin;
 mod preflight;
 mod progress;
 mod replay;
+mod report;
 mod reports;
 mod schema;
 mod shrink;
@@ -88,6 +89,8 @@ enum Command {
     Merge(sweep::merge::MergeArgs),
     /// Run the rest of a shard that has not ended
     Resume(sweep::resume::ResumeArgs),
+    /// Show bugs, coverage and metrics across commits, as a page for a browser
+    Report(report::ReportArgs),
     /// Keep runs as regression tests, and run them again
     #[command(subcommand)]
     Corpus(corpus::Command),
@@ -103,7 +106,7 @@ enum Command {
 
 /// The commands, as the help groups them.
 const GROUPS: [(&str, &[&str]); 4] = [
-    ("Find bugs", &["sweep", "merge", "resume", "compare", "check-history"]),
+    ("Find bugs", &["sweep", "merge", "resume", "report", "compare", "check-history"]),
     ("Understand a failure", &["replay", "shrink", "explain", "diff", "likelihood", "export"]),
     ("Write scenarios and systems", &["list", "new", "check", "schema", "completions"]),
     ("Keep the tests effective", &["corpus", "bugs", "mutate"]),
@@ -187,6 +190,7 @@ fn dispatch(command: Command, systems: &[Box<dyn DynSystem>], console: &Console,
         Command::New(args) => new::run(&args, &registry, console),
         Command::Merge(args) => sweep::merge::run(&args, &registry, console, workers),
         Command::Resume(args) => sweep::resume::run(&args, &registry, console, workers),
+        Command::Report(args) => report::run(&args, console),
         Command::Corpus(command) => corpus::run(&command, &registry, console, workers),
         Command::Schema => schema::run(&registry, console),
         Command::Completions(args) => completions::run(&args, &Cli::command(), &registry, console),

@@ -8,6 +8,7 @@ use clap::Args;
 use crate::base::exit::Exit;
 use crate::commands::console::Console;
 use crate::commands::error;
+use crate::report::history;
 use crate::report::sweep::{Files, screen};
 use crate::runner::registry::Registry;
 use crate::runner::sweep::summary::Summary;
@@ -68,6 +69,7 @@ impl Reports {
         for line in &summary.unfinished {
             console.say(&format!("not complete: {line}\n"));
         }
+        summary.history.iter().for_each(|it| console.say(&history::screen::warnings(&it.warnings)));
         for error in &summary.errors {
             error::print(&anyhow::Error::msg(error.clone()), console);
         }

@@ -1,4 +1,4 @@
-//! Code spans and code blocks of Markdown, which no text can end.
+//! Text within Markdown, whose markup it cannot end, and a page of Markdown of bounded size.
 
 use crate::base::{escape, text};
 
@@ -7,6 +7,45 @@ const SPAN_BYTES: usize = 500;
 
 /// The most backticks in a row. GitHub's parser knows no span with more than 80, and ends any block at 255.
 const MAX_BACKTICKS: usize = 16;
+
+/// The most bytes of the items of one section. The longest bug fits, with all its characters escaped.
+const SECTION_BYTES: usize = 40 << 10;
+
+/// No item is added beyond this size. Headings may follow.
+const PAGE_BYTES: usize = 96 << 10;
+
+/// A page of Markdown. GitHub drops the summary of a step if it exceeds 1 MiB. A page has less than 100 KiB, so that a
+/// step can append ten.
+pub(crate) struct Page(pub String);
+
+impl Page {
+    /// Adds a section with as many items as fit, or nothing if there are no items.
+    pub(crate) fn section(&mut self, title: &str, head: &str, items: impl Iterator<Item = String>) {
+        let mut items = items.peekable();
+        if items.peek().is_none() {
+            return;
+        }
+        self.0 += &format!("\n## {title}\n{head}");
+        let end = PAGE_BYTES.min(self.0.len() + SECTION_BYTES);
+        while let Some(item) = items.next_if(|item| self.0.len() + item.len() <= end) {
+            self.0 += &item;
+        }
+        if let left @ 1.. = items.count() {
+            self.0 += &format!("\nThere is no room for {left} more. `--json` has all.\n");
+        }
+    }
+
+    /// Adds a section with a table, as [`Page::section`] does.
+    pub(crate) fn table<const N: usize>(
+        &mut self,
+        title: &str,
+        head: [&str; N],
+        rows: impl Iterator<Item = [String; N]>,
+    ) {
+        let line = |cells: [String; N]| format!("| {} |\n", cells.map(|cell| cell.replace('|', r"\|")).join(" | "));
+        self.section(title, &format!("\n{}|{}\n", line(head.map(str::to_owned)), "---|".repeat(N)), rows.map(line));
+    }
+}
 
 /// Text that is shown as it is, on one line. Long text is cut.
 pub(crate) fn code(text: &str) -> String {
@@ -41,5 +80,23 @@ mod tests {
         assert_eq!(code("a\n\n# b\r"), r"`a  # b\u000d`");
         assert_eq!(block("text", "```"), "````text\n```\n````\n");
         assert!(!block("text", &"`".repeat(300)).contains(&"`".repeat(MAX_BACKTICKS + 1)));
+    }
+
+    #[test]
+    fn a_table_without_rows_is_not_there() {
+        let mut page = Page(String::new());
+        page.table("Empty", ["a"], std::iter::empty());
+        page.table("T", ["a", "b"], [["x|y".to_owned(), "1".to_owned()]].into_iter());
+        assert_eq!(page.0, "\n## T\n\n| a | b |\n|---|---|\n| x\\|y | 1 |\n");
+    }
+
+    #[test]
+    fn a_page_is_bounded_and_counts_what_it_leaves_out() {
+        let mut page = Page(String::new());
+        for _ in 0..20 {
+            page.section("S", "", std::iter::repeat_n("x".repeat(1 << 10), 5000));
+        }
+        assert!(page.0.len() < 100 << 10);
+        assert!(page.0.contains("no room for 4960 more") && page.0.contains("no room for 5000 more"));
     }
 }

@@ -4,15 +4,17 @@
 //! | module | contents |
 //! |---|---|
 //! | `table`, `metrics` | tables, and the lines of metrics |
-//! | `markup` | code spans and blocks of Markdown, for any text |
+//! | `markup` | code spans, blocks and pages of Markdown, for any text |
 //! | `run` | one run: header, trace, result |
 //! | `explain`, `export` | one run as a page or a story, and for Wireshark, Perfetto and Jepsen |
 //! | `bundle`, `partial` | the files of one run, and of a run that ends its process |
+//! | `history` | many sweeps across commits: bugs by state, and the page of `report` |
 //! | `sweep`, `shrink`, `likelihood` | the results of these commands |
 
 pub(crate) mod bundle;
 pub(crate) mod explain;
 pub(crate) mod export;
+pub(crate) mod history;
 pub(crate) mod likelihood;
 pub(crate) mod markup;
 pub(crate) mod metrics;

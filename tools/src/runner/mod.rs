@@ -7,6 +7,7 @@
 //! | `worker` | the processes that make the runs |
 //! | `pool`, `batch` | parallel runs, with results in a fixed order |
 //! | `recording`, `divergence`, `metrics` | the events of a run, the first difference of two runs, percentiles |
+//! | `history` | the records of sweeps, and the state of each bug across commits |
 //! | `sweep` | many seeds of many scenarios, and their summary |
 //! | `results` | the folder in which the shards of sweeps keep their totals |
 //! | `failing`, `shrink`, `nearest`, `likelihood` | a failing run, and the searches that start from it |
@@ -17,6 +18,7 @@ pub(crate) mod corpus;
 pub(crate) mod detection;
 pub(crate) mod divergence;
 pub(crate) mod failing;
+pub(crate) mod history;
 pub(crate) mod likelihood;
 pub(crate) mod metrics;
 pub(crate) mod nearest;

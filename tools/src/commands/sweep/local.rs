@@ -77,6 +77,9 @@ impl Local<'_> {
         if let Some(out) = self.out {
             out.write(&mut summary, self.targets, &self.batch.renewed());
         }
+        if let (Some(folder), None) = (self.folder, shard) {
+            folder.remember(&mut summary);
+        }
         Ok(summary)
     }
 

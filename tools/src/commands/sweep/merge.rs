@@ -93,6 +93,7 @@ pub(crate) fn run(args: &MergeArgs, registry: &Registry<'_>, console: &Console, 
         if let Some((out, targets)) = out.zip(targets) {
             out.write(&mut summary, &targets, &batch.interruptible()?);
         }
+        folder.remember(&mut summary);
         Ok(summary)
     })
 }

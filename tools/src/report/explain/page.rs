@@ -1,8 +1,6 @@
 //! The page: one HTML file that needs no other, and no network.
 
 use std::fmt::Write;
-use std::fs::File;
-use std::io::Read;
 use std::path::Path;
 
 use anyhow::Result;
@@ -13,7 +11,7 @@ use super::cycle;
 use super::linearization::{self, Clock, escaped, virtual_time};
 use super::pack::pack;
 use super::story::Story;
-use crate::base::text;
+use crate::base::{files, text};
 use crate::runner::recording::Recording;
 
 const PAGE: &str = include_str!("page/page.html");
@@ -83,9 +81,7 @@ pub(crate) fn of_history(file: &str, said: &str, details: Option<&Details>, cloc
 
 /// Whether a file is a page that this command wrote.
 pub(crate) fn is_page(file: &Path) -> bool {
-    let mark = PAGE.lines().take(2).collect::<Vec<_>>().join("\n");
-    let mut begin = vec![0; mark.len()];
-    File::open(file).and_then(|mut file| file.read_exact(&mut begin)).is_ok_and(|()| begin == mark.as_bytes())
+    files::begins_with(file, &PAGE.lines().take(2).collect::<Vec<_>>().join("\n"))
 }
 
 /// A template with `{{name}}` replaced, once, by values that may contain braces themselves.

@@ -13,6 +13,7 @@ use super::{at, attachments};
 use crate::base::escape;
 use crate::base::exit::Exit;
 use crate::base::text::{self, count};
+use crate::report::history::words;
 use crate::runner::sweep::failure::Failure;
 use crate::runner::sweep::planted::Search;
 use crate::runner::sweep::summary::{ScenarioRow, Summary, Unmet};
@@ -112,7 +113,7 @@ fn scenario(row: &ScenarioRow, summary: &Summary) -> TestCase {
     let errors = summary.harness.iter().map(|harness| &harness.error).filter(|error| error.scenario == row.path);
     let mut texts: Vec<String> = wrong.into_iter().chain(errors).map(run_error).collect();
     texts.extend(unmet.iter().map(|unmet| format!("{}\n  {}\n", unmet.explanation, unmet.replay)));
-    texts.extend(shown.iter().map(|failure| bug(failure, row)));
+    texts.extend(shown.iter().map(|failure| bug(failure, row, summary)));
     texts.extend((failures.len() > shown.len()).then(|| format!("and {} more\n", failures.len() - shown.len())));
     let texts = texts.join("\n");
     let signatures = shown.iter().map(|failure| text::signature(failure.name_among(&summary.failures)));
@@ -142,7 +143,9 @@ fn scenario(row: &ScenarioRow, summary: &Summary) -> TestCase {
     out.extend(not_yet.map(|unmet| format!("\n{}", unmet.explanation)));
     let tolerated = summary.tolerated.iter().filter(|it| it.failure.scenarios.contains_key(&row.path));
     out.extend(
-        tolerated.take(MAX_FAILURES).map(|it| format!("\ntolerated ({}): {}", it.reason, bug(&it.failure, row))),
+        tolerated
+            .take(MAX_FAILURES)
+            .map(|it| format!("\ntolerated ({}): {}", it.reason, bug(&it.failure, row, summary))),
     );
     if summary.demands.expect_found && !texts.is_empty() {
         out += &format!("\n{texts}");
@@ -169,7 +172,7 @@ fn run_error(RunError { seed, what, replay, .. }: &RunError) -> String {
     format!("seed {seed}:\n{}  {replay}\n", text::indented(&text::clipped(text::EXCERPT_BYTES, what)))
 }
 
-fn bug(failure: &Failure, row: &ScenarioRow) -> String {
+fn bug(failure: &Failure, row: &ScenarioRow, summary: &Summary) -> String {
     let Failure { scenario, seed, .. } = failure;
     let here = failure.scenarios.get(&row.path).copied().unwrap_or_default();
     let elsewhere = match failure.count - here {
@@ -177,6 +180,7 @@ fn bug(failure: &Failure, row: &ScenarioRow) -> String {
         more => format!(" and {more} of other scenarios"),
     };
     let place = format!("in {}{elsewhere}; the shortest is {scenario} seed {seed}{}", count(here, "run"), at(failure));
+    let place = place + &summary.history_of(failure).map_or(String::new(), |bug| format!("; {}", words::since(bug)));
     let explanation = text::indented(&text::clipped(text::EXCERPT_BYTES, &failure.explanation));
     let next: String = failure.next_steps().iter().map(|next| format!("  {next}\n")).collect();
     format!("{}: {place}\n{explanation}  {}\n{next}", text::signature(&failure.signature), failure.how_to_repeat())

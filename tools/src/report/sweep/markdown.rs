@@ -1,12 +1,13 @@
 //! The summary as Markdown, for the page of a CI run.
 //!
-//! GitHub drops the summary of a step if it exceeds 1 MiB. A page has less than 100 KiB, so that a step can append ten.
 //! Text that code under test may have made is always in a code span or a code block.
 
 use super::{at, attachments};
 use crate::base::text::{self, count};
-use crate::report::markup::{block, code};
+use crate::report::history::words;
+use crate::report::markup::{Page, block, code};
 use crate::report::metrics::COLUMNS;
+use crate::runner::history::Context;
 use crate::runner::sweep::failure::Failure;
 use crate::runner::sweep::planted::Search;
 use crate::runner::sweep::summary::{ScenarioRow, Summary, Unmet};
@@ -17,12 +18,6 @@ use crate::runner::sweep::verdict::{Verdict, findings};
 /// How many lines of an explanation are shown; the bundle has all.
 const MAX_LINES: usize = 40;
 
-/// The most bytes of the items of one section. The longest bug fits, with all its characters escaped.
-const SECTION_BYTES: usize = 40 << 10;
-
-/// No item is added beyond this size. Headings may follow.
-const PAGE_BYTES: usize = 96 << 10;
-
 /// The whole page, with the most important sections first.
 pub(super) fn page(summary: &Summary) -> String {
     let shard = summary.shard.map_or(String::new(), |shard| format!(", in {shard}"));
@@ -30,7 +25,6 @@ pub(super) fn page(summary: &Summary) -> String {
     let fresh = |label: &String| format!("; seeds from {}, for {}", summary.first_seed, code(label));
     let fresh = summary.label.as_ref().map(fresh).unwrap_or_default();
     let mut page = Page(format!("# {title}\n\n{}{shard}; commit {commit}{fresh}\n", summary.extent()));
-    let listed = |line: &String| format!("- {}\n", code(line));
     page.section("Not complete", "\n", summary.unfinished.iter().map(listed));
     page.section("Errors of the harness", "\n", summary.errors.iter().map(listed));
     page.section("An invalid scenario ended the sweep", "", summary.bad_scenario.iter().map(run_error));
@@ -39,15 +33,12 @@ pub(super) fn page(summary: &Summary) -> String {
     let harness = harness.iter().filter(|(n, _)| *n > 0).map(|(n, what)| format!("{} {what}", count(*n, "seed")));
     let harness = format!("The harness failed: {}", harness.collect::<Vec<_>>().join(", "));
     page.section(&harness, "", summary.harness.iter().map(|harness| run_error(&harness.error)));
-    page.section(
-        &findings(&summary.failures, 0),
-        "",
-        summary.failures.iter().map(|failure| bug(failure, &summary.failures)),
-    );
+    page.section(&findings(&summary.failures, 0), "", summary.failures.iter().map(|failure| bug(failure, summary)));
     let unmet = |unmet: &Unmet| [&unmet.scenario, &unmet.explanation, &unmet.replay].map(|cell| code(cell));
     let head = ["scenario", "expectation", "sweep"];
     page.table("Unmet expectations of the sweep", head, summary.unmet.iter().map(unmet));
     page.tolerated(summary);
+    summary.history.iter().for_each(|history| page.history(history));
     page.planted("Planted bugs", &summary.planted);
     page.planted("Canaries", &summary.canaries);
     page.table("Scenarios", ["scenario", "runs", "pass", "fail", "unknown"], summary.scenarios.iter().map(scenario));
@@ -70,35 +61,27 @@ pub(super) fn notice(verdict: Verdict, why: &str) -> String {
     format!("# {}\n\n{}", verdict.title(), excerpt(why))
 }
 
-/// A page of bounded size.
-struct Page(String);
-
 impl Page {
-    /// Adds a section with as many items as fit, or nothing if there are no items.
-    fn section(&mut self, title: &str, head: &str, items: impl Iterator<Item = String>) {
-        let mut items = items.peekable();
-        if items.peek().is_none() {
-            return;
+    /// The bugs of earlier commits that this sweep did not show.
+    fn history(&mut self, history: &Context) {
+        for (is_fixed, title) in [(true, "Fixed"), (false, "Not seen, but not yet known to be fixed")] {
+            let rows =
+                words::absent(history, is_fixed).map(|(bug, why)| [code(&bug.signature), code(&bug.system), why]);
+            self.table(title, ["bug", "system", "evidence"], rows);
         }
-        self.0 += &format!("\n## {title}\n{head}");
-        let end = PAGE_BYTES.min(self.0.len() + SECTION_BYTES);
-        while let Some(item) = items.next_if(|item| self.0.len() + item.len() <= end) {
-            self.0 += &item;
-        }
-        if let left @ 1.. = items.count() {
-            self.0 += &format!("\nThere is no room for {left} more. `--json` has all.\n");
-        }
-    }
-
-    fn table<const N: usize>(&mut self, title: &str, head: [&str; N], rows: impl Iterator<Item = [String; N]>) {
-        let line = |cells: [String; N]| format!("| {} |\n", cells.map(|cell| cell.replace('|', r"\|")).join(" | "));
-        self.section(title, &format!("\n{}|{}\n", line(head.map(str::to_owned)), "---|".repeat(N)), rows.map(line));
+        self.section("Warnings about the history", "\n", history.warnings.iter().map(listed));
     }
 
     fn tolerated(&mut self, summary: &Summary) {
         let rows = summary.tolerated.iter().map(|Tolerated { failure, reason }| {
             let Failure { signature, system, count, .. } = failure;
-            [code(signature), code(system), count.to_string(), code(reason), code(failure.how_to_repeat())]
+            [
+                code(signature) + &since(failure, summary),
+                code(system),
+                count.to_string(),
+                code(reason),
+                code(failure.how_to_repeat()),
+            ]
         });
         self.table("Tolerated bugs", ["bug", "system", "runs", "reason", "replay"], rows);
         let rows =
@@ -130,11 +113,12 @@ impl Page {
     }
 }
 
-fn bug(failure: &Failure, all: &[Failure]) -> String {
+fn bug(failure: &Failure, summary: &Summary) -> String {
     let Failure { system, scenario, seed, .. } = failure;
     let place =
         format!("{}; the shortest is {} seed {seed}{}", count(failure.count, "run"), code(scenario), at(failure));
-    let mut text = format!("\n### {} in {}\n\n{place}\n\n", code(failure.name_among(all)), code(system));
+    let (name, since) = (code(failure.name_among(&summary.failures)), since(failure, summary));
+    let mut text = format!("\n### {name} in {}{since}\n\n{place}\n\n", code(system));
     let commands = std::iter::once(failure.how_to_repeat().to_owned()).chain(failure.next_steps());
     text += &block("console", &commands.collect::<Vec<_>>().join("\n"));
     text += &format!("\n{}", excerpt(&failure.explanation));
@@ -143,6 +127,15 @@ fn bug(failure: &Failure, all: &[Failure]) -> String {
     }
     text.extend(attachments(failure).iter().map(|file| format!("- [{}](<{file}>)\n", code(file))));
     text
+}
+
+/// The state of a bug across commits, to follow its name.
+fn since(failure: &Failure, summary: &Summary) -> String {
+    summary.history_of(failure).map_or(String::new(), |bug| format!(": {}", words::since(bug)))
+}
+
+fn listed(line: impl AsRef<str>) -> String {
+    format!("- {}\n", code(line.as_ref()))
 }
 
 fn run_error(RunError { scenario, seed, what, replay }: &RunError) -> String {
@@ -160,27 +153,4 @@ fn scenario(ScenarioRow { swept, counts, .. }: &ScenarioRow) -> [String; 5] {
     let [runs, passed, failed, unknown] =
         [counts.runs, counts.passed, counts.failed, counts.unknown].map(|n| n.to_string());
     [code(&swept.path), runs, passed, failed, unknown]
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_table_without_rows_is_not_there() {
-        let mut page = Page(String::new());
-        page.table("Empty", ["a"], std::iter::empty());
-        page.table("T", ["a", "b"], [["x|y".to_owned(), "1".to_owned()]].into_iter());
-        assert_eq!(page.0, "\n## T\n\n| a | b |\n|---|---|\n| x\\|y | 1 |\n");
-    }
-
-    #[test]
-    fn a_page_is_bounded_and_counts_what_it_leaves_out() {
-        let mut page = Page(String::new());
-        for _ in 0..20 {
-            page.section("S", "", std::iter::repeat_n("x".repeat(1 << 10), 5000));
-        }
-        assert!(page.0.len() < 100 << 10);
-        assert!(page.0.contains("no room for 4960 more") && page.0.contains("no room for 5000 more"));
-    }
 }

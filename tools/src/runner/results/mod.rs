@@ -6,12 +6,15 @@
 //!     sweep.json                     the definition
 //!     1.done                         the totals of a shard that has ended
 //!     2.part                         the totals so far of a shard that is running, or was cut
+//!   history/
+//!     2b74dca8-1f3a9c0e55d2.json     the record of a whole or merged sweep, which outlives its folder
 //! ```
 //!
 //! Each file is replaced by a rename, and there are no locks. The same command of the same build leads to the same
 //! folder on any machine, so shards need no coordinator, and their folders can be copied into each other.
 
 pub(crate) mod find;
+pub(crate) mod history;
 pub(crate) mod shards;
 
 use std::fs;

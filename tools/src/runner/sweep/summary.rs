@@ -5,6 +5,7 @@ use std::ops::Deref;
 
 use serde::Serialize;
 use sim::Counters;
+use sim::fault::Fault;
 use sim::metric::Metrics;
 use sim::scenario::Bounds;
 use sim::scenario::{DECLARED, KNOWN};
@@ -18,6 +19,8 @@ use super::tolerated::{Entry, Tolerated};
 use super::totals::{Counts, Row, RunError, Totals, Warning};
 use crate::base::build::Build;
 use crate::base::text;
+use crate::runner::history::Context;
+use crate::runner::history::bugs::Bug;
 use crate::runner::metrics::Figures;
 use crate::runner::pool::shard::Shard;
 
@@ -80,6 +83,9 @@ pub(crate) struct Summary {
     pub tolerated: Vec<Tolerated>,
     /// The entries of `--tolerate` that cover no failure, although their system was swept.
     pub not_occurring: Vec<Entry>,
+    /// What earlier sweeps in the folder of results say about the bugs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub history: Option<Context>,
     /// Violations that came only after another one of the same run.
     pub only_later: Vec<Secondary>,
     /// The counters, summed over the runs.
@@ -264,6 +270,7 @@ impl Summary {
             failures: failures.collect(),
             tolerated: Vec::new(),
             not_occurring: Vec::new(),
+            history: None,
             only_later,
             counters: totals.counters.sums(),
             never: totals.never.into_iter().filter(|probe| !totals.sometimes.contains_key(&probe.name)).collect(),
@@ -290,6 +297,11 @@ impl Summary {
         self.judge_expectations();
     }
 
+    /// The state of a failure's bug across commits, if the sweep has a history.
+    pub(crate) fn history_of(&self, failure: &Failure) -> Option<&Bug> {
+        self.history.as_ref()?.bug(&failure.system, &failure.signature)
+    }
+
     /// Whether the sweep ended before it had done what was asked, and not by a limit of its own. A sweep without a run
     /// counts as cut, because it has tested nothing.
     pub(crate) fn is_cut(&self) -> bool {
@@ -305,7 +317,20 @@ impl Deref for ScenarioRow {
     }
 }
 
+/// The counters of client operations, by outcome.
+pub(crate) const OPERATIONS: [&str; 3] = ["ops_ok", "ops_failed", "ops_unknown"];
+
 impl ScenarioRow {
+    /// The injected faults. A restart only ends a fault.
+    pub(crate) fn faults(&self) -> u64 {
+        Fault::<()>::NAMES.iter().filter(|name| **name != "restart").filter_map(|name| self.counters.get(*name)).sum()
+    }
+
+    /// The operations of clients.
+    pub(crate) fn operations(&self) -> u64 {
+        OPERATIONS.iter().filter_map(|name| self.counters.get(*name)).sum()
+    }
+
     /// The runs that passed in spite of a declared or known failure.
     pub(crate) fn declared(&self) -> Option<String> {
         let runs = text::count(self.counters.get(DECLARED).copied().unwrap_or(0), "run");

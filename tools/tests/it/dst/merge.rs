@@ -91,7 +91,7 @@ fn the_screen_of_the_sum_is_the_screen_of_one_sweep() {
     let flags = "tests/scenarios tests/others/unmet.toml --seeds 20";
     let results = Results::of(flags, 3);
     for verbose in ["", "--verbose"] {
-        let whole = dst(&format!("sweep {flags} {verbose}")).expect(Exit::BugFound);
+        let whole = Results::new().dst(&format!("sweep {flags} {verbose} --results @")).expect(Exit::BugFound);
         let sum = results.dst(&format!("merge @ {verbose}")).expect(Exit::BugFound);
         assert_eq!(without_speed(&sum), without_speed(&whole));
     }

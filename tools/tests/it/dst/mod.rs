@@ -8,6 +8,7 @@ mod detection;
 mod diff;
 mod explain;
 mod export;
+mod history;
 mod identity;
 mod list;
 mod merge;

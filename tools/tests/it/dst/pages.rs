@@ -72,7 +72,7 @@ fn merged_shards_have_the_same_pages() {
     let folder = tempfile::tempdir().unwrap();
     let file = |name: &str| folder.path().join(name).display().to_string();
     Results::of("tests/scenarios --seeds 8", 2).dst(&format!("merge @ --markdown {}", file("sum.md")));
-    dst(&format!("sweep tests/scenarios --seeds 8 --markdown {}", file("whole.md")));
+    Results::new().dst(&format!("sweep tests/scenarios --seeds 8 --results @ --markdown {}", file("whole.md")));
     assert_eq!(fs::read_to_string(file("sum.md")).unwrap(), fs::read_to_string(file("whole.md")).unwrap());
 }
 

@@ -15,6 +15,8 @@ pub(crate) fn lasting(ended: &Ended) -> Value {
     for field in ["wall_seconds", "cpu_seconds", "jobs"] {
         assert!(summary.as_object_mut().unwrap().remove(field).is_some());
     }
+    // Only a sweep with a folder of results has one.
+    summary.as_object_mut().unwrap().remove("history");
     for row in summary["scenarios"].as_array_mut().unwrap() {
         assert!(row.as_object_mut().unwrap().remove("run_seconds").is_some());
     }

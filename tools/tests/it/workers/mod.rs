@@ -8,6 +8,7 @@ mod corpus;
 mod deaths;
 mod determinism;
 mod endings;
+mod history;
 mod interruption;
 mod panics;
 mod resumption;

@@ -16,12 +16,13 @@ fn folder() -> TempDir {
     scenarios(&[("a", "seeds = { panic = [7, 290] }"), ("b", "seeds = {}")])
 }
 
-/// The summary without what depends on the machine.
+/// The summary without what depends on the machine, or on a folder of results.
 fn lasting(folder: &TempDir, line: &str) -> Value {
     let mut summary = dst(folder, &format!("{line} --json")).end().expect(1).summary();
     for field in ["wall_seconds", "cpu_seconds", "jobs"] {
         summary[field].take();
     }
+    summary.as_object_mut().unwrap().remove("history");
     summary["scenarios"].as_array_mut().unwrap().iter_mut().for_each(|row| drop(row["run_seconds"].take()));
     summary
 }

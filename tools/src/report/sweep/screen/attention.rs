@@ -3,6 +3,7 @@
 use owo_colors::OwoColorize;
 
 use crate::base::text::{clipped, count, signature};
+use crate::report::history::words;
 use crate::runner::sweep::summary::{ScenarioRow, Secondary, Summary};
 use crate::runner::sweep::tolerated::Tolerated;
 use crate::runner::sweep::totals::MAX_HANGS;
@@ -49,7 +50,8 @@ fn topics(summary: &Summary) -> [Topic; 11] {
     let abandoned = abandoned.map(|row| format!("{}: abandoned after {MAX_HANGS} runs that hung", row.path));
     let tolerated = summary.tolerated.iter().map(|Tolerated { failure, reason }| {
         let (name, runs) = (signature(&failure.signature), count(failure.count, "run"));
-        format!("tolerated: {name} of {} in {runs} ({reason}): {}", failure.system, failure.how_to_repeat())
+        let since = summary.history_of(failure).map_or(String::new(), |bug| format!(", {}", words::since(bug)));
+        format!("tolerated: {name} of {} in {runs}{since} ({reason}): {}", failure.system, failure.how_to_repeat())
     });
     let not_occurring = summary.not_occurring.iter();
     let not_occurring =

@@ -7,12 +7,13 @@ use owo_colors::OwoColorize;
 use sim::fault::Fault as Kind;
 use sim::scenario::{DECLARED, KNOWN};
 
-use super::{OPERATIONS, colored, numbers};
+use super::{colored, numbers};
 use crate::base::text;
 use crate::report::metrics;
 use crate::runner::registry::Registry;
 use crate::runner::sweep::coverage::{Saturation, WINDOW};
 use crate::runner::sweep::definition::Swept;
+use crate::runner::sweep::summary::OPERATIONS;
 use crate::runner::sweep::summary::{ScenarioRow, Summary};
 
 /// The column in which the lists of counters begin.

@@ -4,6 +4,7 @@ use owo_colors::OwoColorize;
 use sim::Stamp;
 
 use crate::base::text::{self, count};
+use crate::report::history::words;
 use crate::runner::sweep::failure::Failure;
 use crate::runner::sweep::planted::Search;
 use crate::runner::sweep::summary::{Harness, Summary, Unmet};
@@ -14,6 +15,8 @@ use crate::runner::sweep::verdict::findings;
 const FULL_BUGS: usize = 2;
 /// Without `--verbose`, this many bugs are shown at all.
 const MAX_BUGS: usize = 6;
+/// Without `--verbose`, this many fixed bugs are named, and this many that lack evidence.
+const MAX_ABSENT: usize = 2;
 /// Without `--verbose`, this many unmet expectations are shown.
 const MAX_UNMET: usize = 4;
 /// Without `--verbose`, this many failures of the harness are shown.
@@ -23,7 +26,8 @@ const MAX_HARNESS_FAILURES: usize = 2;
 pub(super) fn sections(summary: &Summary, width: usize, is_verbose: bool) -> Vec<String> {
     let limit = |limit| if is_verbose { usize::MAX } else { limit };
     vec![
-        bugs(&summary.failures, width, limit(FULL_BUGS), limit(MAX_BUGS)),
+        bugs(summary, width, limit(FULL_BUGS), limit(MAX_BUGS)),
+        absent(summary, limit(MAX_ABSENT)),
         unmet(&summary.unmet, width, limit(MAX_UNMET)),
         planted("planted bugs", &summary.planted),
         planted("canaries", &summary.canaries),
@@ -32,16 +36,17 @@ pub(super) fn sections(summary: &Summary, width: usize, is_verbose: bool) -> Vec
 }
 
 /// The first `full` bugs in full, and the others up to `most` with their replay lines alone.
-fn bugs(failures: &[Failure], width: usize, full: usize, most: usize) -> String {
+fn bugs(summary: &Summary, width: usize, full: usize, most: usize) -> String {
+    let failures = &summary.failures;
     if failures.is_empty() {
         return String::new();
     }
     let mut text = format!("{}\n", findings(failures, 0).red().bold());
-    text.extend(failures.iter().take(full).map(|failure| bug(failure, failures, width)));
+    text.extend(failures.iter().take(full).map(|failure| bug(failure, summary, width)));
     if failures.len() > full {
         text += "\n";
         for failure in failures.iter().take(most).skip(full) {
-            text += &format!("{}    {}\n", title(failure, failures), failure.how_to_repeat().cyan());
+            text += &format!("{}    {}\n", title(failure, summary), failure.how_to_repeat().cyan());
         }
         let more = if failures.len() > most { format!("and {} more; ", failures.len() - most) } else { String::new() };
         text += &format!("  {more}--verbose shows all in full\n");
@@ -49,15 +54,17 @@ fn bugs(failures: &[Failure], width: usize, full: usize, most: usize) -> String 
     text
 }
 
-fn title(failure: &Failure, all: &[Failure]) -> String {
+fn title(failure: &Failure, summary: &Summary) -> String {
     let how_often = match failure.scenarios.len() {
         1 => count(failure.count, "run"),
         n => format!("{} of {n} scenarios", count(failure.count, "run")),
     };
-    format!("  {}  {}, {how_often}\n", text::signature(failure.name_among(all)).red().bold(), failure.system)
+    let since = summary.history_of(failure).map_or(String::new(), |bug| format!("; {}", words::since(bug).bold()));
+    let name = text::signature(failure.name_among(&summary.failures));
+    format!("  {}  {}, {how_often}{since}\n", name.red().bold(), failure.system)
 }
 
-fn bug(failure: &Failure, all: &[Failure], width: usize) -> String {
+fn bug(failure: &Failure, summary: &Summary, width: usize) -> String {
     let Failure { signature, scenario, seed, .. } = failure;
     let at = failure.at_ns.map_or(String::new(), |at_ns| format!(" at {}", Stamp(at_ns)));
     let place = format!("{}{scenario} seed {seed}{at}", if failure.count > 1 { "shortest: " } else { "" });
@@ -67,7 +74,7 @@ fn bug(failure: &Failure, all: &[Failure], width: usize) -> String {
         Some("panic" | "check-panic") => paragraph(&text::one_line(3 * width, &failure.explanation), width),
         _ => format!("    {}\n", text::one_line(width - 4, &failure.explanation)),
     };
-    let mut text = format!("\n{}    {place}\n{explanation}", title(failure, all));
+    let mut text = format!("\n{}    {place}\n{explanation}", title(failure, summary));
     text += &format!("    {}\n", failure.how_to_repeat().cyan());
     for next in failure.next_steps() {
         text += &format!("    {}\n", next.cyan());
@@ -76,6 +83,23 @@ fn bug(failure: &Failure, all: &[Failure], width: usize) -> String {
         text += &format!("    bundle: {bundle}\n");
     }
     text
+}
+
+/// The bugs of earlier commits that this sweep did not show. More than `most` of a kind are only counted.
+fn absent(summary: &Summary, most: usize) -> String {
+    let Some(history) = &summary.history else { return String::new() };
+    let mut text = String::new();
+    for (is_fixed, what) in [(true, "now fixed"), (false, "not seen, but not yet known to be fixed")] {
+        let bugs: Vec<_> = words::absent(history, is_fixed).collect();
+        if bugs.len() > most {
+            text += &format!("  {} {what}; `cargo dst report` has the list\n", count(bugs.len() as u64, "bug"));
+            continue;
+        }
+        for (bug, evidence) in bugs {
+            text += &format!("  {} of {}: {evidence}\n", text::signature(&bug.signature), bug.system);
+        }
+    }
+    if text.is_empty() { text } else { format!("{}\n{text}", "earlier bugs".bold()) }
 }
 
 fn paragraph(text: &str, width: usize) -> String {

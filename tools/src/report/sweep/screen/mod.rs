@@ -7,7 +7,6 @@ mod failures;
 
 use comfy_table::{Attribute, Cell, CellAlignment, Color, Table, presets};
 use owo_colors::OwoColorize;
-use sim::fault::Fault as Kind;
 
 use crate::base::exit::Exit;
 use crate::base::text::{count, quoted};
@@ -39,23 +38,11 @@ fn systems(summary: &Summary, width: usize) -> String {
         let sum = |of: fn(&ScenarioRow) -> u64| rows().map(of).sum::<u64>();
         let mut cells = vec![Cell::new(name), Cell::new(sum(|row| row.counts.runs))];
         cells.extend(has_failed.then(|| colored(sum(|row| row.counts.runs - row.counts.passed), Color::Red)));
-        cells.extend([sum(faults), sum(operations)].map(Cell::new));
+        cells.extend([sum(ScenarioRow::faults), sum(ScenarioRow::operations)].map(Cell::new));
         cells.extend(system.metrics.headlines().map(Cell::new));
         cells
     });
     numbers(&titles, rows, width) + &format!("{}\n", metrics::HEADLINES.dimmed())
-}
-
-/// The injected faults. A restart only ends a fault.
-fn faults(row: &ScenarioRow) -> u64 {
-    Kind::<()>::NAMES.iter().filter(|name| **name != "restart").filter_map(|name| row.counters.get(*name)).sum()
-}
-
-/// The counters of client operations, by outcome.
-const OPERATIONS: [&str; 3] = ["ops_ok", "ops_failed", "ops_unknown"];
-
-fn operations(row: &ScenarioRow) -> u64 {
-    OPERATIONS.iter().filter_map(|name| row.counters.get(*name)).sum()
 }
 
 /// A count that has a colour unless it is zero.

@@ -1,0 +1,44 @@
+//! The history as JSON. The machine contract: fields are added, never renamed.
+
+use serde_json::{Value, json};
+
+use crate::runner::history::History;
+use crate::runner::history::commits::Commit;
+use crate::runner::history::evidence::CONFIDENCE;
+use crate::runner::history::record::Record;
+
+/// The whole report. Commits are listed from the oldest.
+pub(crate) fn line(history: &History) -> Value {
+    json!({
+        "type": "report",
+        "confidence": f64::from(CONFIDENCE) / 100.0,
+        "bugs": history.bugs,
+        "commits": history.commits.iter().map(commit).collect::<Value>(),
+        "idle_scenarios": history.idle_scenarios,
+        "idle_probes": history.idle_probes.iter().map(|(name, at)| json!({ "name": name, "at": at })).collect::<Value>(),
+        "warnings": history.warnings,
+    })
+}
+
+fn commit(commit: &Commit) -> Value {
+    json!({
+        "commit": commit.id,
+        "time": commit.id.time,
+        "sweeps": commit.sweeps.iter().map(sweep).collect::<Value>(),
+        "systems": commit.measured(),
+    })
+}
+
+fn sweep(sweep: &Record) -> Value {
+    json!({
+        "name": sweep.sweep,
+        "began_ms": sweep.began_ms,
+        "label": sweep.label,
+        "runs": sweep.runs(),
+        "partial": sweep.partial,
+        "stopped": sweep.stopped,
+        "harness_failures": sweep.harness_failures,
+        "planted": sweep.planted,
+        "missed_canaries": sweep.missed_canaries().collect::<Value>(),
+    })
+}

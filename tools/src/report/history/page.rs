@@ -1,0 +1,269 @@
+//! The history as one page for a browser. It has no script, and its policy forbids scripts and all requests.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::chart::{self, Series};
+use super::words::{self, STATES, number};
+use crate::base::text;
+use crate::report::explain::linearization::escaped;
+use crate::runner::history::History;
+use crate::runner::history::bugs::{Bug, State};
+use crate::runner::history::commits::{Commit, CommitId, Measured};
+use crate::runner::history::evidence::CONFIDENCE;
+use crate::runner::history::idle::Reason;
+use crate::runner::history::record::Record;
+
+/// The start of each such page.
+pub(crate) const MARK: &str = "<!DOCTYPE html>\n<!-- Sweeps, as `dst report` shows them. -->\n";
+
+const HEAD: &str = r#"<html lang="en">
+<head>
+<meta charset="utf-8">
+<meta name="viewport" content="width=device-width">
+<meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'">"#;
+
+/// So many bugs of each state are shown.
+const MAX_BUGS: usize = 200;
+
+/// So many bugs are unfolded, if they are new or back.
+const OPEN_BUGS: usize = 3;
+
+/// So many rows of a list are shown before the rest is unfolded.
+const OPEN_ROWS: usize = 8;
+
+/// The whole page.
+pub(crate) fn html(history: &History) -> String {
+    let (last, extent) = (words::commit(&history.last().id), words::extent(history));
+    let tiles = STATES.map(|state| {
+        let (name, bugs) = (words::state(state), history.bugs.iter().filter(|bug| bug.state == state).count());
+        match bugs {
+            0 => format!(r#"<a class="tile"><b>0</b> {name}</a>"#),
+            _ => format!(r##"<a class="tile {name}" href="#{name}"><b>{bugs}</b> {name}</a>"##),
+        }
+    });
+    let notices = [history.warnings.clone(), words::attention(history)].concat();
+    let notices: String = notices.iter().map(|line| format!("<li>{}</li>", escaped(line))).collect();
+    let sections = [bugs(history), trends(&history.commits), idle(history), sweeps(history)].concat();
+    let (style, tiles, tally) = (include_str!("style.css"), tiles.concat(), words::tally(history));
+    format!(
+        "{MARK}{HEAD}\n<title>Bugs at {last}: {tally}</title>\n<style>\n{style}</style>\n</head>\n<body>\n\
+         <header><div><h1>Sweeps up to <code>{last}</code></h1><p>{extent}</p></div><nav>{tiles}</nav></header>\n\
+         <ul id=\"notices\">{notices}</ul>\n{sections}</body>\n</html>\n"
+    )
+}
+
+fn section(id: &str, title: &str, aside: &str, body: &str) -> String {
+    format!("<section id=\"{id}\"><div class=\"title\"><h2>{title}</h2><p>{aside}</p></div>\n{body}</section>\n")
+}
+
+fn legend(keys: &[(&str, &str)]) -> String {
+    keys.iter().map(|(class, what)| format!(r#"<span class="key"><i class="{class}"></i>{what}</span>"#)).collect()
+}
+
+fn bugs(history: &History) -> String {
+    if history.bugs.is_empty() {
+        return section("bugs", "Bugs", "", r#"<p class="nothing">No sweep has found a bug.</p>"#);
+    }
+    let (mut body, mut shown) = (String::new(), 0);
+    for bugs in history.bugs.chunk_by(|a, b| a.state == b.state) {
+        let mut rows = Vec::new();
+        for it in bugs.iter().take(MAX_BUGS) {
+            rows.push(bug(it, &history.commits, shown < OPEN_BUGS && it.state <= State::Back));
+            shown += 1;
+        }
+        if bugs.len() > MAX_BUGS {
+            rows.push(format!("<p>There is no room for {} more. --json has all.</p>", bugs.len() - MAX_BUGS));
+        }
+        let rows = if bugs[0].state == State::Fixed { folded(&rows, str::to_owned) } else { rows.concat() };
+        body += &format!("<div id=\"{}\">{rows}</div>\n", words::state(bugs[0].state));
+    }
+    let keys = legend(&[("seen", "seen"), ("unseen", "not seen"), ("untested", "not tested")]);
+    section("bugs", "Bugs", &format!("by commit, from the oldest: {keys}"), &body)
+}
+
+fn bug(bug: &Bug, commits: &[Commit], is_open: bool) -> String {
+    let (state, open) = (words::state(bug.state), if is_open { " open" } else { "" });
+    let (signature, system) = (escaped(&text::signature(&bug.signature)), escaped(&bug.system));
+    let tolerated = if bug.tolerated.is_some() { r#" <span class="tag">tolerated</span>"# } else { "" };
+    let status = words::evidence(bug).unwrap_or_else(|| format!("{}; {}", words::since(bug), words::rate(bug)));
+    let strip = chart::strip(&bug.marks, commits);
+    let absence = bug.absence.as_ref();
+    let scenario = |path: &String| {
+        let is_edited = absence.is_some_and(|absence| absence.edited.contains(path));
+        format!("<code>{}</code>{}", escaped(path), if is_edited { " (edited since)" } else { "" })
+    };
+    let mut scenarios: Vec<String> = bug.scenarios.iter().take(OPEN_ROWS).map(scenario).collect();
+    scenarios.extend((bug.scenarios.len() > OPEN_ROWS).then(|| format!("{} more", bug.scenarios.len() - OPEN_ROWS)));
+    let fixed = absence.and_then(|absence| absence.fixed_commit.as_ref());
+    let facts = [
+        ("first seen", Some(dated(&bug.first_commit))),
+        ("back", bug.back_commit.as_ref().map(dated)),
+        ("last seen", Some(dated(&bug.last_commit))),
+        ("called fixed", fixed.map(|id| format!("{}, at {CONFIDENCE}% confidence", dated(id)))),
+        ("rate", Some(words::rate(bug))),
+        ("in", Some(scenarios.join(", "))),
+        ("tolerated", bug.tolerated.as_deref().map(escaped)),
+    ];
+    let facts: String =
+        facts.into_iter().filter_map(|(name, fact)| Some(format!("<dt>{name}</dt><dd>{}</dd>", fact?))).collect();
+    let replay: String = words::replay(bug).iter().map(|line| format!("<code>{}</code>", escaped(line))).collect();
+    format!(
+        "<details class=\"bug {state}\"{open}><summary><b class=\"state\">{state}</b><span class=\"name\">\
+         <code>{signature}</code> <span class=\"system\">{system}</span>{tolerated}<small>{status}</small></span>\
+         {strip}</summary><div class=\"facts\"><dl>{facts}</dl><div><div class=\"replay\">{replay}</div>\
+         <pre>{}</pre></div></div></details>\n",
+        escaped(bug.explanation.trim_end())
+    )
+}
+
+fn dated(id: &CommitId) -> String {
+    format!("<code>{}</code> <time>{}</time>", words::commit(id), words::day(id.time))
+}
+
+/// A column of charts.
+struct Column {
+    title: &'static str,
+    unit: &'static str,
+    value: fn(&Measured) -> Option<f64>,
+    floor: f64,
+    text: fn(f64) -> String,
+}
+
+const COLUMNS: [Column; 5] = [
+    Column { title: "Runs", unit: "", value: |it| Some(it.runs as f64), floor: 0.0, text: whole },
+    Column { title: "Coverage", unit: "situations", value: |it| Some(it.situations as f64), floor: 0.0, text: whole },
+    Column {
+        title: "Consistency latency",
+        unit: "p99",
+        value: |it| it.metrics.consistency_ns.map(|ns| ns as f64),
+        floor: 0.0,
+        text: duration,
+    },
+    Column {
+        title: "Recovery time",
+        unit: "p99",
+        value: |it| it.metrics.recovery_ns.map(|ns| ns as f64),
+        floor: 0.0,
+        text: duration,
+    },
+    Column {
+        title: "Load balance",
+        unit: "max/mean",
+        value: |it| it.metrics.balance,
+        floor: 1.0,
+        text: |ratio| format!("{ratio:.2}"),
+    },
+];
+
+fn whole(value: f64) -> String {
+    match value {
+        1e9.. => format!("{:.1}G", value / 1e9),
+        1e6.. => format!("{:.1}M", value / 1e6),
+        1e5.. => format!("{:.0}k", value / 1e3),
+        _ => number(value.round() as u64),
+    }
+}
+
+fn duration(ns: f64) -> String {
+    if ns == 0.0 { "0".to_owned() } else { text::short(ns as u64) }
+}
+
+impl Column {
+    fn series(&self, values: impl Iterator<Item = Option<f64>>) -> Series {
+        Series { values: values.collect(), floor: self.floor, text: self.text }
+    }
+}
+
+fn trends(commits: &[Commit]) -> String {
+    let measured: Vec<BTreeMap<&str, Measured>> = commits.iter().map(Commit::measured).collect();
+    let total =
+        |column: &Column| column.series(measured.iter().map(|systems| systems.values().map(column.value).sum()));
+    let mut ends = vec![dated(&commits[0].id), dated(&commits[commits.len() - 1].id)];
+    ends.truncate(commits.len());
+    let axis: String = ends.iter().map(|end| format!("<span>{end}</span>")).collect();
+    let figure = |title: &str, series: &Series, plot: String| {
+        let last = series.last().unwrap_or_default();
+        format!(r#"<figure><figcaption><b>{last}</b> {title}</figcaption>{plot}<div class="x">{axis}</div></figure>"#)
+    };
+    let (runs, situations) = (total(&COLUMNS[0]), total(&COLUMNS[1]));
+    let runs = figure("runs at the last commit", &runs, runs.bars(commits));
+    let situations = figure("situations reached, summed over the scenarios", &situations, situations.line(commits));
+    let head = COLUMNS.map(|Column { title, unit, .. }| format!("<th>{title} <small>{unit}</small></th>")).concat();
+    let mut rows = String::new();
+    for name in measured.iter().flat_map(BTreeMap::keys).collect::<BTreeSet<_>>() {
+        let cells = COLUMNS.map(|column| {
+            let series = column.series(measured.iter().map(|systems| systems.get(name).and_then(column.value)));
+            match series.last() {
+                None => r#"<td class="nothing">not measured</td>"#.to_owned(),
+                Some(last) if commits.len() == 1 => format!("<td><b>{last}</b></td>"),
+                Some(last) => format!("<td><b>{last}</b>{}</td>", series.line(commits)),
+            }
+        });
+        rows += &format!("<tr><th>{}</th>{}</tr>\n", escaped(name), cells.concat());
+    }
+    let table = format!(r#"<div class="wide"><table class="charts"><tr><th></th>{head}</tr>{rows}</table></div>"#);
+    if commits.len() == 1 {
+        return section("systems", "Systems", "charts appear with the second commit", &table);
+    }
+    let keys = legend(&[("partial", "partial, or the harness failed"), ("missed", "missed a canary")]);
+    section("totals", "Over commits", &keys, &format!(r#"<div class="pair">{runs}{situations}</div>"#))
+        + &section("systems", "Systems", "the latest value, and all commits; times are virtual", &table)
+}
+
+/// The first rows, and the others behind a click. `wrap` encloses each part.
+fn folded(rows: &[String], wrap: impl Fn(&str) -> String) -> String {
+    match rows.split_at(rows.len().min(OPEN_ROWS)) {
+        (all, []) => wrap(&all.concat()),
+        (first, rest) => {
+            let (first, more, rest) = (wrap(&first.concat()), rest.len(), wrap(&rest.concat()));
+            format!(r#"{first}<details class="more"><summary>{more} more</summary>{rest}</details>"#)
+        }
+    }
+}
+
+/// The cells are HTML.
+fn table<const N: usize>(class: &str, head: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
+    let rows: Vec<String> = rows.map(|cells| format!("<tr><td>{}</td></tr>\n", cells.join("</td><td>"))).collect();
+    let head = format!("<thead><tr><th>{}</th></tr></thead>", head.join("</th><th>"));
+    let wrap = |rows: &str| format!(r#"<div class="wide"><table class="list {class}">{head}{rows}</table></div>"#);
+    if rows.is_empty() { r#"<p class="nothing">There are none.</p>"#.to_owned() } else { folded(&rows, wrap) }
+}
+
+fn code(text: &str) -> String {
+    format!("<code>{}</code>", escaped(text))
+}
+
+fn idle(history: &History) -> String {
+    let scenarios = history.idle_scenarios.iter().map(|idle| {
+        let why = match idle.reason {
+            Reason::NoOperations => "no client made an operation",
+            Reason::NoFaults => "no fault was injected",
+            Reason::Saturated => "more seeds reach nothing new",
+        };
+        [code(&idle.scenario), why.to_owned(), number(idle.runs), number(idle.situations.into())]
+    });
+    let scenarios = table("scenarios", ["scenario", "why", "runs", "situations"], scenarios);
+    let probes = history.idle_probes.iter().map(|(name, at)| [escaped(name), code(at)]);
+    let probes = table("probes", ["probe", "where"], probes);
+    section("idle", "Idle scenarios", "no bug in any sweep, and little hope of one", &scenarios)
+        + &section("probes", "Probes that never held", "in any sweep", &probes)
+}
+
+fn sweeps(history: &History) -> String {
+    let row = |(commit, sweep): (&Commit, &Record)| {
+        let flaws = words::flaws(sweep).into_iter().map(|flaw| format!(r#"<b class="flaw">{}</b>"#, escaped(&flaw)));
+        let found = sweep.canaries.iter().filter(|(_, found)| **found);
+        let found = found.map(|(name, _)| format!("found the canary {}", escaped(name)));
+        let remarks = [
+            sweep.stopped.then(|| "stopped early".to_owned()),
+            (!sweep.planted.is_empty()).then(|| format!("planted: {}", escaped(&sweep.planted.join(", ")))),
+        ];
+        let remarks: Vec<String> = flaws.chain(remarks.into_iter().flatten()).chain(found).collect();
+        let label = sweep.label.as_deref().map_or(String::new(), |label| escaped(&text::signature(label)));
+        let bugs: usize = sweep.systems.values().map(|system| system.bugs.len()).sum();
+        let (began, commit) = (words::minute(sweep.began_ms / 1000), code(&words::commit(&commit.id)));
+        [began, commit, label, number(sweep.runs()), bugs.to_string(), remarks.join("; ")]
+    };
+    let head = ["began (UTC)", "commit", "label", "runs", "bugs", "remarks"];
+    section("sweeps", "Sweeps", "the last commit first", &table("sweeps", head, history.sweeps().map(row)))
+}

@@ -1,0 +1,55 @@
+//! The history for a terminal, in one screen.
+
+use owo_colors::OwoColorize;
+
+use super::words;
+use crate::base::text::signature;
+use crate::runner::history::History;
+use crate::runner::history::bugs::{Bug, State};
+
+/// So many bugs are shown.
+const MAX_BUGS: usize = 6;
+
+/// So many warnings are shown.
+const MAX_WARNINGS: usize = 5;
+
+/// The most urgent bugs, and what needs attention.
+pub(crate) fn text(history: &History) -> String {
+    let mut text = format!("{}\n", words::extent(history));
+    text.extend(history.bugs.iter().take(MAX_BUGS).map(bug));
+    if let more @ 1.. = history.bugs.len().saturating_sub(MAX_BUGS) {
+        text += &format!("\nand {more} more on the page\n");
+    }
+    let attention = [words::attention(history), words::idle(history)].concat();
+    if !attention.is_empty() {
+        text += &format!("\n{}\n", "needs attention".yellow().bold());
+        text.extend(attention.iter().map(|line| format!("  {line}\n")));
+    }
+    let tally = format!("bugs at {}: {}", words::commit(&history.last().id), words::tally(history));
+    text + &format!("\n{}", tally.bold())
+}
+
+fn bug(bug: &Bug) -> String {
+    let state = format!("{:<7}", words::state(bug.state));
+    let state = match bug.state {
+        State::New | State::Back => state.red().bold().to_string(),
+        State::Ongoing => state.yellow().bold().to_string(),
+        State::Fixed => state.green().bold().to_string(),
+    };
+    let tolerated = if bug.tolerated.is_some() { ", tolerated" } else { "" };
+    let (name, system) = (signature(&bug.signature), signature(&bug.system));
+    let back = bug.back_commit.as_ref().map_or(String::new(), |back| format!(", back at {}", words::commit(back)));
+    let [first, last] = [&bug.first_commit, &bug.last_commit].map(words::commit);
+    let mut lines = vec![format!("first at {first}{back}, last at {last}; {}", words::rate(bug))];
+    lines.extend(words::evidence(bug));
+    let replay = words::replay(bug).pop().filter(|_| bug.state != State::Fixed);
+    lines.extend(replay.map(|line| line.cyan().to_string()));
+    let lines: String = lines.iter().map(|line| format!("{:9}{line}\n", "")).collect();
+    format!("\n{state}  {}  {system}{tolerated}\n{lines}", name.bold())
+}
+
+/// The first few warnings, for stderr.
+pub(crate) fn warnings(all: &[String]) -> String {
+    let more = (all.len() > MAX_WARNINGS).then(|| format!("and {} more; --json has all", all.len() - MAX_WARNINGS));
+    all.iter().take(MAX_WARNINGS).chain(&more).map(|line| format!("{} {line}\n", "warning:".yellow().bold())).collect()
+}

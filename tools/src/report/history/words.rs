@@ -1,0 +1,169 @@
+//! The phrases that all reports of the history share. They are plain text, which each format must escape.
+
+use std::time::{Duration, SystemTime};
+
+use crate::base::text;
+use crate::runner::history::bugs::{Absence, Bug, Obstacle, State};
+use crate::runner::history::commits::CommitId;
+use crate::runner::history::evidence::CONFIDENCE;
+use crate::runner::history::record::Record;
+use crate::runner::history::{Context, History};
+
+/// The states in the order of the reports.
+pub(super) const STATES: [State; 4] = [State::New, State::Back, State::Ongoing, State::Fixed];
+
+/// The last second of the year 9999. No later one can be formatted.
+const MAX_TIME: u64 = 253_402_300_799;
+
+/// `1,234,567`
+pub(super) fn number(n: u64) -> String {
+    match n {
+        ..1000 => n.to_string(),
+        _ => format!("{},{:03}", number(n / 1000), n % 1000),
+    }
+}
+
+/// `1 run`, `2,000 runs`
+pub(super) fn count(n: u64, one: &str) -> String {
+    format!("{} {one}{}", number(n), if n == 1 { "" } else { "s" })
+}
+
+/// `2026-12-26 10:51`, in UTC.
+pub(super) fn minute(seconds: u64) -> String {
+    let time = SystemTime::UNIX_EPOCH + Duration::from_secs(seconds.min(MAX_TIME));
+    humantime::format_rfc3339_seconds(time).to_string()[..16].replace('T', " ")
+}
+
+/// `2026-12-26`
+pub(super) fn day(seconds: u64) -> String {
+    minute(seconds)[..10].to_owned()
+}
+
+/// The start of the hash, or the time of a build whose commit is unknown.
+pub(super) fn commit(id: &CommitId) -> String {
+    let start = |hash: &str| hash.chars().filter(char::is_ascii_alphanumeric).take(8).collect::<String>();
+    match id.hash.strip_suffix("-dirty") {
+        Some(hash) => start(hash) + "-dirty",
+        None if id.hash == "unknown" => minute(id.time),
+        None => start(&id.hash),
+    }
+}
+
+pub(super) fn state(state: State) -> &'static str {
+    match state {
+        State::New => "new",
+        State::Back => "back",
+        State::Ongoing => "ongoing",
+        State::Fixed => "fixed",
+    }
+}
+
+/// `365 sweeps of 290 commits, 2026-01-01 to 2026-12-31: 1,000,000 runs`
+pub(super) fn extent(history: &History) -> String {
+    let sweeps = count(history.sweeps().count() as u64, "sweep");
+    let mut days = vec![day(history.commits[0].id.time), day(history.last().id.time)];
+    days.dedup();
+    let runs = count(history.sweeps().map(|(_, sweep)| sweep.runs()).sum(), "run");
+    format!("{sweeps} of {}, {}: {runs}", count(history.commits.len() as u64, "commit"), days.join(" to "))
+}
+
+/// `1 new, 0 back, 2 ongoing, 3 fixed`
+pub(super) fn tally(history: &History) -> String {
+    let of = |wanted| history.bugs.iter().filter(|bug| bug.state == wanted).count();
+    STATES.map(|it| format!("{} {}", of(it), state(it))).join(", ")
+}
+
+/// The state of a bug that is not fixed, with its first commit. This has no text from the code under test.
+pub(crate) fn since(bug: &Bug) -> String {
+    let (state, first) = (state(bug.state), commit(&bug.first_commit));
+    match &bug.back_commit {
+        Some(back) => format!("{state} since {}, first seen at {first}", commit(back)),
+        None => format!("{state} since {first}"),
+    }
+}
+
+/// `3 of 2,000 seeds (0.15%)`
+pub(super) fn rate(bug: &Bug) -> String {
+    let percent = bug.rate * 100.0;
+    let decimals = (1.0 - percent.log10().floor()).max(0.0) as usize;
+    format!("{} of {} ({percent:.decimals$}%)", number(bug.failed_seeds), count(bug.seeds, "seed"))
+}
+
+/// What is known of a fix, unless the last commit shows the bug. This has no text from the code under test.
+pub(crate) fn evidence(bug: &Bug) -> Option<String> {
+    let Absence { commits, seeds, missing_seeds, edited, obstacle, .. } = bug.absence.as_ref()?;
+    let (later, is_alone) = (count(*commits, "commit"), bug.scenarios.len() == 1);
+    let missing = count(*missing_seeds, "more seed") + if is_alone { "" } else { " per scenario" };
+    let mut text = match bug.state {
+        State::Fixed => format!("not seen in {} of {later}: fixed at {CONFIDENCE}% confidence", count(*seeds, "seed")),
+        _ if *commits == 0 => format!("not tested since {}, {missing} to call it fixed", commit(&bug.last_commit)),
+        _ => format!("not seen for {later}, {missing} to call it fixed"),
+    };
+    text += match obstacle {
+        None => "",
+        Some(Obstacle::NotSwept) if is_alone => "; its scenario was removed or left out",
+        Some(Obstacle::NotSwept) => "; its scenarios were removed or left out",
+        Some(Obstacle::Hidden) => "; it is hidden by another failure, or counts as known",
+        Some(Obstacle::SameSeeds) => "; the sweeps repeat their seeds, so use --fresh",
+    };
+    if !edited.is_empty() {
+        let which = if is_alone { "its scenario" } else { "a scenario" };
+        text += &format!("; {which} was edited, which may hide the bug");
+    }
+    Some(text)
+}
+
+/// The bugs that a sweep did not show, and that are fixed or are not.
+pub(crate) fn absent(context: &Context, is_fixed: bool) -> impl Iterator<Item = (&Bug, String)> {
+    let bugs = context.bugs.iter().filter(move |bug| (bug.state == State::Fixed) == is_fixed);
+    bugs.filter_map(|bug| Some((bug, evidence(bug)?)))
+}
+
+/// The commands that repeat the last sighting. Lines that begin with `#` are comments.
+pub(super) fn replay(bug: &Bug) -> Vec<String> {
+    let Some(replay) = &bug.replay else { return vec!["# its run was not reproducible in a fresh process".to_owned()] };
+    let hash: String = bug.last_commit.hash.chars().take_while(char::is_ascii_hexdigit).take(12).collect();
+    let checkout = match bug.last_commit.hash.ends_with("-dirty") {
+        _ if hash.is_empty() => format!("# with the build of {}, whose commit is unknown", commit(&bug.last_commit)),
+        true => format!("git checkout {hash}  # and the changes that were not committed"),
+        false => format!("git checkout {hash}"),
+    };
+    vec![checkout, replay.replace('\n', " ")]
+}
+
+/// Why a sweep is worth less than it seems.
+pub(super) fn flaws(sweep: &Record) -> Vec<String> {
+    let partial = sweep.partial.then(|| "partial".to_owned());
+    let harness = Some(sweep.harness_failures).filter(|runs| *runs > 0);
+    let harness = harness.map(|runs| format!("the harness failed in {}", count(runs, "run")));
+    let missed = sweep.missed_canaries().map(|name| format!("missed the canary {}", text::signature(name)));
+    partial.into_iter().chain(harness).chain(missed).collect()
+}
+
+/// One line for each flaw of the last commit's sweeps, and one that counts the earlier sweeps with a flaw.
+pub(super) fn attention(history: &History) -> Vec<String> {
+    let last = &history.last().sweeps;
+    let line = |sweep: &Record| {
+        let flaws = Some(flaws(sweep)).filter(|flaws| !flaws.is_empty())?;
+        Some(format!("the sweep of {}, at the last commit: {}", minute(sweep.began_ms / 1000), flaws.join(", ")))
+    };
+    let mut lines: Vec<String> = last.iter().rev().filter_map(line).take(3).collect();
+    let flawed = || history.sweeps().map(|(_, sweep)| sweep).filter(|sweep| line(sweep).is_some()).skip(lines.len());
+    let counts = [
+        (flawed().filter(|sweep| sweep.partial).count(), "partial"),
+        (flawed().filter(|sweep| sweep.missed_canaries().next().is_some()).count(), "with a missed canary"),
+        (flawed().filter(|sweep| sweep.harness_failures > 0).count(), "with a failure of the harness"),
+    ];
+    let counts: Vec<String> = counts.iter().filter(|(n, _)| *n > 0).map(|(n, what)| format!("{n} {what}")).collect();
+    lines.extend((!counts.is_empty()).then(|| format!("earlier sweeps: {}", counts.join(", "))));
+    lines
+}
+
+/// How many scenarios and probes are idle, if any are.
+pub(super) fn idle(history: &History) -> Vec<String> {
+    let counts = [
+        (history.idle_scenarios.len(), "scenario", "never found a bug, and reached little or nothing new"),
+        (history.idle_probes.len(), "probe", "never held in any sweep"),
+    ];
+    counts.iter().filter(|(n, ..)| *n > 0).map(|(n, noun, what)| format!("{} {what}", count(*n as u64, noun))).collect()
+}

@@ -1,0 +1,280 @@
+//! The state of each bug. A bug is a system and a signature, since only these stay the same in later commits.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use serde::Serialize;
+
+use super::commits::{Commit, CommitId};
+use super::evidence::{self, Sample, Trial};
+use super::record::Sighting;
+
+/// The state of a bug at the last commit, the most urgent first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum State {
+    /// No earlier commit showed it.
+    New,
+    /// It was fixed, and the last commit shows it again.
+    Back,
+    /// An earlier commit showed it, and it is not known to be fixed.
+    Ongoing,
+    /// Enough seeds of later commits have not shown it.
+    Fixed,
+}
+
+/// A bug over all commits. The machine contract: fields are added, never renamed.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct Bug {
+    pub system: String,
+    pub signature: String,
+    pub state: State,
+    /// The first commit that showed it.
+    pub first_commit: CommitId,
+    /// The last one, which `replay` is for.
+    pub last_commit: CommitId,
+    /// The commit at which it last came back.
+    pub back_commit: Option<CommitId>,
+    /// The distinct seeds that showed it, from its first commit or its return to its last commit.
+    pub failed_seeds: u64,
+    /// Those that could have shown it then, in `scenarios`.
+    pub seeds: u64,
+    /// The quotient of these two.
+    pub rate: f64,
+    /// The scenarios that showed it then.
+    pub scenarios: Vec<String>,
+    /// As in the last [`Sighting`].
+    pub replay: Option<String>,
+    pub explanation: String,
+    pub tolerated: Option<String>,
+    /// The evidence of a fix, unless the last commit shows the bug.
+    pub absence: Option<Absence>,
+    /// One for each commit.
+    #[serde(skip)]
+    pub marks: Vec<Mark>,
+}
+
+/// What the sweeps of one commit say of a bug.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Mark {
+    /// No run could have shown it.
+    Untested,
+    NotSeen,
+    Seen,
+}
+
+/// The commits after the last one that showed a bug.
+#[derive(Clone, Debug, Serialize)]
+pub(crate) struct Absence {
+    /// How many of them had runs that could have shown it.
+    pub commits: u64,
+    /// The distinct seeds of these runs.
+    pub seeds: u64,
+    /// The probability that they all miss the bug if its rate is unchanged.
+    pub p: f64,
+    /// How many more seeds each of its scenarios needs; 0 if it is fixed.
+    pub missing_seeds: u64,
+    /// The commit at which the evidence was enough.
+    pub fixed_commit: Option<CommitId>,
+    /// Its scenarios that were edited before then. The edit may hide the bug.
+    pub edited: Vec<String>,
+    /// Why the last commit has added no evidence, although some is missing.
+    pub obstacle: Option<Obstacle>,
+}
+
+/// Why sweeps add no evidence.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Obstacle {
+    /// Its scenarios were removed, or are not swept.
+    NotSwept,
+    /// It counts as known or declared, or other failures come first.
+    Hidden,
+    /// All seeds were counted before.
+    SameSeeds,
+}
+
+/// All bugs that a commit has shown, the most urgent first, and then the latest.
+pub(crate) fn all(commits: &[Commit]) -> Vec<Bug> {
+    let mut sightings: BTreeMap<(&str, &str), Vec<(usize, &Sighting)>> = BTreeMap::new();
+    for (at, commit) in commits.iter().enumerate() {
+        for (name, system) in commit.sweeps.iter().flat_map(|sweep| &sweep.systems) {
+            for (signature, sighting) in &system.bugs {
+                sightings.entry((name, signature)).or_default().push((at, sighting));
+            }
+        }
+    }
+    let mut bugs: Vec<Bug> = sightings.into_iter().map(|(name, sightings)| bug(commits, name, &sightings)).collect();
+    bugs.sort_by_key(|bug| (bug.state, std::cmp::Reverse(bug.last_commit.index)));
+    bugs
+}
+
+/// `sightings` are in the order of their commits.
+fn bug(commits: &[Commit], (system, signature): (&str, &str), sightings: &[(usize, &Sighting)]) -> Bug {
+    let paths = sightings.iter().flat_map(|(_, sighting)| sighting.scenarios.keys().map(String::as_str));
+    let paths: BTreeSet<&str> = paths.collect();
+    let all: Vec<Track<'_>> = paths.into_iter().map(|path| Track::new(commits, system, signature, path)).collect();
+    let (first, (last, sighting)) = (sightings[0].0, sightings[sightings.len() - 1]);
+    let mut since = first;
+    for pair in sightings.windows(2) {
+        let (seen, again) = (pair[0].0, pair[1].0);
+        if again > seen + 1 && evidence::is_fixed(&Episode::new(&all, since..seen + 1).trials(again)) {
+            since = again;
+        }
+    }
+    let episode = Episode::new(&all, since..last + 1);
+    let absence = (last + 1 < commits.len()).then(|| episode.absence(commits));
+    let state = match &absence {
+        Some(absence) if absence.fixed_commit.is_some() => State::Fixed,
+        None if first == last => State::New,
+        None if since == last => State::Back,
+        _ => State::Ongoing,
+    };
+    let trials = episode.trials(last + 1);
+    let failed_seeds = trials.iter().map(|trial| trial.before.failed).sum();
+    let seeds = trials.iter().map(|trial| trial.before.tried).sum();
+    let mut marks = vec![Mark::Untested; commits.len()];
+    all.iter().flat_map(|track| &track.swept).for_each(|swept| marks[swept.at] = marks[swept.at].max(swept.mark()));
+    Bug {
+        system: system.to_owned(),
+        signature: signature.to_owned(),
+        state,
+        first_commit: commits[first].id.clone(),
+        last_commit: commits[last].id.clone(),
+        back_commit: (since > first).then(|| commits[since].id.clone()),
+        failed_seeds,
+        seeds,
+        rate: failed_seeds as f64 / seeds as f64,
+        scenarios: episode.tracks.iter().map(|track| track.path.to_owned()).collect(),
+        replay: sighting.replay.clone(),
+        explanation: sighting.explanation.clone(),
+        tolerated: sighting.tolerated.clone(),
+        absence,
+        marks,
+    }
+}
+
+/// All sweeps of one scenario, as far as they concern one bug.
+struct Track<'a> {
+    path: &'a str,
+    is_frozen: bool,
+    /// Sorted by their first seed.
+    swept: Vec<Swept<'a>>,
+}
+
+struct Swept<'a> {
+    /// The index of the commit.
+    at: usize,
+    sample: Sample,
+    hash: u32,
+    /// The hash also depends on these.
+    known: &'a [String],
+}
+
+impl Swept<'_> {
+    fn mark(&self) -> Mark {
+        match &self.sample {
+            Sample { failed: 1.., .. } => Mark::Seen,
+            Sample { seeds, blind, .. } if *blind < seeds.end - seeds.start => Mark::NotSeen,
+            _ => Mark::Untested,
+        }
+    }
+}
+
+impl<'a> Track<'a> {
+    fn new(commits: &'a [Commit], system: &'a str, signature: &str, path: &'a str) -> Track<'a> {
+        let failure = sim::Failure::new(signature, 0, "");
+        let mut track = Track { path, is_frozen: true, swept: Vec::new() };
+        for (at, commit) in commits.iter().enumerate() {
+            for (sweep, system) in commit.of(system) {
+                let Some(scenario) = system.scenarios.get(path) else { continue };
+                let failed = system.bugs.get(signature).and_then(|bug| bug.scenarios.get(path)).copied().unwrap_or(0);
+                let is_hidden = failure.matches_any(&sweep.known)
+                    || failure.matches_any(&scenario.accepted)
+                    || system.only_later.iter().any(|later| later == signature);
+                let blind = if is_hidden && failed == 0 { scenario.runs } else { scenario.failed - failed };
+                let first = scenario.frozen_seed.unwrap_or(sweep.first_seed).min(u64::MAX - scenario.runs);
+                let sample = Sample { seeds: first..first + scenario.runs, failed, blind };
+                track.is_frozen &= scenario.frozen_seed.is_some();
+                track.swept.push(Swept { at, sample, hash: scenario.hash, known: &sweep.known });
+            }
+        }
+        track.swept.sort_by_key(|swept| swept.sample.seeds.start);
+        track
+    }
+
+    fn within(&self, commits: Range<usize>) -> impl Iterator<Item = &Swept<'a>> {
+        self.swept.iter().filter(move |swept| commits.start <= swept.at && swept.at < commits.end)
+    }
+
+    /// Those with a run that could have shown the bug.
+    fn tested(&self, commits: Range<usize>) -> impl Iterator<Item = &Swept<'a>> {
+        self.within(commits).filter(|swept| swept.mark() != Mark::Untested)
+    }
+
+    fn seeds(&self, commits: Range<usize>) -> evidence::Seeds {
+        evidence::distinct(self.tested(commits).map(|swept| &swept.sample))
+    }
+}
+
+/// The commits from a bug's first sighting, or its return, to a later sighting.
+struct Episode<'a> {
+    commits: Range<usize>,
+    /// The scenarios that showed it then.
+    tracks: Vec<&'a Track<'a>>,
+}
+
+impl<'a> Episode<'a> {
+    fn new(all: &'a [Track<'a>], commits: Range<usize>) -> Episode<'a> {
+        let showed = |track: &&Track<'_>| track.within(commits.clone()).any(|swept| swept.mark() == Mark::Seen);
+        Episode { tracks: all.iter().filter(showed).collect(), commits }
+    }
+
+    /// The evidence of the later commits before `end`.
+    fn trials(&self, end: usize) -> Vec<Trial> {
+        let trial = |track: &&Track<'_>| Trial {
+            before: track.seeds(self.commits.clone()),
+            after: track.seeds(self.commits.end..end).tried,
+            is_frozen: track.is_frozen,
+        };
+        self.tracks.iter().map(trial).collect()
+    }
+
+    fn absence(&self, commits: &[Commit]) -> Absence {
+        let (later, end) = (self.commits.end, commits.len());
+        let seeds = |end| self.trials(end).iter().map(|trial| trial.after).sum::<u64>();
+        let too_early = Vec::from_iter(later..end).partition_point(|at| !evidence::is_fixed(&self.trials(at + 1)));
+        let fixed = commits.get(later + too_early);
+        let tested = self.tracks.iter().flat_map(|track| track.tested(later..end)).map(|swept| swept.at);
+        let is_tested = |track: &&Track<'_>| track.tested(end - 1..end).next().is_some();
+        let obstacle = if fixed.is_some() || seeds(end) > seeds(end - 1) {
+            None
+        } else if self.tracks.iter().any(is_tested) {
+            Some(Obstacle::SameSeeds)
+        } else if self.tracks.iter().any(|track| track.within(end - 1..end).next().is_some()) {
+            Some(Obstacle::Hidden)
+        } else {
+            Some(Obstacle::NotSwept)
+        };
+        // The seeds are asked of the scenarios that are still swept, if there are any.
+        let mut gets_seeds: Vec<bool> = self.tracks.iter().map(|track| !track.is_frozen && is_tested(track)).collect();
+        if !gets_seeds.contains(&true) {
+            gets_seeds.fill(true);
+        }
+        let is_edited = |track: &&&Track<'_>| {
+            let seen = track.within(self.commits.clone()).filter(|swept| swept.mark() == Mark::Seen);
+            let Some(seen) = seen.max_by_key(|swept| swept.at) else { return false };
+            track.tested(later..later + too_early + 1).any(|swept| swept.known == seen.known && swept.hash != seen.hash)
+        };
+        let trials = self.trials(end);
+        Absence {
+            commits: tested.collect::<BTreeSet<_>>().len() as u64,
+            seeds: seeds(end),
+            p: evidence::p_value(&trials),
+            missing_seeds: if fixed.is_some() { 0 } else { evidence::missing_seeds(&trials, &gets_seeds) },
+            fixed_commit: fixed.map(|commit| commit.id.clone()),
+            edited: self.tracks.iter().filter(is_edited).map(|track| track.path.to_owned()).collect(),
+            obstacle,
+        }
+    }
+}

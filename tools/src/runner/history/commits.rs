@@ -1,0 +1,86 @@
+//! Sweeps in the order of their commits.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+
+use super::record::{Metrics, Record, System};
+
+/// The sweeps of one commit. Without a clean commit, each build counts as one.
+#[derive(Debug)]
+pub(crate) struct Commit {
+    pub id: CommitId,
+    /// In the order in which they began. There is at least one.
+    pub sweeps: Vec<Record>,
+}
+
+/// Names a commit. JSON has only the hash.
+#[derive(Clone, Debug, Serialize)]
+#[serde(transparent)]
+pub(crate) struct CommitId {
+    /// As in [`Revision`](crate::base::build::Revision).
+    pub hash: String,
+    /// When it was committed, or else first swept, in seconds since 1970.
+    #[serde(skip)]
+    pub time: u64,
+    /// Its position among the commits, from the oldest.
+    #[serde(skip)]
+    pub index: usize,
+}
+
+/// Groups the records by commit, the oldest first.
+pub(crate) fn ordered(mut records: Vec<Record>) -> Vec<Commit> {
+    records.sort_by(|a, b| (a.began_ms, &a.sweep).cmp(&(b.began_ms, &b.sweep)));
+    let mut groups: BTreeMap<_, Vec<Record>> = BTreeMap::new();
+    for record in records {
+        let build = (!record.revision.is_clean()).then(|| record.executable.clone());
+        groups.entry((record.revision.commit.clone(), build)).or_default().push(record);
+    }
+    let commit = |((hash, _), sweeps): (_, Vec<Record>)| {
+        let time = sweeps.iter().find_map(|sweep| sweep.revision.committed).unwrap_or(sweeps[0].began_ms / 1000);
+        Commit { id: CommitId { hash, time, index: 0 }, sweeps }
+    };
+    let mut commits: Vec<Commit> = groups.into_iter().map(commit).collect();
+    commits.sort_by_key(|commit| (commit.id.time, commit.sweeps[0].began_ms));
+    commits.iter_mut().enumerate().for_each(|(index, commit)| commit.id.index = index);
+    commits
+}
+
+/// One system in all sweeps of one commit.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub(crate) struct Measured {
+    pub runs: u64,
+    /// The sum over its scenarios, each in the sweep in which it reached most.
+    pub situations: u64,
+    /// Of its largest sweep, if possible of one without planted bugs.
+    #[serde(flatten)]
+    pub metrics: Metrics,
+}
+
+impl Commit {
+    /// What its sweeps have of a system.
+    pub(crate) fn of<'a>(&'a self, system: &'a str) -> impl DoubleEndedIterator<Item = (&'a Record, &'a System)> {
+        self.sweeps.iter().filter_map(move |sweep| Some((sweep, sweep.systems.get(system)?)))
+    }
+
+    /// The numbers of each system that was swept.
+    pub(crate) fn measured(&self) -> BTreeMap<&str, Measured> {
+        let measure = |name: &str| {
+            let (mut runs, mut situations) = (0, BTreeMap::new());
+            for (path, scenario) in self.of(name).flat_map(|(_, system)| &system.scenarios) {
+                runs += scenario.runs;
+                let most = situations.entry(path).or_default();
+                *most = u64::from(scenario.situations).max(*most);
+            }
+            let (_, largest) = self.of(name).max_by_key(|(sweep, system)| (sweep.planted.is_empty(), system.runs()))?;
+            Some(Measured { runs, situations: situations.values().sum(), metrics: largest.metrics })
+        };
+        let mut all = BTreeMap::new();
+        for name in self.sweeps.iter().flat_map(|sweep| sweep.systems.keys()) {
+            if !all.contains_key(name.as_str()) {
+                all.extend(measure(name).map(|measured| (name.as_str(), measured)));
+            }
+        }
+        all
+    }
+}

@@ -1,0 +1,154 @@
+//! When is a bug that no longer shows fixed?
+//!
+//! A scenario showed it with k of n seeds, and then with none of m seeds of later commits. If its rate is unchanged,
+//! all k fall among the first n with a probability of at most (n / (n + m))^k, whatever that rate is. This is the
+//! conditional test of two rates: Przyborowski and Wilenski, "Homogeneity of results in testing samples from Poisson
+//! series", Biometrika 31, 1940. Scenarios are independent, so their probabilities multiply.
+
+use std::ops::Range;
+
+/// The confidence at which a bug is called fixed, in percent.
+pub(crate) const CONFIDENCE: u32 = 95;
+
+/// The runs of one scenario in one sweep, as far as they concern one bug.
+#[derive(Clone, Debug)]
+pub(super) struct Sample {
+    pub seeds: Range<u64>,
+    /// The runs that showed the bug.
+    pub failed: u64,
+    /// The runs that could not show it, because they failed otherwise.
+    pub blind: u64,
+}
+
+/// Distinct seeds of one scenario.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Seeds {
+    /// Those that showed the bug.
+    pub failed: u64,
+    /// Those that could have shown it.
+    pub tried: u64,
+}
+
+/// Counts each seed once. The samples are sorted by their first seed.
+///
+/// A record does not say which seeds failed. So where samples overlap, both numbers are lower bounds.
+pub(super) fn distinct<'a>(samples: impl Iterator<Item = &'a Sample>) -> Seeds {
+    let (mut samples, mut sum) = (samples.peekable(), Seeds::default());
+    while let Some(first) = samples.next() {
+        let tried = |sample: &Sample| (sample.seeds.end - sample.seeds.start).saturating_sub(sample.blind);
+        let (mut union, mut most_tried) = (first.clone(), tried(first));
+        while let Some(next) = samples.next_if(|next| next.seeds.start < union.seeds.end) {
+            union.seeds.end = union.seeds.end.max(next.seeds.end);
+            union.failed = union.failed.max(next.failed);
+            union.blind += next.blind;
+            most_tried = most_tried.max(tried(next));
+        }
+        sum.failed += union.failed;
+        sum.tried += tried(&union).max(most_tried);
+    }
+    sum
+}
+
+/// One scenario that showed the bug.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Trial {
+    /// Up to the last commit that showed it.
+    pub before: Seeds,
+    /// The seeds of later commits.
+    pub after: u64,
+    /// Whether the scenario has only one run.
+    pub is_frozen: bool,
+}
+
+/// The probability that the later seeds all miss a bug whose rate is unchanged.
+pub(super) fn p_value(trials: &[Trial]) -> f64 {
+    // Frozen scenarios have no other runs to sample.
+    if trials.iter().all(|trial| trial.is_frozen) {
+        return if trials.iter().all(|trial| trial.after > 0) { 0.0 } else { 1.0 };
+    }
+    let p = |Trial { before, after, .. }: &Trial| {
+        (before.tried as f64 / (before.tried as f64 + *after as f64)).powf(before.failed as f64)
+    };
+    trials.iter().map(p).product()
+}
+
+pub(super) fn is_fixed(trials: &[Trial]) -> bool {
+    p_value(trials) <= f64::from(100 - CONFIDENCE) / 100.0
+}
+
+/// How many more seeds each scenario that `gets_seeds` needs until the bug is fixed. At least one must get them.
+pub(super) fn missing_seeds(trials: &[Trial], gets_seeds: &[bool]) -> u64 {
+    let is_enough = |more: u64| {
+        let with = |(trial, gets): (&Trial, &bool)| Trial { after: trial.after + more * u64::from(*gets), ..*trial };
+        is_fixed(&trials.iter().zip(gets_seeds).map(with).collect::<Vec<_>>())
+    };
+    let (mut least, mut enough) = (0, u64::MAX / 2);
+    while least < enough {
+        let middle = least.midpoint(enough);
+        if is_enough(middle) { enough = middle } else { least = middle + 1 }
+    }
+    enough
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn trial(failed: u64, tried: u64, after: u64) -> Trial {
+        Trial { before: Seeds { failed, tried }, after, is_frozen: false }
+    }
+
+    #[test]
+    fn one_sighting_needs_nineteen_times_its_seeds() {
+        assert!(!is_fixed(&[trial(1, 100, 1899)]) && is_fixed(&[trial(1, 100, 1900)]));
+        assert_eq!([0, 400, 1900].map(|after| missing_seeds(&[trial(1, 100, after)], &[true])), [1900, 1500, 0]);
+        // Many sightings approach the rule of three: 3 / rate.
+        assert_eq!(missing_seeds(&[trial(1000, 100_000, 0)], &[true]), 301);
+    }
+
+    #[test]
+    fn scenarios_multiply() {
+        let trials = [trial(2, 100, 100), trial(1, 10, 30)];
+        assert_eq!(p_value(&trials), 0.25 * 0.25);
+        assert_eq!([[true, true], [false, true]].map(|gets| missing_seeds(&trials, &gets)), [7, 10]);
+    }
+
+    #[test]
+    fn a_frozen_run_decides_only_alone() {
+        let frozen = |after| Trial { is_frozen: true, ..trial(1, 1, after) };
+        assert!(is_fixed(&[frozen(1)]) && !is_fixed(&[frozen(1), frozen(0)]));
+        assert!(!is_fixed(&[frozen(1), trial(1, 100, 100)]));
+    }
+
+    #[test]
+    fn a_seed_counts_once() {
+        let of = |samples: &[(Range<u64>, u64, u64)]| {
+            let samples = samples.iter().cloned().map(|(seeds, failed, blind)| Sample { seeds, failed, blind });
+            let Seeds { failed, tried } = distinct(samples.collect::<Vec<_>>().iter());
+            (failed, tried)
+        };
+        assert_eq!(of(&[(0..200, 3, 0), (0..200, 3, 0), (0..200, 2, 0)]), (3, 200));
+        assert_eq!(of(&[(0..200, 3, 0), (200..300, 2, 10)]), (5, 290));
+        assert_eq!(of(&[(0..200, 1, 0), (10..20, 0, 0), (100..300, 1, 5)]), (1, 295));
+        assert_eq!(of(&[(0..200, 0, 150), (0..200, 0, 150)]), (0, 50));
+    }
+
+    /// Sums over all outcomes of the first n seeds.
+    #[test]
+    fn an_unchanged_bug_is_called_fixed_in_at_most_one_case_of_twenty() {
+        let mut worst: f64 = 0.0;
+        for (n, m) in [(1, 19), (10, 5), (100, 100), (100, 1900), (1000, 50)] {
+            for rate in (1..400).map(|step| 0.97_f64.powi(step) / 3.0) {
+                let (mut of_k, mut wrong) = ((1.0 - rate).powi(n), 0.0);
+                for k in 1..=n {
+                    of_k *= f64::from(n - k + 1) / f64::from(k) * rate / (1.0 - rate);
+                    if is_fixed(&[trial(k as u64, n as u64, m as u64)]) {
+                        wrong += of_k * (1.0 - rate).powi(m);
+                    }
+                }
+                worst = worst.max(wrong);
+            }
+        }
+        assert!((0.01..=0.05).contains(&worst), "{worst}");
+    }
+}

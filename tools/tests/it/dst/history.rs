@@ -1,0 +1,130 @@
+//! The records in a folder of results, and `dst report`. `workers::history` has a history of several commits.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::PathBuf;
+
+use serde_json::{Value, json};
+use tools::Exit;
+
+use super::merge::Results;
+
+const CRASH: &str = "tests/scenarios/crash.toml --seeds 20";
+
+impl Results {
+    fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join(name)
+    }
+
+    /// The only entry of a folder.
+    fn only(&self, folder: &str) -> PathBuf {
+        let all: Vec<PathBuf> = fs::read_dir(self.path(folder)).unwrap().map(|entry| entry.unwrap().path()).collect();
+        assert_eq!(all.len(), 1, "{all:?}");
+        all[0].clone()
+    }
+
+    fn report(&self) -> Value {
+        self.dst("report @ -o @/report.html --json").expect(Exit::Passed).last()
+    }
+
+    /// The runs of the only sweep in the report, and whether it is partial.
+    fn reported(&self) -> Value {
+        let sweeps = &self.report()["commits"][0]["sweeps"];
+        assert_eq!(sweeps.as_array().unwrap().len(), 1);
+        json!([sweeps[0]["runs"], sweeps[0]["partial"]])
+    }
+}
+
+#[test]
+fn shards_that_nobody_merged_have_the_same_report() {
+    let results = Results::of(CRASH, 2);
+    let unmerged = results.report();
+    assert_eq!(unmerged["bugs"][0]["state"], "new");
+    assert!(!results.path("history").exists(), "neither a shard nor a report writes a record");
+    results.dst("merge @").expect(Exit::BugFound);
+    fs::remove_dir_all(results.path("sweeps")).unwrap();
+    assert_eq!(results.report(), unmerged);
+}
+
+#[test]
+fn a_record_is_replaced_only_by_one_that_is_as_complete() {
+    let results = Results::new();
+    let shard = |index| results.dst(&format!("sweep {CRASH} --shard slice:{index}/2 --results @"));
+    shard(1);
+    results.dst("merge @");
+    assert_eq!(results.reported(), json!([10, true]));
+    assert!(results.dst("report @ -o @/report.html").out.contains("at the last commit: partial"));
+    shard(2);
+    assert_eq!(results.reported(), json!([20, false]));
+    results.dst("merge @");
+    let inode = || results.only("history").metadata().unwrap().ino();
+    let whole = inode();
+    results.dst("merge @");
+    assert_eq!(inode(), whole, "an unchanged record is not written again");
+    fs::remove_file(results.only("sweeps").join("2.done")).unwrap();
+    results.dst("merge @");
+    assert_eq!((inode(), results.reported()), (whole, json!([20, false])));
+}
+
+#[test]
+fn all_reports_of_a_sweep_have_the_state_also_of_a_tolerated_bug() {
+    let results = Results::new();
+    fs::write(results.path("old.toml"), "[[tolerated]]\nsystem = 'forgetful'\nsignature = '*'\nreason = 'later'")
+        .unwrap();
+    for (flag, exit) in [("", Exit::BugFound), ("--tolerate @/old.toml", Exit::Passed)] {
+        let ended = results.dst(&format!("sweep {CRASH} --results @ --markdown @/s.md --junit @/s.xml {flag}"));
+        let [markdown, junit] = ["s.md", "s.xml"].map(|name| fs::read_to_string(results.path(name)).unwrap());
+        for text in [ended.expect(exit).out, markdown, junit] {
+            assert!(text.contains("new since "), "{text}");
+        }
+    }
+    assert_eq!(results.report()["bugs"][0]["tolerated"], "later");
+}
+
+#[test]
+fn a_missed_canary_and_an_early_stop_are_reported() {
+    let results = Results::new();
+    results.dst("sweep tests/scenarios/calm.toml --seeds 3 --canary forgetful.harmless --results @");
+    results.dst(&format!("sweep {CRASH} --fail-fast --results @"));
+    let ended = results.dst("report @ -o @/report.html --markdown @/report.md").expect(Exit::Passed);
+    let [page, markdown] = ["report.html", "report.md"].map(|name| fs::read_to_string(results.path(name)).unwrap());
+    for text in [&ended.out, &page, &markdown] {
+        assert!(text.contains("missed the canary forgetful.harmless"), "{text}");
+    }
+    assert_eq!(page.matches("stopped early").count(), 1);
+    let report = results.report();
+    assert!(report["bugs"][0]["seeds"].as_u64().unwrap() < 20, "only the runs that were made count");
+    assert_eq!(report["idle_scenarios"][0]["scenario"], "tests/scenarios/calm.toml");
+}
+
+#[test]
+fn trouble_with_the_history_changes_no_verdict() {
+    for (flags, exit) in [(CRASH, Exit::BugFound), ("tests/scenarios/calm.toml --seeds 2", Exit::Passed)] {
+        let results = Results::of(flags, 2);
+        fs::write(results.path("history"), "").unwrap();
+        assert!(results.dst("merge @").expect(exit).err.contains("warning: this sweep is not in the history"));
+        fs::remove_file(results.path("history")).unwrap();
+        fs::create_dir(results.path("history")).unwrap();
+        fs::write(results.path("history/cut.json"), "{\"format\":1,\"swe").unwrap();
+        for ended in [results.dst("merge @").expect(exit), results.dst("report @ -o @/r.html").expect(Exit::Passed)] {
+            assert!(ended.err.contains("history/cut.json` is unreadable (EOF"), "{}", ended.err);
+        }
+        assert!(fs::read_to_string(results.path("r.html")).unwrap().contains("cut.json"));
+    }
+}
+
+#[test]
+fn bad_input_writes_nothing() {
+    let results = Results::new();
+    results.refuses("report @/nowhere -o @/r.html", "expected a folder of results");
+    results.refuses("report @ -o @/r.html", "found none");
+    results.dst(&format!("sweep {CRASH} --results @"));
+    results.refuses("report @ -o @/nowhere/r.html", "there is no folder");
+    results.refuses("report @ -o @/r.html --markdown @/nowhere/r.md", "there is no folder");
+    results.refuses("report @ -o @/r.html --markdown @/r.html", "named for both");
+    assert!(!results.path("r.html").exists());
+    fs::write(results.path("r.html"), "mine").unwrap();
+    results.refuses("report @ -o @/r.html", "--force");
+    results.dst("report @ -o @/r.html --force").expect(Exit::Passed);
+    results.dst("report @ -o @/r.html").expect(Exit::Passed);
+}

@@ -1,0 +1,176 @@
+//! Sweeps of the commits of a real repository, and the page of `dst report` in a real browser.
+
+use std::fs;
+use std::process::Command;
+
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use super::{dst, scenarios, sweep};
+use crate::browser::Browser;
+
+struct Repository {
+    folder: TempDir,
+    commits: Vec<String>,
+}
+
+impl Repository {
+    fn new() -> Repository {
+        let repository = Repository { folder: tempfile::tempdir().unwrap(), commits: Vec::new() };
+        repository.git("init");
+        repository
+    }
+
+    fn git(&self, line: &str) -> String {
+        let date = format!("2026-03-{:02}T12:00:00Z", self.commits.len() + 1);
+        let output = Command::new("git")
+            .args(["-c", "user.name=test", "-c", "user.email=test@example.org"])
+            .args(line.split(' '))
+            .envs([("GIT_COMMITTER_DATE", date.as_str()), ("GIT_CONFIG_GLOBAL", "/dev/null")])
+            .current_dir(self.folder.path())
+            .output()
+            .unwrap();
+        assert!(output.status.success(), "git {line}: {}", String::from_utf8_lossy(&output.stderr));
+        String::from_utf8(output.stdout).unwrap().trim().to_owned()
+    }
+
+    /// Commits a scenario that misbehaves with these seeds.
+    fn commit(&mut self, seeds: &str) {
+        let made = scenarios(&[("a", &format!("seeds = {{ {seeds} }}"))]);
+        fs::copy(made.path().join("a.toml"), self.folder.path().join("a.toml")).unwrap();
+        self.git("add a.toml");
+        self.git("commit --allow-empty -m change");
+        self.commits.push(self.git("rev-parse HEAD"));
+    }
+
+    /// Sweeps, and keeps only the history.
+    #[track_caller]
+    fn sweep(&self, seeds: &str, code: i32) -> String {
+        let ended = sweep(&self.folder, &format!("--seeds {seeds} --jobs 1 --results results")).end().expect(code);
+        fs::remove_dir_all(self.folder.path().join("results/sweeps")).unwrap();
+        ended.out
+    }
+
+    fn bugs(&self) -> Value {
+        dst(&self.folder, "report results --json").end().expect(0).json()[0]["bugs"].clone()
+    }
+
+    /// The state of the only bug, and the numbers of its first and last commit.
+    #[track_caller]
+    fn expect(&self, state: &str, first: usize, last: usize) -> Value {
+        let bugs = self.bugs();
+        let [bug] = &bugs.as_array().unwrap()[..] else { panic!("{bugs}") };
+        let found = json!([bug["state"], bug["first_commit"], bug["last_commit"]]);
+        assert_eq!(found, json!([state, self.commits[first - 1], self.commits[last - 1]]));
+        bug.clone()
+    }
+
+    fn short(&self, commit: usize) -> &str {
+        &self.commits[commit - 1][..8]
+    }
+
+    fn url(&self) -> String {
+        format!("file://{}/report.html", self.folder.path().display())
+    }
+}
+
+#[track_caller]
+fn says(text: &str, part: &str) {
+    assert!(text.contains(part), "expected {part}\n{text}");
+}
+
+#[test]
+fn a_bug_appears_is_fixed_and_returns() {
+    let mut repository = Repository::new();
+    repository.commit("");
+    repository.sweep("0..20", 0);
+    assert_eq!(repository.bugs(), json!([]));
+
+    repository.commit("panic = [25, 31, 47]");
+    says(&repository.sweep("20..40", 1), &format!("; new since {}\n", repository.short(2)));
+    assert_eq!(repository.expect("new", 2, 2)["rate"], 0.1);
+
+    repository.commit("panic = [25, 31, 47]");
+    for index in [1, 2] {
+        sweep(&repository.folder, &format!("--seeds 40..60 --shard slice:{index}/2 --results results")).end();
+    }
+    let merged = dst(&repository.folder, "merge results --json").end().expect(1).summary();
+    assert_eq!(merged["history"]["bugs"], json!([repository.expect("ongoing", 2, 3)]));
+
+    // Three sightings in 40 seeds: (40 / 109)^3 is the first below 0.05.
+    repository.commit("");
+    says(&repository.sweep("60..80", 0), "not seen for 1 commit, 49 more seeds to call it fixed");
+    says(&repository.sweep("60..128", 0), "1 more seed to call it fixed");
+    repository.expect("ongoing", 2, 3);
+    says(&repository.sweep("128..129", 0), "not seen in 69 seeds of 1 commit: fixed at 95% confidence");
+    assert_eq!(repository.expect("fixed", 2, 3)["absence"]["edited"], json!(["./a.toml"]));
+
+    repository.commit("panic = [133]");
+    let back = format!("back since {}, first seen at {}", repository.short(5), repository.short(2));
+    says(&repository.sweep("130..150", 1), &back);
+    let replay = repository.expect("back", 2, 5)["replay"].as_str().unwrap().to_owned();
+    dst(&repository.folder, replay.strip_prefix("cargo dst ").unwrap()).end().expect(1);
+
+    // A late sweep of an old commit changes only the past.
+    repository.git(&format!("checkout {}", repository.commits[2]));
+    says(&repository.sweep("47..48", 1), &format!("; ongoing since {}\n", repository.short(2)));
+    repository.expect("back", 2, 5);
+
+    let Some(mut browser) = Browser::start("the page of five commits") else { return };
+    let mut grounds = Vec::new();
+    for (size, scheme) in [((1280, 800), "light"), ((400, 800), "dark")] {
+        browser.open(&repository.url(), size, scheme);
+        let shown = browser.value("document.body.innerText").as_str().unwrap().to_owned();
+        for part in [&back, &replay, &format!("git checkout {}", &repository.commits[4][..12]), "a bug", "1 of 20"] {
+            says(&shown, part);
+        }
+        let marks = browser.value("[...document.querySelectorAll('.strip path')].map(it => it.classList[0])");
+        assert_eq!(marks, json!(["unseen", "seen", "seen", "unseen", "seen"]));
+        let heights = "[...document.querySelectorAll('#totals .whole')].map(it => it.getBoundingClientRect().height)";
+        let runs = browser.value(&format!("{heights}.map((height, _, all) => Math.round(20 * height / all[0]))"));
+        assert_eq!(runs, json!([20, 20, 21, 89, 20]));
+        assert_eq!(browser.value("document.documentElement.scrollWidth <= innerWidth"), true);
+        grounds.push(browser.value("getComputedStyle(document.body).backgroundColor"));
+    }
+    assert_ne!(grounds[0], grounds[1]);
+    assert_eq!(browser.errors, [""; 0]);
+}
+
+#[test]
+fn text_from_the_code_under_test_stays_text() {
+    let mut repository = Repository::new();
+    repository.commit("markup = [0, 1]");
+    repository.sweep("2", 1);
+    repository.commit("");
+    let record = fs::read_dir(repository.folder.path().join("results/history")).unwrap().next().unwrap().unwrap();
+    let json = fs::read_to_string(record.path()).unwrap();
+    assert!(json.len() < 20 << 10, "a signature of 2 MB is cut");
+    // Every other text of a record, too.
+    let hostile = "</title></pre>'><img src=x>";
+    let json = json.replace("a.toml", hostile).replace("misbehaving", hostile).replace(&repository.commits[0], hostile);
+    let mut changed: Value = serde_json::from_str(&json).unwrap();
+    changed["label"] = json!(hostile);
+    changed["planted"] = json!([hostile]);
+    changed["canaries"] = json!({ hostile: false });
+    changed["never"] = json!({ hostile: hostile });
+    changed["began_ms"] = json!(u64::MAX);
+    fs::write(record.path(), changed.to_string()).unwrap();
+    let mut browser = Browser::start("the page with hostile text");
+    for _ in ["one commit", "two commits, with charts"] {
+        let ended = dst(&repository.folder, "report results --markdown report.md").end().expect(0);
+        let markdown = fs::read_to_string(repository.folder.path().join("report.md")).unwrap();
+        for text in [&ended.out, &markdown] {
+            let is_injected = |line: &str| ["# injected", "::error"].iter().any(|it| line.trim().starts_with(it));
+            assert!(!text.lines().any(is_injected) && !text.contains('\x1b'), "{text}");
+        }
+        if let Some(browser) = &mut browser {
+            browser.open(&repository.url(), (1280, 800), "light");
+            let counts = "['.bug', 'img'].map(it => document.querySelectorAll(it).length)";
+            assert_eq!(browser.value(counts), json!([2, 0]));
+            says(browser.value("document.body.innerText").as_str().unwrap(), hostile);
+            assert_eq!(browser.value("document.documentElement.scrollWidth <= innerWidth"), true);
+            assert_eq!(browser.errors, [""; 0]);
+        }
+        repository.sweep("1", 0);
+    }
+}
