@@ -5,6 +5,7 @@
 //! | `console` | each `$` command is run as it is, and prints the shown lines in order; it fails if they say `FAIL` |
 //! | `toml` | is written to the file that its first line names, for later commands |
 //! | `rust` | is an excerpt of the template of `dst new system` |
+//! | `yaml` | is an excerpt of its nightly workflow |
 //! | `sh` | takes too long as it is: [`crate::examples`] runs it with fewer seeds |
 //!
 //! A line `...` stands for omitted lines, and a final `…` for the rest of a line.
@@ -47,8 +48,9 @@ fn check_page(text: &str) -> usize {
                 assert!(body.lines().filter(|line| !line.is_empty()).count() <= 15, "{file} is not short");
                 fs::write(folder.path().join(file), body).unwrap();
             }
-            ("rust", body) => {
-                let template = fs::read_to_string(root().join("tools/template/main.rs")).unwrap();
+            (kind @ ("rust" | "yaml"), body) => {
+                let file = if kind == "rust" { "main.rs" } else { "nightly.yml" };
+                let template = fs::read_to_string(root().join("tools/template").join(file)).unwrap();
                 assert_shows("the template", &template, body, |line| line.trim().to_owned());
             }
             ("sh", _) => {}

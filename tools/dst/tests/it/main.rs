@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`binary`], [`compare`], [`corpus`], [`detection`], [`new`] | the commands |
 //! | [`exports`] | the history of each system, exported and read back |
+//! | [`github`] | the workflows of GitHub Actions, in an emulator |
 //! | [`minimal`] | shrinking of the planted bugs |
 //! | [`schema`] | the schema of scenarios, over all scenario files |
 //! | [`template`] | the tests of the crate that `dst new system` writes |
@@ -18,6 +19,7 @@ mod corpus;
 mod detection;
 mod examples;
 mod exports;
+mod github;
 mod guide;
 mod minimal;
 mod new;

@@ -149,7 +149,23 @@ fn a_new_system_replaces_nothing_and_has_a_name_of_a_crate() {
     }
     let said = ended(folder, "new system lock --source .", 2);
     assert!(said.contains("the source of the harness is not where this program was built"), "{said}");
+    let said = ended(folder, "new system lock --git git@example.com:seedbed.git", 2);
+    assert!(said.contains("expected the URL of a git repository"), "{said}");
     assert_eq!(fs::read_dir(folder).unwrap().count(), 1, "nothing half-written");
     ended(folder, "new system lock --into deep/er", 0);
     assert!(folder.join("deep/er/scenarios/lock/swarm.toml").exists());
+}
+
+#[test]
+fn a_new_system_has_the_harness_from_a_folder_or_from_git() {
+    let folder = tempfile::tempdir().unwrap();
+    let dependencies = |name: &str, flags: &str| {
+        ended(folder.path(), &format!("new system {name} {flags}"), 0);
+        let text = fs::read_to_string(folder.path().join(name).join("Cargo.toml")).unwrap();
+        assert_eq!(text.contains("path ="), flags.is_empty(), "{text}");
+        text.parse::<toml::Table>().unwrap().remove("dependencies").unwrap()
+    };
+    assert_eq!(dependencies("here", "")["sim"]["path"].as_str(), crate::root().join("sim").to_str());
+    let url = "https://example.com/first_lock.git";
+    assert_eq!(dependencies("anywhere", &format!("--git {url}"))["sim"]["git"].as_str(), Some(url));
 }

@@ -10,6 +10,7 @@ use anyhow::{Context, Result};
 use clap::{Args, Subcommand};
 use sim::scenario::suggest;
 
+use self::system::Harness;
 use crate::base::exit::{BadInput, Exit};
 use crate::base::files::{self, Written};
 use crate::base::text;
@@ -32,7 +33,7 @@ pub(crate) enum NewWhat {
     /// A complete scenario, with comments on further settings
     #[command(after_help = EXAMPLES)]
     Scenario(NewScenarioArgs),
-    /// A crate with a small system, its scenarios and a planted bug, as a template for your own system
+    /// A crate with a small system, its scenarios, a planted bug and a nightly workflow, as a template for your own
     #[command(after_help = EXAMPLES)]
     System(NewSystemArgs),
 }
@@ -49,6 +50,9 @@ pub(crate) struct NewSystemArgs {
     /// The folder that has the crates `sim` and `tools`, instead of where this program was built
     #[arg(long, value_name = "DIR")]
     pub source: Option<PathBuf>,
+    /// Depend on Seedbed in this git repository and not in a folder, so that other machines can build the crate
+    #[arg(long, value_name = "URL", conflicts_with = "source")]
+    pub git: Option<String>,
 }
 
 /// `dst new scenario`
@@ -69,7 +73,9 @@ Examples:
   cargo dst check scenarios/kv/slow-leader.toml
   cargo dst replay scenarios/kv/slow-leader.toml 1
   # write the crate my_lock beside this workspace; its README has the two commands to begin with
-  cargo dst new system my_lock --into ../my_lock";
+  cargo dst new system my_lock --into ../my_lock
+  # a crate for GitHub Actions, with the address from which you cloned Seedbed
+  cargo dst new system my_store --into ../my_store --git https://example.com/seedbed.git";
 
 /// Writes a new scenario or system.
 ///
@@ -114,18 +120,13 @@ fn scenario(args: &NewScenarioArgs, registry: &Registry<'_>, console: &Console) 
 }
 
 fn system(args: &NewSystemArgs, console: &Console) -> Result<Exit> {
-    let NewSystemArgs { name, source, folder } = args;
+    let NewSystemArgs { name, folder, .. } = args;
     if !system::is_name(name) {
         let help =
             "give lower-case letters, digits and `_`, such as my_lock: it names a crate, a system and its scenarios";
         return Err(BadInput::error(format!("{name:?} cannot be the name of a system"), help));
     }
-    let source = source.clone().unwrap_or_else(|| Path::new(env!("CARGO_MANIFEST_DIR")).join(".."));
-    let source = source.canonicalize().ok().filter(|source| source.join("sim/Cargo.toml").is_file());
-    let Some(source) = source.as_deref().and_then(Path::to_str) else {
-        let help = "name the folder that has the crates `sim` and `tools`: --source DIR";
-        return Err(BadInput::error("the source of the harness is not where this program was built", help));
-    };
+    let harness = harness(args)?;
     let place = folder.clone().unwrap_or_else(|| name.into());
     let shown = place.display().to_string();
     let cannot = || format!("cannot write `{shown}`");
@@ -139,19 +140,42 @@ fn system(args: &NewSystemArgs, console: &Console) -> Result<Exit> {
     // The folder appears atomically.
     let new = tempfile::Builder::new().prefix(".dst-").tempdir_in(files::folder(&place)).with_context(cannot)?;
     let crate_folder = new.path().join("crate");
-    for (file, text) in system::files(name, source) {
+    for (file, text) in system::files(name, &harness) {
         let file = crate_folder.join(file);
         fs::create_dir_all(files::folder(&file)).and_then(|()| fs::write(&file, text)).with_context(cannot)?;
     }
     fs::rename(&crate_folder, &place).with_context(cannot)?;
     let folder = text::quoted(&shown);
+    let nightly = match harness {
+        Harness::Folder(_) => "needs Seedbed from git, not from a folder: README.md says how",
+        Harness::Git(_) => "sweeps each night, once the crate is a repository on GitHub",
+    };
     console.print(&format!(
         "wrote {folder}\n\n\
          it is complete, and has a planted bug to find:\n  \
          cd {folder}\n  \
          cargo dst sweep --seeds 200\n  \
          cargo dst sweep --seeds 20 --planted {name}.token-in-memory\n\n\
-         then edit src/main.rs\n"
+         then edit src/main.rs\n\
+         .github/workflows/nightly.yml {nightly}\n"
     ))?;
     Ok(Exit::Passed)
+}
+
+fn harness(args: &NewSystemArgs) -> Result<Harness> {
+    if let Some(url) = &args.git {
+        // Cargo does not take git's short form, `git@HOST:PATH`.
+        if !url.contains("://") {
+            let help = "write it as https://HOST/PATH or ssh://git@HOST/PATH; --source takes a folder";
+            return Err(BadInput::error(format!("expected the URL of a git repository, found {url:?}"), help));
+        }
+        return Ok(Harness::Git(url.clone()));
+    }
+    let source = args.source.clone().unwrap_or_else(|| Path::new(env!("CARGO_MANIFEST_DIR")).join(".."));
+    let source = source.canonicalize().ok().filter(|source| source.join("sim/Cargo.toml").is_file());
+    let Some(source) = source.as_deref().and_then(Path::to_str) else {
+        let help = "name the folder that has the crates `sim` and `tools`: --source DIR";
+        return Err(BadInput::error("the source of the harness is not where this program was built", help));
+    };
+    Ok(Harness::Folder(source.to_owned()))
 }

@@ -4,15 +4,41 @@
 
 /// The name of the system in the example.
 const NAME: &str = "first_lock";
-/// Where the crates of the harness are, in `Cargo.toml`.
-const SOURCE: &str = "SOURCE";
+/// The start of the path to a crate of the harness, in `Cargo.toml`.
+const SOURCE: &str = "path = \"SOURCE";
+
+/// Where a new crate gets the harness from.
+pub(crate) enum Harness {
+    /// A folder of this machine.
+    Folder(String),
+    /// The URL of a git repository.
+    Git(String),
+}
+
+impl Harness {
+    /// The template of `Cargo.toml`, with its dependencies on this harness.
+    fn manifest(&self, template: &str) -> String {
+        let mut parts = template.split(SOURCE);
+        let start = parts.next().unwrap_or_default().to_owned();
+        parts.fold(start, |text, part| {
+            let (member, rest) = part.split_once('"').expect("the path ends");
+            let (key, value) = match self {
+                Harness::Folder(folder) => ("path", format!("{folder}{member}")),
+                Harness::Git(url) => ("git", url.clone()),
+            };
+            format!("{text}{key} = {}{rest}", toml::Value::String(value))
+        })
+    }
+}
 
 /// The files, by their place in the new folder.
-const FILES: [(&str, &str); 8] = [
+const FILES: [(&str, &str); 10] = [
     ("Cargo.toml", include_str!("../../../template/Cargo.toml.in")),
     (".cargo/config.toml", include_str!("../../../template/config.toml.in")),
     ("clippy.toml", include_str!("../../../../systems/clippy.toml")),
     (".gitignore", "target/\n"),
+    (".github/workflows/nightly.yml", include_str!("../../../template/nightly.yml")),
+    (".github/workflows/sweep.yml", include_str!("../../../../.github/workflows/sweep.yml")),
     ("README.md", include_str!("../../../template/README.md")),
     ("src/main.rs", include_str!("../../../template/main.rs")),
     ("scenarios/first_lock/crashes.toml", include_str!("../../../template/scenarios/first_lock/crashes.toml")),
@@ -45,12 +71,12 @@ const TAKEN: [&str; 53] = [
     "unsafe", "use", "where", "while", "yield", "alloc", "core", "std", "schemars", "serde", "sim", "tools",
 ];
 
-/// Places and texts of the files of a system of this name, whose harness is in the folder `source`.
-pub(crate) fn files(name: &str, source: &str) -> impl Iterator<Item = (String, String)> {
+/// Places and texts of the files of a system of this name.
+pub(crate) fn files(name: &str, harness: &Harness) -> impl Iterator<Item = (String, String)> {
     let named = |text: &str| text.replace(NAME, name).replace(&type_name(NAME), &type_name(name));
     FILES.iter().map(move |(place, text)| {
-        let text = if *place == "Cargo.toml" { text.replace(SOURCE, source) } else { (*text).to_owned() };
-        (named(place), named(&text))
+        let text = named(text);
+        (named(place), if *place == "Cargo.toml" { harness.manifest(&text) } else { text })
     })
 }
 

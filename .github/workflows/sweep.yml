@@ -1,0 +1,195 @@
+# A sweep with fresh seeds on several machines, for other workflows to call: one build, a matrix of shards, one merge.
+# The page "GitHub Actions" of Seedbed's guide explains it. `dst new system` copies this file into each new crate.
+name: sweep
+
+on:
+  workflow_call:
+    inputs:
+      sweep:
+        description: The scenarios and flags of `dst sweep` for each shard, such as `--for 10m`; without quotes
+        type: string
+        required: true
+      merge:
+        description: Further flags of `dst merge`, such as `--tolerate tolerated.toml`; without quotes
+        type: string
+        default: ""
+      shards:
+        description: The number of machines, from 1 to 256
+        type: number
+        default: 4
+      timeout-minutes:
+        description: The time after which a shard is cut; more than `--for`, and at most 350
+        type: number
+        default: 60
+      folder:
+        description: The folder in the repository in which `cargo dst-release` works
+        type: string
+        default: .
+      name:
+        description: The name of the history and of the artifacts; each sweep of a repository needs its own
+        type: string
+        default: sweep
+
+permissions:
+  contents: read
+
+env:
+  # A re-run keeps the number of the run, and so its seeds.
+  LABEL: run-${{ github.run_id }}
+
+jobs:
+  build:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    defaults:
+      run:
+        working-directory: ${{ inputs.folder }}
+    outputs:
+      shards: ${{ steps.shards.outputs.list }}
+      # An artifact cannot be replaced, so each name has the attempt. Later attempts of other jobs need this one.
+      program: ${{ inputs.name }}-program-${{ github.run_attempt }}
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+          submodules: true
+      - name: List the shards
+        id: shards
+        env:
+          SHARDS: ${{ inputs.shards }}
+        run: |
+          if ! [[ $SHARDS =~ ^[1-9][0-9]{0,2}$ ]] || ((SHARDS > 256)); then
+            echo "::error::expected from 1 to 256 shards, found $SHARDS: change the input 'shards'"
+            exit 2
+          fi
+          echo "list=[$(seq --separator , "$SHARDS")]" >> "$GITHUB_OUTPUT"
+      - name: Build
+        env:
+          # Cargo passes the program to this command instead of starting it. So the alias alone says what is built.
+          CARGO_TARGET_X86_64_UNKNOWN_LINUX_GNU_RUNNER: cp
+        run: |
+          if ! cargo fetch; then
+            echo "::error::cargo cannot get the dependencies. If Cargo.toml has paths to Seedbed outside of this" \
+              "repository, replace each by git = \"URL\", with the address of a repository that has Seedbed."
+            exit 2
+          fi
+          cargo dst-release "$RUNNER_TEMP/dst"
+      - uses: actions/upload-artifact@v7
+        with:
+          name: ${{ inputs.name }}-program-${{ github.run_attempt }}
+          path: ${{ runner.temp }}/dst
+          if-no-files-found: error
+          retention-days: 7
+
+  shard:
+    needs: build
+    runs-on: ubuntu-24.04
+    # The sweep has a limit of its own, so that the steps after it still run.
+    timeout-minutes: 360
+    defaults:
+      run:
+        working-directory: ${{ inputs.folder }}
+    strategy:
+      fail-fast: false
+      matrix:
+        shard: ${{ fromJSON(needs.build.outputs.shards) }}
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+          submodules: true
+      - uses: actions/download-artifact@v8
+        with:
+          name: ${{ needs.build.outputs.program }}
+          path: ${{ runner.temp }}
+      - name: Download the earlier attempts of this shard
+        uses: actions/download-artifact@v8
+        with:
+          pattern: ${{ inputs.name }}-shard-${{ matrix.shard }}-*
+          path: ${{ runner.temp }}
+          merge-multiple: true
+      - name: Sweep
+        timeout-minutes: ${{ inputs.timeout-minutes }}
+        env:
+          SHARD: ${{ matrix.shard }}/${{ inputs.shards }}
+          FLAGS: ${{ inputs.sweep }}
+        run: |
+          shopt -s nullglob
+          chmod +x "$RUNNER_TEMP/dst"
+          mkdir -p target/sweep/results
+          for shard in "$RUNNER_TEMP"/shard-*.tar; do tar -xf "$shard" -C target/sweep; done
+          # The code 1 is a finding, which the merge judges. Only a shard that could not do its work fails.
+          # shellcheck disable=SC2086
+          "$RUNNER_TEMP/dst" sweep $FLAGS --fresh "$LABEL" --shard "slice:$SHARD" --results target/sweep/results ||
+            [ $? = 1 ]
+      # Artifacts are unpacked in parallel, which would mix the files of two attempts. Archives have their own names.
+      - name: Pack the results, also of a shard that was cut
+        if: always()
+        env:
+          ARCHIVE: shard-${{ matrix.shard }}-${{ github.run_attempt }}.tar
+        run: tar -cf "$RUNNER_TEMP/$ARCHIVE" -C target/sweep results
+      - uses: actions/upload-artifact@v7
+        if: always()
+        with:
+          name: ${{ inputs.name }}-shard-${{ matrix.shard }}-${{ github.run_attempt }}
+          path: ${{ runner.temp }}/shard-${{ matrix.shard }}-${{ github.run_attempt }}.tar
+          if-no-files-found: error
+          retention-days: 7
+
+  merge:
+    needs: [build, shard]
+    if: always() && needs.build.result == 'success'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    # Of two merges at once, each would save a history without the other's sweep.
+    concurrency: ${{ inputs.name }}-history-${{ github.ref }}
+    defaults:
+      run:
+        working-directory: ${{ inputs.folder }}
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          persist-credentials: false
+          submodules: true
+      - uses: actions/download-artifact@v8
+        with:
+          name: ${{ needs.build.outputs.program }}
+          path: ${{ runner.temp }}
+      - uses: actions/download-artifact@v8
+        with:
+          pattern: ${{ inputs.name }}-shard-*
+          path: ${{ runner.temp }}
+          merge-multiple: true
+      # A cache cannot be replaced either: each merge restores the latest one, and saves a new one.
+      - uses: actions/cache/restore@v6
+        with:
+          path: ${{ inputs.folder }}/target/sweep/results/history
+          key: ${{ inputs.name }}-history-${{ github.run_id }}-${{ github.run_attempt }}
+          restore-keys: ${{ inputs.name }}-history-
+      - name: Merge
+        env:
+          FLAGS: ${{ inputs.merge }}
+        run: |
+          shopt -s nullglob
+          chmod +x "$RUNNER_TEMP/dst"
+          mkdir -p target/sweep/results
+          for shard in "$RUNNER_TEMP"/shard-*.tar; do tar -xf "$shard" -C target/sweep; done
+          # shellcheck disable=SC2086
+          "$RUNNER_TEMP/dst" merge target/sweep/results $FLAGS --fresh "$LABEL" \
+            --markdown target/sweep/summary.md --junit target/sweep/junit.xml --out target/sweep/bugs
+      - uses: actions/cache/save@v6
+        if: always()
+        with:
+          path: ${{ inputs.folder }}/target/sweep/results/history
+          key: ${{ inputs.name }}-history-${{ github.run_id }}-${{ github.run_attempt }}
+      - name: Write the job summary and the page
+        if: always()
+        run: |
+          cat target/sweep/summary.md >> "$GITHUB_STEP_SUMMARY"
+          "$RUNNER_TEMP/dst" report target/sweep/results -o target/sweep/report.html
+      - uses: actions/upload-artifact@v7
+        if: always()
+        with:
+          name: ${{ inputs.name }}-report-${{ github.run_attempt }}
+          path: ${{ inputs.folder }}/target/sweep
+          if-no-files-found: error

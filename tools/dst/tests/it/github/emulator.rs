@@ -1,0 +1,180 @@
+//! Runs the nightly workflow of a repository: one job after the other, each in a new temporary folder.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use tempfile::TempDir;
+
+use super::actions::Storage;
+use super::workflow::{Context, Job, Step, Workflow};
+
+/// Stands in for a build of ten minutes. It has no folder outside of the repository, and "builds" `$PROGRAM`.
+const CARGO: &str = r#"#!/bin/sh
+case $1 in
+  fetch) ! grep -q 'path = "/' Cargo.toml ;;
+  dst-release) grep -q "^$1 = \"run " .cargo/config.toml && shift &&
+    $CARGO_TARGET_X86_64_UNKNOWN_LINUX_GNU_RUNNER "$PROGRAM" "$@" ;;
+  *) exit 101 ;;
+esac
+"#;
+
+/// What can happen to a job.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Fault {
+    /// Its machine is lost, and uploads nothing.
+    Lost,
+    /// Its step with a time limit reaches that limit, just before the shard would have ended.
+    TimedOut,
+}
+
+/// A repository on GitHub.
+pub(super) struct GitHub {
+    pub repository: TempDir,
+    /// What its build makes.
+    program: PathBuf,
+    pub storage: Storage,
+    run: u64,
+    attempt: u64,
+    /// The inputs, and the results and outputs of the jobs of this run.
+    context: Context,
+    /// Whether each job of this run has succeeded. Those of a matrix are named as `shard 2`.
+    jobs: BTreeMap<String, bool>,
+    /// The job summaries of the latest attempt.
+    pub summary: String,
+    /// The output of its steps.
+    pub log: String,
+}
+
+impl GitHub {
+    pub(super) fn new(repository: TempDir, program: PathBuf) -> GitHub {
+        let (storage, context, jobs, summary, log) = Default::default();
+        GitHub { repository, program, storage, run: 0, attempt: 0, context, jobs, summary, log }
+    }
+
+    /// Makes a new run, and asserts that exactly these jobs fail.
+    #[track_caller]
+    pub(super) fn night(&mut self, faults: &[(&str, Fault)], failing: &[&str]) {
+        (self.run, self.attempt, self.context) = (self.run + 1, 0, Workflow::nightly(self.repository.path()).1);
+        self.jobs.clear();
+        self.storage.artifacts.clear();
+        self.attempt(faults, failing);
+    }
+
+    /// Runs the jobs that have not succeeded, and those that need them, as "Re-run failed jobs" does.
+    #[track_caller]
+    pub(super) fn attempt(&mut self, faults: &[(&str, Fault)], failing: &[&str]) {
+        (self.attempt, self.summary, self.log) = (self.attempt + 1, String::new(), String::new());
+        self.context.set("github.run_id", self.run);
+        self.context.set("github.run_attempt", self.attempt);
+        let (workflow, _) = Workflow::nightly(self.repository.path());
+        // The result of each job so far, and whether it ran in this attempt.
+        let mut ended: BTreeMap<&str, (&str, bool)> = BTreeMap::new();
+        while let Some((name, job)) = workflow.jobs.iter().find(|(name, job)| {
+            !ended.contains_key(name.as_str()) && job.needs().iter().all(|need| ended.contains_key(need))
+        }) {
+            let (mut result, mut has_run) = ("skipped", false);
+            if self.context.allows(job.condition.as_deref(), job.needs().iter().all(|need| ended[need].0 == "success"))
+            {
+                result = "success";
+                for (label, context) in self.matrix(name, job) {
+                    if self.jobs.get(&label) != Some(&true) || job.needs().iter().any(|need| ended[need].1) {
+                        let fault = faults.iter().find(|(of, _)| *of == label).map(|(_, fault)| *fault);
+                        let is_ok = fault != Some(Fault::Lost) && self.job(&workflow, name, context, fault);
+                        self.jobs.insert(label.clone(), is_ok);
+                        has_run = true;
+                    }
+                    result = if self.jobs[&label] { result } else { "failure" };
+                }
+            }
+            self.context.set(format!("needs.{name}.result"), result);
+            ended.insert(name, (result, has_run));
+        }
+        let failed: Vec<&str> = self.jobs.iter().filter(|(_, is_ok)| !**is_ok).map(|(name, _)| name.as_str()).collect();
+        assert_eq!(failed, failing, "\n{}", self.log);
+    }
+
+    /// The names and contexts of the copies of a job.
+    fn matrix(&self, name: &str, job: &Job) -> Vec<(String, Context)> {
+        let Some(strategy) = &job.strategy else { return vec![(name.to_owned(), self.context.clone())] };
+        assert_eq!(strategy["fail-fast"], false, "a shard that fails would cancel the others");
+        let copy = |shard| {
+            let mut context = self.context.clone();
+            context.set("matrix.shard", &shard);
+            (format!("{name} {shard}"), context)
+        };
+        self.context.list(&strategy["matrix"]["shard"]).into_iter().map(copy).collect()
+    }
+
+    /// Runs a job on a new machine. Returns whether it succeeded.
+    fn job(&mut self, workflow: &Workflow, name: &str, mut context: Context, fault: Option<Fault>) -> bool {
+        let (job, machine) = (&workflow.jobs[name], tempfile::tempdir().unwrap());
+        let machine = machine.path();
+        ["workspace", "temp", "bin"].iter().for_each(|folder| fs::create_dir(machine.join(folder)).unwrap());
+        fs::write(machine.join("bin/cargo"), CARGO).unwrap();
+        fs::set_permissions(machine.join("bin/cargo"), fs::Permissions::from_mode(0o755)).unwrap();
+        context.set("runner.temp", machine.join("temp").display());
+        let workspace = machine.join("workspace");
+        let folder = workspace.join(context.expand(&job.defaults["run"]["working-directory"]));
+        let mut is_ok = true;
+        for step in &job.steps {
+            if !context.allows(step.condition.as_deref(), is_ok) {
+                continue;
+            }
+            self.log += &format!("== {name}: {} {}\n", step.name, step.uses);
+            if step.run.is_some() {
+                is_ok &= self.shell(workflow, step, &mut context, machine, &folder);
+            } else {
+                let inputs = step.with.iter().map(|(name, value)| (name.as_str(), context.expand(value))).collect();
+                let result = self.storage.act(&step.uses, inputs, self.repository.path(), &workspace);
+                is_ok &= result.map_err(|error| self.log += &format!("{error}\n")).is_ok();
+            }
+            if fault == Some(Fault::TimedOut) && step.timeout_minutes.is_some() {
+                crate::files(&folder.join("target"), "done")
+                    .iter()
+                    .for_each(|it| fs::rename(it, it.with_extension("part")).unwrap());
+                is_ok = false;
+            }
+        }
+        for (output, value) in job.outputs.iter().filter(|_| is_ok) {
+            self.context.set(format!("needs.{name}.outputs.{output}"), context.expand(value));
+        }
+        is_ok
+    }
+
+    /// Runs the script of a step as a runner does. Returns whether it succeeded.
+    fn shell(
+        &mut self,
+        workflow: &Workflow,
+        step: &Step,
+        context: &mut Context,
+        machine: &Path,
+        folder: &Path,
+    ) -> bool {
+        let script = step.run.as_deref().unwrap();
+        assert!(!script.contains("${{"), "an expression in a script would be run as code: {script}");
+        let [outputs, summary] = ["outputs", "summary"].map(|file| machine.join(file));
+        [&outputs, &summary].iter().for_each(|file| fs::write(file, "").unwrap());
+        let output = Command::new("bash")
+            .args(["-e", "-c", script])
+            .current_dir(folder)
+            .env_clear()
+            .env("PATH", format!("{}:{}", machine.join("bin").display(), std::env::var("PATH").unwrap()))
+            .env("PROGRAM", &self.program)
+            .env("RUNNER_TEMP", context.get("runner.temp"))
+            .env("GITHUB_OUTPUT", &outputs)
+            .env("GITHUB_STEP_SUMMARY", &summary)
+            .envs(workflow.env.iter().chain(&step.env).map(|(name, value)| (name, context.expand(value))))
+            .output()
+            .unwrap();
+        self.log += &String::from_utf8_lossy(&[output.stdout, output.stderr].concat());
+        self.summary += &fs::read_to_string(summary).unwrap();
+        for line in fs::read_to_string(outputs).unwrap().lines() {
+            let (name, value) = line.split_once('=').unwrap();
+            context.set(format!("steps.{}.outputs.{name}", step.id), value);
+        }
+        output.status.success()
+    }
+}

@@ -1,0 +1,178 @@
+//! The nightly workflows of a new crate and of this repository. Their shell steps run as they are, with the real
+//! programs. GitHub and the build are emulated.
+
+#![cfg(target_os = "linux")]
+
+mod actions;
+mod emulator;
+mod workflow;
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use self::emulator::{Fault, GitHub};
+use crate::root;
+
+const DST: &str = env!("CARGO_BIN_EXE_dst");
+const NIGHTLY: &str = ".github/workflows/nightly.yml";
+
+/// A scenario in which the lock has a bug: it loses its last token with its disk.
+const WIPES: &str = r#"
+[system]
+name = "first_lock"
+[[fault]]
+every = "2s"
+for = "100ms"
+do = { wipe = "server" }
+[run]
+max_down = "all"
+"#;
+
+fn git(folder: &Path, args: &[&str]) {
+    let mut git = Command::new("git");
+    git.env("GIT_CONFIG_GLOBAL", "/dev/null").args(["-c", "user.name=test", "-c", "user.email=test@example.com"]);
+    let output = git.args(args).current_dir(folder).output().unwrap();
+    assert!(output.status.success(), "git {args:?}: {}", String::from_utf8_lossy(&output.stderr));
+}
+
+fn first_lock() -> PathBuf {
+    Path::new(DST).with_file_name("examples/first_lock")
+}
+
+/// A repository that is what `dst new system` writes, with a sweep of few seeds in two shards.
+fn new_crate(flags: &[&str]) -> GitHub {
+    let repository = tempfile::tempdir().unwrap();
+    fs::remove_dir(&repository).unwrap();
+    let new =
+        Command::new(DST).args(["new", "system", "first_lock", "--into"]).arg(repository.path()).args(flags).output();
+    assert!(new.unwrap().status.success());
+    let github = GitHub::new(repository, first_lock());
+    github.edit(NIGHTLY, "shards: 4", "shards: 2");
+    github.edit(NIGHTLY, "--for 10m", "--seeds 10");
+    github
+}
+
+fn new_crate_from_git() -> GitHub {
+    new_crate(&["--git", "https://example.com/seedbed.git"])
+}
+
+impl GitHub {
+    fn commit(&self, file: &str, text: &str) {
+        let (repository, file) = (self.repository.path(), self.repository.path().join(file));
+        fs::create_dir_all(file.parent().unwrap()).unwrap();
+        fs::write(file, text).unwrap();
+        for args in [&["init"][..], &["add", "--all"], &["commit", "--message=a change"]] {
+            git(repository, args);
+        }
+    }
+
+    #[track_caller]
+    fn edit(&self, file: &str, old: &str, new: &str) {
+        let text = fs::read_to_string(self.repository.path().join(file)).unwrap();
+        assert!(text.contains(old), "{text}");
+        self.commit(file, &text.replace(old, new));
+    }
+
+    /// The number of sweeps in the latest cache.
+    fn remembered(&self) -> usize {
+        self.storage.caches.last().map_or(0, |(_, _, files)| files.len())
+    }
+}
+
+#[track_caller]
+fn assert_has(text: &str, parts: &[&str]) {
+    for part in parts {
+        assert!(text.contains(part), "no `{part}` in\n{text}");
+    }
+}
+
+#[test]
+fn a_bug_is_new_in_one_night_and_ongoing_in_the_next() {
+    let mut github = new_crate_from_git();
+    github.night(&[], &[]);
+    assert_has(&github.summary, &["# Passed", "20 runs", "first_lock.token-in-memory"]);
+
+    github.commit("scenarios/first_lock/wipes.toml", WIPES);
+    github.night(&[], &["merge"]);
+    assert_has(&github.summary, &["30 runs", "`tokens-ascend` in `first_lock`: new"]);
+    assert_eq!(github.remembered(), 2);
+    // As the guide says: unpack the artifact into `target/sweep`, and replay.
+    let folder = github.repository.path().join("target/sweep");
+    actions::write(&folder, &github.storage.artifacts["sweep-report-1"]);
+    let replays: Vec<&str> = github.summary.lines().filter_map(|line| line.strip_prefix("cargo dst replay ")).collect();
+    assert!(replays.iter().any(|line| line.starts_with("target/sweep/bugs/")), "{}", github.summary);
+    for line in replays {
+        let mut replay = Command::new(first_lock());
+        let output = replay.arg("replay").args(line.split(' ')).current_dir(&github.repository).output().unwrap();
+        assert_eq!(output.status.code(), Some(1), "{line}");
+    }
+    assert_has(&fs::read_to_string(folder.join("junit.xml")).unwrap(), &["<failure", "wipes.toml"]);
+    assert_has(&fs::read_to_string(folder.join("report.html")).unwrap(), &["<html"]);
+
+    github.edit(NIGHTLY, "shards: 2", "shards: 2\n      merge: --tolerate tolerated.toml");
+    let entry = "[[tolerated]]\nsystem = \"first_lock\"\nsignature = \"tokens-ascend\"\nreason = \"one disk\"\n";
+    github.commit("tolerated.toml", entry);
+    github.night(&[], &[]);
+    assert_has(&github.summary, &["ongoing", "one disk"]);
+    assert_eq!(github.remembered(), 3);
+}
+
+#[test]
+fn a_sweep_without_all_shards_is_red_until_a_rerun_has_finished_them() {
+    let mut github = new_crate_from_git();
+    github.night(&[("shard 1", Fault::Lost), ("shard 2", Fault::Lost)], &["merge", "shard 1", "shard 2"]);
+    assert_has(&github.summary, &["found none"]);
+
+    github.attempt(&[("shard 1", Fault::Lost), ("shard 2", Fault::TimedOut)], &["merge", "shard 1", "shard 2"]);
+    assert_has(&github.summary, &["shard 1 of 2 is missing", "was cut after 10 runs"]);
+    assert!(github.storage.artifacts["sweep-report-2"].contains_key(Path::new("report.html")));
+
+    github.attempt(&[("shard 1", Fault::Lost)], &["merge", "shard 1"]);
+    assert_has(&github.log, &["resuming after 10 runs"]);
+
+    github.attempt(&[], &[]);
+    assert_has(&github.summary, &["# Passed", "20 runs"]);
+    assert_eq!(github.remembered(), 1);
+}
+
+#[test]
+fn the_crate_may_be_in_a_folder_of_the_repository() {
+    let mut github = new_crate_from_git();
+    fs::create_dir(github.repository.path().join("simulation")).unwrap();
+    git(github.repository.path(), &["mv", "Cargo.toml", ".cargo", "scenarios", "simulation"]);
+    github.edit(NIGHTLY, "shards: 2", "shards: 1\n      folder: simulation\n      name: lock");
+    github.night(&[], &[]);
+    assert!(github.storage.artifacts["lock-report-1"].contains_key(Path::new("report.html")));
+    assert_eq!(github.remembered(), 1);
+}
+
+#[test]
+fn bad_input_is_red_and_says_why() {
+    let mut github = new_crate(&[]);
+    github.night(&[], &["build"]);
+    assert_has(&github.log, &["::error::cargo cannot get the dependencies", "git = \"URL\""]);
+
+    let mut github = new_crate_from_git();
+    github.edit(NIGHTLY, "shards: 2", "shards: 0");
+    github.night(&[], &["build"]);
+    assert_has(&github.log, &["::error::expected from 1 to 256 shards, found 0"]);
+
+    github.edit(NIGHTLY, "shards: 0", "shards: 1");
+    github.edit(NIGHTLY, "token-in-memory", "no-such-bug");
+    github.night(&[], &["merge", "shard 1"]);
+    assert_has(&github.log, &["first_lock.no-such-bug"]);
+}
+
+#[test]
+fn the_nightly_sweep_of_this_repository_finds_its_canary() {
+    let mut github = GitHub::new(tempfile::tempdir().unwrap(), DST.into());
+    let files = [NIGHTLY, ".github/workflows/sweep.yml", ".cargo/config.toml", "Cargo.toml"];
+    for file in files.into_iter().chain(["scenarios/primary_backup/swarm.toml"]) {
+        github.commit(file, &fs::read_to_string(root().join(file)).unwrap());
+    }
+    github.edit(NIGHTLY, "shards: 8", "shards: 2");
+    github.edit(NIGHTLY, "--for 30m", "--seeds 100");
+    github.night(&[], &[]);
+    assert_has(&github.summary, &["# Passed", "100 runs", "pb.stale-read"]);
+}
