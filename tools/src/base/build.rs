@@ -105,10 +105,19 @@ fn git(args: &[&str]) -> Option<String> {
     Some(String::from_utf8(output.stdout).ok()?.trim().to_owned())
 }
 
-fn executable() -> io::Result<String> {
+/// The file of the running program.
+///
+/// # Errors
+///
+/// If the operating system does not tell.
+pub(crate) fn running() -> io::Result<PathBuf> {
     // A rebuild may have replaced the executable, but this link still leads to the running file.
-    let running = PathBuf::from("/proc/self/exe");
-    let mut file = File::open(if running.exists() { running } else { std::env::current_exe()? })?;
+    let link = PathBuf::from("/proc/self/exe");
+    if link.exists() { Ok(link) } else { std::env::current_exe() }
+}
+
+fn executable() -> io::Result<String> {
+    let mut file = File::open(running()?)?;
     let mut hasher = XxHash3_128::new();
     let mut block = Vec::with_capacity(BLOCK);
     // A debug build optimises `oneshot`, but not the streaming hasher, which is compiled into this crate.

@@ -11,6 +11,9 @@ use signal_hook::flag;
 /// How long a run that is under way may take to end after an interruption.
 const GRACE: Duration = Duration::from_secs(1);
 
+/// How much later than its workers a sweep may get a signal that is meant for all.
+const MOMENT: Duration = Duration::from_millis(200);
+
 /// Whether to go on. Shared among threads.
 #[derive(Default)]
 pub(crate) struct Stop {
@@ -45,6 +48,14 @@ impl Stop {
     /// Whether a signal has arrived, after which no new run begins.
     pub(crate) fn is_interrupted(&self) -> bool {
         self.interrupted.load(Ordering::Relaxed)
+    }
+
+    /// Whether a signal has arrived, or does within a moment. An engine signals the processes of a task one by one.
+    pub(crate) fn is_interrupted_soon(&self) -> bool {
+        if !self.is_interrupted() {
+            std::thread::sleep(MOMENT);
+        }
+        self.is_interrupted()
     }
 
     /// A fresh `Stop` for the remaining work, which reacts only to the next signal.

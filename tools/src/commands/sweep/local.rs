@@ -145,14 +145,17 @@ impl Local<'_> {
         if is_saved {
             checkpoint.flush(&tally.totals);
         }
+        let unconfirmed = if is_saved { save(&tally.totals, false) } else { Ok(()) };
         confirm::confirm(&mut tally, &runners, &stop.renewed());
         if let (Some(error), Some(run)) = (tally.bad_scenario, &tally.totals.bad_scenario) {
             error::print(&BadScenarios::from(*error).into(), console);
             console.say(&format!("stopped: with seed {} the scenario is invalid (see above)\n", run.seed));
         }
-        // A signal that came after the last run has interrupted nothing.
-        let is_interrupted = stop.is_interrupted() && tally.totals.made() < plan.total();
-        let saved = if is_saved { save(&tally.totals, !is_interrupted && written.is_ok()) } else { Ok(()) };
+        // A signal may have disturbed the confirmation, so the next attempt repeats that. Otherwise a signal that came
+        // after the last run has interrupted nothing.
+        let is_unconfirmed = self.folder.is_some() && !tally.totals.bugs.by_identity.is_empty();
+        let is_interrupted = stop.is_interrupted() && (tally.totals.made() < plan.total() || is_unconfirmed);
+        let saved = if is_saved && !is_interrupted { save(&tally.totals, written.is_ok()) } else { unconfirmed };
         let errors = [written, saved].into_iter().filter_map(Result::err).collect();
         Ok(Attempt { totals: current(&tally.totals), is_interrupted, errors })
     }

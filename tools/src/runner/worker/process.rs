@@ -4,7 +4,7 @@ use std::io::{self, ErrorKind};
 use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Child, Command, ExitStatus};
 use std::sync::Arc;
 use std::thread;
@@ -16,6 +16,7 @@ use nix::sys::signal::Signal;
 use super::output::{Output, Shown};
 use super::protocol::{Inbox, Reply, Request, Setup, TaskText, frame, send};
 use super::task::Task;
+use crate::base::build;
 use crate::base::stop::Stop;
 use crate::runner::observer::Observer;
 
@@ -26,6 +27,8 @@ pub(crate) const COMMAND: &str = "worker";
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// The interval at which a waiting parent checks for a stop.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// If one poll takes longer, the process was suspended: Slurm does that to all processes of a task that it preempts.
+const SUSPENDED: Duration = Duration::from_secs(1);
 /// The minimum read timeout, because a timeout of zero is an error.
 const MIN_READ_TIMEOUT: Duration = Duration::from_millis(1);
 
@@ -81,9 +84,7 @@ impl Launch {
         timeout: Duration,
         observer: Arc<dyn Observer>,
     ) -> Result<Launch> {
-        // The link still leads to this program when its file has been replaced, as by a build during the sweep.
-        let link = Path::new("/proc/self/exe");
-        let program = if link.exists() { link.to_owned() } else { std::env::current_exe()? };
+        let program = build::running()?;
         let text = |task: &Task<'_>| TaskText {
             path: task.scenario.path().to_owned(),
             scenario: task.scenario.source().to_owned(),
@@ -167,9 +168,11 @@ impl Process {
         let _ = send(&self.stream, request);
     }
 
-    /// Waits for the next reply. A reply that arrived by `deadline` counts, even if it is read later.
-    pub(crate) fn receive(&mut self, deadline: Instant, stop: &Stop) -> Received {
+    /// Waits for the next reply. A reply that arrived by `deadline` counts, even if it is read later. The time in
+    /// which this process was suspended does not count.
+    pub(crate) fn receive(&mut self, mut deadline: Instant, stop: &Stop) -> Received {
         loop {
+            let began = Instant::now();
             match self.inbox.next() {
                 Ok(Some(reply)) => return Received::Reply(reply),
                 Ok(None) => {}
@@ -182,7 +185,11 @@ impl Process {
             if left != self.slice && self.stream.set_read_timeout(Some(left)).is_ok() {
                 self.slice = left;
             }
-            match self.inbox.fill(&self.stream) {
+            let filled = self.inbox.fill(&self.stream);
+            if began.elapsed() > SUSPENDED {
+                deadline += began.elapsed();
+            }
+            match filled {
                 Ok(0) => return Received::Closed,
                 Ok(_) => continue,
                 Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {}

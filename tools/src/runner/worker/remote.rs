@@ -132,7 +132,8 @@ impl<'a> Remote<'a> {
 
     fn wait(&mut self, run: Run) -> Option<(RunResult, Duration)> {
         if let Err(why) = self.start() {
-            return Some((RunResult::NoWorker(why), Duration::ZERO));
+            // The signal that ends the sweep may have ended the worker.
+            return (!self.stop.is_interrupted_soon()).then_some((RunResult::NoWorker(why), Duration::ZERO));
         }
         let (since, limit) = (self.since, self.launch.timeout);
         let received = self.process.as_mut()?.receive(since + limit, self.stop);
@@ -150,7 +151,11 @@ impl<'a> Remote<'a> {
             Received::Closed => match self.process.take()?.end() {
                 Ok((status, output)) => {
                     let failure = death::failure(Death::Ended(status), &output);
-                    if !self.is_retry && self.may_have_external_cause(&failure) {
+                    let is_external = self.may_have_external_cause(&failure);
+                    if is_external && self.stop.is_interrupted_soon() {
+                        return None;
+                    }
+                    if is_external && !self.is_retry {
                         self.is_retry = true;
                         return self.wait(run);
                     }
