@@ -10,10 +10,12 @@
 //! | `history` | the records of sweeps, and the state of each bug across commits |
 //! | `sweep` | many seeds of many scenarios, and their summary |
 //! | `results` | the folder in which the shards of sweeps keep their totals |
+//! | `cluster` | the shards of a sweep as a job of Slurm or Kubernetes |
 //! | `failing`, `shrink`, `nearest`, `likelihood` | a failing run, and the searches that start from it |
 //! | `corpus`, `detection` | regression runs, and searches for planted bugs |
 
 pub(crate) mod batch;
+pub(crate) mod cluster;
 pub(crate) mod corpus;
 pub(crate) mod detection;
 pub(crate) mod divergence;

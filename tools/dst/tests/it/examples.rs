@@ -230,6 +230,12 @@ fn expanded(folder: &Path, word: &str) -> String {
 
 /// The same command about less: few seeds, one scenario or entry if none is named.
 fn cheaper(mut args: Vec<String>) -> Vec<String> {
+    // There is no cluster here, so the job is only printed. `crate::clusters` submits such jobs.
+    if args.iter().any(|arg| arg == "--on") {
+        let end = args.iter().position(|arg| arg == "--").unwrap_or(args.len());
+        args.splice(end..end, (!args.contains(&"--print".to_owned())).then(|| "--print".to_owned()));
+        return args;
+    }
     let shown = args.clone();
     let has = |flag: &str| shown.iter().any(|arg| arg == flag);
     let words: Vec<&str> = shown.iter().map(String::as_str).collect();

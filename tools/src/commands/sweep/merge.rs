@@ -6,7 +6,7 @@ use std::sync::Arc;
 use anyhow::Result;
 use clap::Args;
 
-use super::out::Bundles;
+use super::out::{Bundles, Out};
 use super::targets;
 use crate::base::exit::{BadInput, Exit};
 use crate::commands::console::Console;
@@ -14,10 +14,11 @@ use crate::commands::flags::several_expected;
 use crate::commands::reports::Reports;
 use crate::runner::batch::Batch;
 use crate::runner::registry::Registry;
-use crate::runner::results::find;
+use crate::runner::results::{SweepFolder, find};
 use crate::runner::sweep::definition::{Definition, StopAfter};
-use crate::runner::sweep::summary::Demands;
+use crate::runner::sweep::summary::{Demands, Summary};
 use crate::runner::sweep::tolerated;
+use crate::runner::target::Target;
 use crate::runner::worker::Workers;
 
 /// `dst merge`
@@ -88,12 +89,22 @@ pub(crate) fn run(args: &MergeArgs, registry: &Registry<'_>, console: &Console, 
         let targets = out.as_ref().map(|_| targets::of(&folder, registry)).transpose()?;
         let batch = Batch::new(workers, request.limits, Arc::new(console.clone()));
         console.say(&format!("merging {}\n", folder.quoted()));
-        let mut summary = folder.merge()?;
-        summary.judge(&demands);
-        if let Some((out, targets)) = out.zip(targets) {
-            out.write(&mut summary, &targets, &batch.interruptible()?);
-        }
-        folder.remember(&mut summary);
-        Ok(summary)
+        Ok(conclude(&folder, folder.merge()?, &demands, out.zip(targets), &batch.interruptible()?))
     })
+}
+
+/// Judges the sum of the shards, writes its bundles, and keeps its record.
+pub(super) fn conclude(
+    folder: &SweepFolder,
+    mut summary: Summary,
+    demands: &Demands,
+    out: Option<(Out, Vec<Target<'_>>)>,
+    batch: &Batch,
+) -> Summary {
+    summary.judge(demands);
+    if let Some((out, targets)) = out {
+        out.write(&mut summary, &targets, batch);
+    }
+    folder.remember(&mut summary);
+    summary
 }

@@ -2,9 +2,11 @@
 //! continue a sweep from its folder of results.
 //!
 //! `targets` loads the scenarios. `local` makes the runs of this machine, with `progress` and a `checkpoint` for each
-//! new bug. `out` writes the bundles.
+//! new bug. `cluster` submits a job instead, and `follow` waits for it. `out` writes the bundles.
 
 mod checkpoint;
+mod cluster;
+mod follow;
 mod local;
 pub(crate) mod merge;
 mod out;
@@ -32,7 +34,9 @@ use crate::runner::results::SweepFolder;
 use crate::runner::sweep::definition::{Definition, Request, SEEDS_OF_LABEL, StopAfter, first_seed_of};
 use crate::runner::sweep::summary::Demands;
 use crate::runner::sweep::tolerated;
+use crate::runner::target::Target;
 use crate::runner::worker::Workers;
+use cluster::Cluster;
 use local::Local;
 use out::Bundles;
 
@@ -95,6 +99,8 @@ pub(crate) struct SweepArgs {
     pub reports: Reports,
     #[command(flatten)]
     pub bundles: Bundles,
+    #[command(flatten)]
+    cluster: Cluster,
 }
 
 const EXAMPLES: &str = "\
@@ -123,11 +129,19 @@ Examples:
   cargo dst sweep --fresh 2026-12-26 --for 1h --canary pb.stale-read --results results
   # half of the runs; see `cargo dst merge --help`
   cargo dst sweep --seeds 1000 --shard slice:1/2 --results results
+  # 200 shards of an hour each, on Slurm
+  cargo dst sweep --for 1h --on slurm --shards 200 --results results -- --partition=batch
+  # on Kubernetes, where the claim `dst` holds the folder of results
+  cargo dst sweep --for 1h --on kubernetes --shards 200 --image dst:1 --volume dst --results results
 
 With --planted, the sweep skips the systems without that bug, and reports whether it is found.
 
 A sweep runs seed 0 of every scenario, then seed 1, and so on. With --for, the scenario with the \
 least time so far is next. Each shard has every N-th seed of each scenario, and the whole time.
+
+With --on, the nodes and this machine share --results, and the summary comes from there alone. The engine repeats \
+a shard that was lost or cut, but not for a bug. Ctrl-C cancels the job. The same command submits only the shards \
+that have not ended.
 
 The file of --tolerate has a table for each bug. An entry that no longer occurs is reported.
   [[tolerated]]
@@ -190,7 +204,7 @@ impl SweepArgs {
             budget: self.lasts.or(seeds.is_none().then_some(DEFAULT_TIME)),
             seeds,
             label: self.fresh.clone(),
-            shards: self.shard.map_or(1, |shard| shard.of),
+            shards: self.shard.map(|shard| shard.of).or(self.cluster.shards).unwrap_or(1),
             planted: sorted(&self.planted.names),
             canaries: sorted(&self.canaries),
             known: self.known.signatures.clone(),
@@ -198,6 +212,15 @@ impl SweepArgs {
             stop_after,
             limits: self.parallel.limits.get(),
         })
+    }
+
+    /// Validates the flags and the scenarios.
+    fn define<'a>(&self, registry: &'a Registry<'_>, console: &Console) -> Result<(Definition, Vec<Target<'a>>)> {
+        let request = self.request()?;
+        let targets = targets::named(&self.scenarios, &request, registry, console)?;
+        let definition = Definition::new(request, &targets);
+        self.cluster.check(&definition)?;
+        Ok((definition, targets))
     }
 }
 
@@ -207,21 +230,28 @@ impl SweepArgs {
 ///
 /// If there is nothing to run, a scenario is wrong, or the output cannot be written.
 pub(crate) fn run(args: &SweepArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
+    if let Some(results) = args.results.as_ref().filter(|_| args.cluster.print) {
+        let folder = SweepFolder::create(results, args.define(registry, console)?.0)?;
+        return args.cluster.print(&folder, args.parallel.jobs, console);
+    }
     args.reports.of(registry, console, |files| {
-        let request = args.request()?;
-        let targets = targets::named(&args.scenarios, &request, registry, console)?;
-        let definition = Definition::new(request, &targets);
+        let (definition, targets) = args.define(registry, console)?;
         let tolerated = args.tolerate.as_ref().map(|file| tolerated::load(file, registry)).transpose()?;
         let demands =
             Demands { expect_found: args.expect_found, strict: args.strict, tolerated: tolerated.unwrap_or_default() };
         let out = args.bundles.check()?;
         let create = |results: &PathBuf| SweepFolder::create(results, definition.clone());
         let folder = args.results.as_ref().map(create).transpose()?;
+        let batch = args.parallel.batch(workers, console).interruptible()?;
+        if let Some(folder) = folder.as_ref().filter(|_| args.cluster.on.is_some()) {
+            let summary = args.cluster.run(folder, args.parallel.jobs, &batch.stop, console)?;
+            return Ok(merge::conclude(folder, summary, &demands, out.zip(Some(targets)), &batch.renewed()));
+        }
         let local = Local {
             definition: &definition,
             targets: &targets,
             folder: folder.as_ref(),
-            batch: args.parallel.batch(workers, console).interruptible()?,
+            batch,
             demands,
             registry,
             console,

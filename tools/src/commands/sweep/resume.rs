@@ -1,5 +1,6 @@
 //! `dst resume`: runs one shard of a sweep that its folder defines.
 
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
 use anyhow::Result;
@@ -9,11 +10,13 @@ use super::local::Local;
 use super::targets;
 use crate::base::exit::{BadInput, Exit};
 use crate::commands::console::Console;
+use crate::commands::error;
 use crate::commands::flags::Parallel;
 use crate::commands::reports::Reports;
 use crate::runner::pool::shard::Shard;
 use crate::runner::registry::Registry;
 use crate::runner::results::SweepFolder;
+use crate::runner::results::shards::State;
 use crate::runner::sweep::summary::Demands;
 use crate::runner::worker::Workers;
 
@@ -24,9 +27,12 @@ pub(crate) struct ResumeArgs {
     /// The folder of the sweep, in RESULTS/sweeps
     #[arg(value_name = "SWEEP")]
     folder: PathBuf,
-    /// The number of the shard, from 1
-    #[arg(value_name = "SHARD")]
-    index: u64,
+    /// The number of the shard, from 1; with --task a list, such as 1-3,7
+    #[arg(value_name = "SHARD", value_parser = shards)]
+    shards: Shards,
+    /// Run the N-th shard of the list, from 0, as a task of a cluster: exit with 3 if it is to be retried, else with 0
+    #[arg(long, value_name = "N")]
+    task: Option<usize>,
     #[command(flatten)]
     parallel: Parallel,
     #[command(flatten)]
@@ -44,7 +50,32 @@ Examples:
 saved, with the rest of its time. One that has ended makes no run. Two attempts of one shard may run at once.
 
 The build and the scenarios must be those of the sweep. --timeout and --memory are those of the sweep, unless they \
-are given.";
+are given.
+
+The jobs of `cargo dst sweep --on` use --task. A retry changes nothing after a bug, nondeterminism or bad input, so \
+the exit code is then 0. The verdict is that of `cargo dst merge`.";
+
+/// A list of shards.
+#[derive(Clone, Debug)]
+struct Shards(Vec<RangeInclusive<u64>>);
+
+fn shards(text: &str) -> Result<Shards, &'static str> {
+    let range = |part: &str| {
+        let (first, last) = part.split_once('-').unwrap_or((part, part));
+        Some(first.parse().ok()?..=last.parse().ok()?)
+    };
+    text.split(',').map(range).collect::<Option<_>>().map(Shards).ok_or("expected a number, or a list such as 1-3,7")
+}
+
+impl ResumeArgs {
+    /// The shard to run.
+    fn index(&self) -> Result<u64> {
+        let mut shards = self.shards.0.iter().cloned().flatten();
+        let index = shards.nth(self.task.unwrap_or(0)).filter(|_| self.task.is_some() || shards.next().is_none());
+        let help = "name one shard, or choose one of a list with --task, which counts from 0";
+        index.ok_or_else(|| BadInput::error("the arguments do not name one shard", help))
+    }
+}
 
 /// Runs the shard.
 ///
@@ -52,15 +83,27 @@ are given.";
 ///
 /// If the sweep has no such shard, is of another build or other scenarios, or the output cannot be written.
 pub(crate) fn run(args: &ResumeArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
+    let index = args.index()?;
+    let exit = resume(args, index, registry, console, workers);
+    if args.task.is_none() {
+        return exit;
+    }
+    let is_refused = exit.unwrap_or_else(|error| error::print(&error, console)) == Exit::BadInput;
+    let state = SweepFolder::open(&args.folder).and_then(|folder| folder.peek(index));
+    Ok(if is_refused || matches!(state, Ok(State::Ended(_))) { Exit::Passed } else { Exit::HarnessFailed })
+}
+
+fn resume(args: &ResumeArgs, index: u64, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
+    // First of all: as the process 1 of a container, this one would never see a signal that came before.
+    let mut batch = args.parallel.batch(workers, console).interruptible()?;
     args.reports.of(registry, console, |files| {
         let folder = SweepFolder::open(&args.folder)?;
-        let (request, index) = (&folder.definition.request, args.index);
+        let request = &folder.definition.request;
         if !(1..=request.shards).contains(&index) {
             let title = format!("expected a shard from 1 to {}, found {index}", request.shards);
             return Err(BadInput::error(title, "`cargo dst merge` names the shards that have not ended"));
         }
         let targets = targets::of(&folder, registry)?;
-        let mut batch = args.parallel.batch(workers, console).interruptible()?;
         batch.limits = batch.limits.or(request.limits);
         let local = Local {
             definition: &folder.definition,

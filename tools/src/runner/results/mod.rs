@@ -6,6 +6,7 @@
 //!     sweep.json                     the definition
 //!     1.done                         the totals of a shard that has ended
 //!     2.part                         the totals so far of a shard that is running, or was cut
+//!     logs/, dst                     on Slurm: the output of the tasks, and the program that they run
 //!   history/
 //!     2b74dca8-1f3a9c0e55d2.json     the record of a whole or merged sweep, which outlives its folder
 //! ```
@@ -129,6 +130,11 @@ impl SweepFolder {
     pub(crate) fn results(&self) -> Option<PathBuf> {
         let sweeps = self.path.canonicalize().ok()?.parent()?.to_owned();
         sweeps.ends_with(SWEEPS).then(|| files::folder(&sweeps).to_owned())
+    }
+
+    /// Where the sweep is for a machine that has the folder of results at another path.
+    pub(crate) fn within(&self, results: &Path) -> PathBuf {
+        results.join(SWEEPS).join(&self.name)
     }
 
     /// The path as a word for the shell.

@@ -59,7 +59,7 @@ impl SweepFolder {
     }
 
     /// The shards that have a file.
-    pub(super) fn begun(&self) -> BTreeSet<u64> {
+    pub(crate) fn begun(&self) -> BTreeSet<u64> {
         let files = fs::read_dir(&self.path).into_iter().flatten().flatten();
         files.filter_map(|file| file.path().file_stem()?.to_str()?.parse().ok()).collect()
     }

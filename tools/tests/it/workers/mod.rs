@@ -4,6 +4,7 @@
 #![cfg(target_os = "linux")]
 
 mod analysis;
+mod clusters;
 mod corpus;
 mod deaths;
 mod determinism;

@@ -1,0 +1,201 @@
+//! A sweep as an Indexed Job of Kubernetes. The image has the program and the scenarios, and a volume has the results.
+//!
+//! The Job has no `podFailurePolicy`. With one, Kubernetes replaces a pod only when its node reports its end, which a
+//! lost node never does.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::{Context, Result};
+use serde_json::{Value, json};
+
+use super::client::{call, refusal};
+use super::{Engine, Job, RETRIES, Status, error_in, tail_of};
+use crate::base::stop::Stop;
+use crate::base::{files, text};
+
+/// Where a pod has the folder of results.
+const MOUNT: &str = "/results";
+
+/// A Job on Kubernetes.
+pub(crate) struct Kubernetes<'a> {
+    job: Job<'a>,
+    image: &'a str,
+    /// A path on the nodes, or `CLAIM[/FOLDER]`.
+    volume: String,
+    /// The user and the group of the sweep's folder. As these, pods may write there, and the user may remove the files.
+    owner: (u32, u32),
+    /// The name that the Job was given.
+    name: String,
+}
+
+impl<'a> Kubernetes<'a> {
+    /// Without a `volume`, the nodes have the folder of results at the same path as this machine.
+    ///
+    /// # Errors
+    ///
+    /// If the folder of the sweep cannot be read.
+    pub(crate) fn new(job: Job<'a>, image: &'a str, volume: Option<&str>) -> Result<Kubernetes<'a>> {
+        let folder = fs::metadata(&job.folder.path)?;
+        let results = files::folder(files::folder(&job.folder.path));
+        let volume = volume.map_or_else(|| results.canonicalize(), |volume| Ok(volume.into()))?.display().to_string();
+        Ok(Kubernetes { job, image, volume, owner: (folder.uid(), folder.gid()), name: String::new() })
+    }
+
+    fn kubectl(&self, args: &[&str], input: &str, stop: &Stop) -> Result<String> {
+        call(Command::new("kubectl").args(self.job.options).args(args), input, stop)
+    }
+
+    /// An object or a list; null if there is no such object.
+    fn get(&self, args: &[&str], stop: &Stop) -> Result<Value> {
+        let answer = self.kubectl(&[&["get", "--output=json", "--ignore-not-found"], args].concat(), "", stop)?;
+        if answer.trim().is_empty() {
+            return Ok(Value::Null);
+        }
+        serde_json::from_str(&answer).context("expected JSON from `kubectl get`")
+    }
+
+    /// The newest of the Job's pods that also have these labels, and are not being deleted.
+    fn newest_pod(&self, labels: &str, fields: &str, stop: &Stop) -> Result<Option<Value>> {
+        let selectors = [format!("--selector=job-name={}{labels}", self.name), format!("--field-selector={fields}")];
+        let pods = self.get(&["pods", &selectors[0], &selectors[1]], stop)?;
+        let pods = items(&pods["items"]).filter(|pod| pod["metadata"]["deletionTimestamp"].is_null());
+        Ok(pods.max_by_key(|pod| pod["metadata"]["creationTimestamp"].as_str()).cloned())
+    }
+
+    /// Why no pod is running.
+    fn obstacle(&self, stop: &Stop) -> Result<Option<String>> {
+        let Some(pod) = self.newest_pod("", "status.phase!=Succeeded", stop)? else {
+            return Ok(self.warning(&self.name, stop));
+        };
+        let (status, name) = (&pod["status"], word(&pod["metadata"]["name"]));
+        let waiting = &status["containerStatuses"][0]["state"]["waiting"];
+        let unscheduled = items(&status["conditions"]).find(|condition| condition["reason"] == "Unschedulable");
+        Ok(match Some(waiting).filter(|waiting| waiting["message"].is_string()).or(unscheduled) {
+            Some(state) => Some(explained(state)),
+            None if status["phase"] == "Failed" => self.failure_of(&pod, stop),
+            // Only an event tells of a volume that cannot be mounted.
+            None => self.warning(name, stop),
+        })
+    }
+
+    /// The last event of an object, if that is a warning, and the user may read events.
+    fn warning(&self, name: &str, stop: &Stop) -> Option<String> {
+        let events = self.get(&["events", &format!("--field-selector=involvedObject.name={name}")], stop).ok()?;
+        let last = items(&events["items"]).max_by_key(|event| event["lastTimestamp"].as_str())?;
+        (last["type"] == "Warning").then(|| explained(last))
+    }
+
+    fn failure_of(&self, pod: &Value, stop: &Stop) -> Option<String> {
+        let (status, name) = (&pod["status"], word(&pod["metadata"]["name"]));
+        let log = self.kubectl(&["logs", "--tail=100", name], "", stop).unwrap_or_default();
+        error_in(&log).or_else(|| {
+            let container = &status["containerStatuses"][0]["state"]["terminated"];
+            let how = match [status, container].into_iter().find(|state| state["message"].is_string()) {
+                Some(state) => explained(state),
+                None => format!("{}, exit code {}", word(&container["reason"]), container["exitCode"]),
+            };
+            (status["phase"] == "Failed").then(|| format!("the pod {name} failed: {how}\n{}", tail_of(&log)))
+        })
+    }
+}
+
+impl Engine for Kubernetes<'_> {
+    fn job_file(&self) -> String {
+        let Kubernetes { job, image, volume, owner: (user, group), .. } = self;
+        let (sweep, tasks, cpus) = (&job.folder.name, job.shards.len(), job.cpus);
+        // JSON is YAML, and so quotes any text.
+        let (source, within) = match volume.split_once('/').unwrap_or((volume, "")) {
+            ("", _) => (format!("hostPath: {{path: {}, type: Directory}}", json!(volume)), ""),
+            (claim, within) => (format!("persistentVolumeClaim: {{claimName: {}}}", json!(claim)), within),
+        };
+        let within = if within.is_empty() { String::new() } else { format!(", subPath: {}", json!(within)) };
+        let mut arguments = job.arguments(job.folder.within(Path::new(MOUNT)).display().to_string());
+        arguments.push("$(JOB_COMPLETION_INDEX)".to_owned());
+        let deadline = |minutes: u64| format!("\n      activeDeadlineSeconds: {}", minutes * 60);
+        let (image, arguments, deadline) = (json!(image), json!(arguments), job.minutes().map(deadline));
+        let deadline = deadline.unwrap_or_default();
+        format!(
+            "\
+apiVersion: batch/v1
+kind: Job
+metadata:
+  generateName: dst-{sweep}-
+spec:
+  completionMode: Indexed
+  completions: {tasks}
+  parallelism: {tasks}
+  backoffLimitPerIndex: {RETRIES}
+  ttlSecondsAfterFinished: 86400
+  template:
+    spec:
+      restartPolicy: Never{deadline}
+      automountServiceAccountToken: false
+      securityContext: {{runAsUser: {user}, runAsGroup: {group}}}
+      containers:
+        - name: dst
+          image: {image}
+          args: {arguments}
+          resources: {{requests: {{cpu: {cpus}}}}}
+          volumeMounts: [{{name: results, mountPath: {MOUNT}{within}}}]
+      volumes:
+        - name: results
+          {source}
+"
+        )
+    }
+
+    fn submit_command(&self) -> String {
+        let options: String = self.job.options.iter().map(|word| format!(" {}", text::quoted(word))).collect();
+        format!("kubectl{options} create --filename")
+    }
+
+    fn submit(&mut self) -> Result<String> {
+        let answer = self.kubectl(&["create", "--output=name", "--filename=-"], &self.job_file(), &Stop::default());
+        self.name = answer.map_err(refusal)?.trim().trim_start_matches("job.batch/").to_owned();
+        Ok(format!("Kubernetes Job {}", self.name))
+    }
+
+    fn status(&mut self, stop: &Stop) -> Result<Status> {
+        let job = self.get(&["job", &self.name], stop)?;
+        let mut conditions = items(&job["status"]["conditions"]).filter(|condition| condition["status"] == "True");
+        if job.is_null() || conditions.any(|condition| ["Complete", "Failed"].contains(&word(&condition["type"]))) {
+            return Ok(Status::Over);
+        }
+        Ok(match job["status"]["ready"].as_u64() {
+            Some(ready @ 1..) => Status::Running(ready as usize),
+            // A queue, such as Kueue, admits a Job by resuming it.
+            _ if job["spec"]["suspend"] == true => Status::Queued("suspended".to_owned()),
+            _ => Status::Blocked(self.obstacle(stop)?.unwrap_or_else(|| "no pod is running".to_owned())),
+        })
+    }
+
+    fn cancel(&self) -> Result<()> {
+        // The Job then stays until its pods have ended.
+        let args = ["delete", "job", &self.name, "--cascade=foreground", "--wait=false", "--ignore-not-found"];
+        self.kubectl(&args, "", &Stop::default()).map(drop)
+    }
+
+    fn failure(&self, task: usize) -> Option<String> {
+        let (index, stop) = (format!(",batch.kubernetes.io/job-completion-index={task}"), &Stop::default());
+        match self.newest_pod(&index, "", stop).ok()? {
+            Some(pod) => self.failure_of(&pod, stop),
+            None => self.get(&["job", &self.name], stop).ok()?.is_null().then(|| "the Job was deleted".to_owned()),
+        }
+    }
+}
+
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+fn word(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
+/// The reason and the message of a state, a condition or an event.
+fn explained(state: &Value) -> String {
+    format!("{}: {}", word(&state["reason"]), word(&state["message"]))
+}

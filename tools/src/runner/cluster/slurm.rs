@@ -1,0 +1,204 @@
+//! A sweep as a job array of Slurm. The nodes see the current folder and the results at the same paths as this machine.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{self, Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context, Result, anyhow};
+use tempfile::TempPath;
+
+use super::client::{call, refusal};
+use super::{Engine, Job, RETRIES, Status, error_in, tail_of};
+use crate::base::stop::Stop;
+use crate::base::{build, text};
+
+/// The most tasks of an array. By default Slurm refuses a higher index (`MaxArraySize`), however few tasks there are.
+const ARRAY: usize = 1000;
+
+/// The folder of the tasks' logs, in the folder of the sweep.
+const LOGS: &str = "logs";
+
+/// The states of a task that will not run again.
+const ENDED: [&str; 9] =
+    ["BOOT_FAIL", "CANCELLED", "COMPLETED", "DEADLINE", "FAILED", "NODE_FAIL", "OUT_OF_MEMORY", "PREEMPTED", "TIMEOUT"];
+
+/// Parts of the reasons for which a task waits until somebody intervenes, such as `PartitionTimeLimit`.
+const LASTING: [&str; 10] =
+    ["Partition", "Held", "held", "Hold", "Invalid", "NotAllowed", "BadConstraints", "Never", "PerJob", "QOSMin"];
+
+/// A job on Slurm.
+pub(crate) struct Slurm<'a> {
+    job: Job<'a>,
+    /// The absolute paths of the current folder, and of the folder of the sweep.
+    project: PathBuf,
+    folder: PathBuf,
+    /// The copy of this program that the tasks run.
+    program: TempPath,
+    /// The id of each array.
+    arrays: Vec<String>,
+    /// The option that names the cluster, if the job is not on the default one.
+    cluster: Option<String>,
+    /// The state and the node of each task that has ended. Slurm forgets them after five minutes.
+    ended: BTreeMap<usize, (String, String)>,
+}
+
+impl<'a> Slurm<'a> {
+    /// Copies this program into the folder of the sweep, so that a rebuild does not affect queued tasks. The copy is
+    /// removed on drop, unless the job is submitted by hand.
+    ///
+    /// # Errors
+    ///
+    /// If the folder cannot be written.
+    pub(crate) fn new(job: Job<'a>, is_by_hand: bool) -> Result<Slurm<'a>> {
+        let (project, folder) = (std::env::current_dir()?, path::absolute(&job.folder.path)?);
+        let copy = || -> Result<TempPath> {
+            fs::create_dir_all(folder.join(LOGS))?;
+            let copy = tempfile::Builder::new().prefix("dst-").tempfile_in(&folder)?.into_temp_path();
+            fs::copy(build::running()?, &copy)?;
+            if !is_by_hand {
+                return Ok(copy);
+            }
+            copy.persist(folder.join("dst"))?;
+            let mut kept = TempPath::try_from_path(folder.join("dst"))?;
+            kept.disable_cleanup(true);
+            Ok(kept)
+        };
+        let program = copy().with_context(|| format!("cannot copy this program to `{}`", folder.display()))?;
+        Ok(Slurm { job, project, folder, program, arrays: Vec::new(), cluster: None, ended: BTreeMap::new() })
+    }
+
+    /// The first task and the `--array` of each array.
+    fn parts(&self) -> Vec<(usize, String)> {
+        let parts = self.job.shards.chunks(ARRAY).enumerate();
+        parts.map(|(n, shards)| (n * ARRAY, format!("--array=0-{}", shards.len() - 1))).collect()
+    }
+
+    /// `squeue` or `scancel`, without the user's default filters, which would hide tasks.
+    fn client(&self, program: &str) -> Command {
+        let (mut command, prefix) = (Command::new(program), program.to_uppercase() + "_");
+        for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with(&prefix)) {
+            command.env_remove(name);
+        }
+        command.args(&self.cluster);
+        command
+    }
+
+    fn submit_array(&mut self, first: usize, array: &str) -> Result<()> {
+        let args = ["--parsable", array, "/dev/stdin", &first.to_string()];
+        let answer = call(Command::new("sbatch").args(args), &self.job_file(), &Stop::default())?;
+        // `ID` or `ID;CLUSTER`. A site's wrapper may print lines before it.
+        let mut fields = answer.lines().last().unwrap_or_default().trim().split(';');
+        let id = fields.next().filter(|id| id.parse::<u64>().is_ok());
+        self.arrays.push(id.ok_or_else(|| anyhow!("expected a job id from `sbatch`, found {answer:?}"))?.to_owned());
+        self.cluster = fields.next().map(|cluster| format!("--clusters={cluster}"));
+        Ok(())
+    }
+}
+
+impl Engine for Slurm<'_> {
+    fn job_file(&self) -> String {
+        let (Job { folder, cpus, options, .. }, parts) = (&self.job, self.parts());
+        let quoted = |path: &Path| text::quoted(&path.display().to_string());
+        // In a directive, a backslash escapes the next character also within quotes.
+        let options: Vec<String> = options.iter().map(|word| text::quoted(&word.replace('\\', r"\\"))).collect();
+        let directives = [
+            Some(format!("--job-name=dst-{} {} --cpus-per-task={cpus}", folder.name, parts[0].1)),
+            self.job.minutes().map(|minutes| format!("--time={minutes}")),
+            // The script opens its log itself, because Slurm interprets `%` and `\` in a path.
+            Some("--requeue --output=/dev/null".to_owned()),
+            Some(options.join(" ")).filter(|options| !options.is_empty()),
+        ];
+        let directives: String = directives.iter().flatten().map(|line| format!("#SBATCH {line}\n")).collect();
+        let further = |(first, array): &(usize, String)| format!("# Also submit: sbatch {array} FILE {first}\n");
+        let further: String = parts[1..].iter().map(further).collect();
+        let (sweep, project) = (quoted(&self.folder), quoted(&self.project));
+        let program = self.program.file_name().unwrap_or_default().display();
+        let arguments = self.job.arguments("\"$sweep\"".to_owned()).join(" ");
+        format!(
+            r#"#!/bin/sh
+{directives}{further}sweep={sweep}
+task=${{SLURM_ARRAY_JOB_ID}}_$SLURM_ARRAY_TASK_ID
+exec >"$sweep/{LOGS}/$task.log" 2>&1
+cd {project} || exit
+# If Slurm ends the task, the shard gets the time to save, and Slurm decides whether it runs again.
+trap 'exit 143' TERM
+"$sweep/{program}" {arguments} $((${{1:-0}} + SLURM_ARRAY_TASK_ID))
+code=$?
+# The shard was cut or killed.
+if [ $code = 3 ] || [ $code -gt 128 ]; then
+  [ "${{SLURM_RESTART_COUNT:-0}}" -ge {RETRIES} ] || scontrol requeue "$task"
+fi
+exit $code
+"#
+        )
+    }
+
+    fn submit_command(&self) -> String {
+        "sbatch".to_owned()
+    }
+
+    fn submit(&mut self) -> Result<String> {
+        for (first, array) in self.parts() {
+            if let Err(error) = self.submit_array(first, &array) {
+                if !self.arrays.is_empty() {
+                    // Tasks that escape this fail at once, because the program is removed.
+                    let _ = self.cancel();
+                }
+                return Err(refusal(error));
+            }
+        }
+        Ok(format!("Slurm job {}", self.arrays.join(",")))
+    }
+
+    fn status(&mut self, stop: &Stop) -> Result<Status> {
+        let jobs = format!("--jobs={}", self.arrays.join(","));
+        let args = ["--noheader", "--array", "--states=all", "--format=%F|%K|%T|%N|%r", &jobs];
+        let answer = match call(self.client("squeue").args(args), "", stop) {
+            // Slurm has forgotten the job.
+            Err(error) if error.to_string().contains("Invalid job id") => return Ok(Status::Over),
+            answer => answer?,
+        };
+        let (mut running, mut reasons) = (0, Vec::new());
+        for line in answer.lines() {
+            let [id, index, state, node, reason] = line.splitn(5, '|').collect::<Vec<_>>()[..] else { continue };
+            if state == "PENDING" {
+                reasons.push(reason);
+            } else if !ENDED.contains(&state) {
+                running += 1;
+            } else if let Some(array) = self.arrays.iter().position(|array| array == id) {
+                let task = index.parse::<usize>().map(|index| array * ARRAY + index);
+                self.ended.extend(task.map(|task| (task, (state.to_owned(), node.to_owned()))));
+            }
+        }
+        let passing = reasons.iter().find(|reason| !LASTING.iter().any(|part| reason.contains(part)));
+        Ok(match (passing, reasons.first()) {
+            _ if running > 0 => Status::Running(running),
+            (Some(reason), _) => Status::Queued(format!("pending ({reason})")),
+            (None, Some(reason)) => Status::Blocked(format!("pending ({reason})")),
+            (None, None) => Status::Over,
+        })
+    }
+
+    fn cancel(&self) -> Result<()> {
+        call(self.client("scancel").args(&self.arrays), "", &Stop::default()).map(drop)
+    }
+
+    fn failure(&self, task: usize) -> Option<String> {
+        let file = self.folder.join(LOGS).join(format!("{}_{}.log", self.arrays[task / ARRAY], task % ARRAY));
+        let log = fs::read(&file).map(|log| String::from_utf8_lossy(&log).into_owned());
+        if let Some(error) = log.as_deref().ok().and_then(error_in) {
+            return Some(error);
+        }
+        let (state, node) = self.ended.get(&task).filter(|(state, _)| state != "COMPLETED")?;
+        Some(match log {
+            Ok(log) => {
+                format!("its task ended as {state} on {node}; `{}` ends with:\n{}", file.display(), tail_of(&log))
+            }
+            Err(_) if node.is_empty() => format!("its task ended as {state} before it began"),
+            Err(_) => {
+                format!("its task ended as {state} without a log: can {node} write to `{}`?", self.folder.display())
+            }
+        })
+    }
+}

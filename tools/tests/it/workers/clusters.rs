@@ -1,0 +1,204 @@
+//! `dst sweep --on`, with scripts in place of the engines' clients. `tools/dst` has the tests with real engines.
+
+use std::fs;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::path::PathBuf;
+use std::process::Command;
+
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use tempfile::TempDir;
+
+use super::{Ended, Sweep, children, dst, launch, program, scenarios};
+
+const SLURM: &str = "sweep a.toml --seeds 12 --on slurm --shards 3 --results results";
+const KUBERNETES: &str = "sweep a.toml --seeds 12 --on kubernetes --image dst:1 --shards 3 --results results";
+
+/// An `sbatch` that runs the tasks of `$TASKS`, or else all, before it returns.
+const SBATCH: &str = r#"cat >job; echo "$2 $4" >>submitted
+for index in ${TASKS-$(seq 0 "${2#*=0-}")}; do SLURM_ARRAY_JOB_ID=7 SLURM_ARRAY_TASK_ID=$index sh job "$4"; done
+echo 7"#;
+
+fn folder() -> TempDir {
+    scenarios(&[("a", "seeds = { panic = [4] }")])
+}
+
+/// Starts `dst` with these clients, each a name and a script.
+fn with(folder: &TempDir, line: &str, clients: &[(&str, &str)]) -> Sweep {
+    let bin = tempfile::tempdir_in(folder).unwrap().keep();
+    for (name, script) in clients {
+        // Another thread's child could inherit a file that this process writes, which then could not be executed.
+        let script = format!("#!/bin/sh\nPATH={}\n{script}\n", std::env::var("PATH").unwrap());
+        let mut write = Command::new("sh");
+        assert!(write.args(["-c", r#"printf %s "$0" >"$1""#, &script]).arg(bin.join(name)).status().unwrap().success());
+        fs::set_permissions(bin.join(name), fs::Permissions::from_mode(0o755)).unwrap();
+    }
+    let mut command = Command::new(program());
+    command.env("PATH", bin);
+    launch(command, folder, line, "")
+}
+
+fn sweep_folder(folder: &TempDir) -> PathBuf {
+    fs::read_dir(folder.path().join("results/sweeps")).unwrap().next().unwrap().unwrap().path()
+}
+
+fn read(folder: &TempDir, file: &str) -> String {
+    fs::read_to_string(folder.path().join(file)).unwrap()
+}
+
+#[track_caller]
+fn says_once(ended: &Ended, text: &str) {
+    let said = ended.err.join("\n");
+    assert_eq!(said.matches(text).count(), 1, "`{text}` in:\n{said}");
+}
+
+#[test]
+fn the_job_files() {
+    for (name, flags) in [
+        ("slurm", r"--on slurm --shards 2500 --for 1h --jobs 4 -- --partition batch --comment=it's\"),
+        ("kubernetes", "--on kubernetes --image dst:1 --shards 200 --for 1h --jobs 4 --volume dst/nightly"),
+        ("kubernetes_with_a_path", "--on kubernetes --image dst:1 --shards 2 --seeds 2"),
+    ] {
+        let folder = folder();
+        let ended = dst(&folder, &format!("sweep a.toml --results results --print {flags}")).end().expect(0);
+        let sweep = sweep_folder(&folder);
+        let place = folder.path().canonicalize().unwrap();
+        let file = ended.out.replace(sweep.file_name().unwrap().to_str().unwrap(), "NAME");
+        let metadata = fs::metadata(&sweep).unwrap();
+        let ids = format!("{}, runAsGroup: {}", metadata.uid(), metadata.gid());
+        let file = file.replace(place.to_str().unwrap(), "/project").replace(&ids, "USER, runAsGroup: GROUP");
+        insta::assert_snapshot!(name, file);
+    }
+}
+
+#[test]
+fn bad_flags_write_nothing() {
+    let folder = folder();
+    for (flags, error) in [
+        ("--on slurm --shards 13", "found 13 shards for 12"),
+        ("--on slurm --shards 2 --image dst:1", "--image is for Kubernetes"),
+        ("--on kubernetes --shards 2", "required arguments were not provided"),
+        ("--on slurm --shards 2 --print --json", "cannot be used with"),
+        ("--shards 2", "required arguments were not provided"),
+    ] {
+        says_once(&dst(&folder, &format!("sweep . --seeds 12 --results results {flags}")).end().expect(2), error);
+        assert!(!folder.path().join("results").exists());
+    }
+}
+
+#[test]
+fn a_missing_client_and_a_refused_job_are_one_error() {
+    for (line, client) in [(SLURM, "sbatch"), (KUBERNETES, "kubectl")] {
+        let folder = folder();
+        let missing = with(&folder, line, &[]).end().expect(2);
+        assert_eq!(missing.err[0], format!("error: expected the program `{client}` in PATH, found none"));
+        let refused = with(&folder, line, &[(client, "echo over quota >&2; exit 1")]).end().expect(2);
+        says_once(&refused, "over quota");
+        assert_eq!((missing.err.len(), refused.err.len()), (2, 2));
+    }
+}
+
+#[test]
+fn a_refused_array_cancels_the_earlier_ones() {
+    let folder = folder();
+    let sbatch = r#"echo "$2 $4" >>submitted; [ "$4" != 2000 ] && echo "1$4;far""#;
+    let line = "sweep a.toml --on slurm --shards 2500 --results results";
+    with(&folder, line, &[("sbatch", sbatch), ("scancel", r#"echo "$@" >cancelled"#)]).end().expect(2);
+    assert_eq!(read(&folder, "submitted"), "--array=0-999 0\n--array=0-999 1000\n--array=0-499 2000\n");
+    assert_eq!(read(&folder, "cancelled"), "--clusters=far 10 11000\n");
+}
+
+#[test]
+fn the_same_command_submits_the_shards_that_have_not_ended() {
+    let folder = folder();
+    let first = [("sbatch", &*format!("TASKS=1\n{SBATCH}")), ("squeue", "echo '7|0|TIMEOUT|n1|None'")];
+    let partial = with(&folder, &format!("{SLURM} --json"), &first).end().expect(1);
+    assert_eq!(partial.summary()["unfinished_shards"], serde_json::json!([1, 3]));
+    says_once(&partial, "its task ended as TIMEOUT");
+    says_once(&partial, "found panic");
+    let whole = with(&folder, &format!("{SLURM} --json --out bugs"), &[("sbatch", SBATCH), ("squeue", "")]);
+    let whole = whole.end().expect(1).summary();
+    assert_eq!((&whole["runs"], &whole["complete"]), (&12.into(), &true.into()));
+    assert!(folder.path().join(whole["failures"][0]["bundle"].as_str().unwrap()).is_dir());
+    assert_eq!(read(&folder, "submitted"), "--array=0-2 0\n--array=0-1 0\n");
+    says_once(&with(&folder, SLURM, &[]).end().expect(1), "all shards have ended before");
+    // The copy of the program is gone.
+    let mut files: Vec<_> = fs::read_dir(sweep_folder(&folder)).unwrap().map(|it| it.unwrap().file_name()).collect();
+    files.sort();
+    assert_eq!(files, ["1.done", "2.done", "3.done", "logs", "sweep.json"]);
+}
+
+#[test]
+fn a_passing_failure_of_the_client_and_late_files_do_no_harm() {
+    let folder = folder();
+    let sbatch = format!("{SBATCH}; mv results/sweeps/*/3.done .");
+    let squeue = "[ -e failed ] || { touch failed; exit 1; }; (sleep 1; mv 3.done results/sweeps/*/) &";
+    let ended = with(&folder, &format!("{SLURM} --json"), &[("sbatch", &sbatch), ("squeue", squeue)]).end().expect(1);
+    assert_eq!(ended.summary()["complete"], true);
+}
+
+#[test]
+fn no_job_is_waited_for_forever() {
+    for (squeue, error, is_cancelled) in [
+        ("echo '7|0|PENDING||PartitionTimeLimit'", "pending (PartitionTimeLimit)", true),
+        ("echo no controller >&2; exit 1", "no controller", true),
+        ("echo Invalid job id specified >&2; exit 1", "it is over, but shard 1 has not ended", false),
+    ] {
+        let folder = folder();
+        let scancel = "echo '#!/bin/sh' >\"${0%/*}/squeue\"; echo \"$@\" >cancelled";
+        let clients = [("sbatch", "echo 7"), ("squeue", squeue), ("scancel", scancel)];
+        let ended = with(&folder, &format!("{SLURM} --patience 100ms"), &clients).end().expect(2);
+        assert!(ended.err.iter().any(|line| line.starts_with("error:") && line.contains(error)), "{:?}", ended.err);
+        assert_eq!(folder.path().join("cancelled").exists(), is_cancelled);
+    }
+}
+
+#[test]
+fn a_task_is_retried_only_if_its_shard_has_not_ended() {
+    let folder = scenarios(&[("a", "seeds = { panic = [0], differ = [1], hang = [6] }")]);
+    dst(&folder, "sweep a.toml --seeds 8 --verify --on kubernetes --image dst:1 --shards 8 --results results --print")
+        .end()
+        .expect(0);
+    let resume = format!("resume {}", sweep_folder(&folder).display());
+    for (task, verdict) in [(0, 1), (1, 3)] {
+        let ended = dst(&folder, &format!("{resume} 1-2,7 --json --task {task}")).end().expect(0);
+        assert_eq!(ended.summary()["exit_code"], verdict);
+    }
+    says_once(&dst(&folder, "resume nowhere 1 --task 0").end().expect(0), "error:");
+    let mut cut = dst(&folder, &format!("{resume} 1-2,7 --task 2"));
+    cut.wait_for("about to misbehave");
+    cut.signal(Signal::SIGTERM);
+    cut.end().expect(3);
+    says_once(&dst(&folder, &format!("{resume} 1-2")).end().expect(2), "do not name one shard");
+}
+
+/// Slurm signals each process of a task, and a machine that shuts down does so again.
+#[test]
+fn signals_to_the_workers_of_a_cut_shard_are_no_bug() {
+    let folder = scenarios(&[("a", "seeds = { panic = [0], hang = [1] }")]);
+    dst(&folder, "sweep a.toml --seeds 3 --on kubernetes --image dst:1 --shards 1 --results results --print").end();
+    let mut task = dst(&folder, &format!("resume {} 1 --jobs 1 --task 0", sweep_folder(&folder).display()));
+    task.wait_for("found panic");
+    task.signal(Signal::SIGTERM);
+    while task.child.try_wait().unwrap().is_none() {
+        for worker in children(task.pid().as_raw()) {
+            let _ = kill(Pid::from_raw(worker), Signal::SIGTERM);
+        }
+    }
+    task.end().expect(3);
+    let summary = dst(&folder, "merge results --json").end().expect(1).summary();
+    assert_eq!((&summary["runs"], &summary["harness"]), (&1.into(), &serde_json::json!([])));
+}
+
+/// Slurm may suspend a task for as long as another job needs the node.
+#[test]
+fn a_suspended_run_does_not_hang() {
+    let folder = scenarios(&[("a", "seeds = { slow = [0] }")]);
+    let mut sweep = dst(&folder, "sweep a.toml --seeds 1 --timeout 10s");
+    sweep.wait_for("about to misbehave");
+    let all: Vec<Pid> = sweep.workers.iter().map(|worker| Pid::from_raw(*worker)).chain([sweep.pid()]).collect();
+    all.iter().for_each(|process| kill(*process, Signal::SIGSTOP).unwrap());
+    std::thread::sleep(std::time::Duration::from_secs(10));
+    all.iter().for_each(|process| kill(*process, Signal::SIGCONT).unwrap());
+    sweep.end().expect(0);
+}
