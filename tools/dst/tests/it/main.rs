@@ -3,6 +3,7 @@
 //! | module | what |
 //! |---|---|
 //! | [`binary`], [`compare`], [`corpus`], [`detection`], [`new`] | the commands |
+//! | [`clusters`] | sweeps on a real Slurm and a real Kubernetes, which `.ci/run` starts |
 //! | [`exports`] | the history of each system, exported and read back |
 //! | [`github`] | the workflows of GitHub Actions, in an emulator |
 //! | [`minimal`] | shrinking of the planted bugs |
@@ -14,6 +15,7 @@
 #![allow(clippy::disallowed_methods, reason = "the tests start processes, and read and write the machine's own files")]
 
 mod binary;
+mod clusters;
 mod compare;
 mod corpus;
 mod detection;

@@ -1,0 +1,113 @@
+//! On the node of `.ci/kubernetes`.
+
+use std::fs;
+use std::os::unix::fs::{MetadataExt, chown};
+
+use super::{FAILING, PASSING, Project, RESULTS, cluster, shell, until};
+
+fn project() -> Project {
+    Project::new("--on kubernetes --image local.test/dst:1")
+}
+
+/// The names of a job's pods, the newest last.
+fn pods(job: &str) -> Vec<String> {
+    let names = shell(&format!("kubectl get pods -l job-name={job} -o name --sort-by .metadata.creationTimestamp"));
+    names.lines().map(str::to_owned).collect()
+}
+
+fn assert_resumed(job: &str) {
+    let log = shell(&format!("kubectl logs {}", pods(job).pop().unwrap()));
+    assert!(log.contains("resuming after"), "{log}");
+}
+
+#[test]
+#[ignore = "needs a cluster"]
+fn eight_shards_add_up_and_none_is_retried() {
+    for (flags, code) in [(PASSING, 0), (FAILING, 1)] {
+        assert_eq!(pods(&project().adds_up(flags, code)).len(), 8);
+    }
+}
+
+#[test]
+#[ignore = "needs a cluster"]
+fn a_lost_node_loses_no_seed() {
+    let job = project().survives(|job, task| {
+        let kubelet = fs::read_to_string(cluster().join("kubelet.pid")).unwrap();
+        shell(&format!("kill -STOP {}; kill -KILL {task}", kubelet.trim()));
+        // Kubernetes would evict the pod after five minutes. Its node never confirms that.
+        shell(&format!("kubectl delete pod --wait=false -l job-name={job},batch.kubernetes.io/job-completion-index=0"));
+        until("the pod is replaced", || pods(job).len() == 3);
+        shell(&format!("kill -CONT {kubelet}"));
+    });
+    assert_resumed(&job);
+}
+
+#[test]
+#[ignore = "needs a cluster"]
+fn a_shard_that_is_cut_after_a_bug_is_retried() {
+    assert_resumed(&project().survives(|_, task| drop(shell(&format!("kill -TERM {task}")))));
+}
+
+#[test]
+#[ignore = "needs a cluster"]
+fn ctrl_c_cancels() {
+    let job = project().is_cancelled_by_ctrl_c();
+    assert_eq!(shell(&format!("kubectl get job {job} --ignore-not-found")), "");
+}
+
+#[test]
+#[ignore = "needs a cluster"]
+fn a_job_that_cannot_run_is_one_error() {
+    project().fails("-- --namespace none", r#"namespaces "none" not found"#);
+    project().fails("--patience 10s --volume none", r#"persistentvolumeclaim "none" not found"#);
+    project().fails("--patience 10s --volume /none", "/none is not a directory");
+    Project::new("--on kubernetes --image local.test/none:1").fails("--patience 10s", "Image");
+    assert_eq!(shell("kubectl get pods --field-selector status.phase=Pending -o name"), "");
+}
+
+#[test]
+#[ignore = "needs a cluster"]
+fn a_shard_that_fails_shows_its_error() {
+    project().fails("--volume /var/log", "expected the folder of a sweep");
+    // The pods get a folder whose sweep is of another commit.
+    let (project, other) = (project(), project());
+    other.submit(&format!("{PASSING} --shards 2 --print")).end(0);
+    let definition = other.sweep().join("sweep.json");
+    fs::write(&definition, fs::read_to_string(&definition).unwrap().replace(r#""commit":""#, r#""commit":"0"#))
+        .unwrap();
+    fs::rename(other.folder.path().join(RESULTS), other.folder.path().join("results")).unwrap();
+    project.fails(&format!("--volume {}/results", other.folder.path().display()), "is of another build");
+}
+
+#[test]
+#[ignore = "needs a cluster"]
+fn a_printed_job_uses_a_folder_of_a_claim() {
+    let project = project();
+    let flags = format!("{PASSING} --shards 2 --volume results/nightly --print");
+    project.submit(&flags).end(0);
+    // As if another user than root had submitted it.
+    chown(project.sweep(), Some(1234), Some(1234)).unwrap();
+    let (mut print, name) = (project.submit(&flags), project.sweep().file_name().unwrap().to_owned());
+    print.end(0);
+    let (folder, file) = (project.folder.path(), print.output.path().join("out"));
+    fs::rename(folder.join(RESULTS), folder.join("nightly")).unwrap();
+    let job = shell(&format!(
+        "kubectl create -f - >/dev/null <<END
+apiVersion: v1
+kind: PersistentVolume
+metadata: {{name: results}}
+spec: {{accessModes: [ReadWriteMany], capacity: {{storage: 1Gi}}, hostPath: {{path: {}}}}}
+---
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata: {{name: results}}
+spec: {{accessModes: [ReadWriteMany], resources: {{requests: {{storage: 1Gi}}}}}}
+END
+kubectl create -o name -f {}",
+        folder.display(),
+        file.display()
+    ));
+    shell(&format!("kubectl wait --for condition=Complete --timeout 5m {job}"));
+    project.assert_as_alone(&project.start(["merge", "nightly", "--json"]).summary(0), PASSING);
+    assert_eq!(fs::metadata(folder.join("nightly/sweeps").join(name).join("1.done")).unwrap().uid(), 1234);
+}

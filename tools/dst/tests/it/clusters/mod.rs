@@ -1,0 +1,179 @@
+//! `dst sweep --on` with real engines. The tests are ignored: `.ci/run slurm kubernetes` starts a cluster for them.
+
+mod kubernetes;
+mod slurm;
+
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::scratch;
+
+/// A sweep of two cheap scenarios.
+const PASSING: &str = "scenarios/lock --seeds 12";
+/// A sweep in which some shards find a bug.
+const FAILING: &str = "scenarios/kv/crash.toml --seeds 28..40 --planted rsm.executes-again";
+/// A sweep that finds a bug at once, and so saves its totals long before it ends.
+const LONG: &str = "scenarios/kv/crash.toml --seeds 28..228 --planted rsm.executes-again";
+/// The same without an end.
+const ENDLESS: &str = "scenarios/kv/crash.toml --seeds 28..1000000 --for 1h --planted rsm.executes-again";
+
+/// The folder of results, with all that a shell, Slurm or YAML could mistake.
+const RESULTS: &str = r#"it's 100%j "$(HOME)" \#"#;
+
+/// A folder with the scenarios, from which sweeps are submitted.
+struct Project {
+    folder: TempDir,
+    /// The flags that name the engine.
+    on: &'static str,
+}
+
+/// A running `dst`.
+struct Running {
+    child: Child,
+    /// Has the files `out` and `err`.
+    output: TempDir,
+}
+
+impl Project {
+    fn new(on: &'static str) -> Project {
+        cluster();
+        Project { folder: scratch(), on }
+    }
+
+    fn start<'a>(&self, args: impl IntoIterator<Item = &'a str>) -> Running {
+        let output = tempfile::tempdir().unwrap();
+        let [out, err] = ["out", "err"].map(|name| File::create(output.path().join(name)).unwrap());
+        let mut command = Command::new(env!("CARGO_BIN_EXE_dst"));
+        Running { child: command.args(args).current_dir(&self.folder).stdout(out).stderr(err).spawn().unwrap(), output }
+    }
+
+    fn submit(&self, flags: &str) -> Running {
+        let report = if flags.contains("--print") { None } else { Some("--json") };
+        let ours = ["sweep", "--results", RESULTS].into_iter().chain(report).chain(self.on.split(' '));
+        self.start(ours.chain(flags.split_whitespace()))
+    }
+
+    /// The summary is that of the same sweep on this machine alone.
+    fn assert_as_alone(&self, summary: &Value, flags: &str) {
+        let mut alone = self.start(["sweep", "--json", "--results", "alone"].into_iter().chain(flags.split(' ')));
+        let alone = alone.summary(summary["exit_code"].as_i64().unwrap() as i32);
+        for field in [summary, &alone].into_iter().flat_map(|summary| summary.as_object().unwrap().keys()) {
+            assert_eq!(summary[field], alone[field], "{field}");
+        }
+    }
+
+    fn sweep(&self) -> PathBuf {
+        fs::read_dir(self.folder.path().join(RESULTS).join("sweeps")).unwrap().next().unwrap().unwrap().path()
+    }
+
+    /// Returns the name of the job.
+    fn adds_up(&self, flags: &str, code: i32) -> String {
+        let mut sweep = self.submit(&format!("{flags} --shards 8"));
+        let summary = sweep.summary(code);
+        self.assert_as_alone(&summary, flags);
+        assert_eq!(summary["failures"].as_array().unwrap().len(), code as usize);
+        if let Some(replay) = summary["failures"][0]["replay"].as_str() {
+            let mut replay = self.start(replay.strip_prefix("cargo dst ").unwrap().split(' '));
+            replay.end(1);
+            assert!(replay.read("out").contains(summary["failures"][0]["signature"].as_str().unwrap()));
+        }
+        sweep.job()
+    }
+
+    /// Lets `cut` end the first of two shards in the middle. It gets the name of the job, and the id of the process.
+    fn survives(&self, cut: impl FnOnce(&str, &str)) -> String {
+        let mut sweep = self.submit(&format!("{LONG} --shards 2"));
+        let job = sweep.job();
+        until("the first shard has saved runs", || {
+            let mut merge = self.start(["merge", RESULTS]);
+            merge.child.wait().unwrap();
+            merge.read("err").lines().any(|line| line.contains("1 of 2 is still running") && !line.contains(" 0 runs"))
+        });
+        cut(&job, &first_task().unwrap());
+        self.assert_as_alone(&sweep.summary(1), LONG);
+        job
+    }
+
+    fn is_cancelled_by_ctrl_c(&self) -> String {
+        let mut sweep = self.submit(&format!("{ENDLESS} --shards 1"));
+        until("a bug is shown", || sweep.read("err").contains("found "));
+        shell(&format!("kill -INT {}", sweep.child.id()));
+        let summary = sweep.summary(1);
+        assert_eq!((&summary["interrupted"], &summary["unfinished_shards"][0]), (&true.into(), &1.into()));
+        assert_eq!(summary["failures"].as_array().unwrap().len(), 1, "the signal is no bug");
+        assert_eq!(first_task(), None);
+        sweep.job()
+    }
+
+    /// The sweep ends with one error, which has this text.
+    fn fails(&self, flags: &str, text: &str) {
+        let mut sweep = self.submit(&format!("{PASSING} --shards 2 {flags}"));
+        sweep.end(2);
+        let said = sweep.read("err");
+        let error = said.split_once("error: ").unwrap().1;
+        assert_eq!(error.matches(text).count(), 1, "{text}");
+    }
+}
+
+impl Running {
+    fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.output.path().join(name)).unwrap()
+    }
+
+    /// The engine's name of the job.
+    fn job(&self) -> String {
+        until("the job is submitted", || self.read("err").contains("; results in"));
+        self.read("err").split("; results in").next().unwrap().rsplit(' ').next().unwrap().to_owned()
+    }
+
+    fn end(&mut self, code: i32) {
+        until("dst ends", || self.child.try_wait().unwrap().is_some());
+        print!("\n{}", self.read("err"));
+        assert_eq!(self.child.wait().unwrap().code(), Some(code), "{}", self.read("out"));
+    }
+
+    /// The summary without what depends on the machine.
+    fn summary(&mut self, code: i32) -> Value {
+        self.end(code);
+        let mut summary: Value = serde_json::from_str(self.read("out").lines().last().unwrap()).unwrap();
+        for field in ["wall_seconds", "cpu_seconds", "jobs"] {
+            summary[field].take();
+        }
+        summary["scenarios"].as_array_mut().unwrap().iter_mut().for_each(|row| drop(row["run_seconds"].take()));
+        println!("verdict {}: {} runs, {} failed", summary["verdict"], summary["runs"], summary["failed"]);
+        summary
+    }
+}
+
+/// The folder of the test cluster. The tests kill nodes, so they must not meet another one.
+fn cluster() -> PathBuf {
+    std::env::var_os("CLUSTER").filter(|folder| Path::new(folder).is_dir()).expect("a cluster of `.ci/run`").into()
+}
+
+/// The id of the process that runs a job's first task. The cluster has a namespace of its own for processes.
+fn first_task() -> Option<String> {
+    let mut ids = fs::read_dir("/proc").unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
+    ids.find(|id| fs::read(format!("/proc/{id}/cmdline")).is_ok_and(|line| line.ends_with(b"--task\x000\0")))
+}
+
+#[track_caller]
+fn shell(script: &str) -> String {
+    let output = Command::new("sh").args(["-ec", script]).output().unwrap();
+    assert!(output.status.success(), "{script}: {}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).unwrap().trim().to_owned()
+}
+
+#[track_caller]
+fn until(what: &str, mut holds: impl FnMut() -> bool) {
+    let began = Instant::now();
+    while !holds() {
+        assert!(began.elapsed() < Duration::from_secs(300), "waited in vain until {what}");
+        thread::sleep(Duration::from_millis(100));
+    }
+}
