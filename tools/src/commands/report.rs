@@ -16,7 +16,7 @@ use crate::runner::results::history;
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct ReportArgs {
-    /// The folder of `cargo dst sweep --results`
+    /// The folder that sweeps were given with --results
     #[arg(value_name = "FOLDER")]
     folder: PathBuf,
     /// Write the page to this file

@@ -60,7 +60,9 @@ impl Series {
     pub(super) fn line(&self, commits: &[Commit]) -> String {
         let (y, mut points) = (self.scale(), self.points().collect::<Vec<_>>());
         let line: String = points.iter().map(|(at, value)| format!("{at}.5,{} ", y(*value))).collect();
-        let mut shapes = format!(r#"<polyline points="{}"/>"#, line.trim_end());
+        let (Some((from, _)), Some((to, _))) = (points.first(), points.last()) else { return self.framed("") };
+        let area = format!(r#"<polygon points="{line}{to}.5,{HEIGHT} {from}.5,{HEIGHT}"/>"#);
+        let mut shapes = format!(r#"{area}<polyline points="{}"/>"#, line.trim_end());
         if let Some(&last) = points.last().filter(|_| points.len() > MAX_DOTS) {
             points.sort_by(|a, b| a.1.total_cmp(&b.1));
             points = vec![points[0], points[points.len() - 1], last];

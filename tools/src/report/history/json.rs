@@ -9,13 +9,14 @@ use crate::runner::history::record::Record;
 
 /// The whole report. Commits are listed from the oldest.
 pub(crate) fn line(history: &History) -> Value {
+    let probes = history.idle_probes.iter().map(|(name, at)| json!({ "name": name, "at": at }));
     json!({
         "type": "report",
         "confidence": f64::from(CONFIDENCE) / 100.0,
         "bugs": history.bugs,
         "commits": history.commits.iter().map(commit).collect::<Value>(),
         "idle_scenarios": history.idle_scenarios,
-        "idle_probes": history.idle_probes.iter().map(|(name, at)| json!({ "name": name, "at": at })).collect::<Value>(),
+        "idle_probes": probes.collect::<Value>(),
         "warnings": history.warnings,
     })
 }

@@ -11,7 +11,7 @@ pub(crate) fn page(history: &History) -> String {
     let mut page = Page(format!("# Bugs at {last}: {}\n\n{}\n", words::tally(history), words::extent(history)));
     let attention = [history.warnings.clone(), words::attention(history), words::idle(history)].concat();
     page.section("Needs attention", "\n", attention.iter().map(|line| format!("- {}\n", code(line))));
-    let head = ["state", "bug", "system", "first", "last", "rate", "remark", "replay at the last commit"];
+    let head = ["state", "bug", "system", "first", "last", "rate", "remark", "replay, with its last commit"];
     page.table("Bugs", head, history.bugs.iter().map(row));
     page.0
 }

@@ -106,7 +106,9 @@ fn bug(bug: &Bug, commits: &[Commit], is_open: bool) -> String {
     ];
     let facts: String =
         facts.into_iter().filter_map(|(name, fact)| Some(format!("<dt>{name}</dt><dd>{}</dd>", fact?))).collect();
-    let replay: String = words::replay(bug).iter().map(|line| format!("<code>{}</code>", escaped(line))).collect();
+    // A line must not break at the hyphens of a flag.
+    let line = |line: &String| format!("<code><span>{}</span></code>", escaped(line).replace(' ', "</span> <span>"));
+    let replay: String = words::replay(bug).iter().map(line).collect();
     format!(
         "<details class=\"bug {state}\"{open}><summary><b class=\"state\">{state}</b><span class=\"name\">\
          <code>{signature}</code> <span class=\"system\">{system}</span>{tolerated}<small>{status}</small></span>\
@@ -156,10 +158,8 @@ const COLUMNS: [Column; 5] = [
 ];
 
 fn whole(value: f64) -> String {
-    match value {
-        1e9.. => format!("{:.1}G", value / 1e9),
-        1e6.. => format!("{:.1}M", value / 1e6),
-        1e5.. => format!("{:.0}k", value / 1e3),
+    match [(1e9, "G"), (1e6, "M"), (1e3, "k")].into_iter().find(|(unit, _)| value >= *unit) {
+        Some((unit, letter)) if value >= 1e4 => format!("{}{letter}", (value / unit * 10.0).round() / 10.0),
         _ => number(value.round() as u64),
     }
 }
@@ -237,15 +237,15 @@ fn idle(history: &History) -> String {
     let scenarios = history.idle_scenarios.iter().map(|idle| {
         let why = match idle.reason {
             Reason::NoOperations => "no client made an operation",
-            Reason::NoFaults => "no fault was injected",
-            Reason::Saturated => "more seeds reach nothing new",
+            Reason::NoFaults => "no situation of its own, and no fault",
+            Reason::Redundant => "no situation of its own",
         };
         [code(&idle.scenario), why.to_owned(), number(idle.runs), number(idle.situations.into())]
     });
     let scenarios = table("scenarios", ["scenario", "why", "runs", "situations"], scenarios);
     let probes = history.idle_probes.iter().map(|(name, at)| [escaped(name), code(at)]);
     let probes = table("probes", ["probe", "where"], probes);
-    section("idle", "Idle scenarios", "no bug in any sweep, and little hope of one", &scenarios)
+    section("idle", "Idle scenarios", "no bug in any sweep, and more seeds reach nothing new", &scenarios)
         + &section("probes", "Probes that never held", "in any sweep", &probes)
 }
 

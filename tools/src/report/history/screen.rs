@@ -8,7 +8,7 @@ use crate::runner::history::History;
 use crate::runner::history::bugs::{Bug, State};
 
 /// So many bugs are shown.
-const MAX_BUGS: usize = 6;
+const MAX_BUGS: usize = 5;
 
 /// So many warnings are shown.
 const MAX_WARNINGS: usize = 5;

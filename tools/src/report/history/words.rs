@@ -77,6 +77,9 @@ pub(super) fn tally(history: &History) -> String {
 pub(crate) fn since(bug: &Bug) -> String {
     let (state, first) = (state(bug.state), commit(&bug.first_commit));
     match &bug.back_commit {
+        Some(back) if bug.state != State::Back => {
+            format!("{state}, back since {}, first seen at {first}", commit(back))
+        }
         Some(back) => format!("{state} since {}, first seen at {first}", commit(back)),
         None => format!("{state} since {first}"),
     }
@@ -162,7 +165,7 @@ pub(super) fn attention(history: &History) -> Vec<String> {
 /// How many scenarios and probes are idle, if any are.
 pub(super) fn idle(history: &History) -> Vec<String> {
     let counts = [
-        (history.idle_scenarios.len(), "scenario", "never found a bug, and reached little or nothing new"),
+        (history.idle_scenarios.len(), "scenario", "never found a bug, and reached nothing that others did not"),
         (history.idle_probes.len(), "probe", "never held in any sweep"),
     ];
     counts.iter().filter(|(n, ..)| *n > 0).map(|(n, noun, what)| format!("{} {what}", count(*n as u64, noun))).collect()

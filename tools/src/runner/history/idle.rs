@@ -22,10 +22,12 @@ pub(crate) struct Idle {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Reason {
+    /// No client made an operation.
     NoOperations,
+    /// It is redundant, and no fault was injected.
     NoFaults,
-    /// In each sweep that was long enough to tell, more seeds would have reached no new situation.
-    Saturated,
+    /// It was [redundant](super::record::Scenario::redundant) in each sweep that could tell.
+    Redundant,
 }
 
 #[derive(Default)]
@@ -37,7 +39,7 @@ struct Sum {
     has_shown: bool,
     has_operations: bool,
     has_faults: bool,
-    growing: Option<bool>,
+    is_useful: Option<bool>,
 }
 
 /// The idle scenarios among those that the last sweeps of their systems had. Those that reach least come first.
@@ -55,7 +57,7 @@ pub(crate) fn scenarios(commits: &[Commit]) -> Vec<Idle> {
                 sum.has_shown |= scenario.failed > 0 || !scenario.accepted.is_empty() || scenario.frozen_seed.is_some();
                 sum.has_operations |= !scenario.no_operations;
                 sum.has_faults |= !scenario.no_faults;
-                sum.growing = sum.growing.max(scenario.growing);
+                sum.is_useful = sum.is_useful.max(scenario.redundant.map(|is_redundant| !is_redundant));
             }
         }
     }
@@ -65,8 +67,8 @@ pub(crate) fn scenarios(commits: &[Commit]) -> Vec<Idle> {
         for (path, sum) in sums.iter().filter(|(_, sum)| Some(sum.at) == last && !sum.has_shown) {
             let reason = match sum {
                 Sum { has_operations: false, .. } => Reason::NoOperations,
-                Sum { has_faults: false, .. } => Reason::NoFaults,
-                Sum { growing: Some(false), .. } => Reason::Saturated,
+                Sum { is_useful: Some(false), has_faults: false, .. } => Reason::NoFaults,
+                Sum { is_useful: Some(false), .. } => Reason::Redundant,
                 _ => continue,
             };
             idle.push(Idle { scenario: (*path).to_owned(), reason, runs: sum.runs, situations: sum.situations });

@@ -83,9 +83,10 @@ pub(crate) struct Scenario {
     #[serde(default, skip_serializing_if = "is_default")]
     pub failed: u64,
     pub situations: u32,
-    /// Whether more seeds were expected to reach new situations; none if the runs were too few to tell.
+    /// Whether it reached nothing that other scenarios did not, and more seeds were not expected to reach more. None if
+    /// the sweep cannot tell.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub growing: Option<bool>,
+    pub redundant: Option<bool>,
     #[serde(default, skip_serializing_if = "is_default")]
     pub no_faults: bool,
     #[serde(default, skip_serializing_if = "is_default")]

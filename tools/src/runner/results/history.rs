@@ -74,7 +74,8 @@ impl SweepFolder {
 fn systems(summary: &Summary) -> BTreeMap<String, System> {
     let mut systems: BTreeMap<String, System> = BTreeMap::new();
     for row in summary.scenarios.iter().filter(|row| row.counts.runs > 0) {
-        systems.entry(row.system.clone()).or_default().scenarios.insert(row.path.clone(), scenario(row));
+        let is_alone = !summary.scenarios.iter().any(|other| other.system == row.system && other.path != row.path);
+        systems.entry(row.system.clone()).or_default().scenarios.insert(row.path.clone(), scenario(row, is_alone));
     }
     for (name, system) in &mut systems {
         system.metrics = metrics(&summary.systems[name].metrics);
@@ -99,14 +100,14 @@ fn systems(summary: &Summary) -> BTreeMap<String, System> {
     systems
 }
 
-fn scenario(row: &ScenarioRow) -> Scenario {
+fn scenario(row: &ScenarioRow, is_alone: bool) -> Scenario {
     let known = row.counters.keys().filter_map(|name| name.strip_prefix(KNOWN)).map(record::key);
     Scenario {
         hash: short_hash(&row.hash),
         runs: row.counts.runs,
         failed: row.counts.runs - row.counts.passed,
         situations: row.situations as u32,
-        growing: row.saturation.map(|saturation| saturation.new_seeds > 0),
+        redundant: row.saturation.filter(|_| !is_alone).map(|it| it.new_seeds == 0 && row.own_situations == 0),
         no_faults: row.faults() == 0,
         no_operations: row.operations() == 0,
         frozen_seed: row.frozen_seed,

@@ -90,11 +90,35 @@ impl Coverage {
         other.0.into_iter().for_each(|(key, bits)| self.0.entry(key).or_default().add(bits));
     }
 
+    /// The situations that a scenario or one of its neighbours reached.
+    fn around(&self, scenario: usize) -> impl Iterator<Item = (u16, &Bits)> {
+        self.0.range(key(scenario, 0)..=key(scenario, u16::MAX)).map(|(key, bits)| (*key as u16, bits))
+    }
+
+    /// For each of these scenarios that has any: the number of situations that none of the others reached.
+    pub(super) fn own(&self, scenarios: impl Iterator<Item = usize>) -> BTreeMap<usize, usize> {
+        let mut masks: BTreeMap<usize, u32> = BTreeMap::new();
+        scenarios.for_each(|scenario| *masks.entry(scenario / WIDTH).or_default() |= 1 << (scenario % WIDTH));
+        let mut owners: BTreeMap<u16, Option<usize>> = BTreeMap::new();
+        for (group, mask) in masks {
+            for (situation, bits) in self.around(group * WIDTH) {
+                let reached = bits.reached & mask;
+                if reached != 0 {
+                    let only = reached.is_power_of_two().then(|| group * WIDTH + reached.trailing_zeros() as usize);
+                    owners.entry(situation).and_modify(|owner| *owner = None).or_insert(only);
+                }
+            }
+        }
+        let mut own = BTreeMap::new();
+        owners.into_values().flatten().for_each(|scenario| *own.entry(scenario).or_default() += 1);
+        own
+    }
+
     /// The coverage of a scenario that had so many runs.
     pub(super) fn saturation(&self, scenario: usize, runs: u64) -> Saturation {
         let bit = 1 << (scenario % WIDTH);
         let (mut situations, mut once) = (0, 0);
-        for (_, bits) in self.0.range(key(scenario, 0)..=key(scenario, u16::MAX)) {
+        for (_, bits) in self.around(scenario) {
             situations += usize::from(bits.reached & bit != 0);
             once += u64::from(bits.once & bit != 0);
         }
@@ -125,6 +149,15 @@ mod tests {
         assert_eq!(saturation(200), Saturation { situations: 41, new_seeds: 10 });
         assert_eq!([2000, 5000].map(|runs| saturation(runs).new_seeds), [1, 0]);
         assert_eq!([8, 41].map(|other| of(0..200).saturation(other, 0).situations), [0, 0]);
+    }
+
+    #[test]
+    fn a_situation_is_owned_by_the_only_scenario_that_reached_it() {
+        let mut coverage = Coverage::default();
+        for (scenario, situations) in [(30, [1, 2, 3]), (31, [1, 4, 4]), (32, [4, 5, 5]), (33, [2, 3, 5])] {
+            coverage.add_run(scenario, &situations);
+        }
+        assert_eq!(coverage.own(30..33), [(30, 2), (32, 1)].into());
     }
 
     #[test]

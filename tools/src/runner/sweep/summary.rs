@@ -209,6 +209,8 @@ pub(crate) struct ScenarioRow {
     pub metrics: Figures,
     /// The number of situations that the runs reached.
     pub situations: usize,
+    /// Those that no other scenario of its system reached.
+    pub own_situations: usize,
     /// Whether more seeds would reach new situations. Absent for a hundred runs or fewer.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub saturation: Option<Saturation>,
@@ -370,9 +372,14 @@ fn rows(scenarios: &[Swept], totals: &Totals) -> (Vec<ScenarioRow>, BTreeMap<Str
             counters,
             metrics: metrics.into(),
             situations: saturation.situations,
+            own_situations: 0,
             saturation: (counts.runs > WINDOW).then_some(saturation),
             abandoned: row.is_abandoned(),
         });
+    }
+    for system in systems.keys() {
+        let own = totals.coverage.own((0..scenarios.len()).filter(|index| scenarios[*index].system == *system));
+        own.into_iter().for_each(|(index, situations)| rows[index].own_situations = situations);
     }
     let system = |(name, sum): (&str, Metrics)| (name.to_owned(), SystemRow { metrics: Figures::from(&sum) });
     (rows, systems.into_iter().map(system).collect())

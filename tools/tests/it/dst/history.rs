@@ -92,9 +92,18 @@ fn a_missed_canary_and_an_early_stop_are_reported() {
         assert!(text.contains("missed the canary forgetful.harmless"), "{text}");
     }
     assert_eq!(page.matches("stopped early").count(), 1);
-    let report = results.report();
-    assert!(report["bugs"][0]["seeds"].as_u64().unwrap() < 20, "only the runs that were made count");
-    assert_eq!(report["idle_scenarios"][0]["scenario"], "tests/scenarios/calm.toml");
+    assert!(results.report()["bugs"][0]["seeds"].as_u64().unwrap() < 20, "only the runs that were made count");
+}
+
+#[test]
+fn a_scenario_is_idle_if_another_one_reaches_all_that_it_does() {
+    let results = Results::new();
+    results.dst("sweep tests/scenarios/calm.toml --seeds 101 --results @");
+    assert_eq!(results.report()["idle_scenarios"], json!([]));
+    fs::copy("tests/scenarios/calm.toml", results.path("twin.toml")).unwrap();
+    results.dst("sweep tests/scenarios/calm.toml @/twin.toml --seeds 101 --results @");
+    let idle = results.report()["idle_scenarios"].take();
+    assert_eq!(Vec::from_iter(idle.as_array().unwrap().iter().map(|it| &it["reason"])), ["no-faults"; 2]);
 }
 
 #[test]
