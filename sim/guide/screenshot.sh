@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Makes explain.png, the README's picture: the page of `dst explain` for the README's shrunk run.
+# Also makes report.webp, the page of `dst report` for six days of sweeps.
 # Needs Chromium or Chrome on PATH. DST may name a `dst` program that is already built.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -28,3 +29,21 @@ flags=(--headless --disable-gpu --disable-quic --no-first-run --disable-backgrou
 [ "$(id -u)" != 0 ] || flags+=(--no-sandbox)
 "$browser" "${flags[@]}" --window-size=1280,740 --virtual-time-budget=5000 \
   --screenshot="$root/sim/guide/explain.png" "file://$folder/run.html"
+
+# Planted bugs come and go. All sweeps are of one build, so each day's records are given a commit of their own.
+ln -s "$root/scenarios" scenarios
+mkdir -p all/history
+for day in 1 2 3 4 5 6; do
+  for sweep in primary_backup/swarm:pb.stale-read:26 kv/crash:rsm.executes-again:6; do
+    IFS=: read -r scenario bug days <<<"$sweep"
+    planted=()
+    [[ $days != *$day* ]] || planted=(--planted "$bug")
+    "$dst" sweep "scenarios/$scenario.toml" --fresh "day $day" --seeds $((60 + 10 * day)) "${planted[@]}" \
+      --results "$day" >/dev/null || [ $? = 1 ]
+  done
+  revision="{\"commit\":\"$(sha1sum <<<"$day" | cut -c -40)\",\"committed\":$((1772323200 + 86400 * (day - 1)))}"
+  sed -i "s/\"revision\":{[^}]*}/\"revision\":$revision/" "$day"/history/*
+  mv "$day"/history/* all/history
+done
+"$dst" report all
+"$browser" "${flags[@]}" --window-size=1280,1055 --screenshot="$root/sim/guide/report.webp" "file://$folder/report.html"
