@@ -25,7 +25,7 @@ use crate::runner::worker::Workers;
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct MergeArgs {
-    /// The folder of `cargo dst sweep --results`, or the folder of one sweep in it
+    /// The folder that the shards were given with --results, or the folder of one sweep in it
     #[arg(value_name = "FOLDER")]
     folder: PathBuf,
     /// Choose the sweep with this label

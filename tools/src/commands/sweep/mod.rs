@@ -126,7 +126,7 @@ Examples:
   # for CI: a page, a test report, and a folder with trace and history for each distinct bug
   cargo dst sweep --seeds 200 --markdown summary.md --junit report.xml --out bugs
   # each night: new seeds, and the proof that the sweep can find a bug
-  cargo dst sweep --fresh 2026-12-26 --for 1h --canary pb.stale-read --results results
+  cargo dst sweep --fresh 2026-12-26 --for 1h --canary rsm.executes-again --results results
   # half of the runs; see `cargo dst merge --help`
   cargo dst sweep --seeds 1000 --shard slice:1/2 --results results
   # 200 shards of an hour each, on Slurm
