@@ -41,6 +41,11 @@ impl Build {
         Build { commit: COMMIT.get().copied().unwrap_or(UNKNOWN).to_owned(), executable: EXECUTABLE.clone() }
     }
 
+    /// The commit, if the program names one.
+    pub(crate) fn known_commit(&self) -> Option<&str> {
+        Some(self.commit.as_str()).filter(|commit| *commit != UNKNOWN)
+    }
+
     /// Whether the commit alone identifies the build.
     fn is_committed(&self) -> bool {
         is_clean(&self.commit)

@@ -21,10 +21,11 @@ const MAX_LINES: usize = 40;
 /// The whole page, with the most important sections first.
 pub(super) fn page(summary: &Summary) -> String {
     let shard = summary.shard.map_or(String::new(), |shard| format!(", in {shard}"));
-    let (title, commit) = (summary.verdict().title(), code(&summary.build.commit));
+    let title = summary.verdict().title();
+    let commit = summary.build.known_commit().map_or(String::new(), |commit| format!("; commit {}", code(commit)));
     let fresh = |label: &String| format!("; seeds from {}, for {}", summary.first_seed, code(label));
     let fresh = summary.label.as_ref().map(fresh).unwrap_or_default();
-    let mut page = Page(format!("# {title}\n\n{}{shard}; commit {commit}{fresh}\n", summary.extent()));
+    let mut page = Page(format!("# {title}\n\n{}{shard}{commit}{fresh}\n", summary.extent()));
     page.section("Not complete", "\n", summary.unfinished.iter().map(listed));
     page.section("Errors of the harness", "\n", summary.errors.iter().map(listed));
     page.section("An invalid scenario ended the sweep", "", summary.bad_scenario.iter().map(run_error));

@@ -212,16 +212,22 @@ fn the_results_of_a_shard_do_not_grow_with_its_passing_runs() {
 }
 
 #[test]
-fn a_flipped_bit_is_never_a_result() {
+fn a_flipped_bit_is_never_another_result() {
     let results = Results::of("tests/scenarios/calm.toml --seeds 2", 1);
     let whole = fs::read(results.file("1.done")).unwrap();
-    // The header of gzip has ten bytes that nothing depends on.
-    for at in (10..whole.len()).step_by(whole.len() / 20) {
+    let (intact, mut damaged) = (results.dst("merge @ --json").last(), 0);
+    for at in (0..whole.len()).step_by(whole.len() / 20) {
         let mut bytes = whole.clone();
         bytes[at] ^= 4;
         fs::write(results.file("1.done"), bytes).unwrap();
-        assert!(results.dst("merge @").expect(Exit::HarnessFailed).err.contains("is damaged"));
+        let ended = results.dst("merge @ --json");
+        // gzip has bits that nothing depends on.
+        if ended.last() != intact {
+            assert!(ended.expect(Exit::HarnessFailed).err.contains("is damaged"));
+            damaged += 1;
+        }
     }
+    assert!(damaged > 15, "{damaged}");
 }
 
 #[test]

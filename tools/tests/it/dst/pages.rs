@@ -24,7 +24,7 @@ fn pages(flags: &str, exit: Exit) -> (String, String) {
         .map(|line| line.split(' ').map(|word| if is_time(word) { "time=[time]" } else { word }).collect::<Vec<_>>())
         .map(|words| words.join(" "))
         .collect();
-    (junit.join("\n"), text(&markdown).replace("commit `unknown`", "commit [commit]"))
+    (junit.join("\n"), text(&markdown))
 }
 
 #[test]
