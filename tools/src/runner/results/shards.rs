@@ -1,8 +1,8 @@
 //! The files of shards: bincode in gzip, whose checksum detects a file that was cut or damaged.
 //!
 //! A file holds the totals of the first runs of each scenario, never with a gap. So any file is a state to resume
-//! from, and two attempts of one shard can replace each other's. The first attempt that ends writes a file of another
-//! name, which is never replaced and takes precedence.
+//! from, and two attempts of one shard can replace each other's. An attempt that ends writes a file of another name,
+//! which takes precedence. But with a time budget two attempts differ in length, so the one with more bugs comes first.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -34,11 +34,13 @@ const HEAD_BYTES: u64 = 256;
 const LISTED: usize = 5;
 
 /// The start of a file.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 struct Head {
     sweep: String,
     index: u64,
     counts: Counts,
+    /// The number of distinct bugs.
+    bugs: usize,
 }
 
 /// How far a shard is, with its totals or its counts.
@@ -64,22 +66,25 @@ impl SweepFolder {
         files.filter_map(|file| file.path().file_stem()?.to_str()?.parse().ok()).collect()
     }
 
-    /// Saves the totals of a shard, unless another attempt has ended.
+    /// Saves the totals of a shard, unless those of another attempt take precedence.
     ///
     /// # Errors
     ///
     /// If the file cannot be written. The previous file is then unchanged.
     pub(crate) fn save(&self, index: u64, totals: &Totals, has_ended: bool) -> Result<()> {
         let (done, part) = (self.file(index, DONE), self.file(index, PART));
-        if done.exists() {
-            return Ok(());
+        let bugs = totals.bugs.by_identity.len();
+        match self.read(index, |gzip| head(gzip).map(|head| (head.clone(), head))) {
+            Ok(State::Ended(other)) if other.bugs >= bugs => return Ok(()),
+            Ok(State::Partial(other)) if other.bugs > bugs => return Ok(()),
+            _ => {}
         }
-        let head = Head { sweep: self.name.clone(), index, counts: totals.counts };
+        let head = Head { sweep: self.name.clone(), index, counts: totals.counts, bugs };
         let mut gzip = GzEncoder::new(Vec::new(), Compression::default());
         gzip.write_all(&bincode::options().serialize(&(head, totals))?)?;
         let file = if has_ended { &done } else { &part };
-        let written = files::write(file, gzip.finish()?, !has_ended);
-        written.with_context(|| format!("cannot write the results to `{}`", file.display()))?;
+        files::write(file, gzip.finish()?, true)
+            .with_context(|| format!("cannot write the results to `{}`", file.display()))?;
         if has_ended {
             // A file that stays is ignored.
             let _ = fs::remove_file(part);
@@ -120,21 +125,22 @@ impl SweepFolder {
     ///
     /// As [`SweepFolder::load`].
     pub(crate) fn peek(&self, index: u64) -> Result<State<Counts>> {
-        self.read(index, |gzip| {
-            let head: Head = bincode::options().with_limit(HEAD_BYTES).deserialize_from(gzip)?;
-            let counts = head.counts;
-            Ok((head, counts))
-        })
+        self.read(index, |gzip| head(gzip).map(|head| (head.clone(), head.counts)))
     }
 
+    /// Reads the file of a shard that takes precedence.
     fn read<T>(&self, index: u64, decode: impl Fn(GzDecoder<File>) -> bincode::Result<(Head, T)>) -> Result<State<T>> {
-        // The shard may end between the first two, and remove its partial file.
-        for extension in [DONE, PART, DONE] {
+        let (mut state, mut most_bugs) = (State::Missing, 0);
+        // In this order, because a shard that ends meanwhile removes its partial file last.
+        for extension in [PART, DONE] {
             let file = self.file(index, extension);
             let (head, value) = match File::open(&file).map(GzDecoder::new).map(&decode) {
                 Err(error) if error.kind() == ErrorKind::NotFound => continue,
                 Err(error) => return Err(unreadable(&file, &error)),
-                Ok(Err(error)) => return Ok(State::Damaged(error.to_string())),
+                Ok(Err(error)) => {
+                    state = State::Damaged(error.to_string());
+                    continue;
+                }
                 Ok(Ok(decoded)) => decoded,
             };
             if (&head.sweep, head.index) != (&self.name, index) {
@@ -145,9 +151,12 @@ impl SweepFolder {
                     "remove the file: it is of another build, other seeds or scenarios",
                 ));
             }
-            return Ok(if extension == DONE { State::Ended(value) } else { State::Partial(value) });
+            if head.bugs >= most_bugs {
+                most_bugs = head.bugs;
+                state = if extension == DONE { State::Ended(value) } else { State::Partial(value) };
+            }
         }
-        Ok(State::Missing)
+        Ok(state)
     }
 
     /// Adds up all shards, as far as they are. One shard at a time is in memory. The summary is yet to be judged.
@@ -183,6 +192,52 @@ impl SweepFolder {
     }
 }
 
+fn head(gzip: GzDecoder<File>) -> bincode::Result<Head> {
+    bincode::options().with_limit(HEAD_BYTES).deserialize_from(gzip)
+}
+
 fn unreadable(file: &Path, error: &io::Error) -> anyhow::Error {
     BadInput::error(format!("cannot read `{}`: {error}", file.display()), "make the folder of results readable")
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    /// The totals of so many runs, with a bug or without.
+    fn totals(runs: u64, has_bug: bool) -> Totals {
+        let best = json!({
+            "scenario": 0, "seed": 0, "events": 0, "digest": "", "signature": "", "at_ns": 0, "explanation": "", "replay": "",
+        });
+        let bug = json!({ "count": 1, "scenarios": {}, "best": best, "examples": [] });
+        let mut totals = Totals { counts: Counts { runs, ..Counts::default() }, ..Totals::default() };
+        totals.bugs.by_identity.extend(has_bug.then(|| (Default::default(), from_value(bug).unwrap())));
+        totals
+    }
+
+    /// The runs that count and whether they are final, after saves of runs, a bug and an end.
+    fn after(saves: &[(u64, bool, bool)]) -> (u64, bool) {
+        let request = json!({
+            "shards": 1, "planted": [], "canaries": [], "known": [], "verify": false, "stop_after": "never", "limits": {},
+        });
+        let definition = json!({ "build": { "commit": "", "executable": "" }, "request": request, "scenarios": [] });
+        let results = tempfile::tempdir().unwrap();
+        let folder = SweepFolder::create(results.path(), from_value(definition).unwrap()).unwrap();
+        saves.iter().for_each(|&(runs, has_bug, has_ended)| folder.save(1, &totals(runs, has_bug), has_ended).unwrap());
+        match folder.load(1).unwrap() {
+            State::Ended(totals) => (totals.counts.runs, true),
+            State::Partial(totals) => (totals.counts.runs, false),
+            State::Missing | State::Damaged(_) => panic!("nothing is saved"),
+        }
+    }
+
+    #[test]
+    fn no_attempt_replaces_one_with_more_bugs() {
+        assert_eq!(after(&[(9, true, false), (5, false, false), (6, false, true)]), (9, false));
+        assert_eq!(after(&[(6, false, true), (9, true, false)]), (9, false));
+        assert_eq!(after(&[(6, false, true), (9, true, false), (12, true, true)]), (12, true));
+        assert_eq!(after(&[(6, true, true), (9, true, false), (12, true, true)]), (6, true));
+    }
 }
