@@ -240,7 +240,7 @@ impl pool::Consumer<RunResult> for Sweep<'_> {
     }
 
     fn abandons(&self, scenario: usize) -> bool {
-        self.tally.abandons(scenario)
+        self.tally.totals.rows[scenario].is_abandoned()
     }
 
     fn tick(&mut self, waited_for: Option<Job>) {

@@ -106,7 +106,7 @@ pub(crate) fn evidence(bug: &Bug) -> Option<String> {
         None => "",
         Some(Obstacle::NotSwept) if is_alone => "; its scenario was removed or left out",
         Some(Obstacle::NotSwept) => "; its scenarios were removed or left out",
-        Some(Obstacle::Hidden) => "; it is hidden by another failure, or counts as known",
+        Some(Obstacle::Hidden) => "; it is hidden by another failure, counts as known, or a canary was missed",
         Some(Obstacle::SameSeeds) => "; the sweeps repeat their seeds, so use --fresh",
     };
     if !edited.is_empty() {

@@ -94,7 +94,7 @@ fn sweep(verdict: Verdict, why: &str) -> TestCase {
 
 fn planted(search: &Search) -> TestCase {
     let hit = search.first.as_ref().map(|hit| format!("{}\n  {}", text::signature(&hit.signature), hit.replay));
-    let hit = hit.unwrap_or_else(|| "no run failed".to_owned());
+    let hit = hit.unwrap_or_else(|| "no run showed it".to_owned());
     let status = match search.found {
         true => TestCaseStatus::success(),
         false => failed(NonSuccessKind::Failure, "not-found", "no check that it breaks has found it", &hit),

@@ -88,7 +88,7 @@ pub(crate) struct Absence {
 pub(crate) enum Obstacle {
     /// Its scenarios were removed, or are not swept.
     NotSwept,
-    /// It counts as known or declared, or other failures come first.
+    /// It counts as known or declared, other failures come first, or the sweep missed a canary.
     Hidden,
     /// All seeds were counted before.
     SameSeeds,
@@ -190,6 +190,7 @@ impl<'a> Track<'a> {
                 let Some(scenario) = system.scenarios.get(path) else { continue };
                 let failed = system.bugs.get(signature).and_then(|bug| bug.scenarios.get(path)).copied().unwrap_or(0);
                 let is_hidden = failure.matches_any(&sweep.known)
+                    || sweep.missed_canaries().next().is_some()
                     || failure.matches_any(&scenario.accepted)
                     || system.only_later.iter().any(|later| later == signature);
                 let blind = if is_hidden && failed == 0 { scenario.runs } else { scenario.failed - failed };

@@ -96,6 +96,7 @@ fn runs_that_could_not_show_the_bug_are_no_evidence() {
     assert_eq!(of(|it| it.known.push("st*".to_owned())), hidden);
     assert_eq!(of(|it| scenario(it).accepted.push("stale".to_owned())), hidden);
     assert_eq!(of(|it| system(it).only_later.push("stale".to_owned())), hidden);
+    assert_eq!(of(|it| it.canaries.extend([("planted".to_owned(), false)])), hidden);
     assert_eq!(of(|it| scenario(it).failed = 2000), hidden);
     assert_eq!(of(|it| scenario(it).failed = 500), (400, None));
     let renamed = |it: &mut Record| system(it).scenarios = [("b".to_owned(), scenario(it).clone())].into();

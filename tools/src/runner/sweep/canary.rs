@@ -1,13 +1,14 @@
 //! A canary: a planted bug that a sweep must find, to show that its scenarios, seeds and checks can find a bug.
 //!
 //! The search is a sweep of its own, over the same scenarios and seeds, which stops at the bug. Its runs are not counted.
+//! A failure counts only if the same seed does not fail so without the bug.
 
 use std::ops::ControlFlow;
 
 use anyhow::Result;
 
 use super::definition::{Definition, Request, StopAfter};
-use super::planted::Search;
+use super::planted::{Search, shown_by};
 use super::tally::Tally;
 use super::totals::Totals;
 use crate::runner::batch::Batch;
@@ -16,8 +17,8 @@ use crate::runner::pool::schedule::Job;
 use crate::runner::pool::shard::Shard;
 use crate::runner::pool::{self, Done};
 use crate::runner::target::Target;
-use crate::runner::worker::RunResult;
 use crate::runner::worker::task::Task;
+use crate::runner::worker::{Run, RunResult, Runner};
 
 /// The searches for all canaries take at most one part in so many of a sweep's time.
 const TIME_PARTS: u32 = 10;
@@ -43,20 +44,45 @@ pub(crate) fn search(name: &str, sweep: &Request, shard: Shard, swept: &[Target<
     let request = Request { planted: vec![name.to_owned()], stop_after: StopAfter::Found, budget, ..sweep.clone() };
     let definition = Definition::new(request, &targets);
     let tasks: Vec<Task<'_>> = targets.iter().map(Target::task).collect();
-    let (runners, stop, plan) = (batch.runners(&tasks)?, batch.stop.renewed(), definition.plan(shard));
-    let mut tally = Tally::new(&definition, &targets, Totals::new(&definition));
-    pool::in_order(batch.jobs, || Lane::new(&runners, &stop), tally.schedule(&plan), &stop, &mut tally);
-    Ok(tally.totals.searches.remove(0))
+    let without_bug: Vec<Task<'_>> = targets.iter().map(|it| Task { planted: Vec::new(), ..it.task() }).collect();
+    let (runners, controls, stop) = (batch.runners(&tasks)?, batch.runners(&without_bug)?, batch.stop.renewed());
+    let (tally, plan) = (Tally::new(&definition, &targets, Totals::new(&definition)), definition.plan(shard));
+    let mut hunt = Hunt { name, targets: &targets, tally, control: controls.runner(&stop) };
+    pool::in_order(batch.jobs, || Lane::new(&runners, &stop), hunt.tally.schedule(&plan), &stop, &mut hunt);
+    Ok(hunt.tally.totals.searches.remove(0))
 }
 
-impl pool::Consumer<RunResult> for Tally<'_> {
-    fn take(&mut self, done: Done<RunResult>) -> ControlFlow<()> {
-        self.add(done.job.run, done.result, done.took, |_, _| {})
+/// Counts the runs of a search, except those whose failure has another cause.
+struct Hunt<'a> {
+    name: &'a str,
+    targets: &'a [Target<'a>],
+    tally: Tally<'a>,
+    /// Makes runs without the bug.
+    control: Box<dyn Runner + 'a>,
+}
+
+impl Hunt<'_> {
+    /// Whether a run seems to show the bug, but is not known to need it.
+    fn has_other_cause(&mut self, run: Run, result: &RunResult) -> bool {
+        let bug = self.targets[run.scenario].loaded.entry.planted_info(self.name);
+        let (Some(bug), RunResult::Ended(report)) = (bug, result) else { return false };
+        let Some(shown) = shown_by(bug, report) else { return false };
+        let Some((RunResult::Ended(control), _)) = self.control.run(run) else { return true };
+        control.violations().any(|failure| failure.signature == shown.signature)
+    }
+}
+
+impl pool::Consumer<RunResult> for Hunt<'_> {
+    fn take(&mut self, Done { job, result, took }: Done<RunResult>) -> ControlFlow<()> {
+        match self.has_other_cause(job.run, &result) {
+            true => ControlFlow::Continue(()),
+            false => self.tally.add(job.run, result, took, |_, _| {}),
+        }
     }
 
     fn tick(&mut self, _: Option<Job>) {}
 
     fn abandons(&self, scenario: usize) -> bool {
-        self.totals.rows[scenario].is_abandoned()
+        self.tally.totals.rows[scenario].is_abandoned()
     }
 }

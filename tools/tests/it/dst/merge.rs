@@ -180,6 +180,15 @@ fn a_canary_must_be_found_and_its_runs_do_not_count() {
 }
 
 #[test]
+fn a_failure_that_needs_no_planted_bug_finds_no_canary() {
+    let summary = dst("sweep tests/scenarios/crash.toml --seeds 20 --canary forgetful.harmless --json").last();
+    assert_eq!(
+        (&summary["failures"][0]["signature"], &summary["canaries"][0]["found"]),
+        (&json!("linearizable"), &json!(false))
+    );
+}
+
+#[test]
 fn a_partial_merge_has_its_bugs_and_names_the_commands_that_complete_it() {
     for (flags, partial) in [
         ("tests/scenarios/crash.toml --seeds 40", Exit::BugFound),

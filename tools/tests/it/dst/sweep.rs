@@ -227,7 +227,7 @@ fn a_planted_bug_that_another_check_reports_is_not_found() {
     assert!(ended.err.contains("1 scenario left out"), "{}", ended.err);
     assert!(ended.out.contains("forgetful.panics    NOT FOUND by its own checks, only panic:"), "{}", ended.out);
     let ended = dst("sweep tests/scenarios/calm.toml --seeds 2 --planted forgetful.harmless").expect(Exit::Passed);
-    assert!(ended.out.contains("forgetful.harmless  NOT FOUND: no run failed"), "{}", ended.out);
+    assert!(ended.out.contains("forgetful.harmless  NOT FOUND: no run showed it"), "{}", ended.out);
 }
 
 #[test]

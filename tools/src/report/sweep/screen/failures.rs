@@ -138,7 +138,7 @@ fn planted(title: &str, searches: &[Search]) -> String {
                 let why = format!("only {} in {} seed {}", text::signature(&hit.signature), hit.scenario, hit.seed);
                 format!("  {name}  {} by its own checks, {why}\n", "NOT FOUND".red().bold())
             }
-            (_, None) => format!("  {name}  {}: no run failed\n", "NOT FOUND".red().bold()),
+            (_, None) => format!("  {name}  {}: no run showed it\n", "NOT FOUND".red().bold()),
         };
     }
     text
