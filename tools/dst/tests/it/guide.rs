@@ -44,7 +44,8 @@ fn check_page(text: &str) -> usize {
             ("toml", body) if body.starts_with("# cargo dst ") => {}
             ("toml", body) => {
                 let file = body.lines().next().unwrap().strip_prefix("# ").expect("the name of the file");
-                assert!(text.contains(&format!("$ cargo dst sweep {file}")), "no command sweeps {file}");
+                let is_used = |line: &str| line.starts_with("$ cargo dst sweep ") && line.contains(file);
+                assert!(text.lines().any(is_used), "no sweep uses {file}");
                 assert!(body.lines().filter(|line| !line.is_empty()).count() <= 15, "{file} is not short");
                 fs::write(folder.path().join(file), body).unwrap();
             }

@@ -10,7 +10,7 @@ use crate::report::metrics::COLUMNS;
 use crate::runner::history::Context;
 use crate::runner::sweep::failure::Failure;
 use crate::runner::sweep::planted::Search;
-use crate::runner::sweep::summary::{ScenarioRow, Summary, Unmet};
+use crate::runner::sweep::summary::{ScenarioRow, Secondary, Summary, Unmet};
 use crate::runner::sweep::tolerated::Tolerated;
 use crate::runner::sweep::totals::RunError;
 use crate::runner::sweep::verdict::{Verdict, findings};
@@ -40,6 +40,12 @@ pub(super) fn page(summary: &Summary) -> String {
     page.table("Unmet expectations of the sweep", head, summary.unmet.iter().map(unmet));
     page.tolerated(summary);
     summary.history.iter().for_each(|history| page.history(history));
+    let later = |it: &Secondary| [code(&it.signature), code(&it.system), it.count.to_string()];
+    page.table(
+        "Seen only after another violation",
+        ["violation", "system", "runs"],
+        summary.only_later.iter().map(later),
+    );
     page.planted("Planted bugs", &summary.planted);
     page.planted("Canaries", &summary.canaries);
     page.table("Scenarios", ["scenario", "runs", "pass", "fail", "unknown"], summary.scenarios.iter().map(scenario));

@@ -11,7 +11,8 @@ use sim::scenario::{self, Diagnostic, ScenarioError, Source, suggest};
 use toml::Spanned;
 
 use super::failure::Failure;
-use super::summary::Summary;
+use super::summary::{ScenarioRow, Summary};
+use super::totals::MAX_HANGS;
 use crate::base::exit::{BadInput, BadScenarios};
 use crate::runner::registry::Registry;
 
@@ -102,5 +103,13 @@ impl Summary {
                 None => self.failures.push(failure),
             }
         }
+        // No pass may rest on seeds that were never run.
+        let is_tolerated =
+            |row: &&ScenarioRow| self.tolerated.iter().any(|it| it.failure.scenarios.contains_key(&row.path));
+        let abandoned = self.scenarios.iter().filter(|row| row.abandoned).filter(is_tolerated);
+        let line = |row: &ScenarioRow| {
+            format!("{} was abandoned after {MAX_HANGS} hangs: leave it out until they are fixed", row.path)
+        };
+        self.unfinished.extend(abandoned.map(line));
     }
 }

@@ -143,6 +143,12 @@ fn a_merge() {
         agree(&folder, sweep, verdict, |flags| merge(line, flags));
         fs::remove_dir_all(folder.path().join("results")).unwrap();
     }
+    fs::write(folder.path().join("hang"), entry.replace("panic", "process:hang")).unwrap();
+    let hangs = read(&folder, "hangs.toml").replace("[4]", "[0, 1, 2]");
+    fs::write(folder.path().join("abandoned.toml"), hangs).unwrap();
+    dst(&folder, "sweep abandoned.toml --seeds 9 --timeout 300ms --results results").end();
+    agree(&folder, "a tolerated hang", INCOMPLETE, |flags| merge("--tolerate hang", flags));
+    fs::remove_dir_all(folder.path().join("results")).unwrap();
     signalled(&folder, "hangs.toml --results results", Signal::SIGTERM);
     agree(&folder, "a cut shard", INCOMPLETE, |flags| merge("", flags));
 }
