@@ -15,14 +15,11 @@ use crate::commands::flags::duration;
 use crate::runner::cluster::kubernetes::Kubernetes;
 use crate::runner::cluster::slurm::Slurm;
 use crate::runner::cluster::{Engine, Job};
-use crate::runner::pool::shard::Shard;
+use crate::runner::pool::shard::{MAX_SHARDS, Shard};
 use crate::runner::results::SweepFolder;
 use crate::runner::results::shards::State;
 use crate::runner::sweep::definition::Definition;
 use crate::runner::sweep::summary::Summary;
-
-/// The most pods of an Indexed Job.
-const MAX_SHARDS: u64 = 100_000;
 
 /// Kubernetes takes about six minutes to replace a pod of a lost node.
 const DEFAULT_PATIENCE: Duration = Duration::from_secs(600);

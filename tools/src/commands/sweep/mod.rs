@@ -207,7 +207,7 @@ impl SweepArgs {
             shards: self.shard.map(|shard| shard.of).or(self.cluster.shards).unwrap_or(1),
             planted: sorted(&self.planted.names),
             canaries: sorted(&self.canaries),
-            known: self.known.signatures.clone(),
+            known: sorted(&self.known.signatures),
             verify: self.verify,
             stop_after,
             limits: self.parallel.limits.get(),

@@ -13,7 +13,7 @@ use crate::commands::console::Console;
 use crate::commands::error;
 use crate::commands::flags::Parallel;
 use crate::commands::reports::Reports;
-use crate::runner::pool::shard::Shard;
+use crate::runner::pool::shard::{MAX_SHARDS, Shard};
 use crate::runner::registry::Registry;
 use crate::runner::results::SweepFolder;
 use crate::runner::results::shards::State;
@@ -62,7 +62,7 @@ struct Shards(Vec<RangeInclusive<u64>>);
 fn shards(text: &str) -> Result<Shards, &'static str> {
     let range = |part: &str| {
         let (first, last) = part.split_once('-').unwrap_or((part, part));
-        Some(first.parse().ok()?..=last.parse().ok()?)
+        Some(first.parse().ok()?..=last.parse().ok().filter(|last| *last <= MAX_SHARDS)?)
     };
     text.split(',').map(range).collect::<Option<_>>().map(Shards).ok_or("expected a number, or a list such as 1-3,7")
 }

@@ -8,6 +8,9 @@ use std::str::FromStr;
 
 use serde::Serialize;
 
+/// The most shards of a sweep. An Indexed Job of Kubernetes has no more pods.
+pub(crate) const MAX_SHARDS: u64 = 100_000;
+
 /// One of several parts of a sweep.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Shard {
@@ -35,6 +38,7 @@ impl FromStr for Shard {
         let parts = text.strip_prefix("slice:").and_then(|parts| parts.split_once('/'));
         let numbers = parts.and_then(|(index, of)| Some((index.parse().ok()?, of.parse().ok()?)));
         match numbers {
+            Some((_, of)) if of > MAX_SHARDS => Err(format!("expected at most {MAX_SHARDS} shards, found {of}")),
             Some((index, of)) if (1..=of).contains(&index) => Ok(Shard { index, of }),
             Some((index, of)) => Err(format!("there is no shard {index} of {of}: shards are counted from 1")),
             None => Err("expected slice:I/N, such as slice:1/4".to_owned()),
@@ -55,7 +59,7 @@ mod tests {
     #[test]
     fn a_shard_is_a_slice_counted_from_one() {
         assert_eq!("slice:2/4".parse(), Ok(Shard { index: 2, of: 4 }));
-        for text in ["2/4", "slice:2", "slice:0/4", "slice:5/4", "slice:a/4", "slice:1/0", ""] {
+        for text in ["2/4", "slice:2", "slice:0/4", "slice:5/4", "slice:a/4", "slice:1/0", "slice:1/100001", ""] {
             assert!(text.parse::<Shard>().is_err(), "{text}");
         }
     }

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 
-use super::{DEFINITION, SWEEPS, SweepFolder};
+use super::{DEFINITION, SWEEPS, SweepFolder, prefix};
 use crate::base::build::{Build, Revision};
 use crate::base::exit::BadInput;
 use crate::base::text;
@@ -41,23 +41,52 @@ pub(crate) fn all(results: &Path) -> Result<Vec<PathBuf>> {
 pub(crate) fn one(named: &Path, label: Option<&str>) -> Result<SweepFolder> {
     let is_named = named.join(DEFINITION).exists();
     let paths = if is_named { vec![named.to_owned()] } else { all(named)? };
-    let mut sweeps = paths.iter().map(|path| SweepFolder::open(path)).collect::<Result<Vec<_>>>()?;
+    let (build, commit) = (Build::this(), Revision::here().commit);
+    let (mut sweeps, mut unreadable) = (Vec::new(), None);
+    for path in paths {
+        // A sweep of another commit is not the one that is meant.
+        let may_be_meant =
+            is_named || path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(&prefix(&commit)));
+        match SweepFolder::open(&path) {
+            Ok(sweep) => sweeps.push(sweep),
+            Err(error) => unreadable = unreadable.or(may_be_meant.then_some(error)),
+        }
+    }
     sweeps.retain(|sweep| label.is_none() || sweep.definition.request.label.as_deref() == label);
+    if let Some(error) = unreadable.filter(|_| label.is_none() || sweeps.is_empty()) {
+        return Err(error);
+    }
     let with_label = label.map_or(String::new(), |label| format!(" with the label {}", text::quoted(label)));
     let place = format!("{with_label} in `{}`", named.display());
     if sweeps.is_empty() {
         let help = "give each shard this folder with `--results`, or copy their folders into it";
         return Err(BadInput::error(format!("expected a sweep{place}, found none"), help));
     }
-    let (build, commit) = (Build::this(), Revision::here().commit);
     let is_ours =
         |sweep: &SweepFolder| sweep.revision.commit == commit && sweep.definition.build.difference(&build).is_none();
     let (mut ours, others): (Vec<_>, Vec<_>) = sweeps.into_iter().partition(|sweep| is_named || is_ours(sweep));
     match ours.len() {
-        0 => Err(choose(format!("expected a sweep of this build{place}, found only those of others"), &others)),
+        0 => {
+            let other = &others[others.len() - 1];
+            Err(choose(
+                format!("expected a sweep of this build{place}, found others: {}", unlike(&build, &commit, other)),
+                &others,
+            ))
+        }
         1 => others.iter().try_for_each(|other| reject_stray(&ours[0], other)).map(|()| ours.remove(0)),
-        n => Err(choose(format!("expected one sweep of this build{place}, found {n}"), &ours)),
+        n => {
+            let [one, other] = [0, n - 1].map(|at| ours[at].definition.runs_identity());
+            let differing = one.keys().chain(other.keys()).find(|key| one.get(*key) != other.get(*key));
+            let differing = differing.map_or(String::new(), |what| format!(", which differ in {what}"));
+            Err(choose(format!("expected one sweep of this build{place}, found {n}{differing}"), &ours))
+        }
     }
+}
+
+/// Why a sweep is not of this build and commit.
+fn unlike(build: &Build, commit: &str, sweep: &SweepFolder) -> String {
+    let commits = || format!("expected commit {commit}, found {}", sweep.revision.commit);
+    build.difference(&sweep.definition.build).unwrap_or_else(commits)
 }
 
 /// The error that asks to name one of these sweeps.
@@ -81,12 +110,7 @@ fn reject_stray(ours: &SweepFolder, other: &SweepFolder) -> Result<()> {
     }
     let (here, there) = (ours.begun(), other.begun());
     let Some(index) = there.first().filter(|_| here.is_disjoint(&there)) else { return Ok(()) };
-    let difference = ours.definition.build.difference(&other.definition.build);
-    let commits = || format!("expected commit {}, found {}", ours.revision.commit, other.revision.commit);
-    let title = format!(
-        "shard {index} in `{}` is of another build: {}",
-        other.path.display(),
-        difference.unwrap_or_else(commits)
-    );
+    let difference = unlike(&ours.definition.build, &ours.revision.commit, other);
+    let title = format!("shard {index} in `{}` is of another build: {difference}", other.path.display());
     Err(BadInput::error(title, format!("run it with this build: cargo dst resume {} {index}", ours.quoted())))
 }

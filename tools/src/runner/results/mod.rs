@@ -23,11 +23,13 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 use twox_hash::XxHash3_64;
 
 use crate::base::build::Revision;
 use crate::base::exit::BadInput;
 use crate::base::{files, text};
+use crate::runner::pool::shard::MAX_SHARDS;
 use crate::runner::sweep::definition::Definition;
 use crate::runner::sweep::totals::FORMAT;
 
@@ -53,12 +55,16 @@ struct Stored {
     definition: Definition,
 }
 
+/// How the names of a commit's sweeps begin.
+fn prefix(commit: &str) -> String {
+    commit.chars().filter(char::is_ascii_alphanumeric).take(8).chain(['-']).collect()
+}
+
 impl Stored {
     fn name(&self) -> String {
         let Stored { revision, definition, .. } = self;
-        let identity = [revision.commit.clone(), definition.build.identity(), definition.runs_identity()].join("\n");
-        let commit: String = revision.commit.chars().filter(char::is_ascii_alphanumeric).take(8).collect();
-        format!("{commit}-{:012x}", XxHash3_64::oneshot(identity.as_bytes()) >> 16)
+        let identity = json!([revision.commit, definition.build.identity(), definition.runs_identity()]).to_string();
+        format!("{}{:012x}", prefix(&revision.commit), XxHash3_64::oneshot(identity.as_bytes()) >> 16)
     }
 
     fn at(self, path: PathBuf) -> SweepFolder {
@@ -120,7 +126,10 @@ impl SweepFolder {
         }
         let stored: Stored = serde_json::from_slice(&text).map_err(|error| damaged(&error))?;
         let Definition { request, scenarios, .. } = &stored.definition;
-        if request.shards == 0 || scenarios.is_empty() || request.seeds.as_ref().is_some_and(|seeds| seeds.is_empty()) {
+        if !(1..=MAX_SHARDS).contains(&request.shards)
+            || scenarios.is_empty()
+            || request.seeds.as_ref().is_some_and(|seeds| seeds.is_empty())
+        {
             return Err(damaged(&"expected shards, scenarios and seeds, found none"));
         }
         Ok(stored.at(path.to_owned()))

@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 use sim::scenario::Bounds;
 use twox_hash::XxHash3_64;
 
@@ -46,7 +47,7 @@ pub(crate) struct Request {
     pub planted: Vec<String>,
     /// The planted bugs that are searched for in runs of their own, sorted.
     pub canaries: Vec<String>,
-    /// The signatures of `--known`.
+    /// The signatures of `--known`, sorted.
     pub known: Vec<String>,
     /// Whether each run is made twice.
     pub verify: bool,
@@ -140,11 +141,25 @@ impl Definition {
         MEASURED_RUNS.div_ceil(self.scenarios.len() as u64)
     }
 
-    /// A text that two sweeps share if they ask for the same runs, whatever their builds and limits.
-    pub(crate) fn runs_identity(&self) -> String {
-        let request = Request { limits: Limits::default(), ..self.request.clone() };
-        let scenarios: Vec<_> = self.scenarios.iter().map(|swept| (&swept.path, &swept.hash)).collect();
-        serde_json::json!([request, scenarios]).to_string()
+    /// What two sweeps share if they ask for the same runs, whatever their builds: a value for each flag and scenario.
+    pub(crate) fn runs_identity(&self) -> BTreeMap<String, Value> {
+        let Request { seeds, label, budget, shards, planted, canaries, known, verify, stop_after, limits } =
+            &self.request;
+        let flags = [
+            ("--seeds", json!(seeds)),
+            ("--fresh", json!(label)),
+            ("--for", json!(budget)),
+            ("the number of shards", json!(shards)),
+            ("--planted", json!(planted)),
+            ("--canary", json!(canaries)),
+            ("--known", json!(known)),
+            ("--verify", json!(verify)),
+            ("when they stop", json!(stop_after)),
+            ("--timeout", json!(limits.run_time())),
+            ("--memory", json!(limits.memory_bytes())),
+        ];
+        let scenarios = self.scenarios.iter().map(|swept| (swept.path.clone(), json!(swept.hash)));
+        flags.into_iter().map(|(flag, value)| (flag.to_owned(), value)).chain(scenarios).collect()
     }
 }
 

@@ -252,6 +252,21 @@ fn merge_never_guesses_the_sweep() {
     results.refuses("merge @", "expected one sweep of this build");
     results.dst("merge @ --fresh tuesday").expect(Exit::BugFound);
     results.dst(&format!("merge {monday}")).expect(Exit::Passed);
+    fs::write(format!("{monday}/sweep.json"), "").unwrap();
+    results.dst("merge @ --fresh tuesday").expect(Exit::BugFound);
+    results.refuses("merge @", "is damaged");
+    results.refuses("merge @ --fresh monday", "is damaged");
+}
+
+#[test]
+fn other_limits_make_another_sweep_but_another_order_of_flags_does_not() {
+    let results = Results::new();
+    let sweep =
+        |flags: &str| results.dst(&format!("sweep tests/scenarios/calm.toml --seeds 1 --results @ {flags}")).err;
+    sweep("--known a --known b");
+    assert!(sweep("--known b --known a --timeout 60s").contains("all runs were made before"));
+    assert!(!sweep("--known a --known b --timeout 5m").contains("all runs were made before"));
+    results.refuses("merge @", "found 2, which differ in --timeout");
 }
 
 #[test]
@@ -283,7 +298,7 @@ fn what_is_of_another_sweep_is_refused() {
     results.dst(&format!("sweep {flags} --shard slice:2/2 --results @"));
     results.edit(another_build);
     fs::rename(results.file(""), results.0.path().join("sweeps/other")).unwrap();
-    results.refuses("merge @", "found only those of others");
+    results.refuses("merge @", "found others: at commit unknown, expected the executable");
     results.dst(&format!("sweep {flags} --shard slice:1/2 --results @"));
     results.refuses("merge @", "other` is of another build");
 }
