@@ -119,7 +119,13 @@ fn bug(bug: &Bug, commits: &[Commit], is_open: bool) -> String {
 }
 
 fn dated(id: &CommitId) -> String {
-    format!("<code>{}</code> <time>{}</time>", words::commit(id), words::day(id.time))
+    let (name, day) = (words::commit(id), words::day(id.time));
+    // The name of an unknown commit is its time.
+    if name.starts_with(&day) {
+        format!("<time>{name}</time>")
+    } else {
+        format!("<code>{name}</code> <time>{day}</time>")
+    }
 }
 
 /// A column of charts.

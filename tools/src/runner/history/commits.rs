@@ -41,7 +41,15 @@ pub(crate) fn ordered(mut records: Vec<Record>) -> Vec<Commit> {
         Commit { id: CommitId { hash, time, index: 0 }, sweeps }
     };
     let mut commits: Vec<Commit> = groups.into_iter().map(commit).collect();
-    commits.sort_by_key(|commit| (commit.id.time, commit.sweeps[0].began_ms));
+    // The builds of one commit, clean or dirty, stay together. The one that was swept last is the current one.
+    let base = |commit: &Commit| commit.id.hash.trim_end_matches("-dirty").to_owned();
+    let mut first_swept = BTreeMap::new();
+    for commit in &commits {
+        let first = first_swept.entry(base(commit)).or_insert(u64::MAX);
+        *first = commit.sweeps[0].began_ms.min(*first);
+    }
+    let last_swept = |commit: &Commit| commit.sweeps[commit.sweeps.len() - 1].began_ms;
+    commits.sort_by_cached_key(|commit| (commit.id.time, first_swept[&base(commit)], last_swept(commit)));
     commits.iter_mut().enumerate().for_each(|(index, commit)| commit.id.index = index);
     commits
 }

@@ -66,6 +66,13 @@ fn a_clean_sweep_of_the_same_commit_only_lowers_the_rate() {
 }
 
 #[test]
+fn a_discarded_experiment_fixes_nothing() {
+    let dirty = with(sweep(1, 100..2000, 0), |it| it.revision.commit += "-dirty");
+    assert_eq!(bug(&[sweep(1, 0..100, 10), dirty.clone()]).state, State::Fixed);
+    assert_eq!(bug(&[sweep(1, 0..100, 10), dirty, sweep(1, 2000..2100, 10)]).state, State::New);
+}
+
+#[test]
 fn a_bug_is_back_only_after_it_was_fixed() {
     let of = |end| bug(&[sweep(1, 0..100, 1), sweep(2, 100..end, 0), sweep(3, 5000..5100, 2)]);
     let (ongoing, back) = (of(1999), of(2000));
