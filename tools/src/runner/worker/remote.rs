@@ -123,8 +123,8 @@ impl<'a> Remote<'a> {
     /// that earlier runs leaked.
     fn may_have_external_cause(&self, failure: &Failure) -> bool {
         match failure.signature.as_str() {
-            // SIGHUP, SIGKILL, SIGTERM: nothing in a run sends them.
-            "process:signal-1" | "process:signal-9" | "process:signal-15" => true,
+            // SIGHUP, SIGINT, SIGKILL, SIGTERM: nothing in a run sends them.
+            "process:signal-1" | "process:signal-2" | "process:signal-9" | "process:signal-15" => true,
             "process:out-of-memory" => self.made > 0,
             _ => false,
         }
