@@ -23,7 +23,7 @@ for shard in $(seq 2 1000); do
   } | gzip >"$sweep/$shard.done"
 done
 
-# The copies have no more situations than one shard, and so miss the minimums of `[expect.sweep]`.
+# The verdict does not matter: copies of a few runs miss the rare events of `[expect.sweep]`.
 measure() { /usr/bin/time --quiet --format "$1: %e s, %M kB" "$dst" "$@" | tail -n 1 || true; }
 measure report "$results" -o "$results/report.html"
 measure merge "$results"
