@@ -100,7 +100,7 @@ fn bug(bug: &Bug, commits: &[Commit], is_open: bool) -> String {
         ("back", bug.back_commit.as_ref().map(dated)),
         ("last seen", Some(dated(&bug.last_commit))),
         ("called fixed", fixed.map(|id| format!("{}, at {CONFIDENCE}% confidence", dated(id)))),
-        ("rate", Some(words::rate(bug))),
+        ("rate", Some(words::rate(bug) + " of those that could show it")),
         ("in", Some(scenarios.join(", "))),
         ("tolerated", bug.tolerated.as_deref().map(escaped)),
     ];
@@ -251,7 +251,7 @@ fn idle(history: &History) -> String {
     let scenarios = table("scenarios", ["scenario", "why", "runs", "situations"], scenarios);
     let probes = history.idle_probes.iter().map(|(name, at)| [escaped(name), code(at)]);
     let probes = table("probes", ["probe", "where"], probes);
-    section("idle", "Idle scenarios", "no bug in any sweep, and more seeds reach nothing new", &scenarios)
+    section("idle", "Idle scenarios", "no bug in any sweep, and more seeds add no coverage", &scenarios)
         + &section("probes", "Probes that never held", "in any sweep", &probes)
 }
 

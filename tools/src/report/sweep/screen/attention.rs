@@ -84,6 +84,13 @@ fn topics(summary: &Summary) -> [Topic; 11] {
         topic("expectation", "of [expect.sweep] not judged: the sweep is too short for them", not_yet(true)),
         topic("expectation", "of [expect.sweep] not met so far, and not judged", not_yet(false)),
         Topic { most: 0, ..topic("probe", "never held in any run", never.collect()) },
-        Topic { most: 0, ..topic("scenario", "saturated: more seeds reach nothing new", saturated.collect()) },
+        Topic {
+            most: 0,
+            ..topic(
+                "scenario",
+                "saturated: more seeds add no coverage, but may still find rare bugs",
+                saturated.collect(),
+            )
+        },
     ]
 }
