@@ -184,8 +184,14 @@ jobs:
           key: ${{ inputs.name }}-history-${{ github.run_id }}-${{ github.run_attempt }}
       - name: Write the job summary and the page
         if: always()
+        env:
+          DOWNLOAD: gh run download ${{ github.run_id }} --name ${{ inputs.name }}-report-${{ github.run_attempt }}
         run: |
-          cat target/sweep/summary.md >> "$GITHUB_STEP_SUMMARY"
+          {
+            cat target/sweep/summary.md
+            printf '\n## Files\n\nThe files above and report.html are in an artifact. With this commit checked out:\n\n'
+            printf '    %s --dir target/sweep\n' "$DOWNLOAD"
+          } >> "$GITHUB_STEP_SUMMARY"
           "$RUNNER_TEMP/dst" report target/sweep/results -o target/sweep/report.html
       - uses: actions/upload-artifact@v7
         if: always()

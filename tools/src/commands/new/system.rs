@@ -36,7 +36,7 @@ const FILES: [(&str, &str); 10] = [
     ("Cargo.toml", include_str!("../../../template/Cargo.toml.in")),
     (".cargo/config.toml", include_str!("../../../template/config.toml.in")),
     ("clippy.toml", include_str!("../../../../systems/clippy.toml")),
-    (".gitignore", "target/\n"),
+    (".gitignore", "target/\n/results/\n/report.html\n/run.html\n"),
     (".github/workflows/nightly.yml", include_str!("../../../template/nightly.yml")),
     (".github/workflows/sweep.yml", include_str!("../../../../.github/workflows/sweep.yml")),
     ("README.md", include_str!("../../../template/README.md")),
