@@ -13,11 +13,12 @@ fn field(job: &str, name: &str) -> Vec<String> {
     shell(&format!("squeue -h -r -t all -j {job} -O {name}")).split_whitespace().map(str::to_owned).collect()
 }
 
-/// Spares the requeued tasks their two minutes of waiting.
+/// Spares the requeued tasks their two minutes of waiting. Slurm fails a task that starts again in the second in which
+/// it was requeued: see `findings/slurm-requeued-job-fails-if-released-at-once.sh`.
 fn hurry(job: &str) {
     until("the task is requeued", || field(&format!("{job}_0"), "State") == ["PENDING"]);
     shell(&format!(
-        "for task in $(squeue -h -r -t PD -j {job} -o %i); do scontrol update job=$task StartTime=now; done"
+        "for task in $(squeue -h -r -t PD -j {job} -o %i); do scontrol update job=$task StartTime=now+2; done"
     ));
 }
 
