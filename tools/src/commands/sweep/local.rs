@@ -66,6 +66,9 @@ impl Local<'_> {
     pub(super) fn run(&self, shard: Option<Shard>) -> Result<Summary> {
         let part = shard.unwrap_or(Shard::WHOLE);
         self.console.say(&self.announcement(shard));
+        if shard.is_some() && self.folder.is_none() {
+            self.console.say("without --results this shard is not saved, and cannot be merged\n");
+        }
         let Attempt { totals, is_interrupted, errors } = match self.saved(part)? {
             ControlFlow::Break(totals) => Attempt { totals, is_interrupted: false, errors: Vec::new() },
             ControlFlow::Continue(totals) => self.attempt(shard, totals)?,

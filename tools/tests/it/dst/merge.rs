@@ -125,6 +125,7 @@ fn a_shard_makes_every_nth_run_and_judges_no_whole() {
     let ended = dst("sweep tests/scenarios/calm.toml --seeds 4 --shard slice:1/2").expect(Exit::Passed);
     assert!(ended.out.contains("shard 1 of 2"), "{}", ended.out);
     assert!(ended.out.contains("`cargo dst merge`"), "{}", ended.out);
+    assert!(ended.err.contains("without --results this shard is not saved"), "{}", ended.err);
 }
 
 /// The seeds of the runs that failed.
