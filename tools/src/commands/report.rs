@@ -22,10 +22,10 @@ pub(crate) struct ReportArgs {
     /// Write the page to this file
     #[arg(short, long, value_name = "FILE", default_value = "report.html")]
     output: PathBuf,
-    /// Replace an existing file, even if it is not such a page
+    /// Replace the file of --output, even if it is not such a page
     #[arg(long)]
     force: bool,
-    /// Also write the bugs as Markdown
+    /// Also write the bugs as Markdown, replacing FILE
     #[arg(long, value_name = "FILE")]
     markdown: Option<PathBuf>,
     /// Print the whole report as one line of JSON

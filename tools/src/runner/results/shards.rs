@@ -86,7 +86,7 @@ impl SweepFolder {
         files::write(file, gzip.finish()?, true)
             .with_context(|| format!("cannot write the results to `{}`", file.display()))?;
         if has_ended {
-            // A file that stays is ignored.
+            // If it stays, the final file takes precedence.
             let _ = fs::remove_file(part);
         }
         Ok(())

@@ -1,7 +1,7 @@
 //! A canary: a planted bug that a sweep must find, to show that its scenarios, seeds and checks can find a bug.
 //!
-//! The search is a sweep of its own, over the same scenarios and seeds, which stops at the bug. Its runs are not counted.
-//! A failure counts only if the same seed does not fail so without the bug.
+//! The search is a sweep of its own, over the same scenarios and seeds, which stops at the bug. Its runs are not
+//! counted. A failure counts only if the same seed does not fail so without the bug.
 
 use std::ops::ControlFlow;
 
@@ -47,13 +47,13 @@ pub(crate) fn search(name: &str, sweep: &Request, shard: Shard, swept: &[Target<
     let without_bug: Vec<Task<'_>> = targets.iter().map(|it| Task { planted: Vec::new(), ..it.task() }).collect();
     let (runners, controls, stop) = (batch.runners(&tasks)?, batch.runners(&without_bug)?, batch.stop.renewed());
     let (tally, plan) = (Tally::new(&definition, &targets, Totals::new(&definition)), definition.plan(shard));
-    let mut hunt = Hunt { name, targets: &targets, tally, control: controls.runner(&stop) };
-    pool::in_order(batch.jobs, || Lane::new(&runners, &stop), hunt.tally.schedule(&plan), &stop, &mut hunt);
-    Ok(hunt.tally.totals.searches.remove(0))
+    let mut search = ControlledSearch { name, targets: &targets, tally, control: controls.runner(&stop) };
+    pool::in_order(batch.jobs, || Lane::new(&runners, &stop), search.tally.schedule(&plan), &stop, &mut search);
+    Ok(search.tally.totals.searches.remove(0))
 }
 
 /// Counts the runs of a search, except those whose failure has another cause.
-struct Hunt<'a> {
+struct ControlledSearch<'a> {
     name: &'a str,
     targets: &'a [Target<'a>],
     tally: Tally<'a>,
@@ -61,7 +61,7 @@ struct Hunt<'a> {
     control: Box<dyn Runner + 'a>,
 }
 
-impl Hunt<'_> {
+impl ControlledSearch<'_> {
     /// Whether a run seems to show the bug, but is not known to need it.
     fn has_other_cause(&mut self, run: Run, result: &RunResult) -> bool {
         let bug = self.targets[run.scenario].loaded.entry.planted_info(self.name);
@@ -72,7 +72,7 @@ impl Hunt<'_> {
     }
 }
 
-impl pool::Consumer<RunResult> for Hunt<'_> {
+impl pool::Consumer<RunResult> for ControlledSearch<'_> {
     fn take(&mut self, Done { job, result, took }: Done<RunResult>) -> ControlFlow<()> {
         match self.has_other_cause(job.run, &result) {
             true => ControlFlow::Continue(()),

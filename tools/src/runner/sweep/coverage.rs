@@ -1,8 +1,8 @@
 //! Coverage: the situations that the runs of each scenario reached. See [`sim::Report::coverage`].
 //!
 //! The next run is expected to reach as many new situations as were reached by only one run so far, divided by the
-//! number of runs. This is the estimator of Good and Turing; see Böhme, "STADS: Software Testing as Species Discovery",
-//! TOSEM 27(2), 2018. It depends neither on the order of the runs nor on their shards.
+//! number of runs. This is the estimator of Good and Turing; see Böhme, "STADS: Software Testing as Species
+//! Discovery", TOSEM 27(2), 2018. It depends neither on the order of the runs nor on their shards.
 
 use std::collections::BTreeMap;
 

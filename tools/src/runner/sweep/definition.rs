@@ -18,7 +18,7 @@ use crate::runner::worker::limits::Limits;
 
 /// The number of seeds that belong to one label.
 pub(crate) const SEEDS_OF_LABEL: u64 = 1_000_000_000;
-/// The number of ranges that labels are mapped to. All their seeds are below 2^53, so JavaScript and jq keep them exact.
+/// The number of ranges for labels. All their seeds are below 2^53, so JavaScript and jq keep them exact.
 const LABELS: u64 = 9_000_000;
 
 /// About so many runs of a sweep count for its metrics.
