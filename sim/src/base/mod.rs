@@ -13,6 +13,8 @@
 //! | `glob` | names with wildcards |
 //! | `failure` | the failures of a run, and their signatures |
 //! | `effects` | counters of the effects of faults |
+//! | `errno` | Linux's error numbers |
+//! | `wait_queue` | the readiness of an object, and those who wait for it |
 //! | `slab` | values in slots that are reused, under names that are not |
 //! | [`seed`] | one seed, many keyed streams of draws |
 //! | [`codec`] | the one place where values become bytes |
@@ -24,6 +26,7 @@ pub mod collections;
 pub(crate) mod content;
 pub(crate) mod document;
 pub(crate) mod effects;
+mod errno;
 pub(crate) mod failure;
 mod glob;
 mod ids;
@@ -35,10 +38,12 @@ mod schema;
 pub mod seed;
 pub(crate) mod slab;
 mod units;
+pub(crate) mod wait_queue;
 
 pub(crate) use check::Violation;
 pub use effects::Counters;
 pub(crate) use effects::Effects;
+pub(crate) use errno::Errno;
 pub use failure::Failure;
 pub(crate) use glob::glob_matches;
 pub use ids::{Addr, GroupId, NodeId};
