@@ -13,12 +13,15 @@
 //! Loopback does not use a link, so no network fault affects it.
 
 mod connection;
+pub(crate) mod socket;
+mod tcp;
 
 use std::future::Future;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
 pub use connection::{ConnectionEvent, Connections};
+pub use tcp::{KeepAlive, TcpListener, TcpStream};
 
 use crate::base::{Addr, codec};
 use crate::devices::net::{Arrived, REPLY_PORT};
@@ -169,10 +172,16 @@ impl Future for Receive<'_> {
 /// The running task takes a datagram from its mailbox.
 #[inline]
 fn take(world: &mut World, Arrived { from, arrival, payload }: Arrived) -> Datagram {
+    note_taken(world, arrival);
+    Datagram { from, payload }
+}
+
+/// The record of an arrival is a cause of what the running task does next.
+#[inline]
+fn note_taken(world: &mut World, arrival: u32) {
     if let Some(causes) = world.kernel.recorder.as_mut().and_then(|recorder| recorder.causes()) {
         causes.took(world.kernel.current.task.cast(), arrival);
     }
-    Datagram { from, payload }
 }
 
 /// Sends a datagram from a port of the running node.

@@ -48,6 +48,18 @@ effects! {
     not_bound => "net.not_bound",
     /// Loopback messages that outlived their sender's incarnation.
     old_incarnation => "net.old_incarnation",
+    /// Datagrams that found the receive buffer of a program's socket full.
+    buffer_full => "net.buffer_full",
+    /// TCP connections that entered an accept queue.
+    tcp_connections => "tcp.connections",
+    /// Segments that were sent again.
+    tcp_retransmits => "tcp.retransmits",
+    /// Resets that were sent, including those that refuse a connection.
+    tcp_resets => "tcp.resets",
+    /// Connections and handshakes that timed out.
+    tcp_timeouts => "tcp.timeouts",
+    /// Segments that were dropped because an accept queue was full.
+    tcp_overflows => "tcp.listen_overflows",
     /// Disk operations.
     disk_ops => "disk.ops",
     /// Bytes that a crash lost.

@@ -30,6 +30,13 @@ impl NodeId {
         Ipv4Addr::new(10, 0, (host >> 8) as u8, host as u8)
     }
 
+    /// The node that has this address, if the cluster is large enough.
+    #[inline]
+    pub(crate) fn with_ip(ip: Ipv4Addr) -> Option<NodeId> {
+        let [10, 0, high, low] = ip.octets() else { return None };
+        u16::from_be_bytes([high, low]).checked_sub(1).map(NodeId)
+    }
+
     /// The address of `port` on this node.
     pub fn port(self, port: u16) -> Addr {
         Addr { node: self, port }

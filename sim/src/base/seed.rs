@@ -17,6 +17,8 @@ pub(crate) enum Purpose {
     Schedule,
     /// Latency, loss and duplication on one directed link, named `from->to`.
     Link,
+    /// Ephemeral ports, sequence numbers and split segments of one node.
+    Transport,
     /// Crash outcomes and damage of one node's disk.
     Disk,
     /// Latency and errors of a disk's device.
@@ -42,6 +44,7 @@ impl Purpose {
         match self {
             Purpose::Schedule => "schedule",
             Purpose::Link => "link",
+            Purpose::Transport => "transport",
             Purpose::Disk => "disk",
             Purpose::Images => "images",
             Purpose::Device => "device",

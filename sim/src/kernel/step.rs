@@ -32,6 +32,8 @@ pub(crate) enum Step {
     Wake(Waker),
     /// A delivery of [`Kernel::deliver_at`] is due.
     Deliver(Id<()>),
+    /// An alarm of [`Kernel::add_alarm`] is due.
+    Alarm(Id<()>),
     /// Perform the deferred drops.
     DropDeferred,
     /// A pause holds a ready task back.
@@ -93,6 +95,9 @@ impl Kernel {
                 };
                 self.advance_to(at);
                 self.hash(Tag::Timer, 0, 0);
+                if let Waiter::Alarm(token) = waiter {
+                    return Some(Step::Alarm(token));
+                }
                 if self.shows(Kind::Timer) {
                     self.record_timer(if let Waiter::Task(task) = waiter { task } else { TaskId::NONE });
                 }

@@ -35,6 +35,8 @@ impl Current {
 pub(crate) enum DeferredDrop {
     Future(Current, BoxFuture),
     Waker(Waker),
+    /// A foreign waker that is woken as it is dropped.
+    Wake(Waker),
     Local(Current, Rc<dyn Any>),
 }
 

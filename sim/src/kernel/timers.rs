@@ -7,6 +7,7 @@ use super::clock::{Clock, NEVER};
 use super::queue::{Event, TimerId};
 use super::waker::Waiter;
 use crate::base::NodeId;
+use crate::base::slab::Id;
 
 impl Kernel {
     /// Moves true time forward to `at`.
@@ -53,6 +54,13 @@ impl Kernel {
     /// Sets a timer for a true time: devices do not follow a node's clock.
     pub(crate) fn add_true_timer(&mut self, at: u64, waker: &Waker) -> TimerId {
         self.arm((at < NEVER).then_some(at), waker)
+    }
+
+    /// Sets a timer for a true time that gives a [`Step::Alarm`](super::Step::Alarm) with `token`.
+    pub(crate) fn add_alarm(&mut self, at: u64, token: Id<()>) -> TimerId {
+        let id = self.timers.insert(Waiter::Alarm(token));
+        self.queue.push(at.max(self.now), 0, Event::Timer(id));
+        id
     }
 
     /// A timer without a time is kept, but not queued.

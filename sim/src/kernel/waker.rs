@@ -8,6 +8,7 @@ use std::task::{RawWakerVTable, Waker};
 
 use super::Kernel;
 use super::tasks::{DeferredDrop, TaskId};
+use crate::base::slab::Id;
 
 /// The width of the slot, and of the generation.
 const BITS: u32 = 24;
@@ -66,6 +67,8 @@ pub(crate) enum Waiter {
     /// The waker of a combinator, for example. Its functions are code under test. The box keeps a waiter in two
     /// registers.
     Foreign(Box<Waker>),
+    /// No waker: the timer is a device's, and the owner of the kernel gets this token.
+    Alarm(Id<()>),
 }
 
 impl Kernel {
@@ -75,11 +78,20 @@ impl Kernel {
         self.wake_waiter(self.wakers.adopt(waker))
     }
 
+    /// Wakes the task of a waker. The wake of a foreign waker is deferred.
+    #[inline]
+    pub(crate) fn wake_or_defer(&mut self, waker: Waker) {
+        if let Some(foreign) = self.wake_waker(waker) {
+            self.deferred_drops.push(DeferredDrop::Wake(foreign));
+        }
+    }
+
     #[inline(always)]
     pub(super) fn wake_waiter(&mut self, waiter: Waiter) -> Option<Waker> {
         match waiter {
             Waiter::Task(id) => self.wake(id),
             Waiter::Foreign(waker) => return Some(*waker),
+            Waiter::Alarm(_) => {}
         }
         None
     }

@@ -86,6 +86,7 @@ impl Reseed {
         let seed = self.seed(original);
         if self.changes(Stream::Network) {
             world.net.reseed(seed);
+            world.nodes.iter_mut().for_each(|node| node.machine.reseed(seed, &node.name));
         }
         if self.changes(Stream::Disk) {
             world.disks.iter_mut().zip(&world.nodes).for_each(|(disk, node)| disk.reseed(seed, &node.name));

@@ -66,13 +66,14 @@ pub(crate) fn drop_deferred() {
         for deferred in batch.drain(..) {
             let owner = match deferred {
                 DeferredDrop::Future(owner, _) | DeferredDrop::Local(owner, _) => owner,
-                DeferredDrop::Waker(_) => before,
+                DeferredDrop::Waker(_) | DeferredDrop::Wake(_) => before,
             };
             with(|world| world.kernel.current = owner);
             let dropped = panics::catch(|| match deferred {
                 DeferredDrop::Future(_, future) => drop(future),
                 DeferredDrop::Local(_, value) => drop(value),
                 DeferredDrop::Waker(waker) => drop(waker),
+                DeferredDrop::Wake(waker) => waker.wake(),
             });
             if let Err(panic) = dropped {
                 panics::in_destructor(owner, &panic);
@@ -108,6 +109,7 @@ impl World {
                         return Next::Wake(waker);
                     }
                 }
+                Step::Alarm(token) => self.alarm(token),
                 Step::Stalled => self.effects.stalled += 1,
                 Step::Livelock(node, task) => self.livelock(node, task),
                 Step::Wake(waker) => return Next::Wake(waker),

@@ -31,11 +31,15 @@ impl World {
         let owner = self.kernel.stop_cpu(id);
         self.kernel.deferred_drops.extend(node.locals.drain(..).map(|(_, value)| DeferredDrop::Local(owner, value)));
         node.sockets.close().into_iter().for_each(|waker| self.kernel.discard(Some(waker)));
+        self.close_connections(id);
     }
 
     /// Crashes one node, and returns the event to announce. A node that is down can still lose its disk.
     fn crash(&mut self, node: NodeId, crash: Crash) -> Option<Crashed> {
         let is_up = self.kernel.is_up(node);
+        if crash != Crash::Process {
+            self.power_off(node);
+        }
         let text = match (crash, is_up) {
             (Crash::Process, true) => "killed",
             (Crash::Power, true) => "crash",
@@ -85,6 +89,7 @@ pub(crate) fn boot(node: NodeId) {
     let incarnation = with(|world| {
         let main = world.node(node).main.clone().filter(|_| !world.kernel.is_up(node))?;
         let incarnation = world.kernel.start_cpu(node);
+        world.node(node).machine.is_on = true;
         world.kernel.hash(Tag::Boot, u64::from(node.0), u64::from(incarnation));
         world.record(node, Kind::Node, |_| format!("boot (incarnation {incarnation})"));
         // The closure is code of the node, so it is called inside the first poll.
@@ -107,7 +112,12 @@ pub(crate) fn spawn_on(node: NodeId, future: BoxFuture) {
 /// Drops all values of the code under test, nodes in order. Their destructors find the world released, and have no
 /// effect.
 pub(crate) fn end() {
-    with(|world| (0..world.nodes.len() as u16).for_each(|node| world.kill(NodeId(node))));
+    with(|world| {
+        for node in (0..world.nodes.len() as u16).map(NodeId) {
+            world.power_off(node);
+            world.kill(node);
+        }
+    });
     drop_deferred();
     drop(with(|world| std::mem::take(&mut world.listeners)));
     drop(with(|world| std::mem::take(&mut world.history)));

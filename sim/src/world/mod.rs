@@ -8,7 +8,7 @@
 //! | `context` | the thread-local |
 //! | `drive`, `waker`, `runaway` | the loop that performs the kernel's steps, and its budget |
 //! | `nodes`, `lifecycle` | nodes and groups; boots and crashes |
-//! | `network`, `disks` | the devices, connected to schedule, counters, digest and trace |
+//! | `network`, `transport`, `disks` | the devices, connected to schedule, counters, digest and trace |
 //! | `events`, `log` | dispatch of events to listeners, and of log lines to the trace |
 //! | `mutation` | mutations: planted bugs in the simulated environment |
 //! | `panics`, `hook`, `fatal`, `caller` | failures of the code under test, with node, task and source line |
@@ -45,6 +45,7 @@ mod network;
 mod nodes;
 pub(crate) mod panics;
 mod runaway;
+mod transport;
 mod waker;
 
 pub(crate) use context::{Passthrough, context, enter, try_with, with, with_if_released};
@@ -59,6 +60,7 @@ pub(crate) use panics::guarded;
 use crate::base::seed::Seed;
 use crate::base::{Effects, Failure, NodeId, content};
 use crate::devices::disk::{Disk, DiskConfig};
+use crate::devices::net::tcp::Outbox;
 use crate::devices::net::{LinkConfig, Net};
 use crate::kernel::{CpuModel, Kernel, LIVELOCK_POLLS, Policy};
 use crate::observation::coverage::Coverage;
@@ -142,6 +144,10 @@ pub(crate) struct World {
     pub disk_changed: bool,
     /// The number of observations in the current poll.
     observations: u32,
+    /// What a TCP stack asks for in the current call.
+    outbox: Outbox,
+    /// Whether the seed splits segments and shortens writes.
+    splits_segments: bool,
     checks: Vec<String>,
     known: Vec<String>,
     disk_config: DiskConfig,
@@ -173,6 +179,8 @@ impl World {
             refused: 0,
             disk_changed: false,
             observations: 0,
+            outbox: Outbox::default(),
+            splits_segments: config.policy != Policy::Fifo,
             checks: config.checks,
             known: config.known,
             tolerated: Vec::new(),

@@ -18,11 +18,7 @@ impl World {
         }
         assert!(to.node.index() < self.nodes.len(), "sim: sent to {to}, which is no node of the cluster");
         let mut message = Message::new(from, self.kernel.current.incarnation, to, payload);
-        self.kernel.hash(Tag::Send, route(&message), message.checksum);
-        if let Some(recorder) = &mut self.kernel.recorder {
-            message.number = recorder.next_message();
-            self.record_message(Kind::Send, &message, None);
-        }
+        self.announce_send(&mut message);
         if to.port == REPLY_PORT && self.mutates(Mutation::RepliesLost) {
             return self.lose(&message, Loss::Random);
         }
@@ -30,6 +26,16 @@ impl World {
             self.transmit(message.clone(), 0);
         }
         self.transmit(message, 0);
+    }
+
+    /// Puts a new message into digest and trace.
+    #[inline(always)]
+    pub(super) fn announce_send(&mut self, message: &mut Message) {
+        self.kernel.hash(Tag::Send, route(message), message.checksum);
+        if let Some(recorder) = &mut self.kernel.recorder {
+            message.number = recorder.next_message();
+            self.record_message(Kind::Send, message, None);
+        }
     }
 
     /// Puts a message on its link. `delay` adds to its latency.
@@ -48,8 +54,10 @@ impl World {
     pub(super) fn deliver(&mut self, id: MessageId) -> Option<Waker> {
         match self.net.arrive(id, |node| self.kernel.live_incarnation(node)) {
             Arrival::Delivered(message) => return self.receive(message),
+            Arrival::AtMachine(message) => self.receive_packet(message),
             Arrival::Held => self.effects.held += 1,
             Arrival::Behind(id) => self.kernel.deliver_at(self.kernel.now, Draw(0), id.cast()),
+            Arrival::Lost(message, Loss::NodeDown) => self.refuse_datagram(&message, Loss::NodeDown),
             Arrival::Lost(message, loss) => self.lose(&message, loss),
         }
         None
@@ -66,7 +74,7 @@ impl World {
             Ok(waker) => self.kernel.wake_waker(waker?),
             Err(payload) => {
                 message.payload = payload;
-                self.lose(&message, Loss::NotBound);
+                self.receive_udp(message, arrival);
                 None
             }
         }
@@ -81,7 +89,7 @@ impl World {
         }
     }
 
-    fn lose(&mut self, message: &Message, loss: Loss) {
+    pub(super) fn lose(&mut self, message: &Message, loss: Loss) {
         *loss.counter(&mut self.effects) += 1;
         self.kernel.hash(Tag::Drop, route(message), loss as u64);
         if message.number != 0 {
@@ -91,7 +99,7 @@ impl World {
 
     /// Returns the number of the record, which the mailbox keeps for the causes of the receiving task.
     #[cold]
-    fn record_arrival(&mut self, message: &Message) -> u32 {
+    pub(super) fn record_arrival(&mut self, message: &Message) -> u32 {
         self.record_message(Kind::Recv, message, None);
         self.kernel.recorder.as_mut().and_then(|recorder| recorder.causes()).map_or(0, |causes| causes.arrival())
     }
@@ -123,6 +131,6 @@ impl World {
 
 /// Sender, receiver and port, as they enter the digest.
 #[inline]
-fn route(message: &Message) -> u64 {
+pub(super) fn route(message: &Message) -> u64 {
     u64::from(message.from.node.0) << 32 | u64::from(message.to.node.0) << 16 | u64::from(message.to.port)
 }

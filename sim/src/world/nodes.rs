@@ -4,6 +4,7 @@ use std::any::Any;
 use std::rc::Rc;
 
 use super::World;
+use super::transport::Machine;
 use crate::base::seed::{Key, Purpose};
 use crate::base::{GroupId, NodeId};
 use crate::devices::disk::Disk;
@@ -24,6 +25,7 @@ pub(crate) struct Node {
     /// Whether a panic restarts the node instead of failing the run.
     pub is_supervised: bool,
     pub sockets: Sockets,
+    pub machine: Machine,
     /// The stream behind `sim::rand`, and the number of draws so far.
     pub random: Key,
     pub draws: u64,
@@ -69,6 +71,7 @@ impl World {
             main: None,
             is_supervised: false,
             sockets: Sockets::default(),
+            machine: Machine::default(),
             random: self.seed.key(Purpose::Node, name),
             draws: 0,
             locals: Vec::new(),

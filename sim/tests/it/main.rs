@@ -3,7 +3,7 @@
 //! | module | what |
 //! |---|---|
 //! | [`kernel`], [`edges`], [`time`], [`sync`] | tasks, nodes, clocks, and what tasks share |
-//! | [`net`], [`connections`], [`rpc`] | datagrams, connections and calls |
+//! | [`net`], [`connections`], [`rpc`], [`tcp`] | datagrams, connections, calls and streams |
 //! | [`fs`] | files, their faults, and what a crash leaves |
 //! | [`scenario`] | rules, faults and plans; and that no run passes for the wrong reason |
 //! | [`metrics`] | what a run measures |
@@ -26,5 +26,6 @@ mod net;
 mod rpc;
 mod scenario;
 mod sync;
+mod tcp;
 mod time;
 mod vendor;

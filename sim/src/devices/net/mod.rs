@@ -1,9 +1,13 @@
 //! The network: directed links, the messages in flight on them, and the sockets at their ends.
 
+pub(crate) mod ip;
 mod link;
+pub(crate) mod options;
 mod sockets;
+pub(crate) mod tcp;
 #[cfg(test)]
 mod tests;
+pub(crate) mod udp;
 
 use link::Link;
 pub use link::{LinkConfig, LinkPatch, Order};
@@ -21,8 +25,32 @@ const LOOPBACK_NS: u64 = 10_000;
 /// A message in flight.
 pub(crate) type MessageId = Id<Message>;
 
+/// The protocol of a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Packet {
+    /// A datagram of a native node.
+    Datagram,
+    /// A datagram of a program, whose sender learns if nobody takes it; the same to 127.0.0.1.
+    Udp,
+    LocalUdp,
+    /// ICMP's "port unreachable", in answer to these two.
+    Unreachable,
+    LocalUnreachable,
+    /// A segment.
+    Tcp,
+}
+
+impl Packet {
+    /// Whether the receiver is the operating system, which outlives its process.
+    #[inline]
+    fn is_for_machine(self) -> bool {
+        matches!(self, Packet::Unreachable | Packet::LocalUnreachable | Packet::Tcp)
+    }
+}
+
 #[derive(Clone)]
 pub(crate) struct Message {
+    pub packet: Packet,
     pub from: Addr,
     pub to: Addr,
     pub payload: Vec<u8>,
@@ -44,6 +72,7 @@ impl Message {
     #[inline]
     pub(crate) fn new(from: Addr, incarnation: u32, to: Addr, payload: Vec<u8>) -> Message {
         Message {
+            packet: Packet::Datagram,
             from,
             to,
             checksum: hash_bytes(&payload),
@@ -67,6 +96,7 @@ pub(crate) enum Loss {
     NodeDown,
     NotBound,
     OldIncarnation,
+    BufferFull,
 }
 
 impl Loss {
@@ -79,6 +109,7 @@ impl Loss {
             Loss::NodeDown => "node down",
             Loss::NotBound => "port not bound",
             Loss::OldIncarnation => "from an earlier incarnation",
+            Loss::BufferFull => "receive buffer full",
         }
     }
 
@@ -92,6 +123,7 @@ impl Loss {
             Loss::NodeDown => &mut effects.node_down,
             Loss::NotBound => &mut effects.not_bound,
             Loss::OldIncarnation => &mut effects.old_incarnation,
+            Loss::BufferFull => &mut effects.buffer_full,
         }
     }
 }
@@ -99,6 +131,8 @@ impl Loss {
 /// The outcome of a delivery attempt.
 pub(crate) enum Arrival {
     Delivered(Message),
+    /// The message is for the machine, whether its process is up or not.
+    AtMachine(Message),
     /// A clog holds the message, in [`Link::held`].
     Held,
     /// The message must follow those that a clog has released in this nanosecond.
@@ -129,6 +163,11 @@ impl Net {
     pub(crate) fn add_node(&mut self, name: &str) {
         self.names.push(name.to_owned());
         self.links.push(Vec::new());
+    }
+
+    /// The seed of the network's draws, which reseeding changes.
+    pub(crate) fn seed(&self) -> Seed {
+        self.seed
     }
 
     /// Reseeds every link.
@@ -241,10 +280,12 @@ impl Net {
             }
         }
         message.was_held = false;
+        let is_corrupt = || message.is_altered && hash_bytes(&message.payload) != message.checksum;
         let loss = match incarnation_of(to) {
+            _ if message.packet.is_for_machine() && !is_corrupt() => return Arrival::AtMachine(message),
             None => Loss::NodeDown,
             Some(incarnation) if from == to && incarnation != message.incarnation => Loss::OldIncarnation,
-            _ if message.is_altered && hash_bytes(&message.payload) != message.checksum => Loss::Checksum,
+            _ if is_corrupt() => Loss::Checksum,
             _ => return Arrival::Delivered(message),
         };
         Arrival::Lost(message, loss)

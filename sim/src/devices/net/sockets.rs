@@ -4,7 +4,9 @@ use std::any::Any;
 use std::collections::VecDeque;
 use std::task::Waker;
 
+use super::udp::Udp;
 use crate::base::Addr;
+use crate::base::slab::Slab;
 
 /// The port on which replies to this node's calls arrive; never bound by a socket.
 pub(crate) const REPLY_PORT: u16 = 0;
@@ -47,19 +49,26 @@ pub(crate) trait Port: Any {
 #[derive(Default)]
 pub(crate) struct Sockets {
     bound: Vec<Mailbox>,
+    /// The sockets of programs, which get the datagrams for ports without a mailbox.
+    pub udp: Slab<Udp>,
     /// The receiver at the reply port, from the first call on.
     replies: Option<Box<dyn Port>>,
-    /// Datagrams received in this run: the node's share of the load.
+    /// Datagrams and segments received in this run: the node's share of the load.
     pub received: u64,
 }
 
 impl Sockets {
     pub(crate) fn bind(&mut self, port: u16) -> Result<(), BindError> {
-        if self.mailbox(port).is_some() {
+        if self.is_bound(port) {
             return Err(BindError::InUse(port));
         }
         self.bound.push(Mailbox { port, queue: VecDeque::new(), waker: None });
         Ok(())
+    }
+
+    pub(super) fn is_bound(&self, port: u16) -> bool {
+        self.bound.iter().any(|mailbox| mailbox.port == port)
+            || self.udp.iter().any(|(_, udp)| udp.local.port() == port)
     }
 
     /// The receiver at the reply port. Its type is the same for the whole run.
@@ -100,6 +109,7 @@ impl Sockets {
 
     /// Closes all ports, which loses their datagrams. Returns the wakers of the waiting tasks.
     pub(crate) fn close(&mut self) -> Vec<Waker> {
+        self.udp = Slab::default();
         let bound = self.bound.drain(..).filter_map(|mailbox| mailbox.waker);
         bound.chain(self.replies.iter_mut().flat_map(|port| port.close())).collect()
     }

@@ -1,0 +1,219 @@
+//! TCP for native nodes, in the shape of tokio's.
+
+use std::future::poll_fn;
+use std::net::{Ipv4Addr, Shutdown, SocketAddrV4};
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use std::time::Duration;
+use std::{fmt, io};
+
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+use super::socket::{Protocol, Socket};
+use crate::base::wait_queue::{Events, IN, OUT};
+use crate::base::{Addr, Errno, NodeId};
+use crate::devices::net::options::Setting;
+
+/// The backlog that tokio asks for.
+const BACKLOG: u32 = 128;
+
+/// The result of a call, unless it would block. Then the task is woken at the next of these events.
+#[inline]
+fn or_wait<T>(socket: &Socket, events: Events, cx: &Context<'_>, result: Result<T, Errno>) -> Poll<io::Result<T>> {
+    if let Err(Errno(libc::EAGAIN | libc::EINPROGRESS | libc::EALREADY)) = result {
+        socket.wait_queue().sleep(events, cx.waker());
+        return Poll::Pending;
+    }
+    Poll::Ready(result.map_err(io::Error::from))
+}
+
+/// A program on the same node may use a loopback address.
+fn addr_of(socket: &Socket, address: SocketAddrV4) -> Addr {
+    NodeId::with_ip(*address.ip()).unwrap_or(socket.node()).port(address.port())
+}
+
+/// A port that accepts TCP connections. Dropping it resets those that were not accepted yet.
+///
+/// ```
+/// use std::time::Duration;
+/// use sim::net::{TcpListener, TcpStream};
+/// use tokio::io::{AsyncReadExt, AsyncWriteExt};
+///
+/// let run = sim::simulate(1, |sim| {
+///     let server = sim.node("server", || async {
+///         let listener = TcpListener::bind(80).unwrap();
+///         while let Ok((mut stream, _)) = listener.accept().await {
+///             stream.write_all(b"hello").await.unwrap();
+///         }
+///     });
+///     let greeting = sim.client("client", async move {
+///         let mut text = String::new();
+///         TcpStream::connect(server.port(80)).await?.read_to_string(&mut text).await?;
+///         std::io::Result::Ok(text)
+///     });
+///     sim.wait(greeting, Duration::from_secs(1))
+/// })?;
+/// assert_eq!(run.value??, "hello");
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+pub struct TcpListener(Socket);
+
+impl TcpListener {
+    /// Listens on `port` of the calling node, or for 0 on a free port. As in tokio, `SO_REUSEADDR` is set and the
+    /// backlog is 128. TCP has ports of its own, apart from those of [`UdpSocket`](super::UdpSocket).
+    ///
+    /// # Errors
+    /// `AddrInUse`.
+    pub fn bind(port: u16) -> io::Result<TcpListener> {
+        let socket = Socket::new(Protocol::Tcp);
+        socket.set(Setting::ReuseAddress, 1)?;
+        socket.bind(SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, port))?;
+        socket.listen(BACKLOG)?;
+        Ok(TcpListener(socket))
+    }
+
+    /// The next connection, and the address of its peer. Cancel-safe.
+    ///
+    /// # Errors
+    /// EBADF if the listener belongs to an incarnation that has crashed.
+    pub async fn accept(&self) -> io::Result<(TcpStream, Addr)> {
+        let (socket, peer) = poll_fn(|cx| or_wait(&self.0, IN, cx, self.0.accept())).await?;
+        Ok((TcpStream(socket), addr_of(&self.0, peer)))
+    }
+
+    /// The bound address.
+    pub fn local_addr(&self) -> Addr {
+        addr_of(&self.0, self.0.local_addr())
+    }
+}
+
+/// When an idle connection is probed: `TCP_KEEPIDLE`, `TCP_KEEPINTVL` and `TCP_KEEPCNT`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct KeepAlive {
+    /// The silence before the first probe, in whole seconds from 1 to 32,767.
+    pub idle: Duration,
+    /// The time between probes, in whole seconds from 1 to 32,767.
+    pub interval: Duration,
+    /// The number of unanswered probes that end the connection, 1 to 127.
+    pub probes: u32,
+}
+
+/// A TCP connection, which is read and written through tokio's [`AsyncRead`] and [`AsyncWrite`]. Dropping it closes it.
+/// [`TcpListener`] has an example, and [the module](super#tcp) says what faults and crashes do.
+///
+/// Reads and writes may be short. They fail with Linux's errors: `ConnectionReset`, `BrokenPipe` and `TimedOut`.
+pub struct TcpStream(Socket);
+
+impl TcpStream {
+    /// Connects the calling node to a listener.
+    ///
+    /// # Errors
+    /// `ConnectionRefused` if the machine is on and nothing listens; `TimedOut` after 131 s of silence;
+    /// `NetworkUnreachable` if `to` is no node.
+    pub async fn connect(to: Addr) -> io::Result<TcpStream> {
+        let (socket, to) = (Socket::new(Protocol::Tcp), SocketAddrV4::new(to.node.ip(), to.port));
+        poll_fn(|cx| or_wait(&socket, OUT, cx, socket.connect(to))).await?;
+        Ok(TcpStream(socket))
+    }
+
+    /// The address of this end.
+    pub fn local_addr(&self) -> Addr {
+        addr_of(&self.0, self.0.local_addr())
+    }
+
+    /// The address of the other end.
+    ///
+    /// # Errors
+    /// `NotConnected` once the connection has ended.
+    pub fn peer_addr(&self) -> io::Result<Addr> {
+        Ok(addr_of(&self.0, self.0.peer_addr()?))
+    }
+
+    /// Waits for data as a read does, and leaves it in the stream. Cancel-safe.
+    ///
+    /// # Errors
+    /// Those of a read.
+    pub async fn peek(&self, buffer: &mut [u8]) -> io::Result<usize> {
+        poll_fn(|cx| self.poll_recv(cx, &mut ReadBuf::new(buffer), true)).await
+    }
+
+    #[inline]
+    fn poll_recv(&self, cx: &Context<'_>, buffer: &mut ReadBuf<'_>, peek: bool) -> Poll<io::Result<usize>> {
+        let received = self.0.recv_with(buffer.remaining(), peek, &mut |part| buffer.put_slice(part));
+        or_wait(&self.0, IN, cx, received.map(|received| received.len))
+    }
+
+    /// `TCP_NODELAY`: whether a small write is sent even while another is not acknowledged. Off by default.
+    ///
+    /// # Errors
+    /// EBADF if the stream belongs to an incarnation that has crashed.
+    pub fn set_nodelay(&self, nodelay: bool) -> io::Result<()> {
+        self.set(Setting::NoDelay, nodelay.into())
+    }
+
+    /// `SO_KEEPALIVE`: probes a silent peer, but only while no data waits for it. Off by default.
+    ///
+    /// # Errors
+    /// `InvalidInput` if a value is out of its range.
+    pub fn set_keepalive(&self, keep_alive: Option<KeepAlive>) -> io::Result<()> {
+        if let Some(KeepAlive { idle, interval, probes }) = keep_alive {
+            self.set(Setting::KeepIdle, idle.as_secs().into())?;
+            self.set(Setting::KeepInterval, interval.as_secs().into())?;
+            self.set(Setting::KeepCount, probes.into())?;
+        }
+        self.set(Setting::KeepAlive, keep_alive.is_some().into())
+    }
+
+    /// `TCP_USER_TIMEOUT`: how long data may wait for the peer, in whole milliseconds. It also replaces the number of
+    /// keep-alive probes. Off by default.
+    ///
+    /// # Errors
+    /// `InvalidInput` from 2³¹ ms on.
+    pub fn set_user_timeout(&self, timeout: Option<Duration>) -> io::Result<()> {
+        self.set(Setting::UserTimeout, timeout.map_or(0, |timeout| timeout.as_millis()))
+    }
+
+    /// `SO_LINGER` with a time of 0: dropping the stream resets the connection, and loses what is unsent.
+    ///
+    /// # Errors
+    /// EBADF if the stream belongs to an incarnation that has crashed.
+    pub fn set_zero_linger(&self) -> io::Result<()> {
+        self.set(Setting::Linger, 0)
+    }
+
+    fn set(&self, setting: Setting, value: u128) -> io::Result<()> {
+        Ok(self.0.set(setting, value.try_into().map_err(|_| Errno(libc::EINVAL))?)?)
+    }
+}
+
+impl AsyncRead for TcpStream {
+    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        self.poll_recv(cx, buffer, false).map_ok(drop)
+    }
+}
+
+impl AsyncWrite for TcpStream {
+    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, data: &[u8]) -> Poll<io::Result<usize>> {
+        or_wait(&self.0, OUT, cx, self.0.send(data, None))
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        or_wait(&self.0, OUT, cx, self.0.shutdown(Shutdown::Write))
+    }
+}
+
+impl fmt::Debug for TcpListener {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("TcpListener").field("node", &self.0.node()).finish_non_exhaustive()
+    }
+}
+
+impl fmt::Debug for TcpStream {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("TcpStream").field("node", &self.0.node()).finish_non_exhaustive()
+    }
+}

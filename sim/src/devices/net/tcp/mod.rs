@@ -1,0 +1,243 @@
+//! TCP as Linux has it: the stack of one machine. The documentation of `sim::net` lists its behaviour.
+//!
+//! A [`Stack`] is a plain value. Each call gets the time in a [`Context`], and leaves segments and alarms in its
+//! [`Outbox`]. Where a function follows one of Linux, its comment has the name.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `calls` | the system calls that concern more than one socket: bind, listen, accept, connect, close |
+//! | `socket` | the state of one socket, its events, reads and writes |
+//! | `input`, `output` | segments that arrive; segments that leave |
+//! | `timers` | retransmission, probes, keep-alive, delayed acknowledgements |
+//! | `segment` | the header |
+
+mod calls;
+mod input;
+mod output;
+mod segment;
+mod socket;
+mod timers;
+
+use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, SocketAddrV4};
+use std::task::Waker;
+
+use segment::{ACK, RST, SYN};
+pub(crate) use segment::{HEADER, Header};
+pub(crate) use socket::Socket;
+use socket::{Owner, State};
+pub(crate) use timers::NEVER;
+
+use crate::base::Effects;
+use crate::base::seed::{Draw, Key};
+use crate::base::slab::{Id, Slab};
+use crate::base::wait_queue::IN;
+
+pub(crate) type SocketId = Id<Socket>;
+
+/// A segment for the network.
+pub(crate) struct Outgoing {
+    pub from_port: u16,
+    pub to: SocketAddrV4,
+    pub bytes: Vec<u8>,
+    /// Nanoseconds to add to its latency.
+    pub delay: u64,
+}
+
+/// What a stack asks of its caller.
+#[derive(Default)]
+pub(crate) struct Outbox {
+    pub segments: Vec<Outgoing>,
+    /// When to call [`Stack::alarm`] for a socket, in place of the time given before. [`NEVER`] cancels.
+    pub alarms: Vec<(SocketId, u64)>,
+    /// The buffers of segments that have arrived, for new segments.
+    spare: Vec<Vec<u8>>,
+}
+
+impl Outbox {
+    /// Takes back the bytes of a segment.
+    #[inline]
+    pub(crate) fn recycle(&mut self, mut bytes: Vec<u8>) {
+        if self.spare.len() < 16 {
+            bytes.clear();
+            self.spare.push(bytes);
+        }
+    }
+}
+
+/// The surroundings of one call.
+pub(crate) struct Context<'a> {
+    /// True time, in nanoseconds.
+    pub now: u64,
+    /// The draws of this machine.
+    pub key: Key,
+    /// Whether the seed splits segments and shortens writes.
+    pub splits: bool,
+    pub outbox: &'a mut Outbox,
+    pub effects: &'a mut Effects,
+    pub wake: &'a mut dyn FnMut(Waker),
+}
+
+impl Context<'_> {
+    #[inline]
+    fn transmit(&mut self, header: &Header, data: [&[u8]; 2], delay: u64) {
+        self.effects.tcp_resets += u64::from(header.has(RST));
+        let mut bytes = self.outbox.spare.pop().unwrap_or_default();
+        bytes.reserve(HEADER + data[0].len() + data[1].len());
+        bytes.extend_from_slice(&header.encode());
+        data.iter().filter(|part| !part.is_empty()).for_each(|part| bytes.extend_from_slice(part));
+        self.outbox.segments.push(Outgoing { from_port: header.from.port(), to: header.to, bytes, delay });
+    }
+
+    /// Answers a segment that belongs to no connection.
+    fn refuse(&mut self, header: &Header, len: usize) {
+        if !header.has(RST) {
+            self.transmit(&header.reset(len), [&[], &[]], 0);
+        }
+    }
+}
+
+/// The sockets of one machine. They outlive a process, and are lost with the power.
+pub(crate) struct Stack {
+    ip: Ipv4Addr,
+    sockets: Slab<Socket>,
+    /// The sockets that take segments from one peer, by [`pair`].
+    connections: BTreeMap<u128, SocketId>,
+    /// The sockets that `bind` or `listen` has given a port.
+    bound: Vec<SocketId>,
+    /// Where `connect` looks for a port next; even.
+    next_port: u64,
+    /// Rises with each connection and each `bind`. It numbers initial sequence numbers and draws.
+    serial: u64,
+}
+
+/// The addresses of a connection as one number.
+#[inline]
+fn pair(local: SocketAddrV4, remote: SocketAddrV4) -> u128 {
+    let bits = |address: SocketAddrV4| u64::from(address.ip().to_bits()) << 16 | u64::from(address.port());
+    u128::from(bits(local)) << 64 | u128::from(bits(remote))
+}
+
+impl Stack {
+    /// The draw sets this boot's ports and sequence numbers apart from those of other boots.
+    pub(crate) fn new(ip: Ipv4Addr, draw: Draw) -> Stack {
+        let (next_port, serial) = (draw.below(1 << 30) * 2, draw.again().below(1 << 30));
+        Stack { ip, sockets: Slab::default(), connections: BTreeMap::new(), bound: Vec::new(), next_port, serial }
+    }
+
+    #[inline]
+    pub(crate) fn socket(&mut self, id: SocketId) -> &mut Socket {
+        self.sockets.get_mut(id).expect("a socket lives as long as its owner")
+    }
+
+    /// Lets `act` change one socket.
+    #[inline]
+    pub(crate) fn with<R>(
+        &mut self,
+        id: SocketId,
+        cx: &mut Context<'_>,
+        act: impl FnOnce(&mut Socket, &mut Context<'_>) -> R,
+    ) -> R {
+        let result = act(self.socket(id), cx);
+        self.settle(id, cx);
+        result
+    }
+
+    /// Follows a change of a socket: moves its alarm, and forgets what has ended.
+    fn settle(&mut self, id: SocketId, cx: &mut Context<'_>) {
+        let Some(socket) = self.sockets.get_mut(id) else { return };
+        if let Some(at) = socket.move_alarm(cx.now) {
+            cx.outbox.alarms.push((id, at));
+        }
+        if socket.state != State::Closed {
+            return;
+        }
+        let pair = pair(socket.local, socket.remote);
+        if self.connections.get(&pair) == Some(&id) {
+            self.connections.remove(&pair);
+        }
+        if matches!(socket.owner, Owner::Nobody | Owner::Handshake(_)) {
+            self.sockets.remove(id);
+            self.bound.retain(|bound| *bound != id);
+        }
+    }
+
+    /// The alarm of a socket is due.
+    pub(crate) fn alarm(&mut self, id: SocketId, cx: &mut Context<'_>) {
+        self.with(id, cx, Socket::alarm);
+    }
+
+    /// Takes a segment from the network. `arrival` is the number of its record in the trace.
+    pub(crate) fn receive(&mut self, header: &Header, data: &[u8], arrival: u32, cx: &mut Context<'_>) {
+        let Some(&id) = self.connections.get(&pair(header.to, header.from)) else {
+            return self.receive_unknown(header, data.len(), cx);
+        };
+        let socket = self.socket(id);
+        socket.arrival = arrival;
+        if socket.state == State::TimeWait && header.flags == SYN && header.seq > socket.incoming.next {
+            self.with(id, cx, |socket, _| socket.state = State::Closed);
+            return self.receive_unknown(header, data.len(), cx);
+        }
+        match socket.owner {
+            Owner::Handshake(listener) => self.receive_in_handshake(id, listener, header, data, cx),
+            _ => socket.receive(header, data, cx),
+        }
+        self.settle(id, cx);
+    }
+
+    /// A segment of no connection may open one.
+    fn receive_unknown(&mut self, header: &Header, len: usize, cx: &mut Context<'_>) {
+        let Some(listener) = self.listener_for(header).filter(|_| header.flags == SYN) else {
+            return cx.refuse(header, len);
+        };
+        if self.socket(listener).is_backlog_full() {
+            cx.effects.tcp_overflows += 1;
+            return;
+        }
+        let mut socket = Socket::new(Owner::Handshake(listener), self.socket(listener).options);
+        socket.open(header.to, header.from, self.initial_sequence(), Some(header), cx);
+        let id = self.sockets.insert(socket);
+        self.connections.insert(pair(header.to, header.from), id);
+        self.settle(id, cx);
+    }
+
+    /// The last step of a handshake needs room in the accept queue. Without room the peer is connected to nobody.
+    fn receive_in_handshake(
+        &mut self,
+        id: SocketId,
+        listener: SocketId,
+        header: &Header,
+        data: &[u8],
+        cx: &mut Context<'_>,
+    ) {
+        if header.flags & (ACK | RST) == ACK && self.socket(listener).is_backlog_full() {
+            cx.effects.tcp_overflows += 1;
+            return;
+        }
+        let socket = self.socket(id);
+        socket.receive(header, data, cx);
+        if !matches!(socket.state, State::SynReceived | State::Closed) {
+            socket.owner = Owner::AcceptQueue;
+            cx.effects.tcp_connections += 1;
+            let listener = self.socket(listener);
+            listener.accept_queue.push_back(id);
+            listener.wake(IN, cx);
+        }
+    }
+
+    /// A listener on the very address comes before one on all addresses. With `SO_REUSEPORT` several share the peers.
+    fn listener_for(&self, header: &Header) -> Option<SocketId> {
+        [*header.to.ip(), Ipv4Addr::UNSPECIFIED].into_iter().find_map(|ip| {
+            let address = SocketAddrV4::new(ip, header.to.port());
+            let listens = |socket: &Socket| socket.state == State::Listen && socket.local == address;
+            let mut listeners = self.bound.iter().copied().filter(|&id| self.sockets.get(id).is_some_and(listens));
+            let count = listeners.clone().count() as u64;
+            listeners.nth(Draw(header.from.port().into()).again().below(count) as usize)
+        })
+    }
+
+    fn initial_sequence(&mut self) -> u64 {
+        self.serial += 1;
+        self.serial << 32
+    }
+}

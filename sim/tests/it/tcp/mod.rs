@@ -1,0 +1,3 @@
+//! TCP between native nodes. What Linux was measured to do is tested beside the sockets, in `api/net/socket`.
+
+mod streams;
