@@ -1,0 +1,28 @@
+//! Other architectures run no programs.
+
+use crate::{LoadError, Memory, Thread};
+
+/// Raw system calls cannot be trapped here.
+pub fn trap_system_calls() -> bool {
+    false
+}
+
+pub(crate) unsafe fn prepare_thread(_: Option<i32>) -> Result<(), LoadError> {
+    check_platform()
+}
+
+/// Checks that this machine can run programs.
+pub fn check_platform() -> Result<(), LoadError> {
+    let found = std::env::consts::ARCH;
+    Err(LoadError(format!("programs run only on x86-64, and this machine is {found}: use an x86-64 machine")))
+}
+
+pub(crate) unsafe fn switch(_: &mut Thread, _: Memory, _: &mut i64) -> Option<(i32, usize)> {
+    unreachable!("there is no image")
+}
+
+pub(crate) unsafe fn copy(to: *mut u8, from: *const u8, len: usize) -> usize {
+    // SAFETY: without images, all memory is the simulator's, and its pointers are valid.
+    unsafe { to.copy_from(from, len) };
+    0
+}

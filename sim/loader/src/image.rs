@@ -1,0 +1,231 @@
+//! The address space of a process: mmap(2) and its relatives, within a range of this process.
+//!
+//! An address depends only on the slot and on the program's own calls, so it is the same in every run and under any
+//! layout of the simulator. Errors are Linux's numbers.
+
+use std::alloc::{Layout, handle_alloc_error};
+use std::cell::RefCell;
+use std::io;
+use std::ops::Range;
+use std::os::fd::AsRawFd;
+use std::rc::{Rc, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use libc::{EEXIST, EINVAL, ENOMEM, MAP_ANONYMOUS, MAP_FIXED, MAP_FIXED_NOREPLACE, MAP_NORESERVE, MAP_PRIVATE};
+
+use crate::{ADDRESSES, LoadError, MappedFile, Memory, PAGE, arch};
+
+/// The number of images that can exist at once.
+pub const SLOTS: usize = 1024;
+
+/// The distance between slots: 32 GiB.
+const STRIDE: usize = (ADDRESSES.end - ADDRESSES.start) / SLOTS;
+
+/// The right of one thread to have images. Addresses are fixed, so other threads wait until its last image is gone.
+struct Turn {
+    taken: RefCell<Vec<usize>>,
+    _lock: MutexGuard<'static, ()>,
+}
+
+impl Turn {
+    fn take(interrupt: Option<i32>) -> Result<Rc<Turn>, LoadError> {
+        static LOCK: Mutex<()> = Mutex::new(());
+        thread_local!(static HELD: RefCell<Weak<Turn>> = const { RefCell::new(Weak::new()) });
+        if let Some(turn) = HELD.with_borrow(Weak::upgrade) {
+            return Ok(turn);
+        }
+        let turn =
+            Rc::new(Turn { taken: RefCell::default(), _lock: LOCK.lock().unwrap_or_else(PoisonError::into_inner) });
+        // SAFETY: this thread holds the lock.
+        unsafe { arch::prepare_thread(interrupt) }?;
+        HELD.set(Rc::downgrade(&turn));
+        Ok(turn)
+    }
+}
+
+/// Code that was mapped from a file.
+pub(crate) struct Text {
+    pub range: Range<usize>,
+    pub file: Arc<MappedFile>,
+    pub offset: u64,
+}
+
+/// The memory of one process. Dropping it unmaps all of it, and runs none of its code.
+pub struct Image {
+    turn: Rc<Turn>,
+    slot: usize,
+    range: Range<usize>,
+    /// The ranges in use: sorted, and neither overlapping nor adjacent.
+    used: Vec<Range<usize>>,
+    /// The latest mapping last.
+    pub(crate) texts: Vec<Text>,
+    /// From the start of the heap to the program break, and the limit of the break.
+    pub(crate) heap: Range<usize>,
+    pub(crate) heap_limit: usize,
+    pub(crate) linker: Range<usize>,
+}
+
+impl Image {
+    /// An empty image in a slot below [`SLOTS`]; `None` if the slot is taken. It waits while another thread has images.
+    ///
+    /// The calling thread needs an alternate signal stack. From now on it gets no asynchronous signal but `interrupt`,
+    /// which ends [`Thread::resume`](crate::Thread::resume), and otherwise goes to the handler that it has now.
+    pub fn new(slot: usize, interrupt: Option<i32>) -> Result<Option<Image>, LoadError> {
+        assert!(slot < SLOTS);
+        let turn = Turn::take(interrupt)?;
+        if turn.taken.borrow().contains(&slot) {
+            return Ok(None);
+        }
+        turn.taken.borrow_mut().push(slot);
+        // Copies of one program should differ in the low bits of their addresses too, which index the CPU's caches.
+        let first = ADDRESSES.start + slot * STRIDE;
+        let range = first + (16 + slot * 0x357 % 0x1_0000) * PAGE..first + STRIDE;
+        let (used, texts) = Default::default();
+        Ok(Some(Image { turn, slot, range, used, texts, heap: 0..0, heap_limit: 0, linker: 0..0 }))
+    }
+
+    /// What the pointers of the program may reach.
+    pub fn memory(&self) -> Memory {
+        Memory { start: self.range.start, end: self.range.end }
+    }
+
+    /// The addresses of the dynamic linker; empty for a static executable.
+    pub fn linker(&self) -> Range<usize> {
+        self.linker.clone()
+    }
+
+    /// Whole pages from an aligned address on, if they are the image's own.
+    fn pages(&self, address: usize, len: usize) -> Result<Range<usize>, i32> {
+        if !address.is_multiple_of(PAGE) {
+            return Err(EINVAL);
+        }
+        let end = address.checked_add(len).filter(|end| address >= self.range.start && *end <= self.range.end);
+        Ok(address..end.ok_or(ENOMEM)?.next_multiple_of(PAGE))
+    }
+
+    /// The first free range of this length, with an unused page on each side.
+    fn find(&self, len: usize) -> Result<Range<usize>, i32> {
+        let mut start = self.range.start + PAGE;
+        for used in &self.used {
+            if used.start.saturating_sub(start) > len.saturating_add(PAGE) {
+                break;
+            }
+            start = used.end + PAGE;
+        }
+        self.pages(start, len)
+    }
+
+    fn mark(&mut self, range: Range<usize>, is_used: bool) {
+        let first = self.used.partition_point(|used| used.end < range.start);
+        let touched = first..self.used.partition_point(|used| used.start <= range.end);
+        let start = self.used[touched.clone()].first().map_or(range.start, |used| used.start.min(range.start));
+        let end = self.used[touched.clone()].last().map_or(range.end, |used| used.end.max(range.end));
+        let parts = if is_used { [start..end, 0..0] } else { [start..range.start, range.end..end] };
+        self.used.splice(touched, parts.into_iter().filter(|part| !part.is_empty()));
+    }
+
+    /// Sets addresses aside without mapping them.
+    pub(crate) fn reserve(&mut self, len: usize) -> Result<Range<usize>, i32> {
+        self.find(len).inspect(|range| self.mark(range.clone(), true))
+    }
+
+    /// mmap(2), of zeros or of a file from an offset on. All mappings are private: the process has no children, and
+    /// files are read-only. The address matters only with `MAP_FIXED` or `MAP_FIXED_NOREPLACE`.
+    pub fn mmap(
+        &mut self,
+        (address, len): (usize, usize),
+        (protection, flags): (i32, i32),
+        file: Option<(&Arc<MappedFile>, u64)>,
+    ) -> Result<usize, i32> {
+        let is_fixed = flags & (MAP_FIXED | MAP_FIXED_NOREPLACE) != 0;
+        let range = if is_fixed { self.pages(address, len) } else { self.find(len) }?;
+        if flags & MAP_FIXED_NOREPLACE != 0 && self.used.iter().any(|used| used.start < range.end && address < used.end)
+        {
+            return Err(EEXIST);
+        }
+        let (kind, descriptor, offset) =
+            file.map_or((MAP_ANONYMOUS, -1, 0), |(file, at)| (0, file.file.as_raw_fd(), at));
+        let flags = kind | MAP_PRIVATE | MAP_FIXED | MAP_NORESERVE;
+        // SAFETY: the range is the image's own, and holds no Rust value.
+        allocated(unsafe { libc::mmap(range.start as _, len, protection, flags, descriptor, offset as i64) }, len)?;
+        self.mark(range.clone(), true);
+        if let Some((file, offset)) = file.filter(|_| protection & libc::PROT_EXEC != 0) {
+            self.texts.push(Text { range: range.clone(), file: file.clone(), offset });
+        }
+        Ok(range.start)
+    }
+
+    /// munmap(2).
+    pub fn munmap(&mut self, address: usize, len: usize) -> Result<(), i32> {
+        let range = self.pages(address, len).map_err(|_| EINVAL)?;
+        // SAFETY: as in `mmap`.
+        checked(unsafe { libc::munmap(address as _, len) })?;
+        self.texts.retain(|text| !range.contains(&text.range.start));
+        self.mark(range, false);
+        Ok(())
+    }
+
+    /// mprotect(2).
+    pub fn mprotect(&mut self, address: usize, len: usize, protection: i32) -> Result<(), i32> {
+        let range = self.pages(address, len)?;
+        if len > 0 && !self.used.iter().any(|used| used.start <= range.start && range.end <= used.end) {
+            return Err(ENOMEM);
+        }
+        // SAFETY: as in `mmap`.
+        allocated(unsafe { libc::mprotect(address as _, len, protection) } as isize as _, len)
+    }
+
+    /// mremap(2). A mapping grows only by moving.
+    pub fn mremap(&mut self, address: usize, len: usize, new_len: usize, may_move: bool) -> Result<usize, i32> {
+        let old = self.pages(address, len).map_err(|_| libc::EFAULT)?;
+        let (new, flags) = match new_len > old.len() {
+            true if may_move => (self.find(new_len)?, libc::MREMAP_MAYMOVE | libc::MREMAP_FIXED),
+            true => return Err(ENOMEM),
+            false => (self.pages(address, new_len)?, 0),
+        };
+        // SAFETY: as in `mmap`, for both ranges.
+        allocated(unsafe { libc::mremap(address as _, len, new_len, flags, new.start) }, new_len)?;
+        self.mark(old, false);
+        self.mark(new.clone(), true);
+        Ok(new.start)
+    }
+
+    /// `MADV_DONTNEED`: the pages are fresh again.
+    pub fn discard(&mut self, address: usize, len: usize) -> Result<(), i32> {
+        self.pages(address, len)?;
+        // SAFETY: as in `mmap`.
+        checked(unsafe { libc::madvise(address as _, len, libc::MADV_DONTNEED) })
+    }
+
+    /// brk(2): moves the program break if it can, and returns it.
+    pub fn brk(&mut self, wanted: usize) -> usize {
+        if (self.heap.start..=self.heap_limit).contains(&wanted) {
+            let [old, new] = [self.heap.end, wanted].map(|end| end.next_multiple_of(PAGE));
+            let protection = if new > old { libc::PROT_READ | libc::PROT_WRITE } else { libc::PROT_NONE };
+            if old == new || self.mmap((old.min(new), old.abs_diff(new)), (protection, MAP_FIXED), None).is_ok() {
+                self.heap.end = wanted;
+            }
+        }
+        self.heap.end
+    }
+}
+
+fn checked(result: i32) -> Result<(), i32> {
+    if result == -1 { Err(io::Error::last_os_error().raw_os_error().unwrap_or(EINVAL)) } else { Ok(()) }
+}
+
+/// A program must not learn that the machine is out of memory: its run would depend on the machine.
+fn allocated(result: *mut libc::c_void, len: usize) -> Result<(), i32> {
+    match checked(if result == libc::MAP_FAILED { -1 } else { 0 }) {
+        Err(ENOMEM) => handle_alloc_error(Layout::from_size_align(len, 1).unwrap_or(Layout::new::<u8>())),
+        result => result,
+    }
+}
+
+impl Drop for Image {
+    fn drop(&mut self) {
+        // SAFETY: as in `mmap`. No thread of the image runs: that would borrow it.
+        unsafe { libc::munmap(self.range.start as _, self.range.len()) };
+        self.turn.taken.borrow_mut().retain(|slot| *slot != self.slot);
+    }
+}

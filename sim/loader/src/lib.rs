@@ -1,0 +1,64 @@
+//! Loads executables into this process, and runs their threads up to the next system call.
+//!
+//! All unsafe code that programs need is here. The crate knows no simulation and answers no call: that is `sim`'s part.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `file` | a [`MappedFile`] of the machine, and its ELF headers |
+//! | `image` | an [`Image`]: a range of addresses with its mappings |
+//! | `exec` | what execve(2) does to a new image |
+//! | `memory` | reads and writes through a program's pointers, which may be bad |
+//! | `thread` | a [`Thread`]: registers, which run until a [`Trap`] |
+//! | `arch` | the switch between simulator and program, and the handlers of signals |
+//! | `backtrace` | the stack of a suspended thread |
+//! | `../guest` | code inside of programs: the preloaded library, and the counted atomics |
+//!
+//! # How a program returns control
+//!
+//! A thread runs on the stack and with the thread-locals that its own C library has made. Linux's Syscall User Dispatch
+//! turns each of its system calls into a signal, and the handler switches back to the caller of [`Thread::resume`].
+//! Faults and `rdtsc` come the same way. The preloaded library and the counted atomics jump back without a signal.
+//!
+//! # Safety
+//!
+//! A program shares the address space of the simulator. Its system calls cannot reach beyond its image, but its
+//! instructions can. So the interface is safe for programs that are not hostile, as `/proc/self/mem` is for files.
+
+#![cfg(all(target_os = "linux", target_env = "gnu"))]
+#![allow(unsafe_code)]
+
+#[cfg_attr(target_arch = "x86_64", path = "arch/x86_64/mod.rs")]
+#[cfg_attr(not(target_arch = "x86_64"), path = "arch/other.rs")]
+mod arch;
+mod backtrace;
+mod exec;
+mod file;
+mod image;
+mod memory;
+mod thread;
+
+use std::ops::Range;
+
+pub use arch::{check_platform, trap_system_calls};
+pub use backtrace::Frame;
+pub use exec::{Exec, STACK};
+pub use file::MappedFile;
+pub use image::{Image, SLOTS};
+pub use memory::{BadAddress, Memory, Plain};
+pub use thread::{Thread, Trap};
+
+include!("../guest/abi.rs");
+
+/// The size of a page in bytes.
+pub const PAGE: usize = 4096;
+
+/// The addresses of all images. Linux puts nothing there, under any layout.
+const ADDRESSES: Range<usize> = PAGE_OF_SIMULATOR..0x5000_0000_0000;
+
+/// An object file with the functions that counted atomics call. Programs are linked with it.
+pub const ATOMICS_OBJECT: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/atomics.o"));
+
+/// Why a program cannot be loaded, and what to do.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct LoadError(pub String);
