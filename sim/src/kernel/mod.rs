@@ -18,6 +18,7 @@
 
 mod clock;
 mod cpu;
+mod policy;
 mod queue;
 mod schedule;
 mod step;
@@ -27,19 +28,22 @@ mod tests;
 mod timers;
 mod waker;
 
+pub use policy::Policy;
+pub(crate) use policy::Slice;
 pub(crate) use queue::TimerId;
-pub(crate) use schedule::LIVELOCK_POLLS;
-pub use schedule::{CpuModel, Policy};
+pub use schedule::CpuModel;
+pub(crate) use schedule::{CALL_NS, CALL_STEPS, LIVELOCK_POLLS};
 pub(crate) use step::{Step, Stop};
 pub(crate) use tasks::{BoxFuture, Current, DeferredDrop, TaskId};
 pub(crate) use waker::Wakers;
 
 use crate::base::NodeId;
-use crate::base::seed::{Key, Purpose, Seed};
+use crate::base::seed::{Purpose, Seed};
 use crate::base::slab::Slab;
 use crate::trace::digest::{Digest, Tag};
 use crate::trace::record::{self, Kind, Message, Record, Recorder};
 use cpu::Cpu;
+use policy::Scheduler;
 use queue::Queue;
 use schedule::RunQueue;
 use tasks::Task;
@@ -63,11 +67,9 @@ pub(crate) struct Kernel {
     pub wakers: Wakers,
     /// The number of polls without an idle moment that make a livelock.
     pub livelock_polls: u32,
-    policy: Policy,
-    /// The [`CpuModel`], in nanoseconds.
+    scheduler: Scheduler,
+    /// The cost of a poll without faults, in nanoseconds.
     poll_cost: u64,
-    wake_jitter: u64,
-    schedule: Key,
     queue: Queue,
     ready: RunQueue,
     ready_sequence: u32,
@@ -93,10 +95,8 @@ impl Kernel {
             deferred_drops: Vec::new(),
             wakers,
             livelock_polls: LIVELOCK_POLLS,
-            policy: Policy::default(),
+            scheduler: Scheduler { policy: Policy::default(), wake_jitter: 0, key: seed.key(Purpose::Schedule, "") },
             poll_cost: 0,
-            wake_jitter: 0,
-            schedule: seed.key(Purpose::Schedule, ""),
             queue: Queue::default(),
             ready: RunQueue::default(),
             ready_sequence: 0,

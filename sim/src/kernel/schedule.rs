@@ -4,9 +4,8 @@ use std::cmp::{Ordering, Reverse};
 use std::collections::BinaryHeap;
 use std::time::Duration;
 
-use schemars::JsonSchema;
-
 use super::Kernel;
+use super::policy::{Policy, Slice};
 use super::queue::Event;
 use super::tasks::TaskId;
 use crate::base::seed::{Draw, Purpose, Seed};
@@ -16,16 +15,11 @@ use crate::base::slab::Id;
 /// virtual second of spinning; a legitimate backlog drains long before.
 pub(crate) const LIVELOCK_POLLS: u32 = 1_000_000;
 
-/// How ready tasks are ordered.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize, JsonSchema)]
-#[serde(rename_all = "snake_case")]
-pub enum Policy {
-    /// Random priorities, and one wake in eight is delayed: the default, for finding bugs.
-    #[default]
-    Random,
-    /// First in, first out, and CPU time is free: for readable transcripts.
-    Fifo,
-}
+/// The steps of a system call. A counted atomic operation is one step.
+pub(crate) const CALL_STEPS: u32 = 16;
+
+/// The least time of a system call, in nanoseconds.
+pub(crate) const CALL_NS: u64 = 500;
 
 /// How much virtual time a node's CPU takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,9 +35,6 @@ impl Default for CpuModel {
         CpuModel { poll: Duration::from_nanos(500), wake_jitter: Duration::from_micros(20) }
     }
 }
-
-/// One wake in this many is delayed under [`Policy::Random`].
-const JITTERED: u64 = 8;
 
 /// A task in a run queue.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -118,14 +109,14 @@ impl Kernel {
     /// Sets the policy and the CPU model, before the first node is added.
     pub(crate) fn configure(&mut self, policy: Policy, cpu: CpuModel) {
         assert!(self.cpus.is_empty(), "a CPU keeps the cost of a poll that it was added with");
-        self.policy = policy;
+        self.scheduler.policy = policy;
         self.poll_cost = if policy == Policy::Fifo { 0 } else { cpu.poll.as_nanos() as u64 };
-        self.wake_jitter = cpu.wake_jitter.as_nanos() as u64;
+        self.scheduler.wake_jitter = cpu.wake_jitter.as_nanos() as u64;
     }
 
     /// Reseeds the scheduler.
     pub(crate) fn reseed(&mut self, seed: Seed) {
-        self.schedule = seed.key(Purpose::Schedule, "");
+        self.scheduler.key = seed.key(Purpose::Schedule, "");
     }
 
     /// Wakes a task: at once, or after a drawn jitter.
@@ -136,19 +127,31 @@ impl Kernel {
         }
         let Some(task) = self.tasks.get_mut(id).filter(|task| !task.scheduled) else { return };
         task.scheduled = true;
-        if self.policy == Policy::Fifo {
-            return self.make_ready(id, 0);
+        match self.scheduler.wake(task) {
+            (priority, 0) => self.make_ready(id, priority),
+            (priority, delay) => {
+                task.held_back = self.current.node == task.node || self.cpus[task.node.index()].busy_until > self.now;
+                self.queue.push(self.now.saturating_add(delay), priority, Event::Wake(id));
+            }
         }
-        task.wakes += 1;
-        let draw = self.schedule.draw(task.entity, task.wakes);
-        let priority = (draw.0 >> 32) as u32;
-        if draw.0.is_multiple_of(JITTERED) && self.wake_jitter != 0 {
-            task.held_back = self.current.node == task.node || self.cpus[task.node.index()].busy_until > self.now;
-            let late = 1 + draw.again().below(self.wake_jitter);
-            self.queue.push(self.now.saturating_add(late), priority, Event::Wake(id));
-        } else {
-            self.make_ready(id, priority);
-        }
+    }
+
+    /// The next time slice of the running task, which is a thread.
+    pub(crate) fn next_slice(&mut self) -> Slice {
+        self.tasks.get_mut(self.current.task).map_or(Slice::LONGEST, |task| self.scheduler.slice(task))
+    }
+
+    /// Whether the running thread must yield to a ready task.
+    #[inline]
+    pub(crate) fn is_outranked(&self) -> bool {
+        let is_first = |task| self.scheduler.is_outranked(task, (self.ready.first.rank >> 32) as u32);
+        !self.ready.is_empty() && self.tasks.get(self.current.task).is_some_and(is_first)
+    }
+
+    /// The nanoseconds that steps take on the running node. A system call costs as much as a poll, but is never free.
+    pub(crate) fn time_of_steps(&self, steps: u64) -> u64 {
+        let call = self.cpus[self.here().index()].poll_cost.max(CALL_NS);
+        steps.saturating_mul(call) / u64::from(CALL_STEPS)
     }
 
     #[inline]
@@ -162,7 +165,7 @@ impl Kernel {
     /// nanosecond.
     #[inline]
     pub(crate) fn deliver_at(&mut self, at: u64, order: Draw, token: Id<()>) {
-        let priority = if self.policy == Policy::Fifo { 0 } else { (order.0 >> 32) as u32 };
+        let priority = if self.scheduler.policy == Policy::Fifo { 0 } else { (order.0 >> 32) as u32 };
         self.queue.push(at.max(self.now), priority, Event::Deliver(token));
     }
 

@@ -57,6 +57,10 @@ pub(crate) struct Task {
     pub aborted: bool,
     /// The number of wakes so far: the index of the next scheduling draw.
     pub wakes: u64,
+    /// The number of time slices so far, if it is a thread.
+    pub slices: u32,
+    /// Its priority under [`Policy::Pct`](super::Policy::Pct), once a change point has lowered it.
+    pub lowered: Option<u32>,
 }
 
 impl Kernel {
@@ -100,6 +104,8 @@ impl Kernel {
             held_back: false,
             aborted: false,
             wakes: 0,
+            slices: 0,
+            lowered: None,
         };
         let id = self.tasks.insert(task);
         self.wake(id);
