@@ -14,6 +14,7 @@
 //! | [`collections`] | an ordered map and set that compile fast |
 //! | [`node`], [`group`], [`node_local!`], [`NodeId`], [`Addr`] | the cluster, and per-node state |
 //! | [`mod@event`], [`probe`] | events, assertions, failpoints and planted bugs |
+//! | [`program`] | unmodified executables, with threads and sockets |
 //! | [`boundary`] | which calls of the C library are simulated, and which are refused |
 //!
 //! **Authors of systems** declare a system, its workloads and its checks, and write tests:
@@ -95,8 +96,8 @@
 //! | 9 | `run`, `host` | the programs that drive a world: a scenario's run, or a test |
 //! | 8 | `scenario` | scenario files |
 //! | 7 | `system` | the interface of a system under test |
-//! | 6 | `metric` | the metrics of a run |
-//! | 5 | `check`, `fault`, `boundary` | oracles; faults; the thread of a run and its C library |
+//! | 6 | `metric`, `boundary`, `program` | the metrics of a run; its thread and its C library; executables |
+//! | 5 | `check`, `fault`, `linux` | oracles; faults; system calls |
 //! | 4 | `api` | the modules that code on a node calls |
 //! | 3 | `world` | combines the layer below into the state of one run |
 //! | 2 | `kernel`, `devices`, `observation` | plain values: executor; network and disks; events, probes and history |
@@ -120,8 +121,11 @@ mod devices;
 pub mod fault;
 mod host;
 mod kernel;
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod linux;
 pub mod metric;
 mod observation;
+pub mod program;
 mod run;
 pub mod scenario;
 pub mod system;

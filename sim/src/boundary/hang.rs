@@ -32,7 +32,10 @@ pub fn report_hangs_on(signal: i32) -> std::io::Result<()> {
     action.sa_flags = libc::SA_RESTART | libc::SA_SIGINFO;
     // SAFETY: the action is initialized, and its handler touches only this module's statics and the thread's own world.
     match unsafe { libc::sigaction(signal, &raw const action, std::ptr::null_mut()) } {
-        0 => Ok(()),
+        0 => {
+            fatal::set_hang_signal(signal);
+            Ok(())
+        }
         _ => Err(std::io::Error::last_os_error()),
     }
 }

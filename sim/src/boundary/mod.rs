@@ -2,7 +2,8 @@
 //!
 //! Code under test is meant to reach the world through `sim` alone. Any other call would make a run depend on the real
 //! machine. Most such calls go through the C library, so the program interposes its own versions of these functions:
-//! madsim defines some, `intercept` the others. They act on the threads of runs only.
+//! madsim defines some, `intercept` the others. They act on the threads of runs only. Code that needs threads or sockets
+//! runs as a [program](crate::program) instead, which has a C library of its own.
 //!
 //! | call | behaviour in a run |
 //! |---|---|
@@ -12,10 +13,10 @@
 //! | the keys of std's `HashMap` | virtual: from the seed |
 //! | `std::process::id`, `gettid`, the host name, `uname`, the number of processors and their limits, the processor in use, user and group, `getrlimit` | virtual |
 //! | the machine's memory, load, users, groups and settings: `sysinfo`, `getloadavg`, `getpwnam`, `setrlimit` | refused |
-//! | files, in [`crate::task::blocking`]: those of `std::fs` and the C library's calls on paths and open files, locks, directories, `fopen`, `mkstemp`; the working directory, which is `/` | virtual: the node's disk. There are no links, owners, permissions or timestamps |
+//! | files, in [`crate::task::blocking`]: those of `std::fs` and the C library's calls on paths and open files, locks, directories, `fopen`, `mkstemp`; the working directory, which is `/` at first | virtual: the node's disk. There are no links, owners, permissions or timestamps |
 //! | `mmap` of such a file, io_uring, `fflush(NULL)`, `statvfs`, `shm_open`, times and attributes of files; stdin | refused |
 //! | files, in other code | refused |
-//! | system calls by number: through `syscall`, and raw ones (`rustix`) on x86-64 with Linux 5.11 or later | calls on files, random bytes and clocks as above; sockets, processes, sleeps and unknown calls on a file of the node are refused; the rest passes through |
+//! | system calls by number: through `syscall`, and raw ones (`rustix`) on x86-64 with Linux 5.11 or later | calls on files, random bytes and clocks as above; those on the memory and the signals of the process pass through; all others are refused |
 //! | sockets, pipes, `poll`, `select`, name resolution, network interfaces | refused |
 //! | threads | refused |
 //! | child processes, `exec`, `syslog`, signals to processes, and inter-process communication | refused |
@@ -40,8 +41,6 @@
 //! - Crates that call `tokio::time` or `tokio::spawn` find no runtime and are not supported. Per-node state that would
 //!   be a `static` is a [`crate::node_local!`].
 
-#[cfg(all(target_os = "linux", target_env = "gnu"))]
-mod descriptors;
 mod hang;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod intercept;

@@ -16,6 +16,7 @@ pub(super) enum Kind {
     Sleeps,
     Clocks,
     Machine,
+    Unknown,
 }
 
 impl Kind {
@@ -29,13 +30,18 @@ impl Kind {
                 "real files are not part of a run: use `sim::fs`, or call the blocking code in \
                  `sim::task::blocking`, where files are on the node's disk"
             }
-            Kind::Sockets => "real sockets and pipes are not part of a run: use `sim::net` or `sim::rpc`",
-            Kind::Threads => "a run is one thread: use `sim::task::spawn`",
+            Kind::Sockets => {
+                "real sockets and pipes are not part of a run: use `sim::net` or `sim::rpc`, or run the code as a `sim::program`"
+            }
+            Kind::Threads => "a run is one thread: use `sim::task::spawn`, or run the code as a `sim::program`",
             Kind::Processes => "a run has no other processes: add a node, whose code is a role of the system",
             Kind::Sleeps => "it blocks the simulator in real time, and no virtual time passes: use `sim::time::sleep`",
             Kind::Clocks => fatal::CLOCK_HELP,
             Kind::Machine => {
                 "a run must not depend on the machine, its users and its load: make the value a parameter of the system"
+            }
+            Kind::Unknown => {
+                "this call is not simulated, and would reach the real machine: look for a setting that avoids it"
             }
         }
     }
@@ -50,6 +56,12 @@ pub(super) fn is_inside() -> bool {
 /// except for threads.
 #[cold]
 pub(super) fn is_refused(kind: Kind, call: &str, about: Option<&str>) -> bool {
+    is_refused_because(kind, call, about, kind.help())
+}
+
+/// As [`is_refused`], with another reason than that of the kind.
+#[cold]
+pub(super) fn is_refused_because(kind: Kind, call: &str, about: Option<&str>, why: &str) -> bool {
     let _passthrough = Passthrough::begin();
     let ask = |world: &mut World| {
         if world.kernel.current.node == NodeId::HOST && kind != Kind::Threads {
@@ -66,7 +78,7 @@ pub(super) fn is_refused(kind: Kind, call: &str, about: Option<&str>) -> bool {
         }
         let whose = world.describe_running();
         let about = about.map(|about| format!("{about:?}")).unwrap_or_default();
-        let text = format!("{whose} called {call}({about}) {caller}: {}", kind.help());
+        let text = format!("{whose} called {call}({about}) {caller}: {why}");
         world.record(world.kernel.current.node, Line::Failure, |_| text.clone());
         world.fail(Failure::new(caller.signature(call), world.kernel.now, text).refined(caller.line()));
         true

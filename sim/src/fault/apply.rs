@@ -40,6 +40,10 @@ pub(crate) fn apply(id: u32, fault: &Resolved, text: &str, hooks: &dyn SystemHoo
     match fault {
         Fault::Crash(nodes) => world::crash(nodes, Crash::Power),
         Fault::Kill(nodes) => world::crash(nodes, Crash::Process),
+        Fault::Terminate(nodes) => {
+            let has_no_server = |node: &NodeId| !world::processes(*node).iter().any(|process| process.terminate());
+            world::crash(&nodes.iter().copied().filter(has_no_server).collect::<Vec<_>>(), Crash::Process);
+        }
         Fault::Wipe(nodes) => world::crash(nodes, Crash::Disk),
         Fault::Restart(nodes) => {
             world::crash(nodes, Crash::Power);
@@ -74,7 +78,10 @@ pub(crate) fn undo(id: u32, fault: &Resolved, hooks: &dyn SystemHooks) {
         world.record(NodeId::HOST, Kind::Fault, |world| format!("undo {}", describe(world, fault)));
     });
     match fault {
-        Fault::Crash(nodes) | Fault::Kill(nodes) | Fault::Wipe(nodes) => {
+        Fault::Crash(nodes) | Fault::Kill(nodes) | Fault::Terminate(nodes) | Fault::Wipe(nodes) => {
+            if let Fault::Terminate(_) = fault {
+                world::crash(nodes, Crash::Process);
+            }
             nodes.iter().filter(|&&node| !hooks.is_held_down(node)).for_each(|&node| world::boot(node));
         }
         Fault::Restart(_) | Fault::RestartAs { .. } | Fault::Action { .. } => {}
@@ -200,6 +207,7 @@ fn switch(world: &mut World, id: u32, fault: &Resolved, on: bool) -> Vec<Waker> 
 
         Fault::Crash(_)
         | Fault::Kill(_)
+        | Fault::Terminate(_)
         | Fault::Wipe(_)
         | Fault::Restart(_)
         | Fault::Reconfigure { .. }

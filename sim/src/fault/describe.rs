@@ -22,6 +22,7 @@ impl<N> Fault<N> {
         match self {
             Fault::Crash(nodes)
             | Fault::Kill(nodes)
+            | Fault::Terminate(nodes)
             | Fault::Restart(nodes)
             | Fault::Wipe(nodes)
             | Fault::Pause(nodes)

@@ -30,6 +30,9 @@ pub enum Fault<N> {
     Crash(N),
     /// The processes are killed; the machines keep their unsynced data. Undone: the processes start again.
     Kill(N),
+    /// The programs that the nodes serve get `SIGTERM`, and may stop gracefully; other nodes are killed. Undone: what
+    /// still runs is killed, and the processes start again.
+    Terminate(N),
     /// The nodes crash and restart at once.
     Restart(N),
     /// The nodes crash and lose their disks too. Undone: they restart, empty.
@@ -207,6 +210,7 @@ impl<N> Fault<N> {
         match self {
             Fault::Crash(_) => "crash",
             Fault::Kill(_) => "kill",
+            Fault::Terminate(_) => "terminate",
             Fault::Restart(_) => "restart",
             Fault::Wipe(_) => "wipe",
             Fault::Pause(_) => "pause",
@@ -231,9 +235,10 @@ impl<N> Fault<N> {
     }
 
     /// The names of all faults.
-    pub const NAMES: [&'static str; 22] = [
+    pub const NAMES: [&'static str; 23] = [
         "crash",
         "kill",
+        "terminate",
         "restart",
         "wipe",
         "pause",
@@ -261,6 +266,7 @@ impl<N> Fault<N> {
         match self {
             Fault::Crash(nodes)
             | Fault::Kill(nodes)
+            | Fault::Terminate(nodes)
             | Fault::Restart(nodes)
             | Fault::Wipe(nodes)
             | Fault::Pause(nodes)
@@ -287,6 +293,7 @@ impl<N> Fault<N> {
         match self {
             Fault::Crash(nodes) => Fault::Crash(rename(nodes)),
             Fault::Kill(nodes) => Fault::Kill(rename(nodes)),
+            Fault::Terminate(nodes) => Fault::Terminate(rename(nodes)),
             Fault::Restart(nodes) => Fault::Restart(rename(nodes)),
             Fault::Wipe(nodes) => Fault::Wipe(rename(nodes)),
             Fault::Pause(nodes) => Fault::Pause(rename(nodes)),
@@ -388,7 +395,7 @@ impl Fault<Vec<NodeId>> {
     /// The nodes that it takes down for as long as it lasts, which the fault budget counts.
     pub(crate) fn takes_down(&self) -> &[NodeId] {
         match self {
-            Fault::Crash(nodes) | Fault::Kill(nodes) | Fault::Wipe(nodes) => nodes,
+            Fault::Crash(nodes) | Fault::Kill(nodes) | Fault::Terminate(nodes) | Fault::Wipe(nodes) => nodes,
             _ => &[],
         }
     }
@@ -407,6 +414,7 @@ impl Fault<Vec<NodeId>> {
         match self {
             Fault::Crash(nodes)
             | Fault::Kill(nodes)
+            | Fault::Terminate(nodes)
             | Fault::Restart(nodes)
             | Fault::Wipe(nodes)
             | Fault::RestartAs { nodes, .. }

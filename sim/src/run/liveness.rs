@@ -3,7 +3,7 @@
 use crate::base::collections::Map;
 
 use super::clients::Running;
-use super::injector::{Injector, deadlock};
+use super::injector::Injector;
 use crate::api::history::{self, Ended};
 use crate::base::{Failure, NodeId, Stamp, Time};
 use crate::world;
@@ -18,7 +18,7 @@ pub(super) fn await_workloads(injector: &Injector, deadline: u64, running: &Runn
         return;
     }
     if !live {
-        return deadlock(running.left.get());
+        return deadlock(running.left.get(), &running.clients.borrow());
     }
     let left = running.clients.borrow().clone();
     let tried = watch.describe(&left);
@@ -46,7 +46,7 @@ pub(super) fn await_progress(injector: &Injector, quiet: Time, main: &Running) {
         return;
     }
     if !live {
-        return deadlock(without.len());
+        return deadlock(without.len(), &without);
     }
     let tried = watch.describe(&without);
     world::with(|world| {
@@ -56,6 +56,27 @@ pub(super) fn await_progress(injector: &Injector, quiet: Time, main: &Running) {
         world.fail(Failure::new("liveness:no-progress", world.kernel.now, text));
     });
 }
+
+/// Fails the run because nothing can happen any more.
+fn deadlock(pending: usize, clients: &[NodeId]) {
+    let programs = programs(clients);
+    let text = format!("nothing is runnable and no timer is set, but {pending} workloads are not done{programs}");
+    world::with(|world| world.fail(Failure::new("deadlock", world.kernel.now, text)));
+}
+
+/// What the programs are doing: those of the clients that wait, and those of other roles.
+fn programs(clients: &[NodeId]) -> String {
+    let others: Vec<NodeId> = world::with(|world| {
+        let role = clients.first().map(|client| &world.nodes[client.index()].role);
+        world.nodes.iter().filter(|node| Some(&node.role) != role).map(|node| node.id).collect()
+    });
+    let nodes = clients.iter().take(MAX_PROGRAMS / 2).chain(&others);
+    let processes =
+        nodes.flat_map(|&node| world::processes(node).into_iter().filter_map(move |process| process.describe(node)));
+    processes.take(MAX_PROGRAMS).map(|text| format!("\n{text}")).collect()
+}
+
+const MAX_PROGRAMS: usize = 5;
 
 /// Further clients are only counted.
 const MAX_CLIENTS: usize = 8;
@@ -90,7 +111,7 @@ impl Watch {
         if let Some(more) = clients.len().checked_sub(MAX_CLIENTS).filter(|more| *more > 0) {
             lines.push(format!("  and {more} more"));
         }
-        lines.join("\n")
+        lines.join("\n") + &programs(clients)
     }
 
     fn line(&self, client: NodeId, now: &[Vec<u64>]) -> String {

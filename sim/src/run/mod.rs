@@ -25,6 +25,7 @@ mod warnings;
 use crate::api::history;
 use crate::base::Phase;
 use crate::boundary::{self, HarnessError};
+use crate::program::ExecutableError;
 use crate::scenario::{self, Scenario, ScenarioError};
 use crate::system::DynSystem;
 use crate::trace::record::Recorder;
@@ -68,6 +69,9 @@ pub enum RunError {
     /// The scenario is invalid.
     #[error(transparent)]
     Scenario(#[from] Box<ScenarioError>),
+    /// An executable of the system cannot be built, found or loaded.
+    #[error(transparent)]
+    Executable(#[from] ExecutableError),
     /// The harness itself failed.
     #[error(transparent)]
     Harness(#[from] HarnessError),
@@ -93,6 +97,7 @@ fn run_until(
     let RunOptions { planted, checks, recorder, freeze, history, on_history, coverage, reseed, non_exhaustive: () } =
         options;
     let run = Run::new(system, scenario, seed, planted)?;
+    run.description.executables.iter().try_for_each(|executable| executable.prepare().map(drop))?;
     let subscriber = recorder.is_some().then(world::log::subscriber);
     boundary::enter(run.world(checks, recorder), || {
         let _logging = subscriber.as_ref().map(tracing::dispatcher::set_default);

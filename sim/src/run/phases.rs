@@ -8,6 +8,8 @@
 //!
 //! The first failure ends the run early.
 
+use std::path::PathBuf;
+
 use ::check::lines::{NO_MODEL, Run};
 
 use super::clients::{Clients, Running};
@@ -16,6 +18,7 @@ use super::prepare::Prepared;
 use super::warnings;
 use crate::api::history::{self, History};
 use crate::api::probe::ProbeKind;
+use crate::base::collections::Map;
 use crate::base::{Counters, Failure, NodeId, Phase};
 use crate::check::Finished;
 use crate::scenario::ScenarioError;
@@ -34,6 +37,7 @@ pub(super) struct Ended<'a> {
     pub held_probes: Vec<&'static str>,
     pub coverage: Option<Vec<u16>>,
     pub warnings: Vec<String>,
+    pub machine_files: Map<PathBuf, u128>,
 }
 
 impl Ended<'_> {
@@ -167,6 +171,7 @@ impl<'a> Prepared<'a> {
                 coverage: world.coverage.take().map(|coverage| coverage.finish(&held_probes)),
                 held_probes,
                 warnings,
+                machine_files: std::mem::take(&mut world.machine_files),
             }
         });
         world::end();
@@ -180,7 +185,7 @@ fn record_phase(name: &'static str) {
 
 /// Counts operations: `ops_ok`, `ops_failed`, `ops_unknown`, and `op.KIND.ok`.
 fn count_operations(history: &History, counters: &mut Counters) {
-    let mut counts = crate::base::collections::Map::<_, u64>::new();
+    let mut counts = Map::<_, u64>::new();
     for entry in history.entries() {
         let how = entry.ended.map_or(history::Ended::Unknown, |(_, how)| how);
         *counts.entry((entry.kind, how.name())).or_default() += 1;

@@ -1,6 +1,7 @@
 //! The report of a run: outcome, digests and counters.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_128;
@@ -74,6 +75,10 @@ pub struct Report {
     pub skipped_faults: Vec<String>,
     /// Sweep-level expectations of the scenario.
     pub expect_sweep: BTreeMap<String, Bounds>,
+    /// The files of the machine that programs have read, such as executables and libraries, each with the XXH3-128 of
+    /// its contents in hexadecimal. The digest holds for these files only.
+    #[serde(default)]
+    pub machine_files: BTreeMap<PathBuf, String>,
     /// The run as a frozen scenario file, if it was requested.
     pub frozen: Option<String>,
     /// The client operations, if they were requested.
@@ -105,6 +110,7 @@ impl Report {
             faults: Vec::new(),
             skipped_faults: Vec::new(),
             expect_sweep: BTreeMap::new(),
+            machine_files: BTreeMap::new(),
             frozen: None,
             history: None,
         }
@@ -128,6 +134,7 @@ impl Judged<'_> {
             held_probes,
             coverage,
             warnings,
+            machine_files,
         } = self.ended;
         let faults = injector.lines();
         let mut failures = self.failures.into_iter();
@@ -158,6 +165,7 @@ impl Judged<'_> {
             faults,
             skipped_faults: injector.skipped(),
             expect_sweep: run.plan.expect_sweep(),
+            machine_files: machine_files.into_iter().map(|(path, hash)| (path, format!("{hash:032x}"))).collect(),
             frozen: None,
             history: None,
         }

@@ -9,6 +9,7 @@ use crate::api::probe::{PROBES, ProbeKind};
 use crate::base::Phase;
 use crate::base::collections::{Map, Set};
 use crate::observation::event::{EVENTS, EventKind};
+use crate::program::Executable;
 
 /// The static description of a system.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -19,6 +20,9 @@ pub struct Description {
     pub doc: String,
     /// The roles of its nodes.
     pub roles: Vec<String>,
+    /// The executables that its nodes run.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub executables: Vec<Executable>,
     /// The names of the selectors.
     pub selectors: Vec<String>,
     /// The names of the workloads.

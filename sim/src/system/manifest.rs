@@ -20,6 +20,7 @@ use crate::base::Phase;
 use crate::check::{Check, Finished, ImageCheck, Invariant, Verdict};
 use crate::kernel::BoxFuture;
 use crate::metric::{self, Consistency, Outcomes};
+use crate::program::Executable;
 
 /// The code of a role.
 pub(super) struct Role<P> {
@@ -143,6 +144,13 @@ impl<S: System> Manifest<S> {
         self.shared.description.roles.push(name.to_owned());
         let boot = Rc::new(move |params| Box::pin(boot(params)) as BoxFuture);
         self.roles.push(Role { name: name.to_owned(), boot });
+        self
+    }
+
+    /// Declares an executable that nodes start as a [`Program`](crate::program::Program). It is built or found before
+    /// the first run.
+    pub fn executable(&mut self, executable: Executable) -> &mut Self {
+        self.shared.description.executables.push(executable);
         self
     }
 

@@ -23,6 +23,8 @@ pub(crate) enum Tag {
     Kill,
     Failure,
     Buggify,
+    Syscall,
+    Output,
 }
 
 /// The number of buffered events.

@@ -32,7 +32,7 @@ pub enum Kind {
     Event,
     /// A client operation was invoked or completed.
     Op,
-    /// A log line of the system.
+    /// A log line of the system, or a line that a program has printed.
     Log,
     /// A panic.
     Panic,
@@ -42,11 +42,13 @@ pub enum Kind {
     Poll,
     /// A timer fired. Recorded only on request.
     Timer,
+    /// A system call of a program has returned. Recorded only on request.
+    Syscall,
 }
 
 impl Kind {
     /// All kinds, in the order in which help texts list them.
-    pub const ALL: [Kind; 14] = [
+    pub const ALL: [Kind; 15] = [
         Kind::Phase,
         Kind::Node,
         Kind::Fault,
@@ -61,6 +63,7 @@ impl Kind {
         Kind::Failure,
         Kind::Poll,
         Kind::Timer,
+        Kind::Syscall,
     ];
 
     /// The kind's name in traces and flags.
@@ -80,6 +83,7 @@ impl Kind {
             Kind::Failure => "failure",
             Kind::Poll => "poll",
             Kind::Timer => "timer",
+            Kind::Syscall => "syscall",
         }
     }
 }
@@ -157,9 +161,9 @@ impl std::fmt::Debug for Recorder {
 }
 
 impl Recorder {
-    /// Records everything except polls and timers.
+    /// Records everything except polls, timers and system calls.
     pub fn new(sink: Sink) -> Recorder {
-        let happens = |kind: &Kind| !matches!(kind, Kind::Poll | Kind::Timer);
+        let happens = |kind: &Kind| !matches!(kind, Kind::Poll | Kind::Timer | Kind::Syscall);
         let recorder =
             Recorder { kinds: 0, until: u64::MAX, sink, payloads: false, causes: None, messages: 0, names: Vec::new() };
         recorder.only(Kind::ALL.into_iter().filter(happens))
@@ -177,14 +181,15 @@ impl Recorder {
         self
     }
 
-    /// Records everything, polls and timers too, with the causes of each record:
+    /// Records everything but system calls, unless these were chosen, with the causes of each record:
     ///
     /// - the previous record of its task, and the task that spawned or woke it;
     /// - the message that woke the task, or that it took from its socket;
     /// - for a message that arrives or is lost, its send;
     /// - for a node that boots or crashes, the fault.
     pub fn with_causes(self) -> Recorder {
-        Recorder { causes: Some(Causes::default()), ..self.only(Kind::ALL) }
+        let kinds = Kind::ALL.map(|kind| (kind != Kind::Syscall || self.wants(kind)).then_some(kind));
+        Recorder { causes: Some(Causes::default()), ..self.only(kinds.into_iter().flatten()) }
     }
 
     /// Records the bytes of messages, too.

@@ -3,6 +3,7 @@
 #![allow(unsafe_code)]
 
 use std::fmt::Display;
+use std::sync::OnceLock;
 
 use super::caller::{caller, caller_of};
 use super::{Passthrough, World, with_if_released};
@@ -15,6 +16,17 @@ pub const FATAL_PREFIX: &str = "fatal[process:";
 /// The help text for a read of a real clock.
 pub(crate) const CLOCK_HELP: &str =
     "this clock shows real time: use `sim::time::Instant::now` or `sim::time::SystemTime::now`";
+
+static HANG_SIGNAL: OnceLock<i32> = OnceLock::new();
+
+/// The signal that asks where a run hangs, if this process has one.
+pub(crate) fn hang_signal() -> Option<i32> {
+    HANG_SIGNAL.get().copied()
+}
+
+pub(crate) fn set_hang_signal(signal: i32) {
+    HANG_SIGNAL.get_or_init(|| signal);
+}
 
 impl World {
     /// The running node and task, as the subject of a sentence.

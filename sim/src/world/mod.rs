@@ -54,9 +54,12 @@ pub(crate) use drive::{drop_deferred, run_to};
 pub(crate) use events::{format_if_shown, note, observe, subscribe, subscribe_to_notes};
 pub(crate) use lifecycle::{Crash, boot, crash, end, set_main, spawn_on};
 pub use mutation::Mutation;
-pub(crate) use nodes::RoleMain;
+pub(crate) use nodes::{Process, RoleMain, processes};
 pub(crate) use panics::guarded;
 
+use std::path::PathBuf;
+
+use crate::base::collections::Map;
 use crate::base::seed::Seed;
 use crate::base::{Effects, Failure, NodeId, content};
 use crate::devices::disk::{Disk, DiskConfig};
@@ -142,6 +145,8 @@ pub(crate) struct World {
     pub refused: u32,
     /// Whether the last disk operation changed the disk, and the disk listener has not been called for it yet.
     pub disk_changed: bool,
+    /// The files of the machine that programs have read, with the hashes of their contents.
+    pub machine_files: Map<PathBuf, u128>,
     /// The number of observations in the current poll.
     observations: u32,
     /// What a TCP stack asks for in the current call.
@@ -178,6 +183,7 @@ impl World {
             injected: 0,
             refused: 0,
             disk_changed: false,
+            machine_files: Map::new(),
             observations: 0,
             outbox: Outbox::default(),
             splits_segments: config.policy != Policy::Fifo,

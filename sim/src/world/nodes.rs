@@ -1,7 +1,7 @@
 //! The nodes and groups of a world.
 
 use std::any::Any;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 
 use super::World;
 use super::transport::Machine;
@@ -13,6 +13,20 @@ use crate::kernel::BoxFuture;
 
 /// The code of a node: creates the main task of each incarnation.
 pub(crate) type RoleMain = Rc<dyn Fn() -> BoxFuture>;
+
+/// A program that runs on a node, as faults and failures see it. Call its methods with the world released.
+pub(crate) trait Process {
+    /// Asks it to stop if it is the node's server, and says whether it is.
+    fn terminate(&self) -> bool;
+
+    /// What its threads are doing, unless it has ended.
+    fn describe(&self, node: NodeId) -> Option<String>;
+}
+
+/// The programs that run on a node.
+pub(crate) fn processes(node: NodeId) -> Vec<Rc<dyn Process>> {
+    super::with(|world| world.node(node).processes.iter().filter_map(Weak::upgrade).collect())
+}
 
 /// A node, apart from its CPU and its disk.
 pub(crate) struct Node {
@@ -31,6 +45,8 @@ pub(crate) struct Node {
     pub draws: u64,
     /// The values of `node_local!`, by the address of their variable.
     pub locals: Vec<(usize, Rc<dyn Any>)>,
+    /// Its tasks own them.
+    pub processes: Vec<Weak<dyn Process>>,
 }
 
 impl Node {
@@ -75,6 +91,7 @@ impl World {
             random: self.seed.key(Purpose::Node, name),
             draws: 0,
             locals: Vec::new(),
+            processes: Vec::new(),
         });
         self.kernel.add_cpu();
         self.net.add_node(name);

@@ -152,7 +152,7 @@ pub(super) fn in_task(panic: &Panic) {
 }
 
 /// A node panicked. That fails the run, unless the node has a supervisor: the host kills it and starts it again.
-fn end(world: &mut World, node: NodeId, failure: Failure) {
+pub(crate) fn end(world: &mut World, node: NodeId, failure: Failure) {
     world.record(node, Kind::Panic, |_| failure.explanation.clone());
     if world.node(node).is_supervised {
         world.panicked.push(node);

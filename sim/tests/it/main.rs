@@ -5,6 +5,7 @@
 //! | [`kernel`], [`edges`], [`time`], [`sync`] | tasks, nodes, clocks, and what tasks share |
 //! | [`net`], [`connections`], [`rpc`], [`tcp`] | datagrams, connections, calls and streams |
 //! | [`fs`] | files, their faults, and what a crash leaves |
+//! | [`programs`] | unmodified executables: `sim/tests/programs` has their sources |
 //! | [`scenario`] | rules, faults and plans; and that no run passes for the wrong reason |
 //! | [`metrics`] | what a run measures |
 //! | [`mutations`] | mutations of the simulated environment |
@@ -23,6 +24,7 @@ mod layers;
 mod metrics;
 mod mutations;
 mod net;
+mod programs;
 mod rpc;
 mod scenario;
 mod sync;

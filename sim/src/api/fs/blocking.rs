@@ -65,7 +65,7 @@ impl File {
         Ok(File { key })
     }
 
-    pub(crate) fn wait<R>(&self, call: impl AsyncFnOnce(&super::File) -> io::Result<R>) -> io::Result<R> {
+    fn wait<R>(&self, call: impl AsyncFnOnce(&super::File) -> io::Result<R>) -> io::Result<R> {
         may_block()?;
         // The future owns the clone, so a crash drops the clone too.
         block_on(async {

@@ -55,10 +55,6 @@ impl Socket {
         })
     }
 
-    pub(crate) fn protocol(&self) -> Protocol {
-        self.protocol
-    }
-
     pub(super) fn node(&self) -> NodeId {
         self.node
     }

@@ -30,6 +30,7 @@ use std::task::{Context, Poll, Waker};
 pub use async_recursion::async_recursion as boxed;
 pub(crate) use blocking::is_blocking;
 pub use blocking::{block_on, blocking};
+pub(crate) use overflow::report_overflows;
 
 use crate::kernel::TaskId;
 use crate::world;

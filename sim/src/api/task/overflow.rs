@@ -21,7 +21,7 @@ thread_local! {
 }
 
 /// Installs a handler that reports node, task and source line of an overflow on this thread before the process ends.
-pub(super) fn report_overflows() {
+pub(crate) fn report_overflows() {
     HANDLER.with(|stack| stack.get_or_init(install_signal_stack).len());
     PREVIOUS.get_or_init(|| {
         // SAFETY: all fields of the struct may be zero.

@@ -4,7 +4,8 @@
 //! all code in the program. Each function here checks whether its thread is in a run, and otherwise calls the original.
 //! The C library's internal calls are not intercepted. `raw` catches the system calls that bypass the C library.
 //!
-//! The crate's other unsafe code is in `hang`, `world::{fatal, waker}` and `task::{blocking, overflow}`.
+//! The crate's other unsafe code is in `hang`, `world::{fatal, waker}` and `task::{blocking, overflow}`. That of
+//! programs is in the crate `loader`.
 
 #![allow(unsafe_code)]
 
@@ -14,6 +15,7 @@ use std::time::Duration;
 
 use super::refuse::{End, Kind, is_inside, is_refused, report_end};
 use crate::api::{task, time};
+use crate::linux::Sysno;
 
 /// One register: a number, a pointer or a size.
 type Word = c_long;
@@ -105,7 +107,13 @@ use files::on_path;
 
 /// Makes the linker keep the intercepting functions, and catches the raw system calls of this thread.
 pub(super) fn install() {
-    std::hint::black_box([LINKED, files::table::LINKED, refused::LINKED, refused::paths::LINKED]);
+    std::hint::black_box([
+        LINKED,
+        files::table::LINKED,
+        files::table::plain::LINKED,
+        refused::LINKED,
+        refused::paths::LINKED,
+    ]);
     #[cfg(target_arch = "x86_64")]
     std::hint::black_box(trampolines::LINKED);
     #[cfg(target_arch = "x86_64")]
@@ -295,49 +303,61 @@ fn virtual_sleep(duration: impl FnOnce() -> Duration) -> Option<c_int> {
     })
 }
 
-/// Handles a system call by number.
+/// Handles a system call by number. One that is not known here is refused.
 ///
 /// # Safety
 ///
 /// The arguments have the types that the system call requires.
 unsafe fn by_number(number: Word, arguments: [Word; 6]) -> Option<Word> {
+    use Sysno as S;
     let [a, b, _, d, ..] = arguments;
-    match number {
+    // The handlers know calls by their numbers on x86-64.
+    #[cfg(target_arch = "x86_64")]
+    let call = Sysno::new(number as usize);
+    #[cfg(not(target_arch = "x86_64"))]
+    let call = syscalls::Sysno::new(number as usize)
+        .and_then(|call| call.name().replace("fstatat", "newfstatat").parse().ok());
+    let Some(call) = call else { return refused!(Unknown, &format!("syscall {number}"), -1) };
+    let kind = match call {
         // SAFETY: the caller passes a buffer of this length.
-        libc::SYS_getrandom => Some(unsafe { random(a as *mut c_void, b as usize) } as Word),
-        libc::SYS_gettid | libc::SYS_getpid => Some(Word::from(PROCESS)),
-        libc::SYS_clock_gettime if is_virtual(a as c_int) => {
+        S::getrandom => return Some(unsafe { random(a as *mut c_void, b as usize) } as Word),
+        S::gettid | S::getpid => return Some(Word::from(PROCESS)),
+        S::getuid | S::geteuid | S::getgid | S::getegid | S::getppid => return Some(0),
+        S::time => return Some(wall_clock().tv_sec),
+        S::clock_gettime if is_virtual(a as c_int) => {
             // SAFETY: the caller passes a valid pointer for the result.
-            Some(Word::from(unsafe { libc::clock_gettime(a as c_int, b as *mut libc::timespec) }))
+            return Some(Word::from(unsafe { libc::clock_gettime(a as c_int, b as *mut libc::timespec) }));
         }
-        libc::SYS_clock_gettime => refused!(Clocks, "clock_gettime", -1),
         // A wait with a timeout waits in real time. A wait without one belongs to a lock.
-        libc::SYS_futex if is_wait(b as c_int) && d != 0 => {
-            is_refused(Kind::Sleeps, "futex", None).then(|| fail_with(libc::ETIMEDOUT, -1))
+        S::futex if is_wait(b as c_int) && d != 0 => {
+            return is_refused(Kind::Sleeps, "futex", None).then(|| fail_with(libc::ETIMEDOUT, -1));
         }
-        libc::SYS_nanosleep | libc::SYS_clock_nanosleep => refused!(Sleeps, "nanosleep", 0),
-        libc::SYS_socket | libc::SYS_pipe2 => refused!(Sockets, "socket", -1),
-        libc::SYS_ppoll | libc::SYS_pselect6 | libc::SYS_epoll_pwait => refused!(Sockets, "poll", -1),
-        libc::SYS_clone | libc::SYS_clone3 | libc::SYS_execve | libc::SYS_execveat => refused!(Processes, "clone", -1),
-        libc::SYS_sysinfo => refused!(Machine, "sysinfo", -1),
+        S::nanosleep | S::clock_nanosleep => return refused!(Sleeps, "nanosleep", 0),
         // SAFETY: guaranteed by the caller.
-        _ => legacy(number).or_else(|| unsafe { files::syscalls::by_number(number, arguments) }),
-    }
-}
-
-/// Legacy calls, which newer architectures do not have.
-#[cfg(target_arch = "x86_64")]
-fn legacy(number: Word) -> Option<Word> {
-    match number {
-        libc::SYS_fork | libc::SYS_vfork => refused!(Processes, "fork", -1),
-        libc::SYS_time => Some(wall_clock().tv_sec),
-        _ => None,
-    }
-}
-
-#[cfg(not(target_arch = "x86_64"))]
-fn legacy(_: Word) -> Option<Word> {
-    None
+        _ if files::subject(call).is_some() => return unsafe { files::handle(call, arguments) },
+        // These concern only the memory and the signals of this process.
+        S::futex
+        | S::munmap
+        | S::mprotect
+        | S::mremap
+        | S::madvise
+        | S::brk
+        | S::mlock
+        | S::munlock
+        | S::membarrier
+        | S::sched_yield
+        | S::rt_sigaction
+        | S::rt_sigprocmask
+        | S::rt_sigreturn
+        | S::sigaltstack => return None,
+        S::clock_gettime => Kind::Clocks,
+        S::socket | S::pipe2 | S::ppoll | S::pselect6 | S::epoll_pwait => Kind::Sockets,
+        S::clone | S::clone3 | S::fork | S::vfork | S::execve | S::execveat => Kind::Processes,
+        S::sysinfo => Kind::Machine,
+        S::memfd_create | S::io_uring_setup | S::io_setup | S::getcwd => Kind::Files,
+        _ => Kind::Unknown,
+    };
+    is_refused(kind, call.name(), None).then(|| denied(-1))
 }
 
 fn is_wait(operation: c_int) -> bool {

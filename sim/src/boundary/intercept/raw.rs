@@ -1,21 +1,10 @@
 //! Raw system calls, which bypass the C library, such as those of `rustix` and so of `tempfile`.
 //!
-//! Linux 5.11 and later can turn the system calls of a thread into signals, except for one range of addresses (Syscall
-//! User Dispatch). That range holds the shared libraries. The handler passes each call of the program's own code to the
-//! intercepted `syscall`.
+//! Linux 5.11 and later can turn the system calls of a thread into signals, except for those of the shared libraries
+//! (Syscall User Dispatch). The handler passes each call of the simulator's own executable to the intercepted `syscall`.
 
 use std::ffi::{c_int, c_void};
 use std::sync::Once;
-
-// From `linux/prctl.h`.
-const PR_SET_SYSCALL_USER_DISPATCH: c_int = 59;
-const PR_SYS_DISPATCH_ON: usize = 1;
-
-unsafe extern "C" {
-    // The linker puts the program's code between these two.
-    static __executable_start: u8;
-    static _end: u8;
-}
 
 /// Catches the raw system calls of this thread until it ends. On an older kernel they pass through.
 pub(super) fn catch() {
@@ -28,15 +17,7 @@ pub(super) fn catch() {
         action.sa_flags = libc::SA_SIGINFO | libc::SA_NODEFER;
         libc::sigaction(libc::SIGSYS, &raw const action, std::ptr::null_mut());
     });
-    let (start, end) = ((&raw const __executable_start).addr(), (&raw const _end).addr());
-    // SAFETY: the call only reads a value of the process.
-    let (loader, vdso) = unsafe { (libc::getauxval(libc::AT_BASE), libc::getauxval(libc::AT_SYSINFO_EHDR)) };
-    let passes = [end..usize::MAX, 1..start];
-    // With an unlimited stack, libraries may lie on both sides of the program. No range fits then.
-    if let Some(range) = passes.iter().find(|range| [loader, vdso].iter().all(|&at| range.contains(&(at as usize)))) {
-        // SAFETY: the call takes numbers, and no selector.
-        unsafe { libc::prctl(PR_SET_SYSCALL_USER_DISPATCH, PR_SYS_DISPATCH_ON, range.start, range.len(), 0usize) };
-    }
+    loader::trap_system_calls();
 }
 
 extern "C" fn dispatch(_: c_int, _: *mut libc::siginfo_t, context: *mut c_void) {

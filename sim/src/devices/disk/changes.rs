@@ -11,7 +11,7 @@ use std::rc::Rc;
 use super::inode::Inode;
 
 /// The inode number of a directory.
-pub(super) type DirNo = u64;
+pub(crate) type DirNo = u64;
 
 /// The target of a directory entry.
 #[derive(Clone, Debug)]

@@ -34,7 +34,7 @@ use std::io;
 use std::rc::Rc;
 use std::task::Waker;
 
-pub(crate) use changes::Entry;
+pub(crate) use changes::{DirNo, Entry};
 pub use config::{DiskConfig, DiskPatch, FailedSync, Lengths};
 pub(crate) use crash::Counts;
 pub(crate) use device::{Operation, Synced, Timing, Waiting};
@@ -48,6 +48,7 @@ use crash::{Survival, survived};
 use device::Device;
 use draws::{CrashDraws, CrashModel, Mode};
 use namespace::Namespace;
+pub(crate) use namespace::ROOT;
 use sector::Block;
 use shadow::WriteStamp;
 use space::Space;

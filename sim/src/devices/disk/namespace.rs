@@ -23,7 +23,7 @@ struct Directory {
     linked: Option<u64>,
 }
 
-const ROOT: DirNo = 0;
+pub(crate) const ROOT: DirNo = 0;
 
 /// All directories of a disk.
 #[derive(Debug)]
@@ -98,12 +98,24 @@ impl Namespace {
         }
     }
 
-    /// The injectory at a path.
+    /// The directory at a path.
     pub(crate) fn directory(&self, path: &str) -> io::Result<DirNo> {
         match self.find(path)? {
             Entry::Dir(dir) => Ok(dir),
             Entry::File(_) => Err(error::not_a_directory()),
         }
+    }
+
+    /// The path of a directory; `None` if it was removed.
+    pub(crate) fn path_of(&self, mut dir: DirNo) -> Option<String> {
+        let mut names = Vec::new();
+        while dir != ROOT {
+            let parent = self.dirs.get(&dir)?.parent;
+            names.push(&**self.dirs.get(&parent)?.cached.iter().find(|(_, entry)| directory(entry) == Some(dir))?.0);
+            dir = parent;
+        }
+        names.reverse();
+        Some(names.join("/"))
     }
 
     /// The names in a directory.
@@ -116,7 +128,7 @@ impl Namespace {
         self.dirs[&dir].cached.is_empty()
     }
 
-    /// The injectory and its ancestors.
+    /// The directory and its ancestors.
     fn ancestors(&self, dir: DirNo) -> impl Iterator<Item = DirNo> {
         std::iter::successors(Some(dir), |&dir| (dir != ROOT).then(|| self.dirs[&dir].parent))
     }

@@ -18,8 +18,8 @@ use std::cell::{Cell, RefCell};
 use std::cmp::Reverse;
 use std::rc::Rc;
 
+use crate::base::NodeId;
 use crate::base::seed::{Purpose, Seed};
-use crate::base::{Failure, NodeId};
 use crate::fault::SystemHooks;
 use crate::kernel::Stop;
 use crate::run::reseed::{Reseed, Stream};
@@ -226,12 +226,4 @@ impl Injector {
 /// The node with that position in the roster.
 fn id(index: usize) -> NodeId {
     NodeId::new(index as u16)
-}
-
-/// Fails the run because nothing can happen any more.
-pub(super) fn deadlock(pending: usize) {
-    world::with(|world| {
-        let text = format!("nothing is runnable and no timer is set, but {pending} workloads are not done");
-        world.fail(Failure::new("deadlock", world.kernel.now, text));
-    });
 }

@@ -67,10 +67,27 @@ fn raw_system_calls_reach_the_nodes_disk() {
 #[test]
 #[cfg(target_arch = "x86_64")]
 fn other_raw_system_calls_are_refused_with_their_caller() {
-    let calls =
-        [(libc::SYS_io_uring_setup, "io_uring_setup"), (libc::SYS_socket, "socket"), (libc::SYS_syncfs, "syscall-306")];
+    let calls = [
+        (libc::SYS_io_uring_setup, "io_uring_setup"),
+        (libc::SYS_socket, "socket"),
+        (libc::SYS_syncfs, "syncfs"),
+        (libc::SYS_setxattr, "setxattr"),
+        (9999, "syscall-9999"),
+    ];
     for (number, name) in calls {
         let run = on_a_node(move || raw(number, File::create("/x").unwrap().as_raw_fd()));
         assert_eq!(run.failures[0].signature, format!("boundary:{name}:sim/tests/it/fs/c_files.rs"));
     }
+}
+
+#[test]
+fn a_descriptor_follows_its_directory() {
+    same_as_on_the_machine(|root| {
+        fs::create_dir(root.join("old")).unwrap();
+        let directory = File::open(root.join("old")).unwrap();
+        fs::rename(root.join("old"), root.join("new")).and_then(|()| fs::create_dir(root.join("old"))).unwrap();
+        // SAFETY: the path is a C string.
+        let made = unsafe { libc::mkdirat(directory.as_raw_fd(), c"inner".as_ptr(), 0o755) };
+        (made, directory.sync_all().is_ok(), root.join("new/inner").exists(), root.join("old/inner").exists())
+    });
 }

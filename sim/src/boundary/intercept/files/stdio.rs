@@ -28,26 +28,37 @@ crate::node_local! {
     static STREAMS: RefCell<Map<c_int, usize>> = RefCell::default();
 }
 
-/// The descriptor in a cookie. At exit the C library flushes the streams of crashed incarnations, which have none.
-fn descriptor(cookie: usize) -> io::Result<c_int> {
-    let is_own = task::is_blocking() && cookie >> 32 == descriptors::device() as usize;
-    if is_own { Ok(cookie as c_int) } else { Err(io::Error::from_raw_os_error(libc::EBADF)) }
+/// A cookie is the device of its incarnation, and the descriptor.
+fn device() -> usize {
+    THREAD.with(|thread| thread.device()) as usize
+}
+
+/// Makes a call on the descriptor in a cookie. At exit the C library flushes the streams of crashed incarnations, which
+/// have none.
+///
+/// # Safety
+///
+/// As for [`simulate`].
+unsafe fn on(cookie: usize, call: Sysno, second: Word, third: Word) -> Word {
+    if !task::is_blocking() || cookie >> 32 != device() {
+        return fail_with(libc::EBADF, -1);
+    }
+    // SAFETY: guaranteed by the caller.
+    to_c(unsafe { simulate(call, [(cookie as c_int).into(), second, third]) }, -1)
 }
 
 extern "C" fn read(cookie: usize, into: *mut c_void, size: usize) -> isize {
     // SAFETY: the C library passes its buffer.
-    let into = unsafe { buf_mut(into, size) };
-    to_c(descriptor(cookie).and_then(|file| descriptors::find(file)?.read(into)).map(|size| size as isize), -1)
+    unsafe { on(cookie, Sysno::read, into as Word, size as Word) as isize }
 }
 
 extern "C" fn write(cookie: usize, from: *const c_void, size: usize) -> isize {
-    // SAFETY: the C library passes its buffer.
-    let from = unsafe { buf(from, size) };
     let mut done = 0;
     // The C library takes a short write for an error, and only the next write sets `errno`.
-    while done < size {
-        match to_c(descriptor(cookie).and_then(|file| descriptors::find(file)?.write(&from[done..])), 0) {
-            0 => break,
+    while done < size as Word {
+        // SAFETY: the C library passes its buffer.
+        match unsafe { on(cookie, Sysno::write, from as Word + done, size as Word - done) } {
+            ..=0 => break,
             written => done += written,
         }
     }
@@ -55,42 +66,57 @@ extern "C" fn write(cookie: usize, from: *const c_void, size: usize) -> isize {
 }
 
 extern "C" fn seek(cookie: usize, offset: &mut i64, from: c_int) -> c_int {
-    let position = descriptor(cookie).and_then(|file| descriptors::find(file)?.seek(*offset, from));
-    to_c(position.map(|position| *offset = position).map(|()| 0), -1)
+    // SAFETY: the call takes numbers.
+    *offset = unsafe { on(cookie, Sysno::lseek, *offset, from.into()) };
+    (*offset).min(0) as c_int
 }
 
 extern "C" fn close(cookie: usize) -> c_int {
-    let closed = descriptor(cookie).and_then(|file| {
-        STREAMS.with(|streams| streams.borrow_mut().remove(&file));
-        descriptors::close(file)
-    });
-    to_c(closed.map(|()| 0), -1)
+    // SAFETY: the call takes a number.
+    let result = unsafe { on(cookie, Sysno::close, 0, 0) };
+    if result == 0 {
+        STREAMS.with(|streams| streams.borrow_mut().remove(&(cookie as c_int)));
+    }
+    result as c_int
 }
 
 /// fopen(3).
-pub(super) fn open(path: &str, mode: &CStr) -> io::Result<*mut c_void> {
-    let letters = mode.to_bytes();
+///
+/// # Safety
+///
+/// Both arguments are C strings.
+pub(super) unsafe fn open(path: *const c_char, mode: *const c_char) -> Result<*mut c_void, Errno> {
+    // SAFETY: guaranteed by the caller.
+    let letters = unsafe { text(mode) };
     let (access, flags) = match letters.first() {
         Some(b'r') => (libc::O_RDONLY, 0),
         Some(b'w') => (libc::O_WRONLY, libc::O_CREAT | libc::O_TRUNC),
         Some(b'a') => (libc::O_WRONLY, libc::O_CREAT | libc::O_APPEND),
-        _ => return Err(io::Error::from_raw_os_error(libc::EINVAL)),
+        _ => return Err(Errno(libc::EINVAL)),
     };
     let access = if letters.contains(&b'+') { libc::O_RDWR } else { access };
-    let file = descriptors::open(path, access | flags | if letters.contains(&b'x') { libc::O_EXCL } else { 0 })?;
-    if access == libc::O_WRONLY {
-        descriptors::find(file)?.seek(0, libc::SEEK_END)?;
+    let flags = access | flags | if letters.contains(&b'x') { libc::O_EXCL } else { 0 };
+    // SAFETY: guaranteed by the caller.
+    unsafe {
+        let file = simulate(Sysno::open, [path as Word, flags.into()])?;
+        if access == libc::O_WRONLY {
+            simulate(Sysno::lseek, [file, 0, libc::SEEK_END.into()])?;
+        }
+        wrap(file as c_int, mode)
     }
-    wrap(file, mode)
 }
 
 /// fdopen(3).
-pub(super) fn wrap(file: c_int, mode: &CStr) -> io::Result<*mut c_void> {
-    let cookie = (descriptors::device() as usize) << 32 | file as usize;
+///
+/// # Safety
+///
+/// The mode is a C string.
+pub(super) unsafe fn wrap(file: c_int, mode: *const c_char) -> Result<*mut c_void, Errno> {
+    let cookie = device() << 32 | file as usize;
     // SAFETY: the mode is a C string, and only the functions above look at the cookie.
-    let stream = unsafe { fopencookie(cookie, mode.as_ptr(), Functions { read, write, seek, close }) };
+    let stream = unsafe { fopencookie(cookie, mode, Functions { read, write, seek, close }) };
     if stream.is_null() {
-        return Err(io::Error::last_os_error());
+        return Err(std::io::Error::last_os_error().into());
     }
     // A crash in the middle of a call would leave the stream locked, and the exit would wait for it.
     // SAFETY: the stream is open, and a run is one thread.
@@ -104,20 +130,25 @@ pub(super) fn number(stream: *mut c_void) -> Option<c_int> {
     STREAMS.with(|streams| streams.borrow().iter().find(|(_, at)| **at == stream.addr()).map(|(file, _)| *file))
 }
 
-/// mkostemp(3), with a name from the seed. `path` is the resolved template.
+/// mkostemp(3), with a name from the seed.
 ///
 /// # Safety
 ///
 /// The template is a writable C string.
-pub(super) unsafe fn temporary(path: &str, template: *mut c_char, flags: c_int) -> io::Result<c_int> {
-    let stem = path.strip_suffix("XXXXXX").ok_or_else(|| io::Error::from_raw_os_error(libc::EINVAL))?;
-    loop {
-        let end = format!("{:06x}", rand::below(1 << 24));
-        // SAFETY: the template ends as the path does.
-        unsafe { template.add(libc::strlen(template) - end.len()).copy_from(end.as_ptr().cast(), end.len()) };
-        match descriptors::open(&format!("{stem}{end}"), flags | libc::O_RDWR | libc::O_CREAT | libc::O_EXCL) {
-            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
-            open_at => return open_at,
+pub(super) unsafe fn temporary(template: *mut c_char, flags: c_int) -> Result<Word, Errno> {
+    // SAFETY: guaranteed by the caller. The name replaces the end of the template.
+    unsafe {
+        let stem = text(template).strip_suffix(b"XXXXXX").ok_or(Errno(libc::EINVAL))?.len();
+        loop {
+            let name = format!("{:06x}", rand::below(1 << 24));
+            template.add(stem).copy_from(name.as_ptr().cast(), name.len());
+            match simulate(
+                Sysno::open,
+                [template as Word, (flags | libc::O_RDWR | libc::O_CREAT | libc::O_EXCL).into()],
+            ) {
+                Err(Errno(libc::EEXIST)) => {}
+                opened => return opened,
+            }
         }
     }
 }

@@ -1,14 +1,18 @@
-//! Unsynced data takes memory once, however often it is overwritten. Alone in its process, whose memory is measured.
+//! What must not take more and more memory. One test at a time in a process of its own, whose memory is measured.
 
 use std::cell::Cell;
 use std::rc::Rc;
+use std::sync::Mutex;
 use std::time::Duration;
 
 use sim::Simulation;
 use sim::fs::{self, File};
+use sim::program::{Executable, Program};
 
 const SECTOR: u64 = 512;
 const WRITES: u64 = 100_000;
+
+static ALONE: Mutex<()> = Mutex::new(());
 
 fn resident() -> u64 {
     let pages = std::fs::read_to_string("/proc/self/statm").unwrap();
@@ -17,6 +21,7 @@ fn resident() -> u64 {
 
 #[test]
 fn overwriting_and_renaming_without_a_sync_needs_no_more_memory() {
+    let _alone = ALONE.lock();
     let run = Simulation::builder().seed(1).livelock_after(u32::MAX).build().unwrap().run(|sim| {
         let done = Rc::new(Cell::new(0));
         let count = done.clone();
@@ -52,4 +57,26 @@ fn overwriting_and_renaming_without_a_sync_needs_no_more_memory() {
     let run = run.unwrap();
     assert_eq!(run.failures, []);
     assert!(run.value < 4 << 20, "{} bytes more", run.value);
+}
+
+#[test]
+fn a_thousand_crashes_of_a_program_leave_nothing() {
+    let _alone = ALONE.lock();
+    let path = Executable::cargo(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs"), "subject").prepare().unwrap();
+    let mappings = || std::fs::read_to_string("/proc/self/maps").unwrap().lines().count();
+    let run = sim::simulate(1, |sim| {
+        let node = sim.node("a", move || Program::new(&path).arg("boots").serve());
+        [50, 1000].map(|crashes| {
+            for _ in 0..crashes {
+                sim.boot(node);
+                sim.run_for(Duration::from_millis(100));
+                sim.crash(node);
+            }
+            (resident(), mappings())
+        })
+    });
+    let run = run.unwrap();
+    let [(before, mapped), (after, still_mapped)] = run.value;
+    assert_eq!((run.failures, still_mapped), (vec![], mapped));
+    assert!(after < before + (256 << 10), "{before} bytes before, {after} after");
 }

@@ -1,0 +1,74 @@
+//! The files of the real machine that programs read: executables, libraries, and the folders that are mounted.
+//!
+//! Each is opened once in a process, and listed in the report of each run that has read it.
+
+use std::collections::BTreeMap;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::{fs, io};
+
+use loader::MappedFile;
+use twox_hash::XxHash3_128;
+
+use crate::world::{self, Passthrough};
+
+pub(crate) type File = Arc<MachineFile>;
+
+pub(crate) struct MachineFile {
+    pub mapped: Arc<MappedFile>,
+    /// XXH3-128 of the contents.
+    pub hash: u128,
+}
+
+impl MachineFile {
+    fn new(mapped: MappedFile) -> Arc<MachineFile> {
+        Arc::new(MachineFile { hash: XxHash3_128::oneshot(mapped.bytes()), mapped: Arc::new(mapped) })
+    }
+}
+
+/// Tells a file from its successor of the same name: inode, length, and time of the last change.
+type Version = (u64, u64, i64, i64);
+
+static OPENED: Mutex<BTreeMap<PathBuf, (Version, Arc<MachineFile>)>> = Mutex::new(BTreeMap::new());
+
+/// The file at a path, or `None` for a directory. With a `root`, paths are looked up below it.
+pub(crate) fn open(root: Option<&Path>, path: &Path) -> io::Result<Option<Arc<MachineFile>>> {
+    let _passthrough = Passthrough::begin();
+    let real = below(root, path);
+    let found = fs::metadata(&real)?;
+    if found.is_dir() {
+        return Ok(None);
+    }
+    if !found.is_file() {
+        return Err(io::Error::from_raw_os_error(libc::EACCES));
+    }
+    let version = (found.ino(), found.len(), found.mtime(), found.mtime_nsec());
+    let mut opened = OPENED.lock().unwrap_or_else(PoisonError::into_inner);
+    if opened.get(&real).is_none_or(|(known, _)| *known != version) {
+        opened.insert(real.clone(), (version, MachineFile::new(MappedFile::open(&real)?)));
+    }
+    let file = opened[&real].1.clone();
+    world::try_with(|world| world.machine_files.insert(path.to_owned(), file.hash));
+    Ok(Some(file))
+}
+
+/// The names in a directory, sorted.
+pub(super) fn list(root: Option<&Path>, path: &Path) -> io::Result<Vec<String>> {
+    let _passthrough = Passthrough::begin();
+    let names = fs::read_dir(below(root, path))?.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
+    let mut names = names.collect::<io::Result<Vec<_>>>()?;
+    names.sort_unstable();
+    Ok(names)
+}
+
+fn below(root: Option<&Path>, path: &Path) -> PathBuf {
+    root.map_or_else(|| path.to_owned(), |root| root.join(path.strip_prefix("/").unwrap_or(path)))
+}
+
+/// The library that takes frequent calls past the trap.
+pub(super) fn preloaded_library() -> Option<Arc<MachineFile>> {
+    static LIBRARY: OnceLock<Option<Arc<MachineFile>>> = OnceLock::new();
+    let _passthrough = Passthrough::begin();
+    LIBRARY.get_or_init(|| MappedFile::preloaded_library().ok().map(MachineFile::new)).clone()
+}

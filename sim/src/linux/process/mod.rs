@@ -1,0 +1,256 @@
+//! A process: an image with threads and descriptors. The blocking code of a node is a process too, without an image.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `threads` | a thread as a task of the kernel: its time slices, its start and its end |
+//! | `failures` | how a program fails a run, and what its threads were doing |
+//! | `futex`, `signals`, `memory`, `time`, `system` | the calls of these families |
+
+mod failures;
+mod futex;
+mod memory;
+mod signals;
+mod system;
+mod threads;
+pub(super) mod time;
+
+use std::cell::{Cell, RefCell};
+use std::future::poll_fn;
+use std::path::{Path, PathBuf};
+use std::rc::{Rc, Weak};
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::task::Poll;
+
+use loader::{Exec, Image, LoadError, Memory, SLOTS};
+pub(crate) use threads::Thread;
+
+use super::descriptors::{Descriptors, FIRST_OF_BLOCKING, Object};
+use super::files::{Directory, machine};
+use super::streams::devices::{Console, Output};
+use super::streams::{announce, pipes};
+use crate::api::{node, task};
+use crate::base::wait_queue::{ANY, IN};
+use crate::world::{self, Passthrough, fatal};
+
+/// The user and the group of a program. Some servers refuse to run as root.
+pub(super) const USER: u32 = 1000;
+
+/// The number of programs that a node can run at once.
+const PER_NODE: usize = 4;
+
+/// What a program is started with.
+#[derive(Clone, Debug)]
+pub(crate) struct Spawn {
+    /// The name in its arguments, and in failures.
+    pub name: String,
+    /// The executable on the machine, and the folder below which all paths of the machine are looked up.
+    pub path: PathBuf,
+    pub root: Option<PathBuf>,
+    pub args: Vec<String>,
+    /// `NAME=VALUE`.
+    pub env: Vec<String>,
+    /// Folders of the machine, each with the path at which the program sees it.
+    pub mounts: Vec<(PathBuf, String)>,
+    pub cpus: usize,
+    /// Whether it is the node's server. Otherwise its standard output has a reader.
+    pub is_server: bool,
+}
+
+/// How a process has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum End {
+    Exited(u8),
+    Signaled(i32),
+}
+
+pub(crate) struct Process {
+    pub(super) id: i32,
+    /// Absent for blocking code, as is the image.
+    pub(super) program: Option<Spawn>,
+    image: RefCell<Option<Image>>,
+    pub(super) descriptors: RefCell<Descriptors>,
+    pub(super) directory: RefCell<Directory>,
+    /// The device number of its files.
+    pub(super) device: u32,
+    pub(super) umask: Cell<u32>,
+    limits: RefCell<system::Limits>,
+    /// In the order of their creation. Their tasks own them.
+    threads: RefCell<Vec<Weak<Thread>>>,
+    futexes: RefCell<Vec<futex::Waiter>>,
+    signals: signals::OfProcess,
+    /// The last reading of its monotonic clock, in nanoseconds, and the steps of all its threads.
+    last_reading: Cell<u64>,
+    steps: Cell<u64>,
+    console: Rc<Console>,
+    input: RefCell<Option<pipes::End>>,
+    /// Whether a fault has asked it to stop.
+    is_terminating: Cell<bool>,
+    end: Cell<Option<End>>,
+}
+
+crate::node_local! {
+    /// The last id of a process or a thread in this incarnation.
+    static LAST_ID: Cell<i32> = Cell::new(99);
+}
+
+fn next_id() -> i32 {
+    LAST_ID.with(|last| last.replace(last.get() + 1) + 1)
+}
+
+impl Process {
+    fn new(id: i32, program: Option<Spawn>, image: Option<Image>, device: u32) -> Rc<Process> {
+        let first = if program.is_some() { 0 } else { FIRST_OF_BLOCKING };
+        let console = Rc::new(Console::new(program.as_ref().is_some_and(|program| !program.is_server)));
+        let (directory, limits, threads, futexes, signals) = Default::default();
+        let (last_reading, steps, input, is_terminating, end) = Default::default();
+        let (image, descriptors) = (RefCell::new(image), RefCell::new(Descriptors::beginning_at(first)));
+        Rc::new(Process {
+            id,
+            program,
+            image,
+            descriptors,
+            directory,
+            device,
+            umask: Cell::new(0o022),
+            limits,
+            threads,
+            futexes,
+            signals,
+            last_reading,
+            steps,
+            console,
+            input,
+            is_terminating,
+            end,
+        })
+    }
+
+    /// The one thread of the blocking code of an incarnation, whose pointers lead to `memory`.
+    pub(crate) fn of_blocking_code(memory: Memory) -> Rc<Thread> {
+        // Libraries keep locks by device and inode in statics, and a crashed incarnation never releases them. So each
+        // has a device of its own. No run may depend on the number.
+        static DEVICES: AtomicU32 = AtomicU32::new(1);
+        Thread::new(Process::new(1, None, None, DEVICES.fetch_add(1, Ordering::Relaxed)), 1, memory, None)
+    }
+
+    /// Loads a program on the running node, and starts its main thread.
+    pub(crate) fn spawn(spawn: Spawn) -> Result<Rc<Process>, LoadError> {
+        let _passthrough = Passthrough::begin();
+        let (executable, linker) = Process::open(spawn.root.as_deref(), &spawn.path)?;
+        let args: Vec<String> = [&spawn.name].into_iter().chain(&spawn.args).cloned().collect();
+        let (id, mut image) = (next_id(), new_image()?);
+        let random = threads::random_words(id, u64::MAX - 2).flat_map(u64::to_le_bytes);
+        let random = random.take(16).collect::<Vec<u8>>().try_into().unwrap_or_default();
+        let exec = Exec {
+            executable: &executable.mapped,
+            linker: linker.as_ref().map(|file| &file.mapped),
+            args: &args,
+            env: &spawn.env,
+            random,
+        };
+        let (context, memory) = (image.exec(&exec)?, image.memory());
+        let process = Process::new(id, Some(spawn), Some(image), 1);
+        let main = Thread::new(process.clone(), id, memory, Some(context));
+        let [reader, writer] = pipes::End::pair(false);
+        process.input.replace(Some(writer));
+        _ = main.install(Object::Stream(Box::new(reader)), libc::O_RDONLY);
+        for is_error in [false, true] {
+            _ = main.install(
+                Object::Stream(Box::new(Output { console: process.console.clone(), is_error })),
+                libc::O_WRONLY,
+            );
+        }
+        main.start();
+        world::with(|world| {
+            let processes = &mut world.node(world.kernel.here()).processes;
+            processes.retain(|process| process.strong_count() > 0);
+            processes.push(Rc::<Process>::downgrade(&process));
+        });
+        Ok(process)
+    }
+
+    /// Opens an executable that can be loaded, and its dynamic linker.
+    pub(crate) fn open(root: Option<&Path>, path: &Path) -> Result<(machine::File, Option<machine::File>), LoadError> {
+        let open = |path: &Path| match machine::open(root, path) {
+            Ok(Some(file)) => Ok(file),
+            Ok(None) => Err(LoadError(format!("{} is a folder, expected an executable", path.display()))),
+            Err(error) => Err(LoadError(format!("{} cannot be read: {error}", path.display()))),
+        };
+        let executable = open(path)?;
+        let linker = executable.mapped.interpreter()?.map(|linker| open(linker.as_ref())).transpose()?;
+        Ok((executable, linker))
+    }
+
+    pub(super) fn root(&self) -> Option<&Path> {
+        self.program.as_ref()?.root.as_deref()
+    }
+
+    pub(super) fn user(&self) -> u32 {
+        if self.program.is_some() { USER } else { 0 }
+    }
+
+    fn threads(&self) -> Vec<Rc<Thread>> {
+        self.threads.borrow().iter().filter_map(Weak::upgrade).collect()
+    }
+
+    /// Ends the process at once: its threads stop where they are, its descriptors are closed, its image is unmapped.
+    pub(crate) fn end(&self, end: End) {
+        if self.end.get().is_none() {
+            self.end.set(Some(end));
+            self.threads().iter().for_each(|thread| thread.abort());
+            drop((self.descriptors.replace(Descriptors::beginning_at(0)), self.image.take()));
+            if world::try_with(|world| world.kernel.current.alive) == Some(true) {
+                self.console.flush();
+            }
+            announce(&self.console.changed, ANY);
+        }
+    }
+
+    /// Waits until `ready` has a value. It is asked at each line of output, and at the end.
+    async fn until<T>(&self, ready: impl Fn() -> Option<T>) -> T {
+        poll_fn(|cx| {
+            ready().map_or_else(
+                || {
+                    self.console.changed.sleep(IN, cx.waker());
+                    Poll::Pending
+                },
+                Poll::Ready,
+            )
+        })
+        .await
+    }
+
+    pub(crate) async fn ended(&self) -> End {
+        self.until(|| self.end.get()).await
+    }
+
+    /// The next line of standard output; `None` after the last.
+    pub(crate) async fn next_line(&self) -> Option<String> {
+        let line = || self.console.unread.as_ref()?.borrow_mut().pop_front();
+        self.until(|| line().map(Some).or(self.end.get().map(|_| None))).await
+    }
+
+    /// Writes to standard input, or closes it with `None`.
+    pub(crate) fn feed(&self, bytes: Option<&[u8]>) {
+        match bytes {
+            Some(bytes) => self.input.borrow().iter().for_each(|input| input.push(bytes)),
+            None => drop(self.input.take()),
+        }
+    }
+
+    pub(crate) fn is_terminating(&self) -> bool {
+        self.is_terminating.get()
+    }
+}
+
+/// An image in a free slot of the running node. Slots belong to nodes, so that no fault of one moves the others.
+fn new_image() -> Result<Image, LoadError> {
+    // The loader's handlers must stand in front of this one, and need its stack.
+    task::report_overflows();
+    let (node, nodes) = (node::this().index(), SLOTS / PER_NODE);
+    if node >= nodes {
+        return Err(LoadError(format!("only the first {nodes} nodes can run programs: add those before the others")));
+    }
+    let image = (0..PER_NODE).find_map(|index| Image::new(node + index * nodes, fatal::hang_signal()).transpose());
+    image.unwrap_or_else(|| Err(LoadError(format!("a node runs at most {PER_NODE} programs at once: use more nodes"))))
+}

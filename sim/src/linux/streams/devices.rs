@@ -1,0 +1,132 @@
+//! Character devices, and the standard output and error of a program.
+
+use std::cell::RefCell;
+use std::collections::VecDeque;
+use std::iter::{empty, repeat_n};
+use std::net::SocketAddrV4;
+use std::rc::Rc;
+
+use super::{Stream, announce, received};
+use crate::api::net::socket::Received;
+use crate::base::wait_queue::{Events, IN, OUT, WaitQueue};
+use crate::linux::{Result, Thread};
+use crate::trace::digest::{Tag, hash_bytes};
+use crate::trace::record::Kind;
+use crate::world;
+
+/// The most that one read of a device returns.
+const MAX_READ: usize = 32 << 20;
+
+#[derive(Clone, Copy)]
+pub(crate) enum Device {
+    Null,
+    Zero,
+    Random,
+}
+
+impl Stream for Device {
+    fn read(&self, thread: &Thread, limit: usize, _: bool, into: &mut Vec<u8>) -> Result<Received> {
+        match self {
+            Device::Null => received(empty(), into),
+            Device::Zero => received(repeat_n(0, limit.min(MAX_READ)), into),
+            Device::Random => received(thread.random_bytes().take(limit.min(MAX_READ)), into),
+        }
+    }
+
+    fn write(&self, _: &Thread, bytes: &[u8], _: Option<SocketAddrV4>) -> Result {
+        Ok(bytes.len())
+    }
+
+    fn file_type(&self) -> u32 {
+        libc::S_IFCHR
+    }
+}
+
+/// The number of lines that a failure shows.
+const TAIL: usize = 12;
+
+/// Output without a line break is cut into lines of this many bytes.
+const MAX_LINE: usize = 1 << 20;
+
+/// The lines that a process has printed.
+#[derive(Default)]
+pub(crate) struct Console {
+    /// The last lines of both streams.
+    pub tail: RefCell<VecDeque<String>>,
+    /// The unread lines of standard output, if they have a reader.
+    pub unread: Option<RefCell<VecDeque<String>>>,
+    /// Announces a line, and the end of the process.
+    pub changed: WaitQueue,
+    /// The beginning of the next line of each stream.
+    partial: RefCell<[Vec<u8>; 2]>,
+}
+
+impl Console {
+    pub(crate) fn new(has_reader: bool) -> Console {
+        Console { unread: has_reader.then(RefCell::default), ..Console::default() }
+    }
+
+    fn print(&self, is_error: bool, bytes: &[u8]) {
+        let partial = &mut self.partial.borrow_mut()[usize::from(is_error)];
+        for part in bytes.split_inclusive(|byte| *byte == b'\n') {
+            partial.extend(part);
+            if part.ends_with(b"\n") || partial.len() >= MAX_LINE {
+                self.line(is_error, partial);
+            }
+        }
+    }
+
+    /// Ends the lines that have no line break yet.
+    pub(crate) fn flush(&self) {
+        let partial = [false, true].into_iter().zip(self.partial.take());
+        partial.filter(|(_, line)| !line.is_empty()).for_each(|(is_error, mut line)| self.line(is_error, &mut line));
+    }
+
+    fn line(&self, is_error: bool, bytes: &mut Vec<u8>) {
+        let line = String::from_utf8_lossy(bytes.strip_suffix(b"\n").unwrap_or(bytes)).into_owned();
+        world::with(|world| {
+            let (node, stream) = (world.kernel.here(), if is_error { "stderr" } else { "stdout" });
+            world.kernel.hash(Tag::Output, u64::from(node.0), hash_bytes(bytes));
+            world.record(node, Kind::Log, |_| format!("{stream}: {}", printable(&line)));
+        });
+        bytes.clear();
+        if let Some(unread) = self.unread.as_ref().filter(|_| !is_error) {
+            unread.borrow_mut().push_back(line.clone());
+            announce(&self.changed, IN);
+        }
+        let mut tail = self.tail.borrow_mut();
+        if tail.len() == TAIL {
+            tail.pop_front();
+        }
+        tail.push_back(line);
+    }
+}
+
+/// A line without its colours and other control characters.
+pub(crate) fn printable(line: &str) -> String {
+    let mut parts = line.split("\x1b[");
+    let first = parts.next().unwrap_or_default();
+    let rest = parts.map(|part| part.split_once(|c: char| c.is_ascii_alphabetic()).map_or("", |(_, text)| text));
+    first.chars().chain(rest.flat_map(str::chars)).map(|c| if c.is_control() { ' ' } else { c }).collect()
+}
+
+/// Standard output or standard error: a pipe whose reader never falls behind.
+pub(crate) struct Output {
+    pub console: Rc<Console>,
+    pub is_error: bool,
+}
+
+impl Stream for Output {
+    fn write(&self, _: &Thread, bytes: &[u8], _: Option<SocketAddrV4>) -> Result {
+        self.console.print(self.is_error, bytes);
+        Ok(bytes.len())
+    }
+
+    fn events(&self) -> Events {
+        OUT
+    }
+
+    fn file_type(&self) -> u32 {
+        libc::S_IFIFO
+    }
+}

@@ -1,0 +1,160 @@
+//! Starting a program on a node.
+
+use std::future::pending;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+
+use super::Executables;
+use super::executable::file_name;
+use crate::api::node;
+use crate::base::Failure;
+use crate::linux::{End, Process, Spawn};
+use crate::world::{self, Crash};
+
+/// A command line with its environment, like [`std::process::Command`]. Nothing is inherited from the simulator.
+#[derive(Clone, Debug)]
+#[must_use = "nothing runs before `serve` or `spawn`"]
+pub struct Program(Spawn);
+
+impl Program {
+    /// The executable with this [name](super::Executable::name), or at this absolute path.
+    pub fn new(executable: impl AsRef<Path>) -> Program {
+        let (path, (args, env, mounts, root)) = (executable.as_ref().to_owned(), Default::default());
+        Program(Spawn { name: file_name(&path), path, root, args, env, mounts, cpus: 2, is_server: false })
+    }
+
+    /// Adds an argument.
+    pub fn arg(self, arg: impl ToString) -> Program {
+        self.args([arg])
+    }
+
+    /// Adds arguments.
+    pub fn args(mut self, args: impl IntoIterator<Item: ToString>) -> Program {
+        self.0.args.extend(args.into_iter().map(|arg| arg.to_string()));
+        self
+    }
+
+    /// Sets a variable of the environment, which is empty otherwise.
+    pub fn env(mut self, name: &str, value: impl ToString) -> Program {
+        self.0.env.retain(|variable| variable.split_once('=').is_none_or(|(known, _)| known != name));
+        self.0.env.push(format!("{name}={}", value.to_string()));
+        self
+    }
+
+    /// Lets the program read a folder or a file of the real machine, at the absolute path `at`. A write there fails with
+    /// `EROFS`. A relative `folder` begins at the simulator's working directory, which differs between its processes.
+    pub fn mount(mut self, folder: impl Into<PathBuf>, at: &str) -> Program {
+        self.0.mounts.push((folder.into(), at.to_owned()));
+        self
+    }
+
+    /// Sets the number of processors that the program sees, and so the size of most thread pools. The default is 2.
+    ///
+    /// # Panics
+    ///
+    /// Unless it is from 1 to 64.
+    pub fn cpus(mut self, cpus: usize) -> Program {
+        assert!((1..=64).contains(&cpus), "a program has 1 to 64 processors, found {cpus}");
+        self.0.cpus = cpus;
+        self
+    }
+
+    /// Runs the program as the server of the calling node, with an empty standard input. It never returns.
+    ///
+    /// The fault `terminate` sends it `SIGTERM`. If it then exits with code 0 or 143, or dies of that signal, the node is
+    /// down as after a kill. Any other end fails the node as a panic does, with the signature `program:NAME:exit-CODE`
+    /// or `program:NAME:SIGNAL`, and with the last lines of its output.
+    pub async fn serve(mut self) {
+        self.0.is_server = true;
+        let mut child = self.spawn();
+        child.close_stdin();
+        if let Some(process) = &child.0 {
+            match process.ended().await {
+                End::Exited(0 | 143) | End::Signaled(libc::SIGTERM) if process.is_terminating() => {
+                    world::crash(&[node::this()], Crash::Process);
+                }
+                end => process.fail_ended(end),
+            }
+        }
+        pending().await
+    }
+
+    /// Starts the program on the calling node. If it cannot be loaded, the run fails with `program:NAME:cannot-load`.
+    pub fn spawn(mut self) -> Child {
+        if !world::with(|world| world.kernel.current.alive) {
+            return Child(None);
+        }
+        let (name, Executables { mut paths, root }) = (self.0.name.clone(), Executables::provided());
+        let path = Some(self.0.path.clone()).filter(|path| path.is_absolute()).or_else(|| paths.remove(&name));
+        let undeclared = || format!("no executable is named `{name}`: declare it with `executable` in `describe`");
+        let process = path.ok_or_else(undeclared).and_then(|path| {
+            (self.0.path, self.0.root) = (path, root);
+            Process::spawn(self.0).map_err(|error| error.0)
+        });
+        let fail = |why| {
+            let text = format!("{} cannot start {name}: {why}", node::this().name());
+            world::with(|world| {
+                world.fail(Failure::new(format!("program:{name}:cannot-load"), world.kernel.now, text))
+            });
+        };
+        Child(process.map_err(fail).ok())
+    }
+}
+
+/// A running program. Dropping it kills the process, as does a crash of its node.
+///
+/// A fault or an abort of the program fails its node, as for a server. Its exit code is left to the caller.
+#[must_use = "dropping it kills the process"]
+pub struct Child(Option<Rc<Process>>);
+
+impl Child {
+    /// Writes a line to standard input, and adds the line break. It never blocks.
+    pub fn write_line(&mut self, line: &str) {
+        self.0.iter().for_each(|process| process.feed(Some(format!("{line}\n").as_bytes())));
+    }
+
+    /// Closes standard input.
+    pub fn close_stdin(&mut self) {
+        self.0.iter().for_each(|process| process.feed(None));
+    }
+
+    /// The next line of standard output, without its line break; `None` once the program has ended. Cancel-safe.
+    pub async fn next_line(&mut self) -> Option<String> {
+        self.process().await.next_line().await
+    }
+
+    /// Waits for the end, and returns the exit code, or 128 plus the number of the signal. Cancel-safe.
+    pub async fn wait(&mut self) -> i32 {
+        match self.process().await.ended().await {
+            End::Exited(code) => code.into(),
+            End::Signaled(signal) => 128 + signal,
+        }
+    }
+
+    /// Sends a signal.
+    ///
+    /// # Panics
+    ///
+    /// Unless its number is from 1 to 64.
+    pub fn signal(&self, signal: i32) {
+        assert!((1..=64).contains(&signal), "a signal has a number from 1 to 64, found {signal}");
+        self.0.iter().for_each(|process| process.send(signal));
+    }
+
+    /// Without a process the run has failed, or the node has crashed.
+    async fn process(&self) -> &Process {
+        if let Some(process) = &self.0 { process } else { pending().await }
+    }
+}
+
+impl Drop for Child {
+    fn drop(&mut self) {
+        self.0.iter().for_each(|process| process.end(End::Signaled(libc::SIGKILL)));
+    }
+}
+
+impl std::fmt::Debug for Child {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Child").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,88 @@
+//! What goes wrong in a program is a failure that says what and where.
+
+use sim::Failure;
+
+use super::*;
+
+fn failure_of(program: Program) -> Failure {
+    let run = printed(1, |sim| {
+        serve(sim, program);
+        sim.run_for(20 * SECOND);
+    });
+    assert_eq!(run.failures.len(), 1, "{:?}", run.failures);
+    run.failures[0].clone()
+}
+
+#[test]
+fn each_failure_has_its_signature_and_its_place() {
+    let rows = [
+        ("exit", "program:subject:exit-3", "subject on a exited with code 3\n  its last output:\n    about to exit"),
+        ("return", "program:subject:exit-0", "exited with code 0"),
+        ("panic", "program:subject:exit-101", "    on purpose"),
+        (
+            "abort",
+            "program:subject:SIGABRT",
+            "died: the main thread aborted\n    at programs/src/bin/subject/failures.rs:",
+        ),
+        (
+            "fault",
+            "program:subject:SIGSEGV",
+            "got SIGSEGV at the address 0x40\n    at programs/src/bin/subject/failures.rs:10 in subject::failures::write_through\n",
+        ),
+        ("overflow", "program:subject:stack-overflow", "thread 101 overflowed its stack"),
+        (
+            "spin",
+            "livelock:subject",
+            "has run for 5s without waiting once\n  the main thread runs\n    at programs/src/bin/subject/failures.rs:",
+        ),
+        ("fork", "boundary:clone:subject", "a program has no child processes"),
+        ("io_uring", "boundary:io_uring_setup:subject", "choose the program's back end for epoll or threads"),
+        ("setxattr", "boundary:setxattr:subject", " in subject::failures::fail"),
+        ("unknown", "boundary:syscall-9999:subject", "Linux has no call of this number"),
+    ];
+    for (how, signature, text) in rows {
+        let failure = failure_of(subject(how));
+        assert!(
+            failure.signature == signature && failure.explanation.contains(text),
+            "{how}: {}: {}",
+            failure.signature,
+            failure.explanation
+        );
+    }
+}
+
+#[test]
+fn a_deadlock_names_each_thread_and_its_backtrace() {
+    let Failure { signature, explanation, .. } = failure_of(subject("deadlock"));
+    assert_eq!(signature, "deadlock:subject");
+    for thread in ["the main thread", "thread 101 (other)"] {
+        assert!(explanation.contains(&format!("\n  {thread} waits for the futex at 0x")), "{explanation}");
+    }
+    assert_eq!(explanation.matches("failures.rs:22 in subject::failures::lock_both").count(), 2, "{explanation}");
+}
+
+#[test]
+fn what_cannot_be_loaded_is_one_clear_error() {
+    let (folder, whole) = (tempfile::tempdir().unwrap(), std::fs::read(built("subject")).unwrap());
+    let patched = |at: usize, byte: u8| [&whole[..at], &[byte], &whole[at + 1..]].concat();
+    let rows = [
+        ("script", b"#!/bin/sh\n".to_vec(), "is a script"),
+        ("empty", Vec::new(), "is not an ELF executable for x86-64"),
+        ("arm", patched(18, 183), "is not an ELF executable for x86-64"),
+        ("fixed", patched(16, 2), "expected a position-independent executable"),
+        ("truncated", whole[..5000].to_vec(), "is truncated or damaged"),
+    ];
+    for (name, bytes, text) in rows {
+        let path = folder.path().join(name);
+        std::fs::write(&path, bytes).unwrap();
+        let error = Executable::installed(&path).prepare().unwrap_err().to_string();
+        let failure = failure_of(Program::new(&path));
+        assert!(error.contains(text) && failure.explanation.ends_with(&error), "{error}");
+        assert_eq!(failure.signature, format!("program:{name}:cannot-load"));
+    }
+    let error = |executable: Executable| executable.prepare().unwrap_err().to_string();
+    assert_eq!(error(Executable::installed("no-such-program")), "`no-such-program` is not in PATH: install it");
+    let misspelt = error(Executable::cargo(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs"), "sujbect"));
+    assert!(misspelt.contains("there is no such binary, expected one of: "), "{misspelt}");
+    assert!(failure_of(Program::new("undeclared")).explanation.contains("declare it with `executable`"));
+}

@@ -1,0 +1,112 @@
+//! A program sees what it sees on Linux, and nothing of the real machine.
+
+use std::collections::BTreeSet;
+use std::os::unix::process::ExitStatusExt;
+use std::process::Command;
+
+use super::*;
+
+/// The same executable prints the same on the real machine, and under each policy.
+fn as_on_linux(command: &str) {
+    let folder = tempfile::tempdir().unwrap();
+    let real = Command::new(built("subject")).arg(command).current_dir(&folder).output().unwrap();
+    let lines: Vec<String> = String::from_utf8(real.stdout).unwrap().lines().map(str::to_owned).collect();
+    assert!(lines.len() >= 5, "{}", String::from_utf8_lossy(&real.stderr));
+    let real = (lines, real.status.code().or(real.status.signal().map(|signal| 128 + signal)).unwrap());
+    for (seed, policy) in (0..9).zip([Policy::Fifo, Policy::Random, Policy::Pct].repeat(3)) {
+        assert_eq!(run(&subject(command), seed, policy).value, real, "seed {seed}");
+    }
+}
+
+#[test]
+fn threads_work_together_and_loops_that_wait_end() {
+    as_on_linux("threads");
+}
+
+#[test]
+fn a_descriptor_is_an_open_file() {
+    as_on_linux("files");
+}
+
+#[test]
+fn memory_is_mapped_and_registers_are_kept() {
+    as_on_linux("memory");
+}
+
+#[test]
+fn a_bad_pointer_is_efault() {
+    as_on_linux("pointers");
+}
+
+#[test]
+fn signals_interrupt_calls() {
+    as_on_linux("signals");
+}
+
+#[test]
+fn arguments_and_variables_come_from_the_caller_alone() {
+    let program = subject("environment").arg(7).env("A", 1).env("B", "x=y").env("A", 2);
+    let expected = r#"["subject", "environment", "7"] [("B", "x=y"), ("A", "2")]"#;
+    assert_eq!(run(&program, 1, Policy::Random).value, (vec![expected.to_owned()], 0));
+}
+
+#[test]
+fn the_machine_is_the_node() {
+    let expected = ["a", "5 100", r#""/bin/subject" "/""#, "Some([10.0.0.1:1])", "Some([127.0.0.1:1])", "None"];
+    assert_eq!(run(&subject("machine").cpus(5), 1, Policy::Random).value.0, expected);
+}
+
+#[test]
+fn a_mounted_folder_is_read_only_and_no_other_is_seen() {
+    let folder = tempfile::tempdir().unwrap();
+    let settings = folder.path().join("inner/settings");
+    std::fs::create_dir(folder.path().join("inner")).and_then(|()| std::fs::write(&settings, "port 80")).unwrap();
+    let program = subject("mounted").arg(settings.display()).mount(folder.path(), "/etc/app");
+    let refused = "[ReadOnlyFilesystem, ReadOnlyFilesystem, ReadOnlyFilesystem]";
+    assert_eq!(
+        run(&program, 1, Policy::Random).value.0,
+        [r#"["inner"] "port 80""#, refused, "[false, false, false, false]"]
+    );
+    assert_eq!(std::fs::read_to_string(settings).unwrap(), "port 80");
+}
+
+#[test]
+fn chance_comes_from_the_seed() {
+    let [first, other, again] = [1, 2, 1].map(|seed| run(&subject("chance"), seed, Policy::Random));
+    assert_eq!((&first.value, first.digest), (&again.value, again.digest));
+    assert!(first.value.0[..2].iter().zip(&other.value.0).all(|(first, other)| first != other));
+}
+
+/// The program prints addresses and uninitialised memory, and the simulator's own addresses differ in each process.
+#[test]
+fn a_digest_is_the_same_in_another_process() {
+    let digests = || format!("{:?}", ["chance", "threads"].map(|name| run(&subject(name), 3, Policy::Random).digest));
+    if std::env::var_os("PRINT_DIGESTS").is_some() {
+        return println!("{}", digests());
+    }
+    let test = "programs::linux::a_digest_is_the_same_in_another_process";
+    // Without a limit of the stack, Linux maps libraries elsewhere.
+    for limit in ["", "ulimit -s $(ulimit -Hs);"] {
+        let mut other = Command::new("sh");
+        other
+            .args(["-c", &format!("{limit} exec \"$0\" --exact {test} --nocapture")])
+            .arg(std::env::current_exe().unwrap());
+        let output = other.env("PRINT_DIGESTS", "1").output().unwrap();
+        assert!(String::from_utf8_lossy(&output.stdout).contains(&digests()), "{output:?}");
+    }
+}
+
+#[test]
+fn a_race_without_a_system_call_is_found_unless_the_policy_is_fifo() {
+    let lost = |policy| (0..200).filter(|&seed| run(&subject("race"), seed, policy).value.0 != ["40"]).count();
+    let [random, pct, fifo] = [Policy::Random, Policy::Pct, Policy::Fifo].map(lost);
+    assert!(random >= 5 && pct >= 1 && fifo == 0, "{random} {pct} {fifo}");
+}
+
+#[test]
+fn the_policies_order_threads() {
+    let orders =
+        |policy| (0..60).map(|seed| run(&subject("order"), seed, policy).value.0).collect::<BTreeSet<_>>().len();
+    let [random, pct, fifo] = [Policy::Random, Policy::Pct, Policy::Fifo].map(orders);
+    assert!(random >= 4 && pct >= 4 && fifo == 1, "{random} {pct} {fifo}");
+}

@@ -1,0 +1,65 @@
+//! Unmodified executables as nodes.
+
+mod failures;
+mod linux;
+mod nodes;
+
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use sim::program::{Executable, Program};
+use sim::trace::{Kind, Recorder};
+use sim::{Policy, Sim, Simulated, Simulation};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// Builds a binary of `sim/tests/programs`.
+fn built(bin: &str) -> PathBuf {
+    Executable::cargo(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs"), bin).prepare().unwrap()
+}
+
+/// Call it outside of a run.
+fn subject(command: &str) -> Program {
+    Program::new(built("subject")).args(command.split(' '))
+}
+
+/// Runs a program to its end, and returns its lines and its exit code.
+async fn output(program: Program) -> (Vec<String>, i32) {
+    let (mut child, mut lines) = (program.spawn(), Vec::new());
+    while let Some(line) = child.next_line().await {
+        lines.push(line);
+    }
+    (lines, child.wait().await)
+}
+
+/// Runs a program on the node `a`, without a failure.
+fn run(program: &Program, seed: u64, policy: Policy) -> Simulated<(Vec<String>, i32)> {
+    let simulation = Simulation::builder().seed(seed).policy(policy).build().unwrap();
+    let run = simulation
+        .run(|sim| sim.wait(sim.client("a", output(program.clone())), 60 * SECOND).unwrap_or_default())
+        .unwrap();
+    assert_eq!(run.failures, [], "seed {seed}");
+    run
+}
+
+/// Runs a world, and returns the lines that its programs have printed on standard output.
+fn printed(seed: u64, drive: impl FnOnce(&Sim) + Send) -> Simulated<Vec<String>> {
+    let lines = Arc::new(Mutex::new(Vec::new()));
+    let sink = lines.clone();
+    let recorder = Recorder::new(Box::new(move |record| {
+        sink.lock().unwrap().extend(record.text.strip_prefix("stdout: ").map(str::to_owned))
+    }));
+    let simulation = Simulation::builder().seed(seed).recorder(recorder.only([Kind::Log])).build().unwrap();
+    simulation
+        .run(|sim| {
+            drive(sim);
+            lines.lock().unwrap().clone()
+        })
+        .unwrap()
+}
+
+/// Adds the node `a`, which serves a program.
+fn serve(sim: &Sim, program: Program) -> sim::NodeId {
+    sim.node("a", move || program.clone().serve())
+}

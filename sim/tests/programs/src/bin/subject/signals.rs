@@ -1,0 +1,78 @@
+//! Handlers, masks and interrupted calls.
+
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+use std::{mem, ptr, thread};
+
+use crate::result;
+
+static HANDLED: AtomicU32 = AtomicU32::new(0);
+
+extern "C" fn count(signal: i32, information: &libc::siginfo_t) {
+    HANDLED.fetch_add(u32::from(information.si_signo == signal), Ordering::SeqCst);
+}
+
+fn handle(signal: i32, flags: i32) {
+    let mut action: libc::sigaction = unsafe { mem::zeroed() };
+    (action.sa_sigaction, action.sa_flags) = (count as *const () as usize, flags | libc::SA_SIGINFO);
+    unsafe { libc::sigaction(signal, &action, ptr::null_mut()) };
+}
+
+fn handled() -> u32 {
+    HANDLED.swap(0, Ordering::SeqCst)
+}
+
+/// Makes a call, while another thread signals this one again and again, and at last writes to a descriptor.
+fn interrupted(writer: i32, call: impl FnOnce() -> i64) {
+    let this = unsafe { libc::pthread_self() };
+    let other = thread::spawn(move || unsafe {
+        for _ in 0..20 {
+            thread::sleep(Duration::from_millis(10));
+            libc::pthread_kill(this, libc::SIGUSR1);
+        }
+        libc::write(writer, c"x".as_ptr().cast(), 1);
+    });
+    let result = call();
+    other.join().unwrap();
+    println!("{result} {}", handled() > 0);
+}
+
+pub fn signals() {
+    unsafe {
+        for flags in [0, libc::SA_RESTART] {
+            let (mut pipe, mut byte) = ([0; 2], 0u8);
+            libc::pipe(pipe.as_mut_ptr());
+            handle(libc::SIGUSR1, flags);
+            interrupted(pipe[1], || result(libc::read(pipe[0], (&raw mut byte).cast(), 1)));
+            interrupted(pipe[1], || result(libc::poll(ptr::null_mut(), 0, 60_000)));
+        }
+        let (mut set, empty): (libc::sigset_t, libc::sigset_t) = mem::zeroed();
+        libc::sigaddset(&mut set, libc::SIGUSR1);
+        libc::pthread_sigmask(libc::SIG_BLOCK, &set, ptr::null_mut());
+        libc::raise(libc::SIGUSR1);
+        println!("{} {} {}", handled(), result(libc::sigsuspend(&empty)), handled());
+        libc::kill(libc::getpid(), libc::SIGUSR1);
+        println!("{} {}", result(libc::sigwaitinfo(&set, ptr::null_mut())), handled());
+        libc::raise(libc::SIGUSR1);
+        libc::pthread_sigmask(libc::SIG_UNBLOCK, &set, ptr::null_mut());
+        println!("{}", handled());
+
+        // Rust ignores SIGPIPE.
+        let mut pipe = [0; 2];
+        libc::pipe(pipe.as_mut_ptr());
+        libc::close(pipe[0]);
+        println!("{}", result(libc::write(pipe[1], c"x".as_ptr().cast(), 1)));
+        libc::signal(libc::SIGPIPE, libc::SIG_DFL);
+        libc::write(pipe[1], c"x".as_ptr().cast(), 1);
+        println!("not reached");
+    }
+}
+
+/// Waits for SIGTERM, works for some milliseconds, and says so in a file.
+pub fn graceful(millis: u64) {
+    println!("the last stop was {}", std::fs::read_to_string("stopped").unwrap_or("abrupt".into()));
+    handle(libc::SIGTERM, 0);
+    unsafe { libc::pause() };
+    thread::sleep(Duration::from_millis(millis));
+    std::fs::write("stopped", "graceful").unwrap();
+}

@@ -1,0 +1,80 @@
+//! Threads that work together, and threads that race.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Barrier, Condvar, Mutex, mpsc};
+use std::thread;
+use std::time::{Duration, Instant};
+
+struct Loud;
+
+impl Drop for Loud {
+    fn drop(&mut self) {
+        thread::sleep(Duration::from_millis(1));
+        println!("a thread-local of {:?} is dropped", thread::current().name());
+    }
+}
+
+thread_local!(static LOCAL: Loud = const { Loud });
+
+pub fn threads() {
+    let (sum, barrier, changed, (sender, receiver)) =
+        (Mutex::new(0), Barrier::new(4), Condvar::new(), mpsc::sync_channel(1));
+    thread::scope(|scope| {
+        for _ in 0..4 {
+            scope.spawn(|| {
+                barrier.wait();
+                (0..200).for_each(|_| *sum.lock().unwrap() += 1);
+                changed.notify_all();
+                sender.send(1).unwrap();
+            });
+        }
+        println!("{}", changed.wait_while(sum.lock().unwrap(), |sum| *sum < 800).unwrap());
+        println!("{}", receiver.iter().take(4).sum::<i32>());
+    });
+    println!("{:?}", receiver.recv_timeout(Duration::from_millis(5)));
+    thread::Builder::new().name("named".into()).spawn(|| LOCAL.with(|_| ())).unwrap().join().unwrap();
+    println!("{}", thread::spawn(|| std::panic::resume_unwind(Box::new(1))).join().is_err());
+
+    // Each loop waits for a thread that sleeps.
+    let waits: [fn(); 3] = [std::hint::spin_loop, thread::yield_now, || _ = Instant::now()];
+    for wait in waits {
+        let flag = AtomicBool::new(false);
+        thread::scope(|scope| {
+            scope.spawn(|| {
+                thread::sleep(Duration::from_millis(2));
+                flag.store(true, Ordering::Release);
+            });
+            while !flag.load(Ordering::Acquire) {
+                wait();
+            }
+        });
+    }
+    let began = Instant::now();
+    while began.elapsed() < Duration::from_millis(1) {}
+    // It is still waiting when the process ends.
+    thread::spawn(thread::park);
+}
+
+/// Prints 40 unless an update is lost. No system call lies between the read and the write.
+pub fn race() {
+    let (count, barrier) = (Mutex::new(0), Barrier::new(2));
+    thread::scope(|scope| {
+        for _ in 0..2 {
+            scope.spawn(|| {
+                barrier.wait();
+                for _ in 0..20 {
+                    let read = *count.lock().unwrap();
+                    *count.lock().unwrap() = read + 1;
+                }
+            });
+        }
+    });
+    println!("{}", count.lock().unwrap());
+}
+
+/// Prints the order in which three threads first run.
+pub fn order() {
+    let order = &Mutex::new(String::new());
+    thread::scope(|scope| ['a', 'b', 'c'].map(|name| drop(scope.spawn(move || order.lock().unwrap().push(name)))));
+    println!("{}", order.lock().unwrap());
+}
