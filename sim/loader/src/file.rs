@@ -11,12 +11,13 @@ use object::read::elf::{FileHeader, ProgramHeader};
 
 use crate::LoadError;
 
-/// A file that is open and mapped for reading. It keeps its contents if its name is given to another file, which is how
+/// A file that is mapped for reading. It keeps its contents if its name is given to another file, which is how
 /// linkers and package managers replace files.
 #[derive(Debug)]
 pub struct MappedFile {
     path: PathBuf,
-    pub(crate) file: File,
+    /// Only ELF files stay open: a process may have few descriptors, and a mounted folder many files.
+    pub(crate) file: Option<File>,
     address: usize,
     len: usize,
 }
@@ -67,7 +68,14 @@ impl MappedFile {
         if address == libc::MAP_FAILED {
             return Err(io::Error::last_os_error());
         }
-        Ok(MappedFile { path: path.to_owned(), file, address: address as usize, len })
+        let mut mapped = MappedFile { path: path.to_owned(), file: None, address: address as usize, len };
+        mapped.file = mapped.is_elf().then_some(file);
+        Ok(mapped)
+    }
+
+    /// Whether it is an executable or a library, which [`Image::mmap`](crate::Image::mmap) can map.
+    pub fn is_elf(&self) -> bool {
+        self.bytes().starts_with(b"\x7fELF")
     }
 
     /// The path by which it was opened; empty for the preloaded library.

@@ -129,7 +129,7 @@ impl Image {
         self.find(len).inspect(|range| self.mark(range.clone(), true))
     }
 
-    /// mmap(2), of zeros or of a file from an offset on. All mappings are private: the process has no children, and
+    /// mmap(2), of zeros or of an ELF file from an offset on. All mappings are private: the process has no children, and
     /// files are read-only. The address matters only with `MAP_FIXED` or `MAP_FIXED_NOREPLACE`.
     pub fn mmap(
         &mut self,
@@ -143,8 +143,10 @@ impl Image {
         {
             return Err(EEXIST);
         }
-        let (kind, descriptor, offset) =
-            file.map_or((MAP_ANONYMOUS, -1, 0), |(file, at)| (0, file.file.as_raw_fd(), at));
+        let (kind, descriptor, offset) = match file {
+            Some((file, offset)) => (0, file.file.as_ref().ok_or(libc::ENODEV)?.as_raw_fd(), offset),
+            None => (MAP_ANONYMOUS, -1, 0),
+        };
         let flags = kind | MAP_PRIVATE | MAP_FIXED | MAP_NORESERVE;
         // SAFETY: the range is the image's own, and holds no Rust value.
         allocated(unsafe { libc::mmap(range.start as _, len, protection, flags, descriptor, offset as i64) }, len)?;

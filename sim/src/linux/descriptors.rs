@@ -178,8 +178,12 @@ impl Thread {
             request @ (libc::FIOCLEX | libc::FIONCLEX) => {
                 self.close_on_exec(number, Some(request == libc::FIOCLEX)).map(|_| 0)
             }
-            libc::TCGETS | libc::TCGETS2 | libc::TIOCGWINSZ => Err(ENOTTY),
-            _ if file.stream().is_none() => Err(ENOTTY),
+            // Nothing is a terminal.
+            request
+                if file.socket().is_err() || request >> 8 & 0xFF == libc::TCGETS >> 8 && request != libc::TIOCOUTQ =>
+            {
+                Err(ENOTTY)
+            }
             _ => Err(self.refuse(format!("the request {request:#x} is not simulated"))),
         }
     }

@@ -165,8 +165,11 @@ impl Thread {
 
             // The machine.
             S::getrandom => self.getrandom(a, b),
-            S::getpid => Ok(self.process.id as usize),
+            S::getpid | S::getpgrp | S::getpgid | S::getsid => Ok(self.process.id as usize),
             S::getppid => Ok(1),
+            // No supplementary groups, the normal policy, and a nice value of 0, which the call returns as 20.
+            S::getgroups | S::sched_getscheduler => Ok(0),
+            S::getpriority => Ok(20),
             S::getuid | S::geteuid | S::getgid | S::getegid => Ok(USER as usize),
             S::umask => Ok(self.process.umask.replace(a as u32 & 0o777) as usize),
             S::uname => self.uname(a),
@@ -179,15 +182,12 @@ impl Thread {
 
             S::clone | S::fork | S::vfork | S::execve | S::execveat => Err(self.refuse(NO_CHILDREN)),
             S::wait4 | S::waitid => Err(crate::base::Errno(libc::ECHILD)),
+            // libselinux asks in each program whether its file system is mounted.
+            S::statfs => Err(self.stat_at(CWD, a, 0).await.err().unwrap_or_else(|| self.refuse(NO_ATTRIBUTES))),
+            // As on a file system without extended attributes.
+            S::getxattr | S::lgetxattr | S::fgetxattr => Err(EOPNOTSUPP),
             S::io_uring_setup | S::io_setup => Err(self.refuse(NO_ASYNC_IO)),
-            S::utimensat
-            | S::setxattr
-            | S::fsetxattr
-            | S::getxattr
-            | S::fgetxattr
-            | S::statfs
-            | S::fstatfs
-            | S::mknodat => Err(self.refuse(NO_ATTRIBUTES)),
+            S::utimensat | S::setxattr | S::fsetxattr | S::fstatfs | S::mknodat => Err(self.refuse(NO_ATTRIBUTES)),
             _ => Err(self.refuse(NOT_SIMULATED)),
         }
     }

@@ -31,7 +31,7 @@ impl Thread {
         let (file, is_private) = (self.file(number)?, flags & libc::MAP_TYPE == MAP_PRIVATE);
         require(file.is_readable() && (is_private || file.is_writable() || protection & PROT_WRITE == 0), EACCES)?;
         match &file.object {
-            Object::ReadOnly(ReadOnly::Machine(file)) => {
+            Object::ReadOnly(ReadOnly::Machine(file)) if file.mapped.is_elf() => {
                 self.image(|image| image.mmap(range, (protection, flags), Some((&file.mapped, offset))))
             }
             Object::Regular(_) if !is_private => Err(self.refuse(

@@ -41,8 +41,8 @@ pub(crate) struct OfThread {
     pending: Cell<Set>,
     /// The mask to restore after a call that has one of its own.
     saved: Cell<Option<Set>>,
-    /// Whether the last call has given `ERESTARTSYS`, and so has no result yet.
-    is_interrupted: Cell<bool>,
+    /// Whether a signal has interrupted the last call, which has no result yet. It is made again unless it gets one.
+    pub is_interrupted: Cell<bool>,
     /// One for each handler that is running, innermost last.
     frames: RefCell<Vec<Frame>>,
 }
@@ -136,17 +136,17 @@ impl Thread {
         let [handler, flags, restorer, mask] = self.process.action(signal);
         let has = |flag: i32| flags & flag as u32 as usize != 0;
         let blocked = self.signals.saved.take().unwrap_or(self.signals.blocked.get());
-        let is_interrupted = self.signals.is_interrupted.take();
-        let restarts = is_interrupted && has(SA_RESTART) && self.process.handles(signal);
-        if is_interrupted && !restarts {
-            self.context().set_result(-EINTR.0 as isize);
-        }
         if self.process.ignores(signal) {
             return self.signals.blocked.set(blocked);
         } else if handler == SIG_DFL && FATAL.contains(&signal) {
             return self.fault(signal, 0);
         } else if handler == SIG_DFL {
             return self.process.end(End::Signaled(signal));
+        }
+        let is_interrupted = self.signals.is_interrupted.take();
+        let restarts = is_interrupted && has(SA_RESTART);
+        if is_interrupted && !restarts {
+            self.context().set_result(-EINTR.0 as isize);
         }
         let in_handler = self.context().in_handler(self.memory, signal, handler, restorer);
         let Ok(in_handler) = in_handler else { return self.fault(libc::SIGSEGV, 0) };
@@ -162,17 +162,16 @@ impl Thread {
         }
     }
 
-    /// Returns from a handler. The result says whether the interrupted call is to be made again.
-    pub(super) fn sigreturn(&self) -> bool {
+    /// Returns from a handler.
+    pub(super) fn sigreturn(&self) {
         let (stack, mut frames) = (self.context().stack(), self.signals.frames.take());
         let Some(frame) = std::iter::from_fn(|| frames.pop()).find(|frame| frame.stack + 8 == stack) else {
-            self.fault(libc::SIGSEGV, 0);
-            return false;
+            return self.fault(libc::SIGSEGV, 0);
         };
         self.signals.frames.replace(frames);
         self.signals.blocked.set(frame.blocked);
         *self.context() = frame.context;
-        frame.restarts
+        self.signals.is_interrupted.set(frame.restarts);
     }
 
     pub(crate) fn sigaction(&self, signal: i32, new: usize, old: usize) -> Result {

@@ -128,7 +128,7 @@ impl Thread {
         let mut burst = Burst::default();
         let mut slice = self.next_slice(&mut burst);
         while !self.has_exited.get() {
-            match self.resume(&mut burst) {
+            match if self.signals.is_interrupted.get() { Trap::Call } else { self.resume(&mut burst) } {
                 Trap::Call => self.answer(&mut burst).await,
                 Trap::Preempt => {}
                 Trap::Counter => {
@@ -168,11 +168,10 @@ impl Thread {
     /// Answers the call that the thread has made.
     #[inline(always)]
     async fn answer(&self, burst: &mut Burst) {
-        // The return of a handler restores another context, whose call may have to be made again.
-        if self.context().call().0 == Sysno::rt_sigreturn.id() as usize && !self.sigreturn() {
-            return;
-        }
         let (number, args) = self.context().call();
+        if number == Sysno::rt_sigreturn.id() as usize {
+            return self.sigreturn();
+        }
         self.call.set(Sysno::new(number));
         let result = match self.call.get() {
             Some(call) => self.call(call, args).await,

@@ -163,6 +163,9 @@ impl Thread {
     }
 
     fn unknown_option(&self, (level, name): (i32, i32)) -> Errno {
+        if level == libc::IPPROTO_IPV6 {
+            return ENOPROTOOPT;
+        }
         self.refuse(format!("the option {name} of level {level} is not simulated: look for a setting that avoids it"))
     }
 
