@@ -74,7 +74,7 @@
 //! ```
 //!
 //! `systems/adapters` does the same for SQLite, redb and others, with a kit that has the node, the workload and the
-//! checks for any storage crate. Threads and memory-mapped files are not supported.
+//! checks for any storage crate. Code with threads, sockets or tokio runs as a [`program`] instead.
 //!
 //! # Rules for code under test
 //!

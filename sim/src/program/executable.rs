@@ -68,7 +68,8 @@ impl Executable {
         &self.name
     }
 
-    /// Builds or finds the executable, once in a process, and returns its path. Call it outside of a run.
+    /// Builds or finds the executable, once in a process, and returns its path without symbolic links. From then on
+    /// runs can start it by its name. Call it outside of a run.
     ///
     /// # Errors
     ///

@@ -1,4 +1,75 @@
-//! Unmodified programs as nodes.
+//! Unmodified programs as nodes: ordinary executables, with threads, sockets, epoll and tokio.
+//!
+//! A [`Program`] is loaded into the simulator's process, with a C library, a heap and statics of its own. Each of its
+//! threads is a task of its node, and each of its system calls goes to the node's clocks, disk and network. So all faults
+//! act on it, and a run repeats from its seed. A crash unmaps it: no destructor runs.
+//!
+//! A system declares an [`Executable`], and a role [serves](Program::serve) it. A workload is native code, or drives a
+//! client program as a [`Child`]. `systems/programs` has examples, and `sim/guide/programs.md` says what runs.
+//!
+//! ```
+//! use std::time::Duration;
+//! use sim::program::{Executable, Program};
+//!
+//! Executable::installed("date").prepare()?;
+//! let run = sim::simulate(1, |sim| {
+//!     let job = sim.client("a", async {
+//!         sim::time::sleep(Duration::from_secs(3600)).await;
+//!         Program::new("date").arg("+%F %T").spawn().next_line().await
+//!     });
+//!     sim.wait(job, Duration::from_secs(4000))
+//! })?;
+//! assert_eq!(run.value?.unwrap(), "2026-01-01 01:00:00");
+//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! ```
+//!
+//! # System calls
+//!
+//! A call is answered, declined with an errno that Linux could give too, or refused, which fails the run. None reaches
+//! the machine. `sim/src/linux/table.rs` lists each call.
+//!
+//! | family | answered | declined | refused |
+//! |---|---|---|---|
+//! | files | the node's disk, as in [`boundary`](crate::boundary); private mappings; `/dev/null`, `/dev/zero`, `/dev/urandom`, `/etc/hosts`; [mounted](Program::mount) folders | links, `O_TMPFILE`, `sendfile`; `/proc` and `/sys` do not exist | shared mappings, times and attributes of files, `statfs`, flags of renames, io_uring, inotify |
+//! | sockets | TCP and UDP over IPv4: see [`net`](crate::net); pairs of stream sockets | IPv6, Unix sockets with names, netlink | urgent data, control messages, `sendmmsg`, rare options |
+//! | readiness | epoll, `poll`, `select`, pipes, eventfd, timerfd | | signalfd |
+//! | threads | `clone`, futexes, `sched_yield` | `clone3`, `rseq` | `fork`, `exec`, priority inheritance |
+//! | signals | handlers, masks, `sigwait`, `EINTR` and `SA_RESTART`; `SIGPIPE`, and `SIGTERM` from the fault `terminate` | | timers that send signals |
+//! | time, chance | the node's skewed clocks, sleeps, `rdtsc`; `getrandom` | | setting a clock |
+//!
+//! `rdrand` and `cpuid` cannot be trapped. A sweep with `--verify` finds a program that depends on the first.
+//! `pthread_cancel` does not end a thread that waits in a read, a write or a poll.
+//!
+//! # Threads
+//!
+//! One thread runs at a time. It can be preempted after each system call, and in a program from [`Executable::cargo`]
+//! also before each atomic operation, and so at each lock and channel. Such *counted atomics* find races that have no
+//! system call in their window. The [`Policy`](crate::Policy) and the seed decide where. Weak memory orderings and data
+//! races on plain memory are not explored.
+//!
+//! A system call takes the virtual time of a poll, and an atomic operation a sixteenth of that. Other code takes none.
+//!
+//! # Failures
+//!
+//! | signature | the program | the explanation has |
+//! |---|---|---|
+//! | `program:NAME:exit-CODE` | is a server, and has exited unasked | its last output |
+//! | `program:NAME:SIGSEGV`, `SIGABRT`, `stack-overflow`, … | has died | the backtrace, and its last output |
+//! | `program:NAME:cannot-load` | is no position-independent executable for x86-64 | what to do |
+//! | `boundary:CALL:NAME` | has made a call that is refused | the backtrace, and what to do |
+//! | `deadlock:NAME` | has only threads that wait for each other | each thread, its futex and its backtrace |
+//! | `livelock:NAME` | has a thread that ran for 5 virtual seconds without waiting | each thread and its backtrace |
+//! | `process:hang` | loops without system calls and counted atomics | the place |
+//!
+//! The first two are failures of the node, which `panics = "restart"` turns into restarts. A failure of liveness lists
+//! the threads and connections of the programs too. A panic that ends only one thread or task is just output.
+//!
+//! # Limits
+//!
+//! - Programs need Linux 5.11 or later on x86-64, and no privileges.
+//! - It is no sandbox. A wild pointer can reach other nodes and the simulator, and hostile code can reach the machine.
+//! - A digest holds for the same executables and libraries: see [`Report::machine_files`](crate::Report::machine_files).
+//! - A process makes one run with programs at a time, since their addresses are fixed. Others wait.
 
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod cargo;
