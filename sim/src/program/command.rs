@@ -19,8 +19,8 @@ pub struct Program(Spawn);
 impl Program {
     /// The executable with this [name](super::Executable::name), or at this absolute path.
     pub fn new(executable: impl AsRef<Path>) -> Program {
-        let (path, (args, env, mounts, root)) = (executable.as_ref().to_owned(), Default::default());
-        Program(Spawn { name: file_name(&path), path, root, args, env, mounts, cpus: 2, is_server: false })
+        let (path, (args, env, mounts, root, causes)) = (executable.as_ref().to_owned(), Default::default());
+        Program(Spawn { name: file_name(&path), path, root, args, env, mounts, cpus: 2, causes, is_server: false })
     }
 
     /// Adds an argument.
@@ -59,6 +59,17 @@ impl Program {
         self
     }
 
+    /// Names a cause for which a server exits. If its last lines of output contain `text`, the signature of the failure
+    /// is `program:NAME:exit-CODE:CAUSE`. A scenario can then expect this exit, and no other with the same code.
+    ///
+    /// ```
+    /// let server = sim::program::Program::new("server").exit_cause("bad-log", "cannot read the log");
+    /// ```
+    pub fn exit_cause(mut self, cause: &str, text: &str) -> Program {
+        self.0.causes.push((text.to_owned(), cause.to_owned()));
+        self
+    }
+
     /// Runs the program as the server of the calling node, with an empty standard input. It never returns.
     ///
     /// The fault `terminate` sends it `SIGTERM`. If it then exits with code 0 or 143, or dies of that signal, the node is
@@ -80,7 +91,12 @@ impl Program {
     }
 
     /// Starts the program on the calling node. If it cannot be loaded, the run fails with `program:NAME:cannot-load`.
+    ///
+    /// # Panics
+    ///
+    /// Outside of a node's task.
     pub fn spawn(mut self) -> Child {
+        let node = node::this();
         if !world::with(|world| world.kernel.current.alive) {
             return Child(None);
         }
@@ -92,7 +108,7 @@ impl Program {
             Process::spawn(self.0).map_err(|error| error.0)
         });
         let fail = |why| {
-            let text = format!("{} cannot start {name}: {why}", node::this().name());
+            let text = format!("{} cannot start {name}: {why}", node.name());
             world::with(|world| {
                 world.fail(Failure::new(format!("program:{name}:cannot-load"), world.kernel.now, text))
             });

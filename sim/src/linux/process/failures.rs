@@ -98,7 +98,13 @@ impl Process {
     /// Reports the end of a server that nothing has asked to stop.
     pub(crate) fn fail_ended(&self, end: End) {
         match end {
-            End::Exited(code) => self.fail_node(&format!("exit-{code}"), None, &format!("exited with code {code}")),
+            End::Exited(code) => {
+                let (output, mut causes) =
+                    (self.last_output(), self.program.iter().flat_map(|program| &program.causes));
+                let cause = causes.find(|(text, _)| output.contains(text)).map(|(_, cause)| format!(":{cause}"));
+                let how = format!("exit-{code}{}", cause.unwrap_or_default());
+                self.fail_node(&how, None, &format!("exited with code {code}"))
+            }
             End::Signaled(signal) => {
                 self.fail_node(&signal_name(signal), None, &format!("was ended by {}", signal_name(signal)))
             }

@@ -52,6 +52,8 @@ pub(crate) struct Spawn {
     /// Folders of the machine, each with the path at which the program sees it.
     pub mounts: Vec<(PathBuf, String)>,
     pub cpus: usize,
+    /// Texts in its last output, each with the name that it adds to the signature of an exit.
+    pub causes: Vec<(String, String)>,
     /// Whether it is the node's server. Otherwise its standard output has a reader.
     pub is_server: bool,
 }

@@ -52,6 +52,13 @@ fn each_failure_has_its_signature_and_its_place() {
 }
 
 #[test]
+fn an_exit_has_the_cause_that_its_output_shows() {
+    let other = subject("exit").exit_cause("other", "never printed");
+    assert_eq!(failure_of(other.clone()).signature, "program:subject:exit-3");
+    assert_eq!(failure_of(other.exit_cause("told", "to exit")).signature, "program:subject:exit-3:told");
+}
+
+#[test]
 fn a_deadlock_names_each_thread_and_its_backtrace() {
     let Failure { signature, explanation, .. } = failure_of(subject("deadlock"));
     assert_eq!(signature, "deadlock:subject");
