@@ -35,7 +35,7 @@ pub(super) fn build(folder: &Path, bin: &str) -> Result<PathBuf, ExecutableError
         serde_json::from_str(&metadata.map_err(failed)?).map_err(|error| failed(error.to_string()))?;
     let package = package_of(&metadata, bin).map_err(failed)?;
     let target = Path::new(metadata["target_directory"].as_str().unwrap_or("target")).join("programs");
-    check_pass(&mut tool("RUSTC", "rustc")).map_err(failed)?;
+    check_pass(tool("RUSTC", "rustc").arg("--out-dir").arg(&target)).map_err(failed)?;
     let mut flags = OsString::from(PASS.join("\x1f") + "\x1f-Clink-arg=");
     flags.push(write_atomics(&target).map_err(|error| failed(format!("{}: {error}", target.display())))?);
     let mut cargo = tool("CARGO", "cargo");
@@ -76,8 +76,12 @@ fn package_of<'a>(metadata: &'a Value, bin: &str) -> Result<&'a str, String> {
 /// Checks that the compiler turns an atomic load into a call.
 fn check_pass(rustc: &mut Command) -> Result<(), String> {
     let probe = "#![no_std] use core::sync::atomic::*; #[no_mangle] pub fn f(a: &AtomicU32) -> u32 { a.load(Ordering::SeqCst) }";
-    let assembly =
-        output(rustc.args(PASS).args(["-", "--crate-type=lib", "-O", "--emit=asm=-", "--target", TARGET]), probe);
+    // The compiler names a temporary file after the crate, and other processes may make this check at the same time.
+    let name = format!("--crate-name=probe_{}", std::process::id());
+    let assembly = output(
+        rustc.args(PASS).args(["-", &name, "--crate-type=lib", "-O", "--emit=asm=-", "--target", TARGET]),
+        probe,
+    );
     if assembly.as_ref().is_ok_and(|assembly| assembly.contains("__tsan_atomic32_load")) {
         return Ok(());
     }
