@@ -64,7 +64,8 @@ fn cpu_micros(work: impl FnOnce()) -> i64 {
 
 /// Runs a node for each service, until those with arguments have ended well.
 fn simulate(executable: &Path, workers: u32, services: &[String], seed: u64) {
-    let network = LinkConfig { latency: Latency::Constant(Time::new(Duration::from_millis(1))), ..LinkConfig::default() };
+    let network =
+        LinkConfig { latency: Latency::Constant(Time::new(Duration::from_millis(1))), ..LinkConfig::default() };
     let run = Simulation::builder().seed(seed).network(network).build().unwrap().run(|sim| {
         let start = |(index, service): (usize, &String)| {
             let program = Program::new(executable).arg(workers).arg(service);
