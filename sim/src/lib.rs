@@ -10,7 +10,7 @@
 //! | items | purpose |
 //! |---|---|
 //! | [`time`], [`task`], [`sync`], [`select!`], [`rand`] | clocks and timers, tasks, channels and locks, randomness |
-//! | [`net`], [`rpc`], [`fs`], [`codec`] | datagrams, RPC, files, serialization |
+//! | [`net`], [`rpc`], [`fs`], [`codec`] | datagrams, TCP, RPC, files, serialization |
 //! | [`collections`] | an ordered map and set that compile fast |
 //! | [`node`], [`group`], [`node_local!`], [`NodeId`], [`Addr`] | the cluster, and per-node state |
 //! | [`mod@event`], [`probe`] | events, assertions, failpoints and planted bugs |

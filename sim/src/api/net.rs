@@ -1,4 +1,6 @@
-//! The network: datagrams that carry real bytes over directed links, each with its own latency and faults.
+//! The network: datagrams and TCP carry real bytes over directed links, each with its own latency and faults.
+//!
+//! # Datagrams
 //!
 //! A datagram arrives once, late, twice or not at all, and datagrams arrive in any order. A checksum detects altered
 //! datagrams, and the receiver drops them. Sends never block and never fail. A sender that needs to know whether a
@@ -11,6 +13,45 @@
 //! With [`Order::Fifo`] each link keeps the order of sending. [`Connections`] also report every loss to both ends.
 //!
 //! Loopback does not use a link, so no network fault affects it.
+//!
+//! # TCP
+//!
+//! [`TcpListener`] and [`TcpStream`] use the same TCP as programs do. Its segments travel over the links, so every
+//! network fault acts on them. The seed splits one segment in 16 and shortens one long write in 16, so reads and writes
+//! are short now and then; it does not on loopback, nor under [`Policy::Fifo`](crate::Policy::Fifo).
+//!
+//! | fault | the node's TCP |
+//! |---|---|
+//! | `kill`, or the end of the process | closes all sockets, still delivers what was written, and refuses connections |
+//! | `crash`, `wipe` | is gone: silence until the next boot, then a reset for each segment |
+//! | `pause` | still completes handshakes and acknowledges data, until its buffers are full |
+//!
+//! The following was measured on Linux 7.3 with its default settings, and each row has a test. Times are true time.
+//!
+//! | topic | behaviour |
+//! |---|---|
+//! | errors | An error is reported once, to the first read, write or `SO_ERROR`. Data that has arrived is read before it. Later reads give 0, and later writes EPIPE. |
+//! | peer has closed | Reads give 0. The next write succeeds; a round trip later, writes fail with EPIPE. |
+//! | connect | Into silence, the SYN is repeated at 1, 2, 3, 4, 5, 7, 11, 19, 35 and 67 s; ETIMEDOUT at 131 s. |
+//! | retransmission | At 0.2, 0.4, 0.8 s and so on, at most 120 s apart; ETIMEDOUT after 15.5 minutes. |
+//! | after a partition | Data waits for the next retransmission: for 23 s after a cut of 30 s. |
+//! | keep-alive | Sends no probe while data is unacknowledged. |
+//! | `TCP_USER_TIMEOUT` | Bounds unacknowledged data, connect and keep-alive. It also ends a connection to a live peer that does not read. |
+//! | restarted peer | An idle connection sees nothing. Its next write succeeds, and ECONNRESET follows. |
+//! | accept queue | Holds backlog + 1, and drops further SYNs. Clients whose SYN came in time are connected to nobody. |
+//! | close | Unsent data is retried for 54 s. With unread data, or data that arrives later, it is dropped, and the peer is reset. |
+//! | buffers | A new connection takes 46 kB into a cut link, and 497 kB for a peer that does not read. |
+//! | Nagle's algorithm | Write, write, read takes 44 ms a round without `TCP_NODELAY`. |
+//! | ports | `connect` picks even ports, rising; `bind` to 0 picks odd ones. TIME_WAIT holds a port for 60 s, unless `SO_REUSEADDR` is set. |
+//!
+//! It differs from Linux in these ways:
+//!
+//! - There is no IPv6 and no ARP. A machine that is off is silent, as one behind a router is: the error is ETIMEDOUT,
+//!   never EHOSTUNREACH.
+//! - Up to 64 kB travel as one segment, and are lost as one.
+//! - The receive buffer does not grow, so at most 126 kB are in flight unless `SO_RCVBUF` is set.
+//! - Congestion control is slow start, and one segment after a loss. Throughput under loss is not that of CUBIC.
+//! - There is no urgent data, and closing never blocks, whatever the time of `SO_LINGER`.
 
 mod connection;
 pub(crate) mod socket;

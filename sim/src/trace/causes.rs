@@ -26,6 +26,8 @@ pub(crate) struct Causes {
     outside: Option<(u64, u64)>,
     /// The record of each message's send, by message number from 1.
     sent: Vec<u64>,
+    /// A further cause of the next record.
+    next: Option<u64>,
 }
 
 fn key(task: TaskId) -> Option<Key> {
@@ -37,7 +39,7 @@ impl Causes {
     pub(crate) fn of(&mut self, task: TaskId, record: &Record) -> Vec<u64> {
         let number = self.written;
         self.written += 1;
-        let mut causes = Vec::new();
+        let mut causes = Vec::from_iter(self.next.take());
         if let Some(task) = key(task) {
             causes.extend(self.last.insert(task, number));
             causes.extend(self.pending.remove(&task).into_iter().flatten());
@@ -80,6 +82,11 @@ impl Causes {
     /// The number of the last record, from 1. A datagram in a mailbox keeps it as its arrival.
     pub(crate) fn arrival(&self) -> u32 {
         self.written as u32
+    }
+
+    /// The next record follows from the one with this number, which is from 1 as well.
+    pub(crate) fn follows(&mut self, record: u32) {
+        self.next = record.checked_sub(1).map(u64::from);
     }
 
     /// `task` has received the datagram that arrived with this record.

@@ -3,5 +3,7 @@
 mod causes;
 pub(crate) mod digest;
 pub(crate) mod record;
+pub(crate) mod segment;
 
 pub use record::{DISK_FAULT, Kind, Message, Record, Recorder, Sink, Task};
+pub use segment::Segment;

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::causes::{Causes, TaskId};
+use super::segment::Segment;
 use crate::base::{Addr, NodeId};
 
 /// The beginning of the text of a [`Kind::Disk`] record that reports a fault: an operation that failed or misbehaved,
@@ -117,14 +118,18 @@ pub struct Message {
     pub from: Addr,
     /// The receiver.
     pub to: Addr,
-    /// The message type, such as `AppendEntries`; empty if the bytes did not come from [`codec`](crate::codec).
+    /// The message type, such as `AppendEntries` or `SYN`; empty for a datagram that did not come from
+    /// [`codec`](crate::codec).
     pub name: String,
     /// The decoded content, or else the length.
     pub content: String,
     /// The reason for the loss.
     pub lost: Option<String>,
-    /// The bytes of a sent message. Only with [`Recorder::with_payloads`].
+    /// The bytes of a sent message, without a segment's header. Only with [`Recorder::with_payloads`].
     pub payload: Vec<u8>,
+    /// The header, if the message is a segment of TCP.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub segment: Option<Segment>,
 }
 
 /// The task in the record of a poll.
@@ -147,6 +152,7 @@ pub struct Recorder {
     until: u64,
     sink: Sink,
     payloads: bool,
+    acks: bool,
     causes: Option<Causes>,
     /// How many messages were sent so far.
     messages: u64,
@@ -164,8 +170,16 @@ impl Recorder {
     /// Records everything except polls, timers and system calls.
     pub fn new(sink: Sink) -> Recorder {
         let happens = |kind: &Kind| !matches!(kind, Kind::Poll | Kind::Timer | Kind::Syscall);
-        let recorder =
-            Recorder { kinds: 0, until: u64::MAX, sink, payloads: false, causes: None, messages: 0, names: Vec::new() };
+        let recorder = Recorder {
+            kinds: 0,
+            until: u64::MAX,
+            sink,
+            payloads: false,
+            acks: true,
+            causes: None,
+            messages: 0,
+            names: Vec::new(),
+        };
         recorder.only(Kind::ALL.into_iter().filter(happens))
     }
 
@@ -186,6 +200,7 @@ impl Recorder {
     /// - the previous record of its task, and the task that spawned or woke it;
     /// - the message that woke the task, or that it took from its socket;
     /// - for a message that arrives or is lost, its send;
+    /// - for a segment of TCP, the write of its data, or what it answers;
     /// - for a node that boots or crashes, the fault.
     pub fn with_causes(self) -> Recorder {
         let kinds = Kind::ALL.map(|kind| (kind != Kind::Syscall || self.wants(kind)).then_some(kind));
@@ -195,6 +210,11 @@ impl Recorder {
     /// Records the bytes of messages, too.
     pub fn with_payloads(self) -> Recorder {
         Recorder { payloads: true, ..self }
+    }
+
+    /// Leaves out the segments of TCP that only acknowledge or probe. The other messages keep their numbers.
+    pub fn without_acks(self) -> Recorder {
+        Recorder { acks: false, ..self }
     }
 
     pub(crate) fn add_node(&mut self, name: &str) {
@@ -213,6 +233,10 @@ impl Recorder {
 
     pub(crate) fn wants_payloads(&self) -> bool {
         self.payloads
+    }
+
+    pub(crate) fn wants_acks(&self) -> bool {
+        self.acks
     }
 
     /// The number of a message that is being sent.

@@ -5,9 +5,11 @@ use std::task::Waker;
 use super::{Mutation, World};
 use crate::base::seed::Draw;
 use crate::base::{Addr, NodeId, content};
-use crate::devices::net::{Arrival, Loss, Message, MessageId, REPLY_PORT};
+use crate::devices::net::tcp::Header;
+use crate::devices::net::{Arrival, Loss, Message, MessageId, Packet, REPLY_PORT};
 use crate::trace::digest::Tag;
 use crate::trace::record::{self, Kind};
+use crate::trace::segment::{Segment, excerpt};
 
 impl World {
     /// Sends a datagram from the running node. On a crashed node it has no effect.
@@ -34,7 +36,11 @@ impl World {
         self.kernel.hash(Tag::Send, route(message), message.checksum);
         if let Some(recorder) = &mut self.kernel.recorder {
             message.number = recorder.next_message();
-            self.record_message(Kind::Send, message, None);
+            if message.packet == Packet::Tcp && !recorder.wants_acks() && segment_of(message).0.is_bare_ack() {
+                message.number = 0;
+            } else {
+                self.record_message(Kind::Send, message, None);
+            }
         }
     }
 
@@ -101,6 +107,12 @@ impl World {
     #[cold]
     pub(super) fn record_arrival(&mut self, message: &Message) -> u32 {
         self.record_message(Kind::Recv, message, None);
+        self.last_record()
+    }
+
+    /// The number of the last record, from 1; 0 unless causes are recorded.
+    #[inline]
+    pub(super) fn last_record(&mut self) -> u32 {
         self.kernel.recorder.as_mut().and_then(|recorder| recorder.causes()).map_or(0, |causes| causes.arrival())
     }
 
@@ -110,12 +122,20 @@ impl World {
         if !self.kernel.shows(kind) {
             return;
         }
-        let Message { from, to, number, ref payload, .. } = *message;
+        let Message { from, to, number, packet, .. } = *message;
+        let (segment, payload) = (packet == Packet::Tcp).then(|| segment_of(message)).unzip();
+        let payload = payload.unwrap_or(&message.payload);
         let (arrow, peer) = if kind == Kind::Recv { ("<-", from) } else { ("->", to) };
-        let decoded = content::of(payload).filter(|decoded| !decoded.text.is_empty());
-        let (name, content) = match decoded {
-            Some(decoded) => (decoded.name.clone(), decoded.text.clone()),
-            None => (String::new(), format!("{} bytes", payload.len())),
+        let (name, content) = match (segment, packet) {
+            (Some(segment), _) => (segment.name().to_owned(), segment.describe(from.port, payload)),
+            (_, Packet::Unreachable | Packet::LocalUnreachable) => {
+                ("Unreachable".to_owned(), format!("Unreachable, port {}", from.port))
+            }
+            _ => match content::of(payload).filter(|decoded| !decoded.text.is_empty()) {
+                Some(decoded) => (decoded.name.clone(), decoded.text.clone()),
+                None if packet == Packet::Datagram => (String::new(), format!("{} bytes", payload.len())),
+                None => (String::new(), format!("{} bytes: {}", payload.len(), excerpt(payload))),
+            },
         };
         let lost = loss.map(|loss| loss.why().to_owned());
         let why = lost.as_ref().map_or(String::new(), |why| format!("{why}: "));
@@ -123,10 +143,18 @@ impl World {
         let keeps =
             kind == Kind::Send && self.kernel.recorder.as_ref().is_some_and(|recorder| recorder.wants_payloads());
         let payload = if keeps { payload.to_vec() } else { Vec::new() };
-        let message = record::Message { number: u64::from(number), from, to, name, content, lost, payload };
+        let message = record::Message { number: u64::from(number), from, to, name, content, lost, payload, segment };
         let node = if kind == Kind::Recv { to.node } else { from.node };
         self.kernel.write(node, kind, text, Some(message), None);
     }
+}
+
+/// The header of a segment as the trace shows it, and its data.
+fn segment_of(message: &Message) -> (Segment, &[u8]) {
+    let (Header { from, to, flags, seq, ack, window, .. }, data) =
+        Header::decode(message.from.port, message.to.port, &message.payload);
+    let (source, destination, len) = (*from.ip(), *to.ip(), data.len() as u32);
+    (Segment { source, destination, flags, seq: seq as u32, ack: ack as u32, window, len }, data)
 }
 
 /// Sender, receiver and port, as they enter the digest.

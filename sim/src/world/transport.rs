@@ -12,6 +12,7 @@ use crate::devices::net::udp::Queued;
 use crate::devices::net::{Loss, Message, Packet};
 use crate::kernel::TimerId;
 use crate::trace::digest::Tag;
+use crate::trace::record::Kind;
 
 /// What a node's operating system has of the network. It outlives a killed process, but not a loss of power.
 #[derive(Default)]
@@ -43,9 +44,11 @@ impl World {
         if self.nodes[node.index()].machine.tcp.is_none() {
             self.start_tcp(node);
         }
+        let record = self.last_record();
         let Tcp { stack, key, .. } = self.nodes[node.index()].machine.tcp.as_deref_mut().expect("it was started");
         let mut cx = Context {
             now: self.kernel.now,
+            record,
             key: *key,
             splits: self.splits_segments,
             outbox: &mut self.outbox,
@@ -71,11 +74,21 @@ impl World {
 
     fn send_segments(&mut self, node: NodeId) {
         let mut segments = std::mem::take(&mut self.outbox.segments);
-        for Outgoing { from_port, to, bytes, delay } in segments.drain(..) {
+        for Outgoing { from_port, to, bytes, delay, cause } in segments.drain(..) {
             let to = NodeId::with_ip(*to.ip()).unwrap_or(node).port(to.port());
+            self.note_cause(cause);
             self.send_packet(Packet::Tcp, node.port(from_port), to, bytes, delay);
         }
         self.outbox.segments = segments;
+        // The last segment may have left no record.
+        self.note_cause(0);
+    }
+
+    #[inline]
+    fn note_cause(&mut self, record: u32) {
+        if let Some(causes) = self.kernel.recorder.as_mut().and_then(|recorder| recorder.causes()) {
+            causes.follows(record);
+        }
     }
 
     fn set_alarms(&mut self, node: NodeId) {
@@ -96,6 +109,7 @@ impl World {
         let node = NodeId(token.generation() as u16);
         let tcp = self.node(node).machine.tcp.as_ref().expect("alarms end with their stack");
         let (socket, _) = tcp.alarms[token.slot() as usize];
+        self.record(node, Kind::Timer, |_| "a timer of TCP fires".to_owned());
         self.tcp(node, |stack, cx| stack.alarm(socket, cx));
     }
 
@@ -152,7 +166,10 @@ impl World {
         if message.packet == Packet::Tcp {
             self.node(to.node).sockets.received += 1;
             let (header, data) = Header::decode(from.port, to.port, &message.payload);
-            self.tcp(to.node, |stack, cx| stack.receive(&header, data, arrival, cx));
+            self.tcp(to.node, |stack, cx| {
+                cx.record = arrival;
+                stack.receive(&header, data, cx);
+            });
             return self.outbox.recycle(message.payload);
         }
         let (peer, local) = addresses(&message);

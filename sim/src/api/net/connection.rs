@@ -17,7 +17,8 @@ use crate::api::time::{self, Instant};
 use crate::api::{node, task};
 use crate::base::{Addr, codec};
 
-/// A port that keeps a connection to each of its peers, for protocols that expect something like TCP.
+/// A port that keeps a connection to each of its peers, for protocols that expect messages in order. For streams
+/// of bytes there is [`TcpStream`](super::TcpStream).
 ///
 /// - Between [`Opened`](ConnectionEvent::Opened) and [`Broken`](ConnectionEvent::Broken), messages arrive in order,
 ///   once and without gaps, whatever the links do.

@@ -1,5 +1,8 @@
 //! Sockets as system calls see them: no call blocks, and errors are Linux's.
 
+#[cfg(test)]
+mod tests;
+
 use std::net::{Ipv4Addr, Shutdown, SocketAddrV4};
 use std::rc::Rc;
 

@@ -46,6 +46,15 @@ pub(super) struct Receiver {
 }
 
 impl Receiver {
+    pub(super) fn new(window: u64) -> Receiver {
+        Receiver { edge: window, ..Receiver::default() }
+    }
+
+    /// Takes the peer's SYN. The window stays as it was promised.
+    pub(super) fn synchronize(&mut self, syn: &Header) {
+        (self.next, self.edge, self.stamp) = (syn.seq + 1, syn.seq + 1 + self.window(), syn.stamp);
+    }
+
     #[inline]
     pub(super) fn window(&self) -> u64 {
         self.edge.saturating_sub(self.next)
@@ -101,13 +110,6 @@ impl Socket {
         }
     }
 
-    /// Takes the peer's SYN.
-    pub(super) fn synchronize(&mut self, syn: &Header) {
-        let next = syn.seq + 1;
-        self.incoming =
-            Receiver { next, edge: next + self.receive_capacity(), stamp: syn.stamp, ..Receiver::default() };
-    }
-
     /// `tcp_rcv_state_process`.
     pub(super) fn receive(&mut self, header: &Header, data: &[u8], cx: &mut Context<'_>) {
         if self.is_opening() && !self.receive_while_opening(header, data.len(), cx) {
@@ -137,14 +139,14 @@ impl Socket {
         } else if !header.has(ACK) {
             // A repeated SYN, or both ends have connected at once, as a socket does that connects to itself.
             self.state = State::SynReceived;
-            self.synchronize(header);
+            self.incoming.synchronize(header);
             self.send_syn(cx);
         } else if header.ack != self.outgoing.highest {
             cx.refuse(header, len);
         } else if header.has(SYN) || !is_active {
             self.state = State::Established;
             if header.has(SYN) {
-                self.synchronize(header);
+                self.incoming.synchronize(header);
                 self.send_ack(cx);
             }
             self.receive_ack(header, cx);
@@ -223,6 +225,7 @@ impl Socket {
             receiver.keep(header.seq, data, has_fin);
             return self.send_ack(cx);
         }
+        self.arrival = cx.record;
         let had_gap = receiver.has_gap();
         receiver.append(header.seq, data, has_fin);
         while let Some(early) = receiver.early.pop_front_if(|early| early.seq <= receiver.next) {

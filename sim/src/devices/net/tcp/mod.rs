@@ -22,8 +22,8 @@ use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::task::Waker;
 
-use segment::{ACK, RST, SYN};
-pub(crate) use segment::{HEADER, Header};
+pub(crate) use segment::Header;
+use segment::{ACK, HEADER, RST, SYN};
 pub(crate) use socket::Socket;
 use socket::{Owner, State};
 pub(crate) use timers::NEVER;
@@ -42,6 +42,8 @@ pub(crate) struct Outgoing {
     pub bytes: Vec<u8>,
     /// Nanoseconds to add to its latency.
     pub delay: u64,
+    /// The [`Context::record`] that led to it.
+    pub cause: u32,
 }
 
 /// What a stack asks of its caller.
@@ -69,6 +71,8 @@ impl Outbox {
 pub(crate) struct Context<'a> {
     /// True time, in nanoseconds.
     pub now: u64,
+    /// The number of the record in the trace that has led to the call, or 0.
+    pub record: u32,
     /// The draws of this machine.
     pub key: Key,
     /// Whether the seed splits segments and shortens writes.
@@ -80,19 +84,19 @@ pub(crate) struct Context<'a> {
 
 impl Context<'_> {
     #[inline]
-    fn transmit(&mut self, header: &Header, data: [&[u8]; 2], delay: u64) {
+    fn transmit(&mut self, header: &Header, data: [&[u8]; 2], delay: u64, cause: u32) {
         self.effects.tcp_resets += u64::from(header.has(RST));
         let mut bytes = self.outbox.spare.pop().unwrap_or_default();
         bytes.reserve(HEADER + data[0].len() + data[1].len());
         bytes.extend_from_slice(&header.encode());
         data.iter().filter(|part| !part.is_empty()).for_each(|part| bytes.extend_from_slice(part));
-        self.outbox.segments.push(Outgoing { from_port: header.from.port(), to: header.to, bytes, delay });
+        self.outbox.segments.push(Outgoing { from_port: header.from.port(), to: header.to, bytes, delay, cause });
     }
 
     /// Answers a segment that belongs to no connection.
     fn refuse(&mut self, header: &Header, len: usize) {
         if !header.has(RST) {
-            self.transmit(&header.reset(len), [&[], &[]], 0);
+            self.transmit(&header.reset(len), [&[], &[]], 0, self.record);
         }
     }
 }
@@ -167,13 +171,12 @@ impl Stack {
         self.with(id, cx, Socket::alarm);
     }
 
-    /// Takes a segment from the network. `arrival` is the number of its record in the trace.
-    pub(crate) fn receive(&mut self, header: &Header, data: &[u8], arrival: u32, cx: &mut Context<'_>) {
+    /// Takes a segment from the network.
+    pub(crate) fn receive(&mut self, header: &Header, data: &[u8], cx: &mut Context<'_>) {
         let Some(&id) = self.connections.get(&pair(header.to, header.from)) else {
             return self.receive_unknown(header, data.len(), cx);
         };
         let socket = self.socket(id);
-        socket.arrival = arrival;
         if socket.state == State::TimeWait && header.flags == SYN && header.seq > socket.incoming.next {
             self.with(id, cx, |socket, _| socket.state = State::Closed);
             return self.receive_unknown(header, data.len(), cx);

@@ -141,6 +141,7 @@ impl Socket {
             (len, self.outgoing.is_squeezed) = (draw.between(PAGE, len - 1), true);
         }
         self.outgoing.awaits_room |= len < data.len() as u64;
+        self.written = cx.record;
         self.outgoing.buffer.extend(&data[..len as usize]);
         self.push(cx);
         len as usize
@@ -190,15 +191,15 @@ impl Socket {
         let data =
             |from: u64, to: u64| slices(&self.outgoing.buffer, (next - start + from) as usize, (to - from) as usize);
         if first > 0 {
-            cx.transmit(&header, data(0, first), 0);
+            cx.transmit(&header, data(0, first), 0, self.written);
         }
         header.seq += first;
         header.flags |= if has_fin { FIN } else { 0 };
-        cx.transmit(&header, data(first, len), if first > 0 { SPLIT_GAP_NS } else { 0 });
+        cx.transmit(&header, data(first, len), if first > 0 { SPLIT_GAP_NS } else { 0 }, self.written);
         let sender = &mut self.outgoing;
         sender.next += len + u64::from(has_fin);
         sender.highest = highest.max(sender.next);
-        if len < mss || !len.is_multiple_of(mss) {
+        if !len.is_multiple_of(mss) {
             sender.small = sender.next;
         }
     }
@@ -209,13 +210,13 @@ impl Socket {
         self.timers.acknowledge_at = NEVER;
         self.incoming.acknowledged = self.incoming.next;
         let (ack, has_gap, echo) = (self.incoming.next, self.incoming.has_gap(), self.incoming.stamp);
-        let window = if flags & SYN == 0 { self.incoming.window() } else { self.receive_capacity() } as u32;
+        let window = self.incoming.window() as u32;
         Header { from: self.local, to: self.remote, seq, ack, flags, has_gap, window, stamp: stamp(now), echo }
     }
 
     pub(super) fn send_control(&mut self, flags: u8, seq: u64, cx: &mut Context<'_>) {
         let header = self.header(flags, seq, cx.now);
-        cx.transmit(&header, [&[], &[]], 0);
+        cx.transmit(&header, [&[], &[]], 0, cx.record);
     }
 
     pub(super) fn send_syn(&mut self, cx: &mut Context<'_>) {

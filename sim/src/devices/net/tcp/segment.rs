@@ -2,14 +2,10 @@
 
 use std::net::{Ipv4Addr, SocketAddrV4};
 
-// The flags have the values of the real header.
-pub(super) const FIN: u8 = 0x01;
-pub(super) const SYN: u8 = 0x02;
-pub(super) const RST: u8 = 0x04;
-pub(super) const ACK: u8 = 0x10;
+pub(super) use crate::trace::segment::{ACK, FIN, RST, SYN};
 
 /// The length of a header, which is that of IP's and TCP's without options.
-pub(crate) const HEADER: usize = 40;
+pub(super) const HEADER: usize = 40;
 
 /// Sequence numbers have 64 bits and never wrap. An initial one is a multiple of 2³², so the lower half is relative.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

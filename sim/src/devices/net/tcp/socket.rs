@@ -55,8 +55,9 @@ pub(crate) struct Socket {
     pub options: Options,
     /// Reported once, to the first call that asks.
     pub error: Option<Errno>,
-    /// The number of the record of the last segment's arrival.
+    /// The records that a read and a segment follow from: of the last arrival of data, and of the last write.
     pub arrival: u32,
+    pub(super) written: u32,
     pub(super) remote: SocketAddrV4,
     pub(super) bound_to: SocketAddrV4,
     pub(super) state: State,
@@ -78,6 +79,7 @@ impl Socket {
             options,
             error: None,
             arrival: 0,
+            written: 0,
             remote: UNBOUND,
             bound_to: UNBOUND,
             state: State::Closed,
@@ -104,9 +106,10 @@ impl Socket {
     ) {
         (self.local, self.remote) = (local, remote);
         self.outgoing = Sender::new(initial, self.is_loopback());
+        self.incoming = Receiver::new(self.receive_capacity());
         self.state = if syn.is_some() { State::SynReceived } else { State::SynSent };
         if let Some(syn) = syn {
-            self.synchronize(syn);
+            self.incoming.synchronize(syn);
         }
         self.send_syn(cx);
         self.restart_retries(cx.now);
@@ -240,6 +243,9 @@ impl Socket {
             return;
         }
         self.is_write_shut = true;
+        if self.outgoing.buffer.is_empty() {
+            self.written = cx.record;
+        }
         self.state = match self.state {
             State::Established => State::FinWait1,
             State::CloseWait => State::LastAck,
@@ -273,7 +279,7 @@ impl Socket {
 
     /// Ends the connection with an error.
     pub(super) fn fail(&mut self, error: i32, cx: &mut Context<'_>) {
-        self.error = Some(Errno(error));
+        (self.error, self.arrival) = (Some(Errno(error)), cx.record);
         self.finish(State::Closed, cx);
     }
 

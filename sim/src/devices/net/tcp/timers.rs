@@ -15,7 +15,7 @@ const SECOND: u64 = 1000 * MS;
 
 /// The period of the kernel's timer at 250 Hz.
 const TICK: u64 = 4 * MS;
-pub(super) const ACK_DELAY: u64 = 40 * MS;
+pub(super) const ACK_DELAY: u64 = 40 * MS + TICK;
 
 /// The bounds of the retransmission timeout. Linux rounds it up to a tick, and its timer is late by another.
 const MIN_RTO: u64 = 200 * MS + 2 * TICK;

@@ -1,0 +1,78 @@
+//! Segments of TCP in the trace.
+
+use std::net::Ipv4Addr;
+
+use serde::{Deserialize, Serialize};
+
+// The flags, with their values in a real header.
+pub(crate) const FIN: u8 = 0x01;
+pub(crate) const SYN: u8 = 0x02;
+pub(crate) const RST: u8 = 0x04;
+pub(crate) const ACK: u8 = 0x10;
+
+/// The number of bytes that a line shows.
+const EXCERPT: usize = 64;
+
+/// The header of a segment of TCP. Its ports are those of its [`Message`](super::Message).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Segment {
+    /// The sender's address, which may be one of loopback.
+    pub source: Ipv4Addr,
+    /// The receiver's address.
+    pub destination: Ipv4Addr,
+    /// FIN, SYN, RST and ACK, with the bits of RFC 9293.
+    pub flags: u8,
+    /// The sequence number, relative to the sender's SYN.
+    pub seq: u32,
+    /// The acknowledgement number, relative to the receiver's SYN.
+    pub ack: u32,
+    /// The sender's receive window, in bytes.
+    pub window: u32,
+    /// The length of the data, in bytes.
+    pub len: u32,
+}
+
+impl Segment {
+    /// Whether the segment begins a connection, or answers one that does.
+    pub fn is_syn(&self) -> bool {
+        self.flags & SYN != 0
+    }
+
+    pub(crate) fn is_bare_ack(&self) -> bool {
+        self.flags == ACK && self.len == 0
+    }
+
+    pub(crate) fn name(&self) -> &'static str {
+        match self.flags & !ACK {
+            _ if self.len > 0 => "Data",
+            SYN if self.flags == SYN => "SYN",
+            SYN => "SYN-ACK",
+            FIN => "FIN",
+            RST => "RST",
+            _ => "ACK",
+        }
+    }
+
+    /// `Data("PING\r\n"), seq 1, ack 1, len 6, from port 45012`
+    pub(crate) fn describe(&self, port: u16, data: &[u8]) -> String {
+        let Segment { flags, seq, ack, window, len, .. } = *self;
+        let parts = [
+            Some(if len > 0 { format!("Data({})", excerpt(data)) } else { self.name().to_owned() }),
+            (len > 0 && flags & FIN != 0).then(|| "FIN".to_owned()),
+            Some(format!("seq {seq}")),
+            (flags & ACK != 0).then(|| format!("ack {ack}")),
+            (len > 0).then(|| format!("len {len}")),
+            self.is_bare_ack().then(|| format!("window {window}")),
+            Some(format!("from port {port}")),
+        ];
+        parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
+    }
+}
+
+/// The first bytes in quotes, with a dot for each that is neither printable nor the end of a line.
+pub(crate) fn excerpt(data: &[u8]) -> String {
+    let shown = |byte: &u8| if matches!(byte, b' '..=b'~' | b'\r' | b'\n') { char::from(*byte) } else { '.' };
+    let text: String = data.iter().take(EXCERPT).map(shown).collect();
+    format!("{text:?}{}", if data.len() > EXCERPT { "…" } else { "" })
+}
