@@ -23,7 +23,7 @@ pub(crate) struct ExportArgs {
     /// The run; or a history, to write it in the other format.
     #[command(flatten)]
     pub run: RunArgs,
-    /// Write the messages as UDP packets, for Wireshark (pcapng)
+    /// Write the messages as IP packets, for Wireshark (pcapng)
     #[arg(long, value_name = "FILE")]
     pub pcap: Option<PathBuf>,
     /// Write tasks, messages and faults on a timeline, for ui.perfetto.dev (trace-event JSON)

@@ -35,7 +35,7 @@ pub(crate) struct RecordOptions {
     pub last: Option<usize>,
     /// Receives every record, including the discarded ones.
     pub listener: Option<Listener>,
-    /// The bytes of messages.
+    /// The bytes of messages, and the segments of TCP that only acknowledge, which would drown a story.
     pub payloads: bool,
     /// The run as a frozen scenario, in the report.
     pub frozen: bool,
@@ -65,7 +65,7 @@ impl Recording {
             }
         };
         let recorder = Recorder::new(Box::new(keep)).with_causes();
-        let recorder = if payloads { recorder.with_payloads() } else { recorder };
+        let recorder = if payloads { recorder.with_payloads() } else { recorder.without_acks() };
         let options = RunOptions { recorder: Some(recorder), freeze, history: true, ..RunOptions::default() };
         let report = *task::run(task, seed, options).into_report()?;
         let (records, dropped) = std::mem::take(&mut *kept.lock().unwrap_or_else(PoisonError::into_inner));

@@ -2,7 +2,7 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `pcap` | messages as UDP packets, for Wireshark |
+//! | `pcap` | messages as UDP and TCP packets, for Wireshark |
 //! | `perfetto` | tasks, messages and faults on a timeline, for Perfetto |
 //! | `history` | the operations of clients, for other checkers: JSON lines and Jepsen's EDN |
 //! | `events` | what the system reported about itself, as JSON lines |

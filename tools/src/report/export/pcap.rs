@@ -1,12 +1,15 @@
 //! The network as a capture: pcapng (draft-ietf-opsawg-pcapng), which Wireshark and tshark read.
 //!
-//! Each node is an interface. A message is an IPv4 packet with a UDP datagram on the interface of its sender, and one
-//! more on that of its receiver for each copy that arrives. The comment of a packet says what the message says, and why
-//! it was lost.
+//! Each node is an interface. A message is an IPv4 packet with a UDP datagram or a TCP segment on the interface of its
+//! sender, and one more on that of its receiver for each copy that arrives. The comment of a packet says what the
+//! message says, and why it was lost.
+//!
+//! Wireshark takes the second sight of a segment for a retransmission. For its analysis of TCP, first save the packets
+//! of one node: `tshark -r run.pcapng -Y 'frame.interface_name == "server-0"' -w server-0.pcapng`.
 
 use std::collections::BTreeMap;
 
-use sim::trace::{Kind, Message};
+use sim::trace::{Kind, Message, Segment};
 
 use crate::runner::recording::Recording;
 
@@ -27,7 +30,12 @@ const NANOSECONDS: u8 = 9;
 const INBOUND: u32 = 1;
 const OUTBOUND: u32 = 2;
 
-const HEADERS: usize = 28;
+const TCP: u8 = 6;
+const UDP: u8 = 17;
+/// Windows count units of 2³ bytes, which is enough for the largest buffer.
+const WINDOW_SCALE: u8 = 3;
+
+const IP_HEADER: usize = 20;
 /// The size limit of an IPv4 packet. Longer messages are truncated.
 const LARGEST: usize = 65_535;
 
@@ -66,7 +74,7 @@ pub(crate) fn capture(run: &Recording) -> Vec<u8> {
             sent.insert(message.number, message);
         }
         let payload = sent.get(&message.number).map_or(&[][..], |sent| &sent.payload);
-        let packet = packet(message, payload);
+        let (packet, original) = packet(message, payload);
         let why = lost.get(&message.number).filter(|_| record.kind == Kind::Send);
         let why = why.map_or(String::new(), |why| format!("LOST, {why}: "));
         let mut body = Vec::new();
@@ -74,7 +82,7 @@ pub(crate) fn capture(run: &Recording) -> Vec<u8> {
         body.extend(((record.at_ns >> 32) as u32).to_le_bytes());
         body.extend((record.at_ns as u32).to_le_bytes());
         body.extend((packet.len() as u32).to_le_bytes());
-        body.extend(((HEADERS + payload.len()) as u32).to_le_bytes());
+        body.extend((original as u32).to_le_bytes());
         padded(&mut body, &packet);
         option(&mut body, COMMENT, format!("{why}#{} {}", message.number, message.content).as_bytes());
         option(&mut body, FLAGS, &flags.to_le_bytes());
@@ -84,28 +92,56 @@ pub(crate) fn capture(run: &Recording) -> Vec<u8> {
     out
 }
 
-/// The message as an IPv4 packet (RFC 791) with a UDP datagram (RFC 768).
-fn packet(message: &Message, payload: &[u8]) -> Vec<u8> {
-    let payload = &payload[..payload.len().min(LARGEST - HEADERS)];
-    let length = (HEADERS + payload.len()) as u16;
+/// The message as an IPv4 packet (RFC 791), and its length before truncation.
+fn packet(message: &Message, payload: &[u8]) -> (Vec<u8>, usize) {
+    let (protocol, source, destination) = match &message.segment {
+        Some(segment) => (TCP, segment.source, segment.destination),
+        None => (UDP, message.from.node.ip(), message.to.node.ip()),
+    };
+    let addresses = [source.octets(), destination.octets()].concat();
+    let mut inner = [message.from.port.to_be_bytes(), message.to.port.to_be_bytes()].concat();
+    inner.extend(message.segment.as_ref().map_or(vec![0; 4], tcp_header));
+    inner.extend(payload);
+    let original = IP_HEADER + inner.len();
+    inner.truncate(LARGEST - IP_HEADER);
+    let length = (inner.len() as u16).to_be_bytes();
+    if protocol == TCP {
+        let sum = checksum(&[&addresses[..], &[0, TCP], &length, &inner].concat());
+        inner[16..18].copy_from_slice(&sum);
+    } else {
+        // UDP (RFC 768) has its length here. Over IPv4 it may leave out its checksum.
+        inner[4..6].copy_from_slice(&length);
+    }
     let mut packet = vec![0x45, 0];
-    packet.extend(length.to_be_bytes());
+    packet.extend(((IP_HEADER + inner.len()) as u16).to_be_bytes());
     packet.extend((message.number as u16).to_be_bytes());
-    // Not to be fragmented, 64 hops, UDP, and room for the checksum.
-    packet.extend([0x40, 0, 64, 17, 0, 0]);
-    packet.extend(message.from.node.ip().octets());
-    packet.extend(message.to.node.ip().octets());
-    let sum: u32 = packet.chunks(2).map(|pair| u32::from(pair[0]) << 8 | u32::from(pair[1])).sum();
+    // Not to be fragmented, 64 hops, and room for the checksum.
+    packet.extend([0x40, 0, 64, protocol, 0, 0]);
+    packet.extend(addresses);
+    let sum = checksum(&packet);
+    packet[10..12].copy_from_slice(&sum);
+    packet.extend(inner);
+    (packet, original)
+}
+
+/// The header of TCP (RFC 9293) after its ports, with room for the checksum.
+fn tcp_header(segment: &Segment) -> Vec<u8> {
+    // A SYN announces the scale of later windows (RFC 7323).
+    let (options, scale): (&[u8], _) =
+        if segment.is_syn() { (&[1, 3, 3, WINDOW_SCALE], 0) } else { (&[], WINDOW_SCALE) };
+    let mut header = [segment.seq.to_be_bytes(), segment.ack.to_be_bytes()].concat();
+    header.extend([(5 + options.len() as u8 / 4) << 4, segment.flags]);
+    header.extend(u16::try_from(segment.window.div_ceil(1 << scale)).unwrap_or(u16::MAX).to_be_bytes());
+    header.extend([0; 4]);
+    header.extend(options);
+    header
+}
+
+/// The Internet checksum (RFC 1071).
+fn checksum(bytes: &[u8]) -> [u8; 2] {
+    let sum: u32 = bytes.chunks(2).map(|pair| u32::from(pair[0]) << 8 | u32::from(*pair.get(1).unwrap_or(&0))).sum();
     let folded = (sum & 0xFFFF) + (sum >> 16);
-    let checksum = !((folded & 0xFFFF) + (folded >> 16)) as u16;
-    packet[10..12].copy_from_slice(&checksum.to_be_bytes());
-    packet.extend(message.from.port.to_be_bytes());
-    packet.extend(message.to.port.to_be_bytes());
-    packet.extend((length - 20).to_be_bytes());
-    // No checksum: over IPv4 it may be left out.
-    packet.extend([0, 0]);
-    packet.extend(payload);
-    packet
+    (!((folded & 0xFFFF) + (folded >> 16)) as u16).to_be_bytes()
 }
 
 /// A block: its type, its length before and after, and its body.

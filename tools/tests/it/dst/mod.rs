@@ -18,6 +18,7 @@ mod screen;
 mod shrink;
 mod sweep;
 mod system;
+mod tcp;
 mod tolerated;
 mod usage;
 mod width;

@@ -89,16 +89,22 @@ impl<'a> Narrator<'a> {
         self.tell_messages(op, weight);
     }
 
-    /// Describes the requests and replies of an operation. A repeated message appears once.
+    /// Describes the requests and replies of an operation. A repeated message appears once, and of a long piece of
+    /// a stream only its first segment.
     fn tell_messages(&mut self, op: usize, weight: u32) {
         let (run, client) = (self.run, &self.history[op].node);
         // A reply that causes nothing came too late, and may belong to an earlier operation.
         let causes: BTreeSet<u64> = self.during(op).flat_map(|(_, record)| record.causes.iter().copied()).collect();
-        let mut distinct = BTreeMap::new();
+        let (mut distinct, mut flowing) = (BTreeMap::new(), None);
         for (event, record) in self.during(op) {
             let is_used = record.kind == Kind::Send || record.kind == Kind::Recv && causes.contains(&(event as u64));
             if let Some(message) = record.message.as_ref().filter(|_| is_used) {
-                distinct.entry((record.kind, &message.content)).or_insert((event, message, 0)).2 += 1;
+                let flow = message.segment.filter(|segment| segment.len > 0).map(|_| (message.from, message.to));
+                let key = (record.kind, &message.content);
+                if flow.is_none() || flow != flowing || distinct.contains_key(&key) {
+                    distinct.entry(key).or_insert((event, message, 0)).2 += 1;
+                }
+                flowing = flow;
             }
         }
         for ((kind, _), (event, message, count)) in distinct {
@@ -139,7 +145,8 @@ impl<'a> Narrator<'a> {
     /// The last request of an operation that carries its command.
     fn request(&self, op: usize) -> Option<(usize, &'a str)> {
         let request = self.during(op).filter(|(_, record)| record.kind == Kind::Send).last()?;
-        let message = request.1.message.as_ref()?;
+        // A segment is a piece of a stream, and has no fields to compare.
+        let message = request.1.message.as_ref().filter(|message| message.segment.is_none())?;
         Some((request.0, body(&message.content, &message.name)))
     }
 
