@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use serde::{Deserialize, Serialize};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 const NODES: u16 = 5;
 const HEARTBEAT: Duration = Duration::from_millis(10);
@@ -17,9 +18,31 @@ const LENGTH: Duration = Duration::from_secs(10);
 #[derive(Serialize, Deserialize)]
 struct Ping(u64);
 
+/// The size of a message on a stream.
+const MESSAGE: usize = 64;
+
+/// Sends each message of a stream back.
+async fn echo(mut stream: impl AsyncRead + AsyncWrite + Unpin) {
+    let mut message = [0; MESSAGE];
+    while stream.read_exact(&mut message).await.is_ok() {
+        stream.write_all(&message).await.unwrap();
+        // madsim sends nothing before a flush.
+        stream.flush().await.unwrap();
+    }
+}
+
+async fn ping(mut stream: impl AsyncRead + AsyncWrite + Unpin, calls: u64) {
+    let mut message = [7; MESSAGE];
+    for _ in 0..calls {
+        stream.write_all(&message).await.unwrap();
+        stream.flush().await.unwrap();
+        stream.read_exact(&mut message).await.unwrap();
+    }
+}
+
 mod ours {
     use super::{Duration, HEARTBEAT, LENGTH, NODES, Ping};
-    use sim::net::UdpSocket;
+    use sim::net::{TcpListener, TcpStream, UdpSocket};
     use sim::{NodeId, rpc, simulate, task, time};
 
     struct Echo;
@@ -76,6 +99,23 @@ mod ours {
         run.unwrap().value
     }
 
+    pub(crate) fn stream(calls: u64) {
+        let run = simulate(1, |sim| {
+            let server = sim.node("server", || async {
+                let (stream, _) = TcpListener::bind(1).unwrap().accept().await.unwrap();
+                stream.set_nodelay(true).unwrap();
+                super::echo(stream).await;
+            });
+            let done = sim.client("client", async move {
+                let stream = TcpStream::connect(server.port(1)).await.unwrap();
+                stream.set_nodelay(true).unwrap();
+                super::ping(stream, calls).await;
+            });
+            sim.wait(done, Duration::from_secs(3600))
+        });
+        run.unwrap().value.unwrap();
+    }
+
     pub(crate) fn sleepers() -> u64 {
         let run = simulate(1, |sim| {
             sim.node("node", || async {
@@ -128,7 +168,7 @@ mod ours {
 
 mod theirs {
     use super::{Duration, HEARTBEAT, LENGTH, NODES, Ping, SocketAddr};
-    use madsim::net::{Endpoint, UdpSocket, rpc};
+    use madsim::net::{Endpoint, TcpListener, TcpStream, UdpSocket, rpc};
     use madsim::runtime::{Handle, Runtime};
     use madsim::time;
 
@@ -198,6 +238,22 @@ mod theirs {
         })
     }
 
+    pub(crate) fn stream(calls: u64) {
+        on_a_thread(1, |runtime| {
+            let server = runtime.create_node().ip(address(0).ip()).build();
+            let client = runtime.create_node().ip(address(1).ip()).build();
+            server.spawn(async move {
+                let listener = TcpListener::bind(address(0)).await.unwrap();
+                super::echo(listener.accept().await.unwrap().0).await;
+            });
+            let done = client.spawn(async move {
+                time::sleep(Duration::from_millis(10)).await;
+                super::ping(TcpStream::connect(address(0)).await.unwrap(), calls).await;
+            });
+            runtime.block_on(done).unwrap();
+        });
+    }
+
     pub(crate) fn sleepers() {
         on_a_thread(1, |runtime| {
             let node = runtime.create_node().build();
@@ -261,6 +317,12 @@ fn kernel(c: &mut Criterion) {
     group.throughput(Throughput::Elements(CALLS));
     group.bench_function("sim", |b| b.iter(|| black_box(ours::ping_pong(CALLS))));
     group.bench_function("madsim", |b| b.iter(|| black_box(theirs::ping_pong(CALLS))));
+    group.finish();
+
+    let mut group = c.benchmark_group("stream");
+    group.throughput(Throughput::Elements(CALLS));
+    group.bench_function("sim", |b| b.iter(|| ours::stream(CALLS)));
+    group.bench_function("madsim", |b| b.iter(|| theirs::stream(CALLS)));
     group.finish();
 
     let mut group = c.benchmark_group("sleepers");
