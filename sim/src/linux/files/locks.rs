@@ -131,6 +131,9 @@ impl Thread {
         let end = if lock.l_len == 0 { u64::MAX } else { start.checked_add_signed(lock.l_len).ok_or(EINVAL)? };
         let kind = i32::from(lock.l_type);
         let wanted = owner.request(false, start.min(end)..start.max(end), kind == libc::F_WRLCK);
+        let is_allowed =
+            if kind == libc::F_WRLCK { open.is_writable() } else { kind == libc::F_UNLCK || open.is_readable() };
+        require(is_allowed || matches!(operation, libc::F_GETLK | libc::F_OFD_GETLK), EBADF)?;
         match operation {
             libc::F_OFD_GETLK if owner.conflicts(&wanted) => {}
             libc::F_OFD_GETLK | libc::F_GETLK => self.memory.write(address, libc::F_UNLCK as i16)?,

@@ -7,6 +7,7 @@ use libc::{O_ACCMODE, O_CREAT, O_DIRECTORY, O_EXCL, O_RDONLY, O_TMPFILE, O_TRUNC
 
 use super::{Directory, ReadOnly, Regular, machine};
 use crate::api::fs::{self, OpenOptions};
+use crate::base::Errno;
 use crate::linux::descriptors::Object;
 use crate::linux::errno::*;
 use crate::linux::streams::devices::Device;
@@ -15,6 +16,9 @@ use crate::world;
 
 /// Where the dynamic linker finds the preloaded library.
 const PRELOADED: &str = "/seedbed/preload.so";
+
+/// The kernel's value, which it adds to the flags of each file. In the C library it is 0.
+const O_LARGEFILE: i32 = 0o100_000;
 
 const OWN_EXECUTABLE: &str = "proc/self/exe";
 
@@ -45,6 +49,11 @@ pub(crate) fn normalize(above: &str, path: &str) -> String {
     parts.join("/")
 }
 
+/// Whether the last component is `.` or `..`. Such a path names a directory that exists, and no entry of another.
+fn ends_in_dots(path: &str) -> bool {
+    matches!(path.trim_end_matches('/').rsplit('/').next(), Some("." | ".."))
+}
+
 /// `/etc/hosts`: the name of each node.
 fn hosts() -> String {
     let mut text = "127.0.0.1 localhost\n".to_owned();
@@ -73,7 +82,10 @@ impl Thread {
     pub(super) fn resolve(&self, at: i32, address: usize) -> Result<Target> {
         let path = self.path(address)?;
         if !self.is_in_linker() {
-            return self.target(self.absolute(at, &path)?);
+            return match self.target(self.absolute(at, &path)?)? {
+                Target::Disk(found) if ends_in_dots(&path) => Directory::on_disk(&found)?.path().map(Target::Disk),
+                target => Ok(target),
+            };
         }
         // Only the dynamic linker sees the machine, so no path of a library hides one of the disk.
         match &*path {
@@ -116,10 +128,19 @@ impl Thread {
         match self.resolve(at, address) {
             Ok(Target::Disk(path)) => Ok(path),
             // A new name in a mounted folder.
-            Err(ENOENT) if self.absolute(at, &self.path(address)?).is_ok() => Err(EROFS),
+            Err(ENOENT) if self.absolute(at, &self.path(address)?).is_ok_and(|path| self.target(path).is_err()) => {
+                Err(EROFS)
+            }
             Ok(_) => Err(EROFS),
             Err(error) => Err(error),
         }
+    }
+
+    /// The path of an entry that is about to be removed or replaced; `None` for `.` and `..`.
+    fn entry(&self, at: i32, address: usize) -> Result<Option<String>> {
+        let path = self.changeable(at, address)?;
+        world::with(|world| world.disk().namespace().resolve_parent(&path))?;
+        Ok((!ends_in_dots(&self.path(address)?)).then_some(path))
     }
 
     pub(crate) async fn openat(&self, at: i32, address: usize, flags: i32) -> Result {
@@ -137,7 +158,7 @@ impl Thread {
             Err(ENOENT) if flags & O_CREAT != 0 => return self.changeable(at, address).and(Err(ENOENT)),
             Err(error) => return Err(error),
         };
-        self.install(object, flags)
+        self.install(object, flags | O_LARGEFILE)
     }
 
     /// The only link is that to the executable.
@@ -160,8 +181,10 @@ impl Thread {
     }
 
     pub(crate) async fn unlinkat(&self, at: i32, address: usize, flags: i32) -> Result {
-        let path = self.changeable(at, address)?;
-        if flags & libc::AT_REMOVEDIR == 0 { fs::remove_file(path).await } else { fs::remove_dir(path).await }?;
+        match flags & libc::AT_REMOVEDIR {
+            0 => fs::remove_file(self.changeable(at, address)?).await?,
+            _ => fs::remove_dir(self.entry(at, address)?.ok_or(EINVAL)?).await?,
+        }
         Ok(0)
     }
 
@@ -169,7 +192,8 @@ impl Thread {
         if flags != 0 {
             return Err(self.refuse("the simulated disk has no flags for renames: use a plain rename"));
         }
-        fs::rename(self.changeable(from.0, from.1)?, self.changeable(to.0, to.1)?).await?;
+        let (from, to) = self.entry(from.0, from.1)?.zip(self.entry(to.0, to.1)?).ok_or(Errno(libc::EBUSY))?;
+        fs::rename(from, to).await?;
         Ok(0)
     }
 
@@ -185,7 +209,7 @@ async fn open_on_disk(path: &str, flags: i32) -> Result<Object> {
     let (writes, creates, is_new) = (flags & O_ACCMODE != O_RDONLY, has(O_CREAT), has(O_CREAT | O_EXCL));
     match fs::metadata(path).await {
         Ok(found) if found.is_dir() && !is_new => {
-            require(!writes && !creates, EISDIR)?;
+            require(!writes && !creates && !has(O_TRUNC), EISDIR)?;
             Ok(Object::Directory(Directory::on_disk(path)?))
         }
         Ok(found) if found.is_file() && has(O_DIRECTORY) => Err(ENOTDIR),
