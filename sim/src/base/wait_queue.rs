@@ -47,7 +47,8 @@ impl WaitQueue {
 
     /// Announces events. `wake` gets the wakers of the tasks that wait for them, in the order of registration.
     pub(crate) fn wake(&self, events: Events, wake: &mut dyn FnMut(Waker)) {
-        for watcher in self.watchers.borrow().iter().filter_map(Weak::upgrade) {
+        // The newest comes first, as on Linux. That decides the order of an epoll instance's events.
+        for watcher in self.watchers.borrow().iter().rev().filter_map(Weak::upgrade) {
             watcher.notify(events, wake);
         }
         let mut sleepers = self.sleepers.borrow_mut();

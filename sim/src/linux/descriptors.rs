@@ -172,7 +172,7 @@ impl Thread {
                 Ok(0)
             }
             libc::FIONREAD => {
-                let bytes = file.stream().and_then(Stream::readable_bytes).ok_or(ENOTTY)?;
+                let bytes = file.stream().ok_or(ENOTTY)?.readable_bytes()?;
                 Ok(self.memory.write(argument, bytes as i32).map(|()| 0)?)
             }
             request @ (libc::FIOCLEX | libc::FIONCLEX) => {

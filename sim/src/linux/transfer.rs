@@ -10,7 +10,7 @@ use super::errno::*;
 use super::streams::Stream;
 use super::{Result, Thread, require};
 use crate::api::net::socket::Received;
-use crate::base::wait_queue::{Events, IN, OUT};
+use crate::base::wait_queue::{ERR, Events, IN, OUT};
 
 /// Linux transfers no more in one call.
 const MAX_TRANSFER: usize = 0x7FFF_F000;
@@ -69,6 +69,13 @@ impl Buffers {
     }
 }
 
+impl OpenFile {
+    /// Whether TCP has an error to report. A call that has transferred something leaves it for the next one.
+    fn has_error(&self) -> bool {
+        self.socket().is_ok_and(|socket| socket.events() & ERR != 0)
+    }
+}
+
 impl Thread {
     /// Reads an array of `iovec`.
     pub(super) fn buffers(&self, address: usize, count: usize) -> Result<Buffers> {
@@ -84,7 +91,8 @@ impl Thread {
         if let Some(stream) = file.stream() {
             require(at.is_none(), ESPIPE)?;
             require(file.is_readable(), EBADF)?;
-            if buffers.len() == 0 {
+            // An eventfd and its like need room for a number.
+            if buffers.len() == 0 && stream.file_type() != 0 {
                 return Ok(0);
             }
             return Ok(self.receive(&file, stream, &buffers, 0).await?.len.min(buffers.len()));
@@ -132,9 +140,15 @@ impl Thread {
         let (limit, mut bytes) = (into.len(), self.scratch.take());
         let mut all = Received { from: None, len: 0 };
         let mut attempt = || loop {
+            if all.len > 0 && file.has_error() && stream.readable_bytes() == Ok(0) {
+                return Ok(0);
+            }
             bytes.clear();
             let part = stream.read(self, limit - all.len, flags & MSG_PEEK != 0, &mut bytes)?;
-            into.scatter(self.memory, all.len, &bytes)?;
+            // With this flag TCP discards the bytes.
+            if flags & libc::MSG_TRUNC == 0 || part.from.is_some() || file.socket().is_err() {
+                into.scatter(self.memory, all.len, &bytes)?;
+            }
             all = Received { from: part.from, len: all.len + part.len };
             if flags & (MSG_WAITALL | MSG_PEEK) != MSG_WAITALL
                 || part.from.is_some()
@@ -161,6 +175,9 @@ impl Thread {
         let (len, mut sent, mut bytes) = (from.len(), 0, self.scratch.take());
         let blocks = !file.has(O_NONBLOCK) && flags & MSG_DONTWAIT == 0;
         let mut attempt = || loop {
+            if sent > 0 && file.has_error() {
+                return Ok(sent);
+            }
             from.gather(self.memory, sent, CHUNK.min(len - sent), &mut bytes)?;
             let written = stream.write(self, &bytes, to)?;
             sent += written;

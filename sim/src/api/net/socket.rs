@@ -112,11 +112,13 @@ impl Socket {
         world.node(self.node).sockets.bind_udp(self.id.cast(), self.node.ip(), address, draw)
     }
 
-    /// Gives a UDP socket a port if it has none. Returns the peer's node, the source address and the destination.
+    /// Gives a UDP socket a port if it has none.
+    fn ensure_port(&self, world: &mut World) -> Result<(), Errno> {
+        if self.udp(world).local.port() == 0 { self.bind_udp(world, UNBOUND) } else { Ok(()) }
+    }
+
+    /// Returns the peer's node, the source address and the destination.
     fn route_udp(&self, world: &mut World, to: SocketAddrV4) -> Result<(NodeId, Ipv4Addr, SocketAddrV4), Errno> {
-        if self.udp(world).local.port() == 0 {
-            self.bind_udp(world, UNBOUND)?;
-        }
         let (peer, mut to) = world.route_to(self.node, to)?;
         let source = self.udp(world).source(self.node.ip(), *to.ip())?;
         // A datagram carries no address, so all of 127.0.0.0/8 is one.
@@ -142,6 +144,7 @@ impl Socket {
                 let to = world.route_to(self.node, address).map(|(_, to)| to);
                 return world.tcp(self.node, |stack, cx| stack.connect(self.id.cast(), to, cx));
             }
+            self.ensure_port(world)?;
             let (_, source, to) = self.route_udp(world, address)?;
             let udp = self.udp(world);
             udp.local.set_ip(source);
@@ -160,6 +163,8 @@ impl Socket {
     }
 
     fn send_datagram(&self, world: &mut World, data: &[u8], to: Option<SocketAddrV4>) -> Result<usize, Errno> {
+        // Even a send that fails binds the socket.
+        self.ensure_port(world)?;
         let to = to.or(self.udp(world).peer).ok_or(Errno(libc::EDESTADDRREQ))?;
         if to.port() == 0 {
             return Err(Errno(libc::EINVAL));

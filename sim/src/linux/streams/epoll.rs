@@ -55,8 +55,13 @@ struct Epoll {
 }
 
 impl Stream for Rc<Epoll> {
+    /// The items before the first one with events leave the list.
     fn events(&self) -> Events {
-        if self.ready.borrow().iter().any(|item| item.events() != 0) { IN } else { 0 }
+        let mut ready = self.ready.borrow_mut();
+        while let Some(item) = ready.pop_front_if(|item| item.events() == 0) {
+            item.is_listed.set(false);
+        }
+        if ready.is_empty() { 0 } else { IN }
     }
 
     fn wait_queue(&self) -> Option<&WaitQueue> {
@@ -140,7 +145,9 @@ impl Thread {
         item.wanted.set(events | ERR | HUP);
         item.data.set(data);
         let events = item.events();
-        item.notify(events, &mut Waker::wake);
+        if !item.is_listed.get() {
+            item.notify(events, &mut Waker::wake);
+        }
         Ok(0)
     }
 

@@ -20,7 +20,7 @@ use std::net::SocketAddrV4;
 use std::task::Waker;
 
 use super::descriptors::OpenFile;
-use super::errno::EINVAL;
+use super::errno::{EINVAL, ENOTTY};
 use super::{Result, Thread};
 use crate::api::net::socket::Received;
 use crate::base::wait_queue::{Events, IN, OUT, WaitQueue};
@@ -48,8 +48,8 @@ pub(crate) trait Stream: Any {
     }
 
     /// The answer to `FIONREAD`.
-    fn readable_bytes(&self) -> Option<usize> {
-        None
+    fn readable_bytes(&self) -> Result {
+        Err(ENOTTY)
     }
 
     /// The bits of `S_IFMT`.

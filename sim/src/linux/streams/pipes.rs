@@ -9,6 +9,7 @@ use libc::{O_CLOEXEC, O_NONBLOCK, O_RDONLY, O_RDWR, O_WRONLY};
 
 use super::{Stream, announce, received};
 use crate::api::net::socket::Received;
+use crate::base::Errno;
 use crate::base::wait_queue::{ANY, ERR, Events, HUP, IN, OUT, RDHUP, WaitQueue};
 use crate::linux::descriptors::Object;
 use crate::linux::errno::*;
@@ -21,7 +22,24 @@ const CAPACITY: usize = 64 << 10;
 #[derive(Default)]
 struct Pipe {
     bytes: RefCell<VecDeque<u8>>,
+    /// Between sockets: what is unread of each write.
+    writes: RefCell<VecDeque<usize>>,
     is_closed: Cell<bool>,
+    /// Whether the writing socket was closed with unread data, and the reader has not been told.
+    is_reset: Cell<bool>,
+}
+
+impl Pipe {
+    /// Notes that bytes were read. Returns whether that has freed the buffer of a write.
+    fn free(&self, mut len: usize) -> bool {
+        let mut writes = self.writes.borrow_mut();
+        let before = writes.len();
+        while let Some(write) = writes.pop_front_if(|write| *write <= len) {
+            len -= write;
+        }
+        writes.iter_mut().take(1).for_each(|write| *write -= len);
+        writes.len() < before
+    }
 }
 
 /// One end of a pipe, or one socket of a pair.
@@ -51,6 +69,11 @@ impl End {
         announce(&self.peer, IN);
     }
 
+    /// The pending error of a socket, which is reported once.
+    pub(super) fn take_error(&self) -> Result<()> {
+        require(!self.incoming.iter().any(|pipe| pipe.is_reset.take()), Errno(libc::ECONNRESET))
+    }
+
     pub(super) fn shutdown(&self, how: Shutdown) {
         let closed = [(&self.incoming, how != Shutdown::Write), (&self.outgoing, how != Shutdown::Read)];
         closed
@@ -64,6 +87,9 @@ impl End {
 
 impl Drop for End {
     fn drop(&mut self) {
+        if let (Some(incoming), Some(outgoing)) = (&self.incoming, &self.outgoing) {
+            outgoing.is_reset.set(!incoming.bytes.take().is_empty());
+        }
         self.shutdown(Shutdown::Both);
     }
 }
@@ -72,12 +98,16 @@ impl Stream for End {
     fn read(&self, _: &Thread, limit: usize, peek: bool, into: &mut Vec<u8>) -> Result<Received> {
         let pipe = self.incoming.as_ref().ok_or(EBADF)?;
         let mut bytes = pipe.bytes.borrow_mut();
-        require(!bytes.is_empty() || pipe.is_closed.get(), EAGAIN)?;
+        if bytes.is_empty() {
+            self.take_error()?;
+            require(pipe.is_closed.get(), EAGAIN)?;
+        }
         let (len, was_full) = (limit.min(bytes.len()), bytes.len() + libc::PIPE_BUF > CAPACITY);
         if peek {
             return received(bytes.range(..len).copied(), into);
         }
-        if was_full {
+        // Linux 7.3 gives a socket an edge for each write that its peer has read to the end, though it never was full.
+        if pipe.free(len) || was_full {
             announce(&self.peer, OUT);
         }
         received(bytes.drain(..len), into)
@@ -85,10 +115,14 @@ impl Stream for End {
 
     fn write(&self, _: &Thread, bytes: &[u8], _: Option<SocketAddrV4>) -> Result {
         let pipe = self.outgoing.as_ref().ok_or(EBADF)?;
-        require(!pipe.is_closed.get(), EPIPE)?;
+        require(!pipe.is_closed.get() || bytes.is_empty() && !self.is_socket(), EPIPE)?;
+        if bytes.is_empty() {
+            return Ok(0);
+        }
         let len = bytes.len().min(CAPACITY.saturating_sub(pipe.bytes.borrow().len()));
         // A small write is atomic.
         require(len == bytes.len() || len > 0 && bytes.len() > libc::PIPE_BUF, EAGAIN)?;
+        pipe.writes.borrow_mut().extend(self.is_socket().then_some(len));
         self.push(&bytes[..len]);
         Ok(len)
     }
@@ -102,15 +136,17 @@ impl Stream for End {
             true => when(at_end, IN | RDHUP) | when(at_end && is_broken, HUP),
             false => when(at_end, HUP) | when(is_broken, ERR),
         };
-        when(self.readable_bytes() > Some(0), IN) | when(has_room, OUT) | closed
+        let incoming = |pipe: &Rc<Pipe>| when(!pipe.bytes.borrow().is_empty(), IN) | when(pipe.is_reset.get(), ERR);
+        self.incoming.as_ref().map_or(0, incoming) | when(has_room, OUT) | closed
     }
 
     fn wait_queue(&self) -> Option<&WaitQueue> {
         Some(&self.own)
     }
 
-    fn readable_bytes(&self) -> Option<usize> {
-        self.incoming.as_ref().map(|pipe| pipe.bytes.borrow().len())
+    /// Both ends of a pipe tell what it holds.
+    fn readable_bytes(&self) -> Result {
+        Ok(self.incoming.as_ref().or(self.outgoing.as_ref()).map_or(0, |pipe| pipe.bytes.borrow().len()))
     }
 
     fn file_type(&self) -> u32 {

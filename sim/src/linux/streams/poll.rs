@@ -94,12 +94,12 @@ impl Thread {
         let count = usize::try_from(count).map_err(|_| EINVAL)?.min(self.max_descriptors());
         let kinds = [(IN, IN | HUP | ERR), (OUT, OUT | ERR), (0, 0)];
         let (len, mut polled) = (count.div_ceil(64) * 8, Vec::new());
-        for (set, (wanted, _)) in sets.into_iter().zip(kinds).filter(|(set, (wanted, _))| *set != 0 && *wanted != 0) {
+        for (set, (wanted, _)) in sets.into_iter().zip(kinds).filter(|(set, _)| *set != 0) {
             let mut bits = Vec::new();
             self.memory.read_bytes(set, len, &mut bits)?;
             for number in (0..count).filter(|number| bits[number / 8] >> (number % 8) & 1 == 1) {
                 self.file(number as i32)?;
-                polled.push(pollfd { fd: number as i32, events: wanted as i16, revents: 0 });
+                polled.extend((wanted != 0).then_some(pollfd { fd: number as i32, events: wanted as i16, revents: 0 }));
             }
         }
         let mask = if mask == 0 { 0 } else { self.memory.read(mask)? };

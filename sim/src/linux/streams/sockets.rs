@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use libc::{AF_INET, MSG_TRUNC, O_CLOEXEC, O_NONBLOCK, O_RDWR, SO_LINGER, SO_RCVTIMEO, SO_SNDTIMEO, SOL_SOCKET};
 
-use super::Stream;
 use super::pipes::End;
+use super::{Stream, announce};
 use crate::api::net::socket::{Protocol, Received, Socket};
 use crate::base::Errno;
 use crate::base::wait_queue::{Events, IN, OUT, WaitQueue};
@@ -28,7 +28,12 @@ impl Stream for Socket {
     }
 
     fn write(&self, _: &Thread, bytes: &[u8], to: Option<SocketAddrV4>) -> Result {
-        self.send(bytes, to)
+        let sent = self.send(bytes, to)?;
+        // Linux 7.3 gives an edge for each datagram that has left, though the buffer never was full.
+        if self.option(SOL_SOCKET, libc::SO_TYPE) == Some(Ok(libc::SOCK_DGRAM)) {
+            announce(self.wait_queue(), OUT);
+        }
+        Ok(sent)
     }
 
     fn events(&self) -> Events {
@@ -39,8 +44,9 @@ impl Stream for Socket {
         Some(Socket::wait_queue(self))
     }
 
-    fn readable_bytes(&self) -> Option<usize> {
-        Some(Socket::readable_bytes(self))
+    fn readable_bytes(&self) -> Result {
+        require(self.option(SOL_SOCKET, libc::SO_ACCEPTCONN) != Some(Ok(1)), EINVAL)?;
+        Ok(Socket::readable_bytes(self))
     }
 
     fn file_type(&self) -> u32 {
@@ -174,7 +180,9 @@ impl Thread {
         file.any_socket()?;
         let integer = || match file.socket() {
             Ok(socket) => socket.option(option.0, option.1).unwrap_or_else(|| Err(self.unknown_option(option))),
-            Err(_) if option == (SOL_SOCKET, libc::SO_ERROR) => Ok(0),
+            Err(_) if option == (SOL_SOCKET, libc::SO_ERROR) => {
+                Ok(file.downcast::<End>().and_then(|end| end.take_error().err()).map_or(0, |Errno(number)| number))
+            }
             Err(_) => Err(ENOPROTOOPT),
         };
         let bytes = match option {

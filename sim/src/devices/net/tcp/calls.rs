@@ -6,7 +6,7 @@ use std::rc::Rc;
 use super::socket::{Owner, Phase, Socket, State};
 use super::{Context, SocketId, Stack, pair};
 use crate::base::Errno;
-use crate::base::wait_queue::{ANY, WaitQueue};
+use crate::base::wait_queue::{ANY, ERR, WaitQueue};
 use crate::devices::net::ip::{self, UNBOUND};
 use crate::devices::net::options::{Options, Setting};
 
@@ -134,6 +134,7 @@ impl Stack {
         let ip = *old.bound_to.ip();
         (new.local, new.bound_to) = (SocketAddrV4::new(ip, old.local.port()), old.bound_to);
         *old = new;
+        old.wake(ERR, cx);
     }
 
     /// Resets the connections that nobody has accepted, and forgets those in their handshake.

@@ -1,6 +1,7 @@
 //! The receiving half of a socket: what a segment does to it.
 
 use std::collections::VecDeque;
+use std::net::Shutdown;
 
 use super::Context;
 use super::segment::{ACK, FIN, Header, RST, SYN};
@@ -151,6 +152,10 @@ impl Socket {
             }
             self.receive_ack(header, cx);
             self.restart_keep_alive(cx.now);
+            // Of two ends that have connected at once, one may have been shut down before.
+            if !is_active && self.is_write_shut {
+                self.shutdown(Shutdown::Write, cx);
+            }
             self.wake(ANY, cx);
             return !header.has(SYN);
         }
@@ -215,7 +220,8 @@ impl Socket {
         if self.incoming.has_ended {
             return self.send_ack(cx);
         }
-        if self.is_read_shut && self.is_write_shut && !data.is_empty() && header.seq + data.len() as u64 > before {
+        let is_deaf = self.is_read_shut && matches!(self.state, State::FinWait1 | State::FinWait2);
+        if is_deaf && !data.is_empty() && header.seq + data.len() as u64 > before {
             // Nobody will read this.
             cx.refuse(header, data.len());
             return self.fail(libc::ECONNRESET, cx);
