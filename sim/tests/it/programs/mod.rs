@@ -1,5 +1,6 @@
 //! Unmodified executables as nodes.
 
+mod differential;
 mod failures;
 mod linux;
 mod nodes;

@@ -1,0 +1,185 @@
+//! The differential test: one executable runs random scripts of system calls on the real kernel and in the simulator,
+//! and must print the same. The scripts are in `tests/programs/src/bin/differential`.
+//!
+//! The model follows Linux 7.3. These differences are known, and the scripts avoid them or do not print them:
+//!
+//! | difference | reason |
+//! |---|---|
+//! | How much a full buffer holds | Linux counts the memory of packets and pages; the model counts bytes. |
+//! | Nagle's algorithm, and all else that waits for a timer | It depends on the load. Other tests have measured times. |
+//! | The order of epoll's events after a TCP `shutdown` | The real loopback wakes the peer before the caller. |
+//! | `listen` after a failed `connect`; `connect` after listening | Linux 7.3 gives `EINVAL`, which no manual says. |
+//! | `bind` after a connection has ended | Linux keeps TIME_WAIT apart from the socket; the model does not. |
+//! | `SO_REUSEADDR` for UDP; the IP address of a local sender | A datagram of the model goes from port to port. |
+//! | Options, addresses and `listen` for a socket pair | A pair is simulated as two pipes. |
+//! | `RDNORM` and `WRNORM` for eventfd and epoll; `PRI` | The model takes them for `IN` and `OUT`; nothing is urgent. |
+//! | `FIONREAD` on epoll; how deep epoll nests | The errno depends on the version; the model has no limit. |
+//! | `missing/../a` is found | The disk has no links, so `..` is resolved without a lookup. |
+//! | In a removed directory each path is `ENOENT`, even `.` | Paths are resolved from the root. |
+//! | The errno of a rename to `name/` that is wrong in two ways | Linux 7.3 checks the slash later than the model. |
+//! | `F_OFD_GETLK` does not describe the lock in the way | Linux may choose any of several. |
+
+use std::ops::Range;
+use std::process::Command;
+
+use sim::Policy;
+use sim::program::Program;
+
+use super::{built, run};
+
+/// The scripts of one process.
+const BATCH: u64 = 25;
+
+/// On the real kernel, a script mostly waits for delayed acknowledgements.
+const THREADS: usize = 8;
+
+/// What the scripts must reach: the start of a call, and its results.
+type Coverage = [(&'static str, &'static [&'static str])];
+
+/// The events of a TCP socket, whether it has a peer, two reads and a write. No script waits for a timeout.
+const STATES: &[&str] = &[
+    "OUT|HUP ENOTCONN ENOTCONN ENOTCONN EPIPE",            // never connected
+    "0 ENOTCONN EAGAIN EAGAIN EAGAIN",                     // connecting
+    "IN|OUT|ERR|HUP|RDHUP ENOTCONN ECONNREFUSED 0 EPIPE",  // refused
+    "OUT peer EAGAIN EAGAIN 1",                            // idle
+    "IN|OUT peer data EAGAIN 1",                           // data has arrived
+    "IN|OUT|RDHUP peer 0 0 1",                             // the peer's FIN, or SHUT_RD
+    "IN|OUT|RDHUP peer data 0 1",                          // the same, with data
+    "IN|OUT|ERR|HUP|RDHUP ENOTCONN 0 0 EPIPE",             // a reset after the peer's FIN
+    "OUT peer EAGAIN EAGAIN EPIPE",                        // SHUT_WR
+    "IN|OUT|HUP|RDHUP peer 0 0 EPIPE",                     // SHUT_RDWR
+    "IN|OUT|HUP|RDHUP ENOTCONN data 0 EPIPE",              // both have sent FIN
+    "IN|OUT|ERR|HUP|RDHUP ENOTCONN ECONNRESET 0 EPIPE",    // reset
+    "IN|OUT|ERR|HUP|RDHUP ENOTCONN data ECONNRESET EPIPE", // reset, with data
+];
+
+const STREAMS: &Coverage = &[
+    ("state(", STATES),
+    ("fill(tcp", &["EAGAIN, events 0"]),
+    ("drain(tcp", &["0 left, events OUT"]),
+    ("bind(", &["EADDRINUSE", "EINVAL", "ENOTSOCK"]),
+    ("accept(", &["EAGAIN", "EINVAL"]),
+    ("connect(tcp", &["0", "EINPROGRESS", "EALREADY", "EISCONN", "ECONNREFUSED", "ECONNABORTED"]),
+    ("send(tcp", &["EPIPE", "ECONNRESET", "ECONNREFUSED"]),
+    ("send(udp", &["EDESTADDRREQ", "ECONNREFUSED"]),
+    ("recvmsg(pair", &["EAGAIN", "ECONNRESET"]),
+    ("write(pipe", &["EPIPE", "EBADF"]),
+    ("write(event", &["EAGAIN", "EINVAL"]),
+    ("getsockopt(tcp", &["ECONNREFUSED", "ECONNRESET"]),
+    ("epoll_ctl(", &["EEXIST", "ENOENT", "EINVAL", "ELOOP"]),
+    ("select(", &["EBADF"]),
+];
+
+const FILES: &Coverage = &[
+    ("open(", &["ENOENT", "EEXIST", "EISDIR", "ENOTDIR"]),
+    ("rename(", &["0", "ENOENT", "EBUSY", "EINVAL", "EISDIR", "ENOTDIR", "ENOTEMPTY"]),
+    ("rmdir(", &["0", "EINVAL", "ENOTDIR", "ENOTEMPTY"]),
+    ("getdents(", &["../ ./ a", "ENOENT"]),
+    ("flock(", &["EAGAIN"]),
+    ("fcntl(", &["EAGAIN", "EBADF", "held"]),
+];
+
+/// Scripts, without some of their steps.
+#[derive(Clone)]
+struct Scripts {
+    family: &'static str,
+    numbers: Range<u64>,
+    skipped: Vec<u64>,
+}
+
+impl Scripts {
+    fn arguments(&self, kernel: &str) -> Vec<String> {
+        let numbers = [self.numbers.start, self.numbers.end].into_iter().chain(self.skipped.clone());
+        [kernel, self.family].map(String::from).into_iter().chain(numbers.map(|number| number.to_string())).collect()
+    }
+
+    /// The transcript of each script.
+    fn transcripts(&self, output: &str) -> Vec<String> {
+        let transcripts: Vec<String> = output.split_terminator("end\n").map(String::from).collect();
+        assert_eq!(transcripts.len(), self.numbers.clone().count(), "{:?}:\n{output}", self.numbers);
+        transcripts
+    }
+
+    fn on_linux(&self) -> Vec<String> {
+        let mut command = Command::new(built("differential"));
+        let output = command.args(self.arguments("linux")).current_dir(env!("CARGO_TARGET_TMPDIR")).output().unwrap();
+        assert!(output.status.success(), "{:?}: {}", self.numbers, output.stderr.escape_ascii());
+        self.transcripts(&String::from_utf8(output.stdout).unwrap())
+    }
+
+    /// Under this policy no read or write is short by the seed.
+    fn simulated(&self) -> Vec<String> {
+        let program = Program::new(built("differential")).args(self.arguments("simulated"));
+        let (lines, code) = run(&program, self.numbers.start, Policy::Fifo).value;
+        assert_eq!(code, 0, "{:?}", self.numbers);
+        self.transcripts(&(lines.join("\n") + "\n"))
+    }
+
+    /// Leaves out each step without which a script still differs. Returns both sides, up to their first difference.
+    fn shrink(mut self, mut sides: [String; 2]) -> String {
+        let last: u64 = sides[0].lines().last().and_then(|line| line[..2].trim().parse().ok()).unwrap();
+        for step in (0..=last).rev() {
+            self.skipped.push(step);
+            match [self.on_linux().remove(0), self.simulated().remove(0)] {
+                [real, simulated] if real == simulated => drop(self.skipped.pop()),
+                shorter => sides = shorter,
+            }
+        }
+        let mut text = format!("script {} of {} differs:\n", self.numbers.start, self.family);
+        for (real, simulated) in sides[0].lines().zip(sides[1].lines()) {
+            if real != simulated {
+                return format!("{text}    Linux {real}\nsimulated {simulated}\n");
+            }
+            text += &format!("          {real}\n");
+        }
+        text
+    }
+
+    /// Returns the lines on which both sides agree, or the first script that differs, with both sides.
+    fn compare(&self) -> Result<String, (Scripts, [String; 2])> {
+        let simulated = self.simulated();
+        for ((number, real), simulated) in self.numbers.clone().zip(self.on_linux()).zip(&simulated) {
+            let script = Scripts { numbers: number..number + 1, ..self.clone() };
+            // On a busy machine a packet may be late, or a timer may end. A fault of the model shows each time.
+            if real != *simulated && (0..3).all(|_| script.on_linux()[0] != *simulated) {
+                return Err((script, [real, simulated.clone()]));
+            }
+        }
+        Ok(simulated.concat())
+    }
+}
+
+/// Compares the first scripts of a family, and checks what they reach.
+fn agree(family: &'static str, count: u64, coverage: &Coverage) {
+    let share = |thread: usize| -> Result<String, _> {
+        let firsts = (0..count).step_by(BATCH as usize).skip(thread).step_by(THREADS);
+        firsts.map(|first| Scripts { family, numbers: first..first + BATCH, skipped: Vec::new() }.compare()).collect()
+    };
+    let lines: Result<String, _> = std::thread::scope(|scope| {
+        let threads: [_; THREADS] = std::array::from_fn(|thread| scope.spawn(move || share(thread)));
+        threads.into_iter().map(|thread| thread.join().unwrap()).collect()
+    });
+    let lines = lines.unwrap_or_else(|(script, sides)| panic!("{}", script.shrink(sides)));
+    for (call, results) in coverage {
+        let calls = lines.lines().filter(|line| line[3..].starts_with(call));
+        let found: Vec<&str> = calls.filter_map(|line| Some(line.split_once(" = ")?.1)).collect();
+        results.iter().for_each(|result| assert!(found.contains(result), "no script reaches {call}..) = {result}"));
+    }
+}
+
+#[test]
+fn sockets_pipes_and_epoll_agree_with_linux() {
+    agree("streams", 400, STREAMS);
+}
+
+#[test]
+fn files_and_directories_agree_with_linux() {
+    agree("files", 200, FILES);
+}
+
+#[test]
+#[ignore = "takes minutes: .ci/run differential"]
+fn ten_thousand_scripts_of_each_family_agree_with_linux() {
+    agree("streams", 10_000, STREAMS);
+    agree("files", 10_000, FILES);
+}
