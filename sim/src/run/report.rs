@@ -76,7 +76,7 @@ pub struct Report {
     /// Sweep-level expectations of the scenario.
     pub expect_sweep: BTreeMap<String, Bounds>,
     /// The files of the machine that programs have read, such as executables and libraries, each with the XXH3-128 of
-    /// its contents in hexadecimal. The digest holds for these files only.
+    /// its contents in hexadecimal; a directory has 32 zeros. The digest holds for these files only.
     #[serde(default)]
     pub machine_files: BTreeMap<PathBuf, String>,
     /// The run as a frozen scenario file, if it was requested.

@@ -38,6 +38,7 @@ pub(crate) fn open(root: Option<&Path>, path: &Path) -> io::Result<Option<Arc<Ma
     let real = below(root, path);
     let found = fs::metadata(&real)?;
     if found.is_dir() {
+        world::try_with(|world| world.machine_files.insert(path.to_owned(), 0));
         return Ok(None);
     }
     if !found.is_file() {
@@ -59,6 +60,8 @@ pub(super) fn list(root: Option<&Path>, path: &Path) -> io::Result<Vec<String>> 
     let names = fs::read_dir(below(root, path))?.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
     let mut names = names.collect::<io::Result<Vec<_>>>()?;
     names.sort_unstable();
+    // The run depends on these names, so a copy of its files must have them.
+    names.iter().for_each(|name| _ = open(root, &path.join(name)));
     Ok(names)
 }
 
