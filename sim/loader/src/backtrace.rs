@@ -1,7 +1,8 @@
 //! Backtraces of suspended threads, from the call frame information and the debug information of their files.
 
 use std::fmt::{self, Display, Formatter};
-use std::path::Path;
+use std::os::fd::AsRawFd;
+use std::path::PathBuf;
 
 use addr2line::gimli::{self, BaseAddresses, CfaRule, EhFrame, EhFrameHdr, EndianSlice, RegisterRule, UnwindSection};
 use object::LittleEndian as Le;
@@ -46,13 +47,17 @@ struct Object<'a> {
 }
 
 impl Image {
-    /// The executable and its libraries, each with the address at which it is loaded.
-    pub fn objects(&self) -> Vec<(&Path, usize)> {
+    /// The executable and its libraries, each with the address at which it is loaded. A debugger can open the paths.
+    pub fn objects(&self) -> Vec<(PathBuf, usize)> {
         let bases = self.texts.iter().filter_map(|text| {
             let (file, address) = self.locate(text.range.end - crate::PAGE)?;
-            Some((file.path(), text.range.end - crate::PAGE - address as usize))
+            let path = match file.path().as_os_str().is_empty() {
+                true => format!("/proc/{}/fd/{}", std::process::id(), file.file.as_ref()?.as_raw_fd()).into(),
+                false => file.path().to_owned(),
+            };
+            Some((path, text.range.end - crate::PAGE - address as usize))
         });
-        bases.filter(|(path, _)| !path.as_os_str().is_empty()).collect()
+        bases.collect()
     }
 
     /// The file that has an instruction, and the address that the file states for it.

@@ -106,6 +106,16 @@ impl Thread {
         }
     }
 
+    /// Raises `SIGTRAP` with the registers and the stack of the thread, so that a debugger shows its frames. The thread
+    /// and its memory stay as they are, with or without a debugger.
+    pub fn stop_debugger(&self, image: &Image) {
+        let mut copy = self.clone();
+        (copy.registers.general[RCX], copy.registers.general[RIP]) =
+            (self.instruction(), arch::breakpoint as *const () as usize);
+        // SAFETY: as in `resume`.
+        unsafe { arch::switch(&mut copy, image.memory(), &mut 0) };
+    }
+
     /// The number and the arguments of the system call, until its result is set.
     #[inline]
     pub fn call(&self) -> (usize, [usize; 6]) {

@@ -75,8 +75,10 @@
 mod cargo;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod command;
+mod debugger;
 mod executable;
 
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 pub use command::{Child, Program};
+pub use debugger::{RunningThread, running_thread, stop_debugger};
 pub use executable::{Executable, ExecutableError, Executables};

@@ -21,6 +21,8 @@ pub(crate) unsafe fn switch(_: &mut Thread, _: Memory, _: &mut i64) -> Option<(i
     unreachable!("there is no image")
 }
 
+pub(crate) unsafe extern "C" fn breakpoint() {}
+
 pub(crate) unsafe fn copy(to: *mut u8, from: *const u8, len: usize) -> usize {
     // SAFETY: without images, all memory is the simulator's, and its pointers are valid.
     unsafe { to.copy_from(from, len) };

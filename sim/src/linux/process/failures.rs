@@ -1,6 +1,7 @@
 //! The failures of a program, with what its threads were doing and what it printed last.
 
 use std::fmt::Write;
+use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -188,6 +189,17 @@ impl Thread {
 
     fn frames(&self) -> Vec<Frame> {
         self.process.backtraces(&[self]).concat()
+    }
+
+    /// Its title with its backtrace, and the files of its process with their addresses; `None` once that has ended.
+    pub(crate) fn inspect(&self) -> Option<(String, Vec<(PathBuf, usize)>)> {
+        let _passthrough = Passthrough::begin();
+        let objects = self.process.image.borrow().as_ref()?.objects();
+        Some((format!("{} of {}{}", self.title(), self.process.name(), show(&self.frames())), objects))
+    }
+
+    pub(crate) fn stop_debugger(&self) {
+        self.process.image.borrow().iter().for_each(|image| self.context().stop_debugger(image));
     }
 
     /// A line of trace, such as `thread 101 read(0x3, 0x300000a01000, 0x2000) = 5`.

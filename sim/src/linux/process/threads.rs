@@ -8,8 +8,8 @@
 
 use std::cell::{Cell, RefCell, RefMut};
 use std::future::{Future, pending, poll_fn};
-use std::pin::Pin;
-use std::rc::Rc;
+use std::pin::{Pin, pin};
+use std::rc::{Rc, Weak};
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
@@ -31,6 +31,8 @@ const LIVELOCK: Duration = Duration::from_secs(5);
 
 /// The slices of a thread that does not wait double after each this many, up to [`Slice::LONGEST`].
 const SLICES_TO_DOUBLE: u32 = 32;
+
+thread_local!(static RUNNING: RefCell<Weak<Thread>> = const { RefCell::new(Weak::new()) });
 
 pub(crate) struct Thread {
     pub(crate) process: Rc<Process>,
@@ -111,7 +113,7 @@ impl Thread {
 
     pub(super) fn start(self: &Rc<Self>) {
         self.process.threads.borrow_mut().push(Rc::downgrade(self));
-        self.task.set(Some(task::spawn(self.clone().run()).abort_handle()));
+        self.task.set(Some(task::spawn(self.clone().run_visibly()).abort_handle()));
     }
 
     pub(super) fn abort(&self) {
@@ -121,6 +123,24 @@ impl Thread {
 
     pub(super) fn context(&self) -> RefMut<'_, loader::Thread> {
         RefMut::map(self.context.borrow_mut(), |context| context.as_mut().expect("only programs make this call"))
+    }
+
+    /// The thread that is being polled. A sink of records cannot ask the world, which is borrowed while it runs.
+    pub(crate) fn running() -> Option<Rc<Thread>> {
+        RUNNING.with_borrow(Weak::upgrade)
+    }
+
+    /// Runs, and is [`Thread::running`] in each poll.
+    async fn run_visibly(self: Rc<Self>) {
+        let mut this = Rc::downgrade(&self);
+        let mut run = pin!(self.run());
+        poll_fn(|cx| {
+            let outer = RUNNING.replace(std::mem::take(&mut this));
+            let poll = run.as_mut().poll(cx);
+            this = RUNNING.replace(outer);
+            poll
+        })
+        .await;
     }
 
     async fn run(self: Rc<Self>) {

@@ -159,6 +159,12 @@ unsafe extern "C" fn gate() {
     )
 }
 
+/// Traps, and returns to the simulator. To a debugger it is a function without a frame, called from the address in `rcx`.
+#[unsafe(naked)]
+pub(crate) unsafe extern "C" fn breakpoint() {
+    naked_asm!(".cfi_startproc; .cfi_def_cfa rsp, 0; .cfi_register rip, rcx", "int3; jmp {}", ".cfi_endproc", sym gate)
+}
+
 /// Continues [`switch`], with the signal in `eax`, and the arguments of its handler in `rsi` and `rdx`.
 #[unsafe(naked)]
 unsafe extern "C" fn leave() {
