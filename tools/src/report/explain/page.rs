@@ -9,6 +9,7 @@ use sim::{Outcome, Stamp};
 
 use super::cycle;
 use super::linearization::{self, Clock, escaped, virtual_time};
+use super::output;
 use super::pack::pack;
 use super::story::Story;
 use crate::base::{files, text};
@@ -139,6 +140,7 @@ fn panes(run: &Recording, likelihood: Option<String>) -> (String, String) {
         };
         parts.push(("Likelihood", likelihood.unwrap_or_else(hint)));
     }
+    parts.extend(Some(("Output", output::html(run))).filter(|(_, lines)| !lines.is_empty()));
     parts.push(("Faults and draws", about(run)));
 
     let (mut tabs, mut panes) = (String::new(), String::new());

@@ -10,7 +10,8 @@
 //!
 //! - the events that the violated invariant saw, if its explanation names their numbers;
 //! - the failing node's last steps, its last message from each peer, and the messages lost since then;
-//! - role changes, crashes and faults, and whether the failing node could know of them.
+//! - role changes, crashes and faults, and whether the failing node could know of them;
+//! - the last lines that the programs of each node have printed.
 //!
 //! `disks` selects the last faults of disks: failed operations, damage, and the losses of crashes.
 
@@ -193,6 +194,7 @@ impl<'a> Narrator<'a> {
         self.tell_invariant_events();
         self.tell_last_step();
         self.tell_disk_faults();
+        self.tell_output();
         let clients: BTreeSet<&str> = told.iter().map(|&op| &*self.history[op].node).collect();
         self.tell_roles(began, &clients);
         let failure = self.run.failure().map_or(String::new(), |failure| failure.signature.clone());

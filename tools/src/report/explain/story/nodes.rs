@@ -7,7 +7,11 @@ use sim::trace::Kind;
 use super::message::{body, numbers, truncated};
 use super::{Narrator, Sentence};
 use crate::base::text;
-use crate::report::explain::spans::{self, SpanKind};
+use crate::report::explain::output;
+use crate::report::explain::spans::{self, Span, SpanKind};
+
+/// How the text of that fault begins. The names of its nodes follow.
+const TERMINATE: &str = "terminate ";
 
 impl Narrator<'_> {
     /// Describes the events that the invariant saw, if its explanation names their numbers.
@@ -104,6 +108,17 @@ impl Narrator<'_> {
         }
     }
 
+    /// The last lines of each node's programs: more of the failing node, and before those of the others.
+    pub(super) fn tell_output(&mut self) {
+        let (run, at) = (self.run, self.at);
+        for node in &run.nodes {
+            let (lines, weight) = if Some(&**node) == self.node { (4, 81) } else { (2, 50) };
+            for (event, record) in output::of(run, node).rev().filter(|(event, _)| *event < at).take(lines) {
+                self.add(event, weight, format!("{node} prints to {}", truncated(&record.text)));
+            }
+        }
+    }
+
     /// Describes the messages from one node to another that were lost between the event `since` and the failure.
     fn tell_losses(&mut self, from: &str, to: &str, since: usize) {
         let run = self.run;
@@ -121,6 +136,17 @@ impl Narrator<'_> {
         self.put(event, Sentence { text, lost: true, weight: 66 });
     }
 
+    /// The place of the failing node's last time down, or of its last fault `terminate`, if it runs a program: that may
+    /// fail at its start, long after the cause and outside of any operation.
+    fn last_stop(&self, spans: &[Span], kind: SpanKind) -> Option<usize> {
+        let node = self.node.filter(|_| !self.run.report.machine_files.is_empty())?;
+        let is_hit = |span: &Span| match span.text.strip_prefix(TERMINATE) {
+            Some(nodes) => nodes.split(' ').any(|name| name == node),
+            None => span.node == self.run.node(node),
+        };
+        spans.iter().rposition(|span| span.kind == kind && span.event < self.at && is_hit(span))
+    }
+
     /// Roles, crashes and faults that matter: since the first operation of the story began, and the last role before
     /// that.
     pub(super) fn tell_roles(&mut self, began: u64, told: &BTreeSet<&str>) {
@@ -129,8 +155,9 @@ impl Narrator<'_> {
             self.history.iter().map(|line| &*line.node).filter(|node| !told.contains(node)).collect();
         let spans = spans::of(self.run);
         let before = spans.iter().rposition(|span| span.kind == SpanKind::Role && span.from < began);
+        let kept = [before, self.last_stop(&spans, SpanKind::Down), self.last_stop(&spans, SpanKind::Fault)];
         for (place, span) in spans.iter().enumerate() {
-            if span.event > self.at || (span.from < began && Some(place) != before && span.to < began) {
+            if span.event > self.at || (span.from < began && !kept.contains(&Some(place)) && span.to < began) {
                 continue;
             }
             let node = span.node.map_or("", |node| &self.run.nodes[node]);
@@ -149,8 +176,8 @@ impl Narrator<'_> {
                     self.add(span.event, 85, format!("{node} is paused{lasts}"))
                 }
                 SpanKind::Paused => {}
-                // A stall or a slow disk leaves no other record, and may have begun long before.
-                SpanKind::Fault if span.text.starts_with("disk") => {
+                // A stall, a slow disk or a signal leaves no other record, and may have begun long before.
+                SpanKind::Fault if span.text.starts_with("disk") || span.text.starts_with(TERMINATE) => {
                     self.add(span.event, 70, format!("fault: {}{lasts}", span.text))
                 }
                 SpanKind::Fault if span.text.starts_with("crash") || span.from < began => {}

@@ -1,0 +1,41 @@
+//! What the programs of each node have printed.
+
+use std::fmt::Write;
+
+use sim::Stamp;
+use sim::trace::{Kind, Record};
+
+use super::linearization::escaped;
+use crate::base::text;
+use crate::runner::recording::Recording;
+
+/// The page lists this many lines of each node, the last ones. Its filter finds all.
+const MAX_LINES: usize = 200;
+
+/// The events in which a node's programs print a line.
+pub(super) fn of<'a>(run: &'a Recording, node: &'a str) -> impl DoubleEndedIterator<Item = (usize, &'a Record)> {
+    let is_output = |text: &str| text.starts_with("stdout: ") || text.starts_with("stderr: ");
+    let records = run.records.iter().enumerate();
+    records.filter(move |(_, of)| of.kind == Kind::Log && of.node.as_deref() == Some(node) && is_output(&of.text))
+}
+
+/// A list for each node that has printed; each line leads to its event. Empty if no node has.
+pub(super) fn html(run: &Recording) -> String {
+    let mut html = String::new();
+    for node in &run.nodes {
+        let lines: Vec<_> = of(run, node).collect();
+        let last = &lines[lines.len().saturating_sub(MAX_LINES)..];
+        if last.is_empty() {
+            continue;
+        }
+        let cut = if last.len() < lines.len() { format!("the last {} of ", last.len()) } else { String::new() };
+        let count = text::count(lines.len() as u64, "line");
+        write!(html, "<details><summary><b>{}</b>: {cut}{count}</summary><ol>", escaped(node)).ok();
+        for (event, Record { at_ns, text, .. }) in last {
+            let (at, line) = (Stamp(*at_ns), escaped(&text::clipped(500, text)));
+            write!(html, "<li data-event=\"{event}\"><time>{at}</time><span>{line}</span></li>").ok();
+        }
+        html += "</ol></details>";
+    }
+    html
+}
