@@ -68,6 +68,11 @@ impl Executable {
         &self.name
     }
 
+    /// Whether [`prepare`](Executable::prepare) builds it, which may take minutes.
+    pub fn is_built(&self) -> bool {
+        matches!(self.source, Source::Cargo(_))
+    }
+
     /// Builds or finds the executable, once in a process, and returns its path without symbolic links. From then on
     /// runs can start it by its name. Call it outside of a run.
     ///

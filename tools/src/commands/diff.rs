@@ -5,10 +5,11 @@ use std::fs;
 use anyhow::{Result, anyhow};
 use clap::Args;
 use serde_json::json;
+use sim::program::Executables;
 
 use crate::base::exit::{BadInput, Exit};
 use crate::commands::console::Console;
-use crate::commands::flags::{Known, Parallel, Planted, RunArgs};
+use crate::commands::flags::{CurrentBuild, Known, Parallel, Planted, RunArgs};
 use crate::commands::origin;
 use crate::runner::batch::Batch;
 use crate::runner::divergence::{Divergence, Trace};
@@ -34,6 +35,8 @@ pub(crate) struct DiffArgs {
     pub planted: Planted,
     #[command(flatten)]
     pub known: Known,
+    #[command(flatten)]
+    pub build: CurrentBuild,
     #[command(flatten)]
     pub parallel: Parallel,
     /// Print one JSON object
@@ -65,21 +68,21 @@ pub(crate) fn run(args: &DiffArgs, registry: &Registry<'_>, console: &Console, w
     let batch = args.parallel.batch(workers, console).interruptible()?;
     let of = |scenario: &str, seed: Option<&String>| {
         let run = run_args(scenario, seed, args)?;
-        let (target, seed) = origin::of(&run, registry)?;
+        let (target, seed) = origin::of(&run, registry, console)?;
         if run.scenario.is_dir() {
             let report =
                 batch.with_runner(&[target.task()], |runner| worker::report(runner, Run { scenario: 0, seed }))?;
             origin::check_bundle(&target, &run, &report)?;
         }
         let name = format!("{} seed {seed}", target.loaded.scenario.path());
-        anyhow::Ok(Side { name, task: target.task(), seed })
+        anyhow::Ok((Side { name, task: target.task(), seed }, Executables::provided()))
     };
     let (names, divergence) = match &args.runs[..] {
         [scenario, seed @ ..] if args.nearest && seed.len() < 2 => {
             let run = run_args(scenario, seed.first(), args)?;
-            let (target, seed) = origin::of(&run, registry)?;
+            let (target, seed) = origin::of(&run, registry, console)?;
             let (first, second) = nearest::find(&target, &origin::failing(&target, seed, &run, &batch)?, &batch)?;
-            compare(first, second, &batch)?
+            compare((first, Executables::provided()), (second, Executables::provided()), &batch)?
         }
         _ if args.nearest => return Err(BadInput::error("--nearest takes one scenario and one seed", FORMS)),
         [one, other] => match (trace(one)?, trace(other)?) {
@@ -118,6 +121,7 @@ fn run_args(scenario: &str, seed: Option<&String>, args: &DiffArgs) -> Result<Ru
         seed: seed.map(number).transpose()?,
         planted: args.planted.clone(),
         known: args.known.clone(),
+        build: args.build,
     })
 }
 
@@ -136,13 +140,19 @@ fn trace(path: &str) -> Result<Option<String>> {
     Err(BadInput::error(title, "`cargo dst sweep --out` writes a complete `trace.txt` for each bug"))
 }
 
-/// Makes both runs with a recorder.
-fn compare(first: Side<'_>, second: Side<'_>, batch: &Batch) -> Result<([String; 2], Option<Divergence>)> {
+/// Makes both runs with a recorder, each with its programs.
+fn compare(
+    (first, of_first): (Side<'_>, Executables),
+    (second, of_second): (Side<'_>, Executables),
+    batch: &Batch,
+) -> Result<([String; 2], Option<Divergence>)> {
     let names = [first.name, second.name];
     let (one, other) = ([first.task], [second.task]);
     let of = |seed| Run { scenario: 0, seed };
+    of_first.provide();
     let found = batch.with_runner(&one, |runner| {
         let mut one = Trace::record(runner, of(first.seed)).map_err(|why| anyhow!(why))?;
+        of_second.provide();
         batch.with_runner(&other, |runner| {
             let mut other = Trace::record(runner, of(second.seed)).map_err(|why| anyhow!(why))?;
             Divergence::find(&mut one, &mut other, CONTEXT_LINES, CONTEXT_LINES).map_err(|why| anyhow!(why))

@@ -55,7 +55,7 @@ code is 0 whether the run passes or fails.";
 ///
 /// If the scenario is wrong, the run cannot be made, or the page cannot be written.
 pub(crate) fn run(args: &ExplainArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
-    let (target, seed) = origin::of(&args.run, registry)?;
+    let (target, seed) = origin::of(&args.run, registry, console)?;
     let file = args.output.clone().unwrap_or_else(|| "run.html".into());
     // A generated page can be generated again, so replacing it loses nothing.
     let force = args.force || page::is_page(&file);

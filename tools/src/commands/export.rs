@@ -83,7 +83,7 @@ pub(crate) fn run(args: &ExportArgs, registry: &Registry<'_>, console: &Console,
             }
         };
     }
-    let (target, seed) = origin::of(&args.run, registry)?;
+    let (target, seed) = origin::of(&args.run, registry, console)?;
     let payloads = args.pcap.is_some();
     let options = RecordOptions { payloads, ..RecordOptions::default() };
     let run = origin::record(&target, seed, &args.run, (workers, args.limits.get()), options)?;

@@ -28,6 +28,16 @@ pub(crate) struct RunArgs {
     pub planted: Planted,
     #[command(flatten)]
     pub known: Known,
+    #[command(flatten)]
+    pub build: CurrentBuild,
+}
+
+/// `--current-build`
+#[derive(Clone, Copy, Debug, Args)]
+pub(crate) struct CurrentBuild {
+    /// Run the current build of the system's programs, not the copies that a folder of `sweep --out` keeps
+    #[arg(id = "current_build", long = "current-build")]
+    pub is_current: bool,
 }
 
 /// `--planted`

@@ -58,7 +58,7 @@ something happened that the failure needs.";
 ///
 /// If the input names no run that fails, or a run cannot be made.
 pub(crate) fn run(args: &LikelihoodArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
-    let (target, seed) = origin::of(&args.run, registry)?;
+    let (target, seed) = origin::of(&args.run, registry, console)?;
     let batch = args.parallel.batch(workers, console).interruptible()?;
     let failing = origin::failing(&target, seed, &args.run, &batch)?;
     let (failure, tries) = (&failing.failure, u64::from(args.tries));

@@ -39,6 +39,7 @@ use sim::DynSystem;
 
 use crate::base::exit::Exit;
 use crate::report::{bundle, partial};
+use crate::runner::kept;
 use crate::runner::registry::Registry;
 use crate::runner::worker::serve::{self, Writers};
 use crate::runner::worker::{Workers, process};
@@ -168,6 +169,7 @@ pub(crate) fn run(args: Vec<OsString>, systems: &[Box<dyn DynSystem>], console: 
         Ok(cli) => catch_unwind(AssertUnwindSafe(|| dispatch(cli.command, systems, console, workers)))
             .unwrap_or_else(|_| Err(anyhow!("a panic outside of any run; its message is above"))),
     };
+    kept::forget();
     done.unwrap_or_else(|error| error::print(&error, console))
 }
 

@@ -8,11 +8,13 @@ use sim::Report;
 
 use crate::base::exit::{BadInput, BadScenarios};
 use crate::base::text;
+use crate::commands::console::Console;
 use crate::commands::flags::RunArgs;
 use crate::commands::preflight;
 use crate::runner::batch::Batch;
 use crate::runner::corpus::entry::{self, Unready};
 use crate::runner::failing::{FailingRun, unfinished};
+use crate::runner::kept;
 use crate::runner::recording::{RecordOptions, Recording};
 use crate::runner::registry::Registry;
 use crate::runner::scenarios;
@@ -23,14 +25,16 @@ use crate::runner::worker::limits::Limits;
 /// The run of a bundle.
 const FROZEN: &str = "frozen.toml";
 
-/// Returns the scenario and the seed that `args` name.
+/// Returns the scenario and the seed that `args` name, and chooses the programs of their runs.
 ///
 /// # Errors
 ///
-/// If the input is missing, is invalid, or names no run.
-pub(crate) fn of<'a>(args: &RunArgs, registry: &'a Registry<'_>) -> Result<(Target<'a>, u64)> {
+/// If the input is missing, is invalid, or names no run, or the programs cannot be prepared.
+pub(crate) fn of<'a>(args: &RunArgs, registry: &'a Registry<'_>, console: &Console) -> Result<(Target<'a>, u64)> {
     let (mut target, seed) = load(args, registry)?;
     target.loaded.scenario.add_known(&args.known.signatures);
+    let loaded = &target.loaded;
+    kept::choose(loaded.scenario.path().as_ref(), loaded.entry.system, args.build.is_current, console)?;
     Ok((target, seed))
 }
 
@@ -113,14 +117,15 @@ pub(crate) fn record(
     Ok(run)
 }
 
-/// Rejects an outdated bundle. A frozen file may be edited, but a bundle must reproduce its recorded run.
+/// Rejects an outdated bundle. A frozen file may be edited, but a bundle must reproduce its recorded run, unless
+/// other programs are asked for.
 ///
 /// # Errors
 ///
 /// If the world digest of `report` differs from the bundle's.
 pub(crate) fn check_bundle(target: &Target<'_>, args: &RunArgs, report: &Report) -> Result<()> {
     let Some(frozen) = target.loaded.frozen.as_ref().filter(|_| args.scenario.is_dir()) else { return Ok(()) };
-    if frozen.world == report.world {
+    if frozen.world == report.world || args.build.is_current && !report.machine_files.is_empty() {
         return Ok(());
     }
     let title = format!("the run of `{}` is not the run that was kept", args.scenario.display());

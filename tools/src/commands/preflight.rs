@@ -12,19 +12,31 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use sim::Report;
+use sim::program::Executables;
 
 use crate::base::stop::Stop;
 use crate::commands::console::Console;
 use crate::runner::observer::Silent;
-use crate::runner::worker::limits::Limits;
+use crate::runner::worker::limits::{Limits, limit_memory};
 use crate::runner::worker::runners::Runners;
 use crate::runner::worker::task::Task;
 use crate::runner::worker::{self, Run, Workers, death};
 
-/// Marks the second copy, which runs without a worker. The value is its memory limit in bytes, or 0 for none.
+/// Marks the second copy, which runs without a worker. The value is its memory limit and its executables, as JSON.
 const COPY: &str = "DST_REPLAY_IN_PROCESS";
+
+/// Gives this process the memory limit and the executables of its parent, if it is the second copy.
+///
+/// # Errors
+///
+/// If the memory cannot be limited.
+pub(crate) fn set_up_copy() -> Result<()> {
+    let Ok(setup) = std::env::var(COPY) else { return Ok(()) };
+    let (memory, executables): (Option<u64>, Executables) = serde_json::from_str(&setup).context(COPY)?;
+    executables.provide();
+    memory.map_or(Ok(()), limit_memory)
+}
 
 /// The report of a run that ends its process; none if it does not.
 ///
@@ -32,15 +44,7 @@ const COPY: &str = "DST_REPLAY_IN_PROCESS";
 ///
 /// If no worker can be started, or the harness fails.
 pub(crate) fn death(task: Task<'_>, seed: u64, (workers, limits): (Workers, Limits)) -> Result<Option<Report>> {
-    if let Some(memory) = std::env::var_os(COPY) {
-        let limit = memory.to_str().and_then(|bytes| bytes.parse().ok()).unwrap_or(0);
-        if limit > 0 {
-            let (_, hard) = getrlimit(Resource::RLIMIT_AS).context("cannot read the memory limit")?;
-            setrlimit(Resource::RLIMIT_AS, limit.min(hard), hard).context("cannot limit the memory")?;
-        }
-        return Ok(None);
-    }
-    if workers == Workers::Threads {
+    if workers == Workers::Threads || std::env::var_os(COPY).is_some() {
         return Ok(None);
     }
     let tasks = [task];
@@ -57,9 +61,9 @@ pub(crate) fn death(task: Task<'_>, seed: u64, (workers, limits): (Workers, Limi
 ///
 /// If the copy cannot be started, or the output cannot be written.
 pub(crate) fn show_trace(limits: Limits, console: &Console) -> Result<()> {
-    let memory = limits.memory_bytes().unwrap_or(0);
+    let setup = serde_json::to_string(&(limits.memory_bytes(), Executables::provided()))?;
     let mut command = Command::new(std::env::current_exe().context("cannot find this program")?);
-    command.args(std::env::args_os().skip(1)).env(COPY, memory.to_string());
+    command.args(std::env::args_os().skip(1)).env(COPY, setup);
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());
     let mut child = command.spawn().context("cannot start a copy of this program")?;
     let output = child.stdout.take().context("the copy has no output")?;

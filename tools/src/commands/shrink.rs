@@ -60,7 +60,7 @@ ends the search early. The file then has the smallest scenario so far, and says 
 ///
 /// If the input names no run that fails, or something cannot be run or written.
 pub(crate) fn run(args: &ShrinkArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
-    let (target, seed) = origin::of(&args.run, registry)?;
+    let (target, seed) = origin::of(&args.run, registry, console)?;
     if let Some(file) = &args.output {
         files::check_free(file, args.force)?;
     }

@@ -147,6 +147,9 @@ pub(crate) fn object(report: &Report, planted: &[String]) -> serde_json::Value {
         "metrics": Figures::from(&report.metrics),
         "sometimes": report.held_probes,
     });
+    if !report.machine_files.is_empty() {
+        object["machine_files"] = json!(report.machine_files);
+    }
     if let Some(details) = details(report) {
         object["linearization"] = json!(details);
     }

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `registry`, `scenarios`, `target` | what to run: systems, scenario files, planted bugs |
 //! | `observer` | the receiver of messages and progress |
+//! | `executables`, `kept` | the programs of systems: their current builds, and the copies in a bundle |
 //! | `worker` | the processes that make the runs |
 //! | `pool`, `batch` | parallel runs, with results in a fixed order |
 //! | `recording`, `divergence`, `metrics` | the events of a run, the first difference of two runs, percentiles |
@@ -19,8 +20,10 @@ pub(crate) mod cluster;
 pub(crate) mod corpus;
 pub(crate) mod detection;
 pub(crate) mod divergence;
+pub(crate) mod executables;
 pub(crate) mod failing;
 pub(crate) mod history;
+pub(crate) mod kept;
 pub(crate) mod likelihood;
 pub(crate) mod metrics;
 pub(crate) mod nearest;

@@ -24,6 +24,7 @@ use sim::{Outcome, RunOptions};
 use crate::base::exit::{BadInput, BadScenarios, Exit};
 use crate::commands::console::Console;
 use crate::commands::flags::Known;
+use crate::runner::executables;
 use crate::runner::registry::Registry;
 use crate::runner::scenarios::{self, Loaded};
 use crate::runner::worker::task::{self, Task};
@@ -100,6 +101,7 @@ pub(crate) fn run(args: &CompareArgs, registry: &Registry<'_>, console: &Console
         return Err(BadInput::error(title, "name another system"));
     }
     let other = scenarios::load_as(&args.scenario, &args.with, registry).map_err(BadScenarios::from)?;
+    executables::prepare([own.entry.system, other.entry.system], console)?;
     let sides = [measure(&own, args)?, measure(&other, args)?];
     if let Some(side) = sides.iter().find(|side| !side.seen.keys().any(|place| matches!(place, Place::During(_)))) {
         let title =

@@ -102,7 +102,7 @@ pub(crate) fn run(args: &AddArgs, registry: &Registry<'_>, console: &Console, wo
         let title = format!("the run ends with {ending}, and has no digest");
         return Err(BadInput::error(title, "add it once it finishes normally"));
     }
-    let text = write(args, &scenario, &target.planted, &report);
+    let text = write(args, &scenario, &target, &report);
     if place.write(&text, args.force)? == Written::Taken {
         return Err(taken(&file));
     }
@@ -119,12 +119,12 @@ pub(crate) fn refresh(files: &[PathBuf], registry: &Registry<'_>, console: &Cons
         let (tasks, stop) = ([target.task()], Stop::default());
         let runners = Runners::new(workers, &tasks, Limits::default(), Arc::new(console.clone()))?;
         let checked = check::run(&entry, 0, &mut *runners.runner(&stop))?;
-        let word = match (checked.status, &checked.report) {
-            (Status::Drifted, Some(report)) => {
+        let word = match (checked.status, &checked.report, &entry.digests) {
+            (Status::Drifted, Some(report), Some(digests)) => {
                 // Only the digests are replaced, which preserves comments. The later span comes first, so the earlier
                 // span stays valid.
                 let mut text = entry.source().to_owned();
-                let mut places = [(entry.digest.span(), &report.digest), (entry.world.span(), &report.world)];
+                let mut places = [(digests.digest.span(), &report.digest), (digests.world.span(), &report.world)];
                 places.sort_by_key(|(span, _)| std::cmp::Reverse(span.start));
                 for (span, value) in places {
                     text.replace_range(span, &quoted(value));
@@ -132,7 +132,7 @@ pub(crate) fn refresh(files: &[PathBuf], registry: &Registry<'_>, console: &Cons
                 Destination::check(Path::new(&entry.path))?.write(&text, true)?;
                 "refreshed".yellow().bold().to_string()
             }
-            (Status::Broken, _) => {
+            (Status::Broken, ..) => {
                 exit = Exit::BugFound;
                 "BROKEN".red().bold().to_string()
             }
@@ -175,7 +175,7 @@ fn default_name(system: &str, scenario: &Path, seed: u64, planted: &[String]) ->
 }
 
 /// The text of an entry.
-fn write(args: &AddArgs, scenario: &Path, planted: &[String], report: &Report) -> String {
+fn write(args: &AddArgs, scenario: &Path, target: &Target<'_>, report: &Report) -> String {
     let mut text = String::new();
     let mut row = |key: &str, value: &str| {
         let _ = writeln!(text, "{key} = {value}");
@@ -186,11 +186,13 @@ fn write(args: &AddArgs, scenario: &Path, planted: &[String], report: &Report) -
     row("scenario", &quoted(&scenario.display().to_string()));
     // By hand, because a serializer of TOML refuses seeds that do not fit into 63 bits.
     row("seed", &report.seed.to_string());
-    let names: Vec<String> = planted.iter().map(|name| quoted(name)).collect();
+    let names: Vec<String> = target.planted.iter().map(|name| quoted(name)).collect();
     row("planted", &format!("[{}]", names.join(", ")));
     row("expect", &quoted(check::ending(report)));
-    row("digest", &quoted(&report.digest));
-    row("world", &quoted(&report.world));
+    if target.loaded.entry.description.executables.is_empty() {
+        row("digest", &quoted(&report.digest));
+        row("world", &quoted(&report.world));
+    }
     text
 }
 

@@ -63,8 +63,8 @@ that `seeds/found.lock` names: as long as the code is the same, that seed finds 
 
 An entry is held (its expectation holds, and the run is unchanged), drifted (its expectation holds, but \
 the run has changed, so the entry may no longer test what it was kept for), or broken (its expectation \
-does not hold). Worker processes make the runs, as in a sweep: a run that hangs or aborts breaks its \
-entry with `process:hang` or `process:abort`.";
+does not hold). An entry of a system that runs programs has no digests, and never drifts. Worker processes make \
+the runs, as in a sweep: a run that hangs or aborts breaks its entry with `process:hang` or `process:abort`.";
 
 /// Runs the named entries and searches, or all by default.
 pub(crate) fn run(args: &RunArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {

@@ -115,6 +115,7 @@ fn human(listing: &Listing<'_>, width: usize) -> String {
             }
         };
         row("roles", system.roles.clone());
+        row("executables", system.executables.iter().map(|executable| executable.name().to_owned()).collect());
         row("selectors", system.selectors.clone());
         row("operations", system.ops.clone());
         row("checks", system.checks.clone());

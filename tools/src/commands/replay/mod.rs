@@ -23,15 +23,15 @@ use sim::{Outcome, Report, Reseed, RunError, RunOptions, Stream, Time};
 use crate::base::exit::{BadInput, BadScenarios, Exit};
 use crate::base::{files, text};
 use crate::commands::console::Console;
-use crate::commands::flags::{Known, LimitFlags, Planted, duration, stream};
+use crate::commands::flags::{CurrentBuild, Known, LimitFlags, Planted, duration, stream};
 use crate::commands::preflight;
 use crate::report::run;
 use crate::runner::corpus::entry;
-use crate::runner::recording;
 use crate::runner::registry::Registry;
 use crate::runner::scenarios::{self, Loaded};
 use crate::runner::worker::Workers;
 use crate::runner::worker::task::Task;
+use crate::runner::{kept, recording};
 use breakpoint::BreakAt;
 use expectation::Expectation;
 
@@ -49,7 +49,9 @@ pub(crate) struct ReplayArgs {
     pub planted: Planted,
     #[command(flatten)]
     pub known: Known,
-    /// Print all events
+    #[command(flatten)]
+    pub build: CurrentBuild,
+    /// Print all events but polls, timers and system calls, which --kind selects
     #[arg(long)]
     pub trace: bool,
     /// Print events up to this virtual time; the run itself continues to its end
@@ -61,7 +63,7 @@ pub(crate) struct ReplayArgs {
     /// Print only events of this kind
     #[arg(long, value_name = "KIND", value_parser = kind())]
     pub kind: Vec<Kind>,
-    /// Print the async backtrace at a virtual time or at the N-th event of a name, and stop there under gdb or lldb
+    /// Print the backtrace at a virtual time or at the N-th event of a name, and stop there under gdb or lldb
     #[arg(long, value_name = "TIME|EVENT[:N]", value_parser = break_at)]
     pub break_at: Option<BreakAt>,
     /// From this virtual time on, use other draws, which N selects
@@ -136,6 +138,7 @@ fn kind() -> impl TypedValueParser<Value = Kind> {
 ///
 /// If the scenario is wrong, a flag does not fit it, the harness fails, or something cannot be written.
 pub(crate) fn run(args: &ReplayArgs, registry: &Registry<'_>, console: &Console, workers: Workers) -> Result<Exit> {
+    preflight::set_up_copy()?;
     if args.scenario.is_dir() {
         let title = format!("`{}` is a folder", args.scenario.display());
         return Err(BadInput::error(title, "name one scenario; `cargo dst list` shows all there are"));
@@ -170,6 +173,7 @@ fn replay(
         let help = suggest(unknown, "nodes", nodes.iter().map(String::as_str));
         return Err(BadInput::error(format!("there is no node `{unknown}` with this seed"), help));
     }
+    kept::choose(&args.scenario, loaded.entry.system, args.build.is_current, console)?;
 
     let planted = loaded.frozen.as_ref().map_or(&args.planted.names, |frozen| &frozen.planted);
     let (scenario, system) = (loaded.scenario.clone(), loaded.entry.system);

@@ -86,7 +86,7 @@ pub(crate) fn run(args: &MergeArgs, registry: &Registry<'_>, console: &Console, 
         let tolerated = args.tolerate.as_ref().map(|file| tolerated::load(file, registry)).transpose()?;
         let demands = Demands { expect_found, strict: args.strict, tolerated: tolerated.unwrap_or_default() };
         let out = args.bundles.check()?;
-        let targets = out.as_ref().map(|_| targets::of(&folder, registry)).transpose()?;
+        let targets = out.as_ref().map(|_| targets::of(&folder, registry, console)).transpose()?;
         let batch = Batch::new(workers, request.limits, Arc::new(console.clone()));
         console.say(&format!("merging {}\n", folder.quoted()));
         Ok(conclude(&folder, folder.merge()?, &demands, out.zip(targets), &batch.interruptible()?))

@@ -214,11 +214,12 @@ impl SweepArgs {
         })
     }
 
-    /// Validates the flags and the scenarios.
+    /// Validates the flags and the scenarios, and prepares the executables.
     fn define<'a>(&self, registry: &'a Registry<'_>, console: &Console) -> Result<(Definition, Vec<Target<'a>>)> {
         let request = self.request()?;
         let targets = targets::named(&self.scenarios, &request, registry, console)?;
-        let definition = Definition::new(request, &targets);
+        let executables = targets::executables(&targets, console)?;
+        let definition = Definition { executables, ..Definition::new(request, &targets) };
         self.cluster.check(&definition)?;
         Ok((definition, targets))
     }

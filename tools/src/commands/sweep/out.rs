@@ -26,13 +26,13 @@ use crate::report::partial;
 use crate::report::shrink::Output;
 use crate::runner::batch::Batch;
 use crate::runner::failing::FailingRun;
-use crate::runner::shrink;
 use crate::runner::sweep::failure::Failure;
 use crate::runner::sweep::summary::Summary;
 use crate::runner::target::Target;
 use crate::runner::worker::Run;
 use crate::runner::worker::remote::Remote;
 use crate::runner::worker::task::Task;
+use crate::runner::{kept, shrink};
 
 /// The signature prefix of runs that end their process. Such runs must not be repeated in this process.
 const PROCESS: &str = "process:";
@@ -253,7 +253,10 @@ fn bundle(
                 if run.path().join(DETAILS).exists() {
                     fs::rename(run.path().join(DETAILS), folder.join(DETAILS))?;
                 }
-                (difference(failure, &report), true)
+                let others: Vec<PathBuf> = marked(out).into_keys().collect();
+                let not_kept = kept::write(folder, tasks[0].system, &report, &others).err();
+                let not_kept = not_kept.map(|error| format!("The programs are not kept: {error:#}."));
+                (not_kept.or_else(|| difference(failure, &report)), true)
             }
         },
     };
@@ -314,6 +317,11 @@ fn readme(failure: &Failure, place: &Path, folder: &Path, note: Option<&str>, ha
         let frozen = text::quoted(&place.join("frozen.toml").display().to_string());
         text += &format!("| `frozen.toml` | the run with all draws fixed: `cargo dst replay {frozen}` |\n");
         text += "| `report.json` | verdict, digests, faults and counters |\n";
+    }
+    if folder.join(kept::MANIFEST).exists() {
+        let what =
+            "the executables and libraries of the run, which the scenarios here use unless `--current-build` is given";
+        text += &format!("| `{}`, `{}/` | {what} |\n", kept::MANIFEST, kept::ROOT);
     }
     if folder.join(DETAILS).exists() {
         text += &format!("| `{DETAILS}` | what is not linearizable, as data |\n");

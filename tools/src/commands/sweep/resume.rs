@@ -103,7 +103,7 @@ fn resume(args: &ResumeArgs, index: u64, registry: &Registry<'_>, console: &Cons
             let title = format!("expected a shard from 1 to {}, found {index}", request.shards);
             return Err(BadInput::error(title, "`cargo dst merge` names the shards that have not ended"));
         }
-        let targets = targets::of(&folder, registry)?;
+        let targets = targets::of(&folder, registry, console)?;
         batch.limits = batch.limits.or(request.limits);
         let local = Local {
             definition: &folder.definition,

@@ -1,5 +1,6 @@
 //! Loads and validates the scenarios of a sweep.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use anyhow::Result;
@@ -9,6 +10,7 @@ use crate::base::exit::BadInput;
 use crate::base::text;
 use crate::commands::console::Console;
 use crate::commands::flags::several_expected;
+use crate::runner::executables::{self, Built};
 use crate::runner::registry::Registry;
 use crate::runner::results::SweepFolder;
 use crate::runner::scenarios::{self, Loaded, Scope};
@@ -65,9 +67,9 @@ pub(super) fn named<'a>(
 ///
 /// # Errors
 ///
-/// If this program or a scenario is not the one of the sweep.
-pub(super) fn of<'a>(folder: &SweepFolder, registry: &'a Registry<'_>) -> Result<Vec<Target<'a>>> {
-    let Definition { build, request, scenarios: swept } = &folder.definition;
+/// If this program, an executable or a scenario is not the one of the sweep.
+pub(super) fn of<'a>(folder: &SweepFolder, registry: &'a Registry<'_>, console: &Console) -> Result<Vec<Target<'a>>> {
+    let Definition { build, executables: expected, request, scenarios: swept } = &folder.definition;
     let sweep = folder.path.display();
     if let Some(difference) = build.difference(&Build::this()) {
         let help = "use the program that began the sweep, or build it from the same commit without changes";
@@ -88,7 +90,24 @@ pub(super) fn of<'a>(folder: &SweepFolder, registry: &'a Registry<'_>) -> Result
         let hashes = format!("expected the hash {}, found {}", swept.hash, target.loaded.hash());
         return Err(BadInput::error(format!("`{}` is not the scenario of `{sweep}`: {hashes}", swept.path), help));
     }
+    executables::adopt(expected);
+    for (name, found) in executables(&targets, console)? {
+        if let Some(Built { hash, .. }) = expected.get(&name).filter(|built| built.hash != found.hash) {
+            let (path, hashes) = (found.path.display(), format!("expected the hash {hash}, found {}", found.hash));
+            let help = "give all machines the same file at the same path, or begin another sweep";
+            return Err(BadInput::error(format!("`{path}` is not the executable of `{sweep}`: {hashes}"), help));
+        }
+    }
     Ok(targets)
+}
+
+/// Builds or finds the executables of the scenarios' systems.
+///
+/// # Errors
+///
+/// If one cannot be built, found or loaded.
+pub(super) fn executables(targets: &[Target<'_>], console: &Console) -> Result<BTreeMap<String, Built>> {
+    executables::identify(executables::prepare(targets.iter().map(|target| target.loaded.entry.system), console)?)
 }
 
 fn load<'a>(paths: &[PathBuf], request: &Request, registry: &'a Registry<'_>) -> Result<Vec<Target<'a>>> {

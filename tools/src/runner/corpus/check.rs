@@ -32,7 +32,7 @@ impl Case<'_> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Status {
-    /// The outcome and the digests match.
+    /// The outcome matches, and so do the digests if the entry has any.
     Held,
     /// The outcome matches, but a digest has changed.
     Drifted,
@@ -117,11 +117,13 @@ fn search(search: &Search<'_>, task: usize, runner: &mut dyn Runner) -> Result<C
 
 /// Compares a run with the entry's expectation, and describes the result.
 pub(crate) fn judge(entry: &Entry, report: &Report) -> (Status, String) {
-    let (ending, expect, world, digest) =
-        (ending(report), &entry.expect, entry.world.get_ref(), entry.digest.get_ref());
-    if expect != ending {
-        (Status::Broken, format!("expected {expect}, found {ending}"))
-    } else if *world != report.world {
+    let ending = ending(report);
+    if entry.expect != ending {
+        return (Status::Broken, format!("expected {}, found {ending}", entry.expect));
+    }
+    let Some(digests) = &entry.digests else { return (Status::Held, ending.to_owned()) };
+    let (world, digest) = (digests.world.get_ref(), digests.digest.get_ref());
+    if *world != report.world {
         (Status::Drifted, format!("{ending}, but in another run: world {world}, now {}", report.world))
     } else if *digest != report.digest {
         (Status::Drifted, format!("{ending}, but planned in another way: digest {digest}, now {}", report.digest))

@@ -27,8 +27,8 @@ struct Table {
     #[serde(default)]
     planted: Vec<Spanned<String>>,
     expect: String,
-    digest: Spanned<String>,
-    world: Spanned<String>,
+    digest: Option<Spanned<String>>,
+    world: Option<Spanned<String>>,
 }
 
 /// An entry whose form is right.
@@ -44,7 +44,13 @@ pub(crate) struct Entry {
     planted: Vec<Spanned<String>>,
     /// The expected outcome: [`PASS`] or a signature.
     pub expect: String,
-    /// The digest of the run that was recorded.
+    /// The digests of the run that was recorded. A run of programs has none: they change with each build and library.
+    pub digests: Option<Digests>,
+}
+
+/// The digests of an entry.
+pub(crate) struct Digests {
+    /// The digest of the run.
     pub digest: Spanned<String>,
     /// The world digest, which covers everything that the system can observe.
     pub world: Spanned<String>,
@@ -91,7 +97,7 @@ impl Entry {
     /// If the text is malformed.
     pub(crate) fn parse(path: &str, source: &str) -> Result<Entry, ScenarioError> {
         let Table { note, scenario, seed, planted, expect, digest, world } = scenario::read(path, source)?;
-        for text in [&digest, &world] {
+        for text in digest.iter().chain(&world) {
             if text.get_ref().len() != 32 || !text.get_ref().bytes().all(|byte| byte.is_ascii_hexdigit()) {
                 let problem = Diagnostic::error("not a digest").at(text.span());
                 let problem = problem.label("expected 32 hexadecimal digits").help(
@@ -100,8 +106,14 @@ impl Entry {
                 return Err(ScenarioError::new(Source::new(path, source), vec![problem]));
             }
         }
+        if let (Some(only), None) | (None, Some(only)) = (&digest, &world) {
+            let problem = Diagnostic::error("expected both `digest` and `world`, found one").at(only.span());
+            let problem = problem.help("`cargo dst corpus add` records both");
+            return Err(ScenarioError::new(Source::new(path, source), vec![problem]));
+        }
+        let digests = digest.zip(world).map(|(digest, world)| Digests { digest, world });
         let (path, source) = (path.to_owned(), Arc::from(source));
-        Ok(Entry { path, source, note, scenario, seed, planted, expect, digest, world })
+        Ok(Entry { path, source, note, scenario, seed, planted, expect, digests })
     }
 
     /// The scenario file.
@@ -145,9 +157,23 @@ impl Entry {
             let help = "name the scenario that it was frozen from, or replay the frozen run itself";
             return Err(Unready::Wrong(error(problem.label("a frozen run").help(help))));
         }
+        let system = &loaded.entry.description;
+        if self.digests.is_some() != system.executables.is_empty() {
+            let problem = match &self.digests {
+                None => at_scenario("expected `digest` and `world`, found neither".to_owned())
+                    .label("only entries of systems with executables have none")
+                    .help("`cargo dst corpus add --force` records them"),
+                Some(digests) => {
+                    Diagnostic::error(format!("`{}` runs programs, so its entries have no digests", system.name))
+                        .at(digests.digest.span())
+                        .label("it would change with each build and library")
+                        .help("remove `digest` and `world`")
+                }
+            };
+            return Err(Unready::Wrong(error(problem)));
+        }
         for name in &self.planted {
             if loaded.entry.planted_info(name.get_ref()).is_none() {
-                let system = &loaded.entry.description;
                 let known = system.planted.iter().map(|planted| planted.name.as_str());
                 let title = format!("`{}` has no planted bug `{}`", system.name, name.get_ref());
                 let problem = Diagnostic::error(title).at(name.span()).label("no bug has this name");

@@ -10,6 +10,7 @@ use sim::scenario::Bounds;
 use twox_hash::XxHash3_64;
 
 use crate::base::build::Build;
+use crate::runner::executables::Built;
 use crate::runner::pool::plan::Plan;
 use crate::runner::pool::shard::Shard;
 use crate::runner::target::Target;
@@ -28,6 +29,9 @@ const MEASURED_RUNS: u64 = 50_000;
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Definition {
     pub build: Build,
+    /// The executables of the systems, by name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub executables: BTreeMap<String, Built>,
     pub request: Request,
     pub scenarios: Vec<Swept>,
 }
@@ -102,7 +106,7 @@ impl Request {
 }
 
 impl Definition {
-    /// The sweep of these targets by this program.
+    /// The sweep of these targets by this program, without its executables.
     pub(crate) fn new(request: Request, targets: &[Target<'_>]) -> Definition {
         let swept = |Target { loaded, planted }: &Target<'_>| Swept {
             path: loaded.scenario.path().to_owned(),
@@ -114,7 +118,12 @@ impl Definition {
             sweep_seeds: loaded.expect.sweep_seeds,
             fails: loaded.expect.fails.clone(),
         };
-        Definition { build: Build::this(), request, scenarios: targets.iter().map(swept).collect() }
+        Definition {
+            build: Build::this(),
+            executables: BTreeMap::new(),
+            request,
+            scenarios: targets.iter().map(swept).collect(),
+        }
     }
 
     /// The runs of a shard, beginning now.
@@ -141,7 +150,8 @@ impl Definition {
         MEASURED_RUNS.div_ceil(self.scenarios.len() as u64)
     }
 
-    /// What two sweeps share if they ask for the same runs, whatever their builds: a value for each flag and scenario.
+    /// What two sweeps share if they ask for the same runs, whatever their builds: a value for each flag, scenario and
+    /// executable.
     pub(crate) fn runs_identity(&self) -> BTreeMap<String, Value> {
         let Request { seeds, label, budget, shards, planted, canaries, known, verify, stop_after, limits } =
             &self.request;
@@ -159,7 +169,9 @@ impl Definition {
             ("--memory", json!(limits.memory_bytes())),
         ];
         let scenarios = self.scenarios.iter().map(|swept| (swept.path.clone(), json!(swept.hash)));
-        flags.into_iter().map(|(flag, value)| (flag.to_owned(), value)).chain(scenarios).collect()
+        let executables =
+            self.executables.iter().map(|(name, built)| (format!("the executable `{name}`"), json!(built.hash)));
+        flags.into_iter().map(|(flag, value)| (flag.to_owned(), value)).chain(scenarios).chain(executables).collect()
     }
 }
 

@@ -228,7 +228,7 @@ pub(crate) struct SystemRow {
 impl Summary {
     /// The totals of a shard, or of the whole sweep, before they are [judged](Summary::judge).
     pub(crate) fn new(definition: &Definition, shard: Option<Shard>, totals: Totals) -> Summary {
-        let Definition { build, request, scenarios: swept } = definition;
+        let Definition { build, request, scenarios: swept, .. } = definition;
         let (scenarios, systems) = rows(swept, &totals);
         let only_later = totals.bugs.only_later().map(|((system, signature), count)| Secondary {
             system: system.clone(),

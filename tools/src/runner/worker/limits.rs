@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use anyhow::{Context, Result};
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use serde::{Deserialize, Serialize};
 
 /// The limits that were asked for; `None` stands for the default.
@@ -9,7 +11,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) struct Limits {
     /// The real time of a run.
     pub timeout: Option<Duration>,
-    /// The address space of a worker.
+    /// The memory of a worker.
     pub memory: Option<Memory>,
 }
 
@@ -20,7 +22,7 @@ pub(crate) struct Memory(pub u64);
 /// The default limit on the real time of a run. Runs take milliseconds, and slow runs on a busy machine take seconds.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
 /// The default memory limit of a worker: far more than a run needs, and less than a machine has. Only Linux counts
-/// address space in a way that makes a limit useful.
+/// memory in a way that makes a limit useful.
 const DEFAULT_MEMORY: Memory = Memory(if cfg!(target_os = "linux") { 4 << 30 } else { 0 });
 
 impl Limits {
@@ -38,4 +40,15 @@ impl Limits {
     pub(crate) fn memory_bytes(&self) -> Option<u64> {
         Some(self.memory.unwrap_or(DEFAULT_MEMORY).0).filter(|&bytes| bytes > 0)
     }
+}
+
+/// Limits the private writable mappings of this process. A limit on its address space would also count what programs
+/// only reserve, which is gigabytes.
+///
+/// # Errors
+///
+/// If the operating system refuses.
+pub(crate) fn limit_memory(bytes: u64) -> Result<()> {
+    let (_, hard) = getrlimit(Resource::RLIMIT_DATA).context("cannot read the memory limit")?;
+    setrlimit(Resource::RLIMIT_DATA, bytes.min(hard), bytes.min(hard)).context("cannot limit the memory")
 }

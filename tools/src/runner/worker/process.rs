@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use nix::sys::signal::Signal;
+use sim::program::Executables;
 
 use super::output::{Output, Shown};
 use super::protocol::{Inbox, Reply, Request, Setup, TaskText, frame, send};
@@ -94,7 +95,8 @@ impl Launch {
             known: task.scenario.added_known().to_vec(),
         };
         let setup = |is_second| {
-            let setup = Setup { memory, is_second, tasks: tasks.iter().map(text).collect() };
+            let (executables, tasks) = (Executables::provided(), tasks.iter().map(text).collect());
+            let setup = Setup { memory, is_second, executables, tasks };
             frame(&Request::Setup(setup)).context("too many scenarios for one sweep")
         };
         let setups = [setup(false)?, setup(true)?];
@@ -129,8 +131,8 @@ pub(crate) enum Received {
 /// The memory of a process, in bytes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Memory {
-    /// The size of the address space, to which the limit applies.
-    pub address_space: u64,
+    /// The size of its private writable mappings, to which the limit applies.
+    pub data: u64,
     /// The resident set size.
     pub resident: u64,
 }
@@ -214,7 +216,7 @@ impl Process {
             let kib = status.lines().find_map(|line| line.strip_prefix(key))?.trim().strip_suffix(" kB")?;
             Some(kib.parse::<u64>().ok()? << 10)
         };
-        Some(Memory { address_space: bytes("VmSize:")?, resident: bytes("VmRSS:")? })
+        Some(Memory { data: bytes("VmData:")?, resident: bytes("VmRSS:")? })
     }
 
     /// Waits for the worker to exit, and kills it after a timeout. Returns its exit status and its last output.

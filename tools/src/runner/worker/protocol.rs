@@ -8,16 +8,19 @@ use std::ops::Range;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use sim::program::Executables;
 use sim::scenario::Diagnostic;
 use sim::{Report, Reseed};
 
 /// The configuration of a worker.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Setup {
-    /// The limit on the address space, in bytes.
+    /// The limit on its memory, in bytes.
     pub memory: Option<u64>,
     /// Whether the worker is the second side of a comparison, with more threads and other addresses.
     pub is_second: bool,
+    /// The programs of the systems, which the parent has prepared.
+    pub executables: Executables,
     /// The scenarios to run.
     pub tasks: Vec<TaskText>,
 }

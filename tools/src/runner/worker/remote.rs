@@ -114,7 +114,7 @@ impl<'a> Remote<'a> {
     fn has_grown(&self) -> bool {
         let Some(memory) = self.process.as_ref().and_then(Process::memory) else { return false };
         match self.launch.memory {
-            Some(limit) => memory.address_space as f64 > limit as f64 * MAX_MEMORY_SHARE,
+            Some(limit) => memory.data as f64 > limit as f64 * MAX_MEMORY_SHARE,
             None => memory.resident > MAX_MEMORY_BYTES,
         }
     }

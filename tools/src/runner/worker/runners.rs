@@ -12,6 +12,7 @@ use super::task::Task;
 use super::{Runner, Workers};
 use crate::base::exit::BadInput;
 use crate::base::stop::Stop;
+use crate::runner::executables;
 use crate::runner::observer::Observer;
 
 /// Starts runners of these tasks.
@@ -21,17 +22,19 @@ pub(crate) struct Runners<'a> {
 }
 
 impl<'a> Runners<'a> {
-    /// Prepares the workers, without starting one.
+    /// Prepares the executables and the workers, without starting one.
     ///
     /// # Errors
     ///
-    /// If limits are given but runs in this process cannot be limited, or the tasks cannot be encoded for workers.
+    /// If limits are given but runs in this process cannot be limited, an executable cannot be prepared, or the tasks
+    /// cannot be encoded for workers.
     pub(crate) fn new(
         workers: Workers,
         tasks: &'a [Task<'a>],
         limits: Limits,
         observer: Arc<dyn Observer>,
     ) -> Result<Runners<'a>> {
+        executables::prepare(tasks.iter().map(|task| task.system), &*observer)?;
         let launch = match workers {
             Workers::Processes => Some(Launch::new(tasks, limits.memory_bytes(), limits.run_time(), observer)?),
             Workers::Threads if limits.timeout.is_some() || limits.memory.is_some() => {

@@ -18,6 +18,7 @@ use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use sim::{Report, Scenario};
 
 use super::in_process::InProcess;
+use super::limits::limit_memory;
 use super::output::MARK;
 use super::process::NAME_HANG;
 use super::protocol::{End, Inbox, Reply, Request, Setup, TaskText, send};
@@ -118,11 +119,8 @@ fn read_requests(stream: UnixStream) -> Receiver<Request> {
 }
 
 fn tasks<'a>(setup: &Setup, registry: &'a Registry<'_>) -> Result<Vec<Task<'a>>> {
-    if let Some(memory) = setup.memory {
-        let (_, hard) = getrlimit(Resource::RLIMIT_AS).context("cannot read the memory limit")?;
-        let limit = memory.min(hard);
-        setrlimit(Resource::RLIMIT_AS, limit, limit).context("cannot limit the worker's memory")?;
-    }
+    setup.memory.map_or(Ok(()), limit_memory)?;
+    setup.executables.clone().provide();
     let task = |text: &TaskText| {
         let mut scenario = Scenario::parse(&text.path, &text.scenario)?;
         scenario.add_known(&text.known);
