@@ -1,7 +1,8 @@
-//! `--break-at`: prints the async backtrace of an event, and stops there under a debugger.
+//! `--break-at`: prints the backtrace of an event, and stops there under a debugger.
 //!
 //! The recorder receives an event inside the poll that produces it. Each future polls the future that it awaits, so the
-//! stack at that moment is the task's chain of awaits.
+//! stack at that moment is the task's chain of awaits. The thread of a program has a stack of its own, which is shown
+//! instead.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -14,9 +15,11 @@ use backtrace::Backtrace;
 use owo_colors::OwoColorize;
 use signal_hook::consts::SIGTRAP;
 use sim::Stamp;
+use sim::program::{self, RunningThread};
 use sim::scenario::suggest;
 use sim::trace::{Kind, Record};
 
+use super::debugger;
 use crate::base::exit::BadInput;
 use crate::base::text::count;
 use crate::commands::console::Console;
@@ -41,6 +44,12 @@ pub(crate) enum BreakAt {
     },
 }
 
+/// The stack on which an event has happened.
+enum Stack {
+    Task(Backtrace),
+    Program(RunningThread),
+}
+
 /// Watches the records of a run, and stops once.
 pub(crate) struct Breakpoint {
     at: BreakAt,
@@ -49,8 +58,9 @@ pub(crate) struct Breakpoint {
     poll: Option<Record>,
     /// The number of events so far, by name.
     seen: BTreeMap<String, u64>,
-    to_printer: Sender<(String, Backtrace)>,
+    to_printer: Sender<(String, Stack)>,
     printed: Receiver<()>,
+    has_debugger: bool,
 }
 
 impl Breakpoint {
@@ -62,16 +72,27 @@ impl Breakpoint {
     pub(crate) fn new(at: BreakAt, console: Console) -> Result<Breakpoint> {
         // A debugger intercepts the signal. Without a debugger, this handler lets the run continue.
         signal_hook::flag::register(SIGTRAP, Arc::default()).context("cannot catch SIGTRAP")?;
-        let (to_printer, hit) = mpsc::channel::<(String, Backtrace)>();
+        let (to_printer, hit) = mpsc::channel::<(String, Stack)>();
+        let has_debugger = debugger::is_attached();
         let (done, printed) = mpsc::channel();
         // Symbols and sources are files of the machine, which the thread of a run cannot read.
         thread::spawn(move || {
             for (title, stack) in hit {
-                console.say(&format!("{title}{}\n", frames(stack)));
+                console.say(&match stack {
+                    Stack::Task(stack) => format!("{title}{}\n", frames(stack)),
+                    Stack::Program(RunningThread { backtrace, objects }) => {
+                        let gdb = if has_debugger {
+                            debugger::write_symbols(&objects)
+                        } else {
+                            format!("to stop here: {}", debugger::command())
+                        };
+                        format!("{title}{backtrace}\n{gdb}\n\n")
+                    }
+                });
                 let _ = done.send(());
             }
         });
-        Ok(Breakpoint { at, is_hit: false, poll: None, seen: BTreeMap::new(), to_printer, printed })
+        Ok(Breakpoint { at, is_hit: false, poll: None, seen: BTreeMap::new(), to_printer, printed, has_debugger })
     }
 
     /// Takes the next record of the run. Records of all kinds are needed.
@@ -80,10 +101,16 @@ impl Breakpoint {
             return;
         }
         self.is_hit = true;
-        if self.to_printer.send((self.title(record), Backtrace::new_unresolved())).is_ok() {
+        let stack = program::running_thread().map_or_else(|| Stack::Task(Backtrace::new_unresolved()), Stack::Program);
+        let is_program = matches!(stack, Stack::Program(_));
+        if self.to_printer.send((self.title(record, is_program), stack)).is_ok() {
             let _ = self.printed.recv();
         }
-        let _ = signal_hook::low_level::raise(SIGTRAP);
+        if !is_program {
+            let _ = signal_hook::low_level::raise(SIGTRAP);
+        } else if self.has_debugger {
+            program::stop_debugger();
+        }
     }
 
     fn matches(&mut self, record: &Record) -> bool {
@@ -106,15 +133,16 @@ impl Breakpoint {
         }
     }
 
-    fn title(&self, record: &Record) -> String {
+    fn title(&self, record: &Record, is_program: bool) -> String {
         let task = match self.poll.as_ref().and_then(|poll| poll.task.as_ref()) {
+            _ if is_program => String::new(),
             Some(task) => {
-                format!("task {} of incarnation {}, spawned at {}", task.number, task.incarnation, task.spawned_at)
+                format!("task {} of incarnation {}, spawned at {}\n", task.number, task.incarnation, task.spawned_at)
             }
-            None => "no task: the simulator reports this event".to_owned(),
+            None => "no task: the simulator reports this event\n".to_owned(),
         };
         let (at, node) = (Stamp(record.at_ns), record.node.as_deref().unwrap_or("-"));
-        format!("{} at {at} on {node}: {} {}\n{task}\n", "breakpoint".bold(), record.kind.name(), record.text)
+        format!("{} at {at} on {node}: {} {}\n{task}", "breakpoint".bold(), record.kind.name(), record.text)
     }
 
     /// Checks that the run has reached the breakpoint.

@@ -4,6 +4,7 @@
 //! frozen run no longer has its world digest. For a corpus entry, the exit code tells whether the expectation holds.
 
 mod breakpoint;
+mod debugger;
 mod expectation;
 mod frozen;
 mod trace;

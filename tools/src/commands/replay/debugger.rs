@@ -1,0 +1,38 @@
+//! What gdb needs to stop in a program. It does not see the files that the simulator loads.
+
+use std::path::PathBuf;
+use std::{env, fs};
+
+use crate::base::text;
+
+/// The file of commands that gives gdb the symbols, in the current folder.
+const SYMBOLS: &str = "dst-symbols.gdb";
+
+/// Programs return to the simulator by these signals. gdb's library for threads fails while the thread pointer is a
+/// program's, so gdb must not find it.
+const SETUP: [&str; 2] = ["handle SIGSYS SIGSEGV nostop noprint pass", "set libthread-db-search-path none"];
+
+/// Whether a debugger is attached to this process. Only Linux tells.
+pub(super) fn is_attached() -> bool {
+    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
+    status.lines().find_map(|line| line.strip_prefix("TracerPid:")).is_some_and(|tracer| tracer.trim() != "0")
+}
+
+/// The command that repeats this one under gdb.
+pub(super) fn command() -> String {
+    let words: Vec<String> = env::args_os().map(|word| text::quoted(&word.to_string_lossy())).collect();
+    let setup = SETUP.map(|command| format!("-ex '{command}'")).join(" ");
+    format!("gdb {setup} -ex run -ex 'source {SYMBOLS}' --args {}", words.join(" "))
+}
+
+/// Writes the commands that add the symbols of these files, each at its address. Returns a line for the user.
+pub(super) fn write_symbols(objects: &[(PathBuf, usize)]) -> String {
+    let add = |(path, address): &(PathBuf, usize)| {
+        let path = path.to_string_lossy().replace('\\', "\\\\").replace('"', "\\\"");
+        format!("add-symbol-file \"{path}\" -o {address:#x}\n")
+    };
+    match fs::write(SYMBOLS, objects.iter().map(add).collect::<String>()) {
+        Ok(()) => format!("the program's symbols for gdb: source {SYMBOLS}"),
+        Err(error) => format!("cannot write `{SYMBOLS}`, so gdb lacks the program's symbols: {error}"),
+    }
+}
