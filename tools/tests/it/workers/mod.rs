@@ -12,6 +12,8 @@ mod endings;
 mod history;
 mod interruption;
 mod panics;
+#[cfg(all(target_arch = "x86_64", target_env = "gnu"))]
+mod programs;
 mod resumption;
 mod throughput;
 
@@ -78,9 +80,13 @@ fn start(folder: &TempDir, line: &str, workers: &str) -> Sweep {
 
 /// What `misbehaving.rs` was built to.
 fn program() -> PathBuf {
+    example("misbehaving")
+}
+
+fn example(name: &str) -> PathBuf {
     let test = std::env::current_exe().unwrap();
-    let program = test.ancestors().nth(2).unwrap().join("examples/misbehaving");
-    assert!(program.exists(), "first: cargo build --package seedbed-tools --example misbehaving");
+    let program = test.ancestors().nth(2).unwrap().join("examples").join(name);
+    assert!(program.exists(), "first: cargo build --package seedbed-tools --example {name}");
     program
 }
 

@@ -1,0 +1,47 @@
+//! A `dst` whose servers run a program: `tests/program/ticker.rs`, which the tests put into a package in the folder
+//! `program`. That path is relative, so a process with another working directory cannot build it.
+
+use std::process::ExitCode;
+
+use serde::{Deserialize, Serialize};
+use sim::models::{RegisterOp, RegisterRet};
+use sim::program::Executable;
+use sim::{Client, Cluster, Manifest, NoArgs, System};
+
+struct Ticking;
+
+#[derive(Clone, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct Params {
+    /// The arguments of the program.
+    #[serde(default)]
+    args: Vec<String>,
+}
+
+impl System for Ticking {
+    type Params = Params;
+
+    fn describe(m: &mut Manifest<Self>) {
+        m.name("ticking", "Servers that print ticks.").executable(Executable::cargo("program", "ticker"));
+        m.client_role("client").ops::<RegisterOp>().workload("read", read);
+        #[cfg(all(target_os = "linux", target_env = "gnu"))]
+        m.role("server", async |params: std::rc::Rc<Params>| {
+            let ticker = sim::program::Program::new("ticker").args(&params.args);
+            ticker.mount(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/program"), "/etc/ticker").serve().await;
+        });
+    }
+
+    fn build(&self, _: &Params, cluster: &mut Cluster) {
+        cluster.nodes("server", 2);
+        cluster.nodes("client", 1);
+    }
+}
+
+/// A run without an operation would be vacuous.
+async fn read(cx: Client<Params>, _: NoArgs) {
+    cx.invoke(RegisterOp::Read).ok(RegisterRet::Value(None));
+}
+
+fn main() -> ExitCode {
+    tools::main(vec![Box::new(Ticking)])
+}

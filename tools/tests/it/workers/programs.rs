@@ -1,0 +1,254 @@
+//! A system whose nodes run a program (`examples/ticking.rs`): its build, its bundles, its corpus, and gdb.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use serde_json::Value;
+use tempfile::TempDir;
+
+use super::{Ended, example, launch};
+use crate::browser::{Browser, skipped};
+
+const SOURCE: &str = include_str!("../../program/ticker.rs");
+const BUILDING: &str = "building ticker with counted atomics";
+
+/// Of its faults, only `terminate` matters.
+const STOPPED: &str = r#"
+schedule = "pct"
+max_down = 1
+[[fault]]
+at = "100ms"
+for = "100ms"
+do = { pause = "server-1" }
+[[fault]]
+at = "450ms"
+for = "100ms"
+do = { terminate = "server-0" }
+"#;
+
+/// A folder with the package of the program, and scenarios.
+struct Project(TempDir);
+
+impl Project {
+    fn new() -> Project {
+        let project = Project(tempfile::tempdir().unwrap());
+        fs::create_dir_all(project.path("program/src")).unwrap();
+        project.write("program/Cargo.toml", "[package]\nname = \"ticker\"\nedition = \"2024\"\n[workspace]\n");
+        project.write("program/src/main.rs", SOURCE);
+        for (name, args, rest) in
+            [("calm", "", ""), ("stopped", "", STOPPED), ("spin", "'spin'", ""), ("reserve", "'reserve'", "")]
+        {
+            let text = format!("[system]\nname = \"ticking\"\nargs = [{args}]\n[run]\nmain = \"1s\"\n{rest}");
+            project.write(&format!("{name}.toml"), &(text + "[[workload]]\nname = \"read\"\nphase = \"final\"\n"));
+        }
+        project
+    }
+
+    fn path(&self, name: impl AsRef<Path>) -> PathBuf {
+        self.0.path().join(name)
+    }
+
+    fn write(&self, name: &str, text: &str) {
+        fs::write(self.path(name), text).unwrap();
+    }
+
+    fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.path(name)).unwrap()
+    }
+
+    fn change_program(&self) {
+        self.write("program/src/main.rs", &SOURCE.replace("tick {number}", "tock {number}"));
+    }
+
+    fn run(&self, mut command: Command, line: &str) -> Ended {
+        // The projects of parallel tests must not share a target directory.
+        command.env("CARGO_TARGET_DIR", self.path("target"));
+        launch(command, &self.0, line, "").end()
+    }
+
+    fn dst(&self, line: &str) -> Ended {
+        self.run(Command::new(example("ticking")), line)
+    }
+
+    /// Sweeps the failing scenario, and returns its bundle.
+    fn bundle(&self, flags: &str) -> String {
+        let summary = self.dst(&format!("sweep stopped.toml --seeds 1 --json --out out {flags}")).expect(1).summary();
+        assert_eq!(summary["failures"][0]["signature"], "program:ticker:exit-3", "{summary}");
+        summary["failures"][0]["bundle"].as_str().unwrap().to_owned()
+    }
+}
+
+impl Ended {
+    fn times_said(&self, text: &str) -> usize {
+        self.err.iter().filter(|line| line.contains(text)).count()
+    }
+
+    #[track_caller]
+    fn says(self, text: &str) -> Ended {
+        assert!(self.times_said(text) > 0, "expected `{text}` in:\n{}", self.err.join("\n"));
+        self
+    }
+
+    #[track_caller]
+    fn prints(self, text: &str) -> Ended {
+        assert!(self.out.contains(text), "expected `{text}` in:\n{}\n{}", self.out, self.err.join("\n"));
+        self
+    }
+
+    fn world(&self) -> Value {
+        self.json().pop().unwrap()["world"].take()
+    }
+}
+
+/// The place of a line of the program.
+fn place(code: &str) -> String {
+    format!("main.rs:{}", SOURCE.lines().position(|line| line.contains(code)).unwrap() + 1)
+}
+
+#[test]
+fn a_program_is_built_once_for_all_processes_and_may_reserve_more_than_the_memory_limit() {
+    let swept =
+        Project::new().dst("sweep calm.toml reserve.toml --seeds 4 --jobs 2 --verify --memory 512MiB").expect(0);
+    assert_eq!(swept.times_said(BUILDING), 1);
+}
+
+#[test]
+fn a_program_that_does_not_build_is_bad_input_for_each_command_that_runs_it() {
+    let project = Project::new();
+    project.write("program/src/main.rs", "fn main() { missing() }");
+    project.write("entry.toml", "scenario = \"calm.toml\"\nseed = 1\nexpect = \"pass\"\n");
+    let of_a_run =
+        ["replay", "shrink", "explain", "likelihood", "corpus add"].map(|name| format!("{name} calm.toml 1"));
+    let others = ["sweep calm.toml", "diff calm.toml 1 2", "corpus run entry.toml", "corpus prune entry.toml"];
+    for line in of_a_run.iter().map(String::as_str).chain(others) {
+        let ended = project.dst(line).expect(2).says("cannot find function `missing`");
+        assert_eq!(ended.times_said("cannot build `ticker`"), 1, "{line}");
+    }
+    project.dst("check calm.toml").expect(0);
+    project.dst("list calm.toml").expect(0).prints("executables ticker");
+}
+
+#[test]
+fn a_bundle_repeats_its_run_whatever_becomes_of_the_program() {
+    let project = Project::new();
+    let bundle = project.bundle("");
+    let kept: Value = serde_json::from_str(&project.read(&format!("{bundle}/report.json"))).unwrap();
+    project.change_program();
+    let current = project.dst(&format!("replay {bundle}/frozen.toml --json --current-build")).expect(1);
+    assert_ne!(current.world(), kept["world"]);
+    let current = current.says("these files differ").says("debug/ticker");
+    assert_eq!(current.times_said("libc.so"), 0);
+    project.dst(&format!("explain {bundle} --text --current-build")).expect(0).prints("tock 4");
+
+    for folder in ["program", "target"] {
+        fs::remove_dir_all(project.path(folder)).unwrap();
+    }
+    fs::rename(project.path(bundle), project.path("moved")).unwrap();
+    let again = project.dst("replay moved/frozen.toml --json").expect(1);
+    assert_eq!((again.world(), again.times_said("differ")), (kept["world"].clone(), 0));
+    project.dst("replay moved/minimal.toml").expect(1).prints("program:ticker:exit-3");
+    project.dst("shrink moved --shrink-runs 3").expect(0);
+    project.dst("explain moved --text").expect(0).prints("tick 4");
+
+    let greeting = format!("moved/root{}/tests/program/greeting", env!("CARGO_MANIFEST_DIR"));
+    project.write(&greeting, "good day\n");
+    project.dst("replay moved/frozen.toml --trace").expect(1).says(&greeting).prints("stdout: good day");
+    fs::remove_file(project.path(&greeting)).unwrap();
+    project.dst("replay moved/frozen.toml").expect(2).says("is damaged");
+}
+
+#[test]
+fn bundles_share_their_copies_with_each_other_but_not_with_the_machine() {
+    let project = Project::new();
+    let bundle = project.bundle("--no-shrink");
+    fs::rename(project.path(&bundle), project.path("out/other")).unwrap();
+    // A shard leaves earlier bundles in place.
+    project.bundle("--no-shrink --shard slice:1/1");
+    let manifest: Value = serde_json::from_str(&project.read("out/other/programs.json")).unwrap();
+    let files = manifest["files"].as_object().unwrap();
+    assert!(files.keys().any(|path| path.contains("libc.so")), "{manifest}");
+    for path in files.keys().filter(|path| Path::new(path).is_file()) {
+        let inode = |root: &str| fs::metadata(project.path(format!("{root}{path}"))).unwrap().ino();
+        assert_eq!(inode("out/other/root"), inode(&format!("{bundle}/root")), "{path}");
+        assert_ne!(inode("out/other/root"), inode(""), "{path}");
+    }
+}
+
+#[test]
+fn an_entry_of_the_corpus_holds_a_verdict_and_no_digest() {
+    let project = Project::new();
+    project.dst("corpus add stopped.toml 1 --name lock").expect(0);
+    let entry = project.read("seeds/lock.toml");
+    assert!(entry.ends_with("expect = \"program:ticker:exit-3\"\n"), "{entry}");
+    project.change_program();
+    project.dst("corpus run --strict").expect(0).prints("1 held");
+    project.dst("corpus prune").expect(0).prints("0 entries to prune");
+    project.write("program/src/main.rs", &SOURCE.replace("create_new", "create"));
+    project.dst("corpus run").expect(1).prints("expected program:ticker:exit-3, found pass");
+    project.write("seeds/lock.toml", &format!("{entry}digest = \"{0:032}\"\nworld = \"{0:032}\"\n", 0));
+    project.dst("corpus run").expect(2).says("its entries have no digests");
+}
+
+#[test]
+fn shards_need_no_build_and_are_not_mixed_with_those_of_another_program() {
+    let project = Project::new();
+    let shard = |index| project.dst(&format!("sweep calm.toml --seeds 3 --shard slice:{index}/3 --results results"));
+    shard(1).expect(0);
+    let sweep = fs::read_dir(project.path("results/sweeps")).unwrap().next().unwrap().unwrap().path();
+    let resume = |index| project.dst(&format!("resume {} {index}", sweep.display()));
+    project.change_program();
+    assert_eq!(resume(2).expect(0).times_said(BUILDING), 0);
+    shard(3).expect(0);
+    project.dst("merge results").expect(2).says("differ in the executable `ticker`");
+    resume(3).expect(2).says("is not the executable of");
+}
+
+#[test]
+fn the_trace_the_story_and_the_page_show_output_and_terminate() {
+    let project = Project::new();
+    let trace = project.dst("replay stopped.toml 1 --trace").expect(1).prints("server-1  log      stdout: tick 1");
+    assert!(!trace.out.contains("syscall"));
+    project.dst("replay stopped.toml 1 --kind syscall").expect(1).prints(" write(0x2, ");
+    let story = project.dst("explain stopped.toml 1 --text").expect(0).prints("terminate server-0 for 100ms");
+    story.prints("server-0 prints to stderr: the lock is taken").prints("server-1 prints to stdout: tick");
+    let small = project.dst("shrink stopped.toml 1").expect(0).prints("do = { terminate = ");
+    assert!(!small.out.contains("pause") && !small.out.contains("pct"), "{}", small.out);
+
+    project.dst("explain stopped.toml 1").expect(0);
+    let Some(mut browser) = Browser::start("the page of a program") else { return };
+    browser.open(&format!("file://{}", project.path("run.html").display()), (1280, 800), "light");
+    browser.value("[...document.querySelectorAll('nav button')].find((tab) => tab.textContent == 'Output').click()");
+    browser.value("document.querySelectorAll('.pane:not([hidden]) li')[3].click()");
+    let side = browser.value("document.getElementById('side').textContent");
+    assert!(side.as_str().unwrap().contains("stdout: tick 2"), "{side}");
+    assert_eq!(browser.errors, [""; 0]);
+}
+
+#[test]
+fn a_loop_that_never_yields_is_named_by_its_place() {
+    let project = Project::new();
+    let summary = project.dst("sweep spin.toml --seeds 1 --timeout 2s --json").expect(1).summary();
+    let failure = &summary["failures"][0];
+    assert_eq!(failure["signature"], "process:hang");
+    assert!(failure["explanation"].as_str().unwrap().contains(&place("loop {}")), "{failure}");
+    let traced = project.dst("replay spin.toml 1 --timeout 2s --trace").expect(1).prints("stdout: hello");
+    assert_eq!(traced.times_said(BUILDING), 1);
+}
+
+#[test]
+fn a_breakpoint_shows_the_frames_of_the_program_and_gdb_stops_there() {
+    let project = Project::new();
+    let printing = place("tick {number}");
+    let stopped = project.dst("replay calm.toml 1 --break-at 250ms").expect(0).says("stdout: tick 3").says(&printing);
+    if Command::new("gdb").arg("--version").output().is_err() {
+        return skipped("a breakpoint in a program", "gdb");
+    }
+    let command = stopped.err.iter().find_map(|line| line.strip_prefix("to stop here: ")).unwrap();
+    let more = "-batch -nx -ex bt -ex 'break ticker::tick' -ex continue -ex delete -ex continue --args";
+    let mut shell = Command::new("sh");
+    shell.args(["-c", &command.replace("--args", more)]);
+    let debugged = project.run(shell, "").expect(0).prints("ticker::tick (number=3)").prints(&printing);
+    debugged.prints("ticker::tick (number=4)").prints("PASS").prints("exited normally");
+}
