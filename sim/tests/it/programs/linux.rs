@@ -39,6 +39,11 @@ fn a_bad_pointer_is_efault() {
 }
 
 #[test]
+fn a_call_that_a_reset_cuts_short_leaves_the_error_for_the_next() {
+    as_on_linux("resets");
+}
+
+#[test]
 fn signals_interrupt_calls() {
     as_on_linux("signals");
 }

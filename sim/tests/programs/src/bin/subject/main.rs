@@ -3,6 +3,7 @@
 mod failures;
 mod files;
 mod signals;
+mod sockets;
 mod threads;
 
 use std::io::{BufRead, BufReader, Read, Write};
@@ -23,6 +24,7 @@ fn main() {
         "echo" => echo(),
         "ask" => ask(&args[1]),
         "datagram" => datagram(),
+        "resets" => sockets::resets(),
         "files" => files::files(),
         "mounted" => files::mounted(&args[1]),
         "boots" => files::boots(),
