@@ -159,7 +159,7 @@ unsafe extern "C" fn gate() {
     )
 }
 
-/// Traps, and returns to the simulator. To a debugger it is a function without a frame, called from the address in `rcx`.
+/// Traps, and returns to the simulator. To a debugger it is a function without a frame, which returns to `rcx`.
 #[unsafe(naked)]
 pub(crate) unsafe extern "C" fn breakpoint() {
     naked_asm!(".cfi_startproc; .cfi_def_cfa rsp, 0; .cfi_register rip, rcx", "int3; jmp {}", ".cfi_endproc", sym gate)
