@@ -37,9 +37,9 @@ impl Item {
 
 impl Watcher for Item {
     fn notify(self: Rc<Self>, events: Events, wake: &mut dyn FnMut(Waker)) {
-        let Some(epoll) = self.epoll.upgrade().filter(|_| with_aliases(events) & self.wanted.get() != 0) else {
-            return;
-        };
+        // A file that is being closed has left the instance already.
+        let is_wanted = self.file.strong_count() > 0 && with_aliases(events) & self.wanted.get() != 0;
+        let Some(epoll) = self.epoll.upgrade().filter(|_| is_wanted) else { return };
         if !self.is_listed.replace(true) {
             epoll.ready.borrow_mut().push_back(self);
         }
