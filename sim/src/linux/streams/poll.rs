@@ -98,7 +98,8 @@ impl Thread {
             let mut bits = Vec::new();
             self.memory.read_bytes(set, len, &mut bits)?;
             for number in (0..count).filter(|number| bits[number / 8] >> (number % 8) & 1 == 1) {
-                self.file(number as i32)?;
+                // Linux asks each file for its events, whatever the set, and an epoll instance then tidies its list.
+                self.file(number as i32)?.events();
                 polled.extend((wanted != 0).then_some(pollfd { fd: number as i32, events: wanted as i16, revents: 0 }));
             }
         }

@@ -6,10 +6,10 @@
 //! | difference | reason |
 //! |---|---|
 //! | How much a full buffer holds | Linux counts the memory of packets and pages; the model counts bytes. |
-//! | Nagle's algorithm, and all else that waits for a timer | It depends on the load. Other tests have measured times. |
+//! | Nagle's algorithm, and all else that waits for a timer | It depends on the load; other tests have the times. |
 //! | The order of epoll's events after a TCP `shutdown` | The real loopback wakes the peer before the caller. |
 //! | `listen` after a failed `connect`; `connect` after listening | Linux 7.3 gives `EINVAL`, which no manual says. |
-//! | `bind` after a connection has ended | Linux keeps TIME_WAIT apart from the socket; the model does not. |
+//! | `bind` after a connection or listening has ended | Linux frees a port that it chose; the model keeps it. |
 //! | `SO_REUSEADDR` for UDP; the IP address of a local sender | A datagram of the model goes from port to port. |
 //! | Options, addresses and `listen` for a socket pair | A pair is simulated as two pipes. |
 //! | `RDNORM` and `WRNORM` for eventfd and epoll; `PRI` | The model takes them for `IN` and `OUT`; nothing is urgent. |

@@ -152,7 +152,7 @@ impl Socket {
             }
             self.receive_ack(header, cx);
             self.restart_keep_alive(cx.now);
-            // Of two ends that have connected at once, one may have been shut down before.
+            // A shutdown from before the handshake sends its FIN now, but only at an end that has answered a SYN.
             if !is_active && self.is_write_shut {
                 self.shutdown(Shutdown::Write, cx);
             }

@@ -197,7 +197,9 @@ impl Stack {
             cx.effects.tcp_overflows += 1;
             return;
         }
-        let mut socket = Socket::new(Owner::Handshake(listener), self.socket(listener).options);
+        // Linux 7.3 also hands down a shutdown that came before `listen`, and failed.
+        let Socket { options, is_read_shut, is_write_shut, .. } = *self.socket(listener);
+        let mut socket = Socket { is_read_shut, is_write_shut, ..Socket::new(Owner::Handshake(listener), options) };
         socket.open(header.to, header.from, self.initial_sequence(), Some(header), cx);
         let id = self.sockets.insert(socket);
         self.connections.insert(pair(header.to, header.from), id);

@@ -148,7 +148,8 @@ pub fn new_udp(s: &mut Script) -> Option<()> {
 
 pub fn bind(s: &mut Script) -> Option<()> {
     let (fd, to) = (s.only(&[Tcp, Listener, Udp, Pipe])?, address(s));
-    (!fd.has_connected || !events(fd).contains("RDHUP")).then_some(())?;
+    let has_ended = events(fd).contains(if fd.kind == Listener { "HUP" } else { "RDHUP" });
+    (!has_ended || fd.kind != Listener && !fd.has_connected).then_some(())?;
     bind_to(s, fd, to)
 }
 
