@@ -6,6 +6,9 @@ const PAGE_OF_SIMULATOR: usize = 0x3000_0000_0000;
 /// In that page: the number of steps that the running thread may still take, an `i64`.
 const BUDGET: usize = PAGE_OF_SIMULATOR;
 
+/// In that page: the last reading of `CLOCK_MONOTONIC` in nanoseconds, a `u64`.
+const CLOCK: usize = PAGE_OF_SIMULATOR + 16;
+
 /// In that page: the address of the gate, which takes a system call without a trap. The caller jumps there with the
 /// registers of `syscall`, and with its return address in `rcx`. The gate preserves what a C function preserves.
 const GATE: usize = PAGE_OF_SIMULATOR + 8;

@@ -45,7 +45,7 @@ pub use exec::{Exec, STACK};
 pub use file::MappedFile;
 pub use image::{Image, SLOTS};
 pub use memory::{BadAddress, Memory, Plain};
-pub use thread::{Thread, Trap};
+pub use thread::{Counters, Thread, Trap};
 
 include!("../guest/abi.rs");
 

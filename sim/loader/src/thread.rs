@@ -45,6 +45,15 @@ pub struct Thread {
     pub(crate) is_trapped: bool,
 }
 
+/// What a running thread reads and changes without a trap.
+#[derive(Clone, Copy, Debug)]
+pub struct Counters {
+    /// The steps until it is preempted. Each counted atomic takes one.
+    pub budget: i64,
+    /// The last reading of the monotonic clock, in nanoseconds. Each reading adds one.
+    pub clock: u64,
+}
+
 /// Why a thread has stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trap {
@@ -88,12 +97,12 @@ impl Thread {
         Thread { registers, vectors: Box::new(Vectors([0; _])), is_trapped: false }
     }
 
-    /// Runs the thread until it traps. Each counted atomic takes one from `budget`.
+    /// Runs the thread until it traps.
     #[inline(always)]
-    pub fn resume(&mut self, image: &Image, budget: &mut i64) -> Trap {
+    pub fn resume(&mut self, image: &Image, counters: &mut Counters) -> Trap {
         loop {
             // SAFETY: an image proves that this thread is prepared, and that no other thread runs programs.
-            return match unsafe { arch::switch(self, image.memory(), budget) } {
+            return match unsafe { arch::switch(self, image.memory(), counters) } {
                 None if self.registers.general[RAX] == SYS_PREEMPT => Trap::Preempt,
                 None if self.registers.general[RAX] == SYS_ATTACH => {
                     self.set_result(0);
@@ -113,7 +122,7 @@ impl Thread {
         (copy.registers.general[RCX], copy.registers.general[RIP]) =
             (self.instruction(), arch::breakpoint as *const () as usize);
         // SAFETY: as in `resume`.
-        unsafe { arch::switch(&mut copy, image.memory(), &mut 0) };
+        unsafe { arch::switch(&mut copy, image.memory(), &mut Counters { budget: 0, clock: 0 }) };
     }
 
     /// The number and the arguments of the system call, until its result is set.

@@ -43,7 +43,8 @@ pub enum Kind {
     Poll,
     /// A timer fired. Recorded only on request.
     Timer,
-    /// A system call of a program has returned. Recorded only on request.
+    /// A system call of a program has returned, other than most readings of the monotonic clock. Recorded only on
+    /// request.
     Syscall,
 }
 

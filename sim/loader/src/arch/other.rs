@@ -1,6 +1,6 @@
 //! Other architectures run no programs.
 
-use crate::{LoadError, Memory, Thread};
+use crate::{Counters, LoadError, Memory, Thread};
 
 /// Raw system calls cannot be trapped here.
 pub fn trap_system_calls() -> bool {
@@ -17,7 +17,7 @@ pub fn check_platform() -> Result<(), LoadError> {
     Err(LoadError(format!("programs run only on x86-64, and this machine is {found}: use an x86-64 machine")))
 }
 
-pub(crate) unsafe fn switch(_: &mut Thread, _: Memory, _: &mut i64) -> Option<(i32, usize)> {
+pub(crate) unsafe fn switch(_: &mut Thread, _: Memory, _: &mut Counters) -> Option<(i32, usize)> {
     unreachable!("there is no image")
 }
 

@@ -13,7 +13,7 @@ use std::rc::{Rc, Weak};
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
-use loader::{Memory, Plain, Trap};
+use loader::{Counters, Memory, Plain, Trap};
 
 use super::{End, Process, next_id, signals};
 use crate::api::task::{self, AbortHandle};
@@ -170,11 +170,16 @@ impl Thread {
 
     #[inline(always)]
     fn resume(&self, burst: &mut Burst) -> Trap {
-        let (image, mut context, mut budget) = (self.process.image.borrow(), self.context(), self.budget.get());
+        let (image, mut context) = (self.process.image.borrow(), self.context());
+        let mut counters = Counters { budget: self.budget.get(), clock: self.process.last_reading() };
         let image = image.as_ref().expect("a process ends after its threads");
-        let trap = context.resume(image, &mut budget);
+        let trap = context.resume(image, &mut counters);
+        self.process.last_reading.set(counters.clock);
         self.is_in_linker.set(image.linker().contains(&context.instruction()));
-        self.spend(self.budget.get().saturating_sub(budget).clamp(0, Slice::LONGEST.steps.into()) as u32, burst);
+        self.spend(
+            self.budget.get().saturating_sub(counters.budget).clamp(0, Slice::LONGEST.steps.into()) as u32,
+            burst,
+        );
         trap
     }
 

@@ -5,13 +5,14 @@ use std::time::Duration;
 use libc::{CLOCK_BOOTTIME, CLOCK_MONOTONIC, CLOCK_MONOTONIC_COARSE, CLOCK_MONOTONIC_RAW};
 use libc::{CLOCK_PROCESS_CPUTIME_ID, CLOCK_REALTIME, CLOCK_REALTIME_COARSE, CLOCK_TAI, CLOCK_THREAD_CPUTIME_ID};
 
+use super::Process;
 use super::threads::cpu_time;
 use crate::api::time::{self, Instant, SystemTime};
 use crate::linux::errno::*;
 use crate::linux::{Result, Thread, require};
 
-/// What the monotonic clock shows when a run begins. Programs subtract from it.
-const UPTIME: Duration = Duration::from_secs(86_400);
+/// What the monotonic clock shows when a run begins, in nanoseconds. Programs subtract from it.
+const UPTIME: u64 = 86_400_000_000_000;
 
 /// A `struct timespec`.
 pub(crate) fn timespec(span: Duration) -> [u64; 2] {
@@ -21,6 +22,21 @@ pub(crate) fn timespec(span: Duration) -> [u64; 2] {
 /// A `struct timeval`.
 pub(crate) fn timeval(span: Duration) -> [u64; 2] {
     [span.as_secs(), span.subsec_micros().into()]
+}
+
+/// What the monotonic clock shows, in nanoseconds.
+#[inline]
+fn monotonic() -> u64 {
+    UPTIME + time::now().as_nanos()
+}
+
+impl Process {
+    /// The next reading of the monotonic clock is a nanosecond after this. Virtual time stands still in a poll, but two
+    /// readings must differ, as on a real machine.
+    #[inline]
+    pub(super) fn last_reading(&self) -> u64 {
+        self.last_reading.get().max(monotonic() - 1)
+    }
 }
 
 impl Thread {
@@ -41,7 +57,7 @@ impl Thread {
     pub(crate) fn clock(&self, clock: i32) -> Result<Duration> {
         let steps = match clock {
             CLOCK_MONOTONIC | CLOCK_MONOTONIC_RAW | CLOCK_MONOTONIC_COARSE | CLOCK_BOOTTIME => {
-                return Ok(UPTIME + Duration::from_nanos(time::now().as_nanos()));
+                return Ok(Duration::from_nanos(monotonic()));
             }
             CLOCK_REALTIME | CLOCK_REALTIME_COARSE | CLOCK_TAI => {
                 return Ok(Duration::from_nanos(SystemTime::now().as_nanos().max(0) as u64));
@@ -53,11 +69,15 @@ impl Thread {
         Ok(cpu_time(steps))
     }
 
-    /// As [`Thread::clock`], but two readings always differ, as on a real machine. Virtual time stands still in a poll.
+    /// As [`Thread::clock`], but later than the last reading.
     fn read_clock(&self, clock: i32) -> Result<Duration> {
-        let (now, last) = (time::now().as_nanos(), &self.process.last_reading);
-        last.update(|last| now.max(last + 1));
-        Ok(self.clock(clock)? + Duration::from_nanos(last.get() - now))
+        self.process.last_reading.set(self.process.last_reading() + 1);
+        Ok(self.clock(clock)? + self.lead())
+    }
+
+    /// How far the readings of clocks are ahead of the clocks.
+    fn lead(&self) -> Duration {
+        Duration::from_nanos(self.process.last_reading.get().saturating_sub(monotonic()))
     }
 
     /// The processor's time-stamp counter, which runs at 1 GHz.
@@ -73,8 +93,7 @@ impl Thread {
 
     /// The end of a span. It begins no earlier than the last reading of a clock, so that no wait seems too short.
     pub(crate) fn after(&self, span: Duration) -> Instant {
-        let now = time::now();
-        now + Duration::from_nanos(self.process.last_reading.get().saturating_sub(now.as_nanos())) + span
+        time::now() + self.lead() + span
     }
 
     pub(crate) fn clock_gettime(&self, clock: i32, address: usize) -> Result {

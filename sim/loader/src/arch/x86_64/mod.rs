@@ -13,7 +13,7 @@ use std::sync::OnceLock;
 pub use signals::trap_system_calls;
 
 use crate::thread::Registers;
-use crate::{BUDGET, GATE, LoadError, Memory, PAGE, PAGE_OF_SIMULATOR, Thread};
+use crate::{BUDGET, CLOCK, Counters, GATE, LoadError, Memory, PAGE, PAGE_OF_SIMULATOR, Thread};
 
 /// The suspended simulator. Only the thread that has images uses it.
 #[repr(C)]
@@ -81,12 +81,13 @@ pub(crate) unsafe fn prepare_thread(interrupt: Option<i32>) -> Result<(), LoadEr
 ///
 /// The calling thread was the last to call [`prepare_thread`].
 #[inline(always)]
-pub(crate) unsafe fn switch(thread: &mut Thread, memory: Memory, budget: &mut i64) -> Option<(i32, usize)> {
+pub(crate) unsafe fn switch(thread: &mut Thread, memory: Memory, counters: &mut Counters) -> Option<(i32, usize)> {
     let vectors = if thread.is_trapped { &raw const *thread.vectors } else { std::ptr::null() };
     let (signal, information, context): (i32, *const libc::siginfo_t, *const libc::ucontext_t);
     // SAFETY: `leave` comes back with this stack and these thread-locals. All other registers are saved or declared.
     unsafe {
-        (BUDGET as *mut i64).write_volatile(*budget);
+        (BUDGET as *mut i64).write_volatile(counters.budget);
+        (CLOCK as *mut u64).write_volatile(counters.clock);
         asm!(
             "push rbp; push rbx",
             "lea rax, [rip + 2f]; mov [rip + {host} + {continuation}], rax",
@@ -105,7 +106,8 @@ pub(crate) unsafe fn switch(thread: &mut Thread, memory: Memory, budget: &mut i6
             out("r12") _, out("r13") _, out("r14") _, out("r15") _,
             clobber_abi("C"),
         );
-        *budget = (BUDGET as *const i64).read_volatile();
+        counters.budget = (BUDGET as *const i64).read_volatile();
+        counters.clock = (CLOCK as *const u64).read_volatile();
     }
     thread.is_trapped = signal != 0;
     // SAFETY: the kernel has just written both structs, and no other signal has come since.
