@@ -1,8 +1,10 @@
 //! Backtraces of suspended threads, from the call frame information and the debug information of their files.
 
+use std::cell::OnceCell;
 use std::fmt::{self, Display, Formatter};
 use std::os::fd::AsRawFd;
 use std::path::PathBuf;
+use std::sync::PoisonError;
 
 use addr2line::gimli::{self, BaseAddresses, CfaRule, EhFrame, EhFrameHdr, EndianSlice, RegisterRule, UnwindSection};
 use object::LittleEndian as Le;
@@ -43,8 +45,10 @@ impl Display for Frame {
 struct Object<'a> {
     file: &'a MappedFile,
     sections: SectionTable<'a, FileHeader64<Le>>,
-    debug: Option<addr2line::Context<EndianSlice<'a, gimli::LittleEndian>>>,
+    debug: OnceCell<Option<Debug<'a>>>,
 }
+
+type Debug<'a> = addr2line::Context<EndianSlice<'a, gimli::LittleEndian>>;
 
 impl Image {
     /// The executable and its libraries, each with the address at which it is loaded. A debugger can open the paths.
@@ -69,10 +73,20 @@ impl Image {
     /// The frames of each thread, innermost first. A stack ends where it is damaged, or has no unwind tables.
     pub fn backtraces(&self, threads: &[&Thread]) -> Vec<Vec<Frame>> {
         let mut objects = Vec::new();
-        threads.iter().map(|thread| self.backtrace(thread, &mut objects)).collect()
+        threads.iter().map(|thread| self.backtrace(thread, &mut objects, |_| false)).collect()
     }
 
-    fn backtrace<'a>(&'a self, thread: &Thread, objects: &mut Vec<Object<'a>>) -> Vec<Frame> {
+    /// The innermost frame of a thread that is wanted. It is quick at addresses that it has seen before.
+    pub fn find_frame(&self, thread: &Thread, is_wanted: fn(&Frame) -> bool) -> Option<Frame> {
+        self.backtrace(thread, &mut Vec::new(), is_wanted).into_iter().find(is_wanted)
+    }
+
+    fn backtrace<'a>(
+        &'a self,
+        thread: &Thread,
+        objects: &mut Vec<Object<'a>>,
+        is_last: fn(&Frame) -> bool,
+    ) -> Vec<Frame> {
         let (mut registers, mut frames) = (DWARF.map(|place| thread.registers.general[place]), Vec::new());
         if self.locate(registers[RETURN]).is_none() {
             // A call through a bad pointer has only pushed its return address.
@@ -86,7 +100,13 @@ impl Image {
             }
             let Some(object) = objects.iter().find(|object| std::ptr::eq(object.file, file)) else { break };
             if !file.path().as_os_str().is_empty() {
-                frames.extend(object.frames(address, std::ptr::eq(file, &*self.texts[0].file)));
+                let mut known = file.frames.lock().unwrap_or_else(PoisonError::into_inner);
+                let is_in_executable = std::ptr::eq(file, &*self.texts[0].file);
+                let here = known.entry(address).or_insert_with(|| object.frames(address, is_in_executable));
+                frames.extend_from_slice(here);
+                if here.iter().any(is_last) {
+                    break;
+                }
             }
             let Some(caller) = object.unwind(address, &registers, self.memory()) else { break };
             registers = caller;
@@ -99,14 +119,16 @@ impl Image {
 
 impl<'a> Object<'a> {
     fn read(file: &'a MappedFile) -> Option<Object<'a>> {
-        let mut object =
-            Object { file, sections: file.elf().ok()?.header.sections(Le, file.bytes()).ok()?, debug: None };
+        let sections = file.elf().ok()?.header.sections(Le, file.bytes()).ok()?;
+        Some(Object { file, sections, debug: OnceCell::new() })
+    }
+
+    fn debug(&self) -> Option<&Debug<'a>> {
         let load = |id: gimli::SectionId| {
-            let bytes = object.section(id.name()).map_or(&[][..], |(_, bytes)| bytes);
+            let bytes = self.section(id.name()).map_or(&[][..], |(_, bytes)| bytes);
             Ok::<_, ()>(EndianSlice::new(bytes, gimli::LittleEndian))
         };
-        object.debug = addr2line::Context::from_dwarf(gimli::Dwarf::load(load).ok()?).ok();
-        Some(object)
+        self.debug.get_or_init(|| Debug::from_dwarf(gimli::Dwarf::load(load).ok()?).ok()).as_ref()
     }
 
     /// The address and the bytes of a section, unless it is compressed.
@@ -141,7 +163,7 @@ impl<'a> Object<'a> {
     fn frames(&self, address: u64, is_in_executable: bool) -> Vec<Frame> {
         let name = |raw: &[u8]| format!("{:#}", rustc_demangle::demangle(&String::from_utf8_lossy(raw)));
         let mut frames = Vec::new();
-        let mut inlined = self.debug.as_ref().and_then(|debug| debug.find_frames(address).skip_all_loads().ok());
+        let mut inlined = self.debug().and_then(|debug| debug.find_frames(address).skip_all_loads().ok());
         while let Some(Ok(Some(frame))) = inlined.as_mut().map(addr2line::FrameIter::next) {
             let function = frame.function.map_or(String::new(), |function| name(&function.name));
             let site = frame.location.and_then(|location| Some((location.file?.to_owned(), location.line?)));

@@ -1,15 +1,17 @@
 //! Files of the machine that programs read: executables, libraries and others.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Write};
 use std::os::fd::{AsRawFd, FromRawFd};
 use std::path::{Path, PathBuf};
+use std::sync::Mutex;
 
 use object::LittleEndian as Le;
 use object::elf::{EM_X86_64, ET_DYN, ET_EXEC, FileHeader64, PT_LOAD, ProgramHeader64};
 use object::read::elf::{FileHeader, ProgramHeader};
 
-use crate::LoadError;
+use crate::{Frame, LoadError};
 
 /// A file that is mapped for reading. It keeps its contents if its name is given to another file, which is how
 /// linkers and package managers replace files.
@@ -20,6 +22,8 @@ pub struct MappedFile {
     pub(crate) file: Option<File>,
     address: usize,
     len: usize,
+    /// The functions at each address that a backtrace has had.
+    pub(crate) frames: Mutex<BTreeMap<u64, Vec<Frame>>>,
 }
 
 /// The headers of an ELF file.
@@ -68,7 +72,8 @@ impl MappedFile {
         if address == libc::MAP_FAILED {
             return Err(io::Error::last_os_error());
         }
-        let mut mapped = MappedFile { path: path.to_owned(), file: None, address: address as usize, len };
+        let mut mapped =
+            MappedFile { path: path.to_owned(), file: None, address: address as usize, len, frames: Mutex::default() };
         mapped.file = mapped.is_elf().then_some(file);
         Ok(mapped)
     }

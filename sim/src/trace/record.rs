@@ -46,11 +46,13 @@ pub enum Kind {
     /// A system call of a program has returned, other than most readings of the monotonic clock. Recorded only on
     /// request.
     Syscall,
+    /// A thread of a program runs again after a preemption in which other threads of it ran. Recorded only on request.
+    Preempt,
 }
 
 impl Kind {
     /// All kinds, in the order in which help texts list them.
-    pub const ALL: [Kind; 15] = [
+    pub const ALL: [Kind; 16] = [
         Kind::Phase,
         Kind::Node,
         Kind::Fault,
@@ -66,6 +68,7 @@ impl Kind {
         Kind::Poll,
         Kind::Timer,
         Kind::Syscall,
+        Kind::Preempt,
     ];
 
     /// The kind's name in traces and flags.
@@ -86,6 +89,7 @@ impl Kind {
             Kind::Poll => "poll",
             Kind::Timer => "timer",
             Kind::Syscall => "syscall",
+            Kind::Preempt => "preempt",
         }
     }
 }
@@ -168,9 +172,9 @@ impl std::fmt::Debug for Recorder {
 }
 
 impl Recorder {
-    /// Records everything except polls, timers and system calls.
+    /// Records everything except polls, timers, system calls and preemptions.
     pub fn new(sink: Sink) -> Recorder {
-        let happens = |kind: &Kind| !matches!(kind, Kind::Poll | Kind::Timer | Kind::Syscall);
+        let happens = |kind: &Kind| !matches!(kind, Kind::Poll | Kind::Timer | Kind::Syscall | Kind::Preempt);
         let recorder = Recorder {
             kinds: 0,
             until: u64::MAX,

@@ -121,7 +121,7 @@ impl Recording {
 
 /// Whether traces show this kind of event by default.
 pub(crate) fn is_shown(kind: Kind) -> bool {
-    !matches!(kind, Kind::Poll | Kind::Timer | Kind::Syscall)
+    !matches!(kind, Kind::Poll | Kind::Timer | Kind::Syscall | Kind::Preempt)
 }
 
 /// The names of a plan's nodes.

@@ -42,15 +42,28 @@ fn is_own(frame: &Frame) -> bool {
         }
 }
 
+fn shortened(frame: &Frame) -> Frame {
+    Frame { site: frame.site.as_ref().map(|(file, line)| (short(file).to_owned(), *line)), ..frame.clone() }
+}
+
 /// One line for each of the program's own frames; for all frames if it has none.
 fn show(frames: &[Frame]) -> String {
     let has_own = frames.iter().any(is_own);
     let shown = frames.iter().filter(|frame| !has_own || is_own(frame)).take(MAX_FRAMES);
-    let shortened = |frame: &Frame| Frame {
-        site: frame.site.as_ref().map(|(file, line)| (short(file).to_owned(), *line)),
-        ..frame.clone()
-    };
     shown.map(|frame| format!("\n    {}", shortened(frame))).collect()
+}
+
+impl Thread {
+    #[cold]
+    pub(super) fn record_preemption(&self, away: Time) {
+        let frame = {
+            let _passthrough = Passthrough::begin();
+            self.process.image.borrow().as_ref().and_then(|image| image.find_frame(&self.context(), is_own))
+        };
+        let place = frame.map_or(String::new(), |frame| format!(" {}", shortened(&frame)));
+        let text = format!("{} was preempted for {away:#}{place}", self.title());
+        world::with(|world| world.record(world.kernel.here(), Kind::Preempt, |_| text));
+    }
 }
 
 impl Process {

@@ -18,7 +18,7 @@ use loader::{Counters, Memory, Plain, Trap};
 use super::{End, Process, next_id, signals};
 use crate::api::task::{self, AbortHandle};
 use crate::api::time::{self, Instant};
-use crate::base::Errno;
+use crate::base::{Errno, Time};
 use crate::kernel::{CALL_NS, CALL_STEPS, Slice};
 use crate::linux::errno::*;
 use crate::linux::{Result, Sysno, require};
@@ -241,10 +241,12 @@ impl Thread {
         if burst.time > LIVELOCK {
             return self.fail_livelock(LIVELOCK);
         }
-        time::sleep(Duration::from_nanos(
-            world::with(|world| world.kernel.time_of_steps(steps)).saturating_add(slice.stall),
-        ))
-        .await;
+        let (away, before) = (world::with(|world| world.kernel.time_of_steps(steps)), self.process.steps.get());
+        let away = away.saturating_add(slice.stall);
+        time::sleep(Duration::from_nanos(away)).await;
+        if self.process.steps.get() != before && world::with(|world| world.kernel.shows(Kind::Preempt)) {
+            self.record_preemption(Time::from_nanos(away));
+        }
     }
 
     fn next_slice(&self, burst: &mut Burst) -> Slice {

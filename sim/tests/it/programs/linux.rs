@@ -109,6 +109,21 @@ fn a_race_without_a_system_call_is_found_unless_the_policy_is_fifo() {
 }
 
 #[test]
+fn a_preemption_is_recorded_with_its_place_and_changes_no_digest() {
+    let (program, (sink, records)) = (subject("race"), std::sync::mpsc::channel());
+    for seed in 0..10 {
+        let sink = sink.clone();
+        let recorder = Recorder::new(Box::new(move |record| sink.send(record.text).unwrap())).only([Kind::Preempt]);
+        let simulation = Simulation::builder().seed(seed).recorder(recorder).build().unwrap();
+        let recorded = simulation.run(|sim| sim.wait(sim.client("a", output(program.clone())), 60 * SECOND).is_ok());
+        assert_eq!(recorded.unwrap().digest, run(&program, seed, Policy::Random).digest);
+    }
+    let is_placed =
+        |text: String| text.contains(" was preempted for ") && text.contains(" at programs/src/bin/subject");
+    assert!(records.try_iter().any(is_placed));
+}
+
+#[test]
 fn the_policies_order_threads() {
     let orders =
         |policy| (0..60).map(|seed| run(&subject("order"), seed, policy).value.0).collect::<BTreeSet<_>>().len();

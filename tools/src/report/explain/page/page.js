@@ -3,7 +3,7 @@
 const $ = (id) => document.getElementById(id);
 /** Set once by `start`. */
 let run, timeline, reported;
-const quiet = ["poll", "timer"];
+const quiet = ["poll", "timer", "preempt"];
 const hidden = new Set(quiet);
 let direction = null, frame = 0;
 
