@@ -9,6 +9,7 @@
 //! `nodes` selects:
 //!
 //! - the events that the violated invariant saw, if its explanation names their numbers;
+//! - the longest preemptions of the threads of servers, which reveal a race;
 //! - the failing node's last steps, its last message from each peer, and the messages lost since then;
 //! - role changes, crashes and faults, and whether the failing node could know of them;
 //! - the last lines that the programs of each node have printed.
@@ -197,6 +198,7 @@ impl<'a> Narrator<'a> {
         self.tell_output();
         let clients: BTreeSet<&str> = told.iter().map(|&op| &*self.history[op].node).collect();
         self.tell_roles(began, &clients);
+        self.tell_preemptions(began);
         let failure = self.run.failure().map_or(String::new(), |failure| failure.signature.clone());
         self.add(self.at, 1000, format!("the check `{failure}` fails"));
     }

@@ -108,15 +108,34 @@ impl Narrator<'_> {
         }
     }
 
-    /// The last lines of each node's programs: more of the failing node, and before those of the others.
+    /// The last lines of each node's programs: more of the failing node, and before those of the others. What a
+    /// client prints to stdout are the results of its operations, which are told as such.
     pub(super) fn tell_output(&mut self) {
         let (run, at) = (self.run, self.at);
         for node in &run.nodes {
             let (lines, weight) = if Some(&**node) == self.node { (4, 81) } else { (2, 50) };
-            for (event, record) in output::of(run, node).rev().filter(|(event, _)| *event < at).take(lines) {
+            let is_client = self.history.iter().any(|line| line.node == *node);
+            let printed = output::of(run, node).filter(|(_, record)| !is_client || record.text.starts_with("stderr"));
+            for (event, record) in printed.rev().filter(|(event, _)| *event < at).take(lines) {
                 self.add(event, weight, format!("{node} prints to {}", truncated(&record.text)));
             }
         }
+    }
+
+    /// The longest preemptions since `began` in the servers' own code, which is the code that has source lines.
+    pub(super) fn tell_preemptions(&mut self, began: u64) {
+        let clients: BTreeSet<&str> = self.history.iter().map(|line| &*line.node).collect();
+        let records = self.run.records[..self.at].iter().enumerate();
+        let preemptions = records.filter(|(_, of)| of.kind == Kind::Preempt && of.at_ns >= began);
+        let in_own_code = preemptions.filter_map(|(event, record)| {
+            let node = record.node.as_deref().filter(|node| !clients.contains(node))?;
+            let (what, rest) = record.text.split_once(" for ")?;
+            let (away, place) = rest.split_once(" at ")?;
+            let away = away.parse::<sim::Time>().ok()?.nanos();
+            Some((away, event, format!("on {node}, {what} for {} at {place}, and others ran", text::short(away))))
+        });
+        let longest: BTreeSet<_> = in_own_code.collect();
+        longest.into_iter().rev().take(3).for_each(|(_, event, text)| self.add(event, 86, text));
     }
 
     /// Describes the messages from one node to another that were lost between the event `since` and the failure.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use sim::history::{Ended, Line};
 use sim::trace::{Kind, Record};
 
-use super::message::{body, envelope, numbers};
+use super::message::{body, envelope, numbers, truncated};
 use super::{Narrator, Sentence};
 use crate::base::text;
 
@@ -42,7 +42,7 @@ impl<'a> Narrator<'a> {
         let under_way = |node: &str, at_ns: u64| {
             self.history.iter().rposition(|line| line.node == node && line.invoked_ns <= at_ns)
         };
-        let Some(node) = self.node else { return Vec::new() };
+        let Some(node) = self.node else { return self.stuck() };
         if let Some(op) = under_way(node, at_ns) {
             return vec![op];
         }
@@ -56,6 +56,17 @@ impl<'a> Narrator<'a> {
                 },
             );
         request.into_iter().collect()
+    }
+
+    /// The operations that never ended, of the clients that the failure names: a lack of progress shows on no node.
+    fn stuck(&self) -> Vec<usize> {
+        let Some(failure) = self.run.failure() else { return Vec::new() };
+        let is_named = |node: &str| failure.explanation.split([' ', ',', ':', '\n']).any(|word| word == node);
+        let is_stuck =
+            |line: &Line| line.outcome != Some(Ended::Ok) && line.ended_ns.is_none_or(|at| at >= failure.at_ns);
+        let lacks_progress = failure.matches("liveness") || failure.matches("deadlock");
+        let stuck = self.history.iter().enumerate().filter(|(_, line)| is_stuck(line) && is_named(&line.node));
+        stuck.filter(|_| lacks_progress).map(|(op, _)| op).take(2).collect()
     }
 
     /// The records of an operation: what its client did from its beginning to its end.
@@ -85,6 +96,10 @@ impl<'a> Narrator<'a> {
                 };
                 self.add(event, weight - 1, text);
             }
+        }
+        // What a client program complains of, such as a retry.
+        for (event, record) in self.during(op).filter(|(_, record)| record.text.starts_with("stderr: ")).take(2) {
+            self.add(event, weight - 3, format!("{client} prints to {}", truncated(&record.text)));
         }
         self.tell_messages(op, weight);
     }
