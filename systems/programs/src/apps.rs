@@ -98,18 +98,32 @@ impl System for Udp {
     }
 }
 
+kit::args! {
+    /// The keys of `[system]`.
+    pub struct FjallParams {
+        /// The number of clients.
+        #[schemars(range(min = 1, max = 100))]
+        clients: usize = 2,
+        /// Whether the server syncs the folders of the database before it opens it.
+        sync_at_start: bool = true,
+    }
+}
+
 pub(crate) struct Fjall;
 
 impl System for Fjall {
-    type Params = Params;
+    type Params = FjallParams;
 
     fn describe(m: &mut Manifest<Self>) {
         m.name("fjall", "The threaded server, with its data in fjall").executable(app("fjall-server"));
-        m.role("server", async |_| Program::new("fjall-server").serve().await);
+        m.role("server", async |params| {
+            let flag = (!params.sync_at_start).then_some("--no-sync-at-start");
+            Program::new("fjall-server").args(flag).serve().await;
+        });
         workload::describe(m, Tcp::default);
     }
 
-    fn build(&self, params: &Params, cluster: &mut Cluster) {
+    fn build(&self, params: &FjallParams, cluster: &mut Cluster) {
         cluster.nodes("server", 1).nodes("client", params.clients);
     }
 }
