@@ -1,18 +1,5 @@
-//! Key/value servers that run as unmodified programs: those in `apps`, and Redis. See the README.
-
-mod apps;
-mod clients;
-mod redis;
-mod workload;
+//! The `dst` command, with the systems of the example programs.
 
 fn main() -> std::process::ExitCode {
-    use apps::{Axum, Fjall, Threads, Tonic, Udp};
-    tools::main(vec![
-        Box::new(Threads),
-        Box::new(Axum),
-        Box::new(Tonic),
-        Box::new(Udp),
-        Box::new(Fjall),
-        Box::new(redis::Redis),
-    ])
+    tools::main(programs::systems())
 }

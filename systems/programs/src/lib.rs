@@ -1,0 +1,13 @@
+//! Key/value servers that run as unmodified programs: those in `apps`, and Redis. See the README.
+
+mod apps;
+mod clients;
+mod redis;
+mod workload;
+
+use apps::{Axum, Fjall, Threads, Tonic, Udp};
+
+/// A system for each example.
+pub fn systems() -> Vec<Box<dyn sim::DynSystem>> {
+    vec![Box::new(Threads), Box::new(Axum), Box::new(Tonic), Box::new(Udp), Box::new(Fjall), Box::new(redis::Redis)]
+}
