@@ -53,7 +53,7 @@
 //!
 //! | signature | the program | the explanation has |
 //! |---|---|---|
-//! | `program:NAME:exit-CODE` | is a server, and has exited unasked | its last output |
+//! | `program:NAME:exit-CODE` | is a server, and has exited unasked; see also [`Program::exit_cause`] | its last output |
 //! | `program:NAME:SIGSEGV`, `SIGABRT`, `stack-overflow`, … | has died | the backtrace, and its last output |
 //! | `program:NAME:cannot-load` | is no position-independent executable for x86-64 | what to do |
 //! | `boundary:CALL:NAME` | has made a call that is refused | the backtrace, and what to do |

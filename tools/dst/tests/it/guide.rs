@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `console` | each `$` command is run as it is, and prints the shown lines in order; it fails if they say `FAIL` |
 //! | `toml` | is written to the file that its first line names, for later commands |
-//! | `rust` | is an excerpt of the template of `dst new system` |
+//! | `rust` | is an excerpt of the template of `dst new system`, or of the example programs' systems |
 //! | `yaml` | is an excerpt of its nightly workflow |
 //! | `sh` | takes too long as it is: [`crate::examples`] runs it with fewer seeds |
 //!
@@ -50,9 +50,12 @@ fn check_page(text: &str) -> usize {
                 fs::write(folder.path().join(file), body).unwrap();
             }
             (kind @ ("rust" | "yaml"), body) => {
-                let file = if kind == "rust" { "main.rs" } else { "nightly.yml" };
-                let template = fs::read_to_string(root().join("tools/template").join(file)).unwrap();
-                assert_shows("the template", &template, body, |line| line.trim().to_owned());
+                let file = match kind {
+                    "rust" if body.contains("Program::") => "systems/programs/src/apps.rs",
+                    "rust" => "tools/template/main.rs",
+                    _ => "tools/template/nightly.yml",
+                };
+                assert_shows(file, &fs::read_to_string(root().join(file)).unwrap(), body, |line| line.trim().to_owned());
             }
             ("sh", _) => {}
             (kind, _) => panic!("no test for a block of the kind `{kind}`"),
@@ -62,8 +65,8 @@ fn check_page(text: &str) -> usize {
 }
 
 fn check_command(folder: &Path, command: &str, shown: &str) {
-    // An adapter is a program of its own: `.ci/adapters` runs these.
-    if command.starts_with("cd systems/adapters/") {
+    // These have a `dst` of their own: `.ci/adapters` and `.ci/programs` run them.
+    if command.starts_with("cd systems/") {
         return;
     }
     let is_gdb = command.starts_with("gdb ");
