@@ -55,7 +55,9 @@ fn check_page(text: &str) -> usize {
                     "rust" => "tools/template/main.rs",
                     _ => "tools/template/nightly.yml",
                 };
-                assert_shows(file, &fs::read_to_string(root().join(file)).unwrap(), body, |line| line.trim().to_owned());
+                assert_shows(file, &fs::read_to_string(root().join(file)).unwrap(), body, |line| {
+                    line.trim().to_owned()
+                });
             }
             ("sh", _) => {}
             (kind, _) => panic!("no test for a block of the kind `{kind}`"),
