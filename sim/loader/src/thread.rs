@@ -174,10 +174,12 @@ impl Thread {
 
     /// The thread as it enters the handler of a signal, which returns to `restorer`. The handler gets a `siginfo_t` and
     /// a `ucontext_t` with the general registers. The caller keeps `self` for the return.
+    ///
+    /// `information` is the first words of the `siginfo_t`: the signal, its code, and its sender.
     pub fn in_handler(
         &self,
         memory: Memory,
-        signal: i32,
+        information: [usize; 3],
         handler: usize,
         restorer: usize,
     ) -> Result<Thread, BadAddress> {
@@ -187,12 +189,12 @@ impl Thread {
         let mut frame = [0; INFORMATION + 16];
         frame[0] = restorer;
         frame[CONTEXT + 5..][..18].copy_from_slice(&self.registers.general);
-        frame[INFORMATION] = signal as usize;
+        frame[INFORMATION..][..3].copy_from_slice(&information);
         let stack = (self.stack().wrapping_sub(RED_ZONE + size_of_val(&frame)) & !15).wrapping_sub(8);
         memory.write(stack, frame)?;
         let mut thread = Thread::new(handler, stack, self.registers.fs);
         let general = &mut thread.registers.general;
-        (general[RDI], general[RSI], general[RDX]) = (signal as usize, stack + 8 * INFORMATION, stack + 8 * CONTEXT);
+        (general[RDI], general[RSI], general[RDX]) = (information[0], stack + 8 * INFORMATION, stack + 8 * CONTEXT);
         Ok(thread)
     }
 }

@@ -41,8 +41,9 @@ impl Program {
         self
     }
 
-    /// Lets the program read a folder or a file of the real machine, at the absolute path `at`. A write there fails with
-    /// `EROFS`. A relative `folder` begins at the simulator's working directory, which differs between its processes.
+    /// Lets the program read a folder or a file of the real machine, at the absolute path `at`. A write there fails
+    /// with `EROFS`. A relative `folder` begins at the simulator's working directory, which differs between its
+    /// processes.
     pub fn mount(mut self, folder: impl Into<PathBuf>, at: &str) -> Program {
         self.0.mounts.push((folder.into(), at.to_owned()));
         self
@@ -72,9 +73,9 @@ impl Program {
 
     /// Runs the program as the server of the calling node, with an empty standard input. It never returns.
     ///
-    /// The fault `terminate` sends it `SIGTERM`. If it then exits with code 0 or 143, or dies of that signal, the node is
-    /// down as after a kill. Any other end fails the node as a panic does, with the signature `program:NAME:exit-CODE`
-    /// or `program:NAME:SIGNAL`, and with the last lines of its output.
+    /// The fault `terminate` sends it `SIGTERM`. If it then exits with code 0 or 143, or dies of that signal, the
+    /// node is down as after a kill. Any other end fails the node as a panic does, with the signature
+    /// `program:NAME:exit-CODE` or `program:NAME:SIGNAL`, and with the last lines of its output.
     pub async fn serve(mut self) {
         self.0.is_server = true;
         let mut child = self.spawn();
@@ -151,9 +152,10 @@ impl Child {
     ///
     /// # Panics
     ///
-    /// Unless its number is from 1 to 64.
+    /// Unless its number is from 1 to 64, and for `SIGSTOP`: use the fault `pause`.
     pub fn signal(&self, signal: i32) {
         assert!((1..=64).contains(&signal), "a signal has a number from 1 to 64, found {signal}");
+        assert!(signal != libc::SIGSTOP, "a program cannot be stopped by a signal: use the fault `pause`");
         self.0.iter().for_each(|process| process.send(signal));
     }
 

@@ -29,7 +29,9 @@ impl Process {
     /// Fails the run if nothing can ever wake a thread.
     pub(super) fn check_for_deadlock(&self) {
         let stuck = self.futexes.borrow().iter().filter(|waiter| !waiter.has_timeout).count();
-        if stuck == self.threads.borrow().len() && !self.handles(libc::SIGTERM) {
+        // A thread that a signal has woken stays on the list until it runs.
+        let awaits_signal = || self.handles(libc::SIGTERM) || self.threads().iter().any(|thread| thread.has_signal());
+        if stuck == self.threads.borrow().len() && !awaits_signal() {
             self.fail_deadlock();
         }
     }

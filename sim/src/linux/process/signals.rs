@@ -20,8 +20,12 @@ const fn set_of(signal: i32) -> Set {
 
 const UNBLOCKABLE: Set = set_of(SIGKILL) | set_of(SIGSTOP);
 
-/// The signals that are ignored by default, and those that mean a failure unless they are handled.
-const HARMLESS: [i32; 4] = [libc::SIGCHLD, libc::SIGCONT, libc::SIGURG, libc::SIGWINCH];
+/// The signal of `pthread_cancel`. The C library ignores it unless a thread of the process has sent it.
+const SIGCANCEL: i32 = 32;
+
+/// The signals that a daemon ignores by default, and those that mean a failure unless they are handled.
+const HARMLESS: [i32; 7] =
+    [libc::SIGCHLD, libc::SIGCONT, libc::SIGURG, libc::SIGWINCH, libc::SIGTSTP, libc::SIGTTIN, libc::SIGTTOU];
 const FATAL: [i32; 6] = [libc::SIGABRT, libc::SIGSEGV, libc::SIGBUS, libc::SIGILL, libc::SIGFPE, libc::SIGTRAP];
 
 /// Linux's `struct sigaction`: the handler, the flags, the restorer and the mask.
@@ -148,7 +152,9 @@ impl Thread {
         if is_interrupted && !restarts {
             self.context().set_result(-EINTR.0 as isize);
         }
-        let in_handler = self.context().in_handler(self.memory, signal, handler, restorer);
+        let (code, sender) = if signal == SIGCANCEL { (libc::SI_TKILL, self.process.id) } else { (libc::SI_USER, 0) };
+        let information = [signal, code, sender].map(|field| field as u32 as usize);
+        let in_handler = self.context().in_handler(self.memory, information, handler, restorer);
         let Ok(in_handler) = in_handler else { return self.fault(libc::SIGSEGV, 0) };
         let (stack, context) = (in_handler.stack(), std::mem::replace(&mut *self.context(), in_handler));
         let mut frames = self.signals.frames.borrow_mut();

@@ -1,5 +1,6 @@
 //! Handlers, masks and interrupted calls.
 
+use std::os::unix::thread::JoinHandleExt;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use std::{mem, ptr, thread};
@@ -37,7 +38,33 @@ fn interrupted(writer: i32, call: impl FnOnce() -> i64) {
     println!("{result} {}", handled() > 0);
 }
 
+/// Each thread waits for a futex without a timeout, but one of them has a signal. Then a thread is cancelled.
+fn signals_between_threads() {
+    static mut POSTED: libc::sem_t = unsafe { mem::zeroed() };
+    extern "C" fn post(_: i32) {
+        unsafe { libc::sem_post(&raw mut POSTED) };
+    }
+    unsafe {
+        libc::sem_init(&raw mut POSTED, 0, 0);
+        libc::signal(libc::SIGUSR2, post as *const () as usize);
+        let parked = thread::spawn(thread::park);
+        thread::sleep(Duration::from_millis(10));
+        libc::pthread_kill(parked.as_pthread_t(), libc::SIGUSR2);
+        println!("{}", result(libc::sem_wait(&raw mut POSTED)));
+        parked.thread().unpark();
+        parked.join().unwrap();
+
+        // The cancellation must not unwind Rust's frames.
+        let pause: extern "C" fn(*mut libc::c_void) -> *mut libc::c_void = mem::transmute(libc::pause as *const ());
+        let (mut paused, mut value) = (0, ptr::null_mut());
+        libc::pthread_create(&mut paused, ptr::null(), pause, ptr::null_mut());
+        thread::sleep(Duration::from_millis(10));
+        println!("{} {} {value:?}", libc::pthread_cancel(paused), libc::pthread_join(paused, &mut value));
+    }
+}
+
 pub fn signals() {
+    signals_between_threads();
     unsafe {
         for flags in [0, libc::SA_RESTART] {
             let (mut pipe, mut byte) = ([0; 2], 0u8);
