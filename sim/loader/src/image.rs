@@ -129,8 +129,8 @@ impl Image {
         self.find(len).inspect(|range| self.mark(range.clone(), true))
     }
 
-    /// mmap(2), of zeros or of an ELF file from an offset on. All mappings are private: the process has no children, and
-    /// files are read-only. The address matters only with `MAP_FIXED` or `MAP_FIXED_NOREPLACE`.
+    /// mmap(2), of zeros or of an ELF file from an offset on. All mappings are private: the process has no children,
+    /// and files are read-only. The address matters only with `MAP_FIXED` or `MAP_FIXED_NOREPLACE`.
     pub fn mmap(
         &mut self,
         (address, len): (usize, usize),
@@ -169,12 +169,15 @@ impl Image {
 
     /// mprotect(2).
     pub fn mprotect(&mut self, address: usize, len: usize, protection: i32) -> Result<(), i32> {
-        let range = self.pages(address, len)?;
-        if len > 0 && !self.used.iter().any(|used| used.start <= range.start && range.end <= used.end) {
-            return Err(ENOMEM);
-        }
+        self.pages(address, len)?;
         // SAFETY: as in `mmap`.
-        allocated(unsafe { libc::mprotect(address as _, len, protection) } as isize as _, len)
+        let result = unsafe { libc::mprotect(address as _, len, protection) };
+        if result == -1 {
+            // `ENOMEM` may mean a hole in the range, and not a lack of memory. This call only checks for holes.
+            // SAFETY: as in `mmap`.
+            checked(unsafe { libc::msync(address as _, len, libc::MS_ASYNC) })?;
+        }
+        allocated(result as isize as _, len)
     }
 
     /// mremap(2). A mapping grows only by moving.

@@ -102,6 +102,8 @@ fn memory() {
         println!("{}", result(libc::mmap(reserved, 4096, 0, private | libc::MAP_FIXED_NOREPLACE, -1, 0) as i64));
         println!("{} {}", result(libc::munmap(reserved.byte_add(1), 1)), result(libc::munmap(reserved, size)));
         println!("{}", result(libc::mprotect(reserved, 4096, libc::PROT_READ)));
+        let beyond_break = libc::sbrk(0).map_addr(|end| end.next_multiple_of(4096));
+        println!("{}", result(libc::mprotect(beyond_break.byte_add(512 << 20), 4096, libc::PROT_READ)));
         // A raw call preserves all registers but two.
         let (mut float, mut integer) = (1.5f64, 77u64);
         std::arch::asm!("syscall", inout("rax") libc::SYS_getpid => _, inout("xmm3") float, inout("r9") integer, out("rcx") _, out("r11") _);
