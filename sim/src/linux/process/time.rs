@@ -72,7 +72,9 @@ impl Thread {
     /// As [`Thread::clock`], but later than the last reading.
     fn read_clock(&self, clock: i32) -> Result<Duration> {
         self.process.last_reading.set(self.process.last_reading() + 1);
-        Ok(self.clock(clock)? + self.lead())
+        // The lead shrinks as virtual time passes, which would turn CPU time back.
+        let is_cpu_time = matches!(clock, CLOCK_PROCESS_CPUTIME_ID | CLOCK_THREAD_CPUTIME_ID);
+        Ok(self.clock(clock)? + if is_cpu_time { Duration::ZERO } else { self.lead() })
     }
 
     /// How far the readings of clocks are ahead of the clocks.

@@ -16,6 +16,12 @@ impl Drop for Loud {
 
 thread_local!(static LOCAL: Loud = const { Loud });
 
+fn cpu_time() -> (i64, i64) {
+    let mut time = libc::timespec { tv_sec: 0, tv_nsec: 0 };
+    unsafe { libc::clock_gettime(libc::CLOCK_PROCESS_CPUTIME_ID, &mut time) };
+    (time.tv_sec, time.tv_nsec)
+}
+
 pub fn threads() {
     let (sum, barrier, changed, (sender, receiver)) =
         (Mutex::new(0), Barrier::new(4), Condvar::new(), mpsc::sync_channel(1));
@@ -51,6 +57,13 @@ pub fn threads() {
     }
     let began = Instant::now();
     while began.elapsed() < Duration::from_millis(1) {}
+    // Readings of one clock must not turn another back.
+    for _ in 0..5 {
+        (0..1500).for_each(|_| _ = Instant::now());
+        let before = cpu_time();
+        thread::sleep(Duration::from_millis(1));
+        assert!(before <= cpu_time());
+    }
     // It is still waiting when the process ends.
     thread::spawn(thread::park);
 }
