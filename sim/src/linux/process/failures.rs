@@ -133,6 +133,7 @@ impl Process {
             world.fail(Failure::new(signature, world.kernel.now, text));
         });
         self.threads().iter().for_each(|thread| thread.abort());
+        self.image.take();
     }
 
     pub(super) fn fail_deadlock(&self) {

@@ -85,6 +85,15 @@ pub(super) fn random_words(thread: i32, from: u64) -> impl Iterator<Item = u64> 
     (from..=u64::MAX).map(move |index| key.draw(u64::from(incarnation) << 32 | thread as u64, index).0)
 }
 
+/// A crash or the end of the run ends a process even if its `Child` was leaked. Its image would block all later runs.
+impl Drop for Thread {
+    fn drop(&mut self) {
+        if !self.has_exited.get() && self.process.program.is_some() && self.process.threads().is_empty() {
+            self.process.end(End::Signaled(libc::SIGKILL));
+        }
+    }
+}
+
 impl Thread {
     pub(super) fn new(process: Rc<Process>, id: i32, memory: Memory, context: Option<loader::Thread>) -> Rc<Thread> {
         let (scratch, name, signals, call, is_in_linker, refusal) = Default::default();

@@ -95,6 +95,27 @@ fn a_child_has_input_output_and_signals() {
     assert_eq!(run.unwrap().value, (["ONE", "TWO"].map(String::from), None, 0, 130));
 }
 
+/// A node has room for four programs only.
+#[test]
+fn a_crash_ends_a_program_whose_child_was_leaked() {
+    let program = subject("echo");
+    let run = printed(1, |sim| {
+        let node = sim.node("a", move || {
+            let program = program.clone();
+            async move {
+                std::mem::forget(program.spawn());
+                std::future::pending().await
+            }
+        });
+        for _ in 0..5 {
+            sim.run_for(SECOND);
+            drop(sim.inject(Fault::Kill(vec![node])));
+        }
+        sim.run_for(SECOND);
+    });
+    assert_eq!(run.failures, []);
+}
+
 #[test]
 fn a_client_notices_a_kill_at_once_and_a_loss_of_power_by_its_timeout() {
     let (server, client) = (subject("echo"), subject("ask a:80"));
