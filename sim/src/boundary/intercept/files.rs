@@ -142,9 +142,11 @@ unsafe fn is_on_disk(path: *const c_char) -> bool {
 pub(super) unsafe fn on_path(kind: Kind, call: &str, path: *const c_char) -> Option<c_int> {
     // SAFETY: guaranteed by the caller.
     let path = unsafe { text(path) };
+    let harmless: [&[u8]; 3] = [b"/dev/null", b"/dev/zero", b"/dev/full"];
+    // Other calls, such as `unlink` and `symlink`, would change the machine.
+    let only_looks = ["open", "creat", "stat", "access", "readlink", "realpath"].iter().any(|part| call.contains(part));
     // An empty path stands for an open descriptor.
-    let passes: [&[u8]; 4] = [b"", b"/dev/null", b"/dev/zero", b"/dev/full"];
-    if passes.contains(&path) || RANDOM.contains(&path) {
+    if path.is_empty() || only_looks && (harmless.contains(&path) || RANDOM.contains(&path)) {
         return None;
     }
     // `available_parallelism` looks there for limits. In a run there are none.
