@@ -123,6 +123,12 @@ impl Description {
                 errors.push(format!("the planted bug `{}` is declared twice", bug.name));
             }
         }
+        for (i, executable) in self.executables.iter().enumerate() {
+            let name = executable.name();
+            if self.executables[..i].iter().any(|earlier| earlier.name() == name && earlier != executable) {
+                errors.push(format!("two executables are named `{name}`, so only the first would run: rename one"));
+            }
+        }
         errors
     }
 }

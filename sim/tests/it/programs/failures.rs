@@ -69,6 +69,13 @@ fn a_deadlock_names_each_thread_and_its_backtrace() {
 }
 
 #[test]
+fn two_executables_of_one_name_are_an_error() {
+    let mut description = sim::system::Description::default();
+    description.executables.extend(["/old/server", "/new/server"].map(Executable::installed));
+    assert_eq!(description.errors(), ["two executables are named `server`, so only the first would run: rename one"]);
+}
+
+#[test]
 fn what_cannot_be_loaded_is_one_clear_error() {
     let (folder, whole) = (tempfile::tempdir().unwrap(), std::fs::read(built("subject")).unwrap());
     let patched = |at: usize, byte: u8| [&whole[..at], &[byte], &whole[at + 1..]].concat();
