@@ -48,8 +48,8 @@ functions! {
     syscall = 0 => "mov rax, rdi; mov rdi, rsi; mov rsi, rdx; mov rdx, rcx; mov r10, r8; mov r8, r9; mov r9, [rsp + 8]";
 }
 
-/// Reads the monotonic clock without leaving the program, as Linux's vDSO does: that is half of tokio's calls. A reading
-/// takes 16 steps, as any call, and advances the clock by a nanosecond.
+/// Reads the monotonic clock without leaving the program, as Linux's vDSO does: that is half of tokio's calls. A
+/// reading takes 16 steps, as any call, and advances the clock by a nanosecond.
 #[unsafe(no_mangle)]
 #[unsafe(naked)]
 unsafe extern "C" fn clock_gettime() {

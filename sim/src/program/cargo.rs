@@ -75,7 +75,8 @@ fn package_of<'a>(metadata: &'a Value, bin: &str) -> Result<&'a str, String> {
 
 /// Checks that the compiler turns an atomic load into a call.
 fn check_pass(rustc: &mut Command) -> Result<(), String> {
-    let probe = "#![no_std] use core::sync::atomic::*; #[no_mangle] pub fn f(a: &AtomicU32) -> u32 { a.load(Ordering::SeqCst) }";
+    let probe = "#![no_std] use core::sync::atomic::*; \
+                 #[no_mangle] pub fn f(a: &AtomicU32) -> u32 { a.load(Ordering::SeqCst) }";
     // The compiler names a temporary file after the crate, and other processes may make this check at the same time.
     let name = format!("--crate-name=probe_{}", std::process::id());
     let assembly = output(
@@ -86,7 +87,8 @@ fn check_pass(rustc: &mut Command) -> Result<(), String> {
         return Ok(());
     }
     Err(format!(
-        "the compiler does not count atomics with `{}`, so races would stay hidden: use a release of Rust that does, such as 1.95{}",
+        "the compiler does not count atomics with `{}`, so races would stay hidden: use a release of Rust that does, \
+         such as 1.95{}",
         PASS[0],
         assembly.err().unwrap_or_default()
     ))

@@ -20,7 +20,8 @@ pub fn running_thread() -> Option<RunningThread> {
     None
 }
 
-/// Raises `SIGTRAP` on the stack of the [`running_thread`], so that a debugger stops there. It has no effect on the run.
+/// Raises `SIGTRAP` on the stack of the [`running_thread`], so that a debugger stops there.
+/// It has no effect on the run.
 pub fn stop_debugger() {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     if let Some(thread) = crate::linux::Thread::running() {

@@ -1,8 +1,8 @@
 //! Unmodified programs as nodes: ordinary executables, with threads, sockets, epoll and tokio.
 //!
 //! A [`Program`] is loaded into the simulator's process, with a C library, a heap and statics of its own. Each of its
-//! threads is a task of its node, and each of its system calls goes to the node's clocks, disk and network. So all faults
-//! act on it, and a run repeats from its seed. A crash unmaps it: no destructor runs.
+//! threads is a task of its node, and each of its system calls goes to the node's clocks, disk and network. So all
+//! faults act on it, and a run repeats from its seed. A crash unmaps it: no destructor runs.
 //!
 //! A system declares an [`Executable`], and a role [serves](Program::serve) it. A workload is native code, or drives a
 //! client program as a [`Child`]. `systems/programs` has examples, and `sim/guide/programs.md` says what runs.
@@ -38,7 +38,8 @@
 //! | time, chance | the node's skewed clocks, sleeps, `rdtsc`; `getrandom` | | setting a clock |
 //!
 //! `rdrand` and `cpuid` cannot be trapped. A sweep with `--verify` finds a program that depends on the first.
-//! `pthread_cancel` does not end a thread that waits in a read, a write or a poll.
+//! `pthread_cancel` does not end a thread that waits in a read, a write or a poll. A robust mutex stays locked when its
+//! owner ends.
 //!
 //! # Threads
 //!
@@ -48,6 +49,7 @@
 //! races on plain memory are not explored.
 //!
 //! A system call takes the virtual time of a poll, and an atomic operation a sixteenth of that. Other code takes none.
+//! That time passes when the thread is preempted. A thread that waits first is not charged.
 //!
 //! # Failures
 //!
@@ -63,12 +65,15 @@
 //!
 //! The first two are failures of the node, which `panics = "restart"` turns into restarts. A failure of liveness lists
 //! the threads and connections of the programs too. A panic that ends only one thread or task is just output.
+//! A program that handles `SIGTERM` is never reported as deadlocked, since the handler could wake it.
 //!
 //! # Limits
 //!
 //! - Programs need Linux 5.11 or later on x86-64, and no privileges.
 //! - It is no sandbox. A wild pointer can reach other nodes and the simulator, and hostile code can reach the machine.
-//! - A digest holds for the same executables and libraries: see [`Report::machine_files`](crate::Report::machine_files).
+//! - A node runs at most four programs at once. Each has 32 GiB of addresses.
+//! - A digest holds for the same executables, libraries and `/etc/ld.so.cache`: see
+//!   [`Report::machine_files`](crate::Report::machine_files).
 //! - A process makes one run with programs at a time, since their addresses are fixed. Others wait.
 
 #[cfg(all(target_os = "linux", target_env = "gnu"))]

@@ -23,7 +23,8 @@ pub(in super::super) mod plain {
         access: access; faccessat: faccessat; readlink: readlink; readlinkat: readlinkat;
         mkdir: mkdir; mkdirat: mkdirat; rmdir: rmdir; unlink: unlink; unlinkat: unlinkat; chdir: chdir; fchdir: fchdir;
         rename: rename; renameat: renameat; renameat2: renameat2; link: link; linkat: linkat; symlink: symlink;
-        chmod: chmod; fchmod: fchmod; fchmodat: fchmodat; chown: chown; lchown: lchown; fchown: fchown; fchownat: fchownat;
+        chmod: chmod; fchmod: fchmod; fchmodat: fchmodat;
+        chown: chown; lchown: lchown; fchown: fchown; fchownat: fchownat;
         read: read; readv: readv; pread64: pread pread64; preadv: preadv preadv64; lseek: lseek lseek64;
         write: write; writev: writev; pwrite64: pwrite pwrite64; pwritev: pwritev pwritev64;
         truncate: truncate truncate64; ftruncate: ftruncate ftruncate64; fallocate: fallocate fallocate64;
@@ -56,7 +57,8 @@ macro_rules! file {
 const NULL: *mut c_void = std::ptr::null_mut();
 
 calls! {
-    realpath(path: *const c_char, into: *mut c_void) -> *mut c_void, path!("realpath", path, NULL, real_path(path, into));
+    realpath(path: *const c_char, into: *mut c_void) -> *mut c_void,
+        path!("realpath", path, NULL, real_path(path, into));
     getcwd(into: *mut c_void, size: usize) -> *mut c_void, {
         let here = c".".as_ptr();
         path!("getcwd", here, NULL, working_directory().and_then(|path| copy_string(path, into, size)))
@@ -73,7 +75,8 @@ calls! {
     posix_fallocate64(file: c_int, from: i64, length: i64) -> c_int, allocate(file, from, length);
 
     // A `DIR *` holds the descriptor: no valid address is that low.
-    opendir(path: *const c_char) -> Word, path!("opendir", path, 0, simulate(Sysno::open, [path as Word, libc::O_DIRECTORY.into()]));
+    opendir(path: *const c_char) -> Word,
+        path!("opendir", path, 0, simulate(Sysno::open, [path as Word, libc::O_DIRECTORY.into()]));
     fdopendir(file: c_int) -> Word, is_simulated(file).then_some(file.into());
     dirfd(dir: Word) -> c_int, is_simulated(file_of(dir)).then(|| file_of(dir));
     readdir(dir: Word) -> *mut c_void, file!(file_of(dir), NULL, next_entry(dir));
@@ -82,15 +85,18 @@ calls! {
 
     // Streams and temporary files.
     fopen(path: *const c_char, mode: *const c_char) -> *mut c_void, path!("fopen", path, NULL, stdio::open(path, mode));
-    fopen64(path: *const c_char, mode: *const c_char) -> *mut c_void, path!("fopen", path, NULL, stdio::open(path, mode));
+    fopen64(path: *const c_char, mode: *const c_char) -> *mut c_void,
+        path!("fopen", path, NULL, stdio::open(path, mode));
     fdopen(file: c_int, mode: *const c_char) -> *mut c_void, file!(file, NULL, stdio::wrap(file, mode));
     fileno(stream: *mut c_void) -> c_int, task::is_blocking().then(|| stdio::number(stream)).flatten();
     // Without a stream it would flush the streams of all nodes.
     fflush(stream: *mut c_void) -> c_int, stream.is_null().then(|| refused!(Files, "fflush", libc::EOF)).flatten();
     mkstemp(template: *mut c_char) -> Word, path!("mkstemp", template, -1, stdio::temporary(template, 0));
     mkstemp64(template: *mut c_char) -> Word, path!("mkstemp", template, -1, stdio::temporary(template, 0));
-    mkostemp(template: *mut c_char, flags: c_uint) -> Word, path!("mkostemp", template, -1, stdio::temporary(template, flags as _));
-    mkostemp64(template: *mut c_char, flags: c_uint) -> Word, path!("mkostemp", template, -1, stdio::temporary(template, flags as _));
+    mkostemp(template: *mut c_char, flags: c_uint) -> Word,
+        path!("mkostemp", template, -1, stdio::temporary(template, flags as _));
+    mkostemp64(template: *mut c_char, flags: c_uint) -> Word,
+        path!("mkostemp", template, -1, stdio::temporary(template, flags as _));
 }
 
 fn allocate(file: c_int, from: i64, length: i64) -> Option<c_int> {
