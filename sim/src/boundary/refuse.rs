@@ -31,7 +31,7 @@ impl Kind {
                  `sim::task::blocking`, where files are on the node's disk"
             }
             Kind::Sockets => {
-                "real sockets and pipes are not part of a run: use `sim::net` or `sim::rpc`, or run the code as a `sim::program`"
+                "real sockets and pipes are not part of a run: use `sim::net`, `sim::rpc` or `sim::program`"
             }
             Kind::Threads => "a run is one thread: use `sim::task::spawn`, or run the code as a `sim::program`",
             Kind::Processes => "a run has no other processes: add a node, whose code is a role of the system",

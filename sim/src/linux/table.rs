@@ -127,6 +127,7 @@ impl Thread {
             S::nanosleep => self.nanosleep(CLOCK_MONOTONIC, 0, a, b).await,
             S::clock_nanosleep => self.nanosleep(a as _, b as _, c, d).await,
             S::setitimer => self.setitimer(b, c),
+            S::alarm if a as u32 == 0 => Ok(0),
             S::getrusage => self.getrusage(b),
 
             // Memory.

@@ -65,7 +65,8 @@
 //!
 //! The first two are failures of the node, which `panics = "restart"` turns into restarts. A failure of liveness lists
 //! the threads and connections of the programs too. A panic that ends only one thread or task is just output.
-//! A program that handles `SIGTERM` is never reported as deadlocked, since the handler could wake it.
+//! A handler of a signal such as `SIGTERM` could wake a thread, so the deadlock of such a program, like that of only
+//! some threads, shows as a failure of liveness.
 //!
 //! # Limits
 //!

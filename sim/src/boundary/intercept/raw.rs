@@ -1,7 +1,8 @@
 //! Raw system calls, which bypass the C library, such as those of `rustix` and so of `tempfile`.
 //!
 //! Linux 5.11 and later can turn the system calls of a thread into signals, except for those of the shared libraries
-//! (Syscall User Dispatch). The handler passes each call of the simulator's own executable to the intercepted `syscall`.
+//! (Syscall User Dispatch). The handler passes each call of the simulator's own executable to the intercepted
+//! `syscall`.
 
 use std::ffi::{c_int, c_void};
 use std::sync::Once;

@@ -30,7 +30,11 @@ impl Process {
     pub(super) fn check_for_deadlock(&self) {
         let stuck = self.futexes.borrow().iter().filter(|waiter| !waiter.has_timeout).count();
         // A thread that a signal has woken stays on the list until it runs.
-        let awaits_signal = || self.handles(libc::SIGTERM) || self.threads().iter().any(|thread| thread.has_signal());
+        let from_outside = [libc::SIGTERM, libc::SIGINT, libc::SIGHUP, libc::SIGUSR1, libc::SIGUSR2];
+        let awaits_signal = || {
+            from_outside.iter().any(|signal| self.handles(*signal))
+                || self.threads().iter().any(|thread| thread.has_signal())
+        };
         if stuck == self.threads.borrow().len() && !awaits_signal() {
             self.fail_deadlock();
         }

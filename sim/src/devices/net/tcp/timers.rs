@@ -1,7 +1,7 @@
 //! The timers of a socket, in true time and with Linux's defaults.
 //!
-//! Deadlines change with nearly every segment, and are seldom reached. So a socket has one alarm, which moves only if it
-//! would be too late. An alarm that comes too early finds nothing to do, and is set again.
+//! Deadlines change with nearly every segment, and are seldom reached. So a socket has one alarm, which moves only if
+//! it would be too late. An alarm that comes too early finds nothing to do, and is set again.
 
 use super::Context;
 use super::socket::{Owner, Socket, State};

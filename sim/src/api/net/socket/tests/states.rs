@@ -43,7 +43,8 @@ const WROTE_TO_CLOSED: Setup = |rig| {
 const TIMED_OUT: Setup =
     |rig| after(rig, |socket, peer| (wrote(rig, peer), rig.cut(), socket.write(), rig.pass(1000.0)));
 
-/// A state, how to get there, the events, two reads or three, two writes a round trip apart, and whether there is a peer.
+/// A state, how to get there, the events, two reads or three, two writes a round trip apart, and whether there is a
+/// peer.
 type Row = (&'static str, Setup, Events, &'static [i32], [i32; 2], bool);
 
 #[rustfmt::skip]

@@ -1,4 +1,5 @@
-//! A key/value server on axum: the body of a POST is a request. After SIGTERM it answers the requests that it has begun.
+//! A key/value server on axum: the body of a POST is a request. After SIGTERM it answers the requests that it has
+//! begun.
 
 use std::sync::Arc;
 
