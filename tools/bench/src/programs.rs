@@ -1,7 +1,7 @@
 //! The CPU time of the same tokio services as programs of the simulator, with counted atomics, and on turmoil.
 //!
-//! `cargo run --package seedbed-bench --bin programs` builds both sides of `../services`. The latency is 1 ms, which is
-//! also turmoil's tick. Each number is the median of five runs, with other seeds, and includes the start.
+//! `cargo run --release -p seedbed-bench --bin programs` builds both sides of `../services`. The latency is 1 ms, which
+//! is also turmoil's tick. Each number is the median of five runs, with other seeds, and includes the start.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;

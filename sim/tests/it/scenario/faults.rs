@@ -236,6 +236,8 @@ fn table() -> Vec<Row> {
         row(Fault::Kill(a()), silence, ["", all_of_a, ""]),
         row(Fault::Kill(a()), incarnations, ["1 1 1", "1 1 1", "2 1 1"]),
         row(Fault::Kill(a()), found, ["", "", "kept unsynced"]),
+        row(Fault::Terminate(a()), silence, ["", all_of_a, ""]),
+        row(Fault::Terminate(a()), found, ["", "", "kept unsynced"]),
         row(Fault::Restart(a()), silence, ["", "", ""]),
         row(Fault::Restart(a()), incarnations, ["1 1 1", "2 1 1", "2 1 1"]),
         row(Fault::Restart(a()), found_after_loss, ["", "kept", "kept"]),

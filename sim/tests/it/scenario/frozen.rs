@@ -34,6 +34,7 @@ do = { one_of = [
     { clock = { nodes = "random(server)", offset = { draw = ["-1s", "1s"] } } },
     { clock = { nodes = "random(server)", drift_ppm = { draw = [-300_000, 300_000] } } },
     { kill = "random(server)" },
+    { terminate = "random(server)" },
     { crash = "random(zone)" },
     { ring = "server" },
     { action = { name = "poke", args = { round = 7 } } },

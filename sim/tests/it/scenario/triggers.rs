@@ -373,11 +373,12 @@ type Row = (&'static str, Look, [&'static str; 3]);
 
 const ALL_OF_0: &str = "0>1 0>2 1>0 2>0";
 
-const FAULTS: [Row; 40] = [
+const FAULTS: [Row; 41] = [
     ("crash = \"gauge-0\"", silence, ["", ALL_OF_0, ""]),
     ("crash = \"gauge-0\"", boots_after_loss, ["", "", "2:1:kept"]),
     ("crash = \"zone-1\"", silence, ["", "0>1 1>0 1>2 2>1", ""]),
     ("kill = \"gauge-0\"", boots, ["", "", "2:1:kept unsynced"]),
+    ("terminate = \"gauge-0\"", boots, ["", "", "2:1:kept unsynced"]),
     ("restart = \"gauge-0\"", boots_after_loss, ["", "2:1:kept", ""]),
     ("wipe = \"gauge-0\"", boots, ["", "", "2:1:"]),
     ("pause = \"gauge-0\"", silence, ["", ALL_OF_0, ""]),
