@@ -82,6 +82,10 @@ effects! {
     write_errors => "disk.write_errors",
     /// Syncs that failed.
     sync_errors => "disk.sync_errors",
+    /// Sectors that a failed sync dropped, and that the cache has evicted since.
+    evicted => "disk.evicted",
+    /// Operations that failed in a commit of the journal, or on the file system that this has ended.
+    aborted => "disk.aborted",
     /// Reads that returned a flipped bit.
     corrupt_reads => "disk.corrupt_reads",
     /// Syncs that reported success and wrote nothing.

@@ -84,6 +84,14 @@ pub(crate) fn undo(id: u32, fault: &Resolved, hooks: &dyn SystemHooks) {
             }
             nodes.iter().filter(|&&node| !hooks.is_held_down(node)).for_each(|&node| world::boot(node));
         }
+        Fault::AbortJournal(nodes) => {
+            wake(world::with(|world| switch(world, id, fault, false)));
+            let has_ended = |node: &NodeId| world::with(|world| world.disk_of(*node).device.aborted.is_some());
+            world::crash(&nodes.iter().copied().filter(has_ended).collect::<Vec<_>>(), Crash::Power);
+            // The machine of a process that was killed meanwhile is rebooted too.
+            nodes.iter().copied().filter(has_ended).for_each(|node| world::with(|world| world.crash_disk(node)));
+            nodes.iter().filter(|&&node| !hooks.is_held_down(node)).for_each(|&node| world::boot(node));
+        }
         Fault::Restart(_) | Fault::RestartAs { .. } | Fault::Action { .. } => {}
         Fault::Reconfigure { nodes, .. } => {
             nodes.iter().for_each(|&node| hooks.reconfigure(node, id, None));
@@ -193,6 +201,8 @@ fn switch(world: &mut World, id: u32, fault: &Resolved, on: bool) -> Vec<Waker> 
         }
         Fault::DiskStall(nodes) if on => nodes.iter().for_each(|&node| world.disk_of(node).device.stalls += 1),
         Fault::DiskStall(nodes) => wakers.extend(nodes.iter().flat_map(|&node| world.disk_of(node).device.unstall())),
+        Fault::AbortJournal(nodes) if on => nodes.iter().for_each(|&node| world.disk_of(node).device.aborts += 1),
+        Fault::AbortJournal(nodes) => nodes.iter().for_each(|&node| world.disk_of(node).device.aborts -= 1),
         Fault::DiskFull { nodes, free } => {
             nodes.iter().for_each(|&node| world.disk_of(node).fill(id, on.then(|| free.bytes())))
         }

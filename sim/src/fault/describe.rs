@@ -28,6 +28,7 @@ impl<N> Fault<N> {
             | Fault::Pause(nodes)
             | Fault::Ring(nodes)
             | Fault::DiskStall(nodes)
+            | Fault::AbortJournal(nodes)
             | Fault::Isolate(nodes) => format!("{name} {}", list(nodes)),
             Fault::Partition { groups, in_flight } => {
                 let sides = groups.iter().map(list).collect::<Vec<_>>().join(" | ");

@@ -107,6 +107,9 @@ pub enum Fault<N> {
     },
     /// No read, write or sync on the nodes' disks completes. Undone: the waiting operations complete.
     DiskStall(N),
+    /// The next commit of the file system's journal fails, in the next sync, and ends the file system: all changes then
+    /// fail with EROFS, or all calls with EIO. Undone: a node whose file system has ended is rebooted.
+    AbortJournal(N),
     /// Limits the free space on the nodes' disks; writes beyond it fail with ENOSPC.
     DiskFull {
         /// The affected nodes.
@@ -224,6 +227,7 @@ impl<N> Fault<N> {
             Fault::SlowCpu { .. } => "slow_cpu",
             Fault::Disk { .. } => "disk",
             Fault::DiskStall(_) => "disk_stall",
+            Fault::AbortJournal(_) => "abort_journal",
             Fault::DiskFull { .. } => "disk_full",
             Fault::BitRot { .. } => "bit_rot",
             Fault::BadSectors { .. } => "bad_sectors",
@@ -235,7 +239,7 @@ impl<N> Fault<N> {
     }
 
     /// The names of all faults.
-    pub const NAMES: [&'static str; 23] = [
+    pub const NAMES: [&'static str; 24] = [
         "crash",
         "kill",
         "terminate",
@@ -252,6 +256,7 @@ impl<N> Fault<N> {
         "slow_cpu",
         "disk",
         "disk_stall",
+        "abort_journal",
         "disk_full",
         "bit_rot",
         "bad_sectors",
@@ -276,6 +281,7 @@ impl<N> Fault<N> {
             | Fault::SlowCpu { nodes, .. }
             | Fault::Disk { nodes, .. }
             | Fault::DiskStall(nodes)
+            | Fault::AbortJournal(nodes)
             | Fault::DiskFull { nodes, .. }
             | Fault::BitRot { nodes, .. }
             | Fault::BadSectors { nodes, .. }
@@ -309,6 +315,7 @@ impl<N> Fault<N> {
             Fault::SlowCpu { nodes, poll } => Fault::SlowCpu { nodes: rename(nodes), poll },
             Fault::Disk { nodes, set } => Fault::Disk { nodes: rename(nodes), set },
             Fault::DiskStall(nodes) => Fault::DiskStall(rename(nodes)),
+            Fault::AbortJournal(nodes) => Fault::AbortJournal(rename(nodes)),
             Fault::DiskFull { nodes, free } => Fault::DiskFull { nodes: rename(nodes), free },
             Fault::BitRot { nodes, sectors, files } => Fault::BitRot { nodes: rename(nodes), sectors, files },
             Fault::BadSectors { nodes, sectors, files } => Fault::BadSectors { nodes: rename(nodes), sectors, files },
@@ -382,6 +389,7 @@ impl<N> Fault<N> {
                 ))
             }
             Fault::DiskStall(_) => Some((|effects| effects.disk_stalled, "no operation waited")),
+            Fault::AbortJournal(_) => Some((|effects| effects.aborted, "nothing was synced")),
             Fault::DiskFull { .. } => {
                 Some((|effects| effects.disk_full + effects.short_writes, "no write ran out of space"))
             }
@@ -395,7 +403,11 @@ impl Fault<Vec<NodeId>> {
     /// The nodes that it takes down for as long as it lasts, which the fault budget counts.
     pub(crate) fn takes_down(&self) -> &[NodeId] {
         match self {
-            Fault::Crash(nodes) | Fault::Kill(nodes) | Fault::Terminate(nodes) | Fault::Wipe(nodes) => nodes,
+            Fault::Crash(nodes)
+            | Fault::Kill(nodes)
+            | Fault::Terminate(nodes)
+            | Fault::Wipe(nodes)
+            | Fault::AbortJournal(nodes) => nodes,
             _ => &[],
         }
     }
@@ -417,6 +429,7 @@ impl Fault<Vec<NodeId>> {
             | Fault::Terminate(nodes)
             | Fault::Restart(nodes)
             | Fault::Wipe(nodes)
+            | Fault::AbortJournal(nodes)
             | Fault::RestartAs { nodes, .. }
             | Fault::Reconfigure { nodes, .. } => nodes,
             _ => &[],

@@ -76,7 +76,7 @@ impl Thread {
             S::lseek => self.lseek(a as _, b as _, c as _).await,
             S::ftruncate => self.ftruncate(a as _, b as _).await,
             S::fallocate => self.fallocate(a as _, b as _, c as _, d as _).await,
-            S::fsync | S::fdatasync => self.fsync(a as _).await,
+            S::fsync | S::fdatasync => self.fsync(a as _, call == S::fdatasync).await,
             S::flock => self.flock(a as _, b as _).await,
             S::getdents64 => self.getdents(a as _, b, c as u32 as _),
             // Hints. `sync_file_range` promises no durability.

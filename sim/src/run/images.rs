@@ -70,7 +70,7 @@ impl Run<'_> {
 }
 
 fn fork(node: NodeId, seed: u64) -> Disk {
-    world::with(|world| world.disk_of(node).fork(Seed(seed)))
+    world::with(|world| world.disk_of(node).fork(Seed(seed), None))
 }
 
 impl Ended<'_> {

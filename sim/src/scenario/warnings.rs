@@ -198,7 +198,11 @@ impl Linter<'_, '_> {
 
     fn fault(&mut self, fault: &Fault<Targets>, within: &Range<usize>) {
         match fault {
-            Fault::Crash(targets) | Fault::Kill(targets) | Fault::Terminate(targets) | Fault::Wipe(targets) => {
+            Fault::Crash(targets)
+            | Fault::Kill(targets)
+            | Fault::Terminate(targets)
+            | Fault::Wipe(targets)
+            | Fault::AbortJournal(targets) => {
                 self.budget(fault.name(), targets, within);
                 self.client_loss(fault.name(), targets, within);
             }

@@ -1,5 +1,7 @@
 //! The disks in the world: their operations, crashes and damage go into counters, digest and trace.
 
+use std::io;
+
 use super::{World, with};
 use crate::base::NodeId;
 use crate::base::seed::{GOLDEN_RATIO, fold};
@@ -15,7 +17,7 @@ impl World {
 
     /// Applies a power loss to the node's disk.
     pub(crate) fn crash_disk(&mut self, node: NodeId) {
-        let (counts, hash) = self.disk_of(node).crash();
+        let (counts, hash) = self.disk_of(node).crash(None);
         self.effects.unsynced_bytes += counts.bytes;
         self.effects.unsynced_dir_ops += counts.lost_dir_ops;
         self.effects.kept_sectors += counts.kept;
@@ -70,6 +72,22 @@ impl World {
     pub(crate) fn trace_disk_fault(&mut self, what: &'static str, path: &str) {
         let here = self.kernel.here();
         self.record(here, Kind::Disk, |_| format!("{DISK_FAULT}{what}: {path}"));
+    }
+
+    /// Counts and traces an operation of the running node that has failed for lack of space, or on a file system that
+    /// has ended.
+    #[cold]
+    pub(crate) fn record_refusal(&mut self, op: &str, path: &str, error: &io::Error) {
+        let why = if error.kind() == io::ErrorKind::StorageFull {
+            self.effects.disk_full += 1;
+            "for lack of space"
+        } else if error.raw_os_error().is_some_and(|errno| self.disk().device.aborted == Some(errno)) {
+            self.effects.aborted += 1;
+            "after an aborted journal"
+        } else {
+            return;
+        };
+        self.record(self.kernel.here(), Kind::Disk, |_| format!("{DISK_FAULT}{op} failed {why}: {path}"));
     }
 
     /// Flips one bit in each of some sectors of a disk.

@@ -6,7 +6,8 @@ use crate::world;
 pub fn failed_operations() -> u64 {
     world::with(|world| {
         let effects = &world.effects;
-        effects.read_errors + effects.write_errors + effects.sync_errors + effects.bad_reads + effects.disk_full
+        let faults = effects.read_errors + effects.write_errors + effects.sync_errors + effects.bad_reads;
+        faults + effects.aborted + effects.disk_full
     })
 }
 

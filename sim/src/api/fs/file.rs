@@ -1,6 +1,7 @@
 //! Open files.
 
 use std::io;
+use std::ops::Range;
 use std::path::Path;
 use std::rc::Rc;
 
@@ -8,7 +9,7 @@ use super::open::{Access, OpenOptions};
 use super::{on_disk, request};
 use crate::base::NodeId;
 use crate::base::seed::{GOLDEN_RATIO, fold};
-use crate::devices::disk::{FailedSync, Inode, Metadata, Synced, error};
+use crate::devices::disk::{Content, Handle, Inode, Metadata, Synced, WriteStamp, error};
 use crate::trace::digest::hash_bytes;
 use crate::world::{Mutation, World};
 
@@ -17,6 +18,8 @@ use crate::world::{Mutation, World};
 #[derive(Debug, Clone)]
 pub struct File {
     inode: Rc<Inode>,
+    /// Clones share it, as duplicates of a descriptor do.
+    handle: Rc<Handle>,
     access: Access,
     /// The path by which it was opened, for the trace.
     path: Rc<str>,
@@ -42,7 +45,7 @@ impl File {
     }
 
     pub(super) fn new(inode: Rc<Inode>, access: Access, path: &str, owner: (NodeId, u32)) -> File {
-        File { inode, access, path: path.into(), owner }
+        File { handle: Rc::new(Handle::new(inode.clone())), inode, access, path: path.into(), owner }
     }
 
     /// Runs `op` on the inode, if the handle belongs to the running incarnation.
@@ -51,9 +54,29 @@ impl File {
             if self.owner != (world.kernel.current.node, world.kernel.current.incarnation) {
                 return Err(error::bad_handle());
             }
+            if self.inode.content.borrow().evict_at.is_some_and(|due| due <= world.kernel.now) {
+                self.evict_now(world);
+            }
             op(world, &self.inode)
         })
         .await
+    }
+
+    /// Evicts the pages that a failed sync has dropped, as `POSIX_FADV_DONTNEED` does.
+    pub(crate) async fn evict(&self) -> io::Result<()> {
+        self.with(|world, _| {
+            self.evict_now(world);
+            Ok(())
+        })
+        .await
+    }
+
+    #[cold]
+    fn evict_now(&self, world: &mut World) {
+        if let evicted @ 1.. = self.inode.content.borrow_mut().evict() {
+            world.effects.evicted += evicted;
+            world.record_disk_fault("evicted what a failed sync had dropped", &self.path);
+        }
     }
 
     /// Reads up to `buf.len()` bytes at `offset`; fewer only at the end of the file. Returns how many.
@@ -93,6 +116,7 @@ impl File {
         let passes = self.inode.content.borrow().readable(limit, offset);
         let wrong_bit = request::read(&self.path, passes).await?;
         let read = self.with(|world, inode| {
+            world.disk().check_readable().inspect_err(|error| world.record_refusal("read", &self.path, error))?;
             let buf = buffer(inode.content.borrow().readable(limit, offset));
             let read = inode.content.borrow().read(buf, offset);
             if read.is_ok() && world.mutations.is_on(Mutation::StaleReads) {
@@ -136,7 +160,8 @@ impl File {
     ///
     /// # Errors
     ///
-    /// EIO if the device fails (a part may have been written), ENOSPC if nothing fits, EFBIG beyond 1 GiB.
+    /// EIO if the device fails (a part may have been written), EFBIG beyond 16 GiB, EROFS or EIO after an aborted
+    /// journal. ENOSPC if nothing fits; by [file system](super::FileSystem) also if a part fits, and for an overwrite.
     pub async fn write_at(&self, data: &[u8], offset: u64) -> io::Result<usize> {
         self.write_to(data, At::Offset(offset)).await.map(|(_, n)| n)
     }
@@ -176,8 +201,7 @@ impl File {
                 At::Offset(offset) => offset,
                 At::End => content.len(),
             };
-            let stamp = world.disk().stamp();
-            let written = content.write(data, offset, stamp);
+            let written = world.disk().begin_change().and_then(|stamp| content.write(data, offset, stamp));
             drop(content);
             let n = match &written {
                 Ok(n) => {
@@ -188,10 +212,8 @@ impl File {
                     *n as u64
                 }
                 Err(error) => {
-                    if error.kind() == io::ErrorKind::StorageFull {
-                        world.effects.disk_full += 1;
-                        world.trace_disk_fault("write failed for lack of space", &self.path);
-                    } else if error.raw_os_error() == Some(libc::EIO) {
+                    world.record_refusal("write", &self.path, error);
+                    if error.raw_os_error() == Some(libc::EIO) && world.disk().device.aborted.is_none() {
                         world.effects.bad_reads += 1;
                         world.trace_disk_fault("write failed at a bad sector", &self.path);
                     }
@@ -210,37 +232,58 @@ impl File {
         .await
     }
 
-    /// Truncates the file, or extends it with zeros, as ftruncate(2) does.
+    /// Truncates the file, or extends it with a hole, as ftruncate(2) does. A hole reads as zeros and takes no space.
+    ///
+    /// A crash may undo an unsynced truncation, and still keep what it and later writes did to the page of the cut.
     ///
     /// # Errors
     ///
-    /// EINVAL if it was not opened for writing, ENOSPC if the new length does not fit, EFBIG beyond 1 GiB, EIO if the
-    /// new end is in an unreadable sector.
+    /// EINVAL if it was not opened for writing, EFBIG beyond 16 GiB, EIO if the new end is in an unreadable sector.
     pub async fn set_len(&self, len: u64) -> io::Result<()> {
         self.access.may_truncate()?;
+        self.change("set_len", len..len, |content, stamp| content.set_len(len, stamp)).await
+    }
+
+    /// Reserves space for a range, as fallocate(2) does. Fails with ENOSPC unless all of it fits.
+    pub(crate) async fn allocate(&self, range: Range<u64>, keep_size: bool) -> io::Result<()> {
+        self.change("allocate", range.clone(), |content, stamp| content.allocate(range, keep_size, stamp)).await
+    }
+
+    /// Zeroes a range and frees its whole pages, as `FALLOC_FL_PUNCH_HOLE` does.
+    pub(crate) async fn punch(&self, range: Range<u64>) -> io::Result<()> {
+        let punch = |content: &mut Content, stamp| {
+            content.punch(range.clone(), stamp);
+            Ok(())
+        };
+        self.change("punch", range.clone(), punch).await
+    }
+
+    /// Performs and records a change that takes no time.
+    async fn change(
+        &self,
+        op: &'static str,
+        Range { start, end }: Range<u64>,
+        change: impl FnOnce(&mut Content, WriteStamp) -> io::Result<()>,
+    ) -> io::Result<()> {
         self.with(|world, inode| {
-            let stamp = world.disk().stamp();
-            let done = inode.content.borrow_mut().set_len(len, stamp);
-            if done.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::StorageFull) {
-                world.effects.disk_full += 1;
-                world.trace_disk_fault("set_len failed for lack of space", &self.path);
-            }
-            world.record_disk_op("set_len", inode.number, len ^ u64::from(done.is_err()) << 63, || {
-                format!("{}: {len}", self.path)
+            let done = world.disk().begin_change().and_then(|stamp| change(&mut inode.content.borrow_mut(), stamp));
+            let done = done.inspect_err(|error| world.record_refusal(op, &self.path, error));
+            world.record_disk_op(op, inode.number, end ^ (end - start) << 32 ^ u64::from(done.is_err()) << 63, || {
+                if start == end { format!("{}: {end}", self.path) } else { format!("{}: {start} to {end}", self.path) }
             });
             done
         })
         .await
     }
 
-    /// Makes bytes and length durable, also after a truncation: fdatasync(2) covers a change of size. The simulated
-    /// disk has no other metadata, so this call equals [`File::sync_all`].
+    /// Makes bytes and length durable, also after a truncation, as fdatasync(2) does. It differs from
+    /// [`File::sync_all`] only on the named [file systems](super::FileSystem), where it saves no rename of the file.
     ///
     /// # Errors
     ///
     /// As [`File::sync_all`].
     pub async fn sync_data(&self) -> io::Result<()> {
-        self.sync_all().await
+        self.sync(None, true).await
     }
 
     /// Makes bytes and length durable, as fsync(2) does. When the call returns, everything written before the call is
@@ -249,48 +292,79 @@ impl File {
     /// # Errors
     ///
     /// EIO if the device fails. Some dirty pages are then dropped and marked clean: later syncs skip them, and a crash
-    /// loses their bytes. Only writing the bytes again helps.
+    /// loses their bytes. Reads show them until the cache evicts them, between 0.1 ms and two minutes later. Only
+    /// writing the bytes again helps. Each other handle that is open reports the failure too, in its next sync.
     pub async fn sync_all(&self) -> io::Result<()> {
+        self.sync(None, false).await
+    }
+
+    /// As [`File::sync_data`], for the pages of a range and the length that they need.
+    pub(crate) async fn sync_range(&self, range: Range<u64>) -> io::Result<()> {
+        self.sync(Some(range), true).await
+    }
+
+    async fn sync(&self, range: Option<Range<u64>>, is_datasync: bool) -> io::Result<()> {
         let _turn = self.inode.syncs.lock().await;
-        let bytes = self.with(|world, inode| {
-            let since = world.disk().written();
-            Ok(inode.content.borrow_mut().begin_sync(since))
+        let begun = self.with(|world, inode| {
+            let mut content = inode.content.borrow_mut();
+            let Some(errno) = world.disk().device.aborted else {
+                let since = world.disk().written();
+                return Ok(Some((since, content.begin_sync(since, range))));
+            };
+            // A read-only file system syncs a clean file without an error, although the failed commit lost its pages.
+            if errno == libc::EROFS && content.unsynced().next().is_none() && !self.handle.reports_failure(false) {
+                return Ok(None);
+            }
+            Err(io::Error::from_raw_os_error(errno))
+                .inspect_err(|error| world.record_refusal("sync", &self.path, error))
         });
-        let bytes = bytes.await?;
+        let Some((since, bytes)) = begun.await? else { return Ok(()) };
         let _running = RunningSync(&self.inode);
-        let synced = request::sync(&self.path, bytes).await;
+        let synced = request::sync(&self.path, Some(bytes)).await;
         self.with(|world, inode| {
-            if matches!(synced, Synced::Done(_))
-                && let Some(draw) = world.draw_mutation(Mutation::SyncWritesAPart)
-            {
-                let written = inode.content.borrow_mut().fail_sync(FailedSync::Clean, world.disk().atomic(), draw);
-                world.record_disk_op("sync", inode.number, written, || self.path.to_string());
+            let what = self.end_sync(world, synced);
+            if matches!(synced, Synced::Done(_)) {
+                world.disk().sync_name(inode, since, is_datasync);
+            }
+            world.record_disk_op("sync", inode.number, what, || self.path.to_string());
+            let has_failed = matches!(synced, Synced::Failed(_));
+            if !self.handle.reports_failure(has_failed) {
                 return Ok(());
             }
-            let (what, result) = match synced {
-                Synced::Done(_) if world.mutates(Mutation::SyncDoesNothing) => (0, Ok(())),
-                Synced::Done(misdirection) if misdirection.none() => (inode.content.borrow_mut().finish_sync(), Ok(())),
-                Synced::Done(misdirection) => {
-                    let (written, misdirected) = world.disk().finish_misdirected(inode, misdirection);
-                    world.effects.misdirected += misdirected;
-                    if misdirected > 0 {
-                        world.trace_disk_fault("sync wrote to a wrong sector", &self.path);
-                    }
-                    (written ^ misdirected << 32, Ok(()))
-                }
-                Synced::Failed(pages, draw) => {
-                    let atomic = world.disk().atomic();
-                    (inode.content.borrow_mut().fail_sync(pages, atomic, draw), Err(error::io()))
-                }
-                Synced::Lied => {
-                    inode.content.borrow_mut().abandon_sync();
-                    (0, Ok(()))
-                }
-            };
-            world.record_disk_op("sync", inode.number, what, || self.path.to_string());
-            result
+            if !has_failed {
+                world.effects.sync_errors += 1;
+                world.record_disk_fault("sync reported the failure of another handle", &self.path);
+            }
+            Err(error::io())
         })
         .await
+    }
+
+    /// Applies the outcome of a sync to the file. Returns a hash of what it did.
+    fn end_sync(&self, world: &mut World, synced: Synced) -> u64 {
+        let content = || self.inode.content.borrow_mut();
+        if matches!(synced, Synced::Done(_))
+            && let Some(draw) = world.draw_mutation(Mutation::SyncWritesAPart)
+        {
+            return content().fail_sync(world.disk().atomic(), draw);
+        }
+        match synced {
+            Synced::Done(_) if world.mutates(Mutation::SyncDoesNothing) => 0,
+            Synced::Done(misdirection) if misdirection.none() => content().finish_sync(),
+            Synced::Done(misdirection) => {
+                let (written, misdirected) = world.disk().finish_misdirected(&self.inode, misdirection);
+                world.effects.misdirected += misdirected;
+                if misdirected > 0 {
+                    world.trace_disk_fault("sync wrote to a wrong sector", &self.path);
+                }
+                written ^ misdirected << 32
+            }
+            Synced::Failed(draw) => {
+                content().schedule_eviction(world.kernel.now, draw);
+                content().fail_sync(world.disk().atomic(), draw)
+            }
+            Synced::Lied => 0,
+        }
     }
 
     /// The metadata of the file.

@@ -1,6 +1,7 @@
 //! The crash image: the contents of a node's disk if it lost power now.
 
 use std::cell::OnceCell;
+use std::collections::BTreeSet;
 use std::fmt;
 
 use crate::base::NodeId;
@@ -29,6 +30,11 @@ impl ImageFile {
 }
 
 impl CrashImage {
+    fn new(files: Vec<(String, Pages)>) -> CrashImage {
+        let files = files.into_iter().map(|(path, pages)| ImageFile { path, pages, bytes: OnceCell::new() });
+        CrashImage { files: files.collect() }
+    }
+
     /// The bytes of a file, if it exists. Unreadable sectors are zeros here: see [`damaged`].
     pub fn read(&self, path: &str) -> Option<&[u8]> {
         self.files.binary_search_by_key(&path, |file| &file.path).ok().map(|at| self.files[at].bytes())
@@ -61,8 +67,35 @@ impl fmt::Debug for CrashImage {
 
 /// The files of the node's disk if it lost power now. For checks: the call changes nothing.
 pub fn crash_image(node: NodeId, loss: Loss) -> CrashImage {
-    let files = world::with(|world| world.disk_of(node).image(loss)).into_iter();
-    CrashImage { files: files.map(|(path, pages)| ImageFile { path, pages, bytes: OnceCell::new() }).collect() }
+    CrashImage::new(world::with(|world| world.disk_of(node).image(loss)))
+}
+
+/// Each state in which a power loss now may leave the node's disk, if no block of 4 KiB is torn and unwritten blocks
+/// read as zeros. `None` if there are more than `limit`. The call changes nothing.
+///
+/// Of a block that was overwritten several times since its sync, a run remembers the newest version and one drawn older
+/// one. States that differ only in directories give equal images.
+///
+/// ```
+/// use std::time::Duration;
+/// use sim::{fs, simulate};
+///
+/// let run = simulate(1, |sim| {
+///     let node = sim.node("a", || async { fs::write("f", b"new").await.unwrap() });
+///     sim.run_for(Duration::from_secs(1));
+///     let images = fs::crash_images(node, 100).unwrap();
+///     let found: Vec<_> = images.iter().map(|image| image.read("f")).collect();
+///     assert_eq!(found, [None, Some(&b""[..]), Some(b"\0\0\0"), Some(b"new")]);
+/// });
+/// assert_eq!(run.unwrap().failures, []);
+/// ```
+pub fn crash_images(node: NodeId, limit: usize) -> Option<Vec<CrashImage>> {
+    world::with(|world| {
+        let (disk, mut seen) = (&*world.disk_of(node), BTreeSet::new());
+        let distinct = disk.states_with_versions().filter(|state| seen.insert(state.hash));
+        let states: Vec<_> = distinct.take(limit.saturating_add(1)).collect();
+        (states.len() <= limit).then(|| states.iter().map(|state| CrashImage::new(disk.image_of(state))).collect())
+    })
 }
 
 /// The durable bytes `from..to` of a file, as [`Loss::Everything`] leaves them. `None` if a crash could lose the file

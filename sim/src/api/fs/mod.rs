@@ -6,8 +6,8 @@
 //!
 //! Any part of the unsynced data may survive a crash too, so writes are torn and reordered: each sector of 512 bytes
 //! may have any version since the last sync, a length may survive without its data, and so may a rename. The outcome is
-//! drawn from the seed. File systems differ; [`DiskConfig`] sets the atomicity of `set_len`, the state of the page
-//! cache after a failed sync, and the atomic write unit.
+//! drawn from the seed. File systems differ: by default the disk does all that any of them does, and
+//! [`DiskConfig::model`] restricts it to one.
 //!
 //! ```
 //! use std::time::Duration;
@@ -47,7 +47,7 @@
 //! | `try_clone` | `clone` |
 //! | `read_to_string`, `copy`, `remove_dir_all`, `canonicalize`; links, permissions, times | none |
 //!
-//! Paths are `/`-separated and relative to the node's own disk. The injectory `""` is the disk's root and always
+//! Paths are `/`-separated and relative to the node's own disk. The directory `""` is the disk's root and always
 //! exists. Links, permissions, `..` and paths that are not UTF-8 are not supported (`InvalidInput`).
 
 pub mod blocking;
@@ -59,7 +59,7 @@ mod request;
 
 pub use failed::{failed_operations, failed_syncs};
 pub use file::File;
-pub use image::{CrashImage, crash_image, damaged, damaged_disk, damaged_file, durable_bytes, survives};
+pub use image::{CrashImage, crash_image, crash_images, damaged, damaged_disk, damaged_file, durable_bytes, survives};
 pub use open::OpenOptions;
 
 use std::io;
@@ -67,7 +67,7 @@ use std::path::Path;
 use std::task::Poll;
 
 use crate::devices::disk::{Disk, Synced, error, path};
-pub use crate::devices::disk::{DiskConfig, DiskPatch, FailedSync, Lengths, Loss, Metadata};
+pub use crate::devices::disk::{DiskConfig, DiskPatch, FileSystem, Loss, Metadata};
 use crate::trace::digest::hash_bytes;
 use crate::world::{self, Mutation, World};
 
@@ -123,7 +123,8 @@ pub async fn try_exists(path: impl AsRef<Path>) -> io::Result<bool> {
 }
 
 /// Renames a file or a directory, replacing an existing file or empty directory. The rename is atomic in a crash, and
-/// durable after a [`sync_dir`] of either directory.
+/// durable after a [`sync_dir`] of the old directory. Until then a file that moves between directories may keep both
+/// names.
 pub async fn rename(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<()> {
     let (from, to) = (path::text(&from)?, path::text(&to)?);
     on_disk(
@@ -176,8 +177,8 @@ pub async fn read_dir(path: impl AsRef<Path>) -> io::Result<Vec<String>> {
     on_disk(|world| world.disk().namespace().list(path)).await
 }
 
-/// An fsync of a directory: makes all earlier creations, renames and removals in it durable. A rename becomes durable
-/// as a whole, also in the other directory. The injectory's own entry belongs to its parent.
+/// An fsync of a directory: makes all earlier creations, renames and removals in it durable. A file that moved out
+/// of it is then durable in its new directory. The directory's own entry belongs to its parent.
 ///
 /// # Errors
 ///
@@ -185,11 +186,12 @@ pub async fn read_dir(path: impl AsRef<Path>) -> io::Result<Vec<String>> {
 pub async fn sync_dir(path: impl AsRef<Path>) -> io::Result<()> {
     let path = path::text(&path)?;
     let begun = on_disk(|world| {
-        let disk = world.disk();
-        disk.namespace().directory(path).map(|dir| (dir, disk.written()))
+        let dir = world.disk().namespace().directory(path)?;
+        let stamp = world.disk().begin_change().inspect_err(|error| world.record_refusal("sync_dir", path, error))?;
+        io::Result::Ok((dir, stamp.seq))
     });
     let (dir, since) = begun.await?;
-    let synced = request::sync(path, 0).await;
+    let synced = request::sync(path, None).await;
     on_disk(|world| {
         let (what, result) = match synced {
             Synced::Done(_) if world.mutates(Mutation::DirSyncDoesNothing) => (0, Ok(())),
@@ -212,7 +214,7 @@ async fn change(
     change: impl FnOnce(&mut Disk) -> io::Result<()>,
 ) -> io::Result<()> {
     on_disk(|world| {
-        change(world.disk())?;
+        change(world.disk()).inspect_err(|error| world.record_refusal(op, path, error))?;
         let which = hash_bytes(path.as_bytes()) ^ hash_bytes(to.as_bytes()).rotate_left(1);
         world.record_disk_op(op, which, 0, || if to.is_empty() { path.to_owned() } else { format!("{path} to {to}") });
         Ok(())

@@ -6,6 +6,7 @@ use std::path::Path;
 use super::{File, on_disk};
 use crate::devices::disk::{Entry, error, path};
 use crate::trace::digest::hash_bytes;
+use crate::world::World;
 
 /// The access mode of a handle.
 #[derive(Clone, Copy, Debug)]
@@ -87,8 +88,9 @@ impl OpenOptions {
         if !self.write && (!self.read || self.truncate || creates) {
             return Err(error::invalid());
         }
-        on_disk(|world| {
+        let open = |world: &mut World| {
             let disk = world.disk();
+            disk.check_readable()?;
             if creates && path::names_dir(path) {
                 disk.namespace().resolve_parent(path)?;
                 return Err(error::is_a_directory());
@@ -100,16 +102,18 @@ impl OpenOptions {
                 Err(error) if error.kind() == io::ErrorKind::NotFound && creates => (disk.create(path)?, true),
                 Err(error) => return Err(error),
             };
-            if self.truncate && !is_new {
-                let stamp = disk.stamp();
-                inode.content.borrow_mut().set_len(0, stamp)?;
+            if self.write && !is_new {
+                let stamp = disk.begin_change()?;
+                if self.truncate {
+                    inode.content.borrow_mut().set_len(0, stamp)?;
+                }
             }
             let owner = (world.kernel.current.node, world.kernel.current.incarnation);
             if is_new || self.truncate {
                 world.record_disk_op("create", hash_bytes(path.as_bytes()), inode.number, || path.to_owned());
             }
             Ok(File::new(inode, Access { read: self.read, write: self.write }, path, owner))
-        })
-        .await
+        };
+        on_disk(|world| open(world).inspect_err(|error| world.record_refusal("open", path, error))).await
     }
 }

@@ -33,16 +33,21 @@ pub(super) async fn write(path: &str) -> Result<(), Draw> {
     })
 }
 
-/// Waits for a sync of this many bytes.
-pub(super) async fn sync(path: &str, bytes: u64) -> Synced {
-    let number = Request::new(Operation::Sync(bytes)).await;
+/// Waits for a sync of this many bytes, or for that of a directory.
+pub(super) async fn sync(path: &str, bytes: Option<u64>) -> Synced {
+    let number = Request::new(Operation::Sync(bytes.unwrap_or(0))).await;
     world::with(|world| {
-        let synced = world.disk().device.end_sync(number);
+        let synced = world.disk().device.end_sync(number, bytes.is_none());
         match synced {
             Synced::Done(_) => {}
             Synced::Failed(..) => {
                 world.effects.sync_errors += 1;
-                world.record_disk_fault("sync failed", path);
+                let aborts = world.disk().device.aborted.is_some();
+                world.effects.aborted += u64::from(aborts);
+                world.record_disk_fault(
+                    if aborts { "sync failed and aborted the journal" } else { "sync failed" },
+                    path,
+                );
             }
             Synced::Lied => {
                 world.effects.lies += 1;

@@ -21,13 +21,17 @@ pub(crate) enum Entry {
 }
 
 impl Entry {
+    /// The inode number of the target.
+    pub(crate) fn number(&self) -> u64 {
+        match self {
+            Entry::File(inode) => inode.number,
+            Entry::Dir(number) => *number,
+        }
+    }
+
     /// Whether both entries have the same target.
     pub(crate) fn is(&self, other: &Entry) -> bool {
-        match (self, other) {
-            (Entry::File(a), Entry::File(b)) => Rc::ptr_eq(a, b),
-            (Entry::Dir(a), Entry::Dir(b)) => a == b,
-            _ => false,
-        }
+        self.number() == other.number()
     }
 }
 
@@ -53,6 +57,21 @@ pub(super) struct Change {
     pub sets: Vec<EntryUpdate>,
     /// The unsynced changes that it depends on.
     pub after: Vec<u64>,
+    /// Whether it gives a new file or directory its first name.
+    pub is_creation: bool,
+    /// The inode number of the file or directory from which it takes a name.
+    pub unlinks: Option<u64>,
+}
+
+impl Change {
+    /// Whether it gives a name to this file or directory.
+    pub(super) fn links(&self, number: u64) -> bool {
+        self.sets.iter().any(|set| set.value.as_ref().is_some_and(|entry| entry.number() == number))
+    }
+
+    pub(super) fn moves_directory(&self) -> bool {
+        self.sets.len() > 1 && self.sets.iter().any(|set| matches!(set.value, Some(Entry::Dir(_))))
+    }
 }
 
 /// The number of changes that are tracked one by one; beyond that, each chain of changes is merged.
@@ -77,8 +96,8 @@ impl Changes {
         self.list.iter().map(|(&id, change)| (id, change))
     }
 
-    pub(super) fn all(&self) -> Vec<u64> {
-        self.list.keys().copied().collect()
+    pub(super) fn last(&self) -> Option<u64> {
+        self.list.keys().next_back().copied()
     }
 
     pub(super) fn get(&self, id: u64) -> Option<&Change> {
@@ -151,6 +170,7 @@ impl Changes {
         }
         let Some(new) = self.list.get_mut(&next) else { return };
         new.first = new.first.min(old.first);
+        new.is_creation |= old.is_creation;
         new.after.extend(old.after);
         new.after.retain(|&before| before != next);
         new.after.sort_unstable();

@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::draws::CrashModel;
+use super::model::FileSystem;
 use crate::base::{Capacity, Iops, Latency, Problem, Rate, Time};
 
 /// The settings of a disk: the table `[disk]`. Construct it with `..DiskConfig::default()`, since settings will be
@@ -13,6 +14,8 @@ use crate::base::{Capacity, Iops, Latency, Problem, Rate, Time};
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct DiskConfig {
+    /// The file system, which decides what a power loss, a failed sync and a full disk may do.
+    pub model: FileSystem,
     /// The latency of a read.
     pub read: Latency,
     /// The latency of a write, which goes to the page cache. Zero by default.
@@ -39,10 +42,6 @@ pub struct DiskConfig {
     pub misdirect: f64,
     /// Whether a sync reports success and writes nothing (lost writes).
     pub lying_sync: bool,
-    /// What the page cache holds after a failed sync.
-    pub failed_sync: FailedSync,
-    /// Which file sizes a crash may leave after unsynced changes of the size.
-    pub lengths: Lengths,
     /// The atomic write unit in bytes, which a crash never tears: 1, 8, 512 or 4096.
     pub atomic: u16,
     #[doc(hidden)]
@@ -50,33 +49,12 @@ pub struct DiskConfig {
     pub non_exhaustive: (),
 }
 
-/// The contents of the page cache where a failed sync dropped dirty pages. The pages count as clean in any case.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "snake_case")]
-pub enum FailedSync {
-    /// The new bytes, as on ext4 and XFS.
-    Clean,
-    /// The old bytes, as on Btrfs.
-    Old,
-    /// Either, drawn for each failure.
-    Any,
-}
-
-/// Which file sizes a crash may leave after unsynced changes of the size.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "snake_case")]
-pub enum Lengths {
-    /// A `set_len` is atomic, as on journaling file systems. Any part of appended data may survive.
-    Whole,
-    /// Any length between the old and the new length survives, in sectors of 512 bytes. Truncated bytes may reappear.
-    Any,
-}
-
 impl Default for DiskConfig {
     /// A good solid-state disk: 20 to 100 µs per read, 100 µs to 1 ms per sync, without faults.
     fn default() -> Self {
         let us = |n| Time::new(Duration::from_micros(n));
         DiskConfig {
+            model: FileSystem::Posix,
             read: Latency::Uniform(us(20), us(100)),
             write: Latency::Constant(us(0)),
             sync: Latency::Uniform(us(100), us(1000)),
@@ -89,8 +67,6 @@ impl Default for DiskConfig {
             corrupt_read: 0.0,
             misdirect: 0.0,
             lying_sync: false,
-            failed_sync: FailedSync::Any,
-            lengths: Lengths::Whole,
             atomic: 512,
             non_exhaustive: (),
         }
@@ -133,15 +109,13 @@ impl DiskConfig {
         self.corrupt_read = patch.corrupt_read.unwrap_or(self.corrupt_read);
         self.misdirect = patch.misdirect.unwrap_or(self.misdirect);
         self.lying_sync = patch.lying_sync.unwrap_or(self.lying_sync);
-        self.failed_sync = patch.failed_sync.unwrap_or(self.failed_sync);
-        self.lengths = patch.lengths.unwrap_or(self.lengths);
         self.atomic = patch.atomic.unwrap_or(self.atomic);
         self
     }
 
     /// The allowed effects of a crash.
-    pub(super) fn model(&self) -> CrashModel {
-        CrashModel { any_length: self.lengths == Lengths::Any, atomic: usize::from(self.atomic) }
+    pub(super) fn crash_model(&self) -> CrashModel {
+        CrashModel { file_system: self.model, atomic: usize::from(self.atomic) }
     }
 
     /// Whether a successful sync may lose or misplace data.
@@ -190,12 +164,6 @@ pub struct DiskPatch {
     /// See [`DiskConfig::lying_sync`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lying_sync: Option<bool>,
-    /// See [`DiskConfig::failed_sync`].
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub failed_sync: Option<FailedSync>,
-    /// See [`DiskConfig::lengths`].
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub lengths: Option<Lengths>,
     /// See [`DiskConfig::atomic`].
     #[serde(skip_serializing_if = "Option::is_none")]
     pub atomic: Option<u16>,

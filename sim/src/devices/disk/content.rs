@@ -6,19 +6,23 @@
 //!
 //! The bytes of a sector beyond the end of its file are zeros, cached and durable.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::io;
+use std::ops::Range;
 use std::rc::Rc;
 
 use super::error;
-use super::lengths::Lengths;
-use super::pages::Pages;
+use super::lengths::{LengthAt, Lengths};
+use super::model::Behaviour;
+use super::pages::{PAGE, Pages};
 use super::sector::{self, Block, SECTOR};
 use super::shadow::{Shadow, Version, WriteStamp};
-use super::space::Space;
+use super::space::{Extent, Extents, Space};
+use crate::base::seed::Draw;
 
-/// The maximum file size, since files are kept in memory.
-pub(super) const MAX_FILE_SIZE: u64 = 1 << 30;
+/// The maximum file size. A hole takes a little memory too.
+pub(super) const MAX_FILE_SIZE: u64 = 16 << 30;
 
 /// The damage of a durable sector.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,9 +38,18 @@ pub(super) enum Damage {
 pub(super) struct RunningSync {
     /// The sync covers the writes up to this sequence number.
     pub since: u64,
-    /// The length at the start of the sync, and whether that length is dirty.
-    pub len: u64,
+    /// The first sector that it covers, and the end.
+    pub sectors: (u64, u64),
+    /// The length that it leaves durable, and whether it has to write that length.
+    pub len: LengthAt,
     pub len_changed: bool,
+}
+
+impl RunningSync {
+    /// The sequence number up to which the writes to a sector are covered, if any are.
+    pub(super) fn since_at(&self, sector: u64) -> Option<u64> {
+        (self.sectors.0..self.sectors.1).contains(&sector).then_some(self.since)
+    }
 }
 
 /// The cached and the durable bytes of a file.
@@ -50,9 +63,9 @@ pub(crate) struct Content {
     /// The damaged durable sectors.
     pub(super) damage: BTreeMap<u64, Damage>,
     pub(super) syncing: Option<RunningSync>,
-    space: Rc<Space>,
-    /// The sectors allocated to this file.
-    held: u64,
+    /// When the cache evicts the pages that a failed sync dropped, in nanoseconds of true time.
+    pub evict_at: Option<u64>,
+    pub(super) extents: Extents,
 }
 
 impl Content {
@@ -64,8 +77,8 @@ impl Content {
             shadows: BTreeMap::new(),
             damage: BTreeMap::new(),
             syncing: None,
-            space,
-            held: 0,
+            evict_at: None,
+            extents: Extents::new(space),
         }
     }
 
@@ -106,10 +119,10 @@ impl Content {
         let wanted =
             offset.checked_add(data.len() as u64).filter(|&end| end <= MAX_FILE_SIZE).ok_or_else(error::too_large)?;
         let end = self.end_before_bad_sector(offset, wanted, old)?;
-        let end = self.allocate_up_to(end);
-        if end <= offset {
-            self.update_space();
-            return Err(error::no_space());
+        let end = self.end_of_space(offset, end, stamp.draw)?;
+        self.extents.allocate(sector::of(offset..end), Extent::Written);
+        if self.evict_at.is_some() && !self.extents.space.model.allows(Behaviour::DroppedSectorsStayLost) {
+            self.dirty_dropped(sector::of_pages(offset..end), stamp);
         }
         let data = &data[..(end - offset) as usize];
         if offset > old {
@@ -151,51 +164,90 @@ impl Content {
         }
     }
 
-    /// Allocates space up to `end`, and returns how far the space reaches.
-    fn allocate_up_to(&mut self, end: u64) -> u64 {
-        let needed = sector::count(end).saturating_sub(self.held);
-        if needed > 0 {
-            self.held += self.space.take(needed);
+    /// Where a write ends for lack of space.
+    #[inline]
+    fn end_of_space(&self, offset: u64, end: u64, draw: Draw) -> io::Result<u64> {
+        let (space, sectors) = (&self.extents.space, sector::of(offset..end));
+        if space.free() >= sectors.end - sectors.start {
+            return Ok(end);
         }
-        end.min(sector::start(self.held))
+        let fits = end.min(sector::start(self.extents.fitting(sectors.clone())));
+        // A dirty sector has its new place already.
+        let is_copied = |sector: &u64| !self.shadows.get(sector).is_some_and(|shadow| shadow.dirty);
+        let copies = || space.free() == 0 && self.extents.written(sectors).iter().any(is_copied);
+        let fails = fits <= offset
+            || fits < end && space.model.does(Behaviour::FullFailsWholeWrite, draw)
+            || space.model.does(Behaviour::FullFailsOverwrite, draw) && copies();
+        if fails { Err(error::no_space()) } else { Ok(fits) }
     }
 
-    /// Truncates or extends the file.
+    /// Makes the sectors that a failed sync dropped dirty again.
+    #[cold]
+    fn dirty_dropped(&mut self, sectors: Range<u64>, stamp: WriteStamp) {
+        for (_, shadow) in self.shadows.range_mut(sectors).filter(|(_, shadow)| shadow.is_dropped()) {
+            (shadow.dirty, shadow.seq) = (true, stamp.seq);
+        }
+    }
+
+    /// Truncates the file, or extends it with a hole.
     pub(crate) fn set_len(&mut self, len: u64, stamp: WriteStamp) -> io::Result<()> {
         let old = self.len();
-        if len > MAX_FILE_SIZE {
+        match len.cmp(&old) {
+            Ordering::Greater if len > MAX_FILE_SIZE => return Err(error::too_large()),
+            Ordering::Greater => self.regrow(old, len, stamp),
+            Ordering::Less => self.truncate(len, stamp)?,
+            Ordering::Equal => return Ok(()),
+        }
+        self.bytes.resize(len as usize);
+        self.lengths.set(stamp.seq, old, len);
+        Ok(())
+    }
+
+    /// Reserves the holes of a range, as fallocate(2) does.
+    pub(crate) fn allocate(&mut self, range: Range<u64>, keep_size: bool, stamp: WriteStamp) -> io::Result<()> {
+        if range.end > MAX_FILE_SIZE {
             return Err(error::too_large());
         }
-        if len > old {
-            if self.allocate_up_to(len) < len {
-                self.update_space();
-                return Err(error::no_space());
-            }
-            self.regrow(old, len, stamp);
-            self.bytes.resize(len as usize);
-        } else if len < old {
-            let tail = len / SECTOR as u64;
-            let is_hole = sector::start(tail) >= self.durable_len && !self.shadows.contains_key(&tail);
-            if !len.is_multiple_of(SECTOR as u64) && !is_hole {
-                // The rest of the last sector is zeroed.
-                if self.is_bad(tail, tail + 1) {
-                    return Err(error::io());
-                }
-                self.touch(tail, false, stamp);
-            }
-            (sector::count(len)..sector::count(old)).for_each(|sector| self.truncate(sector));
-            self.bytes.resize(len as usize);
-        } else {
-            return Ok(());
+        let sectors = sector::of(range.clone());
+        if self.extents.fitting(sectors.clone()) < sectors.end {
+            return Err(error::no_space());
         }
-        self.lengths.set(stamp.seq, old, len);
-        self.update_space();
-        Ok(())
+        self.extents.allocate(sectors, Extent::Unwritten);
+        self.set_len(if keep_size { self.len() } else { self.len().max(range.end) }, stamp)
+    }
+
+    /// Zeroes a range, and frees its whole pages. A crash treats that as a write of zeros.
+    pub(crate) fn punch(&mut self, range: Range<u64>, stamp: WriteStamp) {
+        for sector in self.extents.written(sector::of(range.clone())) {
+            let (start, end) = (sector::start(sector), sector::start(sector + 1).min(self.len()));
+            let part = range.start.max(start)..range.end.min(end);
+            if !part.is_empty() {
+                self.touch(sector, part == (start..end), stamp);
+                self.bytes.write(part.start as usize, &[0; SECTOR][..(part.end - part.start) as usize]);
+            }
+        }
+        let pages = range.start.div_ceil(PAGE as u64)..range.end / PAGE as u64;
+        self.extents.free(pages.start * sector::PER_PAGE..pages.end * sector::PER_PAGE);
+    }
+
+    /// The bytes that the file occupies on the disk.
+    pub(crate) fn allocated(&self) -> u64 {
+        sector::start(self.extents.count())
+    }
+
+    /// Whether data was written to the page of this offset.
+    pub(crate) fn has_data_at(&self, offset: u64) -> bool {
+        !self.extents.written(sector::of_pages(offset..offset + 1)).is_empty()
+    }
+
+    /// The sequence number up to which the sync in progress covers the writes to a sector.
+    fn syncing_since(&self, sector: u64) -> Option<u64> {
+        self.syncing.and_then(|sync| sync.since_at(sector))
     }
 
     /// Prepares a sector for a write.
     fn touch(&mut self, sector: u64, whole: bool, stamp: WriteStamp) {
-        let since = self.syncing.map(|sync| sync.since);
+        let since = self.syncing_since(sector);
         if let Some(shadow) = self.shadows.get_mut(&sector) {
             return shadow.write(&self.bytes, sector, whole, stamp, since);
         }
@@ -203,7 +255,7 @@ impl Content {
         let tainted = !whole && self.damage.contains_key(&sector);
         let mut shadow = Shadow::dirty(durable, tainted, stamp.seq);
         // A hole becomes durable with the length that the sync in progress writes.
-        if let Some(sync) = self.syncing.filter(|sync| sector::start(sector) < sync.len)
+        if let Some(sync) = self.syncing.filter(|sync| sector::start(sector) < sync.len.len)
             && shadow.durable.is_none()
         {
             let block = sector::copy(&self.bytes, sector);
@@ -212,22 +264,26 @@ impl Content {
         self.shadows.insert(sector, shadow);
     }
 
-    /// Truncates a sector. Its bytes stay durable until the new length is durable.
-    fn truncate(&mut self, sector: u64) {
-        let since = self.syncing.map(|sync| sync.since);
-        match self.shadows.get_mut(&sector) {
-            Some(shadow) => {
-                shadow.truncate(&self.bytes, sector, since);
-                if shadow.is_empty() {
-                    self.shadows.remove(&sector);
-                }
-            }
-            None if sector::start(sector) < self.durable_len => {
-                let shadow = Shadow::clean(Some(sector::copy(&self.bytes, sector)));
-                self.shadows.insert(sector, shadow);
-            }
-            None => {}
+    /// Prepares a truncation. The bytes stay durable until the new length is durable.
+    fn truncate(&mut self, len: u64, stamp: WriteStamp) -> io::Result<()> {
+        let (tail, cut) = (len / SECTOR as u64, sector::of_pages(0..len).end);
+        if sector::start(tail) < len && self.is_bad(tail, tail + 1) {
+            return Err(error::io());
         }
+        // The rest of the last page is zeroed, and may be written back before the length.
+        for sector in self.extents.written(tail..cut) {
+            self.touch(sector, sector::start(sector) >= len, stamp);
+        }
+        let syncing = self.syncing;
+        for (&sector, shadow) in self.shadows.range_mut(cut..) {
+            shadow.truncate(&self.bytes, sector, stamp, syncing.and_then(|sync| sync.since_at(sector)));
+        }
+        for sector in self.extents.written(cut..sector::count(self.durable_len)) {
+            self.shadows.entry(sector).or_insert_with(|| Shadow::clean(Some(sector::copy(&self.bytes, sector))));
+        }
+        self.shadows.retain(|_, shadow| !shadow.is_empty());
+        self.extents.free(sector::count(len)..u64::MAX);
+        Ok(())
     }
 
     /// The file regrows over truncated sectors, whose durable bytes must become zeros.
@@ -268,30 +324,5 @@ impl Content {
             part.resize((to.min(start + SECTOR as u64) - from) as usize, 0);
         }
         Some(part)
-    }
-
-    /// Updates the space accounting after a change of length.
-    pub(crate) fn update_space(&mut self) {
-        let needed = sector::count(self.len().max(self.durable_len));
-        if needed < self.held {
-            self.space.release(self.held - needed);
-        } else {
-            self.space.overcommit(needed - self.held);
-        }
-        self.held = needed;
-    }
-
-    /// Moves to new space accounting: that of the disk after a crash, which excludes unreachable files.
-    pub(super) fn move_to(&mut self, space: &Rc<Space>) {
-        self.space.release(self.held);
-        self.held = 0;
-        self.space = space.clone();
-        self.update_space();
-    }
-}
-
-impl Drop for Content {
-    fn drop(&mut self) {
-        self.space.release(self.held);
     }
 }

@@ -2,8 +2,9 @@
 //!
 //! The page cache may have been written back in any order and at any time since the last sync. So each dirty sector
 //! ends as any of its versions: the cached, an overwritten, the syncing or the durable version. See [`super::tear`] for
-//! smaller and larger units. The length ends as it was at some moment since the last sync, and the bytes agree with it:
-//! truncated bytes do not reappear, a write after a truncation implies the truncation, and `set_len` adds zeros. Only
+//! smaller and larger units. The length ends as it was at some moment since the last sync. Truncated bytes do not reappear
+//! behind a truncation that survives, and `set_len` adds zeros. Where a truncation is undone, later writes are lost
+//! with it, except in the page of the cut: there its zeros, or appended bytes, may stand in front of the old tail. Only
 //! appended data survives piecemeal. Where the length survives without the data, a file shows zeros, garbage, or stale
 //! bytes of the disk (Pillai et al., "All File Systems Are Not Created Equal", OSDI 2014).
 //!
@@ -14,7 +15,8 @@ use super::draws::{CrashDraws, Mode, Subject};
 use super::lengths::{At, LengthAt};
 use super::pages::Pages;
 use super::sector::{self, Block, SECTOR};
-use super::tear::{SectorAtCrash, Survivor};
+use super::space::Extent;
+use super::tear::{FileAtCrash, Survivor};
 use crate::base::seed::Draw;
 
 /// The surviving state of a file.
@@ -79,11 +81,10 @@ impl Content {
         let mut counts = Counts { bytes: self.len().abs_diff(len), ..Counts::default() };
         let mut sectors = Vec::new();
         let mut writes: Vec<(u64, bool)> = Vec::new();
-        for (&sector, shadow) in &self.shadows {
+        let file = FileAtCrash { content: self, inode, moment, draws, stale };
+        for (sector, shadow, Survivor { block, origin, is_newest, is_torn }) in file.survivors() {
             let start = sector::start(sector);
             let is_within = start < len;
-            let Survivor { block, origin, is_newest, is_torn } =
-                SectorAtCrash { content: self, inode, sector, shadow, moment, draws, stale }.survivor();
             if start < self.len() {
                 let kept = is_within && is_newest;
                 counts.kept += u64::from(kept);
@@ -133,24 +134,24 @@ impl Content {
         let durable = LengthAt { len: self.durable_len, seq: 0 };
         let Some(seq) = self.lengths.changed() else { return durable };
         let newest = LengthAt { len: self.len(), seq };
+        if draws.mode == Mode::Chosen {
+            return draws.choose([durable].into_iter().chain(self.lengths.moments()).collect());
+        }
         let draw = draws.draw(Subject::Length, inode, 0);
         if draws.keeps(seq, draw) {
             return newest;
         }
         let moment = match draws.mode {
-            Mode::Nothing | Mode::Everything => None,
             Mode::Until(last) => self.lengths.at(last).map(|at| match at {
                 At::After(moment) => moment,
                 At::Within(from, to) => LengthAt { len: self.written_until(last).clamp(from, to.max(from)), seq: last },
             }),
             Mode::Each(_) => match draw.again().below(4) {
-                0 => self.lengths.drawn(draw.again().again(), draws.model.any_length),
-                1 => {
-                    let sync = self.syncing.filter(|sync| sync.len_changed);
-                    sync.map(|sync| LengthAt { len: sync.len, seq: sync.since })
-                }
+                0 => self.lengths.drawn(draw.again().again()),
+                1 => self.syncing.filter(|sync| sync.len_changed).map(|sync| sync.len),
                 _ => None,
             },
+            _ => None,
         };
         moment.unwrap_or(durable)
     }
@@ -171,8 +172,14 @@ impl Content {
 
     /// Applies the outcome of a crash.
     pub(super) fn apply_crash(&mut self, survival: Survival) {
+        if survival.len < self.len() {
+            self.extents.free(sector::count(survival.len)..u64::MAX);
+        }
         self.bytes = survived(std::mem::take(&mut self.bytes), &survival);
-        for (sector, _, origin) in &survival.sectors {
+        for (sector, block, origin) in &survival.sectors {
+            if **block != [0; SECTOR] {
+                self.extents.allocate(*sector..sector + 1, Extent::Written);
+            }
             match origin {
                 // A misdirected write never reached this sector, so the sector still counts as damaged.
                 Origin::Durable | Origin::Unwritten => {}
@@ -184,7 +191,7 @@ impl Content {
         self.shadows.clear();
         self.durable_len = survival.len;
         self.lengths.clear();
-        self.syncing = None;
+        (self.syncing, self.evict_at) = (None, None);
     }
 }
 

@@ -11,8 +11,9 @@ use crate::base::collections::Map;
 use std::io;
 use std::task::Waker;
 
-use super::config::{DiskConfig, DiskPatch, FailedSync};
+use super::config::{DiskConfig, DiskPatch};
 use super::error;
+use super::model::Behaviour;
 use crate::base::seed::{Draw, Key, Probability};
 use crate::base::{Iops, Rate};
 
@@ -34,7 +35,7 @@ pub(crate) enum Synced {
     /// The sectors are durable, except misdirected ones.
     Done(Misdirection),
     /// The sync failed with EIO. The draw decides which sectors are dropped.
-    Failed(FailedSync, Draw),
+    Failed(Draw),
     /// The sync did nothing and reported success.
     Lied,
 }
@@ -105,6 +106,10 @@ pub(crate) struct Device {
     pub(super) busy_until: u64,
     /// The number of active stalls.
     pub stalls: u32,
+    /// The number of active faults that fail the commits of the journal.
+    pub aborts: u32,
+    /// The `errno` of all changes since a commit has failed, until the next power loss.
+    pub aborted: Option<i32>,
     /// Operations that are queued, transferring or stalled, by number.
     pub waiting: Map<u64, Waiting>,
     /// The space limit of each `disk_full` fault, in bytes.
@@ -181,6 +186,8 @@ impl Device {
             misdirect: Probability::ZERO,
             busy_until: 0,
             stalls: 0,
+            aborts: 0,
+            aborted: None,
             waiting: Map::new(),
             full: Vec::new(),
             damages: 0,
@@ -257,10 +264,18 @@ impl Device {
         }
     }
 
-    /// The outcome of a sync.
-    pub(crate) fn end_sync(&mut self, number: u64) -> Synced {
-        if self.happens(number, slot::ERROR, self.sync_error) {
-            Synced::Failed(self.effective.failed_sync, self.key.draw(number, slot::PART))
+    /// The outcome of a sync. That of a directory writes only the journal.
+    pub(crate) fn end_sync(&mut self, number: u64, is_directory: bool) -> Synced {
+        let (model, part) = (self.base.model, || self.key.draw(number, slot::PART));
+        if self.aborts > 0 {
+            let shuts_down = !model.allows(Behaviour::AbortToReadOnly)
+                || model.allows(Behaviour::AbortToShutdown) && part().again().below(2) == 0;
+            self.aborted.get_or_insert(if shuts_down { libc::EIO } else { libc::EROFS });
+            Synced::Failed(part())
+        } else if self.happens(number, slot::ERROR, self.sync_error)
+            && (!is_directory || model.allows(Behaviour::DirectorySyncFails))
+        {
+            Synced::Failed(part())
         } else if self.effective.lying_sync {
             self.lied = true;
             Synced::Lied

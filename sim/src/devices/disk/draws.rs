@@ -1,5 +1,9 @@
 //! The draws of a crash: one mode for the disk, and one draw for each sector, length and directory operation.
 
+use std::cell::RefCell;
+
+use super::model::{Behaviour, FileSystem};
+use super::states::Choices;
 use crate::base::seed::{Draw, GOLDEN_RATIO, Key, Probability, fold};
 
 /// Derives the n-th independent draw from one draw.
@@ -18,6 +22,10 @@ pub(super) enum Mode {
     Until(u64),
     /// Each sector and each directory operation independently, with this probability.
     Each(Probability),
+    /// Names and lengths, and zeros for the data: the journal has committed before the write-back.
+    Metadata,
+    /// What the [`Choices`] say.
+    Chosen,
 }
 
 /// The subject of a draw.
@@ -34,8 +42,7 @@ pub(super) enum Subject {
 /// The allowed effects of a crash.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct CrashModel {
-    /// Whether a crash may leave any intermediate length, and truncations are not ordered with writes.
-    pub any_length: bool,
+    pub file_system: FileSystem,
     /// The atomic write unit, in bytes.
     pub atomic: usize,
 }
@@ -47,14 +54,16 @@ pub(super) struct CrashDraws {
     crash: u64,
     pub mode: Mode,
     pub model: CrashModel,
+    pub choices: RefCell<Choices>,
 }
 
 impl CrashDraws {
     /// The draws of a disk's n-th crash. `span` is the first and the last unsynced sequence number.
     pub(super) fn drawn(key: Key, crash: u64, span: (u64, u64), model: CrashModel) -> CrashDraws {
-        let mut draws = CrashDraws { key: Some(key), crash, mode: Mode::Nothing, model };
+        let mut draws = CrashDraws { key: Some(key), crash, ..CrashDraws::fixed(Mode::Nothing, model) };
         let draw = draws.draw(Subject::Mode, 0, 0);
         draws.mode = match draw.below(16) {
+            _ if draws.draw(Subject::Mode, 0, 1).below(8) == 0 => Mode::Metadata,
             0..3 => Mode::Nothing,
             3..5 => Mode::Everything,
             5..9 => Mode::Until(draw.again().between(span.0.saturating_sub(1).min(span.1), span.1)),
@@ -66,7 +75,17 @@ impl CrashDraws {
 
     /// A crash with a given mode, without randomness.
     pub(super) fn fixed(mode: Mode, model: CrashModel) -> CrashDraws {
-        CrashDraws { key: None, crash: 0, mode, model }
+        CrashDraws { key: None, crash: 0, mode, model, choices: RefCell::default() }
+    }
+
+    /// One of all possible crashes.
+    pub(super) fn chosen(choices: Choices, model: CrashModel) -> CrashDraws {
+        CrashDraws { choices: RefCell::new(choices), ..CrashDraws::fixed(Mode::Chosen, model) }
+    }
+
+    /// The chosen one of some alternatives.
+    pub(super) fn choose<T>(&self, mut alternatives: Vec<T>) -> T {
+        alternatives.swap_remove(self.choices.borrow_mut().choose(alternatives.len()))
     }
 
     /// The draw about something, such as a sector of an inode.
@@ -80,18 +99,24 @@ impl CrashDraws {
         }
     }
 
-    /// Whether the outcome is random.
-    pub(super) fn is_drawn(&self) -> bool {
-        self.key.is_some()
+    /// Whether a sector that was never written may hold something else than zeros.
+    pub(super) fn has_garbage(&self) -> bool {
+        self.key.is_some() && self.mode != Mode::Metadata && self.model.file_system.allows(Behaviour::Garbage)
     }
 
-    /// Whether the write with this sequence number survives.
+    /// Whether the change of a name or a length with this sequence number survives.
     pub(super) fn keeps(&self, seq: u64, draw: Draw) -> bool {
         match self.mode {
             Mode::Nothing => false,
-            Mode::Everything => true,
+            Mode::Everything | Mode::Metadata => true,
             Mode::Until(last) => seq <= last,
             Mode::Each(p) => draw.chance(p),
+            Mode::Chosen => self.choose(vec![false, true]),
         }
+    }
+
+    /// Whether the write with this sequence number survives.
+    pub(super) fn keeps_data(&self, seq: u64, draw: Draw) -> bool {
+        self.mode != Mode::Metadata && self.keeps(seq, draw)
     }
 }

@@ -3,13 +3,14 @@
 //! They become durable in order, so a crash keeps a prefix. A `set_len` is one transaction, as on journaling file
 //! systems. Appended data is written back incrementally, and the length follows it.
 
+use super::pages::PAGE;
 use super::sector::{self, SECTOR};
 use crate::base::seed::Draw;
 
 /// The maximum number of tracked changes. A crash never leaves the lengths of earlier ones.
-const MAX_CHANGES: usize = 16;
+const MAX_CHANGES: usize = 20;
 
-/// One `set_len`, or a run of consecutive appends.
+/// One `set_len` or append. Among many changes, consecutive appends count as one.
 #[derive(Clone, Copy, Debug, PartialEq)]
 struct Change {
     /// The sequence numbers of the first and the last of the writes.
@@ -45,8 +46,9 @@ impl Lengths {
 
     /// Records a write that extends the file.
     pub(super) fn append(&mut self, seq: u64, from: u64, to: u64) {
+        let is_crowded = self.changes.len() >= MAX_CHANGES / 4;
         match self.changes.last_mut() {
-            Some(change) if change.is_append && change.to == from => (change.last, change.to) = (seq, to),
+            Some(change) if is_crowded && change.is_append && change.to == from => (change.last, change.to) = (seq, to),
             _ => self.push(Change { first: seq, last: seq, from, to, is_append: true }),
         }
     }
@@ -91,32 +93,54 @@ impl Lengths {
         Some(if change.last <= last { At::After(moment) } else { At::Within(change.from, change.to) })
     }
 
-    /// Draws a point within an append, or at the end of any change. With `any_length`, every change may be partial, as
-    /// an append may.
-    pub(super) fn drawn(&self, draw: Draw, any_length: bool) -> Option<LengthAt> {
+    /// The moment that a sync of the bytes up to `end` makes durable: each `set_len`, and the appends up to `end`.
+    /// `None` if it needs no change.
+    pub(super) fn covering(&self, end: u64, durable: u64) -> Option<LengthAt> {
+        let last_set = self.changes.iter().rposition(|change| !change.is_append);
+        let len = match last_set {
+            Some(last) => self.changes[last].to.max(end),
+            None if end <= durable.min(self.changes.first()?.from) => return None,
+            None => self.changes[0].from.max(end),
+        };
+        let covered = self.changes[last_set.unwrap_or(0)..].iter().take_while(|change| change.to <= len);
+        Some(LengthAt { len, seq: covered.last().map_or(0, |change| change.last) })
+    }
+
+    /// Whether a `set_len` is among the changes up to this moment.
+    pub(super) fn is_set_by(&self, moment: LengthAt) -> bool {
+        self.changes.iter().any(|change| !change.is_append && change.last <= moment.seq)
+    }
+
+    /// The end of each change, and each boundary of a page within an append.
+    pub(super) fn moments(&self) -> impl Iterator<Item = LengthAt> {
+        self.changes.iter().flat_map(|change| {
+            let first = if change.is_append { (change.from + 1).next_multiple_of(PAGE as u64) } else { change.to };
+            (first..change.to).step_by(PAGE).chain([change.to]).map(|len| LengthAt { len, seq: change.last })
+        })
+    }
+
+    /// Draws a boundary of a sector within an append, or the end of any change.
+    pub(super) fn drawn(&self, draw: Draw) -> Option<LengthAt> {
         let change = self.changes.get(draw.again().below(self.changes.len() as u64) as usize)?;
-        let (low, high) = (change.from.min(change.to), change.from.max(change.to));
-        let (from, to) = (low / SECTOR as u64 + 1, sector::count(high));
-        let is_piecemeal = any_length || change.is_append && change.from < change.to;
-        let len = match is_piecemeal && from < to {
-            true => sector::start(draw.between(from, to - 1)),
+        let (from, to) = (change.from / SECTOR as u64 + 1, sector::count(change.to));
+        let len = match change.is_append && from < to && draw.below(4) > 0 {
+            true => sector::start(draw.again().again().between(from, to - 1)),
             false => change.to,
         };
         Some(LengthAt { len, seq: change.last })
     }
 
     /// The smallest length of the truncations between `moment` and the write `seq`. The crash undoes these truncations,
-    /// so the write cannot survive beyond that length.
+    /// so the write cannot survive beyond the page of that length.
     pub(super) fn undone(&self, seq: u64, moment: LengthAt) -> Option<u64> {
         let undone = self.truncations().filter(|cut| moment.seq < cut.last && cut.last <= seq);
         undone.map(|cut| cut.to).min()
     }
 
-    /// The smallest length that truncations left between the write `seq` and the moment. The write is lost beyond that
-    /// length.
-    pub(super) fn truncated_to(&self, seq: u64, moment: LengthAt) -> Option<u64> {
+    /// How many bytes of a sector the truncations between the write `seq` and the moment leave.
+    pub(super) fn left_of(&self, sector: u64, seq: u64, moment: LengthAt) -> usize {
         let truncations = self.truncations().filter(|cut| seq < cut.last && cut.last <= moment.seq);
-        truncations.map(|cut| cut.to).min()
+        truncations.map(|cut| cut.to.saturating_sub(sector::start(sector))).fold(SECTOR as u64, u64::min) as usize
     }
 
     fn truncations(&self) -> impl Iterator<Item = &Change> {

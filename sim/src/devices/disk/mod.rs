@@ -4,7 +4,8 @@
 //! of a `namespace` (directories, with their unsynced `changes`) and `inode`s. The `content` of an inode has the cached
 //! `pages`, a `shadow` for each sector whose durable bytes differ from the cache, and the `lengths` since the last
 //! sync. `sync` removes shadows, `crash` resolves them by random `draws` (`tear` for each sector), and `damage`
-//! corrupts durable sectors on the `media`. `fork` turns the outcome of a crash into a second disk.
+//! corrupts durable sectors on the `media`. `states` lists all outcomes of a crash, and `fork` turns one into a second
+//! disk. `space` counts the used sectors. The `model` says what each file system may do.
 
 mod changes;
 mod config;
@@ -18,12 +19,14 @@ mod fork;
 mod inode;
 mod lengths;
 mod media;
+mod model;
 mod namespace;
 mod pages;
 pub(crate) mod path;
 mod sector;
 mod shadow;
 mod space;
+mod states;
 mod sync;
 mod tear;
 #[cfg(test)]
@@ -35,22 +38,26 @@ use std::rc::Rc;
 use std::task::Waker;
 
 pub(crate) use changes::{DirNo, Entry};
-pub use config::{DiskConfig, DiskPatch, FailedSync, Lengths};
+pub use config::{DiskConfig, DiskPatch};
+pub(crate) use content::Content;
 pub(crate) use crash::Counts;
 pub(crate) use device::{Operation, Synced, Timing, Waiting};
-pub(crate) use inode::Inode;
 pub use inode::Metadata;
+pub(crate) use inode::{Handle, Inode};
+pub use model::FileSystem;
 pub(crate) use pages::Pages;
+pub(crate) use shadow::WriteStamp;
+pub(crate) use states::CrashState;
 
 use crate::base::seed::{Draw, GOLDEN_RATIO, Key, Purpose, Seed, fold};
 use crate::trace::digest::hash_bytes;
 use crash::{Survival, survived};
 use device::Device;
 use draws::{CrashDraws, CrashModel, Mode};
+use model::Behaviour;
 use namespace::Namespace;
 pub(crate) use namespace::ROOT;
 use sector::Block;
-use shadow::WriteStamp;
 use space::Space;
 
 /// What a crash image keeps of the unsynced data.
@@ -100,9 +107,9 @@ impl Disk {
             sequence: 0,
             created: 0,
             crashes: 0,
-            model: config.model(),
-            space: Rc::new(Space::new(config.capacity.bytes())),
-            namespace: Namespace::default(),
+            model: config.crash_model(),
+            space: Space::new(config.model, config.capacity.bytes()),
+            namespace: Namespace::new(config.model),
             wiped: BTreeMap::new(),
         }
     }
@@ -112,6 +119,32 @@ impl Disk {
     pub(crate) fn stamp(&mut self) -> WriteStamp {
         self.sequence += 1;
         WriteStamp { seq: self.sequence, draw: self.key.draw(0, self.sequence) }
+    }
+
+    /// As [`Disk::stamp`], or the error of a file system that a failed commit of its journal has ended.
+    #[inline]
+    pub(crate) fn begin_change(&mut self) -> io::Result<WriteStamp> {
+        self.device.aborted.map_or_else(|| Ok(self.stamp()), |errno| Err(io::Error::from_raw_os_error(errno)))
+    }
+
+    /// Fails if the file system has shut down. One that is only read-only still answers reads.
+    #[inline]
+    pub(crate) fn check_readable(&self) -> io::Result<()> {
+        if self.device.aborted == Some(libc::EIO) { Err(error::io()) } else { Ok(()) }
+    }
+
+    /// The sequence number for a new entry. Errors of the path take precedence, so the namespace reports them.
+    fn begin_creation(&mut self, path: &str, if_full: Behaviour) -> io::Result<u64> {
+        match self.begin_change() {
+            Ok(stamp) if self.space.free() > 0 || !self.space.model.does(if_full, stamp.draw) => Ok(stamp.seq),
+            _ if !self.namespace.is_vacant(path) => Ok(self.sequence),
+            refused => refused.and(Err(error::no_space())),
+        }
+    }
+
+    /// The bytes in use, and the capacity; `u64::MAX` if that is unlimited.
+    pub(crate) fn usage(&self) -> (u64, u64) {
+        (self.space.used(), self.space.limit.get())
     }
 
     /// The sequence number of the last write.
@@ -132,8 +165,8 @@ impl Disk {
 
     /// Creates a file that does not exist yet.
     pub(crate) fn create(&mut self, path: &str) -> io::Result<Rc<Inode>> {
+        let seq = self.begin_creation(path, Behaviour::FullFailsCreate)?;
         let inode = Inode::new(self.number(), &self.space);
-        let seq = self.stamp().seq;
         self.namespace.create(path, inode.clone(), seq)?;
         Ok(inode)
     }
@@ -146,22 +179,23 @@ impl Disk {
     }
 
     pub(crate) fn rename(&mut self, from: &str, to: &str) -> io::Result<()> {
-        let seq = self.stamp().seq;
+        let seq = self.begin_change()?.seq;
+        self.sequence += 1;
         self.namespace.rename(from, to, seq)
     }
 
     pub(crate) fn remove_file(&mut self, path: &str) -> io::Result<()> {
-        let seq = self.stamp().seq;
+        let seq = self.begin_change()?.seq;
         self.namespace.remove_file(path, seq)
     }
 
     pub(crate) fn create_dir(&mut self, path: &str) -> io::Result<()> {
-        let (number, seq) = (self.number(), self.stamp().seq);
+        let (seq, number) = (self.begin_creation(path, Behaviour::FullFailsMkdir)?, self.number());
         self.namespace.create_dir(path, number, seq)
     }
 
     pub(crate) fn remove_dir(&mut self, path: &str) -> io::Result<()> {
-        let seq = self.stamp().seq;
+        let seq = self.begin_change()?.seq;
         self.namespace.remove_dir(path, seq)
     }
 
@@ -184,16 +218,38 @@ impl Disk {
         self.namespace.sync(dir, since)
     }
 
+    /// Ends the successful sync of a file. Some file systems save its name too.
+    pub(crate) fn sync_name(&mut self, inode: &Inode, since: u64, is_datasync: bool) {
+        self.namespace.sync_name(inode.number, since, is_datasync);
+    }
+
+    /// Makes everything durable at once, as syncfs(2) does. That completes the syncs in progress.
+    pub(crate) fn sync_all(&mut self) {
+        self.namespace.commit_all(|_| true);
+        for inode in self.namespace.inodes().values() {
+            let mut content = inode.content.borrow_mut();
+            content.abandon_sync();
+            content.begin_sync(self.sequence, None);
+            content.finish_sync();
+        }
+    }
+
     // ---- crashes ----------------------------------------------------------------------------------------------
 
-    fn outcome(&self, draws: impl FnOnce((u64, u64)) -> CrashDraws) -> Outcome {
-        let inodes = self.namespace.inodes();
+    /// The draws of a crash with this number, or the choices that lead to a state.
+    fn draws(&self, key: Key, crash: u64, state: Option<&CrashState>) -> CrashDraws {
+        if let Some(state) = state {
+            return CrashDraws::chosen(state.choices.clone(), self.model);
+        }
         let (mut first, mut last) = (self.sequence, 0);
         let mut see = |seq: u64| (first, last) = (first.min(seq), last.max(seq));
-        inodes.values().for_each(|inode| inode.content.borrow().unsynced().for_each(&mut see));
+        self.namespace.inodes().values().for_each(|inode| inode.content.borrow().unsynced().for_each(&mut see));
         self.namespace.unsynced().for_each(&mut see);
-        let draws = draws((first, last));
+        CrashDraws::drawn(key, crash, (first, last), self.model)
+    }
 
+    fn outcome(&self, draws: &CrashDraws) -> Outcome {
+        let inodes = self.namespace.inodes();
         let sectors: Vec<u64> = inodes.values().map(|inode| inode.content.borrow().clean_sectors()).collect();
         let stale = |draw: Draw| {
             let mut n = draw.below(sectors.iter().sum());
@@ -212,20 +268,24 @@ impl Disk {
         });
         let mut counts = Counts { kept_dir_ops: changes.len() as u64, ..Counts::default() };
         counts.lost_dir_ops = self.namespace.unsynced().count() as u64 - counts.kept_dir_ops;
-        let mut files = BTreeMap::new();
+        // A choice about a file that is gone would only repeat states.
+        let left = (draws.mode == Mode::Chosen).then(|| self.namespace.reachable_after(&changes));
+        let left: Option<BTreeSet<u64>> = left.map(|entries| entries.iter().map(|(.., number)| *number).collect());
+        let (mut files, nothing) = (BTreeMap::new(), CrashDraws::fixed(Mode::Nothing, self.model));
         for (&number, inode) in &inodes {
-            let survival = inode.content.borrow().survival(number, &draws, &stale);
+            let draws = if left.as_ref().is_none_or(|left| left.contains(&number)) { draws } else { &nothing };
+            let survival = inode.content.borrow().survival(number, draws, &stale);
             counts.add(&survival.counts);
             files.insert(number, (inode.clone(), survival));
         }
         Outcome { changes, files, counts }
     }
 
-    /// Loses power. Returns the effects, and a hash of the surviving data.
-    pub(crate) fn crash(&mut self) -> (Counts, u64) {
-        self.device.busy_until = 0;
+    /// Loses power, with this outcome or a drawn one. Returns the effects, and a hash of the surviving data.
+    pub(crate) fn crash(&mut self, state: Option<&CrashState>) -> (Counts, u64) {
+        (self.device.busy_until, self.device.aborted) = (0, None);
         self.crashes += 1;
-        let outcome = self.outcome(|span| CrashDraws::drawn(self.key, self.crashes, span, self.model));
+        let outcome = self.outcome(&self.draws(self.key, self.crashes, state));
         self.namespace.apply_crash(&outcome.changes);
         let mut hash = outcome.changes.iter().fold(0, |hash, &id| fold(hash ^ id, GOLDEN_RATIO));
         for (number, (inode, survival)) in outcome.files {
@@ -236,34 +296,43 @@ impl Disk {
             inode.content.borrow_mut().apply_crash(survival);
         }
         // Files that only a stale handle keeps alive no longer take space.
-        self.space = Rc::new(Space::new(self.space.limit()));
+        self.space = Space::new(self.space.model, self.space.limit.get());
         for inode in self.namespace.inodes().values() {
-            inode.content.borrow_mut().move_to(&self.space);
+            let extents = &mut inode.content.borrow_mut().extents;
+            *extents = extents.clone_to(&self.space);
         }
         (outcome.counts, hash)
     }
 
     /// Replaces the disk by an empty one.
     pub(crate) fn wipe(&mut self) {
-        self.device.empty = true;
+        (self.device.empty, self.device.aborted) = (true, None);
         for (path, inode) in self.namespace.after(&BTreeSet::new()) {
             let len = self.wiped.entry(path).or_default();
             *len = inode.content.borrow().durable_len.max(*len);
         }
-        self.namespace = Namespace::default();
-        self.space = Rc::new(Space::new(self.space.limit()));
+        self.namespace = Namespace::new(self.space.model);
+        self.space = Space::new(self.space.model, self.space.limit.get());
     }
 
     /// The files after a crash.
     pub(crate) fn image(&self, loss: Loss) -> Vec<(String, Pages)> {
-        let draws = |span| match loss {
-            Loss::Everything | Loss::Nothing => CrashDraws::fixed(Mode::Nothing, self.model),
-            Loss::Drawn(i) => CrashDraws::drawn(self.key, IMAGE_DRAWS ^ i, span, self.model),
-        };
-        if loss == Loss::Nothing {
-            let files = self.namespace.cached();
-            return files.into_iter().map(|(path, inode)| (path, inode.content.borrow().bytes.clone())).collect();
+        match loss {
+            Loss::Everything => self.files_after(&CrashDraws::fixed(Mode::Nothing, self.model)),
+            Loss::Drawn(i) => self.files_after(&self.draws(self.key, IMAGE_DRAWS ^ i, None)),
+            Loss::Nothing => {
+                let files = self.namespace.cached().into_iter();
+                files.map(|(path, inode)| (path, inode.content.borrow().bytes.clone())).collect()
+            }
         }
+    }
+
+    /// The files in one of the [`Disk::states`].
+    pub(crate) fn image_of(&self, state: &CrashState) -> Vec<(String, Pages)> {
+        self.files_after(&CrashDraws::chosen(state.choices.clone(), self.model))
+    }
+
+    fn files_after(&self, draws: &CrashDraws) -> Vec<(String, Pages)> {
         let outcome = self.outcome(draws);
         let files = self.namespace.after(&outcome.changes).into_iter().map(|(path, inode)| {
             let (_, survival) = &outcome.files[&inode.number];
@@ -301,8 +370,8 @@ impl Disk {
     /// changed.
     pub(crate) fn patch(&mut self, now: u64, fault: u32, patch: Option<DiskPatch>) -> Vec<Waker> {
         let wakers = self.device.patch(now, fault, patch);
-        self.space.set_limit(self.device.limit());
-        self.model = self.device.effective.model();
+        self.space.limit.set(self.device.limit());
+        self.model = self.device.effective.crash_model();
         wakers
     }
 
@@ -310,6 +379,6 @@ impl Disk {
     pub(crate) fn fill(&mut self, fault: u32, free: Option<u64>) {
         self.device.full.retain(|(owner, _)| *owner != fault);
         self.device.full.extend(free.map(|free| (fault, self.space.used().saturating_add(free))));
-        self.space.set_limit(self.device.limit());
+        self.space.limit.set(self.device.limit());
     }
 }

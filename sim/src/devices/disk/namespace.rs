@@ -6,6 +6,7 @@ use std::rc::Rc;
 
 use super::changes::{Change, Changes, DirNo, Entry, EntryUpdate};
 use super::inode::Inode;
+use super::model::{Behaviour, FileSystem};
 use super::{error, path};
 
 type Entries = BTreeMap<Rc<str>, Entry>;
@@ -28,6 +29,7 @@ pub(crate) const ROOT: DirNo = 0;
 /// All directories of a disk.
 #[derive(Debug)]
 pub(crate) struct Namespace {
+    model: FileSystem,
     dirs: BTreeMap<DirNo, Directory>,
     changes: Changes,
     /// Whether a removed directory may not have been freed yet.
@@ -40,14 +42,12 @@ enum Lookup<'a> {
     At { dir: DirNo, name: &'a str, entry: Option<&'a Entry> },
 }
 
-impl Default for Namespace {
-    fn default() -> Self {
-        let dirs = BTreeMap::from([(ROOT, Directory::default())]);
-        Namespace { dirs, changes: Changes::default(), has_garbage: false }
-    }
-}
-
 impl Namespace {
+    pub(super) fn new(model: FileSystem) -> Namespace {
+        let dirs = BTreeMap::from([(ROOT, Directory::default())]);
+        Namespace { model, dirs, changes: Changes::default(), has_garbage: false }
+    }
+
     // ---- lookups ----------------------------------------------------------------------------------------------
 
     fn locate<'a>(&'a self, path: &'a str) -> io::Result<Lookup<'a>> {
@@ -90,6 +90,11 @@ impl Namespace {
         }
     }
 
+    /// Whether a new entry can have this path.
+    pub(super) fn is_vacant(&self, path: &str) -> bool {
+        matches!(self.locate(path), Ok(Lookup::At { entry: None, .. }))
+    }
+
     /// The file at a path.
     pub(crate) fn file(&self, path: &str) -> io::Result<Rc<Inode>> {
         match self.find(path)? {
@@ -130,7 +135,7 @@ impl Namespace {
 
     /// The directory and its ancestors.
     fn ancestors(&self, dir: DirNo) -> impl Iterator<Item = DirNo> {
-        std::iter::successors(Some(dir), |&dir| (dir != ROOT).then(|| self.dirs[&dir].parent))
+        std::iter::successors(Some(dir), |dir| Some(self.dirs.get(dir).filter(|_| *dir != ROOT)?.parent))
     }
 
     // ---- updates ----------------------------------------------------------------------------------------------
@@ -138,6 +143,12 @@ impl Namespace {
     /// Applies a change to the cache. The change depends on the last changes of its entries, and on `others`.
     fn change(&mut self, seq: u64, sets: Vec<EntryUpdate>, others: impl IntoIterator<Item = u64>) {
         let mut after: BTreeSet<u64> = others.into_iter().collect();
+        after.extend(self.changes.last().filter(|_| !self.model.allows(Behaviour::NamesOutOfOrder)));
+        let is_creation = match &sets[..] {
+            [EntryUpdate { value: Some(Entry::File(inode)), .. }] => inode.links.get() == 0,
+            sets => matches!(sets, [EntryUpdate { value: Some(_), .. }]),
+        };
+        let mut replaced = Vec::new();
         for EntryUpdate { dir, name, value } in &sets {
             if let Some(Entry::Dir(below)) = value
                 && let Some(below) = self.dirs.get_mut(below)
@@ -147,13 +158,23 @@ impl Namespace {
             }
             let Some(dir) = self.dirs.get_mut(dir) else { continue };
             after.extend(dir.pending.insert(name.clone(), seq));
-            match value {
+            if let Some(Entry::File(inode)) = value {
+                inode.links.update(|links| links + 1);
+            }
+            replaced.extend(match value {
                 Some(entry) => dir.cached.insert(name.clone(), entry.clone()),
                 None => dir.cached.remove(name),
-            };
+            });
+        }
+        for entry in &replaced {
+            if let Entry::File(inode) = entry {
+                inode.links.update(|links| links - 1);
+                inode.free_if_unused();
+            }
         }
         let after = after.into_iter().filter(|&before| before != seq).collect();
-        self.changes.add(seq, Change { first: seq, sets, after });
+        self.changes
+            .add(seq, Change { first: seq, sets, after, is_creation, unlinks: replaced.last().map(Entry::number) });
         let dirs = &self.dirs;
         if self.changes.merge(|set| dirs.get(&set.dir).is_some_and(|dir| dir.durable.contains_key(&set.name))) {
             self.index_changes();
@@ -237,7 +258,8 @@ impl Namespace {
         }
     }
 
-    /// Renames a file or a directory, replacing a file or an empty directory.
+    /// Renames a file or a directory, replacing a file or an empty directory. It may take the sequence numbers `seq` and
+    /// `seq + 1`.
     pub(crate) fn rename(&mut self, from: &str, to: &str, seq: u64) -> io::Result<()> {
         // Errors are checked in the same order as on Linux.
         let (source, target) = (self.walk_path(from)?, self.walk_path(to)?);
@@ -252,7 +274,6 @@ impl Namespace {
         if directory(entry).is_none() && (path::names_dir(from) || path::names_dir(to)) {
             return Err(error::not_a_directory());
         }
-        let mut after = Vec::new();
         if let Entry::Dir(moved) = entry
             && self.ancestors(to_dir).any(|above| above == *moved)
         {
@@ -272,28 +293,52 @@ impl Namespace {
             (Entry::Dir(_), Some(Entry::Dir(over))) if !self.is_empty(*over) => return Err(error::not_empty()),
             _ => {}
         }
-        let is_garbage = replaced.is_some_and(|entry| directory(entry).is_some());
-        let sets = vec![
-            EntryUpdate { dir, name: name.into(), value: None },
-            EntryUpdate { dir: to_dir, name: to_name.into(), value: Some(entry.clone()) },
-        ];
-        if let Entry::Dir(_) = entry {
-            // A dependency on all other changes prevents cycles and orphaned trees.
-            after = self.changes.all();
+        let emptied = replaced.and_then(directory);
+        let unlink = EntryUpdate { dir, name: name.into(), value: None };
+        let link = EntryUpdate { dir: to_dir, name: to_name.into(), value: Some(entry.clone()) };
+        let mut after = self.before_move(entry, to_dir);
+        after.extend(emptied.into_iter().flat_map(|dir| self.pending(dir)));
+        if directory(entry).is_none() && dir != to_dir && self.model.allows(Behaviour::BothNames) {
+            self.change(seq, vec![link], after);
+            self.change(seq + 1, vec![unlink], [seq]);
         } else {
-            // The moved entry must not end in an orphaned directory.
-            after.extend(self.ancestors(to_dir).filter_map(|dir| self.dirs[&dir].linked));
+            self.change(seq, vec![unlink, link], after);
         }
-        self.change(seq, sets, after);
-        self.has_garbage |= is_garbage;
+        self.has_garbage |= emptied.is_some();
         Ok(())
+    }
+
+    /// The changes without which an entry that moves into a directory could be orphaned, or be part of a cycle.
+    fn before_move(&self, entry: &Entry, to_dir: DirNo) -> Vec<u64> {
+        let moves = self.changes.iter().filter(|(_, change)| directory(entry).is_some() && change.moves_directory());
+        self.ancestors(to_dir).filter_map(|dir| self.dirs[&dir].linked).chain(moves.map(|(id, _)| id)).collect()
     }
 
     // ---- syncs and crashes ------------------------------------------------------------------------------------
 
     /// Makes a directory's changes up to `since` durable. Returns their number.
     pub(crate) fn sync(&mut self, dir: DirNo, since: u64) -> u64 {
-        let wanted = |change: &Change| change.first <= since && change.sets.iter().any(|set| set.dir == dir);
+        let own = self.sync_name(dir, since, false);
+        own + self.commit_all(|change| change.first <= since && change.sets.iter().any(|set| set.dir == dir))
+    }
+
+    /// Makes the name of a synced file or directory durable, where the file system does that, and returns the number of
+    /// changes. fdatasync(2) saves only its creation, and that of the directories above it.
+    pub(crate) fn sync_name(&mut self, number: u64, since: u64, is_datasync: bool) -> u64 {
+        if self.model.allows(Behaviour::SyncedFileLosesName) {
+            return 0;
+        }
+        let is_own = |change: &Change| {
+            let is_named = change.links(number) || change.unlinks == Some(number);
+            change.first <= since && is_named && (change.is_creation || !is_datasync)
+        };
+        let sets = self.changes.iter().filter(|(_, change)| is_own(change)).flat_map(|(_, change)| &change.sets);
+        let above: BTreeSet<DirNo> = sets.flat_map(|set| self.ancestors(set.dir)).collect();
+        self.commit_all(|change| is_own(change) || change.is_creation && above.iter().any(|&dir| change.links(dir)))
+    }
+
+    /// Makes the wanted changes and their dependencies durable. Returns their number.
+    pub(super) fn commit_all(&mut self, wanted: impl Fn(&Change) -> bool) -> u64 {
         let closure = self.changes.closure(wanted);
         closure.iter().for_each(|&id| self.commit(id));
         if std::mem::take(&mut self.has_garbage) {
@@ -334,6 +379,7 @@ impl Namespace {
 
     /// Applies a crash that keeps only these changes.
     pub(crate) fn apply_crash(&mut self, kept: &BTreeSet<u64>) {
+        self.inodes().values().for_each(|inode| inode.links.set(0));
         kept.iter().for_each(|&id| self.commit(id));
         self.changes.take_all();
         for dir in self.dirs.values_mut() {
@@ -341,6 +387,7 @@ impl Namespace {
         }
         self.index_changes();
         self.sweep();
+        self.cached().iter().for_each(|(_, inode)| inode.links.update(|links| links + 1));
         let links: Vec<(DirNo, DirNo)> =
             self.dirs.iter().flat_map(|(&above, dir)| below(&dir.cached).map(move |dir| (above, dir))).collect();
         for (above, dir) in links {
@@ -389,9 +436,21 @@ impl Namespace {
         walk(|dir| dirs.get(&dir))
     }
 
+    /// The directory, the name and the inode number of each entry that is left if these changes are durable.
+    pub(super) fn reachable_after(&self, kept: &BTreeSet<u64>) -> Vec<(DirNo, Rc<str>, u64)> {
+        let (mut dirs, mut open, mut entries) = (self.entries_after(kept), vec![ROOT], Vec::new());
+        while let Some(dir) = open.pop() {
+            for (name, entry) in dirs.remove(&dir).into_iter().flatten() {
+                open.extend(directory(&entry));
+                entries.push((dir, name, entry.number()));
+            }
+        }
+        entries
+    }
+
     /// The namespace after a crash that keeps these changes. Each file is replaced by the inode of its number.
     pub(crate) fn fork(&self, kept: &BTreeSet<u64>, inodes: &BTreeMap<u64, Rc<Inode>>) -> Namespace {
-        let mut fork = Namespace::default();
+        let mut fork = Namespace::new(self.model);
         for (number, mut durable) in self.entries_after(kept) {
             for entry in durable.values_mut() {
                 if let Entry::File(inode) = entry {

@@ -1,9 +1,11 @@
 //! The page cache of a file. Clones share their pages until they write them, and a hole takes no memory.
 
+use std::hash::{Hash, Hasher};
 use std::ops::Range;
 use std::rc::Rc;
 
-const PAGE: usize = 4096;
+/// The size of a page, and of a block of the file system, in bytes.
+pub(super) const PAGE: usize = 4096;
 
 static HOLE: [u8; PAGE] = [0; PAGE];
 
@@ -67,6 +69,15 @@ impl Pages {
         let mut bytes = vec![0; self.len];
         self.read(0, &mut bytes);
         bytes
+    }
+}
+
+/// A hole and a page of zeros are equal.
+impl Hash for Pages {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        let pages = self.pages.iter().enumerate().filter_map(|(number, page)| Some((number, page.as_deref()?)));
+        pages.filter(|(_, page)| **page != HOLE).for_each(|page| page.hash(state));
+        self.len.hash(state);
     }
 }
 

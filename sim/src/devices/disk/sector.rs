@@ -2,10 +2,13 @@
 
 use std::ops::Range;
 
-use super::pages::Pages;
+use super::pages::{PAGE, Pages};
 
 /// The size of a sector in bytes.
 pub(super) const SECTOR: usize = 512;
+
+/// The number of sectors in a page.
+pub(super) const PER_PAGE: u64 = (PAGE / SECTOR) as u64;
 
 /// The content of one sector.
 pub(super) type Block = Box<[u8; SECTOR]>;
@@ -20,6 +23,17 @@ pub(super) fn count(bytes: u64) -> u64 {
 #[inline]
 pub(super) fn start(sector: u64) -> u64 {
     sector * SECTOR as u64
+}
+
+/// The sectors that hold any of these bytes.
+#[inline]
+pub(super) fn of(bytes: Range<u64>) -> Range<u64> {
+    bytes.start / SECTOR as u64..count(bytes.end)
+}
+
+/// All sectors of the pages that hold any of these bytes.
+pub(super) fn of_pages(bytes: Range<u64>) -> Range<u64> {
+    bytes.start / PAGE as u64 * PER_PAGE..bytes.end.div_ceil(PAGE as u64) * PER_PAGE
 }
 
 /// The byte range of a sector within a file of `len` bytes.

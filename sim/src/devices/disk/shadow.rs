@@ -2,7 +2,7 @@
 
 use super::draws::split;
 use super::pages::Pages;
-use super::sector::{self, Block};
+use super::sector::{self, Block, SECTOR};
 use crate::base::seed::Draw;
 
 /// The sequence number of a write on its disk, and its draw.
@@ -58,45 +58,60 @@ impl Shadow {
         !self.is_truncated
     }
 
+    /// Whether the cached bytes are clean although no sync wrote them.
+    pub(super) fn is_dropped(&self) -> bool {
+        !self.dirty && !self.is_truncated
+    }
+
     /// Whether the shadow holds no version, and can be dropped.
     pub(super) fn is_empty(&self) -> bool {
-        self.is_truncated && self.durable.is_none() && self.pending.is_none()
+        self.is_truncated && self.durable.is_none() && self.middle.is_none() && self.pending.is_none()
     }
 
     /// Prepares a write over the old `bytes`. `since` is the beginning of the running sync.
     pub(super) fn write(&mut self, bytes: &Pages, sector: u64, whole: bool, stamp: WriteStamp, since: Option<u64>) {
-        if self.dirty {
-            self.stash(bytes, sector, since);
-            self.overwritten += 1;
-            // Reservoir sampling: each overwritten version is kept with the same probability.
-            if split(stamp.draw, sector).below(self.overwritten) == 0 {
-                self.middle =
-                    Some(Version { block: sector::copy(bytes, sector), seq: self.seq, tainted: self.tainted });
-            }
-        } else {
-            self.dirty = true;
-            self.is_truncated = false;
-        }
+        self.supersede(bytes, sector, stamp, since);
+        self.dirty = true;
+        self.is_truncated = false;
         if whole {
             self.tainted = false;
         }
         self.seq = stamp.seq;
     }
 
-    /// Stashes the cached bytes if the sync in progress must write them.
-    fn stash(&mut self, bytes: &Pages, sector: u64, since: Option<u64>) {
-        if self.dirty && self.pending.is_none() && since.is_some_and(|since| self.seq <= since) {
-            self.pending = Some(Version { block: sector::copy(bytes, sector), seq: self.seq, tainted: self.tainted });
+    /// Remembers dirty bytes that are about to go: they may have been written back, and the sync in progress may have
+    /// to write them.
+    fn supersede(&mut self, bytes: &Pages, sector: u64, stamp: WriteStamp, since: Option<u64>) {
+        if !self.dirty {
+            return;
+        }
+        let version = || Some(Version { block: sector::copy(bytes, sector), seq: self.seq, tainted: self.tainted });
+        if self.pending.is_none() && since.is_some_and(|since| self.seq <= since) {
+            self.pending = version();
+        }
+        self.overwritten += 1;
+        // Reservoir sampling: each version is kept with the same probability, and the sectors of a page agree.
+        if split(stamp.draw, sector / sector::PER_PAGE).below(self.overwritten) == 0 {
+            self.middle = version();
         }
     }
 
     /// Prepares the truncation of the sector.
-    pub(super) fn truncate(&mut self, bytes: &Pages, sector: u64, since: Option<u64>) {
-        self.stash(bytes, sector, since);
+    pub(super) fn truncate(&mut self, bytes: &Pages, sector: u64, stamp: WriteStamp, since: Option<u64>) {
+        self.supersede(bytes, sector, stamp, since);
         self.dirty = false;
         self.tainted = false;
         self.is_truncated = true;
-        self.forget_versions();
+    }
+
+    /// Truncations have become durable. `keeps` tells how many bytes they leave of the version with a sequence number.
+    pub(super) fn settle_truncations(&mut self, keeps: impl Fn(u64) -> usize) {
+        if let Some(durable) = &mut self.durable {
+            durable[keeps(0)..].fill(0);
+        }
+        if self.middle.as_ref().is_some_and(|middle| keeps(middle.seq) < SECTOR) {
+            self.forget_versions();
+        }
     }
 
     /// Brings a truncated sector back into the file, as zeros.

@@ -3,16 +3,20 @@
 //! A sync covers the writes before its beginning. Later writes stay dirty, and the covered bytes are copied on write.
 //!
 //! A failed sync writes a drawn part of its data, and drops at least one sector or the length. Dropped pages count as
-//! clean, as on Linux: later syncs skip them and succeed. The cache keeps the new bytes (ext4, XFS) or shows the old
-//! bytes again (Btrfs), as [`FailedSync`] says: Rebello et al., "Can Applications Recover from fsync Failures?", ATC
-//! 2020, section 3.
+//! clean, as on Linux: later syncs skip them and succeed (Rebello et al., "Can Applications Recover from fsync
+//! Failures?", ATC 2020, section 3). Reads show the new bytes until the cache evicts them, and the old bytes from then
+//! on: so do ext4, XFS and Btrfs of Linux 7.3.
 
-use super::config::FailedSync;
+use std::ops::Range;
+
 use super::content::{Content, Damage, RunningSync};
 use super::device::Misdirection;
 use super::draws::split;
+use super::lengths::LengthAt;
+use super::model::Behaviour;
 use super::sector::{self, Block, SECTOR};
 use super::shadow::{Shadow, Version};
+use super::space::Extent;
 use crate::base::seed::Draw;
 
 /// A sector that was written to the wrong location.
@@ -24,11 +28,31 @@ pub(super) struct MisdirectedWrite {
     pub place: Draw,
 }
 
+/// The least and the greatest time for which dropped pages stay in the cache, as powers of two of nanoseconds: 131 µs
+/// and 137 s. Each power is equally likely.
+const EVICTION: (u64, u64) = (17, 36);
+
+impl RunningSync {
+    /// Whether it writes the cached bytes of a sector.
+    fn covers(&self, sector: u64, shadow: &Shadow) -> bool {
+        shadow.dirty && self.since_at(sector).is_some_and(|since| shadow.seq <= since)
+    }
+}
+
 impl Content {
-    /// Starts a sync. Returns the number of bytes to write.
-    pub(crate) fn begin_sync(&mut self, since: u64) -> u64 {
-        self.syncing = Some(RunningSync { since, len: self.len(), len_changed: self.lengths.changed().is_some() });
-        let dirty = self.shadows.values().filter(|shadow| shadow.dirty).count();
+    /// Starts a sync of the file, or of a range of its bytes. Returns the number of bytes to write.
+    pub(crate) fn begin_sync(&mut self, since: u64, range: Option<Range<u64>>) -> u64 {
+        let (sectors, len) = match range.filter(|_| self.extents.space.model.allows(Behaviour::RangeSync)) {
+            Some(range) => {
+                let sectors = sector::of_pages(range);
+                let end = sector::start(sectors.end).min(self.len());
+                (sectors, self.lengths.covering(end, self.durable_len))
+            }
+            None => (0..u64::MAX, self.lengths.changed().map(|_| LengthAt { len: self.len(), seq: since })),
+        };
+        let (len_changed, len) = (len.is_some(), len.unwrap_or(LengthAt { len: self.durable_len, seq: 0 }));
+        self.syncing = Some(RunningSync { since, sectors: (sectors.start, sectors.end), len, len_changed });
+        let dirty = self.shadows.iter().filter(|(sector, shadow)| shadow.dirty && sectors.contains(sector)).count();
         (dirty * SECTOR) as u64
     }
 
@@ -43,11 +67,14 @@ impl Content {
     /// Makes the covered data durable. Returns the number of written sectors.
     pub(crate) fn finish_sync(&mut self) -> u64 {
         let Some(sync) = self.syncing.take() else { return 0 };
+        if sync.len_changed && self.lengths.is_set_by(sync.len) {
+            self.settle_set_len(sync.len);
+        }
         let mut written = 0;
         let damage = &mut self.damage;
         // Usually the sync covers all sectors, and removals at the end of the map move nothing.
-        let is_covered = |shadow: &Shadow| shadow.dirty && shadow.seq <= sync.since && shadow.pending.is_none();
-        while let Some(last) = self.shadows.last_entry().filter(|last| is_covered(last.get())) {
+        let is_covered = |sector, shadow: &Shadow| sync.covers(sector, shadow) && shadow.pending.is_none();
+        while let Some(last) = self.shadows.last_entry().filter(|last| is_covered(*last.key(), last.get())) {
             update_damage(damage, *last.key(), last.remove().tainted);
             written += 1;
         }
@@ -56,7 +83,7 @@ impl Content {
                 update_damage(damage, sector, version.tainted);
                 shadow.became_durable(version, sync.since);
                 written += 1;
-            } else if shadow.dirty && shadow.seq <= sync.since {
+            } else if sync.covers(sector, shadow) {
                 update_damage(damage, sector, shadow.tainted);
                 written += 1;
                 return false;
@@ -64,9 +91,21 @@ impl Content {
             true
         });
         if sync.len_changed {
-            self.write_len(sync);
+            self.write_len(sync.len);
         }
         written
+    }
+
+    /// Applies the truncations and extensions that become durable to the older versions of the sectors.
+    fn settle_set_len(&mut self, moment: LengthAt) {
+        self.shadows.retain(|&sector, shadow| {
+            let start = sector::start(sector);
+            if shadow.durable.is_none() && start < moment.len && self.lengths.is_extension(start, moment) {
+                shadow.durable = Some(sector::zeros());
+            }
+            shadow.settle_truncations(|seq| self.lengths.left_of(sector, seq, moment));
+            !shadow.is_empty()
+        });
     }
 
     /// As [`Content::finish_sync`], and returns the misdirected sectors. Their intended locations keep the old bytes,
@@ -77,7 +116,9 @@ impl Content {
         for (i, sector) in (0..).zip(self.in_flight(sync)) {
             let Some(place) = misdirection.of(i) else { continue };
             let version = self.take_in_flight(sector);
-            self.drop_in_flight(sector, sync, true);
+            if self.drop_in_flight(sector, sync) {
+                self.evict_sector(sector);
+            }
             // A lost write of the same bytes is no damage.
             if self.durable_block(sector).is_none_or(|durable| durable != version.block) {
                 self.damage.entry(sector).or_insert(Damage::Wrong);
@@ -92,7 +133,7 @@ impl Content {
     }
 
     /// Fails the sync. Returns the number of dropped sectors.
-    pub(crate) fn fail_sync(&mut self, pages: FailedSync, atomic: usize, draw: Draw) -> u64 {
+    pub(crate) fn fail_sync(&mut self, atomic: usize, draw: Draw) -> u64 {
         let Some(sync) = self.syncing else { return 0 };
         let sectors = self.in_flight(sync);
         // All sectors of an atomic unit have the same outcome.
@@ -103,17 +144,12 @@ impl Content {
         };
         let parts = sectors.len() as u64 + u64::from(sync.len_changed);
         let sure = first(split(draw, 0).below(parts));
-        let reverts = match pages {
-            FailedSync::Clean => false,
-            FailedSync::Old => true,
-            FailedSync::Any => split(draw, 1).0.is_multiple_of(2),
-        };
         let is_dropped = |i: u64| i == sure || split(draw, 2 + i).0.is_multiple_of(2);
         let mut dropped = 0;
         for (i, &sector) in (0..).zip(&sectors) {
             if is_dropped(first(i)) {
                 drop(self.take_in_flight(sector));
-                self.drop_in_flight(sector, sync, reverts);
+                self.drop_in_flight(sector, sync);
                 dropped += 1;
             }
         }
@@ -124,22 +160,41 @@ impl Content {
         }
         self.finish_sync();
         if len_dropped {
-            self.drop_len(sync, reverts);
+            self.drop_len(sync);
         }
         dropped
     }
 
-    /// Marks the length clean although it was not written.
-    fn drop_len(&mut self, sync: RunningSync, reverts: bool) {
-        self.lengths.settle(sync.since, self.durable_len);
-        if self.lengths.changed().is_some() {
-            return;
+    /// Draws when the cache evicts what a failed sync has dropped.
+    pub(crate) fn schedule_eviction(&mut self, now: u64, draw: Draw) {
+        let least = 1 << split(draw, 1).between(EVICTION.0, EVICTION.1);
+        self.evict_at.get_or_insert(now + least + draw.again().below(least));
+    }
+
+    /// Evicts what failed syncs have dropped, so that reads show the durable bytes. Returns the number of sectors.
+    pub(crate) fn evict(&mut self) -> u64 {
+        self.evict_at = None;
+        let dropped = self.shadows.iter().filter(|(_, shadow)| shadow.is_dropped());
+        let dropped: Vec<u64> = dropped.map(|(&sector, _)| sector).collect();
+        dropped.iter().for_each(|&sector| self.evict_sector(sector));
+        dropped.len() as u64
+    }
+
+    fn evict_sector(&mut self, sector: u64) {
+        let durable = self.durable_block(sector);
+        sector::put(&mut self.bytes, sector, durable.as_deref().unwrap_or(&[0; SECTOR]));
+        if durable.is_some_and(|durable| durable == sector::copy(&self.bytes, sector)) {
+            self.shadows.remove(&sector);
+            self.extents.allocate(sector..sector + 1, Extent::Written);
         }
+    }
+
+    /// Marks the length clean although it was not written.
+    fn drop_len(&mut self, sync: RunningSync) {
+        self.lengths.settle(sync.len.seq, self.durable_len);
         // Later writes need the length, so the next sync must write it.
-        if let Some(seq) = self.written_beyond(sync.since) {
+        if let (None, Some(seq)) = (self.lengths.changed(), self.written_beyond(sync.since)) {
             self.lengths.append(seq, self.durable_len, self.len());
-        } else if reverts {
-            self.revert_len();
         }
     }
 
@@ -151,8 +206,8 @@ impl Content {
 
     /// The sectors that the sync in progress must write, in order.
     fn in_flight(&self, sync: RunningSync) -> Vec<u64> {
-        let is = |shadow: &Shadow| shadow.pending.is_some() || shadow.dirty && shadow.seq <= sync.since;
-        self.shadows.iter().filter(|(_, shadow)| is(shadow)).map(|(&sector, _)| sector).collect()
+        let is = |(sector, shadow): &(&u64, &Shadow)| shadow.pending.is_some() || sync.covers(**sector, shadow);
+        self.shadows.iter().filter(is).map(|(&sector, _)| sector).collect()
     }
 
     /// The version of a sector that the running sync writes.
@@ -164,28 +219,22 @@ impl Content {
         }
     }
 
-    /// Marks a sector clean although it was not written.
-    fn drop_in_flight(&mut self, sector: u64, sync: RunningSync, reverts: bool) {
-        let Some(shadow) = self.shadows.get_mut(&sector) else { return };
-        if shadow.dirty && shadow.seq <= sync.since {
+    /// Marks a sector clean although it was not written, unless the cache has a newer version. Returns whether it did.
+    fn drop_in_flight(&mut self, sector: u64, sync: RunningSync) -> bool {
+        let Some(shadow) = self.shadows.get_mut(&sector) else { return false };
+        let is_dropped = sync.covers(sector, shadow);
+        if is_dropped {
             shadow.dirty = false;
             shadow.forget_versions();
-            if reverts {
-                let old = shadow.durable.as_deref().copied().unwrap_or([0; SECTOR]);
-                sector::put(&mut self.bytes, sector, &old);
-                if shadow.durable.is_some() {
-                    self.shadows.remove(&sector);
-                }
-            }
         } else if shadow.is_empty() {
             self.shadows.remove(&sector);
         }
+        is_dropped
     }
 
-    /// Makes the length that the sync covers durable.
-    fn write_len(&mut self, sync: RunningSync) {
-        let len = sync.len;
-        self.lengths.settle(sync.since, len);
+    /// Makes a length durable.
+    fn write_len(&mut self, LengthAt { len, seq }: LengthAt) {
+        self.lengths.settle(seq, len);
         let cut = len < self.durable_len;
         self.durable_len = len;
         if cut {
@@ -195,26 +244,7 @@ impl Content {
             }
             self.shadows.retain(|&sector, shadow| sector::start(sector) < len.max(end) && !shadow.is_empty());
             self.damage.split_off(&sector::count(len));
-            self.update_space();
         }
-    }
-
-    /// Reverts the cached length to the durable length.
-    fn revert_len(&mut self) {
-        let (old, len) = (self.len(), self.durable_len);
-        if len < old {
-            self.shadows.split_off(&sector::count(len));
-            self.bytes.resize(len as usize);
-        } else {
-            self.bytes.resize(len as usize);
-            for sector in sector::count(old)..sector::count(len) {
-                // The truncation is undone.
-                if let Some(durable) = self.shadows.remove(&sector).and_then(|shadow| shadow.durable) {
-                    sector::put(&mut self.bytes, sector, &durable);
-                }
-            }
-        }
-        self.update_space();
     }
 }
 

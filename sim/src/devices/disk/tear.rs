@@ -4,10 +4,14 @@
 //! byte. With a smaller unit, a sector may mix new and old units. With a larger one, all sectors of a page are from the
 //! same point in time.
 
+use std::collections::BTreeSet;
+
 use super::content::Content;
 use super::crash::Origin;
 use super::draws::{CrashDraws, Mode, Subject, split};
 use super::lengths::LengthAt;
+use super::model::Behaviour;
+use super::pages::PAGE;
 use super::sector::{self, Block, SECTOR};
 use super::shadow::{Shadow, Version};
 use crate::base::seed::{Draw, Probability};
@@ -34,12 +38,10 @@ enum Which<'a> {
     Durable,
 }
 
-/// A sector of a file at a crash.
-pub(super) struct SectorAtCrash<'a> {
+/// A file at a crash.
+pub(super) struct FileAtCrash<'a> {
     pub content: &'a Content,
     pub inode: u64,
-    pub sector: u64,
-    pub shadow: &'a Shadow,
     /// The length that the crash leaves.
     pub moment: LengthAt,
     pub draws: &'a CrashDraws,
@@ -47,15 +49,77 @@ pub(super) struct SectorAtCrash<'a> {
     pub stale: &'a dyn Fn(Draw) -> Option<Block>,
 }
 
+/// A sector of a file at a crash.
+struct SectorAtCrash<'a> {
+    file: &'a FileAtCrash<'a>,
+    sector: u64,
+    shadow: &'a Shadow,
+}
+
+impl FileAtCrash<'_> {
+    /// The surviving bytes of each sector that has a shadow.
+    pub(super) fn survivors(&self) -> Vec<(u64, &Shadow, Survivor)> {
+        let sectors = self.content.shadows.iter().map(|(&sector, shadow)| SectorAtCrash { file: self, sector, shadow });
+        let (sectors, mut survivors) = (sectors.collect::<Vec<_>>(), Vec::new());
+        for page in sectors.chunk_by(|a, b| a.sector / sector::PER_PAGE == b.sector / sector::PER_PAGE) {
+            let written_back = match self.draws.mode {
+                Mode::Chosen => Some(self.chosen(page)),
+                _ => (self.draws.model.atomic > SECTOR).then(|| self.drawn(page)),
+            };
+            survivors.extend(page.iter().map(|at| (at.sector, at.shadow, at.survivor(written_back))));
+        }
+        survivors
+    }
+
+    /// The beginning of the sync in progress, if that writes this page.
+    fn syncing_since(&self, page: &[SectorAtCrash]) -> Option<u64> {
+        self.content.syncing.and_then(|sync| sync.since_at(page[0].sector))
+    }
+
+    /// Draws the sequence number at which an atomic page was written back: now, when the sync in progress began, or
+    /// never.
+    fn drawn(&self, page: &[SectorAtCrash]) -> u64 {
+        let newest = page.iter().filter(|at| at.shadow.dirty).map(|at| at.shadow.seq).max().unwrap_or(0);
+        let draw = self.draws.draw(Subject::Page, self.inode, page[0].sector / sector::PER_PAGE);
+        match (self.draws.mode, self.syncing_since(page)) {
+            _ if !page[0].may_survive(u64::MAX) => 0,
+            _ if self.draws.keeps_data(newest, draw) => u64::MAX,
+            (Mode::Until(last), Some(since)) if since <= last => since,
+            (Mode::Each(_), Some(since)) if draw.again().below(2) == 0 => since,
+            _ => 0,
+        }
+    }
+
+    /// Chooses the sequence number at which a page was written back, among those that leave different bytes.
+    fn chosen(&self, page: &[SectorAtCrash]) -> u64 {
+        let is_atomic = self.draws.model.atomic > SECTOR;
+        if is_atomic && !page[0].may_survive(u64::MAX) {
+            return 0;
+        }
+        let mut moments = vec![0, u64::MAX];
+        if self.draws.choices.borrow().has_versions {
+            moments.extend(self.syncing_since(page));
+            moments.extend(page.iter().filter(|_| !is_atomic).flat_map(|at| at.versions().map(|(seq, _)| seq)));
+        }
+        let mut seen = BTreeSet::new();
+        moments.retain(|&last| {
+            let within = page.iter().filter(|at| sector::start(at.sector) < self.moment.len);
+            seen.insert(within.map(|at| at.version(at.until(last)).0).collect::<Vec<_>>())
+        });
+        self.draws.choose(moments)
+    }
+}
+
 impl<'a> SectorAtCrash<'a> {
-    /// Draws the surviving bytes.
-    pub(super) fn survivor(&self) -> Survivor {
-        let draw = self.draws.draw(Subject::Sector, self.inode, self.sector);
-        let which = if self.draws.model.atomic > SECTOR { self.of_page() } else { self.drawn(draw) };
+    /// The surviving bytes: those of the moment at which the page was written back, or else drawn ones.
+    fn survivor(&self, written_back: Option<u64>) -> Survivor {
+        let draws = self.file.draws;
+        let draw = draws.draw(Subject::Sector, self.file.inode, self.sector);
+        let which = written_back.map_or_else(|| self.drawn(draw), |last| self.until(last));
         let is_newest = matches!(which, Which::Newest);
         let (block, origin) = self.version(which);
         let survivor = Survivor { block, origin, is_newest, is_torn: false };
-        let can_tear = self.draws.model.atomic < SECTOR && matches!(self.draws.mode, Mode::Each(_));
+        let can_tear = draws.model.atomic < SECTOR && matches!(draws.mode, Mode::Each(_));
         if !can_tear || !self.shadow.dirty || !self.may_survive(self.shadow.seq) {
             return survivor;
         }
@@ -65,63 +129,47 @@ impl<'a> SectorAtCrash<'a> {
         }
     }
 
+    /// The unsynced versions that may survive, each with its sequence number.
+    fn versions(&self) -> impl Iterator<Item = (u64, Which<'a>)> + Clone {
+        let shadow = self.shadow;
+        let older = [&shadow.middle, &shadow.pending].into_iter().flatten();
+        let versions = older.map(|version| (version.seq, Which::Older(version)));
+        versions.chain(shadow.dirty.then_some((shadow.seq, Which::Newest))).filter(|(seq, _)| self.may_survive(*seq))
+    }
+
+    /// The last version up to a sequence number.
+    fn until(&self, last: u64) -> Which<'a> {
+        let version = self.versions().filter(|(seq, _)| *seq <= last).max_by_key(|(seq, _)| *seq);
+        version.map_or(Which::Durable, |(_, which)| which)
+    }
+
     /// Draws one of the versions.
     fn drawn(&self, draw: Draw) -> Which<'a> {
-        let shadow = self.shadow;
-        if shadow.dirty && self.draws.keeps(shadow.seq, draw) && self.may_survive(shadow.seq) {
-            return Which::Newest;
-        }
-        let older =
-            [&shadow.middle, &shadow.pending].into_iter().flatten().filter(|version| self.may_survive(version.seq));
-        let version = match self.draws.mode {
-            Mode::Until(last) => older.filter(|version| version.seq <= last).max_by_key(|version| version.seq),
+        let (shadow, draws) = (self.shadow, self.file.draws);
+        match draws.mode {
+            _ if shadow.dirty && draws.keeps_data(shadow.seq, draw) && self.may_survive(shadow.seq) => Which::Newest,
+            Mode::Until(last) => self.until(last),
             Mode::Each(_) => {
+                let older = self.versions().map(|(_, which)| which).filter(|which| !matches!(which, Which::Newest));
                 let n = draw.again().below(1 + older.clone().count() as u64);
-                older.enumerate().find(|(i, _)| *i as u64 + 1 == n).map(|(_, version)| version)
+                [Which::Durable].into_iter().chain(older).nth(n as usize).expect("the draw is below their number")
             }
-            Mode::Nothing | Mode::Everything => None,
-        };
-        version.map_or(Which::Durable, Which::Older)
-    }
-
-    /// The version for an atomic page, which is as it is now, as it was when the sync in progress began, or as it is
-    /// durable.
-    fn of_page(&self) -> Which<'a> {
-        let (content, draws, shadow) = (self.content, self.draws, self.shadow);
-        let sectors = (draws.model.atomic / SECTOR) as u64;
-        let page = self.sector / sectors;
-        let end = sector::start((page + 1) * sectors);
-        if content.lengths.undone(u64::MAX, self.moment).is_some_and(|cut| cut < end) {
-            return Which::Durable;
-        }
-        let dirty = content.shadows.range(page * sectors..(page + 1) * sectors).filter(|(_, shadow)| shadow.dirty);
-        let newest = dirty.map(|(_, shadow)| shadow.seq).max().unwrap_or(0);
-        let draw = draws.draw(Subject::Page, self.inode, page);
-        if draws.keeps(newest, draw) {
-            return if shadow.dirty { Which::Newest } else { Which::Durable };
-        }
-        let Some(sync) = content.syncing else { return Which::Durable };
-        let is_then = match draws.mode {
-            Mode::Until(last) => sync.since <= last,
-            Mode::Each(_) => draw.again().below(2) == 0,
-            Mode::Nothing | Mode::Everything => false,
-        };
-        match &shadow.pending {
-            _ if !is_then => Which::Durable,
-            Some(version) => Which::Older(version),
-            None if shadow.dirty && shadow.seq <= sync.since => Which::Newest,
-            None => Which::Durable,
+            _ => Which::Durable,
         }
     }
 
-    /// Whether the write `seq` may survive. It may not if the crash undid an earlier truncation of this sector.
+    /// Whether the write `seq` may survive. If the crash undid an earlier truncation, it may only before the cut, or in
+    /// the page of the cut.
     fn may_survive(&self, seq: u64) -> bool {
-        let undone = if self.draws.model.any_length { None } else { self.content.lengths.undone(seq, self.moment) };
-        undone.is_none_or(|cut| sector::start(self.sector + 1) <= cut)
+        let FileAtCrash { content, moment, draws, .. } = self.file;
+        let has_traces = draws.model.file_system.allows(Behaviour::TruncationTraces);
+        let end = sector::start(self.sector + 1).next_multiple_of(draws.model.atomic as u64);
+        let limit = |cut: u64| if has_traces { cut.next_multiple_of(PAGE as u64) } else { cut };
+        content.lengths.undone(seq, *moment).is_none_or(|cut| end <= limit(cut))
     }
 
     fn version(&self, which: Which) -> (Block, Origin) {
-        let (content, shadow, sector) = (self.content, self.shadow, self.sector);
+        let (content, shadow, sector) = (self.file.content, self.shadow, self.sector);
         let (block, seq, origin) = match which {
             Which::Newest => {
                 let origin = Origin::Written { tainted: shadow.tainted };
@@ -138,22 +186,29 @@ impl<'a> SectorAtCrash<'a> {
 
     /// Zeroes the bytes that a later, surviving truncation took from this version.
     fn zero_truncated(&self, mut block: Block, seq: u64, origin: Origin) -> (Block, Origin) {
-        if self.draws.model.any_length {
-            return (block, origin);
-        }
-        let Some(cut) = self.content.lengths.truncated_to(seq, self.moment) else { return (block, origin) };
-        let keeps = cut.saturating_sub(sector::start(self.sector)).min(SECTOR as u64) as usize;
+        let keeps = self.file.content.lengths.left_of(self.sector, seq, self.file.moment);
         block[keeps..].fill(0);
         (block, if keeps == 0 { Origin::Written { tainted: false } } else { origin })
     }
 
     /// The bytes of the sector if it was never written.
     fn unwritten(&self) -> Block {
-        let start = sector::start(self.sector);
-        if !self.draws.model.any_length && self.content.lengths.is_extension(start, self.moment) {
-            return sector::zeros();
+        let FileAtCrash { content, inode, moment, draws, stale } = *self.file;
+        let mut block = sector::zeros();
+        if !draws.has_garbage() || content.lengths.is_extension(sector::start(self.sector), moment) {
+            return block;
         }
-        unwritten(self.draws, self.inode, self.sector, self.stale)
+        let draw = draws.draw(Subject::Unwritten, inode, self.sector);
+        match draw.below(4) {
+            0 => {
+                for (i, word) in (1..).zip(block.chunks_exact_mut(8)) {
+                    word.copy_from_slice(&split(draw, i).0.to_le_bytes());
+                }
+            }
+            1 => block = stale(draw.again()).unwrap_or(block),
+            _ => {}
+        }
+        block
     }
 
     /// Tears the sector: some units are new and the others old.
@@ -164,7 +219,7 @@ impl<'a> SectorAtCrash<'a> {
         };
         let (older, origin) =
             if survivor.is_newest { self.version(Which::Durable) } else { (survivor.block.clone(), survivor.origin) };
-        let unit = self.draws.model.atomic;
+        let unit = self.file.draws.model.atomic;
         let (new_first, at) = (draw.below(3), draw.again().between(1, (SECTOR / unit) as u64 - 1));
         let is_new = |i: u64| match new_first {
             0 => i < at,
@@ -183,23 +238,4 @@ impl<'a> SectorAtCrash<'a> {
         let tainted = tainted || matches!(origin, Origin::Written { tainted: true });
         Survivor { block, origin: Origin::Written { tainted }, is_newest: false, is_torn: true }
     }
-}
-
-/// The bytes of an allocated sector that was never written.
-fn unwritten(draws: &CrashDraws, inode: u64, sector: u64, stale: &dyn Fn(Draw) -> Option<Block>) -> Block {
-    let mut block = sector::zeros();
-    if !draws.is_drawn() {
-        return block;
-    }
-    let draw = draws.draw(Subject::Unwritten, inode, sector);
-    match draw.below(4) {
-        0 => {
-            for (i, word) in (1..).zip(block.chunks_exact_mut(8)) {
-                word.copy_from_slice(&split(draw, i).0.to_le_bytes());
-            }
-        }
-        1 => block = stale(draw.again()).unwrap_or(block),
-        _ => {}
-    }
-    block
 }

@@ -7,7 +7,7 @@ fn disk(seed: u64) -> (Disk, Rc<Inode>) {
     let mut disk = Disk::new(Seed(seed), "a", DiskConfig::default());
     let file = disk.create("f").unwrap();
     write(&mut disk, &file, 1, 0).unwrap();
-    file.content.borrow_mut().begin_sync(disk.written());
+    file.content.borrow_mut().begin_sync(disk.written(), None);
     file.content.borrow_mut().finish_sync();
     disk.sync_dir(disk.namespace().directory("").unwrap(), disk.written());
     (disk, file)
@@ -22,7 +22,7 @@ fn a_crash_keeps_synced_sectors_and_draws_the_fate_of_others() {
     let survives = |seed| {
         let (mut disk, file) = disk(seed);
         write(&mut disk, &file, 2, 512).unwrap();
-        disk.crash();
+        disk.crash(None);
         let bytes = &disk.image(Loss::Nothing)[0].1.to_vec();
         assert_eq!(bytes[..512], [1; 512]);
         bytes[512..] == [2; 512]
@@ -43,9 +43,9 @@ fn a_full_disk_refuses_to_grow_until_the_fault_ends() {
 fn a_patch_fails_syncs_until_it_is_removed() {
     let (mut disk, _) = disk(1);
     disk.patch(0, 7, Some(DiskPatch { sync_error: Some(1.0), ..DiskPatch::default() }));
-    assert!(matches!(disk.device.end_sync(1), Synced::Failed(..)));
+    assert!(matches!(disk.device.end_sync(1, false), Synced::Failed(..)));
     disk.patch(0, 7, None);
-    assert!(matches!(disk.device.end_sync(2), Synced::Done(_)));
+    assert!(matches!(disk.device.end_sync(2, false), Synced::Done(_)));
 }
 
 #[test]

@@ -57,7 +57,7 @@ impl Regular {
         };
         // `O_SYNC` includes this bit.
         if open.has(O_DSYNC) {
-            self.file.sync_all().await?;
+            self.file.sync_range(written.0..written.0 + written.1 as u64).await?;
         }
         Ok(written)
     }
@@ -117,8 +117,9 @@ impl Thread {
         Ok(0)
     }
 
-    pub(super) async fn fsync(&self, number: i32) -> Result {
+    pub(super) async fn fsync(&self, number: i32, is_datasync: bool) -> Result {
         match &self.file(number)?.object {
+            Object::Regular(regular) if is_datasync => regular.file.sync_data().await?,
             Object::Regular(regular) => regular.file.sync_all().await?,
             Object::Directory(directory) => directory.sync().await?,
             Object::ReadOnly(_) => {}

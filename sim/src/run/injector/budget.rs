@@ -4,7 +4,7 @@ use crate::base::collections::Map;
 
 use super::{Injector, id};
 use crate::base::NodeId;
-use crate::fault::Fault;
+use crate::fault::{Fault, SystemHooks};
 use crate::system::Protected;
 use crate::world::{self, guarded};
 
@@ -20,16 +20,14 @@ impl Injector {
         }
         let nodes = &self.roster.nodes;
         let mut by_group: Map<&str, (NodeId, usize)> = Map::new();
-        let up = |node: &&NodeId| world::with(|world| world.kernel.is_up(**node));
-        for &node in fault.takes_down().iter().filter(up) {
+        // A node that is stopping, or whose journal aborts, counts as down already.
+        let is_up = |node: NodeId| world::with(|world| world.kernel.is_up(node)) && !self.is_held_down(node);
+        for &node in fault.takes_down().iter().filter(|&&node| is_up(node)) {
             by_group.entry(&nodes[node.index()].group).or_insert((node, 0)).1 += 1;
         }
         for (group, (first, more)) in by_group {
-            let (down, all) = world::with(|world| {
-                let of_group = (0..nodes.len()).filter(|&index| nodes[index].group == group);
-                of_group
-                    .fold((0, 0), |(down, all), index| (down + usize::from(!world.kernel.is_up(id(index))), all + 1))
-            });
+            let of_group = (0..nodes.len()).filter(|&index| nodes[index].group == group);
+            let (down, all) = (of_group.clone().filter(|&index| !is_up(id(index))).count(), of_group.count());
             let Some(allowed) = self.max_down.of(&nodes[first.index()]).allows(all) else { continue };
             if down + more > allowed {
                 return Some(format!("{down} of {all} {group} nodes are down and max_down allows {allowed}"));

@@ -50,6 +50,7 @@ fn faults() -> Vec<FrozenFault> {
             }),
         },
         Fault::DiskStall(two()),
+        Fault::AbortJournal(one()),
         Fault::DiskFull { nodes: one(), free: Size::from_bytes(4096) },
         Fault::BitRot { nodes: one(), sectors: 3, files: "wal/*".to_owned() },
         Fault::BadSectors { nodes: one(), sectors: 1, files: "*".to_owned() },

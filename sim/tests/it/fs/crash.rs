@@ -8,9 +8,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use sim::fault::Fault;
-use sim::fs::{
-    self, CrashImage, DiskConfig, DiskPatch, FailedSync, File, Loss, OpenOptions, crash_image, durable_bytes,
-};
+use sim::fs::{self, CrashImage, DiskConfig, DiskPatch, File, Loss, OpenOptions, crash_image, durable_bytes};
 use sim::{Latency, NodeId, Sim, Simulation, Time, node, simulate, task, time};
 
 const SEEDS: u64 = 1_000;
@@ -162,7 +160,7 @@ fn a_rename_without_a_sync_may_leave_an_empty_file() {
 }
 
 #[test]
-fn a_rename_is_never_half() {
+fn a_rename_never_loses_its_file_and_a_move_may_keep_both_names() {
     let first = async || {
         durable("f", b"old").await;
         durable("g", b"new").await;
@@ -177,7 +175,10 @@ fn a_rename_is_never_half() {
         }
         all.replace("NotFound", "-")
     };
-    exactly(&after_crash(first, look), &["f=old g=new d/f=- ", "f=new g=- d/f=- ", "f=- g=- d/f=new "]);
+    exactly(
+        &after_crash(first, look),
+        &["f=old g=new d/f=- ", "f=new g=- d/f=new ", "f=old g=new d/f=new ", "f=new g=- d/f=- ", "f=- g=- d/f=new "],
+    );
 }
 
 #[test]
@@ -216,7 +217,7 @@ fn what_was_moved_out_of_a_directory_is_not_lost_with_it() {
         fs::remove_dir("d").await.unwrap();
     };
     let look = async || format!("{} {}", text("f").await, text("d/f").await);
-    exactly(&after_crash(first, look), &["NotFound x", "x NotFound"]);
+    exactly(&after_crash(first, look), &["NotFound x", "x NotFound", "x x"]);
 }
 
 #[test]
@@ -364,7 +365,7 @@ async fn first_fails() {
     time::sleep(ms(30)).await;
     file.write_all_at(&[b'B'; 2 * SECTOR], 0).await.unwrap();
     assert_eq!(file.sync_all().await.unwrap_err().raw_os_error(), Some(libc::EIO));
-    // The cache shows the new bytes still, or the old ones.
+    // The cache shows the new bytes still, or has evicted them.
     let mut cached = vec![0; 2 * SECTOR];
     time::sleep(ms(20)).await;
     file.read_exact_at(&mut cached, 0).await.unwrap();
@@ -375,19 +376,10 @@ async fn first_fails() {
 
 #[test]
 fn after_a_failed_sync_the_data_is_gone_though_the_next_one_succeeds() {
-    let found = |failed_sync: Option<FailedSync>| {
-        let patch = DiskPatch { sync_error: Some(1.0), failed_sync, ..DiskPatch::default() };
-        after_crash_of(
-            first_fails,
-            async || format!("{} then {}", text("cached").await, look("f").await),
-            patched(patch),
-        )
-    };
-    let (new, old) = (["BB then AA", "BB then AB", "BB then BA"], ["AA then AA", "AB then AB", "BA then BA"]);
-    exactly(&found(None), &[new, old].concat());
-    exactly(&found(Some(FailedSync::Any)), &[new, old].concat());
-    exactly(&found(Some(FailedSync::Clean)), &new);
-    exactly(&found(Some(FailedSync::Old)), &old);
+    let fails = patched(DiskPatch { sync_error: Some(1.0), ..DiskPatch::default() });
+    let found =
+        after_crash_of(first_fails, async || format!("{} then {}", text("cached").await, look("f").await), fails);
+    exactly(&found, &["BB then AA", "BB then AB", "BB then BA", "AA then AA", "AB then AB", "BA then BA"]);
 }
 
 #[test]

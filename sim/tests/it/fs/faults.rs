@@ -170,7 +170,7 @@ fn table() -> Vec<Row> {
             disk(DiskPatch { capacity: Some(Capacity::from_bytes(512)), ..patch }),
             "disk.full",
             errors,
-            ["", "append ENOSPC", ""],
+            ["", "append ENOSPC, write ENOSPC", ""],
         ),
         (disk(DiskPatch { read_error: Some(0.5), ..patch }), "disk.read_errors", errors, ["", "read EIO", ""]),
         (
@@ -188,7 +188,12 @@ fn table() -> Vec<Row> {
         ),
         (disk(DiskPatch { misdirect: Some(0.5), ..patch }), "disk.misdirected", contents, ["right", "wrong", "right"]),
         (Fault::DiskStall(a()), "disk.stalled", speed, once("nothing")),
-        (Fault::DiskFull { nodes: a(), free: Size::default() }, "disk.full", errors, ["", "append ENOSPC", ""]),
+        (
+            Fault::DiskFull { nodes: a(), free: Size::default() },
+            "disk.full",
+            errors,
+            ["", "append ENOSPC, write ENOSPC", ""],
+        ),
     ]
 }
 
@@ -225,9 +230,8 @@ fn the_table_has_every_property_of_a_disk() {
             Fault::Disk { set, .. } => Some(toml::Table::try_from(set).unwrap().keys().next().unwrap().clone()),
             _ => None,
         })
-        // `a_disk_that_lies_loses_what_it_said_was_durable`,
-        // `after_a_failed_sync_the_data_is_gone_though_the_next_one_succeeds`, and `units`.
-        .chain(["lying_sync", "failed_sync", "lengths", "atomic"].map(str::to_owned))
+        // `a_disk_that_lies_loses_what_it_said_was_durable`, `file_systems`, and `units`.
+        .chain(["lying_sync", "model", "atomic"].map(str::to_owned))
         .collect();
     let all = toml::Table::try_from(DiskConfig::default()).unwrap();
     assert_eq!(patched, all.keys().cloned().collect());
@@ -450,7 +454,7 @@ fn patches_stack_and_come_off_in_any_order() {
 
         let full = |free| Fault::DiskFull { nodes: a(), free: Size::from_bytes(free) };
         let (none, some) = (sim.inject(full(0)), sim.inject(full(1 << 20)));
-        assert_eq!(world.window(errors), "append ENOSPC");
+        assert_eq!(world.window(errors), "append ENOSPC, write ENOSPC");
         drop(none);
         assert_eq!(world.window(errors), "");
         drop(some);

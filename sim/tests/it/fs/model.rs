@@ -2,7 +2,8 @@
 //! outcome must occur.
 //!
 //! The model of bytes is in [`bytes`]. The model of directories: any unsynced operation may be lost, but atomically,
-//! only together with the later ones on the same entry, and never so that a file is orphaned.
+//! only together with the later ones on the same entry, and never so that a file is orphaned. A file that moves
+//! between directories gets its new name and loses its old one in two operations.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -12,7 +13,7 @@ use std::time::Duration;
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
 use sim::Simulation;
-use sim::fs::{self, DiskConfig, File, Lengths, OpenOptions};
+use sim::fs::{self, DiskConfig, File, FileSystem, OpenOptions};
 
 mod bytes;
 
@@ -146,7 +147,13 @@ impl Model {
             Step::Rename(from, to) if from == to => {}
             Step::Rename(from, to) => {
                 let node = paths(&self.cached)[*from];
-                self.change(vec![(self.entry(from), None), (self.entry(to), Some(node))], true);
+                let (unlink, link) = ((self.entry(from), None), (self.entry(to), Some(node)));
+                if self.nodes[node].is_some() && unlink.0.0 != link.0.0 {
+                    self.change(vec![link], true);
+                    self.change(vec![unlink], false);
+                } else {
+                    self.change(vec![unlink, link], true);
+                }
             }
             Step::SyncDir(path) => {
                 let dir = self.dir(path);
@@ -280,6 +287,14 @@ async fn live(world: Rc<RefCell<World>>, rules: Rules) {
         }
         world.model = Some(Model::of(&found));
     }
+    // The model knows no hard links, so a file that may have kept two names becomes two files.
+    for (path, bytes) in found.iter().filter_map(|(path, bytes)| Some((path, bytes.as_ref()?))) {
+        if found.values().flatten().filter(|other| *other == bytes).count() > 1 {
+            fs::remove_file(path).await.unwrap();
+            super::crash::put(path, bytes).await.sync_all().await.unwrap();
+            fs::sync_dir(path.rsplit_once('/').map_or("", |(dir, _)| dir)).await.unwrap();
+        }
+    }
     loop {
         let (step, data) = {
             let world = &mut *world.borrow_mut();
@@ -320,7 +335,7 @@ fn kinds_seen(cases: u32, rules: Rules) -> BTreeMap<&'static str, u64> {
         let crashes = steps.iter().filter(|step| matches!(step, Step::Crash)).count();
         let run = Simulation::builder()
             .seed(seed)
-            .disks(DiskConfig { lengths: rules.lengths, atomic: rules.atomic as u16, ..DiskConfig::default() })
+            .disks(DiskConfig { model: rules.model, atomic: rules.atomic as u16, ..DiskConfig::default() })
             .build()
             .unwrap()
             .run(move |sim| {
@@ -351,7 +366,7 @@ fn kinds_seen(cases: u32, rules: Rules) -> BTreeMap<&'static str, u64> {
 
 #[test]
 fn a_crash_leaves_what_the_model_allows_and_everything_that_it_allows() {
-    let kinds = kinds_seen(12_000, Rules { lengths: Lengths::Whole, atomic: SECTOR });
+    let kinds = kinds_seen(12_000, Rules { model: FileSystem::Posix, atomic: SECTOR });
     for kind in [
         "a sector is kept",
         "a sector is lost",
@@ -372,11 +387,13 @@ fn a_crash_leaves_what_the_model_allows_and_everything_that_it_allows() {
 }
 
 #[test]
-fn other_units_and_lengths_leave_what_their_models_allow() {
+fn other_units_and_file_systems_leave_what_their_models_allow() {
     for atomic in [1, 8, 4096] {
-        let kinds = kinds_seen(2000, Rules { lengths: Lengths::Whole, atomic });
+        let kinds = kinds_seen(2000, Rules { model: FileSystem::Posix, atomic });
         assert!(kinds["a sector is kept"] >= 20 && kinds["a sector is lost"] >= 20, "{atomic}: {kinds:?}");
     }
-    let kinds = kinds_seen(2000, Rules { lengths: Lengths::Any, atomic: SECTOR });
-    assert!(kinds["the length is between"] >= 20, "{kinds:?}");
+    for model in [FileSystem::Ext4, FileSystem::Btrfs] {
+        let kinds = kinds_seen(1000, Rules { model, atomic: SECTOR });
+        assert!(kinds["zeros"] >= 20 && kinds["a name is lost"] >= 20, "{model:?}: {kinds:?}");
+    }
 }

@@ -41,38 +41,28 @@ fn run<T: Send + 'static>(seed: u64, main: impl AsyncFn() -> T + Copy + Send + '
 }
 
 #[test]
-fn a_full_disk_refuses_what_takes_another_sector_and_nothing_else() {
+fn a_full_disk_refuses_what_takes_another_sector_and_frees_at_once() {
     let main = async || {
         let old = File::create("old").await.unwrap();
         old.write_all_at(&[1; 2048], 0).await.unwrap();
-        let file = File::create("f").await.unwrap();
+        let (file, new) = (File::create("f").await.unwrap(), File::create("new").await.unwrap());
         file.write_all_at(&[1; 700], 0).await.unwrap();
-        file.sync_all().await.unwrap();
         fs::sync_dir("").await.unwrap();
         time::sleep(ms(100)).await;
         let full = |error: std::io::Error| assert_eq!(error.raw_os_error(), Some(libc::ENOSPC));
         // It is full now.
-        assert_eq!(file.write_at(&[2; 700], 0).await.unwrap(), 700, "over what is there");
-        file.append(&[2; 24]).await.unwrap();
-        assert_eq!(file.write_at(&[2; 1000], 724).await.unwrap(), 300, "as far as the sector goes");
+        assert_eq!(file.write_at(&[2; 1024], 0).await.unwrap(), 1024, "over dirty sectors");
         full(file.append(&[2]).await.unwrap_err());
-        full(file.set_len(1025).await.unwrap_err());
-        let new = File::create("new").await.unwrap();
-        full(new.append(&[3]).await.unwrap_err());
+        file.set_len(2 << 30).await.unwrap();
+        full(file.write_at(&[2], 1 << 20).await.unwrap_err());
         fs::rename("new", "other").await.unwrap();
-        fs::create_dir("d").await.unwrap();
-        file.sync_all().await.unwrap();
-        // A removal gives space back when it is durable and nobody has the file open.
+        // A removal gives space back when nobody has the file open.
         fs::remove_file("old").await.unwrap();
         full(new.append(&[3]).await.unwrap_err());
-        fs::sync_dir("").await.unwrap();
-        full(new.append(&[3]).await.unwrap_err());
         drop(old);
-        assert_eq!(new.write_at(&[3; 4096], 0).await.unwrap(), 2048);
-        // So does a truncation.
-        file.set_len(100).await.unwrap();
+        new.append(&[3; 2048]).await.unwrap();
         full(new.append(&[3]).await.unwrap_err());
-        file.sync_all().await.unwrap();
+        file.set_len(100).await.unwrap();
         new.append(&[3]).await.unwrap();
     };
     run(1, main, |sim| {

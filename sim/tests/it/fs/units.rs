@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use sim::fs::{self, DiskConfig, DiskPatch, File, Lengths};
+use sim::fs::{self, DiskConfig, DiskPatch, File};
 use sim::time;
 
 use super::crash::{Found, after_crash, after_crash_on, durable, exactly, look, patched, text};
@@ -17,26 +17,17 @@ fn on(disk: DiskConfig, first: impl AsyncFn() + Copy + Send + 'static) -> Found 
 // ---- lengths -----------------------------------------------------------------------------------------------------
 
 #[test]
-fn a_file_is_cut_whole_or_not_at_all_and_for_sure_by_either_sync() {
+fn a_cut_has_the_old_or_the_new_length_and_is_durable_by_either_sync() {
     async fn cut() -> File {
         let file = durable("f", &[b'A'; 3 * SECTOR]).await;
         file.set_len(SECTOR as u64).await.unwrap();
         file
     }
-    exactly(&after_crash(async || drop(cut().await), async || look("f").await), &["A", "AAA"]);
+    exactly(&after_crash(async || drop(cut().await), async || look("f").await), &["A", "A..", "A.A", "AA.", "AAA"]);
     let synced = async || cut().await.sync_data().await.unwrap();
     exactly(&after_crash(synced, async || look("f").await), &["A"]);
     let synced = async || cut().await.sync_all().await.unwrap();
     exactly(&after_crash(synced, async || look("f").await), &["A"]);
-}
-
-#[test]
-fn lengths_of_any_kind_are_between_the_old_and_the_new_one() {
-    let any = DiskConfig { lengths: Lengths::Any, ..DiskConfig::default() };
-    let cut = async || durable("f", &[b'A'; 3 * SECTOR]).await.set_len(SECTOR as u64).await.unwrap();
-    exactly(&on(any, cut), &["A", "AA", "AAA"]);
-    let extended = async || durable("f", &[b'A'; SECTOR]).await.set_len(3 * SECTOR as u64).await.unwrap();
-    exactly(&on(any, extended), &["A", "A.", "A.."]);
 }
 
 #[test]
@@ -66,8 +57,8 @@ fn what_was_cut_off_is_not_back_when_the_file_grows_again() {
         assert!(found.contains_key(outcome), "{outcome} in {found:?}");
     }
     // The sector behind the old end may hold what some other sector of the disk holds.
-    let is_right = |outcome: &String| outcome == "AAA" || !outcome.chars().skip(1).take(2).any(|c| c == 'A');
-    assert!(found.keys().all(is_right), "either before the cut, or nothing that was cut off: {found:?}");
+    let is_right = |outcome: &String| outcome.len() == 3 || !outcome.chars().skip(1).take(2).any(|c| c == 'A');
+    assert!(found.keys().all(is_right), "either the length before the cut, or nothing that was cut off: {found:?}");
 }
 
 // ---- units -------------------------------------------------------------------------------------------------------

@@ -338,7 +338,8 @@ fn every_fault_has_its_effect_while_it_is_in_force_and_none_before_and_after() {
 fn the_table_has_every_fault_and_every_property_of_a_link() {
     let covered: BTreeSet<&str> = table().iter().map(|row| row.fault.name()).collect();
     // An action is the system's: `triggers.rs`. Those of disks: `fs/faults.rs`.
-    let elsewhere = ["action", "restart_as", "disk", "disk_stall", "disk_full", "bit_rot", "bad_sectors"];
+    let elsewhere =
+        ["action", "restart_as", "disk", "disk_stall", "abort_journal", "disk_full", "bit_rot", "bad_sectors"];
     assert_eq!(&covered | &BTreeSet::from(elsewhere), BTreeSet::from(Fault::<()>::NAMES));
     // One property more does not compile here.
     let LinkPatch { latency: _, loss: _, duplicate: _, reorder: _, reorder_by: _, corrupt: _, bandwidth: _, queue: _ } =

@@ -373,7 +373,7 @@ type Row = (&'static str, Look, [&'static str; 3]);
 
 const ALL_OF_0: &str = "0>1 0>2 1>0 2>0";
 
-const FAULTS: [Row; 41] = [
+const FAULTS: [Row; 42] = [
     ("crash = \"gauge-0\"", silence, ["", ALL_OF_0, ""]),
     ("crash = \"gauge-0\"", boots_after_loss, ["", "", "2:1:kept"]),
     ("crash = \"zone-1\"", silence, ["", "0>1 1>0 1>2 2>1", ""]),
@@ -422,6 +422,7 @@ const FAULTS: [Row; 41] = [
     ("disk = { nodes = \"gauge-0\", set = { iops = 80 } }", disk, ["well", "slow", "well"]),
     ("disk = { nodes = \"gauge-0\", set = { sync_error = 1.0 } }", disk, ["well", "EIO", "well"]),
     ("disk_stall = \"gauge-0\"", disk, ["well", "", "well"]),
+    ("abort_journal = \"gauge-0\"", boots_after_loss, ["", "", "2:1:kept"]),
     ("disk_full = { nodes = \"gauge-0\", free = \"512B\" }", disk, ["well", "ENOSPC", "well"]),
     ("bit_rot = { nodes = \"gauge-0\", files = \"u*d\" }", disk, ["well", "well wrong", "well"]),
     ("bad_sectors = { nodes = \"gauge-0\" }", disk, ["well", "EIO well", "well"]),

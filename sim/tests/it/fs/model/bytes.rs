@@ -3,14 +3,14 @@
 use std::fmt;
 use std::ops::Range;
 
-use sim::fs::Lengths;
+use sim::fs::FileSystem;
 
 const SECTOR: usize = 512;
 
 /// What a crash may do.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Rules {
-    pub lengths: Lengths,
+    pub model: FileSystem,
     pub atomic: usize,
 }
 
@@ -89,7 +89,7 @@ impl Bytes {
         let mut why = format!("{} bytes, of {:?}", found.len(), (0..=last).map(|i| self.len(i)).collect::<Vec<_>>());
         for moment in (0..=last).rev() {
             let (from, to) = self.change(moment);
-            let is_piecemeal = rules.lengths == Lengths::Any || self.states[moment].written.is_some() && from < to;
+            let is_piecemeal = self.states[moment].written.is_some() && from < to;
             let is_boundary = found.len().is_multiple_of(SECTOR);
             let is_within = is_piecemeal && is_boundary && (from.min(to) + 1..from.max(to)).contains(&found.len());
             if found.len() != to && !is_within {
@@ -148,7 +148,9 @@ impl Bytes {
                 {
                     return true;
                 }
-                let may_be_void = state == 0 && self.may_be_void(moment, start, rules);
+                let may_be_void = state == 0
+                    && self.may_be_void(moment, start)
+                    && (rules.model == FileSystem::Posix || found[sector].iter().all(|&byte| byte == 0));
                 is_void |= may_be_void;
                 may_be_void
             });
@@ -169,9 +171,11 @@ impl Bytes {
     /// What a part of a sector, which ends there, holds in some state; none if that state's version cannot be there.
     fn version(&self, state: usize, moment: usize, part: &Range<usize>, end: usize, rules: Rules) -> Option<Vec<u8>> {
         let mut bytes = self.states[state].part(part.clone());
-        let is_cut = |i: usize| rules.lengths == Lengths::Whole && self.change(i).1 < self.change(i).0;
-        // An undone truncation: no later write survives.
-        let undone = (moment + 1..=state).any(|i| is_cut(i) && self.len(i) < end);
+        let is_cut = |i: usize| self.change(i).1 < self.change(i).0;
+        // An undone truncation: no later write survives, except in the page of the cut.
+        let undone = (moment + 1..=state).filter(|&i| is_cut(i)).map(|i| self.len(i)).min();
+        let page = if rules.model == FileSystem::Btrfs { 1 } else { 4096 };
+        let is_lost = undone.is_some_and(|cut| cut.next_multiple_of(page) < end);
         // A surviving truncation: no earlier data survives beyond it.
         let done = (state + 1..=moment).filter(|&i| is_cut(i)).map(|i| self.len(i)).min();
         if let Some(cut) = done {
@@ -180,17 +184,17 @@ impl Bytes {
         // Where the state has no such sector, it is void, not zeros, unless nothing was ever written there.
         let start = part.start / SECTOR * SECTOR;
         let is_there = self.states[state].has(start) || !self.is_ever_written(start);
-        let is_zeros = done.is_some() || self.is_extended(moment, start, rules);
-        (!undone && (is_there || is_zeros)).then_some(bytes)
+        let is_zeros = done.or(undone).is_some() || self.is_extended(moment, start);
+        (!is_lost && (is_there || is_zeros)).then_some(bytes)
     }
 
     /// Whether a `set_len` brought that sector.
-    fn is_extended(&self, moment: usize, start: usize, rules: Rules) -> bool {
+    fn is_extended(&self, moment: usize, start: usize) -> bool {
         let brings = |i: usize| {
             let (from, to) = self.change(i);
             self.states[i].written.is_none() && from <= start && start < to
         };
-        rules.lengths == Lengths::Whole && (1..=moment).any(brings)
+        (1..=moment).any(brings)
     }
 
     fn is_ever_written(&self, at: usize) -> bool {
@@ -200,7 +204,7 @@ impl Bytes {
     }
 
     /// Whether a sector that was never durable may hold anything: one that was appended and not extended by `set_len`.
-    fn may_be_void(&self, moment: usize, start: usize, rules: Rules) -> bool {
-        !self.states[0].has(start) && self.is_ever_written(start) && !self.is_extended(moment, start, rules)
+    fn may_be_void(&self, moment: usize, start: usize) -> bool {
+        !self.states[0].has(start) && self.is_ever_written(start) && !self.is_extended(moment, start)
     }
 }

@@ -1,0 +1,82 @@
+//! The file systems that a disk can stand for: one model, and a table of the behaviours that each of them has.
+//!
+//! The columns of ext4, XFS and Btrfs were measured on Linux 7.3 with default options. `.ci/run filesystems` repeats
+//! that with random sequences of calls.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::draws::split;
+use crate::base::seed::Draw;
+
+/// The file system on a disk: `[disk] model`. It decides what a power loss, a failed sync and a full disk may do.
+///
+/// A named model allows all that its file system was seen to do on Linux 7.3, and somewhat more. The scenario reference
+/// has the table of differences.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum FileSystem {
+    /// All that the others do, and more that POSIX allows.
+    #[default]
+    Posix,
+    /// ext4 with `data=ordered`.
+    Ext4,
+    /// XFS.
+    Xfs,
+    /// Btrfs.
+    Btrfs,
+}
+
+/// A behaviour that only some file systems have.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Behaviour {
+    /// Unsynced data reads as garbage or as bytes of another file after a power loss, and not only as zeros.
+    Garbage,
+    /// The sync of a file does not save its name.
+    SyncedFileLosesName,
+    /// A change of names survives without an earlier one.
+    NamesOutOfOrder,
+    /// A file that moves between directories keeps both names.
+    BothNames,
+    /// The block in which an undone truncation ends has the zeros of the cut, or what was appended after it.
+    TruncationTraces,
+    /// A write with `O_DSYNC` syncs only its own blocks.
+    RangeSync,
+    /// A write to a block that a failed sync dropped does not save the block's other sectors.
+    DroppedSectorsStayLost,
+    /// The sync of a directory fails, and the file system goes on.
+    DirectorySyncFails,
+    /// After a failed commit of the journal, changes fail with EROFS.
+    AbortToReadOnly,
+    /// After a failed commit of the journal, reads and changes fail with EIO.
+    AbortToShutdown,
+    /// A write fails with ENOSPC as a whole, although a part fits.
+    FullFailsWholeWrite,
+    /// On a full disk an overwrite fails, since it is a copy on write.
+    FullFailsOverwrite,
+    /// On a full disk `mkdir` fails.
+    FullFailsMkdir,
+    /// On a full disk the creation of an empty file fails.
+    FullFailsCreate,
+}
+
+impl FileSystem {
+    /// Whether the file system may behave so. `posix` may do everything.
+    pub(super) fn allows(self, behaviour: Behaviour) -> bool {
+        use Behaviour::*;
+        use FileSystem::*;
+        let named: &[FileSystem] = match behaviour {
+            Garbage | SyncedFileLosesName | DroppedSectorsStayLost | DirectorySyncFails => &[],
+            NamesOutOfOrder | BothNames | FullFailsOverwrite => &[Btrfs],
+            TruncationTraces | RangeSync | FullFailsWholeWrite | FullFailsMkdir => &[Ext4, Xfs],
+            AbortToReadOnly => &[Ext4, Btrfs],
+            AbortToShutdown | FullFailsCreate => &[Xfs],
+        };
+        self == Posix || named.contains(&self)
+    }
+
+    /// Whether it behaves so in the operation with this draw: every second time, if it may.
+    pub(super) fn does(self, behaviour: Behaviour, draw: Draw) -> bool {
+        self.allows(behaviour) && split(draw, !(behaviour as u64)).below(2) == 0
+    }
+}

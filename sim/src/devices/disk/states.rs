@@ -1,0 +1,79 @@
+//! Every outcome of a power loss, in place of a drawn one.
+//!
+//! The code that draws an outcome also makes these. It asks for a choice wherever it would draw: for each change of
+//! names, for each length, and for each block of 4 KiB. [`Choices`] answers as an odometer does, so a choice that an
+//! earlier one made impossible is never asked for.
+
+use super::crash::survived;
+use super::draws::CrashDraws;
+use super::{Disk, Outcome};
+use crate::trace::digest::ValueHasher;
+
+/// The answers to a sequence of choices.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Choices {
+    /// Each answer, and the number of its alternatives.
+    digits: Vec<(usize, usize)>,
+    asked: usize,
+    /// Whether a block may also have a version between the durable and the cached one.
+    pub has_versions: bool,
+}
+
+impl Choices {
+    /// The answer to the next choice among `n` alternatives.
+    pub(super) fn choose(&mut self, n: usize) -> usize {
+        if self.asked == self.digits.len() {
+            self.digits.push((0, n));
+        }
+        self.asked += 1;
+        self.digits[self.asked - 1].0
+    }
+
+    /// The next sequence of answers; `None` after the last.
+    fn next(mut self) -> Option<Choices> {
+        let last = self.digits.iter().rposition(|&(answer, n)| answer + 1 < n)?;
+        self.digits.truncate(last + 1);
+        self.digits[last].0 += 1;
+        Some(self)
+    }
+}
+
+/// One outcome of a power loss. It is valid until its disk changes.
+#[derive(Clone, Debug)]
+pub(crate) struct CrashState {
+    /// A hash of all names and bytes that are left.
+    pub hash: u64,
+    pub(super) choices: Choices,
+}
+
+impl Disk {
+    /// Each subset of the unsynced blocks, lengths and changes of names that the model allows. Equal states may come
+    /// more than once.
+    pub(crate) fn states(&self) -> impl Iterator<Item = CrashState> {
+        self.states_from(Choices::default())
+    }
+
+    /// As [`Disk::states`], with each remembered version of each block.
+    pub(crate) fn states_with_versions(&self) -> impl Iterator<Item = CrashState> {
+        self.states_from(Choices { has_versions: true, ..Choices::default() })
+    }
+
+    fn states_from(&self, first: Choices) -> impl Iterator<Item = CrashState> {
+        let mut next = Some(first);
+        std::iter::from_fn(move || {
+            let draws = CrashDraws::chosen(next.take()?, self.model);
+            let hash = self.hash(&self.outcome(&draws));
+            let choices = Choices { asked: 0, ..draws.choices.take() };
+            next = choices.clone().next();
+            Some(CrashState { hash, choices })
+        })
+    }
+
+    fn hash(&self, outcome: &Outcome) -> u64 {
+        let entries = self.namespace.reachable_after(&outcome.changes).into_iter().map(|(dir, name, number)| {
+            let file = outcome.files.get(&number);
+            (dir, name, number, file.map(|(inode, survival)| survived(inode.content.borrow().bytes.clone(), survival)))
+        });
+        ValueHasher::hash(&entries.collect::<Vec<_>>())
+    }
+}
