@@ -1,13 +1,14 @@
 //! What must not take more and more memory. One test at a time in a process of its own, whose memory is measured.
 
 use std::cell::Cell;
+use std::os::unix::fs::MetadataExt;
 use std::rc::Rc;
 use std::sync::Mutex;
 use std::time::Duration;
 
-use sim::Simulation;
 use sim::fs::{self, File};
 use sim::program::{Executable, Program};
+use sim::{Simulated, Simulation};
 
 const SECTOR: u64 = 512;
 const WRITES: u64 = 100_000;
@@ -64,6 +65,7 @@ fn a_thousand_crashes_of_a_program_leave_nothing() {
     let _alone = ALONE.lock();
     let path = Executable::cargo(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs"), "subject").prepare().unwrap();
     let mappings = || std::fs::read_to_string("/proc/self/maps").unwrap().lines().count();
+    let descriptors = || std::fs::read_dir("/proc/self/fd").unwrap().count();
     let run = sim::simulate(1, |sim| {
         let node = sim.node("a", move || Program::new(&path).arg("boots").serve());
         [50, 1000].map(|crashes| {
@@ -72,11 +74,31 @@ fn a_thousand_crashes_of_a_program_leave_nothing() {
                 sim.run_for(Duration::from_millis(100));
                 sim.crash(node);
             }
-            (resident(), mappings())
+            (resident(), [mappings(), descriptors()])
         })
     });
     let run = run.unwrap();
-    let [(before, mapped), (after, still_mapped)] = run.value;
-    assert_eq!((run.failures, still_mapped), (vec![], mapped));
+    let [(before, open), (after, still_open)] = run.value;
+    assert_eq!((run.failures, still_open), (vec![], open));
     assert!(after < before + (256 << 10), "{before} bytes before, {after} after");
+}
+
+#[test]
+fn a_large_mapping_of_a_sparse_file_takes_no_memory() {
+    let _alone = ALONE.lock();
+    let path = Executable::cargo(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs"), "subject").prepare().unwrap();
+    // The pages of files in memory are not resident unless they are touched, but they are blocks.
+    let in_files = || -> u64 {
+        let open = std::fs::read_dir("/proc/self/fd").unwrap().filter_map(|entry| entry.ok()?.path().metadata().ok());
+        open.filter(|file| file.len() == 1 << 30).map(|file| file.blocks() * SECTOR).sum()
+    };
+    let before = resident();
+    let run = sim::simulate(1, |sim| {
+        sim.node("a", move || Program::new(&path).arg("sparse").serve());
+        sim.run_for(Duration::from_secs(1));
+        (resident().saturating_sub(before), in_files())
+    });
+    let Simulated { value: (more, in_files), failures, .. } = run.unwrap();
+    assert_eq!(failures, []);
+    assert!(more < 32 << 20 && (1..32 << 20).contains(&in_files), "{more} bytes more, and {in_files} in files");
 }

@@ -9,7 +9,7 @@ use object::elf::{PF_R, PF_W, PF_X};
 use object::read::elf::{FileHeader, ProgramHeader};
 
 use crate::file::Elf;
-use crate::{Image, LoadError, MappedFile, PAGE, Thread};
+use crate::{Image, LoadError, MappedFile, PAGE, Source, Thread};
 
 /// The size of the main thread's stack in bytes.
 pub const STACK: usize = 8 << 20;
@@ -40,7 +40,7 @@ impl Image {
         };
         // A gap below the stack catches frames that skip a guard page.
         let top = self.reserve(STACK + (1 << 20)).map_err(failed)?.end;
-        self.mmap((top - STACK, STACK), (PROT_READ | PROT_WRITE, MAP_FIXED), None).map_err(failed)?;
+        self.mmap((top - STACK, STACK), (PROT_READ | PROT_WRITE, MAP_FIXED), Source::Zeros).map_err(failed)?;
         let elf = exec.executable.elf()?;
         let base = self.load(exec.executable, &elf).map_err(failed)?.start;
         let heap = self.reserve(HEAP).map_err(failed)?;
@@ -82,13 +82,13 @@ impl Image {
             let (page, next) = (start - start % PAGE, filled.next_multiple_of(PAGE));
             if filled > page {
                 let offset = load.p_offset(Le) - (start - page) as u64;
-                self.mmap((page, filled - page), (protection, MAP_FIXED), Some((file, offset)))?;
+                self.mmap((page, filled - page), (protection, MAP_FIXED), Source::Elf(file, offset))?;
             }
             if end > filled {
                 self.memory().write_bytes(filled, &[0; PAGE][..next - filled]).map_err(|_| libc::ENOEXEC)?;
             }
             if end > next {
-                self.mmap((next, end - next), (protection, MAP_FIXED), None)?;
+                self.mmap((next, end - next), (protection, MAP_FIXED), Source::Zeros)?;
             }
         }
         Ok(range)

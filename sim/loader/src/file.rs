@@ -26,6 +26,16 @@ pub struct MappedFile {
     pub(crate) frames: Mutex<BTreeMap<u64, Vec<Frame>>>,
 }
 
+/// An empty file in the memory of the machine, which ends with its last descriptor and mapping.
+pub fn memory_file() -> io::Result<File> {
+    // SAFETY: the name is a C string.
+    match unsafe { libc::memfd_create(c"seedbed".as_ptr(), libc::MFD_CLOEXEC) } {
+        -1 => Err(io::Error::last_os_error()),
+        // SAFETY: nothing else owns the new descriptor.
+        descriptor => Ok(unsafe { File::from_raw_fd(descriptor) }),
+    }
+}
+
 /// The headers of an ELF file.
 pub(crate) struct Elf<'a> {
     pub header: &'a FileHeader64<Le>,
@@ -54,12 +64,7 @@ impl MappedFile {
 
     /// The library that takes frequent calls past the trap: see `guest/preload.rs`.
     pub fn preloaded_library() -> io::Result<MappedFile> {
-        // SAFETY: the name is a C string, and nothing else owns the new descriptor.
-        let mut file = match unsafe { libc::memfd_create(c"preload.so".as_ptr(), libc::MFD_CLOEXEC) } {
-            -1 => return Err(io::Error::last_os_error()),
-            // SAFETY: as above.
-            descriptor => unsafe { File::from_raw_fd(descriptor) },
-        };
+        let mut file = memory_file()?;
         file.write_all(include_bytes!(concat!(env!("OUT_DIR"), "/preload.so")))?;
         MappedFile::of(Path::new(""), file)
     }

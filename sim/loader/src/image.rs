@@ -5,13 +5,14 @@
 
 use std::alloc::{Layout, handle_alloc_error};
 use std::cell::RefCell;
+use std::fs::File;
 use std::io;
 use std::ops::Range;
 use std::os::fd::AsRawFd;
 use std::rc::{Rc, Weak};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use libc::{EEXIST, EINVAL, ENOMEM, MAP_ANONYMOUS, MAP_FIXED, MAP_FIXED_NOREPLACE, MAP_NORESERVE, MAP_PRIVATE};
+use libc::{EEXIST, EINVAL, ENOMEM, MAP_FIXED, MAP_FIXED_NOREPLACE, MAP_NORESERVE, MAP_PRIVATE};
 
 use crate::{ADDRESSES, LoadError, MappedFile, Memory, PAGE, arch};
 
@@ -50,6 +51,17 @@ pub(crate) struct Text {
     pub offset: u64,
 }
 
+/// What a mapping shows. A file comes with an offset.
+#[derive(Clone, Copy)]
+pub enum Source<'a> {
+    /// Zeros, which are private: the process has no children.
+    Zeros,
+    /// A private copy of an ELF file.
+    Elf(&'a Arc<MappedFile>, u64),
+    /// A [`memory_file`](crate::memory_file), which stores change.
+    Shared(&'a File, u64),
+}
+
 /// The memory of one process. Dropping it unmaps all of it, and runs none of its code.
 pub struct Image {
     turn: Rc<Turn>,
@@ -86,7 +98,7 @@ impl Image {
 
     /// What the pointers of the program may reach.
     pub fn memory(&self) -> Memory {
-        Memory { start: self.range.start, end: self.range.end }
+        Memory { start: self.range.start, end: self.range.end, unprotect: |_, _| false }
     }
 
     /// The addresses of the dynamic linker; empty for a static executable.
@@ -129,13 +141,12 @@ impl Image {
         self.find(len).inspect(|range| self.mark(range.clone(), true))
     }
 
-    /// mmap(2), of zeros or of an ELF file from an offset on. All mappings are private: the process has no children,
-    /// and files are read-only. The address matters only with `MAP_FIXED` or `MAP_FIXED_NOREPLACE`.
+    /// mmap(2). The address matters only with `MAP_FIXED` or `MAP_FIXED_NOREPLACE`.
     pub fn mmap(
         &mut self,
         (address, len): (usize, usize),
         (protection, flags): (i32, i32),
-        file: Option<(&Arc<MappedFile>, u64)>,
+        source: Source<'_>,
     ) -> Result<usize, i32> {
         let is_fixed = flags & (MAP_FIXED | MAP_FIXED_NOREPLACE) != 0;
         let range = if is_fixed { self.pages(address, len) } else { self.find(len) }?;
@@ -143,15 +154,18 @@ impl Image {
         {
             return Err(EEXIST);
         }
-        let (kind, descriptor, offset) = match file {
-            Some((file, offset)) => (0, file.file.as_ref().ok_or(libc::ENODEV)?.as_raw_fd(), offset),
-            None => (MAP_ANONYMOUS, -1, 0),
+        let (kind, descriptor, offset) = match source {
+            Source::Zeros => (MAP_PRIVATE | libc::MAP_ANONYMOUS, -1, 0),
+            Source::Elf(file, offset) => (MAP_PRIVATE, file.file.as_ref().ok_or(libc::ENODEV)?.as_raw_fd(), offset),
+            Source::Shared(file, offset) => (libc::MAP_SHARED, file.as_raw_fd(), offset),
         };
-        let flags = kind | MAP_PRIVATE | MAP_FIXED | MAP_NORESERVE;
+        let flags = kind | MAP_FIXED | MAP_NORESERVE;
         // SAFETY: the range is the image's own, and holds no Rust value.
         allocated(unsafe { libc::mmap(range.start as _, len, protection, flags, descriptor, offset as i64) }, len)?;
         self.mark(range.clone(), true);
-        if let Some((file, offset)) = file.filter(|_| protection & libc::PROT_EXEC != 0) {
+        if let Source::Elf(file, offset) = source
+            && protection & libc::PROT_EXEC != 0
+        {
             self.texts.push(Text { range: range.clone(), file: file.clone(), offset });
         }
         Ok(range.start)
@@ -173,11 +187,17 @@ impl Image {
         // SAFETY: as in `mmap`.
         let result = unsafe { libc::mprotect(address as _, len, protection) };
         if result == -1 {
-            // `ENOMEM` may mean a hole in the range, and not a lack of memory. This call only checks for holes.
-            // SAFETY: as in `mmap`.
-            checked(unsafe { libc::msync(address as _, len, libc::MS_ASYNC) })?;
+            // `ENOMEM` may mean a hole in the range, and not a lack of memory.
+            self.check_mapped(address, len)?;
         }
         allocated(result as isize as _, len)
+    }
+
+    /// Fails with `ENOMEM` if the range has a hole.
+    pub fn check_mapped(&self, address: usize, len: usize) -> Result<(), i32> {
+        self.pages(address, len)?;
+        // SAFETY: with this flag the call has no effect.
+        checked(unsafe { libc::msync(address as _, len, libc::MS_ASYNC) })
     }
 
     /// mremap(2). A mapping grows only by moving.
@@ -207,7 +227,9 @@ impl Image {
         if (self.heap.start..=self.heap_limit).contains(&wanted) {
             let [old, new] = [self.heap.end, wanted].map(|end| end.next_multiple_of(PAGE));
             let protection = if new > old { libc::PROT_READ | libc::PROT_WRITE } else { libc::PROT_NONE };
-            if old == new || self.mmap((old.min(new), old.abs_diff(new)), (protection, MAP_FIXED), None).is_ok() {
+            if old == new
+                || self.mmap((old.min(new), old.abs_diff(new)), (protection, MAP_FIXED), Source::Zeros).is_ok()
+            {
                 self.heap.end = wanted;
             }
         }

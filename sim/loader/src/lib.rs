@@ -42,8 +42,8 @@ use std::ops::Range;
 pub use arch::{check_platform, trap_system_calls};
 pub use backtrace::Frame;
 pub use exec::{Exec, STACK};
-pub use file::MappedFile;
-pub use image::{Image, SLOTS};
+pub use file::{MappedFile, memory_file};
+pub use image::{Image, SLOTS, Source};
 pub use memory::{BadAddress, Memory, Plain};
 pub use thread::{Counters, Thread, Trap};
 

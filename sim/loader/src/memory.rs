@@ -39,6 +39,7 @@ unsafe impl<T: Plain, const N: usize> Plain for [T; N] {}
 pub struct Memory {
     pub(crate) start: usize,
     pub(crate) end: usize,
+    pub(crate) unprotect: fn(usize, usize) -> bool,
 }
 
 impl Memory {
@@ -48,7 +49,13 @@ impl Memory {
     ///
     /// Each other address that is used with the result must be valid for its access.
     pub unsafe fn of_simulator() -> Memory {
-        Memory { start: PAGE, end: usize::MAX }
+        Memory { start: PAGE, end: usize::MAX, unprotect: |_, _| false }
+    }
+
+    /// The same memory, in which pages may be read-only until their first write. A write that faults calls `unprotect`
+    /// with its address and its length, and is repeated if that returns true.
+    pub fn with_unprotect(self, unprotect: fn(usize, usize) -> bool) -> Memory {
+        Memory { unprotect, ..self }
     }
 
     /// Copies `len` bytes between the caller's `address` and a buffer.
@@ -60,7 +67,9 @@ impl Memory {
     unsafe fn copy(self, address: usize, to: *mut u8, from: *const u8, len: usize) -> Result<(), BadAddress> {
         let is_own = address >= self.start && address.checked_add(len).is_some_and(|end| end <= self.end);
         // SAFETY: an image holds no Rust value, and a fault in it only ends the copy.
-        if len == 0 || is_own && unsafe { arch::copy(to, from, len) } == 0 { Ok(()) } else { Err(BadAddress) }
+        let copy = || unsafe { arch::copy(to, from, len) } == 0;
+        let again = || to.addr() == address && (self.unprotect)(address, len) && copy();
+        if len == 0 || is_own && (copy() || again()) { Ok(()) } else { Err(BadAddress) }
     }
 
     /// Reads a value, which need not be aligned.

@@ -115,7 +115,7 @@ impl Thread {
 
     pub(super) fn close(&self, number: i32) -> Result {
         let closed = self.process.descriptors.borrow_mut().entry(number)?.take();
-        drop(closed);
+        closed.inspect(|(file, _)| self.release_record_locks(file));
         Ok(0)
     }
 
@@ -128,7 +128,8 @@ impl Thread {
         let index = new.wrapping_sub(table.first) as usize;
         require(index < self.max_descriptors(), EBADF)?;
         let closed = table.set(index, file, flags);
-        drop((table, closed));
+        drop(table);
+        closed.inspect(|(file, _)| self.release_record_locks(file));
         Ok(new as usize)
     }
 

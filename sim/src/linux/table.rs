@@ -132,9 +132,14 @@ impl Thread {
 
             // Memory.
             S::mmap => self.mmap((a, b), (c as _, d as _), e as _, f as _).await,
-            S::munmap | S::mprotect | S::mremap | S::madvise | S::brk => self.change_memory(call, [a, b, c, d]),
-            // Nothing is swapped out, and no mapping is shared.
-            S::mlock | S::munlock | S::mlockall | S::munlockall | S::msync => Ok(0),
+            S::munmap => self.munmap(a, b),
+            S::mprotect => self.mprotect(a, b, c as _),
+            S::mremap => self.mremap(a, b, c, d as _),
+            S::madvise => self.madvise(a, b, c as _),
+            S::msync => self.msync(a, b, c as _).await,
+            S::brk => self.brk(a),
+            // Nothing is swapped out.
+            S::mlock | S::munlock | S::mlockall | S::munlockall => Ok(0),
 
             // Threads.
             S::clone if a as i32 & libc::CLONE_THREAD != 0 => self.clone_thread(a as _, b, (c, d), e),

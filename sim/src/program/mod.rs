@@ -30,7 +30,7 @@
 //!
 //! | family | answered | declined | refused |
 //! |---|---|---|---|
-//! | files | the node's disk, as in [`boundary`](crate::boundary); private mappings; `/dev/null`, `/dev/zero`, `/dev/urandom`, `/etc/hosts`; [mounted](Program::mount) folders | links, `O_TMPFILE`, `sendfile`; `/proc` and `/sys` do not exist | shared mappings, times and attributes of files, `statfs`, flags of renames, io_uring, inotify |
+//! | files | the node's disk, as in [`boundary`](crate::boundary); [mappings](#shared-mappings); `/dev/null`, `/dev/zero`, `/dev/urandom`, `/etc/hosts`; [mounted](Program::mount) folders | links, `O_TMPFILE`, `sendfile`; `/proc` and `/sys` do not exist | times and attributes of files, `statfs`, flags of renames, io_uring, inotify |
 //! | sockets | TCP and UDP over IPv4: see [`net`](crate::net); pairs of stream sockets | IPv6, Unix sockets with names, netlink | urgent data, control messages, `sendmmsg`, rare options |
 //! | readiness | epoll, `poll`, `select`, pipes, eventfd, timerfd | | signalfd |
 //! | threads | `clone`, futexes, `sched_yield` | `clone3`, `rseq` | `fork`, `exec`, priority inheritance |
@@ -40,6 +40,17 @@
 //! `rdrand` and `cpuid` cannot be trapped. A sweep with `--verify` finds a program that depends on the first.
 //! `pthread_cancel` does not end a thread that waits in a read, a write or a poll. A robust mutex stays locked when its
 //! owner ends.
+//!
+//! # Shared mappings
+//!
+//! A file that is mapped with `MAP_SHARED` shows the page cache: reads, writes and the mappings of all programs of the
+//! node see the same bytes, and share futexes there. A store makes its page dirty, as a write does. So a kill keeps it,
+//! and a loss of power may keep it or not, until `fsync` or `msync` with `MS_SYNC` has made it durable. An access beyond
+//! the end of the file is `program:NAME:SIGBUS`, as is a store for which the disk has no room.
+//!
+//! Of the stores that a thread makes between two system calls or preemptions, a crash sees each page only as they left
+//! it. Loads and stores take no time, and meet no errors of the device: an unreadable sector has zeros. A private
+//! mapping is a copy of the file.
 //!
 //! # Threads
 //!

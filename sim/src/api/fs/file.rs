@@ -48,6 +48,16 @@ impl File {
         File { handle: Rc::new(Handle::new(inode.clone())), inode, access, path: path.into(), owner }
     }
 
+    /// The path by which it was opened.
+    pub(crate) fn path(&self) -> &str {
+        &self.path
+    }
+
+    /// The number of its inode.
+    pub(crate) fn number(&self) -> u64 {
+        self.inode.number
+    }
+
     /// Runs `op` on the inode, if the handle belongs to the running incarnation.
     async fn with<R>(&self, op: impl FnOnce(&mut World, &Inode) -> io::Result<R>) -> io::Result<R> {
         on_disk(|world| {
@@ -256,6 +266,24 @@ impl File {
             Ok(())
         };
         self.change("punch", range.clone(), punch).await
+    }
+
+    /// The file in memory that shared mappings show. If there is none, `create` provides an empty one.
+    pub(crate) fn mirror(&self, create: fn() -> io::Result<std::fs::File>) -> io::Result<Rc<std::fs::File>> {
+        self.inode.content.borrow_mut().bytes.mirror(create)
+    }
+
+    /// Writes a dirty page of a shared mapping, up to the end of the file. Also after an error, `page` then has the
+    /// bytes of the page cache.
+    pub(crate) async fn store(&self, page: &mut [u8], offset: u64) -> io::Result<()> {
+        let len = self.inode.content.borrow().readable(page.len(), offset);
+        let write = |content: &mut Content, stamp| match content.write(&page[..len], offset, stamp)? {
+            written if written < len => Err(error::no_space()),
+            _ => Ok(()),
+        };
+        let stored = self.change("store", offset..offset + len as u64, write).await;
+        self.inode.content.borrow().bytes.read(offset as usize, page);
+        stored
     }
 
     /// Performs and records a change that takes no time.

@@ -1,8 +1,11 @@
 //! The page cache of a file. Clones share their pages until they write them, and a hole takes no memory.
 
+use std::fs::File;
 use std::hash::{Hash, Hasher};
+use std::io;
 use std::ops::Range;
-use std::rc::Rc;
+use std::os::unix::fs::FileExt;
+use std::rc::{Rc, Weak};
 
 /// The size of a page, and of a block of the file system, in bytes.
 pub(super) const PAGE: usize = 4096;
@@ -15,6 +18,26 @@ pub(crate) struct Pages {
     len: usize,
     /// Holes at the end are left out.
     pages: Vec<Option<Rc<[u8; PAGE]>>>,
+    mirror: Mirror,
+}
+
+/// A file in the machine's memory that follows each change of the bytes, as long as programs map it. A clone has none.
+#[derive(Debug, Default)]
+struct Mirror(Weak<File>);
+
+impl Clone for Mirror {
+    fn clone(&self) -> Mirror {
+        Mirror::default()
+    }
+}
+
+impl Mirror {
+    #[inline]
+    fn follow(&self, change: impl FnOnce(&File) -> io::Result<()>) {
+        if let Some(file) = self.0.upgrade() {
+            change(&file).expect("the machine has memory for a mapped file");
+        }
+    }
 }
 
 /// Splits a range at the boundaries of pages.
@@ -43,6 +66,7 @@ impl Pages {
 
     /// Overwrites bytes, and extends the sequence to their end.
     pub(crate) fn write(&mut self, offset: usize, data: &[u8]) {
+        self.mirror.follow(|file| file.write_all_at(data, offset as u64));
         let end = offset + data.len();
         self.len = self.len.max(end);
         if self.pages.len() < end.div_ceil(PAGE) {
@@ -56,6 +80,7 @@ impl Pages {
 
     /// Truncates the sequence, or extends it with zeros.
     pub(crate) fn resize(&mut self, len: usize) {
+        self.mirror.follow(|file| file.set_len(len as u64));
         if len < self.len {
             self.pages.truncate(len.div_ceil(PAGE));
             if let Some(Some(last)) = self.pages.get_mut(len / PAGE) {
@@ -63,6 +88,20 @@ impl Pages {
             }
         }
         self.len = len;
+    }
+
+    /// The file that follows these bytes. If there is none, `create` provides an empty one.
+    pub(crate) fn mirror(&mut self, create: fn() -> io::Result<File>) -> io::Result<Rc<File>> {
+        if let Some(file) = self.mirror.0.upgrade() {
+            return Ok(file);
+        }
+        let file = Rc::new(create()?);
+        for (offset, page) in (0..).step_by(PAGE).zip(&self.pages) {
+            page.iter().try_for_each(|page| file.write_all_at(&**page, offset))?;
+        }
+        file.set_len(self.len as u64)?;
+        self.mirror = Mirror(Rc::downgrade(&file));
+        Ok(file)
     }
 
     pub(crate) fn to_vec(&self) -> Vec<u8> {

@@ -1,13 +1,13 @@
-//! Locks that belong to an open file description: flock(2), and the `F_OFD_` locks of fcntl(2).
+//! Locks of files. Those of flock(2) and the `F_OFD_` locks of fcntl(2) belong to an open file description.
 //!
-//! POSIX record locks belong to a process. They never conflict here, also not between two programs of one node.
+//! POSIX record locks belong to a process, which loses them when it closes any descriptor of their file.
 
 use std::cell::{Cell, RefCell};
 use std::ops::Range;
 use std::rc::Rc;
 
 use crate::base::wait_queue::{ANY, WaitQueue};
-use crate::linux::descriptors::OpenFile;
+use crate::linux::descriptors::{Object, OpenFile};
 use crate::linux::errno::*;
 use crate::linux::streams::announce;
 use crate::linux::{Result, Thread, require};
@@ -17,11 +17,21 @@ const WHOLE: Range<u64> = 0..u64::MAX;
 #[derive(Clone)]
 struct Lock {
     owner: u64,
+    process: i32,
     inode: u64,
     /// Locks of flock and of fcntl do not conflict.
     is_flock: bool,
     range: Range<u64>,
     is_exclusive: bool,
+}
+
+impl Lock {
+    /// As a `struct flock`, with zeros for its padding.
+    fn describe(&self) -> [u64; 4] {
+        let Range { start, end } = self.range;
+        let kind = if self.is_exclusive { libc::F_WRLCK } else { libc::F_RDLCK };
+        [kind as u64, start, if end == u64::MAX { 0 } else { end - start }, u64::from(self.process as u32)]
+    }
 }
 
 /// The locks of a node.
@@ -36,30 +46,35 @@ crate::node_local! {
     static LOCKS: Rc<Locks> = Rc::default();
 }
 
-/// The locks of one open file, which end with it.
+/// The locks of an open file or of a process on one file, which end with it.
 pub(crate) struct Owner {
     locks: Rc<Locks>,
     number: u64,
+    /// -1 for an open file.
+    process: i32,
     inode: u64,
 }
 
 impl Owner {
-    fn of(inode: u64) -> Owner {
-        LOCKS.with(|locks| Owner { locks: locks.clone(), number: locks.owners.replace(locks.owners.get() + 1), inode })
+    fn of(process: i32, inode: u64) -> Owner {
+        let locks = LOCKS.with(Rc::clone);
+        Owner { number: locks.owners.replace(locks.owners.get() + 1), locks, process, inode }
     }
 
     fn request(&self, is_flock: bool, range: Range<u64>, is_exclusive: bool) -> Lock {
-        Lock { owner: self.number, inode: self.inode, is_flock, range, is_exclusive }
+        Lock { owner: self.number, process: self.process, inode: self.inode, is_flock, range, is_exclusive }
     }
 
-    fn conflicts(&self, wanted: &Lock) -> bool {
-        self.locks.held.borrow().iter().any(|held| {
+    /// A lock that is in the way.
+    fn conflict(&self, wanted: &Lock) -> Option<Lock> {
+        let conflicts = |held: &&Lock| {
             (held.inode, held.is_flock) == (wanted.inode, wanted.is_flock)
                 && held.owner != wanted.owner
                 && held.range.start < wanted.range.end
                 && wanted.range.start < held.range.end
                 && (held.is_exclusive || wanted.is_exclusive)
-        })
+        };
+        self.locks.held.borrow().iter().find(conflicts).cloned()
     }
 
     /// Unlocks a range. The bytes before and after it stay locked.
@@ -78,9 +93,9 @@ impl Owner {
     }
 
     async fn acquire(&self, thread: &Thread, wanted: Lock, waits: bool) -> Result {
-        require(waits || !self.conflicts(&wanted), EAGAIN)?;
+        require(waits || self.conflict(&wanted).is_none(), EAGAIN)?;
         let mut attempt = |waker: &_| {
-            if !self.conflicts(&wanted) {
+            if self.conflict(&wanted).is_none() {
                 return Some(Ok(0));
             }
             self.locks.released.sleep(ANY, waker);
@@ -102,7 +117,23 @@ impl Drop for Owner {
 impl Thread {
     async fn owner<'a>(&self, open: &'a OpenFile) -> Result<&'a Owner> {
         let inode = self.stat(open).await?.inode;
-        Ok(open.locks.get_or_init(|| Owner::of(inode)))
+        Ok(open.locks.get_or_init(|| Owner::of(-1, inode)))
+    }
+
+    fn record_locks(&self, inode: u64) -> Rc<Owner> {
+        let mut owners = self.process.record_locks.borrow_mut();
+        owners.iter().find(|owner| owner.inode == inode).cloned().unwrap_or_else(|| {
+            let owner = Rc::new(Owner::of(self.process.id, inode));
+            owners.push(owner.clone());
+            owner
+        })
+    }
+
+    /// The process has closed a descriptor of this file.
+    pub(in crate::linux) fn release_record_locks(&self, open: &OpenFile) {
+        if let Object::Regular(regular) = &open.object {
+            self.process.record_locks.borrow_mut().retain(|owner| owner.inode != regular.file.number() + 1);
+        }
     }
 
     pub(crate) async fn flock(&self, number: i32, operation: i32) -> Result {
@@ -120,7 +151,9 @@ impl Thread {
 
     /// The locking operations of fcntl(2).
     pub(crate) async fn lock_range(&self, open: &OpenFile, operation: i32, address: usize) -> Result {
-        let (lock, owner): (libc::flock, _) = (self.memory.read(address)?, self.owner(open).await?);
+        let (lock, of_file): (libc::flock, _) = (self.memory.read(address)?, self.owner(open).await?);
+        let of_process = (operation < libc::F_OFD_GETLK).then(|| self.record_locks(of_file.inode));
+        let owner = of_process.as_deref().unwrap_or(of_file);
         let base = match i32::from(lock.l_whence) {
             libc::SEEK_SET => 0,
             libc::SEEK_CUR => open.offset.get(),
@@ -135,11 +168,12 @@ impl Thread {
             if kind == libc::F_WRLCK { open.is_writable() } else { kind == libc::F_UNLCK || open.is_readable() };
         require(is_allowed || matches!(operation, libc::F_GETLK | libc::F_OFD_GETLK), EBADF)?;
         match operation {
-            libc::F_OFD_GETLK if owner.conflicts(&wanted) => {}
-            libc::F_OFD_GETLK | libc::F_GETLK => self.memory.write(address, libc::F_UNLCK as i16)?,
-            libc::F_SETLK | libc::F_SETLKW => {}
+            libc::F_OFD_GETLK | libc::F_GETLK => match owner.conflict(&wanted) {
+                Some(held) => self.memory.write(address, held.describe())?,
+                None => self.memory.write(address, libc::F_UNLCK as i16)?,
+            },
             _ if kind == libc::F_UNLCK => owner.release(false, &wanted.range),
-            _ => return owner.acquire(self, wanted, operation == libc::F_OFD_SETLKW).await,
+            _ => return owner.acquire(self, wanted, matches!(operation, libc::F_SETLKW | libc::F_OFD_SETLKW)).await,
         }
         Ok(0)
     }

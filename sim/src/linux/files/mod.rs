@@ -29,7 +29,7 @@ use crate::api::fs;
 
 /// An open file on the node's disk.
 pub(crate) struct Regular {
-    file: fs::File,
+    pub(super) file: fs::File,
 }
 
 /// A file that is not on the node's disk.

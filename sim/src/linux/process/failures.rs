@@ -186,8 +186,8 @@ impl Thread {
     fn activity(&self) -> String {
         use Sysno::*;
         let first = self.context().call().1[0];
-        match (self.call.get(), self.process.futex_of(self.id)) {
-            (_, Some(address)) => format!("waits for the futex at {address:#x}"),
+        match (self.call.get(), self.process.waits_for_futex(self.id)) {
+            (_, true) => format!("waits for the futex at {first:#x}"),
             (
                 Some(
                     call @ (read | readv | recvfrom | recvmsg | write | writev | sendto | sendmsg | connect | accept4),
@@ -247,14 +247,30 @@ impl Thread {
             libc::SIGSEGV if address.abs_diff(self.context().stack()) < NEAR_STACK => {
                 ("stack-overflow".to_owned(), "overflowed its stack".to_owned())
             }
-            libc::SIGSEGV | libc::SIGBUS => {
-                (signal_name(signal), format!("got {} at the address {address:#x}", signal_name(signal)))
-            }
+            libc::SIGSEGV => (signal_name(signal), format!("got SIGSEGV at the address {address:#x}")),
+            libc::SIGBUS => (signal_name(signal), self.bus_error(address, "beyond the end of the file")),
             libc::SIGABRT => (signal_name(signal), "aborted".to_owned()),
             _ => (signal_name(signal), format!("got {}", signal_name(signal))),
         };
+        self.die(signal, &how, &what, &frames);
+    }
+
+    /// The page cache does not take a dirty page of a shared mapping.
+    #[cold]
+    pub(super) fn fail_store(&self, address: usize, error: &std::io::Error) {
+        let why = format!("and its last store there has failed: {error}");
+        self.die(libc::SIGBUS, "SIGBUS", &self.bus_error(address, &why), &self.frames());
+    }
+
+    fn bus_error(&self, address: usize, why: &str) -> String {
+        let place = self.process.mappings.place(address);
+        let place = place.map(|(file, offset)| format!(", which is byte {offset} of {}, {why}", file.path()));
+        format!("got SIGBUS at the address {address:#x}{}", place.unwrap_or_default())
+    }
+
+    fn die(&self, signal: i32, how: &str, what: &str, frames: &[Frame]) {
         let place = frames.iter().find(|frame| is_own(frame)).map(|frame| &*frame.function);
-        self.process.fail_node(&how, place, &format!("died: {} {what}{}", self.title(), show(&frames)));
+        self.process.fail_node(how, place, &format!("died: {} {what}{}", self.title(), show(frames)));
         self.process.end(End::Signaled(signal));
     }
 

@@ -1,20 +1,28 @@
 //! The calls on the address space. The image does the work.
 
 use libc::{MAP_ANONYMOUS, MAP_PRIVATE, PROT_READ, PROT_WRITE};
-use loader::{Image, PAGE};
+use loader::{Image, PAGE, Source};
 
+use super::mappings::pages;
 use crate::base::Errno;
 use crate::linux::descriptors::Object;
 use crate::linux::errno::*;
 use crate::linux::files::ReadOnly;
-use crate::linux::{Result, Sysno, Thread, require};
+use crate::linux::{Result, Thread, require};
 
 impl Thread {
-    fn image<T>(&self, change: impl FnOnce(&mut Image) -> std::result::Result<T, i32>) -> Result<T> {
+    pub(super) fn image<T>(&self, change: impl FnOnce(&mut Image) -> std::result::Result<T, i32>) -> Result<T> {
         match &mut *self.process.image.borrow_mut() {
             Some(image) => change(image).map_err(Errno),
             None => Err(self.refuse("blocking code cannot map files: run the code as a program, or use plain reads")),
         }
+    }
+
+    /// Maps pages, in place of those that were there.
+    pub(super) fn map(&self, range: (usize, usize), how: (i32, i32), source: Source<'_>) -> Result {
+        let address = self.image(|image| image.mmap(range, how, source))?;
+        self.process.mappings.remove(&pages(address, range.1));
+        Ok(address)
     }
 
     pub(crate) async fn mmap(
@@ -26,22 +34,22 @@ impl Thread {
     ) -> Result {
         require(range.1 > 0 && offset.is_multiple_of(PAGE as u64), EINVAL)?;
         if flags & MAP_ANONYMOUS != 0 {
-            return self.image(|image| image.mmap(range, (protection, flags), None));
+            return self.map(range, (protection, flags), Source::Zeros);
         }
         let (file, is_private) = (self.file(number)?, flags & libc::MAP_TYPE == MAP_PRIVATE);
         require(file.is_readable() && (is_private || file.is_writable() || protection & PROT_WRITE == 0), EACCES)?;
         match &file.object {
             Object::ReadOnly(ReadOnly::Machine(file)) if file.mapped.is_elf() => {
-                self.image(|image| image.mmap(range, (protection, flags), Some((&file.mapped, offset))))
+                self.map(range, (protection, flags), Source::Elf(&file.mapped, offset))
             }
-            Object::Regular(_) if !is_private => Err(self.refuse(
-                "shared mappings of files are not simulated: look for a setting that uses plain reads and writes",
-            )),
+            Object::Regular(regular) if !is_private => {
+                self.map_shared(range, (protection, flags), (&file, &regular.file), offset)
+            }
             // A private mapping need not show later writes to its file, so a copy will do.
             Object::Regular(_) | Object::ReadOnly(_) => {
                 let mut bytes = Vec::new();
                 self.read_file(&file, offset, range.1, &mut bytes).await?;
-                let address = self.image(|image| image.mmap(range, (PROT_READ | PROT_WRITE, flags), None))?;
+                let address = self.map(range, (PROT_READ | PROT_WRITE, flags), Source::Zeros)?;
                 self.memory.write_bytes(address, &bytes)?;
                 self.image(|image| image.mprotect(address, range.1, protection)).map(|()| address)
             }
@@ -49,21 +57,35 @@ impl Thread {
         }
     }
 
-    /// munmap(2), mprotect(2), mremap(2), madvise(2) or brk(2).
-    pub(crate) fn change_memory(&self, call: Sysno, [address, len, third, flags]: [usize; 4]) -> Result {
-        if call == Sysno::mremap && flags as i32 & !libc::MREMAP_MAYMOVE != 0 {
+    pub(crate) fn munmap(&self, address: usize, len: usize) -> Result {
+        self.image(|image| image.munmap(address, len))?;
+        self.process.mappings.remove(&pages(address, len));
+        Ok(0)
+    }
+
+    pub(crate) fn mremap(&self, address: usize, len: usize, new_len: usize, flags: i32) -> Result {
+        if flags & !libc::MREMAP_MAYMOVE != 0 {
             return Err(self.refuse("only the flag `MREMAP_MAYMOVE` is simulated"));
         }
-        self.image(|image| match (call, third as i32) {
-            (Sysno::munmap, _) => image.munmap(address, len).map(|()| 0),
-            (Sysno::mprotect, protection) => image.mprotect(address, len, protection).map(|()| 0),
-            (Sysno::mremap, _) => image.mremap(address, len, third, flags as i32 != 0),
+        let new = self.image(|image| image.mremap(address, len, new_len, flags != 0))?;
+        self.process.mappings.remap(pages(address, len), pages(new, new_len));
+        Ok(new)
+    }
+
+    pub(crate) fn madvise(&self, address: usize, len: usize, advice: i32) -> Result {
+        let is_shared = self.process.mappings.overlap(&pages(address, len));
+        match advice {
+            libc::MADV_FREE if is_shared => Err(EINVAL),
+            libc::MADV_REMOVE if is_shared => Err(self.refuse("`MADV_REMOVE` is not simulated: use `fallocate`")),
             // Linux discards freed pages when it needs memory, which would depend on the machine.
-            (Sysno::madvise, libc::MADV_DONTNEED | libc::MADV_FREE) => image.discard(address, len).map(|()| 0),
+            libc::MADV_DONTNEED | libc::MADV_FREE => self.image(|image| image.discard(address, len)).map(|()| 0),
             // The hints of Linux 5. Later advice, such as guard regions, has effects that callers probe for.
-            (Sysno::madvise, 0..=libc::MADV_POPULATE_WRITE) => Ok(0),
-            (Sysno::madvise, _) => Err(libc::EINVAL),
-            _ => Ok(image.brk(address)),
-        })
+            0..=libc::MADV_POPULATE_WRITE => Ok(0),
+            _ => Err(EINVAL),
+        }
+    }
+
+    pub(crate) fn brk(&self, wanted: usize) -> Result {
+        self.image(|image| Ok(image.brk(wanted)))
     }
 }

@@ -4,10 +4,12 @@
 //! |---|---|
 //! | `threads` | a thread as a task of the kernel: its time slices, its start and its end |
 //! | `failures` | how a program fails a run, and what its threads were doing |
+//! | `mappings` | shared mappings of files, and how their stores reach the disk |
 //! | `futex`, `signals`, `memory`, `time`, `system` | the calls of these families |
 
 mod failures;
 mod futex;
+mod mappings;
 mod memory;
 mod signals;
 mod system;
@@ -25,7 +27,7 @@ use loader::{Exec, Image, LoadError, Memory, SLOTS};
 pub(crate) use threads::Thread;
 
 use super::descriptors::{Descriptors, FIRST_OF_BLOCKING, Object};
-use super::files::{Directory, machine};
+use super::files::{Directory, Owner, machine};
 use super::streams::devices::{Console, Output};
 use super::streams::{announce, pipes};
 use crate::api::{node, task};
@@ -70,7 +72,9 @@ pub(crate) struct Process {
     /// Absent for blocking code, as is the image.
     pub(super) program: Option<Spawn>,
     image: RefCell<Option<Image>>,
+    mappings: mappings::Mappings,
     pub(super) descriptors: RefCell<Descriptors>,
+    pub(super) record_locks: RefCell<Vec<Rc<Owner>>>,
     pub(super) directory: RefCell<Directory>,
     /// The device number of its files.
     pub(super) device: u32,
@@ -78,7 +82,8 @@ pub(crate) struct Process {
     limits: RefCell<system::Limits>,
     /// In the order of their creation. Their tasks own them.
     threads: RefCell<Vec<Weak<Thread>>>,
-    futexes: RefCell<Vec<futex::Waiter>>,
+    /// Those of its node.
+    futexes: futex::Waiters,
     signals: signals::OfProcess,
     /// The last reading of its monotonic clock, in nanoseconds, and the steps of all its threads.
     last_reading: Cell<u64>,
@@ -103,20 +108,22 @@ impl Process {
     fn new(id: i32, program: Option<Spawn>, image: Option<Image>, device: u32) -> Rc<Process> {
         let first = if program.is_some() { 0 } else { FIRST_OF_BLOCKING };
         let console = Rc::new(Console::new(program.as_ref().is_some_and(|program| !program.is_server)));
-        let (directory, limits, threads, futexes, signals) = Default::default();
+        let (mappings, record_locks, directory, limits, threads, signals) = Default::default();
         let (last_reading, steps, input, is_terminating, end) = Default::default();
         let (image, descriptors) = (RefCell::new(image), RefCell::new(Descriptors::beginning_at(first)));
         Rc::new(Process {
             id,
             program,
             image,
+            mappings,
             descriptors,
+            record_locks,
             directory,
             device,
             umask: Cell::new(0o022),
             limits,
             threads,
-            futexes,
+            futexes: futex::WAITERS.with(Rc::clone),
             signals,
             last_reading,
             steps,
@@ -150,7 +157,8 @@ impl Process {
             env: &spawn.env,
             random,
         };
-        let (context, memory) = (image.exec(&exec)?, image.memory());
+        let unprotect = |address, len| Thread::running().is_some_and(|thread| thread.make_dirty(address, len));
+        let (context, memory) = (image.exec(&exec)?, image.memory().with_unprotect(unprotect));
         let process = Process::new(id, Some(spawn), Some(image), 1);
         let main = Thread::new(process.clone(), id, memory, Some(context));
         let [reader, writer] = pipes::End::pair(false);
@@ -201,6 +209,9 @@ impl Process {
             self.end.set(Some(end));
             self.threads().iter().for_each(|thread| thread.abort());
             drop((self.descriptors.replace(Descriptors::beginning_at(0)), self.image.take()));
+            self.mappings.remove(&(0..usize::MAX));
+            self.record_locks.take();
+            self.futexes.borrow_mut().retain(|waiter| waiter.process != self.id);
             if world::try_with(|world| world.kernel.current.alive) == Some(true) {
                 self.console.flush();
             }

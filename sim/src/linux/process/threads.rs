@@ -15,6 +15,8 @@ use std::time::Duration;
 
 use loader::{Counters, Memory, Plain, Trap};
 
+use super::futex::Key;
+use super::mappings::MAX_DIRTY;
 use super::{End, Process, next_id, signals};
 use crate::api::task::{self, AbortHandle};
 use crate::api::time::{self, Instant};
@@ -157,7 +159,14 @@ impl Thread {
         let mut burst = Burst::default();
         let mut slice = self.next_slice(&mut burst);
         while !self.has_exited.get() {
-            match if self.signals.is_interrupted.get() { Trap::Call } else { self.resume(&mut burst) } {
+            let trap = if self.signals.is_interrupted.get() { Trap::Call } else { self.resume(&mut burst) };
+            let is_page_fault = self.handle_page_fault(trap);
+            // The instruction that has faulted may need several pages at once.
+            if self.dirty_pages() > if is_page_fault { MAX_DIRTY } else { 0 } {
+                self.save_stores().await;
+            }
+            match trap {
+                _ if is_page_fault || self.has_exited.get() => continue,
                 Trap::Call => self.answer(&mut burst).await,
                 Trap::Preempt => {}
                 Trap::Counter => {
@@ -215,6 +224,10 @@ impl Thread {
             return self.fail_refused(number, &self.refusal.take());
         }
         self.finish_call(result);
+        // The call may have read into a shared mapping.
+        if self.dirty_pages() > 0 {
+            self.save_stores().await;
+        }
         // How the dynamic linker searches for libraries depends on the machine, so its calls leave no mark on a run.
         if self.is_in_linker.get() || self.has_exited.get() {
             return self.call.set(None);
@@ -356,7 +369,7 @@ impl Thread {
             return self.exit_group(code);
         }
         if self.memory.write(self.clear_on_exit.get(), 0u32).is_ok() {
-            self.process.wake_futex(self.clear_on_exit.get(), 1, u32::MAX);
+            self.process.wake_futex(Key::Address(self.clear_on_exit.get()), 1, u32::MAX);
         }
         self.process.check_for_deadlock();
         Ok(0)

@@ -17,7 +17,7 @@
 //! | `missing/../a` is found | The disk has no links, so `..` is resolved without a lookup. |
 //! | In a removed directory each path is `ENOENT`, even `.` | Paths are resolved from the root. |
 //! | The errno of a rename to `name/` that is wrong in two ways | Linux 7.3 checks the slash later than the model. |
-//! | `F_OFD_GETLK` does not describe the lock in the way | Linux may choose any of several. |
+//! | which lock in the way `F_OFD_GETLK` describes | Linux may choose any of several. |
 
 use std::ops::Range;
 use std::process::Command;

@@ -34,6 +34,11 @@ fn memory_is_mapped_and_registers_are_kept() {
 }
 
 #[test]
+fn shared_mappings_and_calls_see_one_file() {
+    as_on_linux("mappings");
+}
+
+#[test]
 fn a_bad_pointer_is_efault() {
     as_on_linux("pointers");
 }

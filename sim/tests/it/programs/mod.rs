@@ -3,6 +3,7 @@
 mod differential;
 mod failures;
 mod linux;
+mod mappings;
 mod nodes;
 
 use std::path::PathBuf;

@@ -68,7 +68,7 @@
 //!
 //! | symptom | remedy |
 //! |---|---|
-//! | `boundary:pthread_create`, `boundary:mmap` | look for a setting without threads and mapped files; the simulator has neither |
+//! | `boundary:pthread_create`, `boundary:mmap` | look for a setting without threads and mapped files; only programs have them |
 //! | the first transactions are lost, or the new file does not open | the crate does not create its file durably; [`create_once`] hides that defect, as in the adapter of Persy |
 //! | `sweep --verify` finds two different runs | a static outlives the run; seed it in `open` from [`sim::rand`], as the adapter of `lsm-tree` does for `fastrand` |
 //! | the crate is a log | append each batch as one record, and replay the records in `read`: see [`Batch::encode`] and [`Batch::apply`] |

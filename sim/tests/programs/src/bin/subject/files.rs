@@ -79,6 +79,7 @@ pub fn boots() {
     let mut synced = File::create("synced").unwrap();
     synced.write_all(b"x").and_then(|()| synced.sync_all()).and_then(|()| File::open(".")?.sync_all()).unwrap();
     fs::write("unsynced", b"x").unwrap();
+    crate::mappings::Map::of(&crate::mappings::create("mapped", 4096), 4096).set(0, 1);
     let (_loud, _memory) = (Loud, std::hint::black_box(vec![1u8; 256 << 10]));
     thread::spawn(|| thread::sleep(std::time::Duration::MAX)).join().unwrap();
 }

@@ -2,6 +2,7 @@
 
 mod failures;
 mod files;
+mod mappings;
 mod signals;
 mod sockets;
 mod threads;
@@ -28,6 +29,10 @@ fn main() {
         "files" => files::files(),
         "mounted" => files::mounted(&args[1]),
         "boots" => files::boots(),
+        "mappings" => mappings::mappings(),
+        "stores" => mappings::stores(&args[1]),
+        "neighbour" => mappings::neighbour(),
+        "sparse" => mappings::sparse(),
         "signals" => signals::signals(),
         "graceful" => signals::graceful(args[1].parse().unwrap()),
         "threads" => threads::threads(),
