@@ -15,7 +15,7 @@
 //! | the machine's memory, load, users, groups and settings: `sysinfo`, `getloadavg`, `getpwnam`, `setrlimit` | refused |
 //! | files, in [`crate::task::blocking`]: those of `std::fs` and the C library's calls on paths and open files, locks, directories, `fopen`, `mkstemp`; the working directory, which is `/` at first | virtual: the node's disk. There are no links, owners, permissions or timestamps |
 //! | `mmap` of such a file, io_uring, `fflush(NULL)`, `statvfs`, `shm_open`, times and attributes of files; stdin | refused |
-//! | files, in other code | refused |
+//! | files, in other code | calls on a file that blocking code has opened are virtual, unless they have to wait; all others are refused |
 //! | system calls by number: through `syscall`, and raw ones (`rustix`) on x86-64 with Linux 5.11 or later | calls on files, random bytes and clocks as above; those on the memory and the signals of the process pass through; all others are refused |
 //! | sockets, pipes, `poll`, `select`, name resolution, network interfaces | refused |
 //! | threads | refused |
@@ -31,7 +31,8 @@
 //! A refused call fails with "permission denied" and is a failure of the run, with the signature `boundary:CALL:FILE`.
 //! The failure names the node, the task, the call, its caller, and the replacement. A call that ends the process prints
 //! the same in a line that begins with [`FATAL_PREFIX`]. The host program of a test, outside of any node, may use files
-//! and the like, but no threads. Interception needs glibc on Linux; other platforms have only madsim's part.
+//! and the like, but no threads. A refused call in a destructor of a crashed node is no failure. Interception needs
+//! glibc on Linux; other platforms have only madsim's part.
 //!
 //! Further limits follow from madsim's design:
 //!

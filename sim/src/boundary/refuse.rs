@@ -67,6 +67,10 @@ pub(super) fn is_refused_because(kind: Kind, call: &str, about: Option<&str>, wh
         if world.kernel.current.node == NodeId::HOST && kind != Kind::Threads {
             return false;
         }
+        // A crashed machine runs no destructors, so theirs is no failure.
+        if world.kernel.current.node != NodeId::HOST && !world.kernel.current.alive {
+            return true;
+        }
         // Only the first refusal is reported.
         if world.kernel.halted {
             world.refused += 1;

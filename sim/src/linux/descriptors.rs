@@ -15,6 +15,15 @@ use super::{Result, Thread, require};
 /// that many of those.
 pub(crate) const FIRST_OF_BLOCKING: i32 = 1 << 20;
 
+/// The most descriptors of a process.
+pub(super) const MAX_DESCRIPTORS: i32 = 1 << 16;
+
+/// The first descriptor of the blocking code of an incarnation. A `File` may outlive its incarnation, and must not reach
+/// the files of a later one.
+pub(super) fn first_of_blocking(node: usize, incarnation: u32) -> i32 {
+    FIRST_OF_BLOCKING + ((incarnation as usize * 251 + node) % (1 << 14)) as i32 * MAX_DESCRIPTORS
+}
+
 /// What is open.
 pub(crate) enum Object {
     Regular(Regular),
@@ -98,6 +107,17 @@ impl Thread {
     #[inline]
     pub(super) fn file(&self, number: i32) -> Result<Rc<OpenFile>> {
         self.process.descriptors.borrow_mut().entry(number)?.as_ref().map(|(file, _)| file.clone()).ok_or(EBADF)
+    }
+
+    /// Whether a number is among those that the descriptors of its process may have.
+    pub(crate) fn owns(&self, number: i32) -> bool {
+        (0..MAX_DESCRIPTORS).contains(&number.wrapping_sub(self.process.descriptors.borrow().first))
+    }
+
+    /// The path by which a regular file was opened.
+    pub(crate) fn opened_as(&self, number: i32) -> Option<String> {
+        let open = self.file(number).ok()?;
+        if let Object::Regular(regular) = &open.object { Some(regular.file.path().to_owned()) } else { None }
     }
 
     /// Opens an object under the lowest free descriptor.

@@ -13,6 +13,7 @@ use corosensei::stack::{DefaultStack, Stack};
 use corosensei::{Coroutine, CoroutineResult, Yielder};
 
 use super::overflow;
+use crate::base::NodeId;
 use crate::world;
 
 /// The stack size of a std thread. Untouched pages take no memory.
@@ -27,6 +28,8 @@ struct Fiber {
     yielder: Cell<*const Yielder<(), ()>>,
     /// The waker of the current poll.
     waker: RefCell<Waker>,
+    /// The node of the current poll.
+    node: Cell<NodeId>,
     /// Set while the code is suspended.
     awaited: Cell<Option<Awaited>>,
     /// The lowest address of the stack, where its guard page begins.
@@ -61,6 +64,13 @@ thread_local! {
 /// assert_eq!(run.unwrap().failures, []);
 /// ```
 ///
+/// # Files that leave the code
+///
+/// A `std::fs::File` may outlive the code that opened it. Other code of its node can drop it, lock it, and make any
+/// call that takes no time. A call that has to wait, such as a sync, fails the run as `boundary:CALL:FILE`. So does the
+/// drop of a `BufWriter` with bytes, if writes take time. For the host and in other incarnations each call fails with
+/// `EBADF`, and a drop does nothing.
+///
 /// # Crashes
 ///
 /// A crash ends the code where it waits. Only the awaited future is dropped: a machine without power runs no
@@ -83,6 +93,7 @@ pub fn blocking<T: 'static>(code: impl FnOnce() -> T + 'static) -> impl Future<O
     let fiber = Rc::new(Fiber {
         yielder: Cell::new(std::ptr::null()),
         waker: RefCell::new(Waker::noop().clone()),
+        node: Cell::new(NodeId::HOST),
         awaited: Cell::new(None),
         limit: stack.limit().get(),
     });
@@ -131,9 +142,11 @@ unsafe fn drop_awaited<F>(future: *mut ()) {
     unsafe { std::ptr::drop_in_place(future.cast::<F>()) };
 }
 
-/// Whether the caller is blocking code.
+/// Whether the caller is blocking code. If that makes another node crash, the destructors of that node are not.
 pub(crate) fn is_blocking() -> bool {
-    !CURRENT.get().is_null()
+    // SAFETY: as in `block_on`.
+    let Some(fiber) = (unsafe { CURRENT.get().as_ref() }) else { return false };
+    world::with_if_released(|world| world.kernel.current.node).is_none_or(|node| node == fiber.node.get())
 }
 
 /// Whether an address is in the guard page of the running coroutine.
@@ -177,6 +190,7 @@ impl<T> Future for Blocking<T> {
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<T> {
         self.fiber.waker.borrow_mut().clone_from(cx.waker());
+        self.fiber.node.set(world::try_with(|world| world.kernel.current.node).unwrap_or(NodeId::HOST));
         let _entered = Entered::enter(&self.fiber);
         let before = std::thread::panicking();
         let resumed = self.stack.resume(());

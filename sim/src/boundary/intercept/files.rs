@@ -1,15 +1,17 @@
 //! The C library's file calls, which `table` lists, as system calls.
 //!
-//! In blocking code (see [`task::blocking`]) they go to the handlers that programs use. In other code of a run they are
-//! refused.
+//! In blocking code (see [`task::blocking`]) they go to the handlers that programs use. So do calls on its open files in
+//! other code, such as a destructor, unless they have to wait. All other calls of a run are refused.
 
 mod stdio;
 pub(super) mod table;
 
 use std::cell::RefCell;
 use std::ffi::{CStr, CString, c_char, c_int, c_uint, c_void};
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::atomic::AtomicPtr;
+use std::task::{Context, Poll, Waker};
 
 use loader::Memory;
 
@@ -19,27 +21,53 @@ use crate::api::task;
 use crate::base::Errno;
 use crate::linux::errno::REFUSED;
 use crate::linux::{FIRST_OF_BLOCKING, Process, Sysno, Thread};
+use crate::world::with_if_released;
 
 crate::node_local! {
     // SAFETY: only `simulate` makes calls, and its callers answer for the pointers.
     static THREAD: Rc<Thread> = Process::of_blocking_code(unsafe { Memory::of_simulator() });
 }
 
-/// Performs a system call of blocking code.
+const CANNOT_WAIT: &str =
+    "the call has to wait, which only blocking code can: use, flush and drop the file in `sim::task::blocking`";
+
+/// The thread of the running incarnation. The host has none, nor has a destructor of a crashed node.
+fn thread() -> Option<Rc<Thread>> {
+    (with_if_released(|world| world.kernel.current.alive) == Some(true)).then(|| THREAD.with(Rc::clone))
+}
+
+/// Performs a system call of blocking code, or one on a file that it has opened.
 ///
 /// # Safety
 ///
 /// The arguments have the types that the call requires.
 unsafe fn simulate<const N: usize>(call: Sysno, arguments: [Word; N]) -> Result<Word, Errno> {
-    let arguments = std::array::from_fn(|index| arguments.get(index).map_or(0, |word| *word as usize));
-    // The future owns the clone, so a crash drops the clone too.
-    match task::block_on(async { THREAD.with(Rc::clone).call(call, arguments).await }) {
-        Err(REFUSED) => {
-            is_refused_because(Kind::Files, call.name(), None, &THREAD.with(|thread| thread.refusal()));
-            Err(Errno(libc::EPERM))
+    let arguments: [usize; 6] = std::array::from_fn(|index| arguments.get(index).map_or(0, |word| *word as usize));
+    let file = matches!(subject(call), Some(Subject::Descriptors([0, ..]))).then_some(arguments[0] as c_int);
+    let is_foreign = |thread: &Thread| file.is_some_and(|file| is_simulated(file) && !thread.owns(file));
+    let Some(thread) = thread().filter(|thread| !is_foreign(thread)) else {
+        if task::is_blocking() && thread().is_none() {
+            // The node has crashed in this poll.
+            task::block_on(std::future::pending::<()>());
         }
-        result => result.map(|value| value as Word),
-    }
+        // A file of another incarnation is out of reach. std aborts if it drops one that is not open.
+        let drops = call == Sysno::close || (call, arguments[1] as c_int) == (Sysno::fcntl, libc::F_GETFD);
+        return if drops { Ok(0) } else { Err(Errno(libc::EBADF)) };
+    };
+    // The future owns the thread, so a crash drops that too.
+    let answer = async move { thread.call(call, arguments).await };
+    let answer = match task::is_blocking() {
+        true => Poll::Ready(task::block_on(answer)),
+        false => pin!(answer).poll(&mut Context::from_waker(Waker::noop())),
+    };
+    let why = match answer {
+        Poll::Ready(Err(REFUSED)) => THREAD.with(|thread| thread.refusal()),
+        Poll::Ready(result) => return result.map(|value| value as Word),
+        Poll::Pending => CANNOT_WAIT.to_owned(),
+    };
+    let path = file.and_then(|file| THREAD.with(|thread| thread.opened_as(file)));
+    is_refused_because(Kind::Files, call.name(), path.as_deref(), &why);
+    Err(Errno(libc::EPERM))
 }
 
 /// Converts a result to the C library's convention: `failed` and `errno` on error.
@@ -112,7 +140,7 @@ pub(super) unsafe fn handle(call: Sysno, arguments: [Word; 6]) -> Option<Word> {
 
 /// Whether a descriptor belongs to a simulated file.
 fn is_simulated(file: c_int) -> bool {
-    file >= FIRST_OF_BLOCKING && task::is_blocking()
+    file >= FIRST_OF_BLOCKING
 }
 
 /// # Safety

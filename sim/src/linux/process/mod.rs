@@ -26,7 +26,7 @@ use std::task::Poll;
 use loader::{Exec, Image, LoadError, Memory, SLOTS};
 pub(crate) use threads::Thread;
 
-use super::descriptors::{Descriptors, FIRST_OF_BLOCKING, Object};
+use super::descriptors::{Descriptors, Object, first_of_blocking};
 use super::files::{Directory, Owner, machine};
 use super::streams::devices::{Console, Output};
 use super::streams::{announce, pipes};
@@ -106,7 +106,7 @@ fn next_id() -> i32 {
 
 impl Process {
     fn new(id: i32, program: Option<Spawn>, image: Option<Image>, device: u32) -> Rc<Process> {
-        let first = if program.is_some() { 0 } else { FIRST_OF_BLOCKING };
+        let first = if program.is_some() { 0 } else { first_of_blocking(node::this().index(), node::incarnation()) };
         let console = Rc::new(Console::new(program.as_ref().is_some_and(|program| !program.is_server)));
         let (mappings, record_locks, directory, limits, threads, signals) = Default::default();
         let (last_reading, steps, input, is_terminating, end) = Default::default();

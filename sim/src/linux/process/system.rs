@@ -1,6 +1,7 @@
 //! The machine that a program sees: the same on every real one.
 
 use crate::api::node;
+use crate::linux::descriptors::MAX_DESCRIPTORS;
 use crate::linux::errno::*;
 use crate::linux::{Result, Thread, require};
 
@@ -17,7 +18,7 @@ impl Default for Limits {
     fn default() -> Limits {
         let mut limits = [[libc::RLIM_INFINITY; 2]; 16];
         limits[libc::RLIMIT_STACK as usize][0] = loader::STACK as u64;
-        limits[libc::RLIMIT_NOFILE as usize] = [65_536; 2];
+        limits[libc::RLIMIT_NOFILE as usize] = [MAX_DESCRIPTORS as u64; 2];
         Limits(limits)
     }
 }

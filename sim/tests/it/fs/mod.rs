@@ -8,6 +8,7 @@ mod damage;
 mod faults;
 mod files;
 mod model;
+mod outside;
 mod queue;
 mod real;
 mod space;

@@ -30,7 +30,7 @@ crate::node_local! {
 
 /// A cookie is the device of its incarnation, and the descriptor.
 fn device() -> usize {
-    THREAD.with(|thread| thread.device()) as usize
+    thread().map_or(0, |thread| thread.device() as usize)
 }
 
 /// Makes a call on the descriptor in a cookie. At exit the C library flushes the streams of crashed incarnations, which
@@ -40,7 +40,7 @@ fn device() -> usize {
 ///
 /// As for [`simulate`].
 unsafe fn on(cookie: usize, call: Sysno, second: Word, third: Word) -> Word {
-    if !task::is_blocking() || cookie >> 32 != device() {
+    if !is_inside() || cookie >> 32 != device() {
         return fail_with(libc::EBADF, -1);
     }
     // SAFETY: guaranteed by the caller.

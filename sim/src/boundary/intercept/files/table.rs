@@ -88,7 +88,7 @@ calls! {
     fopen64(path: *const c_char, mode: *const c_char) -> *mut c_void,
         path!("fopen", path, NULL, stdio::open(path, mode));
     fdopen(file: c_int, mode: *const c_char) -> *mut c_void, file!(file, NULL, stdio::wrap(file, mode));
-    fileno(stream: *mut c_void) -> c_int, task::is_blocking().then(|| stdio::number(stream)).flatten();
+    fileno(stream: *mut c_void) -> c_int, thread().and_then(|_| stdio::number(stream));
     // Without a stream it would flush the streams of all nodes.
     fflush(stream: *mut c_void) -> c_int, stream.is_null().then(|| refused!(Files, "fflush", libc::EOF)).flatten();
     mkstemp(template: *mut c_char) -> Word, path!("mkstemp", template, -1, stdio::temporary(template, 0));
@@ -106,7 +106,7 @@ fn allocate(file: c_int, from: i64, length: i64) -> Option<c_int> {
 }
 
 fn file_of(dir: Word) -> c_int {
-    c_int::try_from(dir).ok().filter(|file| *file < 4 * FIRST_OF_BLOCKING).unwrap_or(-1)
+    c_int::try_from(dir).unwrap_or(-1)
 }
 
 thread_local! {
