@@ -203,7 +203,7 @@ fn directories_move_and_their_trees_are_never_lost() {
         }
         all.join(" ")
     };
-    exactly(&after_crash(first, look), &["a/b/f", "b/f", "b/a/f"]);
+    exactly(&after_crash(first, look), &["a/b/f", "b/f", "b/a/f", "b/f b/a/f"]);
 }
 
 #[test]

@@ -143,7 +143,7 @@ impl Bytes {
             let mut is_void = false;
             let fits = sectors.into_iter().all(|start| {
                 let sector = start.max(range.start)..(start + SECTOR).min(range.end);
-                let end = start + SECTOR.max(rules.atomic);
+                let end = (start + SECTOR).next_multiple_of(rules.atomic);
                 if self.version(state, moment, &sector, end, rules).is_some_and(|bytes| bytes == found[sector.clone()])
                 {
                     return true;
