@@ -6,6 +6,7 @@ mod c_files;
 mod crash;
 mod damage;
 mod faults;
+mod file_systems;
 mod files;
 mod model;
 mod outside;

@@ -1,0 +1,329 @@
+//! Each behaviour in the reference's table of file systems occurs under `posix` and the models that the table names, and
+//! under no other.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::io;
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::rc::Rc;
+
+use sim::fault::Fault;
+use sim::fs::FileSystem::{self, Btrfs, Ext4, Posix, Xfs};
+use sim::fs::{self, CrashImage, DiskConfig, DiskPatch, File, Loss};
+use sim::{NodeId, Simulation, Size, node, task, time};
+
+use super::crash::{durable, look, ms, put, sectors};
+
+const NODE: NodeId = NodeId::new(0);
+const SECTOR: usize = 512;
+const PAGE: usize = 4096;
+
+type Seen = BTreeSet<String>;
+
+/// All that a node says in some seeds. The fault lasts from 100 to 200 ms.
+fn seen(
+    model: FileSystem,
+    seeds: u64,
+    fault: Option<Fault<Vec<NodeId>>>,
+    main: impl AsyncFn() -> Seen + Copy + Send + Sync + 'static,
+) -> Seen {
+    let run = |seed| {
+        let simulation = Simulation::builder().seed(seed).disks(DiskConfig { model, ..DiskConfig::default() });
+        let run = simulation.build().unwrap().run(|sim| {
+            let said = Rc::new(RefCell::new(Seen::new()));
+            let log = said.clone();
+            sim.node("a", move || {
+                let log = log.clone();
+                async move {
+                    let said = main().await;
+                    log.borrow_mut().extend(said);
+                }
+            });
+            sim.run_for(ms(100));
+            let injected = fault.clone().map(|fault| sim.inject(fault));
+            sim.run_for(ms(100));
+            drop(injected);
+            sim.run_for(ms(1_000_000));
+            said.take()
+        });
+        let run = run.unwrap();
+        assert_eq!(run.failures, []);
+        run.value
+    };
+    (0..seeds).flat_map(run).collect()
+}
+
+/// The models under which a node says something.
+fn models(
+    says: &str,
+    (seeds, fault): (u64, Option<Fault<Vec<NodeId>>>),
+    main: impl AsyncFn() -> Seen + Copy + Send + Sync + 'static,
+) -> Vec<FileSystem> {
+    [Posix, Ext4, Xfs, Btrfs]
+        .into_iter()
+        .filter(|&model| seen(model, seeds, fault.clone(), main).contains(says))
+        .collect()
+}
+
+fn shown(image: &CrashImage) -> String {
+    image.files().map(|(path, bytes)| format!("{path}={}", sectors(bytes))).collect::<Vec<_>>().join(" ")
+}
+
+/// Each state that a power loss now may leave.
+fn states() -> Seen {
+    fs::crash_images(NODE, 1000).unwrap().iter().map(shown).collect()
+}
+
+fn drawn(images: u64) -> impl Iterator<Item = String> {
+    (0..images).map(|i| shown(&fs::crash_image(NODE, Loss::Drawn(i))))
+}
+
+/// The models under which a power loss after some calls may leave a state. The drawn images agree with the list.
+fn leave(state: &'static str, calls: impl AsyncFn() + Copy + Send + Sync + 'static) -> Vec<FileSystem> {
+    models(state, (1, None), async move || {
+        calls().await;
+        assert_eq!(drawn(400).any(|image| image == state), states().contains(state), "{state} in {:?}", states());
+        states()
+    })
+}
+
+fn errno<T>(result: io::Result<T>) -> &'static str {
+    match result.map_err(|error| error.raw_os_error()) {
+        Ok(_) => "ok",
+        Err(Some(libc::EIO)) => "EIO",
+        Err(Some(libc::EROFS)) => "EROFS",
+        Err(Some(libc::ENOSPC)) => "ENOSPC",
+        Err(other) => panic!("errno {other:?}"),
+    }
+}
+
+async fn await_fault() {
+    time::sleep(ms(120)).await;
+}
+
+// ---- power losses ------------------------------------------------------------------------------------------------
+
+#[test]
+fn an_undone_truncation_leaves_its_traces_in_one_page() {
+    async fn cut() -> File {
+        let file = durable("f", &[b'A'; PAGE + SECTOR]).await;
+        file.set_len(6 * SECTOR as u64).await.unwrap();
+        file
+    }
+    assert_eq!(leave("f=AAAAAA..A", async || drop(cut().await)), [Posix, Ext4, Xfs]);
+    let appended = async || drop(cut().await.append(&[b'B'; 3 * SECTOR]).await.unwrap());
+    assert_eq!(leave("f=AAAAAABBA", appended), [Posix, Ext4, Xfs]);
+    let aligned = async || {
+        let file = durable("f", &[b'A'; 2 * SECTOR]).await;
+        file.set_len(0).await.unwrap();
+        file.append(&[b'B'; SECTOR]).await.unwrap();
+        states()
+    };
+    assert_eq!(Vec::from_iter(seen(Posix, 1, None, aligned)), ["f=", "f=.", "f=AA", "f=B"]);
+}
+
+#[test]
+fn a_write_with_o_dsync_syncs_its_own_pages_and_the_length_that_they_need() {
+    async fn write(plain: usize, synced: usize) {
+        durable("f", &[b'A'; PAGE]).await.write_all_at(&[b'B'; SECTOR], plain as u64).await.unwrap();
+        task::blocking(move || {
+            let file = std::fs::File::options().write(true).custom_flags(libc::O_DSYNC).open("f").unwrap();
+            file.write_all_at(&[b'C'; SECTOR], synced as u64).unwrap();
+        })
+        .await;
+    }
+    assert_eq!(leave("f=AAAAAAAAC", async || write(0, PAGE).await), [Posix, Ext4, Xfs]);
+    assert_eq!(leave("f=CAAAAAAA", async || write(PAGE, 0).await), [Posix, Ext4, Xfs]);
+    let same_page = async || {
+        write(PAGE, PAGE + SECTOR).await;
+        states()
+    };
+    assert_eq!(Vec::from_iter(seen(Posix, 1, None, same_page)), ["f=AAAAAAAABC"]);
+}
+
+#[test]
+fn only_posix_loses_a_synced_new_file_or_shows_garbage() {
+    let synced = async || {
+        fs::create_dir_all("d/e").await.unwrap();
+        put("d/e/f", &[b'A'; SECTOR]).await.sync_data().await.unwrap();
+    };
+    assert_eq!(leave("", synced), [Posix]);
+    let unsynced = async || {
+        put("f", &[b'A'; SECTOR]).await;
+        drawn(400).collect()
+    };
+    assert_eq!(models("f=?", (1, None), unsynced), [Posix]);
+}
+
+#[test]
+fn fsync_saves_the_rename_of_its_file_on_a_named_file_system_and_fdatasync_does_not() {
+    async fn renamed() -> File {
+        let file = durable("f", &[b'A'; SECTOR]).await;
+        fs::rename("f", "g").await.unwrap();
+        file
+    }
+    assert_eq!(leave("f=A", async || renamed().await.sync_all().await.unwrap()), [Posix]);
+    assert_eq!(leave("f=A", async || renamed().await.sync_data().await.unwrap()), [Posix, Ext4, Xfs, Btrfs]);
+}
+
+#[test]
+fn btrfs_leaves_both_names_of_a_move_and_saves_no_change_elsewhere() {
+    async fn moved() {
+        fs::create_dir("d").await.unwrap();
+        durable("f", &[b'A'; SECTOR]).await;
+        fs::rename("f", "d/f").await.unwrap();
+    }
+    assert_eq!(leave("d/f=A f=A", async || (moved().await, fs::sync_dir("d").await.unwrap()).0), [Posix, Btrfs]);
+    assert_eq!(leave("d/f=A f=A", async || (moved().await, fs::sync_dir("").await.unwrap()).0), []);
+    let elsewhere = async || {
+        fs::create_dir("e").await.unwrap();
+        moved().await;
+        fs::sync_dir("").await.unwrap();
+        fs::remove_file("d/f").await.unwrap();
+        fs::rename("e", "g").await.unwrap();
+        fs::sync_dir("").await.unwrap();
+    };
+    assert_eq!(leave("d/f=A", elsewhere), [Posix, Btrfs]);
+}
+
+#[test]
+fn a_file_that_is_replaced_without_a_sync_often_has_only_zeros() {
+    let replaced = async || {
+        durable("f", &[b'A'; PAGE]).await;
+        put("draft", &[b'B'; PAGE]).await;
+        fs::rename("draft", "f").await.unwrap();
+        fs::sync_dir("").await.unwrap();
+        [(drawn(400).filter(|image| image == "f=........").count() > 40).to_string()].into()
+    };
+    assert_eq!(models("true", (1, None), replaced), [Posix, Ext4, Xfs, Btrfs]);
+}
+
+#[test]
+fn the_states_are_all_subsets_of_pages_and_a_limit_is_noticed() {
+    let overwritten = async || {
+        durable("f", &[b'A'; 5 * PAGE]).await.write_all_at(&[b'B'; 5 * PAGE], 0).await.unwrap();
+        assert_eq!((states().len(), fs::crash_images(NODE, 31)), (32, None));
+        states()
+    };
+    assert!(seen(Ext4, 1, None, overwritten).iter().all(|state| state.matches("B").count() % 8 == 0));
+}
+
+// ---- failed syncs ------------------------------------------------------------------------------------------------
+
+fn failing_syncs(seeds: u64) -> (u64, Option<Fault<Vec<NodeId>>>) {
+    let set = Box::new(DiskPatch { sync_error: Some(1.0), ..DiskPatch::default() });
+    (seeds, Some(Fault::Disk { nodes: vec![NODE], set }))
+}
+
+#[test]
+fn after_a_failed_sync_reads_show_the_new_bytes_until_they_are_evicted() {
+    let reads = async || {
+        let file = durable("f", &[b'A'; SECTOR]).await;
+        await_fault().await;
+        file.write_all_at(&[b'B'; SECTOR], 0).await.unwrap();
+        assert_eq!(errno(file.sync_all().await), "EIO");
+        let mut said = look("f").await;
+        for pause in [100, 200_000] {
+            time::sleep(ms(pause)).await;
+            said += &look("f").await;
+        }
+        [said].into()
+    };
+    for model in [Posix, Ext4, Xfs, Btrfs] {
+        assert_eq!(Vec::from_iter(seen(model, 10, failing_syncs(0).1, reads)), ["BAA", "BBA"]);
+    }
+}
+
+#[test]
+fn each_handle_that_was_open_reports_a_failed_sync_once() {
+    let syncs = async || {
+        let (file, other) = (durable("f", b"old").await, File::open("f").await.unwrap());
+        await_fault().await;
+        file.write_all_at(b"new", 0).await.unwrap();
+        let mut said = vec![errno(file.sync_all().await)];
+        time::sleep(ms(100)).await;
+        for handle in [&file.clone(), &File::open("f").await.unwrap(), &other, &other] {
+            said.push(errno(handle.sync_all().await));
+        }
+        [said.join(" ")].into()
+    };
+    assert_eq!(models("EIO ok ok EIO ok", failing_syncs(1), syncs), [Posix, Ext4, Xfs, Btrfs]);
+}
+
+#[test]
+fn only_posix_fails_the_sync_of_a_directory_alone_or_loses_sectors_of_a_rewritten_page() {
+    let directory = async || {
+        await_fault().await;
+        [errno(fs::sync_dir("").await).to_owned()].into()
+    };
+    assert_eq!(models("EIO", failing_syncs(1), directory), [Posix]);
+    let rewritten = async || {
+        let file = durable("f", &[b'A'; 2 * SECTOR]).await;
+        await_fault().await;
+        file.write_all_at(&[b'B'; SECTOR], 0).await.unwrap();
+        assert_eq!(errno(file.sync_all().await), "EIO");
+        file.write_all_at(&[b'C'; SECTOR], SECTOR as u64).await.unwrap();
+        states()
+    };
+    assert_eq!(models("f=BC", failing_syncs(1), rewritten), [Ext4, Xfs, Btrfs]);
+}
+
+#[test]
+fn a_failed_commit_ends_the_file_system_until_the_node_is_rebooted() {
+    let calls = async || {
+        if node::incarnation() > 1 {
+            return [format!("rebooted {}", errno(fs::write("f", b"").await))].into();
+        }
+        let (file, other) = (durable("f", b"old").await, durable("g", b"old").await);
+        await_fault().await;
+        file.write_all_at(b"new", 0).await.unwrap();
+        other.write_all_at(b"new", 0).await.unwrap();
+        let syncs = [errno(file.sync_all().await), errno(file.sync_all().await), errno(other.sync_all().await)];
+        let changes = BTreeSet::from([
+            errno(file.append(b"x").await),
+            errno(file.set_len(0).await),
+            errno(File::create("f").await),
+            errno(File::create("new").await),
+            errno(fs::create_dir("d").await),
+            errno(fs::rename("f", "h").await),
+            errno(fs::remove_file("f").await),
+            errno(fs::sync_dir("").await),
+        ]);
+        [format!("{} {changes:?} {}", syncs.join(" "), errno(file.read_at(&mut [0], 0).await))].into()
+    };
+    let aborts = || (8, Some(Fault::AbortJournal(vec![NODE])));
+    assert_eq!(models(r#"EIO ok EROFS {"EROFS"} ok"#, aborts(), calls), [Posix, Ext4, Btrfs]);
+    assert_eq!(models(r#"EIO EIO EIO {"EIO"} EIO"#, aborts(), calls), [Posix, Xfs]);
+    assert_eq!(models("rebooted ok", aborts(), calls), [Posix, Ext4, Xfs, Btrfs]);
+}
+
+// ---- full disks --------------------------------------------------------------------------------------------------
+
+#[test]
+fn what_a_full_disk_refuses_depends_on_the_file_system() {
+    let calls = async || {
+        let file = durable("f", &[b'A'; SECTOR]).await;
+        await_fault().await;
+        let large = file.write_at(&[b'B'; PAGE], SECTOR as u64).await;
+        file.write_all_at(b"fills it", SECTOR as u64).await.unwrap();
+        let results = [
+            ("large", errno(large)),
+            ("set_len", errno(file.set_len(1 << 20).await)),
+            ("hole", errno(file.write_at(b"x", PAGE as u64).await)),
+            ("overwrite", errno(file.write_at(b"x", 0).await)),
+            ("mkdir", errno(fs::create_dir("d").await)),
+            ("create", errno(File::create("g").await)),
+            ("existing", errno(fs::create_dir_all("").await.and(File::create("f").await))),
+        ];
+        results.iter().map(|(call, result)| format!("{call} {result}")).collect()
+    };
+    let full = Fault::DiskFull { nodes: vec![NODE], free: Size::from_bytes(SECTOR as u64) };
+    let refused = |model| {
+        let seen = seen(model, 10, Some(full.clone()), calls);
+        assert!(!seen.contains("hole ok") && seen.contains("large ok"), "{seen:?}");
+        seen.iter().filter_map(|said| said.strip_suffix(" ENOSPC")).collect::<Vec<_>>().join(" ")
+    };
+    let expected =
+        ["create hole large mkdir overwrite", "hole large mkdir", "create hole large mkdir", "hole overwrite"];
+    assert_eq!([Posix, Ext4, Xfs, Btrfs].map(refused), expected);
+}
