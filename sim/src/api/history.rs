@@ -80,6 +80,9 @@ fn end(index: Option<usize>, how: Ended, hash: u64, ret: Option<Rc<dyn Value>>) 
         // A crashed node reports nothing, so the outcome stays unknown.
         let how = if world.kernel.current.alive { how } else { Ended::Unknown };
         world.kernel.halted |= world.halts_at_progress && how == Ended::Ok;
+        if how != Ended::Unknown {
+            world.count_output(true);
+        }
         world.kernel.hash(Tag::Complete, how as u64, hash ^ index as u64);
         world.record(world.kernel.current.node, Kind::Op, |_| format!("{} {text}", how.name()).trim_end().to_owned());
         world.history.end(index, world.kernel.now, how, ret.as_ref());

@@ -14,6 +14,9 @@ use crate::base::Violation;
 /// Images are opened after the run, so they do not change it. The node then boots with the image for its disk and with
 /// [`open`](ImageCheck::open) for its code. All other nodes are down, and no invariant receives its events.
 ///
+/// With `states` in `[images]`, images are also taken after each event of the fold. So the fold must be right after
+/// each event, and not only at the next operation of the disk.
+///
 /// ```
 /// use std::rc::Rc;
 /// use sim::check::{ImageCheck, Violation};

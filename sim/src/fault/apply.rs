@@ -89,7 +89,7 @@ pub(crate) fn undo(id: u32, fault: &Resolved, hooks: &dyn SystemHooks) {
             let has_ended = |node: &NodeId| world::with(|world| world.disk_of(*node).device.aborted.is_some());
             world::crash(&nodes.iter().copied().filter(has_ended).collect::<Vec<_>>(), Crash::Power);
             // The machine of a process that was killed meanwhile is rebooted too.
-            nodes.iter().copied().filter(has_ended).for_each(|node| world::with(|world| world.crash_disk(node)));
+            nodes.iter().copied().filter(has_ended).for_each(|node| world::with(|world| world.crash_disk(node, None)));
             nodes.iter().filter(|&&node| !hooks.is_held_down(node)).for_each(|&node| world::boot(node));
         }
         Fault::Restart(_) | Fault::RestartAs { .. } | Fault::Action { .. } => {}

@@ -53,6 +53,24 @@ impl Listeners {
         Rc::make_mut(self.events[dense_id(kind)].get_or_insert_default()).push(subscription);
     }
 
+    /// Calls `then` whenever `owner` has got an event or a note.
+    pub(crate) fn follow(&mut self, owner: &str, then: Rc<dyn Fn()>) {
+        fn after<T: ?Sized + 'static>(first: &Subscription<T>, then: Rc<dyn Fn()>) -> Subscription<T> {
+            let listener = Rc::new(move |_: &Moment, _: &T| {
+                then();
+                Ok(())
+            });
+            Subscription { listener, owner: "[images]", scope: first.scope }
+        }
+        for all in self.events.iter_mut().flatten() {
+            let follower = all.iter().rfind(|one| one.owner == owner).map(|one| after(one, then.clone()));
+            Rc::make_mut(all).extend(follower);
+        }
+        let notes = self.notes.iter().filter(|(_, one)| one.owner == owner);
+        let followers: Vec<_> = notes.map(|(kind, one)| (*kind, after(one, then.clone()))).collect();
+        Rc::make_mut(&mut self.notes).extend(followers);
+    }
+
     #[inline]
     pub(crate) fn of(&self, kind: &'static EventKind) -> Option<Rc<Vec<Subscription>>> {
         self.events.get(dense_id(kind))?.clone()

@@ -43,8 +43,8 @@ impl<'a> Ended<'a> {
             let text = "no client operation completed: nothing was tested";
             failures.push(Failure::new("vacuous:no-operation-completed", finished.end_ns, text));
         }
-        // A failure may have ended the run before its counters were complete.
-        if failures.is_empty() {
+        // A failure may have ended the run before its counters were complete, and a restart on an image cuts it short.
+        if failures.is_empty() && prepared.loss().is_none() {
             failures = self.unmet_expectations();
         }
         // The earliest violation gives the run its signature; `unknown` is no violation, so it comes last.

@@ -8,6 +8,8 @@
 //! | `phases` | `Ended` | runs workloads and faults, drops all code under test, and opens the crash `images` |
 //! | `judge` | `Judged` | applies the checks and the scenario's expectations |
 //! | `report` | [`Report`] | adds digest and frozen scenario |
+//!
+//! A run that restarts a node on its crash images goes through these stages once more for each image.
 
 mod availability;
 mod clients;
@@ -30,6 +32,7 @@ use crate::scenario::{self, Scenario, ScenarioError};
 use crate::system::DynSystem;
 use crate::trace::record::Recorder;
 use crate::world;
+use images::restart::{Noted, Restart};
 use prepare::Run;
 use report::Report;
 use reseed::Reseed;
@@ -55,6 +58,9 @@ pub struct RunOptions {
     pub coverage: bool,
     /// Reseeds the run from a point in time on.
     pub reseed: Option<Reseed>,
+    /// Called before each crash image is opened, so that a watchdog can tell many images from a hang. It may be called
+    /// inside the simulator, and must do no I/O.
+    pub on_image: Option<fn()>,
     #[doc(hidden)]
     pub non_exhaustive: (),
 }
@@ -85,32 +91,40 @@ impl From<ScenarioError> for RunError {
 
 /// Runs a scenario with a seed. A frozen scenario brings its own seed and planted bugs, which take precedence.
 pub fn run(system: &dyn DynSystem, scenario: &Scenario, seed: u64, options: RunOptions) -> Result<Report, RunError> {
-    run_until(None, (system, scenario, seed), options)
+    let run = Run::new(system, scenario, seed, options.planted.clone())?;
+    if run.plan.images.as_ref().is_some_and(|images| images.of.is_none()) {
+        return run.restart_on_images(options);
+    }
+    Ok(run.execute(None, None, options)?.0)
 }
 
-/// Runs a scenario, up to the beginning of the phase `end` if there is one.
-fn run_until(
-    end: Option<Phase>,
-    (system, scenario, seed): (&dyn DynSystem, &Scenario, u64),
-    options: RunOptions,
-) -> Result<Report, RunError> {
-    let RunOptions { planted, checks, recorder, freeze, history, on_history, coverage, reseed, non_exhaustive: () } =
-        options;
-    let run = Run::new(system, scenario, seed, planted)?;
-    run.description.executables.iter().try_for_each(|executable| executable.prepare().map(drop))?;
-    let subscriber = recorder.is_some().then(world::log::subscriber);
-    boundary::enter(run.world(checks, recorder), || {
-        let _logging = subscriber.as_ref().map(tracing::dispatcher::set_default);
-        let prepared = run.prepare(reseed, coverage)?;
-        let ended = prepared.execute(end)?.open_images();
-        if let Some(sink) = on_history {
-            sink(ended.history());
-        }
-        let judged = ended.judge();
-        let frozen = freeze.then(|| judged.freeze());
-        let history = history.then(|| judged.ended.history());
-        Ok(Report { frozen, history, ..judged.report() })
-    })?
+impl Run<'_> {
+    /// Executes the run once, up to the beginning of the phase `end` if there is one.
+    fn execute(
+        &self,
+        end: Option<Phase>,
+        restart: Option<Restart<'_>>,
+        options: RunOptions,
+    ) -> Result<(Report, Noted), RunError> {
+        let RunOptions { checks, recorder, freeze, history, on_history, coverage, reseed, on_image, .. } = options;
+        self.description.executables.iter().try_for_each(|executable| executable.prepare().map(drop))?;
+        let subscriber = recorder.is_some().then(world::log::subscriber);
+        boundary::enter(self.world(checks, recorder), || {
+            let _logging = subscriber.as_ref().map(tracing::dispatcher::set_default);
+            let mut ended = self.prepare(reseed, coverage, restart.map(|restart| restart.loss))?.execute(end)?;
+            ended.open_images(on_image);
+            let noted = ended.note_images();
+            if let Some(sink) = on_history {
+                sink(ended.history());
+            }
+            let judged = ended.judge();
+            let frozen = freeze.then(|| judged.freeze(restart.map(|restart| restart.faults)));
+            let history = history.then(|| judged.ended.history());
+            let mut report = Report { frozen, history, ..judged.report() };
+            restart.inspect(|restart| restart.loss.name_in(&mut report));
+            Ok((report, noted))
+        })?
+    }
 }
 
 /// Checks a scenario against its system, without running it: parameters, arguments of workloads, and the system's

@@ -13,6 +13,7 @@ use std::path::PathBuf;
 use ::check::lines::{NO_MODEL, Run};
 
 use super::clients::{Clients, Running};
+use super::images::PowerLoss;
 use super::liveness::{await_progress, await_workloads};
 use super::prepare::Prepared;
 use super::warnings;
@@ -81,13 +82,10 @@ impl<'a> Prepared<'a> {
         }
         injector.begin_main(table.main.nanos());
         let main = clients.start(Phase::Main, self)?;
-        let main_ends = world::now() + table.main.nanos();
-        // An idle world is no deadlock yet: paused and crashed nodes continue after the heal.
-        injector.run_until(main_ends, &|| false);
+        self.main(world::now() + table.main.nanos());
         if world::has_failed() {
             return Ok(None);
         }
-        world::with(|world| world.kernel.advance_to(main_ends));
 
         record_phase("heal");
         injector.heal();
@@ -96,9 +94,25 @@ impl<'a> Prepared<'a> {
             world.mutations.heal();
             world.net.heal(world.kernel.now);
         });
+        self.loss().inspect(|loss| loss.reboot());
         let healed = world::now();
         self.quiet(&clients, &main, healed)?;
+        if let Some(points) = self.points.as_ref().filter(|points| points.check().is_some()) {
+            points.visit_all();
+        }
         Ok(Some(healed))
+    }
+
+    fn main(&self, ends: u64) {
+        match self.points.as_ref().filter(|points| points.check().is_none()) {
+            Some(points) if points.run_main(ends) => return world::drop_deferred(),
+            Some(points) => points.loss().into_iter().for_each(PowerLoss::miss),
+            // An idle world is no deadlock yet: paused and crashed nodes continue after the heal.
+            None => _ = self.injector.run_until(ends, &|| false),
+        }
+        if !world::has_failed() {
+            world::with(|world| world.kernel.advance_to(ends));
+        }
     }
 
     fn boot(&self) -> Result<Clients, ScenarioError> {
@@ -154,7 +168,7 @@ impl<'a> Prepared<'a> {
             }
             self.injector.add_to(&mut counters);
             count_operations(&history, &mut counters);
-            if let Some(healed) = healed_ns {
+            if let Some(healed) = healed_ns.filter(|_| self.loss().is_none()) {
                 self.count_availability(&history, &(healed - self.run.plan.run.main.nanos()..healed), &mut counters);
             }
             let (nodes, budget) = (self.nodes.clone(), self.run.plan.run.check_budget);

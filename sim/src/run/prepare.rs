@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use super::images::Images;
+use super::images::{Points, PowerLoss};
 use super::injector::Injector;
 use super::reseed::Reseed;
 use crate::base::seed::Seed;
@@ -34,9 +34,17 @@ pub(super) struct Prepared<'a> {
     pub nodes: Vec<NodeSpec>,
     pub measures: Measures,
     pub injector: Rc<Injector>,
-    pub images: Images,
+    /// Present if the run takes crash images.
+    pub points: Option<Rc<Points>>,
     /// The enabled failpoints, sorted.
     pub buggify: Vec<String>,
+}
+
+impl Prepared<'_> {
+    /// The loss of power that ends the main phase, if this execution restarts a node on a crash image.
+    pub(super) fn loss(&self) -> Option<&PowerLoss> {
+        self.points.as_ref()?.loss()
+    }
 }
 
 impl<'a> Run<'a> {
@@ -73,8 +81,13 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Populates the world that this thread has entered.
-    pub(super) fn prepare(&self, reseed: Option<Reseed>, coverage: bool) -> Result<Prepared<'_>, ScenarioError> {
+    /// Populates the world that this thread has entered. `loss` is where the execution is to lose power.
+    pub(super) fn prepare(
+        &self,
+        reseed: Option<Reseed>,
+        coverage: bool,
+        loss: Option<&PowerLoss>,
+    ) -> Result<Prepared<'_>, ScenarioError> {
         let Run { system, scenario, plan, .. } = self;
         let instance = system.instantiate(plan.system_params()).map_err(|error| scenario.system_error(plan, &error))?;
         let instance: Rc<dyn Instance> = Rc::from(instance);
@@ -93,8 +106,8 @@ impl<'a> Run<'a> {
         instance.install_invariants();
         let measures = instance.install_measures();
         let injector = Injector::new(instance.clone(), nodes.clone(), plan, Seed(self.seed), reseed);
-        let images = self.take_images(instance.clone(), injector.clone());
-        Ok(Prepared { run: self, instance, nodes, measures, injector, images, buggify })
+        let points = self.points(instance.clone(), &nodes, injector.clone(), loss);
+        Ok(Prepared { run: self, instance, nodes, measures, injector, points, buggify })
     }
 
     fn enable_buggify(&self, world: &mut World) -> Vec<String> {

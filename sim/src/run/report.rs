@@ -12,6 +12,7 @@ use super::prepare::{Prepared, Run};
 use crate::api::history;
 use crate::base::{Counters, Failure};
 use crate::metric::Metrics;
+use crate::scenario::freeze::FrozenFault;
 use crate::scenario::plan::Frozen;
 use crate::scenario::{self, Bounds};
 
@@ -171,8 +172,8 @@ impl Judged<'_> {
         }
     }
 
-    /// The run as a scenario without randomness.
-    pub(super) fn freeze(&self) -> String {
+    /// The run as a scenario without randomness. `faults` replace those of this execution.
+    pub(super) fn freeze(&self, faults: Option<&[FrozenFault]>) -> String {
         let Ended { prepared: Prepared { run, instance, injector, buggify, .. }, world, counters, .. } = &self.ended;
         let frozen = Frozen {
             seed: run.seed,
@@ -192,7 +193,7 @@ impl Judged<'_> {
             }
             *bounds != Bounds::default()
         });
-        scenario::freeze(run.scenario, &plan, &frozen, &injector.frozen_faults())
+        scenario::freeze(run.scenario, &plan, &frozen, faults.unwrap_or(&injector.frozen_faults()))
     }
 }
 

@@ -7,7 +7,8 @@ use crate::base::collections::Map;
 use std::sync::mpsc;
 
 use super::injector::Rule;
-use super::{RunError, RunOptions, run_until};
+use super::prepare::Run;
+use super::{RunError, RunOptions};
 use crate::base::seed::Seed;
 use crate::base::{Phase, Time};
 use crate::scenario::plan::{What, When};
@@ -47,7 +48,8 @@ pub fn main_begins(system: &dyn DynSystem, scenario: &Scenario, seed: u64) -> Re
     let (sender, phases) = mpsc::channel();
     let record = move |record: Record| drop(sender.send((record.text, record.at_ns)));
     let recorder = Some(Recorder::new(Box::new(record)).only([Kind::Phase]));
-    run_until(Some(Phase::Main), (system, scenario, seed), RunOptions { recorder, ..RunOptions::default() })?;
+    let run = Run::new(system, scenario, seed, Vec::new())?;
+    run.execute(Some(Phase::Main), None, RunOptions { recorder, ..RunOptions::default() })?;
     Ok(phases.try_iter().find(|(phase, _)| phase == "main").map(|(_, at)| at))
 }
 

@@ -9,11 +9,11 @@ use super::error::{Diagnostic, ScenarioError, suggest};
 use super::locate::{Item, Places};
 use super::max_down::MaxDown;
 use super::parse::Scenario;
-use super::plan::{Plan, What, When, WorkloadTable};
+use super::plan::{ImagesTable, Plan, What, When, WorkloadTable};
 use super::target::{Target, Targets, ZONES};
 use super::translate::diagnostic;
 use crate::api::probe::{PROBES, ProbeKind};
-use crate::base::glob_matches;
+use crate::base::{Phase, glob_matches};
 use crate::fault::Fault;
 use crate::system::{Description, Instance, NodeSpec, OPERATOR};
 
@@ -62,10 +62,7 @@ pub(super) fn unknown_names(
             names.when(when.get_ref(), &when.span());
         }
     }
-    if let Some(images) = &plan.images {
-        let known: Vec<String> = description.image_checks.keys().cloned().collect();
-        names.known("image check", "image checks", &images.of, &known, names.anywhere(&images.of));
-    }
+    names.images(plan);
     names.max_down(&plan.run.max_down);
     plan.expect.unreachable.iter().for_each(|pattern| names.probes(pattern));
     names.problems
@@ -130,6 +127,25 @@ impl Names<'_> {
     fn report(&mut self, problem: Diagnostic) {
         if !self.problems.contains(&problem) {
             self.problems.push(problem);
+        }
+    }
+
+    fn images(&mut self, plan: &Plan) {
+        let Some(ImagesTable { of, role, .. }) = &plan.images else { return };
+        let description = self.description;
+        let table = self.places.find(&(0..usize::MAX), |item| item == Item::Key("images")).unwrap_or(0..0);
+        let place = |name| self.find(&(table.start..usize::MAX), Item::Text(name));
+        if let Some(of) = of {
+            let known: Vec<String> = description.image_checks.keys().cloned().collect();
+            self.known("image check", "image checks", of, &known, place(of));
+        } else if let Some(role) = role {
+            let place = place(role);
+            self.known("role", "roles", role, &description.roles, place.clone());
+            if plan.workloads.iter().all(|workload| workload.phase != Phase::Final) {
+                let problem = Diagnostic::error("nothing reads what a restart on an image has left").at(place);
+                let help = "add a [[workload]] with `phase = \"final\"` that reads all data";
+                self.report(problem.label("needs a final workload, found none").help(help));
+            }
         }
     }
 

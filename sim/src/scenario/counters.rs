@@ -6,6 +6,14 @@ use crate::fault::Fault;
 /// The crash images of the run that were opened, and the images of their recoveries.
 pub(crate) const IMAGES: &str = "images.opened";
 pub(crate) const RECOVERY_IMAGES: &str = "images.of_recovery";
+/// The counter of the points at which crash states were enumerated.
+pub const IMAGE_POINTS: &str = "images.points";
+/// The counter of the crash states that were opened.
+pub const IMAGE_STATES: &str = "images.states";
+/// The counter that is 1 if a run has more crash states than its bound.
+pub const IMAGES_CUT: &str = "images.cut";
+/// The counter that is 1 if all crash states of a run were opened.
+pub const IMAGES_COMPLETE: &str = "images.complete";
 
 const UNAVAILABLE: &str = "unavailable_ms";
 
@@ -21,6 +29,7 @@ pub(crate) fn counted(ops: &[String]) -> Vec<String> {
     names.extend(
         ["planted", "ops_ok", "ops_failed", "ops_unknown", UNAVAILABLE, IMAGES, RECOVERY_IMAGES].map(str::to_owned),
     );
+    names.extend([IMAGE_POINTS, IMAGE_STATES, IMAGES_CUT, IMAGES_COMPLETE].map(str::to_owned));
     names.extend(ops.iter().map(|op| format!("op.{op}.ok")));
     names
 }

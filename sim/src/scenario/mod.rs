@@ -30,6 +30,7 @@ mod warnings;
 
 pub use bounds::Bounds;
 pub(crate) use check::{check, check_preconditions};
+pub use counters::{IMAGE_POINTS, IMAGE_STATES, IMAGES_COMPLETE, IMAGES_CUT};
 pub use error::{Diagnostic, Level, Place, ScenarioError, suggest};
 pub use examine::{Examined, examine};
 pub(crate) use freeze::freeze;

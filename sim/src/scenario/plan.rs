@@ -207,18 +207,22 @@ pub enum Panics {
     Restart,
 }
 
-/// `[images]`: crash images, the disks that power losses would leave, which a check of the system opens.
+/// `[images]`: crash images, the disks that power losses would leave. A check opens them, or a node restarts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ImagesTable {
-    /// The name of the system's check.
-    pub of: String,
-    /// Images are taken after every n-th operation that changes a disk.
+    /// The name of the system's check, which opens the images.
+    pub of: Option<String>,
+    /// In place of a check: the role whose nodes are restarted on the images, for the final workload.
+    pub role: Option<String>,
+    /// Drawn images are taken after every n-th operation that changes a disk.
     #[serde(default = "one")]
     pub every: u64,
-    /// The number of drawn images at each such moment, 1 to 1000.
+    /// The number of drawn images at each such moment, 1 to 1000; with `states` also 0.
     #[serde(default = "one")]
     pub count: u64,
+    /// Also opens all crash states of all points, up to this many in a run: 1 to 100000.
+    pub states: Option<u64>,
 }
 
 fn one() -> u64 {

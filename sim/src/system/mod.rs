@@ -29,7 +29,7 @@ use client::Client;
 use cluster::Cluster;
 use cluster::MAX_NODES;
 pub use description::{Description, EventInfo, Suggested};
-pub(crate) use images::Opener;
+pub(crate) use images::{Opener, Snapshot};
 pub use instance::Schemas;
 #[doc(hidden)]
 pub use instance::{ClientSlot, Instance};

@@ -5,7 +5,7 @@ use std::io;
 use super::{World, with};
 use crate::base::NodeId;
 use crate::base::seed::{GOLDEN_RATIO, fold};
-use crate::devices::disk::{Counts, Disk};
+use crate::devices::disk::{Counts, CrashState, Disk};
 use crate::trace::digest::{Tag, hash_bytes};
 use crate::trace::record::{DISK_FAULT, Kind};
 
@@ -16,8 +16,8 @@ impl World {
     }
 
     /// Applies a power loss to the node's disk.
-    pub(crate) fn crash_disk(&mut self, node: NodeId) {
-        let (counts, hash) = self.disk_of(node).crash(None);
+    pub(crate) fn crash_disk(&mut self, node: NodeId, state: Option<&CrashState>) {
+        let (counts, hash) = self.disk_of(node).crash(state);
         self.effects.unsynced_bytes += counts.bytes;
         self.effects.unsynced_dir_ops += counts.lost_dir_ops;
         self.effects.kept_sectors += counts.kept;
@@ -116,14 +116,15 @@ impl World {
     }
 }
 
-/// Calls the disk listener if the running node has changed its disk.
+/// Calls the disk listener if the running node has changed its disk. False if the listener has crashed the node.
 #[inline]
-pub(crate) fn announce_disk_change() {
+pub(crate) fn announce_disk_change() -> bool {
     let due = with(|world| {
         let listener = world.listeners.disk.as_ref()?;
         std::mem::take(&mut world.disk_changed).then(|| (listener.clone(), world.kernel.here()))
     });
-    if let Some((listener, node)) = due {
+    due.is_none_or(|(listener, node)| {
         listener(node);
-    }
+        with(|world| world.kernel.is_up(node))
+    })
 }

@@ -5,6 +5,7 @@ use std::panic::Location;
 use super::events::announce;
 use super::{RoleMain, World, drop_deferred, with};
 use crate::base::NodeId;
+use crate::devices::disk::CrashState;
 use crate::kernel::{BoxFuture, DeferredDrop};
 use crate::observation::event::{Booted, Crashed};
 use crate::trace::digest::Tag;
@@ -35,7 +36,7 @@ impl World {
     }
 
     /// Crashes one node, and returns the event to announce. A node that is down can still lose its disk.
-    fn crash(&mut self, node: NodeId, crash: Crash) -> Option<Crashed> {
+    fn crash(&mut self, node: NodeId, crash: Crash, state: Option<&CrashState>) -> Option<Crashed> {
         let is_up = self.kernel.is_up(node);
         if crash != Crash::Process {
             self.power_off(node);
@@ -53,7 +54,7 @@ impl World {
             self.effects.ops_in_flight_at_crash += self.history.in_flight();
             self.kill(node);
             if !killed {
-                self.crash_disk(node);
+                self.crash_disk(node, state);
             }
         }
         if wiped {
@@ -71,10 +72,15 @@ pub(crate) fn set_main(node: NodeId, main: RoleMain) {
 /// Crashes nodes, all at once: listeners get the events when all are down. The futures are dropped now, or at the end
 /// of the current poll if that belongs to one of the nodes.
 pub(crate) fn crash(nodes: &[NodeId], crash: Crash) {
+    crash_into(nodes, crash, None);
+}
+
+/// As [`crash`]. A loss of power leaves `state`, or else a drawn outcome.
+pub(crate) fn crash_into(nodes: &[NodeId], crash: Crash, state: Option<&CrashState>) {
     let (is_polled, events): (bool, Vec<_>) = with(|world| {
         let current = world.kernel.current.node;
         let is_polled = nodes.contains(&current) && world.kernel.is_up(current);
-        (is_polled, nodes.iter().filter_map(|&node| Some((node, world.crash(node, crash)?))).collect())
+        (is_polled, nodes.iter().filter_map(|&node| Some((node, world.crash(node, crash, state)?))).collect())
     });
     if !is_polled {
         drop_deferred();

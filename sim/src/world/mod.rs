@@ -10,6 +10,7 @@
 //! | `nodes`, `lifecycle` | nodes and groups; boots and crashes |
 //! | `network`, `transport`, `disks` | the devices, connected to schedule, counters, digest and trace |
 //! | `events`, `log` | dispatch of events to listeners, and of log lines to the trace |
+//! | `outputs` | the messages and results after which crash images are taken |
 //! | `mutation` | mutations: planted bugs in the simulated environment |
 //! | `panics`, `hook`, `fatal`, `caller` | failures of the code under test, with node, task and source line |
 //!
@@ -43,6 +44,7 @@ pub(crate) mod log;
 mod mutation;
 mod network;
 mod nodes;
+mod outputs;
 pub(crate) mod panics;
 mod runaway;
 mod transport;
@@ -52,9 +54,10 @@ pub(crate) use context::{Passthrough, context, enter, try_with, with, with_if_re
 pub(crate) use disks::announce_disk_change;
 pub(crate) use drive::{drop_deferred, run_to};
 pub(crate) use events::{format_if_shown, note, observe, subscribe, subscribe_to_notes};
-pub(crate) use lifecycle::{Crash, boot, crash, end, set_main, spawn_on};
+pub(crate) use lifecycle::{Crash, boot, crash, crash_into, end, set_main, spawn_on};
 pub use mutation::Mutation;
 pub(crate) use nodes::{Process, RoleMain, processes};
+pub(crate) use outputs::Outputs;
 pub(crate) use panics::guarded;
 
 use std::path::PathBuf;
@@ -137,6 +140,8 @@ pub(crate) struct World {
     pub panicked: Vec<NodeId>,
     /// Whether each successful operation halts the kernel, because the host waits for progress.
     pub halts_at_progress: bool,
+    /// Present while crash states are enumerated for restarts.
+    pub outputs: Option<Outputs>,
     /// The coordinates (poll, observation) of the next frozen fault that fires in the middle of a poll.
     pub exact_fault: Option<(u64, u32)>,
     /// The number of faults applied so far, which is the id of the latest fault.
@@ -179,6 +184,7 @@ impl World {
             failures: Vec::new(),
             panicked: Vec::new(),
             halts_at_progress: false,
+            outputs: None,
             exact_fault: None,
             injected: 0,
             refused: 0,

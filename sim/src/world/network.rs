@@ -34,6 +34,9 @@ impl World {
     #[inline(always)]
     pub(super) fn announce_send(&mut self, message: &mut Message) {
         self.kernel.hash(Tag::Send, route(message), message.checksum);
+        if self.outputs.is_some() {
+            self.count_message(message);
+        }
         if let Some(recorder) = &mut self.kernel.recorder {
             message.number = recorder.next_message();
             if message.packet == Packet::Tcp && !recorder.wants_acks() && segment_of(message).0.is_bare_ack() {
@@ -150,7 +153,7 @@ impl World {
 }
 
 /// The header of a segment as the trace shows it, and its data.
-fn segment_of(message: &Message) -> (Segment, &[u8]) {
+pub(super) fn segment_of(message: &Message) -> (Segment, &[u8]) {
     let (Header { from, to, flags, seq, ack, window, .. }, data) =
         Header::decode(message.from.port, message.to.port, &message.payload);
     let (source, destination, len) = (*from.ip(), *to.ip(), data.len() as u32);

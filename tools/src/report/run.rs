@@ -8,6 +8,7 @@ use sim::{Outcome, Report, Stamp};
 
 use crate::base::text::indented;
 use crate::report::metrics;
+use crate::runner::crash_states::CrashStates;
 use crate::runner::metrics::Figures;
 use crate::runner::scenarios::Loaded;
 
@@ -56,6 +57,9 @@ pub(crate) fn ending(report: &Report) -> String {
     let measured = metrics::table([("", Figures::from(&report.metrics).lines())]);
     if !measured.is_empty() {
         text += &format!("\n{}\n{measured}", metrics::head("metrics").bold());
+    }
+    if let Some(states) = CrashStates::of([(&report.counters, 1)]) {
+        text += &format!("\n{states}\n");
     }
     for known in &report.known {
         text += &format!("\n{} {} at {}\n", "known".yellow().bold(), known.signature, Stamp(known.at_ns));
@@ -149,6 +153,9 @@ pub(crate) fn object(report: &Report, planted: &[String]) -> serde_json::Value {
     });
     if !report.machine_files.is_empty() {
         object["machine_files"] = json!(report.machine_files);
+    }
+    if let Some(states) = CrashStates::of([(&report.counters, 1)]) {
+        object["crash_states"] = json!(states);
     }
     if let Some(details) = details(report) {
         object["linearization"] = json!(details);

@@ -8,6 +8,7 @@
 //! | `worker` | the processes that make the runs |
 //! | `pool`, `batch` | parallel runs, with results in a fixed order |
 //! | `recording`, `divergence`, `metrics` | the events of a run, the first difference of two runs, percentiles |
+//! | `crash_states` | how many crash states runs have opened, and whether that was all |
 //! | `history` | the records of sweeps, and the state of each bug across commits |
 //! | `sweep` | many seeds of many scenarios, and their summary |
 //! | `results` | the folder in which the shards of sweeps keep their totals |
@@ -18,6 +19,7 @@
 pub(crate) mod batch;
 pub(crate) mod cluster;
 pub(crate) mod corpus;
+pub(crate) mod crash_states;
 pub(crate) mod detection;
 pub(crate) mod divergence;
 pub(crate) mod executables;

@@ -84,7 +84,10 @@ async fn on_disk<R>(op: impl FnOnce(&mut World) -> R) -> R {
         })
     })
     .await;
-    world::announce_disk_change();
+    if !world::announce_disk_change() {
+        // A program would otherwise go on, with mappings of files that the crash has changed.
+        std::future::pending::<()>().await;
+    }
     result
 }
 

@@ -5,8 +5,9 @@
 //! earlier one made impossible is never asked for.
 
 use super::crash::survived;
-use super::draws::CrashDraws;
+use super::draws::{CrashDraws, split};
 use super::{Disk, Outcome};
+use crate::base::seed::Draw;
 use crate::trace::digest::ValueHasher;
 
 /// The answers to a sequence of choices.
@@ -15,6 +16,8 @@ pub(super) struct Choices {
     /// Each answer, and the number of its alternatives.
     digits: Vec<(usize, usize)>,
     asked: usize,
+    /// Gives the first answer to each choice, in place of 0.
+    draw: Option<Draw>,
     /// Whether a block may also have a version between the durable and the cached one.
     pub has_versions: bool,
 }
@@ -23,7 +26,8 @@ impl Choices {
     /// The answer to the next choice among `n` alternatives.
     pub(super) fn choose(&mut self, n: usize) -> usize {
         if self.asked == self.digits.len() {
-            self.digits.push((0, n));
+            let first = self.draw.map_or(0, |draw| split(draw, self.asked as u64).below(n as u64));
+            self.digits.push((first as usize, n));
         }
         self.asked += 1;
         self.digits[self.asked - 1].0
@@ -56,6 +60,11 @@ impl Disk {
     /// As [`Disk::states`], with each remembered version of each block.
     pub(crate) fn states_with_versions(&self) -> impl Iterator<Item = CrashState> {
         self.states_from(Choices { has_versions: true, ..Choices::default() })
+    }
+
+    /// One of the [`Disk::states`], for a disk that has too many.
+    pub(crate) fn drawn_state(&self, draw: Draw) -> CrashState {
+        self.states_from(Choices { draw: Some(draw), ..Choices::default() }).next().expect("there is a first state")
     }
 
     fn states_from(&self, first: Choices) -> impl Iterator<Item = CrashState> {

@@ -106,18 +106,23 @@ impl Injector {
         }
     }
 
+    /// From now on no event triggers a fault.
+    pub(super) fn end_main(&self) {
+        self.state.borrow_mut().in_main = false;
+        world::with(|world| world.exact_fault = None);
+    }
+
     /// Ends the main phase: undoes all faults, in the order in which they were applied.
     pub(super) fn heal(&self) {
+        self.end_main();
         let ids: Vec<u32> = {
             let mut state = self.state.borrow_mut();
-            state.in_main = false;
             // A supervisor's pending restart survives the heal.
             state.agenda.retain(|due| matches!(due.0.1, Due::Restart { .. }));
             state.firings.clear();
             state.exact_faults.clear();
             state.active.keys().copied().collect()
         };
-        world::with(|world| world.exact_fault = None);
         for id in ids {
             self.undo(id);
         }

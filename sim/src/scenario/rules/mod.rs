@@ -172,13 +172,17 @@ impl Rules<'_> {
         if images.every == 0 {
             self.report("`every` is zero", self.span(&["images", "every"]), "expected at least 1", "");
         }
-        if !(1..=1000).contains(&images.count) {
-            self.report(
-                format!("`count` is {}", images.count),
-                self.span(&["images", "count"]),
-                "expected 1 to 1000",
-                "",
-            );
+        if !(u64::from(images.states.is_none())..=1000).contains(&images.count) {
+            let (title, expected) = (format!("`count` is {}", images.count), "expected 1 to 1000, or 0 with `states`");
+            self.report(title, self.span(&["images", "count"]), expected, "");
+        }
+        if let Some(states) = images.states.filter(|states| !(1..=100_000).contains(states)) {
+            self.report(format!("`states` is {states}"), self.span(&["images", "states"]), "expected 1 to 100000", "");
+        }
+        if images.of.is_some() == images.role.is_some() {
+            let found = if images.of.is_some() { "both `of` and `role`" } else { "neither `of` nor `role`" };
+            let help = "`of` names a check that opens the images; `role` names the nodes to restart on them";
+            self.report(format!("[images] has {found}"), self.span(&["images", "role"]), "expected one of them", help);
         }
     }
 

@@ -2,6 +2,7 @@
 
 mod differential;
 mod failures;
+mod images;
 mod linux;
 mod mappings;
 mod nodes;

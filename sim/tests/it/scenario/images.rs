@@ -116,6 +116,114 @@ fn images_find_bugs_without_a_fault_also_in_a_frozen_run() {
     }
 }
 
+/// Writes the blocks of a file one by one, and acknowledges them all.
+struct Blocks;
+
+#[derive(Clone, serde::Serialize, serde::Deserialize, schemars::JsonSchema)]
+struct Shape {
+    blocks: u64,
+    #[serde(default)]
+    syncs: bool,
+    /// The check rejects the state in which exactly these blocks are new.
+    #[serde(default)]
+    rejects: Option<u64>,
+}
+
+impl System for Blocks {
+    type Params = Shape;
+
+    fn describe(m: &mut Manifest<Self>) {
+        m.name("blocks", "Overwrites blocks.").role("server", overwrite).client_role("client").event::<Acked>();
+        m.ops::<Ask>().image_check::<NewBlocks>("server").workload("ping", async |cx: Client<Shape>, _: NoArgs| {
+            time::sleep(Duration::from_millis(150)).await;
+            cx.invoke(Ask::Ping).ok(Answer::Put { value: 0 });
+        });
+    }
+
+    fn build(&self, _: &Shape, cluster: &mut Cluster) {
+        cluster.nodes("server", 1).nodes("client", 1);
+    }
+}
+
+async fn overwrite(shape: Rc<Shape>) {
+    let file = fs::File::create("file").await.unwrap();
+    fs::sync_dir("").await.unwrap();
+    file.set_len(shape.blocks * 4096).await.unwrap();
+    file.sync_all().await.unwrap();
+    for block in 0..shape.blocks {
+        file.write_all_at(&[1; 4096], block * 4096).await.unwrap();
+    }
+    if shape.syncs {
+        file.sync_all().await.unwrap();
+    }
+    observe!(Acked { len: shape.blocks as usize });
+}
+
+#[derive(Clone, Default)]
+struct NewBlocks(usize);
+
+impl ImageCheck<Shape> for NewBlocks {
+    const NAME: &'static str = "new";
+
+    fn subscribe(on: &mut On<Self>) {
+        on.fold::<Acked>(|this, _, acked| this.0 = acked.len);
+    }
+
+    async fn open(self, shape: Rc<Shape>) -> Result<(), Violation> {
+        let bytes = fs::read("file").await.unwrap_or_default();
+        let new = bytes.chunks(4096).rfold(0u64, |new, block| new << 1 | u64::from(block == [1; 4096]));
+        ensure!(Some(new) != shape.rejects && new.count_ones() as usize >= self.0, "the new blocks are {new:b}");
+        Ok(())
+    }
+}
+
+fn blocks(shape: &str, states: u64, seed: u64) -> Report {
+    let text = format!(
+        "[system]\nname = 'blocks'\n{shape}\n[run]\nmain = '100ms'\n[disk]\nmodel = 'ext4'\n\
+         [images]\nof = 'new'\ncount = 0\nstates = {states}"
+    );
+    sim::run(&Blocks, &Scenario::parse("blocks.toml", &text).unwrap(), seed, RunOptions::default()).unwrap()
+}
+
+/// The states that were opened, whether the bound left some out, and whether they were all.
+pub(super) fn enumerated(report: &Report) -> [u64; 3] {
+    ["images.states", "images.cut", "images.complete"].map(|name| report.counters[name])
+}
+
+#[test]
+fn each_state_is_opened_once_for_each_acknowledgement() {
+    // No file, an empty file, each subset of four blocks; and after the acknowledgement the last of them again.
+    let all = 2 + 16 + 1;
+    let report = blocks("blocks = 4\nsyncs = true", all, 1);
+    assert_eq!((&report.failure, enumerated(&report), report.counters["images.opened"]), (&None, [all, 0, 1], all));
+    assert_eq!(enumerated(&blocks("blocks = 4\nsyncs = true", all - 1, 1)), [all - 1, 1, 0]);
+    for rejected in 0..16 {
+        let report = blocks(&format!("blocks = 4\nsyncs = true\nrejects = {rejected}"), all, 1);
+        assert!(report.failure.is_some() && enumerated(&report)[2] == 0, "{rejected}");
+    }
+}
+
+#[test]
+fn an_acknowledgement_is_a_point_although_the_disk_never_changes_again() {
+    let failure = blocks("blocks = 1", 100, 1).failure.unwrap();
+    assert!(failure.explanation.ends_with("(point 6, state 1): server-0: the new blocks are 0"), "{failure:?}");
+}
+
+#[test]
+fn a_small_bound_is_spread_over_the_points_and_over_the_blocks() {
+    // Only the last point has states that fail, and there are 2^40 before it.
+    let report = blocks("blocks = 40", 60, 1);
+    assert_eq!(enumerated(&report)[1..], [1, 0]);
+    let new =
+        |seed| blocks("blocks = 40", 60, seed).failure.unwrap().explanation.rsplit(' ').next().unwrap().to_owned();
+    assert!((0..4).map(new).any(|new| new.matches('1').count() > 10));
+}
+
+#[test]
+fn a_run_that_fails_by_itself_has_not_opened_all_states() {
+    assert_eq!(enumerated(&run(&format!("{IMAGES}states = 1000"), &["log.asserts"])), [0, 0, 0]);
+}
+
 #[test]
 fn a_known_failure_is_counted_and_hides_no_other() {
     let knowing = |known: &str| run(&format!("{IMAGES}[expect]\nknown = {known}"), &["log.asserts", "log.no-sync"]);
@@ -131,10 +239,25 @@ fn a_known_failure_is_counted_and_hides_no_other() {
 fn unknown_names_are_errors() {
     for (tables, error) in [
         ("[images]\nof = 'kpet'", "unknown image check `kpet`"),
+        ("[images]\nrole = 'sever'", "unknown role `sever`"),
+        ("[images]\nrole = 'server'", "needs a final workload"),
         ("[expect]\nunreachable = ['nope']", "no probe is named `nope`"),
         ("[[fault]]\nat = '1ms'\ndo = { restart_as = { nodes = 'server', version = 'v2' } }", "unknown key `version`"),
     ] {
         let found = sim::validate(&Log, &scenario(tables)).unwrap_err().to_string();
         assert!(found.contains(error), "{found}");
+    }
+}
+
+#[test]
+fn contradictions_are_errors() {
+    for (keys, error) in [
+        ("", "neither `of` nor `role`"),
+        ("of = 'kept'\nrole = 'server'", "both `of` and `role`"),
+        ("of = 'kept'\ncount = 0", "or 0 with `states`"),
+        ("of = 'kept'\nstates = 0", "expected 1 to 100000"),
+    ] {
+        let found = Scenario::parse("log.toml", &format!("[system]\nname = 'log'\n[images]\n{keys}")).unwrap_err();
+        assert!(found.to_string().contains(error), "{found}");
     }
 }

@@ -49,6 +49,7 @@ pub(super) fn page(summary: &Summary) -> String {
     page.planted("Planted bugs", &summary.planted);
     page.planted("Canaries", &summary.canaries);
     page.table("Scenarios", ["scenario", "runs", "pass", "fail", "unknown"], summary.scenarios.iter().map(scenario));
+    page.section("Crash states", "\n", summary.crash_states.iter().map(|states| listed(states.to_string())));
     let declared = summary.scenarios.iter().filter_map(|row| Some([code(&row.path), code(&row.declared()?)]));
     page.table("Counted as passed", ["scenario", "runs"], declared);
     let warnings = summary.warnings.iter().map(|warning| [code(&warning.system), code(&warning.text)]);

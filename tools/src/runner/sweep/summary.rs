@@ -19,6 +19,7 @@ use super::tolerated::{Entry, Tolerated};
 use super::totals::{Counts, Row, RunError, Totals, Warning};
 use crate::base::build::Build;
 use crate::base::text;
+use crate::runner::crash_states::CrashStates;
 use crate::runner::history::Context;
 use crate::runner::history::bugs::Bug;
 use crate::runner::metrics::Figures;
@@ -91,6 +92,9 @@ pub(crate) struct Summary {
     /// The counters, summed over the runs.
     #[serde(rename = "dose")]
     pub counters: Counters,
+    /// The crash states that the runs have opened, if a scenario asks for all.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub crash_states: Option<CrashStates>,
     /// In how many runs each `sometimes!` and `reachable!` held.
     pub sometimes: BTreeMap<String, u64>,
     /// The probes that never held.
@@ -275,6 +279,7 @@ impl Summary {
             history: None,
             only_later,
             counters: totals.counters.sums(),
+            crash_states: CrashStates::of(scenarios.iter().map(|row| (&row.counters, row.counts.runs))),
             never: totals.never.into_iter().filter(|probe| !totals.sometimes.contains_key(&probe.name)).collect(),
             sometimes: totals.sometimes,
             warnings: totals.warnings,

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 /// The limits that were asked for; `None` stands for the default.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Limits {
-    /// The real time of a run.
+    /// The real time of a run, and of each of its crash images.
     pub timeout: Option<Duration>,
     /// The memory of a worker.
     pub memory: Option<Memory>,

@@ -149,7 +149,7 @@ impl Process {
         // The write can block: the setup may exceed the socket's buffer, and the worker may never read.
         let (setup, mut stream) = (launch.setups[side as usize].clone(), process.stream.try_clone().map_err(failed)?);
         thread::spawn(move || io::Write::write_all(&mut stream, &setup));
-        let why = match process.receive(Instant::now() + START_TIMEOUT, stop) {
+        let why = match process.receive(Instant::now(), START_TIMEOUT, stop) {
             Received::Reply(Reply::Ready) => return Ok(Some(process)),
             Received::Stopped => return Ok(None),
             Received::Reply(Reply::Cannot(why)) => why,
@@ -170,12 +170,17 @@ impl Process {
         let _ = send(&self.stream, request);
     }
 
-    /// Waits for the next reply. A reply that arrived by `deadline` counts, even if it is read later. The time in
-    /// which this process was suspended does not count.
-    pub(crate) fn receive(&mut self, mut deadline: Instant, stop: &Stop) -> Received {
+    /// Waits for the next reply, for `limit` from `since` or from the last sign of life. A reply that arrived in time
+    /// counts, even if it is read later. The time in which this process was suspended does not count.
+    pub(crate) fn receive(&mut self, since: Instant, limit: Duration, stop: &Stop) -> Received {
+        let mut deadline = since + limit;
         loop {
             let began = Instant::now();
             match self.inbox.next() {
+                Ok(Some(Reply::Alive)) => {
+                    deadline = began + limit;
+                    continue;
+                }
                 Ok(Some(reply)) => return Received::Reply(reply),
                 Ok(None) => {}
                 Err(why) => return Received::Malformed(why),

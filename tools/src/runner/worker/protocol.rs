@@ -95,6 +95,8 @@ pub(crate) enum Request {
 pub(crate) enum Reply {
     /// The setup is complete.
     Ready,
+    /// The run has gone on to another crash image, so it does not hang. This is not the reply to the request.
+    Alive,
     /// A run has ended.
     Ran {
         /// The run's seed, to be sure.

@@ -136,7 +136,7 @@ impl<'a> Remote<'a> {
             return (!self.stop.is_interrupted_soon()).then_some((RunResult::NoWorker(why), Duration::ZERO));
         }
         let (since, limit) = (self.since, self.launch.timeout);
-        let received = self.process.as_mut()?.receive(since + limit, self.stop);
+        let received = self.process.as_mut()?.receive(since, limit, self.stop);
         let died = |failure| RunResult::Ended(Box::new(death::report(&self.tasks[run.scenario], run.seed, failure)));
         let ran = match received {
             Received::Reply(Reply::Ran { seed, took_ns, end, is_last }) if seed == run.seed => {
@@ -242,7 +242,7 @@ impl<'a> Remote<'a> {
         self.start()?;
         let process = self.process.as_mut().ok_or("the sweep has ended")?;
         process.send(request);
-        let why = match process.receive(Instant::now() + limit, self.stop) {
+        let why = match process.receive(Instant::now(), limit, self.stop) {
             Received::Reply(reply) => return Ok(reply),
             Received::Closed => "the worker died".to_owned(),
             Received::TimedOut => format!("it took longer than {}", humantime::format_duration(limit)),

@@ -2,12 +2,16 @@
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use sim::scenario::Replay;
 use sim::{DynSystem, Reseed, RunError, RunOptions, Scenario};
 
 use super::RunResult;
 use crate::base::text;
+
+/// Set whenever a run of this process goes on to another crash image.
+pub(super) static IS_ALIVE: AtomicBool = AtomicBool::new(false);
 
 /// A scenario to run, with any seed.
 pub(crate) struct Task<'a> {
@@ -49,7 +53,9 @@ pub(crate) fn run(task: &Task<'_>, seed: u64, options: RunOptions) -> RunResult 
         Some((original, reseed)) => (original, Some(Reseed { number: seed, ..reseed })),
         None => (seed, options.reseed),
     };
-    let options = RunOptions { planted: task.planted.clone(), checks: task.checks.clone(), reseed, ..options };
+    let (planted, checks) = (task.planted.clone(), task.checks.clone());
+    let options =
+        RunOptions { planted, checks, reseed, on_image: Some(|| IS_ALIVE.store(true, Ordering::Relaxed)), ..options };
     match catch_unwind(AssertUnwindSafe(|| sim::run(task.system, &task.scenario, seed, options))) {
         Ok(Ok(report)) => RunResult::Ended(Box::new(report)),
         Ok(Err(RunError::Scenario(error))) => RunResult::BadScenario(error),

@@ -10,12 +10,15 @@ mod explain;
 mod export;
 mod history;
 mod identity;
+mod images;
 mod list;
 mod merge;
 mod pages;
 mod replay;
 mod screen;
 mod shrink;
+#[path = "../../../../sim/tests/it/scenario/store.rs"]
+mod store;
 mod sweep;
 mod system;
 mod tcp;

@@ -18,6 +18,7 @@ use crate::runner::sweep::summary::{ScenarioRow, Summary};
 pub(crate) fn text(summary: &Summary, registry: &Registry<'_>, width: usize, is_verbose: bool) -> String {
     let mut sections = failures::sections(summary, width, is_verbose);
     sections.push(systems(summary, width));
+    sections.extend(summary.crash_states.map(|states| format!("{states}\n")));
     if is_verbose {
         sections.extend(details::sections(summary, registry, width));
     }

@@ -83,3 +83,16 @@ pub fn boots() {
     let (_loud, _memory) = (Loud, std::hint::black_box(vec![1u8; 256 << 10]));
     thread::spawn(|| thread::sleep(std::time::Duration::MAX)).join().unwrap();
 }
+
+/// Keeps the last datagram that is not empty in a file, and answers each datagram with that file.
+pub fn register(syncs: bool) {
+    let (socket, mut bytes) = (std::net::UdpSocket::bind("0.0.0.0:1").unwrap(), [0; 8]);
+    while let Ok((len, from)) = socket.recv_from(&mut bytes) {
+        if len > 0 {
+            let mut new = File::create("new").unwrap();
+            new.write_all(&bytes).and_then(|()| if syncs { new.sync_all() } else { Ok(()) }).unwrap();
+            fs::rename("new", "value").and_then(|()| File::open(".")?.sync_all()).unwrap();
+        }
+        socket.send_to(&fs::read("value").unwrap_or_default(), from).unwrap();
+    }
+}

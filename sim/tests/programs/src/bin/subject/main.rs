@@ -33,6 +33,7 @@ fn main() {
         "stores" => mappings::stores(&args[1]),
         "neighbour" => mappings::neighbour(),
         "sparse" => mappings::sparse(),
+        "register" => files::register(args[1] == "syncs"),
         "signals" => signals::signals(),
         "graceful" => signals::graceful(args[1].parse().unwrap()),
         "threads" => threads::threads(),

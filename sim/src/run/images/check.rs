@@ -1,0 +1,125 @@
+//! Opens crash images with the system's [`ImageCheck`](crate::check::ImageCheck), after the phases.
+
+use std::cell::Cell;
+use std::rc::Rc;
+
+use super::points::Image;
+use super::{PowerLoss, count};
+use crate::base::seed::{Key, Purpose, Seed};
+use crate::base::{Failure, NodeId, Violation};
+use crate::devices::disk::Disk;
+use crate::run::phases::Ended;
+use crate::scenario::counters::RECOVERY_IMAGES;
+use crate::system::Opener;
+use crate::trace::record::Kind;
+use crate::world::{self, Crash};
+
+/// Where an image comes from.
+#[derive(Clone, Copy)]
+struct Origin<'a> {
+    loss: &'a PowerLoss,
+    opener: &'a Opener,
+    /// The change of the recovery after which the power failed again, from 1.
+    in_recovery: Option<u64>,
+}
+
+impl Origin<'_> {
+    fn describe(&self) -> String {
+        let again = self.in_recovery.map(|change| format!(", and again after change {change} of the recovery"));
+        format!("the image of a power loss at {}{}", self.loss.place(), again.unwrap_or_default())
+    }
+}
+
+impl Ended<'_> {
+    /// Opens the images in order, up to the first failure. A run that has failed may still have faults active, and
+    /// opens none.
+    pub(in crate::run) fn open_images(&mut self, on_image: Option<fn()>) {
+        let Some(points) = self.prepared.points.clone() else { return };
+        let Some(check) = points.check() else { return };
+        let is_sound = self.finished.healed_ns.is_some() && !world::has_failed();
+        let (images, enumeration) = points.take(is_sound);
+        let key = Seed(self.prepared.run.seed).key(Purpose::Images, "recovery");
+        let mut opened = Vec::new();
+        for (number, Image { loss, for_check }) in (0..).zip(images).take_while(|_| !world::has_failed()) {
+            on_image.inspect(|on_image| on_image());
+            let (opener, disk) = for_check.expect("the images of a check have their disks");
+            let origin = Origin { loss: &loss, opener: &opener, in_recovery: None };
+            let second = sample_recovery(key, number);
+            self.open(check, origin, disk);
+            world::with(|world| world.listeners.disk = None);
+            if let Some((change, disk)) = second.take().filter(|_| !world::has_failed()) {
+                *self.counters.entry(RECOVERY_IMAGES.to_owned()).or_default() += 1;
+                self.open(check, Origin { in_recovery: Some(change), ..origin }, disk);
+            }
+            opened.push(loss);
+        }
+        count(opened.iter(), enumeration, &mut self.counters);
+        if is_sound {
+            (self.world, self.events) =
+                world::with(|world| (world.kernel.digest.value(), world.kernel.digest.events()));
+        }
+    }
+
+    /// Boots the node from an image, with the check as its code.
+    fn open(&self, check: &str, origin: Origin<'_>, disk: Disk) {
+        let (node, quiet) = (origin.loss.node, self.prepared.run.plan.run.quiet);
+        world::with(|world| {
+            world.record(node, Kind::Disk, |_| format!("becomes {}", origin.describe()));
+            world.disks[node.index()] = disk;
+            world.node(node).is_supervised = false;
+            world.renew_event_budget();
+        });
+        let verdict = run_alone(node, origin.opener.clone(), quiet.nanos());
+        world::with(|world| {
+            let mut failures = std::mem::take(&mut world.failures);
+            let stuck = || Err(Violation::about("stuck", format!("the recovery did not end within {quiet:#}")));
+            if failures.is_empty()
+                && let Err(violation) = verdict.unwrap_or_else(stuck)
+            {
+                let text = format!("{}: {}", world.name_of(node), violation.explanation);
+                failures.push(Failure::of_violation(check, &violation, 0, text));
+            }
+            for failure in failures {
+                let explanation = format!("in {}: {}", origin.describe(), failure.explanation);
+                world.report_violation(Failure { at_ns: origin.loss.at_ns, explanation, ..failure });
+            }
+        });
+    }
+}
+
+/// Takes an image after a uniformly drawn change of the next recovery (reservoir sampling), with the number of that
+/// change.
+fn sample_recovery(key: Key, number: u64) -> Rc<Cell<Option<(u64, Disk)>>> {
+    let (sample, changes) = (Rc::new(Cell::new(None)), Cell::new(0));
+    let taken = sample.clone();
+    let listener = move |node: NodeId| {
+        changes.update(|changes| changes + 1);
+        let draw = key.draw(number, changes.get());
+        if draw.below(changes.get()) == 0 {
+            taken.set(Some((changes.get(), world::with(|world| world.disk_of(node).fork(Seed(draw.again().0), None)))));
+        }
+    };
+    world::with(|world| world.listeners.disk = Some(Rc::new(listener)));
+    sample
+}
+
+/// Runs a check as one incarnation of a node. `None` if the check does not end within `limit` nanoseconds.
+fn run_alone(node: NodeId, opener: Opener, limit: u64) -> Option<Result<(), Violation>> {
+    let verdict = Rc::new(Cell::new(None));
+    let found = verdict.clone();
+    world::set_main(
+        node,
+        Rc::new(move || {
+            let (open, found) = (opener(), found.clone());
+            Box::pin(async move {
+                found.set(Some(open.await));
+                world::with(|world| world.kernel.halted = true);
+            })
+        }),
+    );
+    world::with(|world| world.kernel.halted = false);
+    world::boot(node);
+    world::run_to(world::now().saturating_add(limit));
+    world::crash(&[node], Crash::Process);
+    verdict.take()
+}

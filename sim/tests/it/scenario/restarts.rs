@@ -1,0 +1,74 @@
+//! `[images]` with a role: the node is restarted on each image, and the final workload runs against it.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::mpsc;
+
+use sim::trace::{Kind, Record, Recorder};
+use sim::{Report, RunOptions, Scenario};
+
+use super::images::enumerated;
+use super::store::Store;
+
+const STATES: &str = "count = 0\nstates = 100\n";
+
+/// An answer travels for longer than the disk needs to save its value.
+fn run_with(forgets: &str, more: &str, options: RunOptions) -> Report {
+    let text = format!(
+        "[system]\nname = 'store'\nforgets = '{forgets}'\n[run]\nmain = '1s'\nmax_down = 'all'\n\
+         [network]\nlatency = {{ constant = '50ms' }}\n[images]\nrole = 'server'\n{more}"
+    );
+    sim::run(&Store, &Scenario::parse("store.toml", &text).unwrap(), 1, options).unwrap()
+}
+
+fn run(forgets: &str, more: &str) -> Report {
+    run_with(forgets, more, RunOptions::default())
+}
+
+#[test]
+fn a_correct_server_passes_on_all_states_and_the_report_is_of_the_first_execution() {
+    static CALLS: AtomicU64 = AtomicU64::new(0);
+    let on_image = || _ = CALLS.fetch_add(1, Ordering::Relaxed);
+    let more = "states = 100\n[expect.run]\nops_ok = 4\n'images.complete' = 1";
+    let report = run_with("nothing", more, RunOptions { on_image: Some(on_image), ..RunOptions::default() });
+    let ([states, ..], opened) = (enumerated(&report), report.counters["images.opened"]);
+    assert_eq!((&report.failure, &report.faults, enumerated(&report)), (&None, &vec![], [states, 0, 1]));
+    assert!(states > 10 && opened > states && opened == CALLS.load(Ordering::Relaxed), "{states} {opened}");
+    assert_eq!(enumerated(&run("nothing", "states = 10")), [10, 1, 0]);
+}
+
+#[test]
+fn each_mistake_is_found_without_a_fault() {
+    for forgets in ["file", "directory", "waiting", "recovery"] {
+        let report = run(forgets, STATES);
+        let failure = report.failure.as_ref().expect(forgets);
+        assert_eq!((&*failure.signature, enumerated(&report)[2]), ("linearizable", 0));
+        assert!(failure.explanation.contains("after a restart of server-0 on the image of 0."), "{failure:?}");
+    }
+    assert!(run("file", "count = 5").failure.unwrap().explanation.contains(", drawn image "));
+    assert_eq!(run("nothing", "count = 5").failure, None);
+}
+
+#[test]
+fn only_the_failing_execution_is_traced_and_it_can_be_frozen() {
+    // The first fault is triggered by the loss of power, the second comes after it, and the bound does not suffice.
+    let more = "count = 0\nstates = 14\n\
+                [[fault]]\nwhen = { event = 'sim.crashed' }\nfor = '1ms'\ndo = { pause = 'client' }\n\
+                [[fault]]\nat = '250ms'\nfor = '1ms'\ndo = { crash = 'server' }";
+    let (sender, records) = mpsc::channel();
+    let recorder = Recorder::new(Box::new(move |record: Record| _ = sender.send(record.text))).only([Kind::Phase]);
+    let options = RunOptions { recorder: Some(recorder), freeze: true, ..RunOptions::default() };
+    let mut traced = run_with("waiting", more, options);
+    let frozen = Scenario::parse("frozen.toml", &traced.frozen.take().unwrap()).unwrap();
+    assert_eq!(Vec::from_iter(records.try_iter()), ["main", "heal", "final"]);
+    assert_eq!(traced, run("waiting", more));
+    assert_eq!((traced.failure.is_some(), traced.faults.len(), enumerated(&traced)[1]), (true, 1, 1));
+    let again = sim::run(&Store, &frozen, 0, RunOptions::default()).unwrap();
+    assert_eq!((again.world, again.counters), (traced.world, traced.counters));
+}
+
+#[test]
+fn known_failures_do_not_end_the_search() {
+    let report = run("file", "count = 0\nstates = 300\n[expect]\nknown = ['linearizable']");
+    assert_eq!((&report.failure, report.known.len(), enumerated(&report)[2]), (&None, 1, 1));
+    assert_eq!(report.counters["known:linearizable"], 1);
+}

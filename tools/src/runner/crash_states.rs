@@ -1,0 +1,58 @@
+//! How many crash states runs have opened, and whether that was all.
+
+use std::fmt;
+
+use serde::Serialize;
+use sim::Counters;
+use sim::scenario::{IMAGE_POINTS, IMAGE_STATES, IMAGES_COMPLETE, IMAGES_CUT};
+
+use crate::base::text::count;
+
+/// The sums of the runs whose scenarios have `states` in `[images]`.
+#[derive(Clone, Copy, Debug, Default, Serialize)]
+pub(crate) struct CrashStates {
+    opened: u64,
+    points: u64,
+    runs: u64,
+    /// The runs that opened all their states.
+    complete_runs: u64,
+    /// The runs with more states than their bound.
+    cut_runs: u64,
+    /// Whether each run opened all its states.
+    complete: bool,
+}
+
+impl CrashStates {
+    /// Adds up counters, each with its number of runs. A run that ended its process has none, and is not complete.
+    pub(crate) fn of<'a>(all: impl IntoIterator<Item = (&'a Counters, u64)>) -> Option<CrashStates> {
+        let mut sum = CrashStates::default();
+        for (counters, runs) in all.into_iter().filter(|(counters, _)| counters.contains_key(IMAGE_POINTS)) {
+            let get = |name| counters.get(name).copied().unwrap_or(0);
+            sum.opened += get(IMAGE_STATES);
+            sum.points += get(IMAGE_POINTS);
+            sum.runs += runs;
+            sum.complete_runs += get(IMAGES_COMPLETE);
+            sum.cut_runs += get(IMAGES_CUT);
+        }
+        (sum.runs > 0).then_some(CrashStates { complete: sum.complete_runs == sum.runs, ..sum })
+    }
+}
+
+impl fmt::Display for CrashStates {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let CrashStates { opened, points, runs, complete_runs, cut_runs, complete } = *self;
+        write!(f, "crash states: {opened} opened at {}; ", count(points, "point"))?;
+        match (runs, complete) {
+            (1, true) => write!(f, "that was all"),
+            (1, false) if cut_runs > 0 => write!(f, "not all, there are more than `states` allows"),
+            (1, false) => write!(f, "not all, a failure came first"),
+            (_, true) => write!(f, "that was all, in each of {runs} runs"),
+            _ if cut_runs == 0 => write!(f, "not all in {} of {runs} runs", runs - complete_runs),
+            _ => write!(
+                f,
+                "not all in {} of {runs} runs, {cut_runs} had more than `states` allows",
+                runs - complete_runs
+            ),
+        }
+    }
+}

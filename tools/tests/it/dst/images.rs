@@ -1,0 +1,73 @@
+//! Crash states, and failures that need a loss of power.
+
+use tempfile::TempDir;
+
+use super::store::Store;
+use super::*;
+
+/// A scenario in a folder of its own.
+struct Case(TempDir);
+
+impl Case {
+    fn new(forgets: &str, tables: &str) -> Case {
+        let case = Case(tempfile::tempdir().unwrap());
+        let head = format!("[system]\nname = 'store'\nforgets = '{forgets}'\n[run]\nmain = '1s'\nmax_down = 'all'\n");
+        std::fs::write(case.0.path().join("store.toml"), head + tables).unwrap();
+        case
+    }
+
+    /// `@` stands for the folder.
+    fn dst(&self, line: &str) -> Ended {
+        dst_of(&[Box::new(Store)], &line.replace('@', self.0.path().to_str().unwrap()))
+    }
+}
+
+fn states(bound: u64) -> String {
+    format!("[images]\nrole = 'server'\ncount = 0\nstates = {bound}\n")
+}
+
+impl Ended {
+    /// The rest of the line that begins with these words.
+    #[track_caller]
+    fn after(&self, words: &str) -> &str {
+        self.out.lines().find_map(|line| line.trim().strip_prefix(words)).expect(&self.out)
+    }
+}
+
+#[test]
+fn replay_and_sweep_say_whether_all_states_were_opened() {
+    for (forgets, bound, of_run, of_sweep) in [
+        ("nothing", 100, "that was all", "that was all, in each of 2 runs"),
+        (
+            "nothing",
+            5,
+            "not all, there are more than `states` allows",
+            "not all in 2 of 2 runs, 2 had more than `states` allows",
+        ),
+        ("file", 100, "not all, a failure came first", "not all in 2 of 2 runs"),
+    ] {
+        let case = Case::new(forgets, &states(bound));
+        for (command, words) in [("replay @/store.toml 1", of_run), ("sweep @ --seeds 2 --verify", of_sweep)] {
+            let (text, json) = (case.dst(command), case.dst(&format!("{command} --json")).last());
+            let Value::Object(states) = &json["crash_states"] else { panic!("{json}") };
+            let line = format!("{} opened at {} points; {words}", states["opened"], states["points"]);
+            assert_eq!(text.after("crash states: "), line);
+            assert_eq!(states["complete"], words.starts_with("that was all"));
+            assert_eq!(text.exit, if forgets == "file" { Exit::BugFound } else { Exit::Passed });
+        }
+    }
+}
+
+#[test]
+fn a_failure_after_a_restart_is_shrunk_explained_and_frozen() {
+    let fault = "[[fault]]\nat = '500ms'\nfor = '1ms'\ndo = { pause = 'client' }\n";
+    let case = Case::new("directory", &(states(100) + fault));
+    case.dst("shrink @/store.toml 1 -o @/small.toml").expect(Exit::Passed);
+    let small = std::fs::read_to_string(case.0.path().join("small.toml")).unwrap();
+    assert!(small.contains("[images]") && !small.contains("[[fault]]"), "{small}");
+    let story = case.dst("explain @/small.toml --text").expect(Exit::Passed).out;
+    assert!(story.contains("server-0's disk: crash lost") && story.contains(" (point "), "{story}");
+    let first = case.dst("replay @/store.toml 1 --freeze @/frozen.toml --json").expect(Exit::BugFound).last();
+    let again = case.dst("replay @/frozen.toml --json").expect(Exit::BugFound).last();
+    assert_eq!((&again["world"], &again["drift"]), (&first["world"], &Value::Null));
+}
