@@ -27,11 +27,12 @@ mod warnings;
 use crate::api::history;
 use crate::base::Phase;
 use crate::boundary::{self, HarnessError};
+use crate::devices::disk::FileSystem;
 use crate::program::ExecutableError;
 use crate::scenario::{self, Scenario, ScenarioError};
 use crate::system::DynSystem;
 use crate::trace::record::Recorder;
-use crate::world;
+use crate::world::{self, Config};
 use images::restart::{Noted, Restart};
 use prepare::Run;
 use report::Report;
@@ -58,6 +59,11 @@ pub struct RunOptions {
     pub coverage: bool,
     /// Reseeds the run from a point in time on.
     pub reseed: Option<Reseed>,
+    /// The file system of all disks, in place of `[disk] model`.
+    pub model: Option<FileSystem>,
+    /// Whether each loss of power, and each crash image, keeps all unsynced data. A failure that occurs even so does
+    /// not depend on what a file system loses.
+    pub lossless: bool,
     /// Called before each crash image is opened, so that a watchdog can tell many images from a hang. It may be called
     /// inside the simulator, and must do no I/O.
     pub on_image: Option<fn()>,
@@ -91,7 +97,8 @@ impl From<ScenarioError> for RunError {
 
 /// Runs a scenario with a seed. A frozen scenario brings its own seed and planted bugs, which take precedence.
 pub fn run(system: &dyn DynSystem, scenario: &Scenario, seed: u64, options: RunOptions) -> Result<Report, RunError> {
-    let run = Run::new(system, scenario, seed, options.planted.clone())?;
+    let mut run = Run::new(system, scenario, seed, options.planted.clone())?;
+    run.plan.disk.model = options.model.unwrap_or(run.plan.disk.model);
     if run.plan.images.as_ref().is_some_and(|images| images.of.is_none()) {
         return run.restart_on_images(options);
     }
@@ -109,7 +116,7 @@ impl Run<'_> {
         let RunOptions { checks, recorder, freeze, history, on_history, coverage, reseed, on_image, .. } = options;
         self.description.executables.iter().try_for_each(|executable| executable.prepare().map(drop))?;
         let subscriber = recorder.is_some().then(world::log::subscriber);
-        boundary::enter(self.world(checks, recorder), || {
+        boundary::enter(Config { lossless: options.lossless, ..self.world(checks, recorder) }, || {
             let _logging = subscriber.as_ref().map(tracing::dispatcher::set_default);
             let mut ended = self.prepare(reseed, coverage, restart.map(|restart| restart.loss))?.execute(end)?;
             ended.open_images(on_image);

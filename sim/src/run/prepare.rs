@@ -106,7 +106,7 @@ impl<'a> Run<'a> {
         instance.install_invariants();
         let measures = instance.install_measures();
         let injector = Injector::new(instance.clone(), nodes.clone(), plan, Seed(self.seed), reseed);
-        let points = self.points(instance.clone(), &nodes, injector.clone(), loss);
+        let points = self.points(instance.clone(), &nodes, injector.clone(), reseed, loss);
         Ok(Prepared { run: self, instance, nodes, measures, injector, points, buggify })
     }
 

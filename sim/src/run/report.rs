@@ -72,6 +72,10 @@ pub struct Report {
     pub draws: Vec<(String, String)>,
     /// The injected faults, one line each.
     pub faults: Vec<String>,
+    /// The time of the first loss of power that met unsynced data, in virtual nanoseconds. A crash image counts if it
+    /// failed. Without one, no failure of the run is due to what a file system loses.
+    #[serde(default)]
+    pub first_loss_ns: Option<u64>,
     /// Why faults were skipped or never fired: one line for each `[[fault]]` with such faults.
     pub skipped_faults: Vec<String>,
     /// Sweep-level expectations of the scenario.
@@ -109,6 +113,7 @@ impl Report {
             warnings: Vec::new(),
             draws: Vec::new(),
             faults: Vec::new(),
+            first_loss_ns: None,
             skipped_faults: Vec::new(),
             expect_sweep: BTreeMap::new(),
             machine_files: BTreeMap::new(),
@@ -164,6 +169,7 @@ impl Judged<'_> {
             warnings,
             draws: run.plan.draws.clone(),
             faults,
+            first_loss_ns: crate::world::with(|world| world.first_loss_ns),
             skipped_faults: injector.skipped(),
             expect_sweep: run.plan.expect_sweep(),
             machine_files: machine_files.into_iter().map(|(path, hash)| (path, format!("{hash:032x}"))).collect(),

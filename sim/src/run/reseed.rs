@@ -25,7 +25,7 @@ pub struct Reseed {
 pub enum Stream {
     /// Latency, loss and duplication of messages.
     Network,
-    /// Latency and errors of disks, and the outcomes of crashes.
+    /// Latency and errors of disks, and the outcomes of crashes and of drawn images.
     Disk,
     /// The order and the delays of task wakes.
     Schedule,

@@ -15,8 +15,19 @@ impl World {
         &mut self.disks[node.index()]
     }
 
+    /// Prepares a disk for a loss of power or an image. Returns whether anything can be lost.
+    pub(crate) fn before_power_loss(&mut self, node: NodeId) -> bool {
+        if self.is_lossless {
+            self.disk_of(node).sync_all();
+        }
+        !self.disk_of(node).is_clean()
+    }
+
     /// Applies a power loss to the node's disk.
     pub(crate) fn crash_disk(&mut self, node: NodeId, state: Option<&CrashState>) {
+        if self.before_power_loss(node) {
+            self.first_loss_ns.get_or_insert(self.kernel.now);
+        }
         let (counts, hash) = self.disk_of(node).crash(state);
         self.effects.unsynced_bytes += counts.bytes;
         self.effects.unsynced_dir_ops += counts.lost_dir_ops;

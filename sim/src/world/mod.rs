@@ -90,6 +90,8 @@ pub(crate) struct Config {
     pub event_budget: u64,
     pub network: LinkConfig,
     pub disks: DiskConfig,
+    /// Whether a loss of power keeps all unsynced data.
+    pub lossless: bool,
     /// The planted bugs that are on.
     pub planted: Vec<String>,
     /// The only oracles that may fail the run; all of them if the list is empty.
@@ -109,6 +111,7 @@ impl Default for Config {
             event_budget: u64::MAX,
             network: LinkConfig::default(),
             disks: DiskConfig::default(),
+            lossless: false,
             planted: Vec::new(),
             checks: Vec::new(),
             known: Vec::new(),
@@ -150,6 +153,8 @@ pub(crate) struct World {
     pub refused: u32,
     /// Whether the last disk operation changed the disk, and the disk listener has not been called for it yet.
     pub disk_changed: bool,
+    /// The time of the first loss of power that met unsynced data.
+    pub first_loss_ns: Option<u64>,
     /// The files of the machine that programs have read, with the hashes of their contents.
     pub machine_files: Map<PathBuf, u128>,
     /// The number of observations in the current poll.
@@ -161,6 +166,7 @@ pub(crate) struct World {
     checks: Vec<String>,
     known: Vec<String>,
     disk_config: DiskConfig,
+    is_lossless: bool,
     std_clock: StdClock,
     window: runaway::Window,
 }
@@ -197,6 +203,8 @@ impl World {
             known: config.known,
             tolerated: Vec::new(),
             disk_config: config.disks,
+            is_lossless: config.lossless,
+            first_loss_ns: None,
             std_clock: StdClock::new(),
             window: runaway::Window::first(config.event_budget),
         });

@@ -12,7 +12,10 @@ use crate::commands::console::Console;
 use crate::commands::flags::{LimitFlags, RunArgs};
 use crate::commands::{likelihood, origin};
 use crate::report::explain::{page, story};
+use crate::report::file_systems::paragraph;
 use crate::runner::batch::Batch;
+use crate::runner::file_systems;
+use crate::runner::observer::Silent;
 use crate::runner::recording::RecordOptions;
 use crate::runner::registry::Registry;
 use crate::runner::worker::Workers;
@@ -64,13 +67,15 @@ pub(crate) fn run(args: &ExplainArgs, registry: &Registry<'_>, console: &Console
     }
     let options = RecordOptions { last: Some(page::MAX_EVENTS), ..RecordOptions::default() };
     let run = origin::record(&target, seed, &args.run, (workers, args.limits.get()), options)?;
+    let batch = Batch::new(workers, args.limits.get(), Arc::new(console.clone()));
     if args.text {
         console.print(&story::Story::of(&run).text())?;
-        return Ok(Exit::Passed);
+    } else {
+        let chart = args.likelihood.then(|| likelihood::html(&target, &run, &batch)).transpose()?;
+        files::create(&file, page::html(&run, chart)?, force, "the page")?;
+        console.print(&format!("page: {}\n", text::quoted(&file.display().to_string())))?;
     }
-    let batch = Batch::new(workers, args.limits.get(), Arc::new(console.clone()));
-    let chart = args.likelihood.then(|| likelihood::html(&target, &run, &batch)).transpose()?;
-    files::create(&file, page::html(&run, chart)?, force, "the page")?;
-    console.print(&format!("page: {}\n", text::quoted(&file.display().to_string())))?;
+    let found = file_systems::of(&run.report, &target.task(), &Batch { observer: Arc::new(Silent), ..batch })?;
+    console.print(&paragraph(found.as_ref()))?;
     Ok(Exit::Passed)
 }

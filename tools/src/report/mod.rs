@@ -6,6 +6,7 @@
 //! | `table`, `metrics` | tables, and the lines of metrics |
 //! | `markup` | code spans, blocks and pages of Markdown, for any text |
 //! | `run` | one run: header, trace, result |
+//! | `file_systems` | where a failure that needs a loss of power still occurs |
 //! | `explain`, `export` | one run as a page or a story, and for Wireshark, Perfetto and Jepsen |
 //! | `bundle`, `partial` | the files of one run, and of a run that ends its process |
 //! | `history` | many sweeps across commits: bugs by state, and the page of `report` |
@@ -14,6 +15,7 @@
 pub(crate) mod bundle;
 pub(crate) mod explain;
 pub(crate) mod export;
+pub(crate) mod file_systems;
 pub(crate) mod history;
 pub(crate) mod likelihood;
 pub(crate) mod markup;

@@ -14,6 +14,7 @@
 //! | `results` | the folder in which the shards of sweeps keep their totals |
 //! | `cluster` | the shards of a sweep as a job of Slurm or Kubernetes |
 //! | `failing`, `shrink`, `nearest`, `likelihood` | a failing run, and the searches that start from it |
+//! | `file_systems` | the file systems on which a failure still occurs |
 //! | `corpus`, `detection` | regression runs, and searches for planted bugs |
 
 pub(crate) mod batch;
@@ -24,6 +25,7 @@ pub(crate) mod detection;
 pub(crate) mod divergence;
 pub(crate) mod executables;
 pub(crate) mod failing;
+pub(crate) mod file_systems;
 pub(crate) mod history;
 pub(crate) mod kept;
 pub(crate) mod likelihood;

@@ -61,6 +61,19 @@ pub(super) enum Behaviour {
 }
 
 impl FileSystem {
+    /// All models.
+    pub const ALL: [FileSystem; 4] = [FileSystem::Posix, FileSystem::Ext4, FileSystem::Xfs, FileSystem::Btrfs];
+
+    /// The name in scenario files.
+    pub fn name(self) -> &'static str {
+        match self {
+            FileSystem::Posix => "posix",
+            FileSystem::Ext4 => "ext4",
+            FileSystem::Xfs => "xfs",
+            FileSystem::Btrfs => "btrfs",
+        }
+    }
+
     /// Whether the file system may behave so. `posix` may do everything.
     pub(super) fn allows(self, behaviour: Behaviour) -> bool {
         use Behaviour::*;

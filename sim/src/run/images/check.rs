@@ -79,6 +79,9 @@ impl Ended<'_> {
                 let text = format!("{}: {}", world.name_of(node), violation.explanation);
                 failures.push(Failure::of_violation(check, &violation, 0, text));
             }
+            if !failures.is_empty() && (origin.loss.can_lose || origin.in_recovery.is_some()) {
+                world.first_loss_ns = world.first_loss_ns.into_iter().chain([origin.loss.at_ns]).min();
+            }
             for failure in failures {
                 let explanation = format!("in {}: {}", origin.describe(), failure.explanation);
                 world.report_violation(Failure { at_ns: origin.loss.at_ns, explanation, ..failure });
@@ -96,11 +99,18 @@ fn sample_recovery(key: Key, number: u64) -> Rc<Cell<Option<(u64, Disk)>>> {
         changes.update(|changes| changes + 1);
         let draw = key.draw(number, changes.get());
         if draw.below(changes.get()) == 0 {
-            taken.set(Some((changes.get(), world::with(|world| world.disk_of(node).fork(Seed(draw.again().0), None)))));
+            taken.set(Some((changes.get(), fork(node, Seed(draw.again().0)))));
         }
     };
     world::with(|world| world.listeners.disk = Some(Rc::new(listener)));
     sample
+}
+
+fn fork(node: NodeId, seed: Seed) -> Disk {
+    world::with(|world| {
+        world.before_power_loss(node);
+        world.disk_of(node).fork(seed, None)
+    })
 }
 
 /// Runs a check as one incarnation of a node. `None` if the check does not end within `limit` nanoseconds.

@@ -28,6 +28,8 @@ pub(super) struct PowerLoss {
     /// The number of the state or of the drawn image at its point, from 1.
     number: u64,
     leaves: Leaves,
+    /// Whether the disk has unsynced data.
+    can_lose: bool,
 }
 
 #[derive(Clone)]

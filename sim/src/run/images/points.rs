@@ -13,6 +13,7 @@ use crate::base::seed::{Key, Purpose, Seed};
 use crate::devices::disk::Disk;
 use crate::run::injector::Injector;
 use crate::run::prepare::Run;
+use crate::run::reseed::{Reseed, Stream};
 use crate::scenario::plan::ImagesTable;
 use crate::system::{Instance, NodeSpec, Opener, Snapshot, of_role};
 use crate::trace::record::Kind;
@@ -41,6 +42,8 @@ pub(in crate::run) struct Points {
     nodes: Vec<NodeId>,
     injector: Rc<Injector>,
     key: Key,
+    /// The time from which images are drawn with another key.
+    reseeded: Option<(u64, Key)>,
     points: Cell<u64>,
     changes: Cell<u64>,
     /// The number of events that the check has seen.
@@ -57,6 +60,7 @@ impl Run<'_> {
         instance: Rc<dyn Instance>,
         nodes: &[NodeSpec],
         injector: Rc<Injector>,
+        reseed: Option<Reseed>,
         loss: Option<&PowerLoss>,
     ) -> Option<Rc<Points>> {
         let table = self.plan.images.clone()?;
@@ -68,11 +72,13 @@ impl Run<'_> {
             None => (table.role.as_ref(), loss.cloned().map_or(Task::Note, Task::Strike)),
         };
         let key = |name| Seed(self.seed).key(Purpose::Images, name);
+        let reseed = reseed.filter(|reseed| reseed.changes(Stream::Disk));
         let points = Rc::new(Points {
             nodes: of_role(nodes, role.map(String::as_str)),
             task,
             injector,
             key: key("run"),
+            reseeded: reseed.map(|reseed| (reseed.at_ns, reseed.seed(Seed(self.seed)).key(Purpose::Images, "run"))),
             points: Cell::new(0),
             // The offset lets other seeds look at other steps of a fixed sequence, such as the creation of a database.
             changes: Cell::new(key("run").draw(0, 0).below(table.every)),
@@ -143,6 +149,10 @@ impl Points {
     fn visit(&self, node: NodeId, draws: bool) {
         self.points.update(|points| points + 1);
         let (point, at_ns) = (self.points.get(), world::now());
+        if !draws && self.states.is_none() {
+            return;
+        }
+        let can_lose = world::with(|world| world.before_power_loss(node));
         if let Task::Strike(loss) = &self.task {
             if (loss.point, loss.node, loss.at_ns) == (point, node, at_ns) {
                 self.strike(loss);
@@ -152,7 +162,7 @@ impl Points {
         // A copy of the check's fold may be large, and many points have no image.
         let mut opener = None;
         let mut image = |number, leaves| {
-            let loss = PowerLoss { point, node, at_ns, number, leaves };
+            let loss = PowerLoss { point, node, at_ns, number, leaves, can_lose };
             let Task::Check(snapshot) = &self.task else { return Image { loss, for_check: None } };
             let opener = opener.get_or_insert_with(|| snapshot(self.injector.parameters_of(node))).clone();
             let disk = world::with(|world| match &loss.leaves {
@@ -162,11 +172,12 @@ impl Points {
             Image { loss, for_check: Some((opener, disk)) }
         };
         let mut count = if draws { self.table.count } else { 0 };
-        if count > 0 && world::with(|world| world.disk_of(node).is_clean()) {
+        if count > 0 && !can_lose {
             // The only outcome is among the states.
             count = self.states.is_none().into();
         }
-        let drawn = (0..count).map(|i| image(i + 1, Leaves::Drawn(Seed(self.key.draw(self.changes.get(), i).0))));
+        let key = self.reseeded.filter(|(from, _)| *from <= at_ns).map_or(self.key, |(_, key)| key);
+        let drawn = (0..count).map(|i| image(i + 1, Leaves::Drawn(Seed(key.draw(self.changes.get(), i).0))));
         self.drawn.borrow_mut().extend(drawn);
         if let Some(mut states) = self.states.as_ref().map(RefCell::borrow_mut) {
             let candidates = world::with(|world| {

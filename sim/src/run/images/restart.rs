@@ -76,8 +76,8 @@ impl Run<'_> {
     /// Executes the run, and then once for each image, up to the first that fails. The report is of that execution,
     /// or else of the first.
     pub(in crate::run) fn restart_on_images(&self, options: RunOptions) -> Result<Report, RunError> {
-        let &RunOptions { ref checks, coverage, reseed, on_image, .. } = &options;
-        let plain = || RunOptions { checks: checks.clone(), coverage, reseed, ..RunOptions::default() };
+        let &RunOptions { ref checks, coverage, reseed, lossless, on_image, .. } = &options;
+        let plain = || RunOptions { checks: checks.clone(), coverage, reseed, lossless, ..RunOptions::default() };
         let (mut report, Noted { losses, mut enumeration, faults }) = self.execute(None, None, plain())?;
         let has_failed = |report: &Report| report.violations().next().is_some();
         if let Some(enumeration) = enumeration.as_mut().filter(|_| has_failed(&report)) {

@@ -220,6 +220,17 @@ fn a_small_bound_is_spread_over_the_points_and_over_the_blocks() {
 }
 
 #[test]
+fn a_failing_image_is_a_loss_and_passes_if_it_loses_nothing() {
+    assert_eq!(run(IMAGES, &[]).first_loss_ns, None);
+    for bug in ["log.no-sync", "log.rewrites-in-place"] {
+        let report = run(IMAGES, &[bug]);
+        assert_eq!(report.first_loss_ns, Some(report.failure.unwrap().at_ns));
+    }
+    let options = RunOptions { planted: vec!["log.no-sync".to_owned()], lossless: true, ..RunOptions::default() };
+    assert_eq!(sim::run(&Log, &scenario(IMAGES), 1, options).unwrap().failure, None);
+}
+
+#[test]
 fn a_run_that_fails_by_itself_has_not_opened_all_states() {
     assert_eq!(enumerated(&run(&format!("{IMAGES}states = 1000"), &["log.asserts"])), [0, 0, 0]);
 }

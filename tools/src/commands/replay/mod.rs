@@ -10,6 +10,7 @@ mod frozen;
 mod trace;
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -17,6 +18,7 @@ use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use owo_colors::OwoColorize;
 use serde_json::json;
+use sim::fs::FileSystem;
 use sim::scenario::suggest;
 use sim::trace::Kind;
 use sim::{Outcome, Report, Reseed, RunError, RunOptions, Stream, Time};
@@ -26,13 +28,15 @@ use crate::base::{files, text};
 use crate::commands::console::Console;
 use crate::commands::flags::{CurrentBuild, Known, LimitFlags, Planted, duration, stream};
 use crate::commands::preflight;
-use crate::report::run;
+use crate::report::{self, run};
+use crate::runner::batch::Batch;
 use crate::runner::corpus::entry;
+use crate::runner::observer::Silent;
 use crate::runner::registry::Registry;
 use crate::runner::scenarios::{self, Loaded};
 use crate::runner::worker::Workers;
 use crate::runner::worker::task::Task;
-use crate::runner::{kept, recording};
+use crate::runner::{file_systems, kept, recording};
 use breakpoint::BreakAt;
 use expectation::Expectation;
 
@@ -73,6 +77,9 @@ pub(crate) struct ReplayArgs {
     /// Let --reseed-at change only this kind of randomness
     #[arg(long, value_name = "STREAM", value_parser = stream(), requires = "reseed_at")]
     pub only: Option<Stream>,
+    /// Use this file system, in place of the scenario's `[disk] model`
+    #[arg(long, value_name = "NAME", value_parser = model())]
+    pub model: Option<FileSystem>,
     /// Write the run as a frozen file, for `replay FILE`
     #[arg(long, value_name = "FILE")]
     pub freeze: Option<PathBuf>,
@@ -128,6 +135,11 @@ fn reseed(text: &str) -> Result<Reseed, String> {
     Ok(Reseed { at_ns: at.parse::<Time>()?.nanos(), number, only: None })
 }
 
+fn model() -> impl TypedValueParser<Value = FileSystem> {
+    let models = PossibleValuesParser::new(FileSystem::ALL.map(FileSystem::name));
+    models.map(|name| FileSystem::ALL.into_iter().find(|it| it.name() == name).expect("one of the possible values"))
+}
+
 fn kind() -> impl TypedValueParser<Value = Kind> {
     let kinds = PossibleValuesParser::new(Kind::ALL.map(Kind::name));
     kinds.map(|name| Kind::ALL.into_iter().find(|kind| kind.name() == name).expect("one of the possible values"))
@@ -179,12 +191,14 @@ fn replay(
     let planted = loaded.frozen.as_ref().map_or(&args.planted.names, |frozen| &frozen.planted);
     let (scenario, system) = (loaded.scenario.clone(), loaded.entry.system);
     let reseed = args.reseed_at.map(|reseed| Reseed { only: args.only, ..reseed });
-    let task = Task { reseed: reseed.map(|reseed| (seed, reseed)), ..Task::new(scenario, system, planted.clone()) };
+    let model = args.model;
+    let task =
+        Task { reseed: reseed.map(|reseed| (seed, reseed)), model, ..Task::new(scenario, system, planted.clone()) };
     let header = run::header(&loaded, seed, planted, &plan.draws);
     // A debugger must see a hang or an abort in its own process.
     if args.break_at.is_none()
         && let Some(report) =
-            preflight::death(task, reseed.map_or(seed, |reseed| reseed.number), (workers, args.limits.get()))?
+            preflight::death(task.clone(), reseed.map_or(seed, |reseed| reseed.number), (workers, args.limits.get()))?
     {
         return report_death(args, &report, expectation, (&header, planted), console);
     }
@@ -193,15 +207,14 @@ fn replay(
     }
     let tracer = trace::Tracer::new(args, &nodes, console)?;
     let recorder = tracer.recorder();
-    let freezes = args.freeze.is_some();
-    let planted_here = args.planted.names.clone();
-    let options = RunOptions { planted: planted_here, recorder, freeze: freezes, reseed, ..RunOptions::default() };
+    let (freeze, planted_here) = (args.freeze.is_some(), args.planted.names.clone());
+    let options = RunOptions { planted: planted_here, recorder, freeze, reseed, model, ..RunOptions::default() };
     let report = sim::run(loaded.entry.system, &loaded.scenario, seed, options).map_err(|error| match error {
         RunError::Scenario(error) => BadScenarios::from(*error).into(),
         error => anyhow::Error::new(error),
     })?;
     tracer.finish()?;
-    report_end(args, &report, expectation, (&loaded, planted), console)
+    report_end(args, &report, expectation, (&loaded, &task), (console, workers))
 }
 
 /// Reports a run that has finished, and writes the frozen file.
@@ -209,12 +222,19 @@ fn report_end(
     args: &ReplayArgs,
     report: &Report,
     expectation: Option<&Expectation<'_>>,
-    (loaded, planted): (&Loaded<'_>, &[String]),
-    console: &Console,
+    (loaded, task): (&Loaded<'_>, &Task<'_>),
+    (console, workers): (&Console, Workers),
 ) -> Result<Exit> {
     if !args.json {
         let after_trace = if args.wants_trace() { "\n" } else { "" };
         console.print(&format!("{after_trace}{}", run::ending(report)))?;
+    }
+    // A variant of a run, or one in a debugger, is not varied further.
+    let is_plain = args.reseed_at.is_none() && args.model.is_none() && args.break_at.is_none();
+    let batch = Batch::new(workers, args.limits.get(), Arc::new(Silent));
+    let file_systems = if is_plain { file_systems::of(report, task, &batch)? } else { None };
+    if !args.json {
+        console.print(&report::file_systems::paragraph(file_systems.as_ref()))?;
     }
     let judgement = expectation.map(|expectation| expectation.judge(report));
     if let (Some(file), Some(text)) = (&args.freeze, &report.frozen) {
@@ -223,9 +243,13 @@ fn report_end(
             console.print(&format!("frozen: cargo dst replay {}\n", text::quoted(&file.display().to_string())))?;
         }
     }
-    let drift = loaded.frozen.as_ref().and_then(|frozen| frozen::drift(frozen, report));
+    let drift =
+        loaded.frozen.as_ref().filter(|_| args.model.is_none()).and_then(|frozen| frozen::drift(frozen, report));
     if args.json {
-        let mut line = run::object(report, planted);
+        let mut line = run::object(report, &task.planted);
+        if let Some(file_systems) = &file_systems {
+            line["file_systems"] = json!(file_systems);
+        }
         line["frozen"] = json!(args.freeze.as_ref().map(|file| file.display().to_string()));
         line["drift"] = json!(drift);
         if let Some(judgement) = &judgement {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::Result;
@@ -18,6 +19,7 @@ use crate::commands::console::Console;
 use crate::commands::error;
 use crate::report::sweep::{Files, NOT_ENDED};
 use crate::runner::batch::Batch;
+use crate::runner::observer::Silent;
 use crate::runner::pool::lane::Lane;
 use crate::runner::pool::schedule::Job;
 use crate::runner::pool::shard::Shard;
@@ -150,6 +152,10 @@ impl Local<'_> {
         }
         let unconfirmed = if is_saved { save(&tally.totals, false) } else { Ok(()) };
         confirm::confirm(&mut tally, &runners, &stop.renewed());
+        // Whoever expects a planted bug knows its cause.
+        let is_wanted = !self.demands.expect_found && !stop.is_interrupted() && is_saved;
+        let silent = Batch { observer: Arc::new(Silent), ..batch.renewed() };
+        let tried = if is_wanted { tally.totals.bugs.try_file_systems(&tasks, &silent) } else { Ok(()) };
         if let (Some(error), Some(run)) = (tally.bad_scenario, &tally.totals.bad_scenario) {
             error::print(&BadScenarios::from(*error).into(), console);
             console.say(&format!("stopped: with seed {} the scenario is invalid (see above)\n", run.seed));
@@ -159,7 +165,7 @@ impl Local<'_> {
         let is_unconfirmed = self.folder.is_some() && !tally.totals.bugs.by_identity.is_empty();
         let is_interrupted = stop.is_interrupted() && (tally.totals.made() < plan.total() || is_unconfirmed);
         let saved = if is_saved && !is_interrupted { save(&tally.totals, written.is_ok()) } else { unconfirmed };
-        let errors = [written, saved].into_iter().filter_map(Result::err).collect();
+        let errors = [written, saved, tried].into_iter().filter_map(Result::err).collect();
         Ok(Attempt { totals: current(&tally.totals), is_interrupted, errors })
     }
 

@@ -4,6 +4,7 @@
 
 use super::{at, attachments};
 use crate::base::text::{self, count};
+use crate::report::file_systems;
 use crate::report::history::words;
 use crate::report::markup::{Page, block, code};
 use crate::report::metrics::COLUMNS;
@@ -130,6 +131,9 @@ fn bug(failure: &Failure, summary: &Summary) -> String {
     let commands = std::iter::once(failure.how_to_repeat().to_owned()).chain(failure.next_steps());
     text += &block("console", &commands.collect::<Vec<_>>().join("\n"));
     text += &format!("\n{}", excerpt(&failure.explanation));
+    if let Some(found) = &failure.file_systems {
+        text += &format!("\n{}", block("text", &file_systems::lines(found).join("\n")));
+    }
     if let Some(bundle) = &failure.bundle {
         text += &format!("\nThe bundle of that run is {}.\n", code(bundle));
     }

@@ -2,10 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use anyhow::Result;
 use serde::{Deserialize, Serialize};
 use sim::Report;
 
+use crate::runner::batch::Batch;
+use crate::runner::file_systems::{FileSystems, Suspect};
 use crate::runner::target::Target;
+use crate::runner::worker::task::Task;
 
 /// A bug, and the shortest run that shows it.
 #[derive(Clone, Serialize, Deserialize)]
@@ -54,6 +58,10 @@ pub(crate) struct Example {
     pub explanation: String,
     /// The command that replays the run.
     pub replay: String,
+    /// Present if lost data may be the cause, until the reruns under other file systems are made.
+    pub suspect: Option<Suspect>,
+    /// The result of these reruns.
+    pub file_systems: Option<FileSystems>,
 }
 
 /// How many examples are kept besides the best one.
@@ -89,6 +97,8 @@ impl Bugs {
             at_ns: failure.at_ns,
             explanation: failure.explanation.clone(),
             replay: target.replay_line(report.seed),
+            suspect: Suspect::of(report),
+            file_systems: None,
         };
         let bug = Bug { count: 1, scenarios: [(scenario, 1)].into(), best, examples: vec![(report.seed, scenario)] };
         self.insert(key(&failure.identity), bug)
@@ -109,6 +119,21 @@ impl Bugs {
             None => return self.by_identity.insert(key, bug).is_none(),
         }
         false
+    }
+
+    /// Finds the file systems on which the shortest run of each bug still fails.
+    ///
+    /// # Errors
+    ///
+    /// If a run cannot be made.
+    pub(crate) fn try_file_systems(&mut self, tasks: &[Task<'_>], batch: &Batch) -> Result<()> {
+        for Bug { best, .. } in self.by_identity.values_mut() {
+            if let Some(suspect) = best.suspect.as_ref().filter(|_| !batch.stop.is_interrupted()) {
+                best.file_systems = suspect.file_systems(&tasks[best.scenario], batch)?;
+                best.suspect.take_if(|_| !batch.stop.is_interrupted());
+            }
+        }
+        Ok(())
     }
 
     /// Violations that were never the earliest of any run.

@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use super::bugs::Bug;
 use super::definition::Swept;
+use crate::runner::file_systems::FileSystems;
 use crate::runner::worker::death;
 
 /// A distinct bug.
@@ -34,6 +35,9 @@ pub(crate) struct Failure {
     /// Whether the run was the same when it was repeated in a fresh process. If not, it depends on more than its
     /// seed, and `harness` has the difference.
     pub repeats: bool,
+    /// The file systems on which that run still fails, if it needs a loss of power.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub file_systems: Option<FileSystems>,
     /// In how many runs of each scenario.
     pub scenarios: BTreeMap<String, u64>,
     /// The first few runs that show the bug.
@@ -108,6 +112,7 @@ pub(super) fn failure(system: String, identity: String, bug: Bug, scenarios: &[S
             .map(|(seed, scenario)| Example { scenario: path(*scenario), seed: *seed })
             .collect(),
         repeats: true,
+        file_systems: best.file_systems,
         bundle: None,
         minimal: None,
     }

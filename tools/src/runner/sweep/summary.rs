@@ -246,7 +246,8 @@ impl Summary {
         bugs.sort_by_key(|(_, bug)| (bug.best.scenario, bug.best.seed));
         let failures = bugs.into_iter().map(|((system, identity), bug)| {
             let repeats = !totals.unrepeated.contains(&(bug.best.scenario, bug.best.seed));
-            Failure { repeats, ..failure(system, identity, bug, swept) }
+            let failure = failure(system, identity, bug, swept);
+            Failure { repeats, file_systems: failure.file_systems.filter(|_| repeats), ..failure }
         });
         let virtual_ns = nanos(totals.rows.iter().map(|row| row.virtual_ns).sum());
         let harness = |kind| move |error| Harness { kind, error };

@@ -92,6 +92,8 @@ impl Launch {
             planted: task.planted.clone(),
             reseed: task.reseed,
             checks: task.checks.clone(),
+            model: task.model,
+            lossless: task.lossless,
             known: task.scenario.added_known().to_vec(),
         };
         let setup = |is_second| {

@@ -8,6 +8,7 @@ use std::ops::Range;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use sim::fs::FileSystem;
 use sim::program::Executables;
 use sim::scenario::Diagnostic;
 use sim::{Report, Reseed};
@@ -38,6 +39,10 @@ pub(crate) struct TaskText {
     pub reseed: Option<(u64, Reseed)>,
     /// As in the task.
     pub checks: Vec<String>,
+    /// As in the task.
+    pub model: Option<FileSystem>,
+    /// As in the task.
+    pub lossless: bool,
     /// The signatures of `--known`.
     pub known: Vec<String>,
 }

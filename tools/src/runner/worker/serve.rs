@@ -152,6 +152,8 @@ fn tasks<'a>(setup: &Setup, registry: &'a Registry<'_>) -> Result<Vec<Task<'a>>>
             planted: text.planted.clone(),
             reseed: text.reseed,
             checks: text.checks.clone(),
+            model: text.model,
+            lossless: text.lossless,
         })
     };
     // A run that dies is replayed from its seed: a core dump of each would only fill the disk.

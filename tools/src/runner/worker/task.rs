@@ -4,6 +4,7 @@ use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use sim::fs::FileSystem;
 use sim::scenario::Replay;
 use sim::{DynSystem, Reseed, RunError, RunOptions, Scenario};
 
@@ -14,6 +15,7 @@ use crate::base::text;
 pub(super) static IS_ALIVE: AtomicBool = AtomicBool::new(false);
 
 /// A scenario to run, with any seed.
+#[derive(Clone)]
 pub(crate) struct Task<'a> {
     /// The scenario.
     pub scenario: Scenario,
@@ -26,12 +28,16 @@ pub(crate) struct Task<'a> {
     pub reseed: Option<(u64, Reseed)>,
     /// The only oracles that are on; all of them if the list is empty.
     pub checks: Vec<String>,
+    /// The file system, in place of the scenario's.
+    pub model: Option<FileSystem>,
+    /// Whether a loss of power loses nothing.
+    pub lossless: bool,
 }
 
 impl<'a> Task<'a> {
     /// A task with all oracles and without reseeding.
     pub(crate) fn new(scenario: Scenario, system: &'a dyn DynSystem, planted: Vec<String>) -> Task<'a> {
-        Task { scenario, system, planted, reseed: None, checks: Vec::new() }
+        Task { scenario, system, planted, reseed: None, checks: Vec::new(), model: None, lossless: false }
     }
 
     /// The command that replays one of its runs. It leaves out the seed and the planted bugs if the file has them.
@@ -53,9 +59,15 @@ pub(crate) fn run(task: &Task<'_>, seed: u64, options: RunOptions) -> RunResult 
         Some((original, reseed)) => (original, Some(Reseed { number: seed, ..reseed })),
         None => (seed, options.reseed),
     };
-    let (planted, checks) = (task.planted.clone(), task.checks.clone());
-    let options =
-        RunOptions { planted, checks, reseed, on_image: Some(|| IS_ALIVE.store(true, Ordering::Relaxed)), ..options };
+    let options = RunOptions {
+        planted: task.planted.clone(),
+        checks: task.checks.clone(),
+        reseed,
+        model: task.model,
+        lossless: task.lossless,
+        on_image: Some(|| IS_ALIVE.store(true, Ordering::Relaxed)),
+        ..options
+    };
     match catch_unwind(AssertUnwindSafe(|| sim::run(task.system, &task.scenario, seed, options))) {
         Ok(Ok(report)) => RunResult::Ended(Box::new(report)),
         Ok(Err(RunError::Scenario(error))) => RunResult::BadScenario(error),

@@ -44,7 +44,7 @@ fn replay_and_sweep_say_whether_all_states_were_opened() {
             "not all, there are more than `states` allows",
             "not all in 2 of 2 runs, 2 had more than `states` allows",
         ),
-        ("file", 100, "not all, a failure came first", "not all in 2 of 2 runs"),
+        ("file", 300, "not all, a failure came first", "not all in 2 of 2 runs"),
     ] {
         let case = Case::new(forgets, &states(bound));
         for (command, words) in [("replay @/store.toml 1", of_run), ("sweep @ --seeds 2 --verify", of_sweep)] {
@@ -70,4 +70,55 @@ fn a_failure_after_a_restart_is_shrunk_explained_and_frozen() {
     let first = case.dst("replay @/store.toml 1 --freeze @/frozen.toml --json").expect(Exit::BugFound).last();
     let again = case.dst("replay @/frozen.toml --json").expect(Exit::BugFound).last();
     assert_eq!((&again["world"], &again["drift"]), (&first["world"], &Value::Null));
+}
+
+/// The power fails when all three values are acknowledged.
+const CRASH: &str = "[[fault]]\nat = '500ms'\nfor = '1ms'\ndo = { crash = 'server' }\n";
+
+impl Case {
+    /// Sweeps, and returns the failure and the arguments that name its run.
+    fn failure(&self) -> (Value, String) {
+        let failure = self.dst("sweep @ --seeds 8 --json").expect(Exit::BugFound).last()["failures"][0].clone();
+        let run = format!("@/store.toml {}", failure["seed"]);
+        (failure, run)
+    }
+}
+
+#[test]
+fn a_missing_sync_of_the_directory_is_seen_only_on_posix() {
+    let case = Case::new("directory", CRASH);
+    let (failure, run) = case.failure();
+    let on_posix = &failure["file_systems"]["own"]["failed"];
+    for command in [format!("replay {run}"), format!("explain {run} --text"), "sweep @ --seeds 8".to_owned()] {
+        let line = format!("not seen on ext4, xfs, btrfs (32 runs each; {on_posix} on posix)");
+        assert_eq!(case.dst(&command).after("file systems: "), line);
+    }
+    assert_eq!(case.dst(&format!("replay {run} --json")).last()["file_systems"], failure["file_systems"]);
+    let replay = Case::new("directory", &states(100)).dst("replay @/store.toml 1");
+    assert_eq!(replay.after("file systems: "), "not seen on ext4, xfs, btrfs (1 run each, with all crash states)");
+}
+
+#[test]
+fn a_missing_sync_of_the_file_is_seen_on_all_and_each_can_be_replayed() {
+    for tables in [CRASH, &states(100), "[images]\nrole = 'server'\n"] {
+        let case = Case::new("file", tables);
+        let (failure, run) = case.failure();
+        let others = failure["file_systems"]["others"].as_array().unwrap();
+        assert_eq!(Vec::from_iter(others.iter().map(|it| &it["model"])), ["ext4", "xfs", "btrfs"]);
+        for line in others.iter().map(|it| it["replay"].as_str().unwrap().strip_prefix("cargo dst ").unwrap()) {
+            assert_eq!(case.dst(&format!("{line} --json")).last()["identity"], failure["identity"], "{line}");
+        }
+        let replay = case.dst(&format!("replay {run}"));
+        assert!(replay.after("file systems: ").starts_with("also on ext4") && !replay.out.contains("not seen"));
+        assert_eq!(others[0]["replay"], replay.after("on ext4: "));
+    }
+}
+
+#[test]
+fn a_failure_that_needs_no_lost_data_names_no_file_system() {
+    for tables in [CRASH, &states(100)] {
+        let case = Case::new("recovery", tables);
+        let (failure, run) = case.failure();
+        assert!(failure.get("file_systems").is_none() && !case.dst(&format!("replay {run}")).out.contains("file sys"));
+    }
 }

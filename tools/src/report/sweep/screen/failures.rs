@@ -4,6 +4,7 @@ use owo_colors::OwoColorize;
 use sim::Stamp;
 
 use crate::base::text::{self, count};
+use crate::report::file_systems;
 use crate::report::history::words;
 use crate::runner::sweep::failure::Failure;
 use crate::runner::sweep::planted::Search;
@@ -79,6 +80,7 @@ fn bug(failure: &Failure, summary: &Summary, width: usize) -> String {
     for next in failure.next_steps() {
         text += &format!("    {}\n", next.cyan());
     }
+    text.extend(failure.file_systems.iter().flat_map(file_systems::lines).map(|line| format!("    {line}\n")));
     if let Some(bundle) = &failure.bundle {
         text += &format!("    bundle: {bundle}\n");
     }

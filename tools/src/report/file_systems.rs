@@ -1,0 +1,64 @@
+//! The file systems on which a failure still occurs, in words.
+
+use crate::base::text::count;
+use crate::runner::file_systems::{FileSystems, Reruns};
+
+/// With fewer failures under the run's own model, chance explains that another model has none: e^-3 is 5 %.
+const ENOUGH: u64 = 3;
+
+/// A line with the result, and one with the command that shows the failure on another file system, if there is one.
+pub(crate) fn lines(FileSystems { runs, own, others }: &FileSystems) -> Vec<String> {
+    let (seen, unseen): (Vec<&Reruns>, Vec<&Reruns>) = others.iter().partition(|reruns| reruns.failed > 0);
+    let rate = |it: &Reruns| if *runs > 1 { format!(" ({} of {runs} runs)", it.failed) } else { String::new() };
+    let list = |all: &[&Reruns], more: &dyn Fn(&Reruns) -> String| {
+        all.iter().map(|it| format!("{}{}", it.model.name(), more(it))).collect::<Vec<_>>().join(", ")
+    };
+    let mut parts = Vec::new();
+    if !seen.is_empty() {
+        parts.push(format!("also on {}", list(&seen, &rate)));
+    }
+    if !unseen.is_empty() {
+        let (each, name) = (if unseen.len() > 1 { " each" } else { "" }, own.model.name());
+        let worth = match own.failed {
+            _ if unseen.iter().all(|it| it.complete == *runs) => ", with all crash states".to_owned(),
+            _ if *runs == 1 => ", not with all crash states".to_owned(),
+            failed @ ENOUGH.. => format!("; {failed} on {name}"),
+            failed => format!(", which says little: only {failed} on {name}"),
+        };
+        parts.push(format!("not seen on {} ({}{each}{worth})", list(&unseen, &|_| String::new()), count(*runs, "run")));
+    }
+    let otherwise: Vec<&Reruns> = unseen.into_iter().filter(|it| it.failed_otherwise > 0).collect();
+    if !otherwise.is_empty() {
+        parts.push(format!("other failures on {}", list(&otherwise, &|_| String::new())));
+    }
+    let replay = seen.first().and_then(|it| Some(format!("  on {}: {}", it.model.name(), it.replay.as_ref()?)));
+    [format!("file systems: {}", parts.join("; "))].into_iter().chain(replay).collect()
+}
+
+/// The lines as a paragraph; empty without a result.
+pub(crate) fn paragraph(found: Option<&FileSystems>) -> String {
+    found.map_or(String::new(), |found| format!("\n{}\n", lines(found).join("\n")))
+}
+
+#[cfg(test)]
+mod tests {
+    use sim::fs::FileSystem::{Btrfs, Ext4, Posix};
+
+    use super::*;
+
+    #[test]
+    fn an_absence_is_not_made_to_look_stronger_than_it_is() {
+        let reruns =
+            |model, failed, failed_otherwise| Reruns { model, failed, failed_otherwise, complete: 0, replay: None };
+        let line = |runs, own, others| lines(&FileSystems { runs, own: reruns(Posix, own, 0), others }).concat();
+        assert_eq!(
+            line(32, 2, vec![reruns(Ext4, 0, 4), reruns(Btrfs, 7, 0)]),
+            "file systems: also on btrfs (7 of 32 runs); not seen on ext4 (32 runs, which says little: only 2 on posix); \
+             other failures on ext4"
+        );
+        assert_eq!(
+            line(1, 1, vec![reruns(Ext4, 0, 0)]),
+            "file systems: not seen on ext4 (1 run, not with all crash states)"
+        );
+    }
+}
