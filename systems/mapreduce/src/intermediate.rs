@@ -64,6 +64,7 @@ pub(super) async fn jobs() -> Vec<JobId> {
     let others = names.iter().filter(|name| job_of(name).is_none()).count();
     always!(others <= 1, "mapreduce.one-draft", "{others} files are neither outputs nor the one that is being written");
     let mut jobs: Vec<JobId> = names.iter().filter_map(job_of).collect();
+    jobs.sort_unstable();
     jobs.dedup();
     jobs
 }
