@@ -117,17 +117,27 @@ pub struct SystemTime(i64);
 /// The true wall-clock time at the start of a run: 2026-01-01T00:00:00Z.
 const EPOCH_NS: i64 = 1_767_225_600_000_000_000;
 
+/// How many nanoseconds std's `SystemTime` is ahead of the true wall-clock time. It begins at another date in each run.
+pub(crate) fn std_offset() -> i64 {
+    let shown = std::time::UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos() as i64;
+    shown - EPOCH_NS.saturating_add(world::with(|world| world.kernel.now) as i64)
+}
+
+/// What the wall clock of the running node shows, in nanoseconds since 1970.
+#[inline]
+pub(crate) fn wall_clock(world: &mut world::World) -> i64 {
+    let (here, now) = (world.kernel.here(), world.kernel.now);
+    EPOCH_NS.saturating_add(now as i64).saturating_add(world.kernel.clock(here).wall_error(now))
+}
+
 impl SystemTime {
     /// The reading of the node's wall clock.
     pub fn now() -> SystemTime {
         world::with(|world| {
-            let here = world.kernel.here();
-            let mut error = world.kernel.clock(here).wall_error(world.kernel.now);
             let half_seconds = world.kernel.now / 500_000_000;
-            if (half_seconds + here.index() as u64) % 2 == 1 && world.mutates(Mutation::ClockStepsBack) {
-                error = error.saturating_sub(10_000_000_000);
-            }
-            SystemTime(EPOCH_NS.saturating_add(world.kernel.now as i64).saturating_add(error))
+            let is_due = (half_seconds + world.kernel.here().index() as u64) % 2 == 1;
+            let step = if is_due && world.mutates(Mutation::ClockStepsBack) { 10_000_000_000 } else { 0 };
+            SystemTime(wall_clock(world).saturating_sub(step))
         })
     }
 

@@ -13,8 +13,8 @@
 //! | the keys of std's `HashMap` | virtual: from the seed |
 //! | `std::process::id`, `gettid`, the host name, `uname`, the number of processors and their limits, the processor in use, user and group, `getrlimit` | virtual |
 //! | the machine's memory, load, users, groups and settings: `sysinfo`, `getloadavg`, `getpwnam`, `setrlimit` | refused |
-//! | files, in [`crate::task::blocking`]: those of `std::fs` and the C library's calls on paths and open files, locks, directories, `fopen`, `mkstemp`; the working directory, which is `/` at first | virtual: the node's disk. There are no links, owners, permissions or timestamps |
-//! | `mmap` of such a file, io_uring, `fflush(NULL)`, `statvfs`, `shm_open`, times and attributes of files; stdin | refused |
+//! | files, in [`crate::task::blocking`]: those of `std::fs` and the C library's calls on paths and open files, locks, directories, `fopen`, `mkstemp`; the working directory, which is `/` at first | virtual: the node's disk. The code is root there. See [files](crate::program#files) for what differs from Linux |
+//! | `mmap` of such a file, io_uring, `fflush(NULL)`, `shm_open`, `utimes`, extended attributes; stdin | refused |
 //! | files, in other code | calls on a file that blocking code has opened are virtual, unless they have to wait; all others are refused |
 //! | system calls by number: through `syscall`, and raw ones (`rustix`) on x86-64 with Linux 5.11 or later | calls on files, random bytes and clocks as above; those on the memory and the signals of the process pass through; all others are refused |
 //! | sockets, pipes, `poll`, `select`, name resolution, network interfaces | refused |

@@ -58,7 +58,7 @@ impl OpenFile {
     }
 
     pub(super) fn is_readable(&self) -> bool {
-        self.flags.get() & O_ACCMODE != O_WRONLY
+        self.flags.get() & O_ACCMODE != O_WRONLY && !self.has(libc::O_PATH)
     }
 
     pub(super) fn is_writable(&self) -> bool {
@@ -165,7 +165,8 @@ impl Thread {
             libc::F_SETFD => self.close_on_exec(number, Some(argument as i32 & FD_CLOEXEC != 0)).map(|_| 0),
             libc::F_GETFL => Ok(file.flags.get() as usize),
             libc::F_SETFL => {
-                let changes = O_APPEND | O_NONBLOCK;
+                let direct = if let Object::Regular(_) = file.object { libc::O_DIRECT } else { 0 };
+                let changes = O_APPEND | O_NONBLOCK | direct;
                 file.flags.set(file.flags.get() & !changes | argument as i32 & changes);
                 Ok(0)
             }

@@ -20,7 +20,7 @@ mod table;
 mod transfer;
 
 pub(crate) use descriptors::FIRST_OF_BLOCKING;
-pub(crate) use files::normalize;
+pub(crate) use files::descriptor_in;
 pub(crate) use process::{End, Process, Spawn, Thread};
 pub(crate) use syscalls::x86_64::Sysno;
 
@@ -38,8 +38,8 @@ pub(crate) mod errno {
 
     errors! {
         EACCES EAFNOSUPPORT EAGAIN EALREADY EBADF EEXIST EFAULT EINPROGRESS EINTR EINVAL EISDIR ELOOP EMFILE
-        ENAMETOOLONG ENODEV ENOENT ENOPROTOOPT ENOSYS ENOTDIR ENOTSOCK ENOTTY EOPNOTSUPP EPERM EPIPE ERANGE EROFS
-        ESPIPE ESRCH ETIMEDOUT EXDEV
+        ENAMETOOLONG ENODEV ENOENT ENOPROTOOPT ENOSYS ENOTDIR ENOTSOCK ENOTTY ENXIO EOPNOTSUPP EPERM EPIPE ERANGE
+        EROFS ESPIPE ESRCH ETIMEDOUT EXDEV
     }
 
     /// A signal has interrupted the call, which `SA_RESTART` makes again. No program sees this number, as on Linux.

@@ -1,6 +1,8 @@
 //! The table of system calls. A call that is not in it is refused: none ever reaches the machine.
 
-use libc::{AT_FDCWD as CWD, AT_REMOVEDIR, CLOCK_MONOTONIC, O_CREAT, O_TRUNC, O_WRONLY};
+use libc::{
+    AT_EMPTY_PATH, AT_FDCWD as CWD, AT_REMOVEDIR, AT_SYMLINK_NOFOLLOW, CLOCK_MONOTONIC, O_CREAT, O_TRUNC, O_WRONLY,
+};
 
 use super::errno::*;
 use super::process::USER;
@@ -12,8 +14,8 @@ const NO_CHILDREN: &str = "a program has no child processes: switch off the feat
                            snapshots in the background, or make the other program a node of its own";
 const NO_ASYNC_IO: &str =
     "io_uring and Linux AIO are not simulated: choose the program's back end for epoll or threads";
-const NO_ATTRIBUTES: &str = "the simulated disk has no times, extended attributes, statistics or special files: look \
-                             for a setting that uses plain reads and writes";
+const NO_ATTRIBUTES: &str =
+    "the simulated disk has no extended attributes or special files: look for a setting that avoids them";
 const NOT_SIMULATED: &str = "this call is not simulated: look for a setting that avoids it";
 
 impl Thread {
@@ -44,21 +46,17 @@ impl Thread {
             S::ioctl => self.ioctl(a as _, b as _, c),
 
             // Paths.
-            S::open => self.openat(CWD, a, b as _).await,
-            S::creat => self.openat(CWD, a, O_WRONLY | O_CREAT | O_TRUNC).await,
-            S::openat => self.openat(a as _, b, c as _).await,
-            S::stat | S::lstat => self.stat_at(CWD, a, 0).await?.write_stat(self, b),
-            S::newfstatat => self.stat_at(a as _, b, d as _).await?.write_stat(self, c),
-            S::statx => self.stat_at(a as _, b, c as _).await?.write_statx(self, e),
-            S::fstat => self.stat(&*self.file(a as _)?).await?.write_stat(self, b),
-            // There are no owners and permissions, so a file only has to exist.
-            S::access | S::chmod | S::chown | S::lchown => self.stat_at(CWD, a, 0).await.map(|_| 0),
-            S::faccessat | S::faccessat2 | S::fchmodat | S::fchownat => self.stat_at(a as _, b, 0).await.map(|_| 0),
-            S::fchmod | S::fchown => self.file(a as _).map(|_| 0),
-            S::readlink => self.readlinkat(CWD, a, b, c).await,
-            S::readlinkat => self.readlinkat(a as _, b, c, d).await,
-            S::mkdir => self.mkdirat(CWD, a).await,
-            S::mkdirat => self.mkdirat(a as _, b).await,
+            S::open => self.openat(CWD, a, b as _, c as _).await,
+            S::creat => self.openat(CWD, a, O_WRONLY | O_CREAT | O_TRUNC, b as _).await,
+            S::openat => self.openat(a as _, b, c as _, d as _).await,
+            S::readlink => self.readlinkat(CWD, a, b, c as _),
+            S::readlinkat => self.readlinkat(a as _, b, c, d as _),
+            S::link => self.linkat([(CWD, a), (CWD, b)], 0).await,
+            S::linkat => self.linkat([(a as _, b), (c as _, d)], e as _).await,
+            S::symlink => self.symlinkat(a, CWD, b).await,
+            S::symlinkat => self.symlinkat(a, b as _, c).await,
+            S::mkdir => self.mkdirat(CWD, a, b as _).await,
+            S::mkdirat => self.mkdirat(a as _, b, c as _).await,
             S::unlink => self.unlinkat(CWD, a, 0).await,
             S::rmdir => self.unlinkat(CWD, a, AT_REMOVEDIR).await,
             S::unlinkat => self.unlinkat(a as _, b, c as _).await,
@@ -69,18 +67,42 @@ impl Thread {
             S::getcwd => self.getcwd(a, b),
             S::chdir => self.chdir(a),
             S::fchdir => self.fchdir(a as _),
-            // As on a file system without links.
-            S::link | S::linkat | S::symlink | S::symlinkat => Err(EPERM),
+
+            // Status, modes and times.
+            S::stat => self.stat_at(CWD, a, 0).await?.write_stat(self, b),
+            S::lstat => self.stat_at(CWD, a, AT_SYMLINK_NOFOLLOW).await?.write_stat(self, b),
+            S::newfstatat => self.stat_at(a as _, b, d as _).await?.write_stat(self, c),
+            S::statx => self.stat_at(a as _, b, c as _).await?.write_statx(self, e),
+            S::fstat => self.stat(&*self.file(a as _)?).await?.write_stat(self, b),
+            S::statfs => self.stat_at(CWD, a, 0).await.and_then(|_| self.statfs(b)),
+            S::fstatfs => self.file(a as _).and_then(|_| self.statfs(b)),
+            S::access => self.faccessat(CWD, a, b as _, 0).await,
+            S::faccessat => self.faccessat(a as _, b, c as _, 0).await,
+            S::faccessat2 => self.faccessat(a as _, b, c as _, d as _).await,
+            S::chmod => self.fchmodat(CWD, a, b as _, 0).await,
+            S::fchmod => self.fchmodat(a as _, 0, b as _, AT_EMPTY_PATH).await,
+            S::fchmodat => self.fchmodat(a as _, b, c as _, 0).await,
+            S::fchmodat2 => self.fchmodat(a as _, b, c as _, d as _).await,
+            S::utimensat => self.utimensat(a as _, b, c, d as _).await,
+            // There is one owner, so a file only has to exist.
+            S::chown => self.stat_at(CWD, a, 0).await.map(|_| 0),
+            S::lchown => self.stat_at(CWD, a, AT_SYMLINK_NOFOLLOW).await.map(|_| 0),
+            S::fchownat => self.stat_at(a as _, b, e as _).await.map(|_| 0),
+            S::fchown => self.file(a as _).map(|_| 0),
 
             // Open files and directories.
             S::lseek => self.lseek(a as _, b as _, c as _).await,
             S::ftruncate => self.ftruncate(a as _, b as _).await,
             S::fallocate => self.fallocate(a as _, b as _, c as _, d as _).await,
             S::fsync | S::fdatasync => self.fsync(a as _, call == S::fdatasync).await,
+            S::syncfs => self.syncfs(a as _).await,
+            // It reports no error.
+            S::sync => Ok(crate::api::fs::names::syncfs().await.map_or(0, |()| 0)),
+            S::fadvise64 => self.fadvise(a as _, c as _, d as _).await,
             S::flock => self.flock(a as _, b as _).await,
             S::getdents64 => self.getdents(a as _, b, c as u32 as _),
             // Hints. `sync_file_range` promises no durability.
-            S::fadvise64 | S::readahead | S::sync_file_range => self.file(a as _).map(|_| 0),
+            S::readahead | S::sync_file_range => self.file(a as _).map(|_| 0),
 
             // Sockets.
             S::socket => self.socket(a as _, b as _, c as _),
@@ -188,12 +210,10 @@ impl Thread {
 
             S::clone | S::fork | S::vfork | S::execve | S::execveat => Err(self.refuse(NO_CHILDREN)),
             S::wait4 | S::waitid => Err(crate::base::Errno(libc::ECHILD)),
-            // libselinux asks in each program whether its file system is mounted.
-            S::statfs => Err(self.stat_at(CWD, a, 0).await.err().unwrap_or_else(|| self.refuse(NO_ATTRIBUTES))),
             // As on a file system without extended attributes.
             S::getxattr | S::lgetxattr | S::fgetxattr => Err(EOPNOTSUPP),
             S::io_uring_setup | S::io_setup => Err(self.refuse(NO_ASYNC_IO)),
-            S::utimensat | S::setxattr | S::fsetxattr | S::fstatfs | S::mknodat => Err(self.refuse(NO_ATTRIBUTES)),
+            S::setxattr | S::fsetxattr | S::mknodat => Err(self.refuse(NO_ATTRIBUTES)),
             _ => Err(self.refuse(NOT_SIMULATED)),
         }
     }

@@ -36,6 +36,11 @@ impl Buffers {
         self.parts().iter().fold(0, |sum: usize, [_, len]| sum.saturating_add(*len)).min(MAX_TRANSFER)
     }
 
+    /// Whether each address and each length is a multiple of the unit.
+    pub(super) fn is_aligned(&self, unit: usize) -> bool {
+        self.parts().iter().all(|&[address, len]| len == 0 || (address | len).is_multiple_of(unit))
+    }
+
     /// The addresses and lengths of up to `limit` bytes, after the first `skip`.
     fn window(&self, mut skip: usize, mut limit: usize) -> impl Iterator<Item = (usize, usize)> {
         self.parts().iter().map(move |&[address, len]| {
@@ -100,6 +105,9 @@ impl Thread {
         require(file.is_readable(), EBADF)?;
         let _offset = if at.is_none() { Some(file.offset_lock.lock().await) } else { None };
         let (offset, mut bytes) = (at.map_or(file.offset.get(), |at| at as u64), Vec::new());
+        if let Object::Regular(regular) = &file.object {
+            regular.prepare(&file, &buffers, offset, true).await?;
+        }
         self.read_file(&file, offset, buffers.len(), &mut bytes).await?;
         buffers.scatter(self.memory, 0, &bytes)?;
         if at.is_none() {
@@ -122,7 +130,9 @@ impl Thread {
         let mut bytes = Vec::new();
         buffers.gather(self.memory, 0, MAX_TRANSFER, &mut bytes)?;
         let _offset = if at.is_none() { Some(file.offset_lock.lock().await) } else { None };
-        let (offset, written) = regular.write(&bytes, at.map_or(file.offset.get(), |at| at as u64), &file).await?;
+        let offset = at.map_or(file.offset.get(), |at| at as u64);
+        regular.prepare(&file, &buffers, offset, false).await?;
+        let (offset, written) = regular.write(&bytes, offset, &file).await?;
         if at.is_none() && written > 0 {
             file.offset.set(offset + written as u64);
         }

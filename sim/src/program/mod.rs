@@ -30,7 +30,7 @@
 //!
 //! | family | answered | declined | refused |
 //! |---|---|---|---|
-//! | files | the node's disk, as in [`boundary`](crate::boundary); [mappings](#shared-mappings); `/dev/null`, `/dev/zero`, `/dev/urandom`, `/etc/hosts`; [mounted](Program::mount) folders | links, `O_TMPFILE`, `sendfile`; `/proc` and `/sys` do not exist | times and attributes of files, `statfs`, flags of renames, io_uring, inotify |
+//! | files | the node's disk: see [below](#files); [mappings](#shared-mappings); `/dev/null`, `/dev/zero`, `/dev/urandom`, `/etc/hosts`; [mounted](Program::mount) folders | `sendfile`, reading extended attributes; `/proc` and `/sys` do not exist | special files, setting extended attributes, io_uring, inotify |
 //! | sockets | TCP and UDP over IPv4: see [`net`](crate::net); pairs of stream sockets | IPv6, Unix sockets with names, netlink | urgent data, control messages, `sendmmsg`, rare options |
 //! | readiness | epoll, `poll`, `select`, pipes, eventfd, timerfd | | signalfd |
 //! | threads | `clone`, futexes, `sched_yield` | `clone3`, `rseq` | `fork`, `exec`, priority inheritance |
@@ -40,6 +40,25 @@
 //! `rdrand` and `cpuid` cannot be trapped. A sweep with `--verify` finds a program that depends on the first.
 //! `pthread_cancel` does not end a thread that waits in a read, a write or a poll. A robust mutex stays locked when its
 //! owner ends.
+//!
+//! # Files
+//!
+//! Programs and the code in [`task::blocking`](crate::task::blocking) use the node's disk through the same calls.
+//! [`fs`](crate::fs) says what a crash leaves. Random scripts of these calls give the same results on Linux 7.3.
+//!
+//! | subject | behaviour |
+//! |---|---|
+//! | hard and symbolic links, `renameat2`, `O_TMPFILE` with `linkat` | Each is a change of names, which a crash may lose until its directory is synced. An exchange is atomic. |
+//! | the order of a listing | It is drawn from the seed, and stays for the run, as an order of hashes does. |
+//! | modes | A program is the user 1000 and owns all files, so the owner's bits bind it. Blocking code is root. `chown` does nothing. |
+//! | times | They follow the node's wall clock, to the nanosecond; for blocking code they are shifted to the date of std's clock. Reads do not change the access time, as with `noatime`. |
+//! | modes and times in a crash | They stay as they were, although Linux may lose an unsynced `chmod`. |
+//! | `fallocate` | It reserves space, punches holes and zeroes ranges. It cannot collapse or insert them. |
+//! | `O_DIRECT` | Offsets, lengths and addresses must be multiples of 512, or the call gives `EINVAL`. A write still needs a sync. |
+//! | `POSIX_FADV_DONTNEED`, a direct read | They evict what a failed sync has left in the cache, for the whole file. |
+//! | `statfs`, `statvfs` | They follow `capacity` and the fault `disk_full`; an unlimited disk shows 1 TiB. The type is that of `model`, and a number of its own for `posix`. |
+//! | `syncfs`, `sync` | They sync each dirty file and then all names, one after the other. |
+//! | `/tmp` | It appears, durably, when an absolute path first names it. Blocking code sees the machine's `TMPDIR`, if that is set. |
 //!
 //! # Shared mappings
 //!

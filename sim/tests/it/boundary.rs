@@ -58,7 +58,7 @@ fn files_are_refused() {
     refused("opendir", "use `sim::fs`", || drop(fs::read_dir("/etc")));
     refused("mkdir", "use `sim::fs`", || drop(fs::create_dir("/tmp/never-made-by-a-run")));
     refused("unlink", "use `sim::fs`", || drop(fs::remove_file("/tmp/never-there")));
-    refused("symlink", "(\"/dev/null\")", || drop(std::os::unix::fs::symlink("/dev/null", "/never/there")));
+    refused("symlink", "(\"/never/there\")", || drop(std::os::unix::fs::symlink("/dev/null", "/never/there")));
     refused("rename", "use `sim::fs`", || drop(fs::rename("/tmp/never-there", "/tmp/never-here")));
     refused("readlink", "use `sim::fs`", || drop(fs::read_link("/proc/self/exe")));
     refused("getcwd", "use `sim::fs`", || drop(std::env::current_dir()));

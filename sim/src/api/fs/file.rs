@@ -7,9 +7,10 @@ use std::rc::Rc;
 
 use super::open::{Access, OpenOptions};
 use super::{on_disk, request};
+use crate::api::time::wall_clock;
 use crate::base::NodeId;
 use crate::base::seed::{GOLDEN_RATIO, fold};
-use crate::devices::disk::{Content, Handle, Inode, Metadata, Synced, WriteStamp, error};
+use crate::devices::disk::{Attributes, Content, Entry, Handle, Inode, Metadata, Synced, WriteStamp, error};
 use crate::trace::digest::hash_bytes;
 use crate::world::{Mutation, World};
 
@@ -44,8 +45,19 @@ impl File {
         OpenOptions::new().write(true).create(true).truncate(true).open(path).await
     }
 
-    pub(super) fn new(inode: Rc<Inode>, access: Access, path: &str, owner: (NodeId, u32)) -> File {
-        File { handle: Rc::new(Handle::new(inode.clone())), inode, access, path: path.into(), owner }
+    pub(super) fn new(inode: Rc<Inode>, access: Access, path: Rc<str>, world: &World) -> File {
+        let owner = (world.kernel.current.node, world.kernel.current.incarnation);
+        File { handle: Rc::new(Handle::new(inode.clone())), inode, access, path, owner }
+    }
+
+    /// Its inode, and the path by which it was opened.
+    pub(crate) fn entry(&self) -> (Entry, Rc<str>) {
+        (Entry::File(self.inode.clone()), self.path.clone())
+    }
+
+    /// Whether data was written to the page of this offset.
+    pub(crate) fn has_data_at(&self, offset: u64) -> bool {
+        self.inode.content.borrow().has_data_at(offset)
     }
 
     /// The path by which it was opened.
@@ -215,6 +227,9 @@ impl File {
             drop(content);
             let n = match &written {
                 Ok(n) => {
+                    if *n > 0 {
+                        Attributes::modify(&inode.attributes, wall_clock(world));
+                    }
                     if *n < data.len() {
                         world.effects.short_writes += 1;
                         world.trace_disk_fault("write was cut short", &self.path);
@@ -295,6 +310,7 @@ impl File {
     ) -> io::Result<()> {
         self.with(|world, inode| {
             let done = world.disk().begin_change().and_then(|stamp| change(&mut inode.content.borrow_mut(), stamp));
+            let done = done.inspect(|()| Attributes::modify(&inode.attributes, wall_clock(world)));
             let done = done.inspect_err(|error| world.record_refusal(op, &self.path, error));
             world.record_disk_op(op, inode.number, end ^ (end - start) << 32 ^ u64::from(done.is_err()) << 63, || {
                 if start == end { format!("{}: {end}", self.path) } else { format!("{}: {start} to {end}", self.path) }

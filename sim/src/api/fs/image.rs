@@ -8,7 +8,8 @@ use crate::base::NodeId;
 use crate::devices::disk::{Loss, Pages};
 use crate::world;
 
-/// The files of a disk after a crash.
+/// The files of a disk after a crash. A file appears under each of its names. A symbolic link is not followed: it
+/// appears as a file whose bytes are its target.
 #[derive(Clone, Default)]
 pub struct CrashImage {
     /// In the order of their paths.

@@ -38,22 +38,24 @@
 //! | tokio 1.54 | here |
 //! |---|---|
 //! | `read`, `write`, `metadata`, `try_exists`, `rename`, `remove_file`, `create_dir`, `create_dir_all`, `remove_dir` | the same |
+//! | `hard_link`, `symlink`, `read_link`, `symlink_metadata` | the same |
 //! | `File::open`, `create`, `set_len`, `metadata`; `OpenOptions`, also with options that contradict each other | the same |
 //! | a `File` has a position, for `AsyncRead`, `AsyncWrite` and `AsyncSeek` | each call takes an offset: [`File::read_at`], [`File::write_at`], [`File::append`] |
 //! | a write is buffered: its error comes with the next call or with `flush` | a write returns its own error, and there is no `flush` |
 //! | a write that is cancelled may still happen | it does not happen |
 //! | `sync_all`, `sync_data` of a directory that was opened | [`sync_dir`]: directories cannot be opened |
-//! | `read_dir` returns entries in any order | it returns all names, sorted |
+//! | `read_dir` returns entries in any order | it returns all names, in an order that the seed draws |
 //! | `try_clone` | `clone` |
-//! | `read_to_string`, `copy`, `remove_dir_all`, `canonicalize`; links, permissions, times | none |
+//! | `read_to_string`, `copy`, `remove_dir_all`, `canonicalize`; permissions, times | none: `std::fs` has them in [`task::blocking`](crate::task::blocking) |
 //!
 //! Paths are `/`-separated and relative to the node's own disk. The directory `""` is the disk's root and always
-//! exists. Links, permissions, `..` and paths that are not UTF-8 are not supported (`InvalidInput`).
+//! exists. Paths that are not UTF-8 are not supported (`InvalidInput`).
 
 pub mod blocking;
 mod failed;
 mod file;
 mod image;
+pub(crate) mod names;
 mod open;
 mod request;
 
@@ -63,13 +65,13 @@ pub use image::{CrashImage, crash_image, crash_images, damaged, damaged_disk, da
 pub use open::OpenOptions;
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::task::Poll;
 
-use crate::devices::disk::{Disk, Synced, error, path};
+use crate::devices::disk::{DIRECTORY_MODE, Follow, Rename, error, path};
 pub use crate::devices::disk::{DiskConfig, DiskPatch, FileSystem, Loss, Metadata};
-use crate::trace::digest::hash_bytes;
-use crate::world::{self, Mutation, World};
+use crate::world::{self, World};
+use names::find;
 
 /// Runs `op` on the running node's disk. An operation of a crashed node has no effect and never completes.
 async fn on_disk<R>(op: impl FnOnce(&mut World) -> R) -> R {
@@ -108,8 +110,12 @@ pub async fn write(path: impl AsRef<Path>, contents: impl AsRef<[u8]>) -> io::Re
 
 /// The metadata of a file or directory.
 pub async fn metadata(path: impl AsRef<Path>) -> io::Result<Metadata> {
-    let path = path::text(&path)?;
-    on_disk(|world| world.disk().metadata(path)).await
+    names::stat(path, Follow::Always).await
+}
+
+/// As [`metadata`], but of a symbolic link itself if the path ends in one.
+pub async fn symlink_metadata(path: impl AsRef<Path>) -> io::Result<Metadata> {
+    names::stat(path, Follow::BeforeSlash).await
 }
 
 /// Whether a file or a directory exists at that path.
@@ -129,55 +135,79 @@ pub async fn try_exists(path: impl AsRef<Path>) -> io::Result<bool> {
 /// durable after a [`sync_dir`] of the old directory. Until then a file that moves between directories may keep both
 /// names.
 pub async fn rename(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<()> {
-    let (from, to) = (path::text(&from)?, path::text(&to)?);
-    on_disk(
-        |world| if world.mutations.is_on(Mutation::RenameInTwoSteps) { remove_target(world, from, to) } else { Ok(()) },
-    )
-    .await?;
-    change("rename", from, to, |disk| disk.rename(from, to)).await
+    names::rename(&find(from, Follow::Never).await?, &find(to, Follow::Never).await?, Rename::Replace).await
 }
 
-/// The first step of [`Mutation::RenameInTwoSteps`].
-#[cold]
-fn remove_target(world: &mut World, from: &str, to: &str) -> io::Result<()> {
-    let names = world.disk().namespace();
-    let replaces = matches!((names.file(from), names.file(to)), (Ok(new), Ok(old)) if new.number != old.number);
-    if replaces && world.mutates(Mutation::RenameInTwoSteps) {
-        let disk = world.disk();
-        disk.remove_file(to)?;
-        disk.sync_dir(disk.namespace().directory(path::parent(to).unwrap_or_default())?, disk.written());
-    }
-    Ok(())
+/// Gives a file one more name. That is durable after a [`sync_dir`] of its directory. Until then a crash may lose it,
+/// even if it keeps a later removal of the original name.
+///
+/// # Errors
+///
+/// Those of link(2): `AlreadyExists` if `link` exists, `PermissionDenied` for a directory.
+pub async fn hard_link(original: impl AsRef<Path>, link: impl AsRef<Path>) -> io::Result<()> {
+    let original = find(original, Follow::BeforeSlash).await?;
+    original.found()?;
+    names::link(&original, &find(link, Follow::Never).await?).await
+}
+
+/// Creates a symbolic link to `target`, which need not exist. A relative target begins at the directory of the link.
+/// The link is durable after a [`sync_dir`] of that directory, and a crash leaves all or nothing of it.
+///
+/// ```
+/// use sim::{fs, simulate};
+///
+/// let run = simulate(1, |sim| {
+///     sim.node("a", || async {
+///         fs::write("manifest-7", "levels").await.unwrap();
+///         fs::symlink("manifest-7", "current").await.unwrap();
+///         assert_eq!(fs::read("current").await.unwrap(), b"levels");
+///     });
+///     sim.run_until_idle();
+/// });
+/// assert_eq!(run.unwrap().failures, []);
+/// ```
+pub async fn symlink(target: impl AsRef<Path>, link: impl AsRef<Path>) -> io::Result<()> {
+    names::symlink(path::text(&target)?, &find(link, Follow::Never).await?).await
+}
+
+/// The target of a symbolic link. Fails with `InvalidInput` if the path names anything else.
+pub async fn read_link(path: impl AsRef<Path>) -> io::Result<PathBuf> {
+    find(path, Follow::BeforeSlash).await?.read_link().map(PathBuf::from)
 }
 
 /// Unlinks a file. Durable after a [`sync_dir`] of its directory. Open handles stay valid.
 pub async fn remove_file(path: impl AsRef<Path>) -> io::Result<()> {
-    let path = path::text(&path)?;
-    change("remove", path, "", |disk| disk.remove_file(path)).await
+    names::unlink(&find(path, Follow::Never).await?).await
 }
 
 /// Creates a directory. Its entry is durable after a [`sync_dir`] of its parent.
 pub async fn create_dir(path: impl AsRef<Path>) -> io::Result<()> {
-    let path = path::text(&path)?;
-    change("create_dir", path, "", |disk| disk.create_dir(path)).await
+    names::mkdir(&find(path, Follow::Never).await?, DIRECTORY_MODE).await
 }
 
 /// Creates a directory and its missing ancestors. Each entry is durable after a [`sync_dir`] of its parent.
 pub async fn create_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
-    let path = path::text(&path)?;
-    change("create_dir_all", path, "", |disk| disk.create_dir_all(path)).await
+    let (path, caller) = (path::text(&path)?, on_disk(names::root).await);
+    names::change("create_dir_all", path, "", |disk| disk.create_dir_all(path, caller)).await
 }
 
 /// Removes an empty directory.
 pub async fn remove_dir(path: impl AsRef<Path>) -> io::Result<()> {
-    let path = path::text(&path)?;
-    change("remove_dir", path, "", |disk| disk.remove_dir(path)).await
+    names::rmdir(&find(path, Follow::Never).await?).await
 }
 
-/// The names in a directory, sorted.
+/// The names in a directory. Their order is drawn from the seed, as that of a real file system is one of hashes: sort
+/// them if it matters. Two names of one directory keep their order for the whole run.
 pub async fn read_dir(path: impl AsRef<Path>) -> io::Result<Vec<String>> {
-    let path = path::text(&path)?;
-    on_disk(|world| world.disk().namespace().list(path)).await
+    let dir = find(path, Follow::Always).await?.directory()?;
+    on_disk(|world| {
+        let disk = world.disk();
+        let names = disk.namespace().entries(dir).map(|(name, _)| name).filter(|name| !matches!(*name, "." | ".."));
+        let mut names: Vec<String> = names.map(str::to_owned).collect();
+        names.sort_unstable_by_key(|name| disk.rank(dir, name));
+        Ok(names)
+    })
+    .await
 }
 
 /// An fsync of a directory: makes all earlier creations, renames and removals in it durable. A file that moved out
@@ -187,40 +217,6 @@ pub async fn read_dir(path: impl AsRef<Path>) -> io::Result<Vec<String>> {
 ///
 /// EIO if the device fails. Nothing is guaranteed to be durable then, and a retry may succeed.
 pub async fn sync_dir(path: impl AsRef<Path>) -> io::Result<()> {
-    let path = path::text(&path)?;
-    let begun = on_disk(|world| {
-        let dir = world.disk().namespace().directory(path)?;
-        let stamp = world.disk().begin_change().inspect_err(|error| world.record_refusal("sync_dir", path, error))?;
-        io::Result::Ok((dir, stamp.seq))
-    });
-    let (dir, since) = begun.await?;
-    let synced = request::sync(path, None).await;
-    on_disk(|world| {
-        let (what, result) = match synced {
-            Synced::Done(_) if world.mutates(Mutation::DirSyncDoesNothing) => (0, Ok(())),
-            // Directories have no sectors that could be misdirected.
-            Synced::Done(_) => (1 + world.disk().sync_dir(dir, since), Ok(())),
-            Synced::Failed(..) => (0, Err(error::io())),
-            Synced::Lied => (0, Ok(())),
-        };
-        world.record_disk_op("sync_dir", hash_bytes(path.as_bytes()), what, || path.to_owned());
-        result
-    })
-    .await
-}
-
-/// Performs a directory operation, and records it.
-async fn change(
-    op: &'static str,
-    path: &str,
-    to: &str,
-    change: impl FnOnce(&mut Disk) -> io::Result<()>,
-) -> io::Result<()> {
-    on_disk(|world| {
-        change(world.disk()).inspect_err(|error| world.record_refusal(op, path, error))?;
-        let which = hash_bytes(path.as_bytes()) ^ hash_bytes(to.as_bytes()).rotate_left(1);
-        world.record_disk_op(op, which, 0, || if to.is_empty() { path.to_owned() } else { format!("{path} to {to}") });
-        Ok(())
-    })
-    .await
+    let at = find(path, Follow::Always).await?;
+    names::sync_dir(Some(at.directory()?), &at.path).await
 }

@@ -20,7 +20,7 @@ use super::{Function, Word, denied, fail_with, original, random};
 use crate::api::task;
 use crate::base::Errno;
 use crate::linux::errno::REFUSED;
-use crate::linux::{FIRST_OF_BLOCKING, Process, Sysno, Thread};
+use crate::linux::{FIRST_OF_BLOCKING, Process, Sysno, Thread, descriptor_in};
 use crate::world::with_if_released;
 
 crate::node_local! {
@@ -81,6 +81,8 @@ pub(super) enum Subject {
     Path(usize),
     /// A directory and a path, in the first two places.
     PathAt,
+    /// The whole disk, or the process.
+    Node,
 }
 
 /// The subject of a call on files.
@@ -94,9 +96,12 @@ pub(super) fn subject(call: Sysno) -> Option<Subject> {
         copy_file_range | splice => Subject::Descriptors(&[0, 2]),
         mmap => Subject::Descriptors(&[4]),
         open | creat | stat | lstat | statfs | access | chmod | chown | lchown | readlink | mkdir | rmdir | unlink
-        | rename | link | symlink | symlinkat | truncate | chdir => Subject::Path(0),
-        openat | openat2 | newfstatat | statx | faccessat | faccessat2 | fchmodat | fchownat | readlinkat | mkdirat
-        | unlinkat | renameat | renameat2 | linkat | utimensat | mknodat => Subject::PathAt,
+        | rename | link | truncate | chdir => Subject::Path(0),
+        symlink => Subject::Path(1),
+        symlinkat => Subject::Path(2),
+        sync | umask => Subject::Node,
+        openat | openat2 | newfstatat | statx | faccessat | faccessat2 | fchmodat | fchmodat2 | fchownat
+        | readlinkat | mkdirat | unlinkat | renameat | renameat2 | linkat | utimensat | mknodat => Subject::PathAt,
         _ => return None,
     })
 }
@@ -122,6 +127,8 @@ pub(super) unsafe fn handle(call: Sysno, arguments: [Word; 6]) -> Option<Word> {
             Subject::Descriptors(_) => {
                 return (first as c_int == libc::STDIN_FILENO).then(|| refused!(Files, "read", -1))?;
             }
+            Subject::Node if task::is_blocking() => return simulated(),
+            Subject::Node => return refused!(Files, call.name(), -1),
             Subject::PathAt if is_any_simulated(&[0]) => return simulated(),
             Subject::PathAt => second as *const c_char,
             Subject::Path(place) => arguments[place] as *const c_char,
@@ -151,7 +158,8 @@ unsafe fn text<'a>(path: *const c_char) -> &'a [u8] {
     if path.is_null() { &[] } else { unsafe { CStr::from_ptr(path) }.to_bytes() }
 }
 
-/// Whether a path is looked up on the simulated disk: in blocking code, and not in `/dev`, `/proc` or `/sys`.
+/// Whether a path is looked up on the simulated disk: in blocking code, and not in `/dev`, `/proc` or `/sys`,
+/// except for the link to a simulated file.
 ///
 /// # Safety
 ///
@@ -159,7 +167,8 @@ unsafe fn text<'a>(path: *const c_char) -> &'a [u8] {
 unsafe fn is_on_disk(path: *const c_char) -> bool {
     // SAFETY: guaranteed by the caller.
     let path = unsafe { text(path) };
-    task::is_blocking() && ["/dev/", "/proc/", "/sys/"].iter().all(|folder| !path.starts_with(folder.as_bytes()))
+    let is_special = ["/dev/", "/proc/", "/sys/"].iter().any(|folder| path.starts_with(folder.as_bytes()));
+    task::is_blocking() && (!is_special || str::from_utf8(path).ok().and_then(descriptor_in).is_some_and(is_simulated))
 }
 
 /// The `errno` for a call with a path of the machine; `None` if the call passes through.

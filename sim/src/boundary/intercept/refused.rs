@@ -54,9 +54,9 @@ refuse! {
     Machine => libc::EPERM, getlogin_r getpwnam_r getpwuid_r getgrnam_r getgrgid_r;
 
     // Files that the simulated disk does not have either.
-    Files => -1, mkfifoat mknodat symlinkat mkstemps mkstemps64 mkostemps
+    Files => -1, mkfifoat mknodat mkstemps mkstemps64 mkostemps
         mkostemps64 memfd_create inotify_init inotify_init1 fanotify_init futimesat name_to_handle_at open_by_handle_at;
-    Files => 0, mkdtemp tmpfile tmpfile64 tmpnam tmpnam_r tempnam get_current_dir_name getwd freopen freopen64 sync;
+    Files => 0, mkdtemp tmpfile tmpfile64 tmpnam tmpnam_r tempnam get_current_dir_name getwd freopen freopen64;
 }
 
 /// As [`refuse`], for functions whose first argument is a path.
@@ -74,7 +74,7 @@ pub(super) mod paths {
     use super::*;
 
     refuse_paths! {
-        -1, chroot mkfifo mknod statfs statfs64 statvfs statvfs64 pathconf utime utimes lutimes getxattr lgetxattr setxattr
+        -1, chroot mkfifo mknod pathconf utime utimes lutimes getxattr lgetxattr setxattr
             lsetxattr listxattr llistxattr removexattr lremovexattr eaccess euidaccess ftw ftw64 nftw nftw64 scandir scandir64
             shm_open shm_unlink acct;
         libc::GLOB_ABORTED, glob glob64;

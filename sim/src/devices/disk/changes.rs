@@ -16,6 +16,7 @@ pub(crate) type DirNo = u64;
 /// The target of a directory entry.
 #[derive(Clone, Debug)]
 pub(crate) enum Entry {
+    /// A regular file or a symbolic link.
     File(Rc<Inode>),
     Dir(DirNo),
 }
@@ -27,6 +28,11 @@ impl Entry {
             Entry::File(inode) => inode.number,
             Entry::Dir(number) => *number,
         }
+    }
+
+    /// What it points to, if it is a symbolic link.
+    pub(crate) fn target(&self) -> Option<&str> {
+        if let Entry::File(inode) = self { inode.target.as_deref() } else { None }
     }
 
     /// Whether both entries have the same target.

@@ -9,7 +9,7 @@ use std::rc::Rc;
 use super::device::Misdirection;
 use super::inode::Inode;
 use super::media::CleanSector;
-use super::{Disk, path};
+use super::{Caller, Disk, Follow, path};
 use crate::base::glob_matches;
 use crate::base::seed::Draw;
 
@@ -58,7 +58,11 @@ impl Disk {
 
     /// The files that match a glob, each with its number of clean durable sectors.
     fn places(&self, files: &str) -> Vec<(String, Rc<Inode>, u64)> {
-        let files = self.namespace.cached().into_iter().filter(|(path, _)| glob_matches(files, path));
+        // A file with several names is one place.
+        let mut seen = BTreeSet::new();
+        let mut is_new = |inode: &Inode| inode.links.get() == 1 || seen.insert(inode.number);
+        let files =
+            self.namespace.cached().into_iter().filter(|(path, inode)| glob_matches(files, path) && is_new(inode));
         let places = files.map(|(path, inode)| {
             let sectors = inode.content.borrow().clean_sectors();
             (path, inode, sectors)
@@ -93,7 +97,7 @@ impl Disk {
 
     /// Whether a fault destroyed some of these bytes of a file.
     pub(crate) fn is_damaged_at(&self, path: &str, from: u64, to: u64) -> bool {
-        let cached = self.namespace.file(path).ok();
+        let cached = self.namespace.lookup(path, Follow::Always, Caller::default()).and_then(|at| at.file().cloned());
         let inodes: Vec<Rc<Inode>> = cached.into_iter().chain(self.namespace.durable_file(path)).collect();
         let is_again = |inode: &Rc<Inode>| inode.content.borrow().len() >= to;
         let was_wiped = !self.wiped.is_empty() && self.wiped.get(&path::normal(path)).is_some_and(|&len| from < len);

@@ -54,3 +54,18 @@ pub(crate) fn too_large() -> io::Error {
 pub(crate) fn name_too_long() -> io::Error {
     io::Error::from_raw_os_error(libc::ENAMETOOLONG)
 }
+
+/// The mode of a file forbids it (EACCES).
+pub(crate) fn denied() -> io::Error {
+    io::Error::from_raw_os_error(libc::EACCES)
+}
+
+/// A directory has no hard links (EPERM).
+pub(crate) fn not_permitted() -> io::Error {
+    io::Error::from_raw_os_error(libc::EPERM)
+}
+
+/// A path has too many symbolic links, or ends in one that may not be followed (ELOOP).
+pub(crate) fn too_many_links() -> io::Error {
+    io::Error::from_raw_os_error(libc::ELOOP)
+}

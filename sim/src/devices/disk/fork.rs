@@ -28,7 +28,8 @@ impl Disk {
         let outcome = self.outcome(&self.draws(fork.key, IMAGE_DRAWS, state));
         let mut inodes = BTreeMap::new();
         for (number, (original, survival)) in outcome.files {
-            let inode = inodes.entry(number).or_insert(Inode::new(number, &fork.space));
+            let copy = Inode::new(number, &fork.space, original.attributes.get(), original.target.clone());
+            let inode = inodes.entry(number).or_insert(copy);
             let (original, mut content) = (original.content.borrow(), inode.content.borrow_mut());
             (content.bytes, content.damage) = (original.bytes.clone(), original.damage.clone());
             content.extents = original.extents.clone_to(&fork.space);

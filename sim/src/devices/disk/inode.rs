@@ -1,9 +1,11 @@
-//! Inodes and their metadata.
+//! The inodes of files and symbolic links, and their open handles.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
 use super::content::Content;
+use super::metadata::{Attributes, Metadata};
+use super::pages::Pages;
 use super::space::Space;
 
 /// An inode exists as long as a cached or durable directory entry or an open handle refers to it.
@@ -12,6 +14,11 @@ pub(crate) struct Inode {
     /// Unique on its disk, in order of creation.
     pub number: u64,
     pub content: RefCell<Content>,
+    pub attributes: Cell<Attributes>,
+    /// What a symbolic link points to. Its content is empty.
+    pub target: Option<Rc<str>>,
+    /// Whether it may get a name although it has none: until the first link of an `O_TMPFILE`.
+    pub is_linkable: Cell<bool>,
     /// Held by the sync in progress: the syncs of one file are serialized.
     pub syncs: tokio::sync::Mutex<()>,
     /// The number of its names in the cached tree.
@@ -51,10 +58,10 @@ impl Drop for Handle {
 }
 
 impl Inode {
-    pub(super) fn new(number: u64, space: &Rc<Space>) -> Rc<Inode> {
-        let content = RefCell::new(Content::new(space.clone()));
-        let [links, handles, errors] = Default::default();
-        Rc::new(Inode { number, content, syncs: tokio::sync::Mutex::new(()), links, handles, errors })
+    pub(super) fn new(number: u64, space: &Rc<Space>, attributes: Attributes, target: Option<Rc<str>>) -> Rc<Inode> {
+        let (content, attributes) = (RefCell::new(Content::new(space.clone())), Cell::new(attributes));
+        let (is_linkable, syncs, links, handles, errors) = Default::default();
+        Rc::new(Inode { number, content, attributes, target, is_linkable, syncs, links, handles, errors })
     }
 
     /// Gives the space back after the last name and the last handle. The bytes stay, since a crash may bring a name
@@ -67,37 +74,14 @@ impl Inode {
     }
 
     pub(crate) fn metadata(&self) -> Metadata {
-        Metadata { len: self.content.borrow().len(), is_dir: false, inode: self.number }
-    }
-}
-
-/// The metadata of a file or directory.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Metadata {
-    pub(super) len: u64,
-    pub(super) is_dir: bool,
-    /// Unique on its disk.
-    pub(super) inode: u64,
-}
-
-impl Metadata {
-    /// The length in bytes, including unsynced writes; 0 for a directory.
-    #[allow(clippy::len_without_is_empty, reason = "as std's")]
-    pub fn len(&self) -> u64 {
-        self.len
+        let (content, attributes) = (self.content.borrow(), self.attributes.get());
+        let len = self.target.as_ref().map_or(content.len(), |target| target.len() as u64);
+        Metadata { inode: self.number, len, allocated: content.allocated(), links: self.links.get(), attributes }
     }
 
-    /// Whether it is a directory.
-    pub fn is_dir(&self) -> bool {
-        self.is_dir
-    }
-
-    /// Whether it is a file.
-    pub fn is_file(&self) -> bool {
-        !self.is_dir
-    }
-
-    pub(crate) fn inode(&self) -> u64 {
-        self.inode
+    /// What a crash image shows, given the bytes that are left: for a symbolic link, its target.
+    pub(super) fn in_image(&self, mut bytes: Pages) -> Pages {
+        self.target.iter().for_each(|target| bytes.write(0, target.as_bytes()));
+        bytes
     }
 }

@@ -19,6 +19,7 @@ mod fork;
 mod inode;
 mod lengths;
 mod media;
+mod metadata;
 mod model;
 mod namespace;
 mod pages;
@@ -34,7 +35,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::task::Waker;
 
 pub(crate) use changes::{DirNo, Entry};
@@ -42,8 +43,9 @@ pub use config::{DiskConfig, DiskPatch};
 pub(crate) use content::Content;
 pub(crate) use crash::Counts;
 pub(crate) use device::{Operation, Synced, Timing, Waiting};
-pub use inode::Metadata;
 pub(crate) use inode::{Handle, Inode};
+pub(crate) use metadata::Attributes;
+pub use metadata::Metadata;
 pub use model::FileSystem;
 pub(crate) use pages::Pages;
 pub(crate) use shadow::WriteStamp;
@@ -54,9 +56,8 @@ use crate::trace::digest::hash_bytes;
 use crash::{Survival, survived};
 use device::Device;
 use draws::{CrashDraws, CrashModel, Mode};
-use model::Behaviour;
 use namespace::Namespace;
-pub(crate) use namespace::ROOT;
+pub(crate) use namespace::{Caller, DIRECTORY_MODE, Dentry, Follow, ROOT, Rename};
 use sector::Block;
 use space::Space;
 
@@ -84,6 +85,8 @@ pub(crate) struct Disk {
     model: CrashModel,
     space: Rc<Space>,
     namespace: Namespace,
+    /// The files of `O_TMPFILE` that may get a name.
+    unnamed: Vec<Weak<Inode>>,
     /// The lengths of the files that a wipe destroyed.
     wiped: BTreeMap<String, u64>,
 }
@@ -98,6 +101,9 @@ struct Outcome {
 /// Separates the draws of images from the draws of crashes.
 const IMAGE_DRAWS: u64 = 1 << 48;
 
+/// Separates the order of listings from both.
+const LISTING_DRAWS: u64 = 1 << 49;
+
 impl Disk {
     /// The empty disk of the node with this name.
     pub(crate) fn new(seed: Seed, node: &str, config: DiskConfig) -> Disk {
@@ -110,6 +116,7 @@ impl Disk {
             model: config.crash_model(),
             space: Space::new(config.model, config.capacity.bytes()),
             namespace: Namespace::new(config.model),
+            unnamed: Vec::new(),
             wiped: BTreeMap::new(),
         }
     }
@@ -133,18 +140,14 @@ impl Disk {
         if self.device.aborted == Some(libc::EIO) { Err(error::io()) } else { Ok(()) }
     }
 
-    /// The sequence number for a new entry. Errors of the path take precedence, so the namespace reports them.
-    fn begin_creation(&mut self, path: &str, if_full: Behaviour) -> io::Result<u64> {
-        match self.begin_change() {
-            Ok(stamp) if self.space.free() > 0 || !self.space.model.does(if_full, stamp.draw) => Ok(stamp.seq),
-            _ if !self.namespace.is_vacant(path) => Ok(self.sequence),
-            refused => refused.and(Err(error::no_space())),
-        }
+    /// The size and the free space in bytes, as statfs(2) tells them. An unlimited disk shows 1 TiB.
+    pub(crate) fn usage(&self) -> (u64, u64) {
+        let size = Some(self.device.effective.capacity.bytes()).filter(|size| *size < u64::MAX).unwrap_or(1 << 40);
+        (size, self.space.limit.get().min(size).saturating_sub(self.space.used()))
     }
 
-    /// The bytes in use, and the capacity; `u64::MAX` if that is unlimited.
-    pub(crate) fn usage(&self) -> (u64, u64) {
-        (self.space.used(), self.space.limit.get())
+    pub(crate) fn file_system(&self) -> FileSystem {
+        self.space.model
     }
 
     /// The sequence number of the last write.
@@ -163,59 +166,17 @@ impl Disk {
         &self.namespace
     }
 
-    /// Creates a file that does not exist yet.
-    pub(crate) fn create(&mut self, path: &str) -> io::Result<Rc<Inode>> {
-        let seq = self.begin_creation(path, Behaviour::FullFailsCreate)?;
-        let inode = Inode::new(self.number(), &self.space);
-        self.namespace.create(path, inode.clone(), seq)?;
-        Ok(inode)
+    /// The place of a name in the listings of a directory. It is drawn once for a run, as a hash of the name is.
+    pub(crate) fn rank(&self, dir: DirNo, name: &str) -> u64 {
+        self.key.draw(hash_bytes(name.as_bytes()), LISTING_DRAWS ^ dir).0
     }
 
-    pub(crate) fn metadata(&self, path: &str) -> io::Result<Metadata> {
-        Ok(match self.namespace.find(path)? {
-            Entry::File(inode) => inode.metadata(),
-            Entry::Dir(number) => Metadata { len: 0, is_dir: true, inode: number },
-        })
-    }
-
-    pub(crate) fn rename(&mut self, from: &str, to: &str) -> io::Result<()> {
-        let seq = self.begin_change()?.seq;
-        self.sequence += 1;
-        self.namespace.rename(from, to, seq)
-    }
-
-    pub(crate) fn remove_file(&mut self, path: &str) -> io::Result<()> {
-        let seq = self.begin_change()?.seq;
-        self.namespace.remove_file(path, seq)
-    }
-
-    pub(crate) fn create_dir(&mut self, path: &str) -> io::Result<()> {
-        let (seq, number) = (self.begin_creation(path, Behaviour::FullFailsMkdir)?, self.number());
-        self.namespace.create_dir(path, number, seq)
-    }
-
-    pub(crate) fn remove_dir(&mut self, path: &str) -> io::Result<()> {
-        let seq = self.begin_change()?.seq;
-        self.namespace.remove_dir(path, seq)
-    }
-
-    /// Creates a directory and its missing ancestors.
-    pub(crate) fn create_dir_all(&mut self, path: &str) -> io::Result<()> {
-        let is_dir = |disk: &Disk| disk.namespace.directory(path).is_ok();
-        match self.create_dir(path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            Err(_) if is_dir(self) => return Ok(()),
-            done => return done,
+    /// Makes the changes up to `since` durable: those of a directory, or with `None` all.
+    pub(crate) fn sync_dir(&mut self, dir: Option<DirNo>, since: u64) -> u64 {
+        match dir {
+            Some(dir) => self.namespace.sync(dir, since),
+            None => self.namespace.commit_all(|change| change.first <= since),
         }
-        if let Some(above) = path::parent(path) {
-            self.create_dir_all(above)?;
-        }
-        self.create_dir(path)
-    }
-
-    /// Makes a directory's changes up to `since` durable.
-    pub(crate) fn sync_dir(&mut self, dir: u64, since: u64) -> u64 {
-        self.namespace.sync(dir, since)
     }
 
     /// Ends the successful sync of a file. Some file systems save its name too.
@@ -223,7 +184,7 @@ impl Disk {
         self.namespace.sync_name(inode.number, since, is_datasync);
     }
 
-    /// Makes everything durable at once, as syncfs(2) does. That completes the syncs in progress.
+    /// Makes everything durable at once. That completes the syncs in progress.
     pub(crate) fn sync_all(&mut self) {
         self.namespace.commit_all(|_| true);
         for inode in self.namespace.inodes().values() {
@@ -232,6 +193,14 @@ impl Disk {
             content.begin_sync(self.sequence, None);
             content.finish_sync();
         }
+    }
+
+    /// The files that have unsynced writes, each with a path if it has one.
+    pub(crate) fn dirty_files(&self) -> Vec<(String, Rc<Inode>)> {
+        let unnamed = self.unnamed.iter().filter_map(Weak::upgrade).map(|inode| (String::new(), inode));
+        let files = unnamed.chain(self.namespace.cached());
+        let dirty = files.filter(|(_, inode)| inode.content.borrow().unsynced().next().is_some());
+        dirty.map(|file| (file.1.number, file)).collect::<BTreeMap<_, _>>().into_values().collect()
     }
 
     // ---- crashes ----------------------------------------------------------------------------------------------
@@ -322,7 +291,7 @@ impl Disk {
             Loss::Drawn(i) => self.files_after(&self.draws(self.key, IMAGE_DRAWS ^ i, None)),
             Loss::Nothing => {
                 let files = self.namespace.cached().into_iter();
-                files.map(|(path, inode)| (path, inode.content.borrow().bytes.clone())).collect()
+                files.map(|(path, inode)| (path, inode.in_image(inode.content.borrow().bytes.clone()))).collect()
             }
         }
     }
@@ -336,7 +305,7 @@ impl Disk {
         let outcome = self.outcome(draws);
         let files = self.namespace.after(&outcome.changes).into_iter().map(|(path, inode)| {
             let (_, survival) = &outcome.files[&inode.number];
-            (path, survived(inode.content.borrow().bytes.clone(), survival))
+            (path, inode.in_image(survived(inode.content.borrow().bytes.clone(), survival)))
         });
         files.collect()
     }

@@ -1,13 +1,22 @@
 //! The namespace: the cached and the durable directory tree, and the changes between the two.
+//!
+//! `lookup` resolves paths, and `operations` creates, removes and moves names.
 
+mod lookup;
+mod operations;
+
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::rc::Rc;
+
+pub(crate) use lookup::{Caller, Dentry, Follow};
+pub(crate) use operations::{DIRECTORY_MODE, Rename};
 
 use super::changes::{Change, Changes, DirNo, Entry, EntryUpdate};
 use super::inode::Inode;
+use super::metadata::{Attributes, S_IFDIR};
 use super::model::{Behaviour, FileSystem};
-use super::{error, path};
+use super::path;
 
 type Entries = BTreeMap<Rc<str>, Entry>;
 
@@ -22,6 +31,13 @@ struct Directory {
     pending: BTreeMap<Rc<str>, u64>,
     /// The change that linked it into its parent, if that is unsynced.
     linked: Option<u64>,
+    attributes: Cell<Attributes>,
+}
+
+impl Directory {
+    fn new(attributes: Attributes) -> Directory {
+        Directory { attributes: Cell::new(attributes), ..Directory::default() }
+    }
 }
 
 pub(crate) const ROOT: DirNo = 0;
@@ -36,101 +52,10 @@ pub(crate) struct Namespace {
     has_garbage: bool,
 }
 
-/// The result of path resolution.
-enum Lookup<'a> {
-    Root,
-    At { dir: DirNo, name: &'a str, entry: Option<&'a Entry> },
-}
-
 impl Namespace {
     pub(super) fn new(model: FileSystem) -> Namespace {
-        let dirs = BTreeMap::from([(ROOT, Directory::default())]);
+        let dirs = BTreeMap::from([(ROOT, Directory::new(Attributes::new(S_IFDIR | DIRECTORY_MODE, 0)))]);
         Namespace { model, dirs, changes: Changes::default(), has_garbage: false }
-    }
-
-    // ---- lookups ----------------------------------------------------------------------------------------------
-
-    fn locate<'a>(&'a self, path: &'a str) -> io::Result<Lookup<'a>> {
-        let lookup = self.walk_path(path)?;
-        if let Lookup::At { name, .. } = lookup {
-            path::check_name(name)?;
-        }
-        Ok(lookup)
-    }
-
-    /// As [`Namespace::locate`], without checking the last component.
-    fn walk_path<'a>(&'a self, path: &'a str) -> io::Result<Lookup<'a>> {
-        let mut parts = path::parts(path)?;
-        let Some(mut name) = parts.next() else { return Ok(Lookup::Root) };
-        let mut dir = ROOT;
-        for next in parts {
-            path::check_name(name)?;
-            match self.dirs[&dir].cached.get(name) {
-                Some(Entry::Dir(below)) => dir = *below,
-                Some(Entry::File(_)) => return Err(error::not_a_directory()),
-                None => return Err(error::not_found()),
-            }
-            name = next;
-        }
-        Ok(Lookup::At { dir, name, entry: self.dirs[&dir].cached.get(name) })
-    }
-
-    /// Resolves a path up to its last component.
-    pub(crate) fn resolve_parent(&self, path: &str) -> io::Result<()> {
-        self.walk_path(path).map(drop)
-    }
-
-    /// The target of a path.
-    pub(crate) fn find(&self, path: &str) -> io::Result<Entry> {
-        match self.locate(path)? {
-            Lookup::Root => Ok(Entry::Dir(ROOT)),
-            Lookup::At { entry: Some(Entry::File(_)), .. } if path::names_dir(path) => Err(error::not_a_directory()),
-            Lookup::At { entry: Some(entry), .. } => Ok(entry.clone()),
-            Lookup::At { entry: None, .. } => Err(error::not_found()),
-        }
-    }
-
-    /// Whether a new entry can have this path.
-    pub(super) fn is_vacant(&self, path: &str) -> bool {
-        matches!(self.locate(path), Ok(Lookup::At { entry: None, .. }))
-    }
-
-    /// The file at a path.
-    pub(crate) fn file(&self, path: &str) -> io::Result<Rc<Inode>> {
-        match self.find(path)? {
-            Entry::File(inode) => Ok(inode),
-            Entry::Dir(_) => Err(error::is_a_directory()),
-        }
-    }
-
-    /// The directory at a path.
-    pub(crate) fn directory(&self, path: &str) -> io::Result<DirNo> {
-        match self.find(path)? {
-            Entry::Dir(dir) => Ok(dir),
-            Entry::File(_) => Err(error::not_a_directory()),
-        }
-    }
-
-    /// The path of a directory; `None` if it was removed.
-    pub(crate) fn path_of(&self, mut dir: DirNo) -> Option<String> {
-        let mut names = Vec::new();
-        while dir != ROOT {
-            let parent = self.dirs.get(&dir)?.parent;
-            names.push(&**self.dirs.get(&parent)?.cached.iter().find(|(_, entry)| directory(entry) == Some(dir))?.0);
-            dir = parent;
-        }
-        names.reverse();
-        Some(names.join("/"))
-    }
-
-    /// The names in a directory.
-    pub(crate) fn list(&self, path: &str) -> io::Result<Vec<String>> {
-        let dir = self.directory(path)?;
-        Ok(self.dirs[&dir].cached.keys().map(|name| String::from(&**name)).collect())
-    }
-
-    fn is_empty(&self, dir: DirNo) -> bool {
-        self.dirs[&dir].cached.is_empty()
     }
 
     /// The directory and its ancestors.
@@ -198,120 +123,6 @@ impl Namespace {
                 }
             }
         }
-    }
-
-    /// The unsynced changes of a directory's entries.
-    fn pending(&self, dir: DirNo) -> Vec<u64> {
-        self.dirs[&dir].pending.values().copied().collect()
-    }
-
-    /// Links a new file.
-    pub(crate) fn create(&mut self, path: &str, inode: Rc<Inode>, seq: u64) -> io::Result<()> {
-        self.make(path, Entry::File(inode), seq)
-    }
-
-    pub(crate) fn create_dir(&mut self, path: &str, number: DirNo, seq: u64) -> io::Result<()> {
-        self.make(path, Entry::Dir(number), seq)
-    }
-
-    fn make(&mut self, path: &str, entry: Entry, seq: u64) -> io::Result<()> {
-        match self.locate(path)? {
-            Lookup::At { dir, name, entry: None } => {
-                let set = EntryUpdate { dir, name: name.into(), value: Some(entry.clone()) };
-                if let Entry::Dir(number) = entry {
-                    self.dirs.insert(number, Directory::default());
-                }
-                self.change(seq, vec![set], []);
-                Ok(())
-            }
-            _ => Err(error::already_exists()),
-        }
-    }
-
-    pub(crate) fn remove_file(&mut self, path: &str, seq: u64) -> io::Result<()> {
-        match self.locate(path)? {
-            Lookup::At { entry: Some(Entry::File(_)), .. } if path::names_dir(path) => Err(error::not_a_directory()),
-            Lookup::At { dir, name, entry: Some(Entry::File(_)) } => {
-                let set = EntryUpdate { dir, name: name.into(), value: None };
-                self.change(seq, vec![set], []);
-                Ok(())
-            }
-            Lookup::At { entry: None, .. } => Err(error::not_found()),
-            _ => Err(error::is_a_directory()),
-        }
-    }
-
-    pub(crate) fn remove_dir(&mut self, path: &str, seq: u64) -> io::Result<()> {
-        match self.locate(path)? {
-            Lookup::Root => Err(error::busy()),
-            Lookup::At { entry: None, .. } => Err(error::not_found()),
-            Lookup::At { entry: Some(Entry::File(_)), .. } => Err(error::not_a_directory()),
-            Lookup::At { entry: Some(Entry::Dir(removed)), .. } if !self.is_empty(*removed) => Err(error::not_empty()),
-            Lookup::At { dir, name, entry: Some(Entry::Dir(removed)) } => {
-                let set = EntryUpdate { dir, name: name.into(), value: None };
-                // Entries that were moved out of the directory must not be lost with it.
-                let emptied = self.pending(*removed);
-                self.change(seq, vec![set], emptied);
-                self.has_garbage = true;
-                Ok(())
-            }
-        }
-    }
-
-    /// Renames a file or a directory, replacing a file or an empty directory. It may take the sequence numbers `seq` and
-    /// `seq + 1`.
-    pub(crate) fn rename(&mut self, from: &str, to: &str, seq: u64) -> io::Result<()> {
-        // Errors are checked in the same order as on Linux.
-        let (source, target) = (self.walk_path(from)?, self.walk_path(to)?);
-        let (Lookup::At { dir, name, entry }, Lookup::At { dir: to_dir, name: to_name, entry: replaced }) =
-            (source, target)
-        else {
-            return Err(error::busy());
-        };
-        path::check_name(name)?;
-        let Some(entry) = entry else { return Err(error::not_found()) };
-        path::check_name(to_name)?;
-        if directory(entry).is_none() && (path::names_dir(from) || path::names_dir(to)) {
-            return Err(error::not_a_directory());
-        }
-        if let Entry::Dir(moved) = entry
-            && self.ancestors(to_dir).any(|above| above == *moved)
-        {
-            return Err(error::invalid());
-        }
-        if let Some(Entry::Dir(over)) = replaced
-            && self.ancestors(dir).any(|above| above == *over)
-        {
-            return Err(error::not_empty());
-        }
-        if dir == to_dir && name == to_name {
-            return Ok(());
-        }
-        match (entry, replaced) {
-            (Entry::Dir(_), Some(Entry::File(_))) => return Err(error::not_a_directory()),
-            (Entry::File(_), Some(Entry::Dir(_))) => return Err(error::is_a_directory()),
-            (Entry::Dir(_), Some(Entry::Dir(over))) if !self.is_empty(*over) => return Err(error::not_empty()),
-            _ => {}
-        }
-        let emptied = replaced.and_then(directory);
-        let unlink = EntryUpdate { dir, name: name.into(), value: None };
-        let link = EntryUpdate { dir: to_dir, name: to_name.into(), value: Some(entry.clone()) };
-        let mut after = self.before_move(entry, to_dir);
-        after.extend(emptied.into_iter().flat_map(|dir| self.pending(dir)));
-        if directory(entry).is_none() && dir != to_dir && self.model.allows(Behaviour::BothNames) {
-            self.change(seq, vec![link], after);
-            self.change(seq + 1, vec![unlink], [seq]);
-        } else {
-            self.change(seq, vec![unlink, link], after);
-        }
-        self.has_garbage |= emptied.is_some();
-        Ok(())
-    }
-
-    /// The changes without which an entry that moves into a directory could be orphaned, or be part of a cycle.
-    fn before_move(&self, entry: &Entry, to_dir: DirNo) -> Vec<u64> {
-        let moves = self.changes.iter().filter(|(_, change)| directory(entry).is_some() && change.moves_directory());
-        self.ancestors(to_dir).filter_map(|dir| self.dirs[&dir].linked).chain(moves.map(|(id, _)| id)).collect()
     }
 
     // ---- syncs and crashes ------------------------------------------------------------------------------------
@@ -457,7 +268,7 @@ impl Namespace {
                     *inode = inodes[&inode.number].clone();
                 }
             }
-            fork.dirs.insert(number, Directory { durable, ..Directory::default() });
+            fork.dirs.insert(number, Directory { durable, ..Directory::new(self.dirs[&number].attributes.get()) });
         }
         fork.apply_crash(&BTreeSet::new());
         fork
@@ -479,7 +290,7 @@ impl Namespace {
     /// The durable file of that path.
     pub(crate) fn durable_file(&self, path: &str) -> Option<Rc<Inode>> {
         let mut at = &Entry::Dir(ROOT);
-        for part in path::parts(path).ok()? {
+        for part in path::parts(path) {
             let Entry::Dir(dir) = at else { return None };
             at = self.dirs.get(dir)?.durable.get(part)?;
         }
@@ -492,7 +303,7 @@ impl Namespace {
     /// The file that has this path now and after every crash outcome.
     pub(crate) fn surviving_file(&self, path: &str) -> Option<Rc<Inode>> {
         let mut at = Entry::Dir(ROOT);
-        for part in path::parts(path).ok()? {
+        for part in path::parts(path) {
             let Entry::Dir(number) = at else { return None };
             let dir = self.dirs.get(&number)?;
             let entry = dir.cached.get(part)?;

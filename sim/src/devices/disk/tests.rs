@@ -5,11 +5,11 @@ use super::*;
 /// A disk with the durable file `f`, one sector of ones.
 fn disk(seed: u64) -> (Disk, Rc<Inode>) {
     let mut disk = Disk::new(Seed(seed), "a", DiskConfig::default());
-    let file = disk.create("f").unwrap();
+    let file = disk.create(&disk.namespace().lookup("f", Follow::Never, Caller::default()).unwrap(), 0o644).unwrap();
     write(&mut disk, &file, 1, 0).unwrap();
     file.content.borrow_mut().begin_sync(disk.written(), None);
     file.content.borrow_mut().finish_sync();
-    disk.sync_dir(disk.namespace().directory("").unwrap(), disk.written());
+    disk.sync_dir(None, disk.written());
     (disk, file)
 }
 
@@ -28,6 +28,18 @@ fn a_crash_keeps_synced_sectors_and_draws_the_fate_of_others() {
         bytes[512..] == [2; 512]
     };
     assert_eq!((0..50).map(survives).collect::<BTreeSet<_>>(), [false, true].into());
+}
+
+#[test]
+fn a_fork_keeps_links_and_modes() {
+    let (mut disk, _) = disk(1);
+    let at = |disk: &Disk, path| disk.namespace().lookup(path, Follow::Always, Caller::default()).unwrap();
+    disk.link(&at(&disk, "f"), &at(&disk, "g")).unwrap();
+    disk.symlink("g", &at(&disk, "l")).unwrap();
+    disk.create_dir(&at(&disk, "d"), 0o700).unwrap();
+    disk.sync_dir(None, disk.written());
+    let found = |disk: &Disk| ["l", "d"].map(|path| disk.namespace().metadata(at(disk, path).found().unwrap()));
+    assert_eq!((found(&disk.fork(Seed(2), None)), found(&disk)[0].links), (found(&disk), 2));
 }
 
 #[test]

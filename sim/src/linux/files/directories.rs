@@ -3,18 +3,19 @@
 use std::cell::RefCell;
 use std::path::PathBuf;
 
+use libc::{DT_DIR, DT_LNK, DT_REG};
+
 use super::machine;
 use super::paths::Target;
-use super::stat::Status;
-use crate::api::fs;
-use crate::devices::disk::{DirNo, ROOT};
+use crate::api::fs::{Metadata, names};
+use crate::devices::disk::{DirNo, Entry, Follow, ROOT};
 use crate::linux::descriptors::{Object, OpenFile};
 use crate::linux::errno::*;
 use crate::linux::{Result, Thread, require};
 use crate::world;
 
 #[derive(Clone)]
-enum Place {
+pub(super) enum Place {
     Disk(DirNo),
     /// A directory of the machine, and the path by which the process knows it.
     Mounted(PathBuf, String),
@@ -24,19 +25,21 @@ enum Place {
 pub(crate) struct Directory {
     place: Place,
     /// The entries, as they were when the first one was read.
-    entries: RefCell<Vec<(String, Status)>>,
+    entries: RefCell<Vec<Dirent>>,
 }
+
+/// A name, with the number and the type of its inode.
+type Dirent = (String, u64, u8);
 
 impl Default for Directory {
     fn default() -> Directory {
-        Directory { place: Place::Disk(ROOT), entries: RefCell::default() }
+        Directory::on_disk(ROOT)
     }
 }
 
 impl Directory {
-    pub(super) fn on_disk(path: &str) -> Result<Directory> {
-        let number = world::with(|world| world.disk().namespace().directory(path))?;
-        Ok(Directory { place: Place::Disk(number), ..Directory::default() })
+    pub(super) fn on_disk(number: DirNo) -> Directory {
+        Directory { place: Place::Disk(number), entries: RefCell::default() }
     }
 
     pub(super) fn mounted(real: PathBuf, path: String) -> Directory {
@@ -47,17 +50,28 @@ impl Directory {
     pub(super) fn path(&self) -> Result<String> {
         match &self.place {
             Place::Disk(number) => world::with(|world| world.disk().namespace().path_of(*number)).ok_or(ENOENT),
-            Place::Mounted(_, path) => Ok(path.trim_end_matches('/').to_owned()),
+            Place::Mounted(_, path) => Ok(path.clone()),
         }
     }
 
-    pub(super) fn status(&self) -> Status {
-        Status::directory(if let Place::Disk(number) = self.place { number } else { u64::MAX - 1 })
+    /// `ENOENT` once it is removed.
+    pub(super) fn place(&self) -> Result<Place> {
+        self.path().map(|_| self.place.clone())
+    }
+
+    /// Its number, if it is on the disk.
+    pub(super) fn number(&self) -> Option<DirNo> {
+        if let Place::Disk(number) = self.place { Some(number) } else { None }
+    }
+
+    pub(super) fn metadata(&self) -> Metadata {
+        let on_disk = |dir| world::with(|world| world.disk().namespace().metadata(&Entry::Dir(dir)));
+        self.number().map_or_else(Metadata::mounted, on_disk)
     }
 
     pub(super) async fn sync(&self) -> Result<()> {
-        if let (Place::Disk(_), Ok(path)) = (&self.place, self.path()) {
-            fs::sync_dir(path).await?;
+        if let (Some(dir), Ok(path)) = (self.number(), self.path()) {
+            names::sync_dir(Some(dir), &path).await?;
         }
         Ok(())
     }
@@ -70,17 +84,31 @@ impl OpenFile {
 }
 
 impl Thread {
-    fn list(&self, directory: &Directory) -> Result<Vec<(String, Status)>> {
-        let path = directory.path()?;
-        let names = match &directory.place {
-            Place::Disk(_) => world::with(|world| world.disk().namespace().list(&path)),
-            Place::Mounted(real, _) => machine::list(self.process.root(), real),
+    /// The entries in the order that the seed draws. As on ext4, `.` and `..` are anywhere among them.
+    fn list(&self, directory: &Directory) -> Result<Vec<Dirent>> {
+        let mut entries: Vec<Dirent> = match directory.place()? {
+            Place::Disk(dir) => world::with(|world| {
+                let entries = world.disk().namespace().entries(dir).map(|(name, entry)| match entry {
+                    Entry::Dir(number) => (name.to_owned(), number + 1, DT_DIR),
+                    Entry::File(file) => {
+                        (name.to_owned(), file.number + 1, file.target.as_ref().map_or(DT_REG, |_| DT_LNK))
+                    }
+                });
+                entries.collect()
+            }),
+            Place::Mounted(real, path) => {
+                let dots = [".", ".."].map(|name| (name.to_owned(), Metadata::mounted()));
+                let found = machine::list(self.process.root(), &real)?.into_iter().filter_map(|name| {
+                    let found = self.over_disk(&format!("{path}/{name}"))?.and_then(Metadata::of);
+                    Some((name, found.ok()?))
+                });
+                // The type of an entry is the file type of its mode.
+                let dirent = |(name, found): (_, Metadata)| (name, found.ino(), (found.attributes.mode >> 12) as u8);
+                dots.into_iter().chain(found).map(dirent).collect()
+            }
         };
-        let mut entries = vec![(".".to_owned(), directory.status()), ("..".to_owned(), directory.status())];
-        for name in names? {
-            let target = self.target(format!("{path}/{name}").trim_start_matches('/').to_owned());
-            entries.extend(target.and_then(Status::of).map(|status| (name, status)));
-        }
+        let dir = directory.number().unwrap_or(ROOT);
+        world::with(|world| entries.sort_unstable_by_key(|(name, ..)| world.disk().rank(dir, name)));
         Ok(entries)
     }
 
@@ -92,7 +120,7 @@ impl Thread {
             directory.entries.replace(self.list(directory)?);
         }
         let (mut bytes, mut next) = (Vec::new(), open.offset.get());
-        for (name, status) in directory.entries.borrow().iter().skip(next as usize) {
+        for (name, inode, file_type) in directory.entries.borrow().iter().skip(next as usize) {
             let len = (std::mem::offset_of!(libc::dirent64, d_name) + name.len() + 1).next_multiple_of(8);
             let end = bytes.len() + len;
             if end > size {
@@ -100,9 +128,8 @@ impl Thread {
                 break;
             }
             next += 1;
-            bytes.extend([status.inode, next].into_iter().flat_map(u64::to_ne_bytes).chain((len as u16).to_ne_bytes()));
-            // The type of an entry is the file type of its mode.
-            bytes.extend([(status.mode >> 12) as u8].into_iter().chain(name.bytes()));
+            bytes.extend([*inode, next].into_iter().flat_map(u64::to_ne_bytes).chain((len as u16).to_ne_bytes()));
+            bytes.extend([*file_type].into_iter().chain(name.bytes()));
             bytes.resize(end, 0);
         }
         self.memory.write_bytes(address, &bytes)?;
@@ -117,16 +144,20 @@ impl Thread {
     }
 
     pub(crate) fn chdir(&self, address: usize) -> Result {
-        self.process.directory.replace(match self.resolve(libc::AT_FDCWD, address)? {
-            Target::Disk(path) => Directory::on_disk(&path)?,
+        self.enter(match self.resolve(libc::AT_FDCWD, address, Follow::Always)? {
+            Target::Disk(dentry) => Directory::on_disk(dentry.directory()?),
             Target::Mounted(real, path) => Directory::mounted(real, path),
             Target::ReadOnly(_) | Target::Device(_) => return Err(ENOTDIR),
-        });
-        Ok(0)
+        })
     }
 
     pub(crate) fn fchdir(&self, number: i32) -> Result {
-        self.process.directory.replace(self.file(number)?.directory()?.clone());
+        self.enter(self.file(number)?.directory()?.clone())
+    }
+
+    fn enter(&self, directory: Directory) -> Result {
+        self.caller().may(libc::X_OK, directory.metadata().attributes)?;
+        self.process.directory.replace(directory);
         Ok(0)
     }
 }

@@ -2,28 +2,32 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `paths` | what a path names, and the calls on paths |
+//! | `paths` | what a path names |
+//! | `names` | the calls that open, create, remove and move names |
 //! | `directories` | open directories, and the working directory |
-//! | `stat` | the status of any file |
+//! | `stat` | the status of any file and of the file system; modes and times |
 //! | `locks` | flock(2) and record locks |
 //! | `machine` | the files of the real machine that a program may read |
 
 mod directories;
 mod locks;
 pub(crate) mod machine;
+mod names;
 mod paths;
 mod stat;
 
 use std::sync::Arc;
 
 pub(super) use directories::Directory;
-use libc::{O_APPEND, O_DSYNC};
+use libc::{FALLOC_FL_KEEP_SIZE, FALLOC_FL_PUNCH_HOLE, FALLOC_FL_ZERO_RANGE, O_APPEND, O_DIRECT, O_DSYNC};
 pub(super) use locks::Owner;
 use machine::MachineFile;
-pub(crate) use paths::normalize;
+pub(crate) use paths::descriptor_in;
+use stat::{BLOCK, SECTOR};
 
 use super::descriptors::{Object, OpenFile};
 use super::errno::*;
+use super::transfer::Buffers;
 use super::{Result, Thread, require};
 use crate::api::fs;
 
@@ -49,6 +53,32 @@ impl ReadOnly {
 }
 
 impl Regular {
+    /// With `O_DIRECT`, a transfer must be of whole sectors, as on ext4 and XFS. A read does not see the page cache.
+    pub(super) async fn prepare(&self, open: &OpenFile, buffers: &Buffers, offset: u64, is_read: bool) -> Result<()> {
+        if !open.has(O_DIRECT) || buffers.len() == 0 {
+            return Ok(());
+        }
+        let len = self.file.metadata().await?.len;
+        let offset = if !is_read && open.has(O_APPEND) { len } else { offset };
+        let is_aligned = offset.is_multiple_of(SECTOR) && buffers.is_aligned(SECTOR as usize);
+        require(is_aligned || is_read && offset >= len, EINVAL)?;
+        if is_read {
+            self.file.evict().await?;
+        }
+        Ok(())
+    }
+
+    /// The first offset from `from` on that has data, or that is in a hole. The end of the file is a hole.
+    async fn seek(&self, from: i64, is_data: bool) -> Result<u64> {
+        let len = self.file.metadata().await?.len;
+        let from = u64::try_from(from).ok().filter(|from| *from < len).ok_or(ENXIO)?;
+        let mut blocks = (from / BLOCK * BLOCK..len).step_by(BLOCK as usize);
+        match blocks.find(|block| self.file.has_data_at(*block) == is_data) {
+            None if is_data => Err(ENXIO),
+            found => Ok(found.unwrap_or(len).max(from)),
+        }
+    }
+
     /// Writes as the flags of the open file say. Returns where it has written, and how much.
     pub(super) async fn write(&self, bytes: &[u8], offset: u64, open: &OpenFile) -> Result<(u64, usize)> {
         let written = match open.has(O_APPEND) {
@@ -88,10 +118,13 @@ impl Thread {
         let open = self.file(number)?;
         require(open.stream().is_none(), ESPIPE)?;
         let _offset = open.offset_lock.lock().await;
-        let start = match whence {
-            libc::SEEK_SET => 0,
-            libc::SEEK_CUR => open.offset.get(),
-            libc::SEEK_END => self.stat(&open).await?.len,
+        let (start, offset) = match (whence, &open.object) {
+            (libc::SEEK_SET, _) => (0, offset),
+            (libc::SEEK_CUR, _) => (open.offset.get(), offset),
+            (libc::SEEK_END, _) => (self.stat(&open).await?.len, offset),
+            (libc::SEEK_DATA | libc::SEEK_HOLE, Object::Regular(regular)) => {
+                (regular.seek(offset, whence == libc::SEEK_DATA).await?, 0)
+            }
             _ => return Err(EINVAL),
         };
         let offset = (start as i64).checked_add(offset).filter(|offset| *offset >= 0).ok_or(EINVAL)?;
@@ -105,14 +138,35 @@ impl Thread {
         Ok(0)
     }
 
-    /// Extends the file. No other mode is supported, as on some real file systems.
+    /// No range can be collapsed or inserted, as on Btrfs.
     pub(super) async fn fallocate(&self, number: i32, mode: i32, offset: i64, len: i64) -> Result {
         let open = self.file(number)?;
         require(offset >= 0 && len > 0, EINVAL)?;
-        require(mode == 0, EOPNOTSUPP)?;
-        let (file, end) = (open.writable().ok_or(EBADF)?, offset as u64 + len as u64);
-        if file.metadata().await?.len() < end {
-            file.set_len(end).await?;
+        let (keeps_size, mode) = (mode & FALLOC_FL_KEEP_SIZE != 0, mode & !FALLOC_FL_KEEP_SIZE);
+        require(mode == 0 || mode == FALLOC_FL_ZERO_RANGE || mode == FALLOC_FL_PUNCH_HOLE && keeps_size, EOPNOTSUPP)?;
+        let (file, range) = (open.writable().ok_or(EBADF)?, offset as u64..offset as u64 + len as u64);
+        if mode != 0 {
+            file.punch(range.clone()).await?;
+        }
+        if mode != FALLOC_FL_PUNCH_HOLE {
+            file.allocate(range, keeps_size).await?;
+        }
+        Ok(0)
+    }
+
+    /// Only `POSIX_FADV_DONTNEED` has an effect, and that on the whole file.
+    pub(super) async fn fadvise(&self, number: i32, len: i64, advice: i32) -> Result {
+        let open = self.file(number)?;
+        require(len >= 0 && (0..=libc::POSIX_FADV_NOREUSE).contains(&advice), EINVAL)?;
+        if let (Object::Regular(regular), libc::POSIX_FADV_DONTNEED) = (&open.object, advice) {
+            regular.file.evict().await?;
+        }
+        Ok(0)
+    }
+
+    pub(super) async fn syncfs(&self, number: i32) -> Result {
+        if let Object::Regular(_) | Object::Directory(_) = self.file(number)?.object {
+            fs::names::syncfs().await?;
         }
         Ok(0)
     }

@@ -1,13 +1,15 @@
-//! Path resolution, and the calls on paths.
+//! What a path names: something on the node's disk, which resolves links and `..`, or a file that lies over it.
 
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
 
-use libc::{O_ACCMODE, O_CREAT, O_DIRECTORY, O_EXCL, O_RDONLY, O_TMPFILE, O_TRUNC, O_WRONLY};
+use libc::{AT_EMPTY_PATH, AT_FDCWD, AT_SYMLINK_NOFOLLOW};
 
-use super::{Directory, ReadOnly, Regular, machine};
-use crate::api::fs::{self, OpenOptions};
+use super::directories::Place;
+use super::{ReadOnly, machine};
+use crate::api::time::wall_clock;
 use crate::base::Errno;
+use crate::devices::disk::{Caller, Dentry, DirNo, Entry, Follow, ROOT};
 use crate::linux::descriptors::Object;
 use crate::linux::errno::*;
 use crate::linux::streams::devices::Device;
@@ -17,41 +19,39 @@ use crate::world;
 /// Where the dynamic linker finds the preloaded library.
 const PRELOADED: &str = "/seedbed/preload.so";
 
-/// The kernel's value, which it adds to the flags of each file. In the C library it is 0.
-const O_LARGEFILE: i32 = 0o100_000;
-
-const OWN_EXECUTABLE: &str = "proc/self/exe";
+pub(super) const OWN_EXECUTABLE: &str = "/proc/self/exe";
 
 /// What a path names.
 pub(crate) enum Target {
-    /// A path on the node's disk, which need not exist.
-    Disk(String),
+    /// A name on the node's disk, which need not exist.
+    Disk(Dentry),
     ReadOnly(ReadOnly),
     /// A directory of the machine, and the path by which the process knows it.
     Mounted(PathBuf, String),
     Device(Device),
 }
 
-/// A path without `.`, `..` and the first `/`. It ends with `/` if it can only name a directory. There are no links, so
-/// `..` needs no lookup.
-pub(crate) fn normalize(above: &str, path: &str) -> String {
+/// A path that has no links, without `.`, `..` and the outer slashes.
+fn normalize(path: &str) -> String {
     let mut parts: Vec<&str> = Vec::new();
-    for part in above.split('/').chain(path.split('/')) {
+    for part in path.split('/') {
         match part {
             "" | "." => {}
             ".." => drop(parts.pop()),
             part => parts.push(part),
         }
     }
-    if !parts.is_empty() && matches!(path.rsplit('/').next(), Some("" | "." | "..")) {
-        parts.push("");
-    }
     parts.join("/")
 }
 
-/// Whether the last component is `.` or `..`. Such a path names a directory that exists, and no entry of another.
-fn ends_in_dots(path: &str) -> bool {
-    matches!(path.trim_end_matches('/').rsplit('/').next(), Some("." | ".."))
+/// The descriptor in `/proc/self/fd/N`.
+pub(crate) fn descriptor_in(path: &str) -> Option<i32> {
+    path.trim_start_matches('/').strip_prefix("proc/self/fd/")?.parse().ok()
+}
+
+/// What the flags of a call such as fstatat(2) say about a link in the last component.
+pub(super) fn follow(flags: i32) -> Follow {
+    if flags & AT_SYMLINK_NOFOLLOW == 0 { Follow::Always } else { Follow::BeforeSlash }
 }
 
 /// `/etc/hosts`: the name of each node.
@@ -65,160 +65,151 @@ impl Thread {
     pub(super) fn path(&self, address: usize) -> Result<String> {
         let path = self.memory.read_string(address, libc::PATH_MAX as usize)?;
         require(path.len() < libc::PATH_MAX as usize, ENAMETOOLONG)?;
+        require(!path.is_empty(), ENOENT)?;
         String::from_utf8(path).map_err(|_| EINVAL)
     }
 
-    /// The path from the root. A relative one begins at a descriptor, or at the working directory.
-    fn absolute(&self, at: i32, path: &str) -> Result<String> {
-        require(!path.is_empty(), ENOENT)?;
-        let above = match at {
-            _ if path.starts_with('/') => String::new(),
-            libc::AT_FDCWD => self.process.directory.borrow().path()?,
-            _ => self.file(at)?.directory()?.path()?,
-        };
-        Ok(normalize(&above, path))
+    pub(super) fn caller(&self) -> Caller {
+        Caller { now: world::with(wall_clock), is_unprivileged: self.process.user() != 0 }
     }
 
-    pub(super) fn resolve(&self, at: i32, address: usize) -> Result<Target> {
-        let path = self.path(address)?;
-        if !self.is_in_linker() {
-            return match self.target(self.absolute(at, &path)?)? {
-                Target::Disk(found) if ends_in_dots(&path) => Directory::on_disk(&found)?.path().map(Target::Disk),
-                target => Ok(target),
-            };
+    /// Walks a path on the disk, as far as that has its directories. A relative path begins at a descriptor, or at the
+    /// working directory. The result has its path from the root.
+    fn walk(&self, at: i32, path: &str, follow: Follow) -> Result<Dentry> {
+        let from = match at {
+            _ if path.starts_with('/') => Place::Disk(ROOT),
+            AT_FDCWD => self.process.directory.borrow().place()?,
+            _ => self.file(at)?.directory()?.place()?,
+        };
+        let caller = self.caller();
+        let walk = |dir: DirNo, path: &str| -> Result<Dentry> {
+            world::with(|world| {
+                // Native code has no `/tmp`, and `tmp` is a fine name for a file of the root.
+                if Path::new(path).starts_with("/tmp") {
+                    world.disk().provide_tmp(caller.now);
+                }
+                let names = world.disk().namespace();
+                let mut dentry = names.walk(dir, path, follow, caller)?;
+                dentry.path = names.spell(&dentry).into();
+                Ok(dentry)
+            })
+        };
+        let mut dentry = match from {
+            Place::Disk(dir) => walk(dir, path)?,
+            Place::Mounted(_, above) => walk(ROOT, &format!("/{above}/{path}"))?,
+        };
+        // The disk does not have the directories of a mount, which a path may leave again.
+        if dentry.path.split_once("/..").is_some_and(|(before, _)| self.mounted(&normalize(before)).is_some()) {
+            dentry = walk(ROOT, &format!("/{}", normalize(&dentry.path)))?;
         }
-        // Only the dynamic linker sees the machine, so no path of a library hides one of the disk.
-        match &*path {
+        dentry.path = normalize(&dentry.path).into();
+        Ok(dentry)
+    }
+
+    pub(super) fn resolve(&self, at: i32, address: usize, follow: Follow) -> Result<Target> {
+        let path = self.path(address)?;
+        if self.is_in_linker() {
+            return self.resolve_for_linker(&path);
+        }
+        let dentry = self.walk(at, &path, follow)?;
+        match descriptor_in(&dentry.path) {
+            Some(number) if matches!(follow, Follow::Always | Follow::UnlessSlash) => {
+                self.dentry_of(number).ok().flatten().map(Target::Disk).ok_or(ENOENT)
+            }
+            _ => self.over_disk(&dentry.path).unwrap_or_else(|| Ok(Target::Disk(dentry.complete()?))),
+        }
+    }
+
+    /// Only the dynamic linker sees the machine, so no path of a library hides one of the disk.
+    fn resolve_for_linker(&self, path: &str) -> Result<Target> {
+        match path {
             "/etc/ld.so.preload" => machine::preloaded_library().map(|_| ReadOnly::Generated(PRELOADED.to_owned())),
             PRELOADED => machine::preloaded_library().map(ReadOnly::Machine),
-            _ if path.starts_with('/') => return self.of_machine(path.into(), String::new()),
+            _ if path.starts_with('/') => return self.of_machine(path.into(), ""),
             _ => None,
         }
         .map(Target::ReadOnly)
         .ok_or(ENOENT)
     }
 
-    pub(super) fn target(&self, path: String) -> Result<Target> {
-        let Some(program) = &self.process.program else { return Ok(Target::Disk(path)) };
-        for (folder, at) in program.mounts.iter().rev() {
-            if let Ok(rest) = Path::new(&path).strip_prefix(at.trim_start_matches('/')) {
-                return self.of_machine(folder.iter().chain(rest).collect(), path);
-            }
+    /// The path on the machine, if a normalized path is in a mounted folder.
+    fn mounted(&self, path: &str) -> Option<PathBuf> {
+        self.process.program.as_ref()?.mounts.iter().rev().find_map(|(folder, at)| {
+            Some(folder.iter().chain(Path::new(path).strip_prefix(at.trim_start_matches('/')).ok()?).collect())
+        })
+    }
+
+    /// What lies over the disk at a normalized path.
+    pub(super) fn over_disk(&self, path: &str) -> Option<Result<Target>> {
+        let program = self.process.program.as_ref()?;
+        if let Some(real) = self.mounted(path) {
+            return Some(self.of_machine(real, path));
         }
-        Ok(match &*path {
+        Some(Ok(match path {
             "dev/null" => Target::Device(Device::Null),
             "dev/zero" => Target::Device(Device::Zero),
             "dev/random" | "dev/urandom" => Target::Device(Device::Random),
             "etc/hosts" => Target::ReadOnly(ReadOnly::Generated(hosts())),
             "etc/nsswitch.conf" => Target::ReadOnly(ReadOnly::Generated("hosts: files\n".to_owned())),
-            _ if path == OWN_EXECUTABLE || path.strip_prefix("bin/") == Some(&program.name) => {
-                return self.of_machine(program.path.clone(), path);
+            _ if path == &OWN_EXECUTABLE[1..] || path.strip_prefix("bin/") == Some(&program.name) => {
+                return Some(self.of_machine(program.path.clone(), path));
             }
-            _ => Target::Disk(path),
-        })
+            _ => return None,
+        }))
     }
 
-    fn of_machine(&self, real: PathBuf, path: String) -> Result<Target> {
+    fn of_machine(&self, real: PathBuf, path: &str) -> Result<Target> {
         let file = machine::open(self.process.root(), &real)?;
-        Ok(file.map_or(Target::Mounted(real, path), |file| Target::ReadOnly(ReadOnly::Machine(file))))
+        Ok(file.map_or(Target::Mounted(real, path.to_owned()), |file| Target::ReadOnly(ReadOnly::Machine(file))))
     }
 
-    /// The path on the disk of what a call is about to change.
-    fn changeable(&self, at: i32, address: usize) -> Result<String> {
-        match self.resolve(at, address) {
-            Ok(Target::Disk(path)) => Ok(path),
+    /// The name on the disk that a call is about to change. What lies over the disk gives the error `if_there`.
+    pub(super) fn changeable(&self, at: i32, address: usize, follow: Follow, if_there: Errno) -> Result<Dentry> {
+        let dentry = self.walk(at, &self.path(address)?, follow)?;
+        match self.over_disk(&dentry.path) {
+            None => Ok(dentry.complete()?),
+            Some(Ok(_)) => Err(if_there),
             // A new name in a mounted folder.
-            Err(ENOENT) if self.absolute(at, &self.path(address)?).is_ok_and(|path| self.target(path).is_err()) => {
-                Err(EROFS)
-            }
-            Ok(_) => Err(EROFS),
-            Err(error) => Err(error),
+            Some(Err(_)) => Err(EROFS),
         }
     }
 
-    /// The path of an entry that is about to be removed or replaced; `None` for `.` and `..`.
-    fn entry(&self, at: i32, address: usize) -> Result<Option<String>> {
-        let path = self.changeable(at, address)?;
-        world::with(|world| world.disk().namespace().resolve_parent(&path))?;
-        Ok((!ends_in_dots(&self.path(address)?)).then_some(path))
-    }
-
-    pub(crate) async fn openat(&self, at: i32, address: usize, flags: i32) -> Result {
-        require(flags & O_TMPFILE != O_TMPFILE, EOPNOTSUPP)?;
-        let writes = flags & O_ACCMODE != O_RDONLY || flags & O_TRUNC != 0;
-        let object = match self.resolve(at, address) {
-            Ok(Target::Disk(path)) => open_on_disk(&path, flags).await?,
-            Ok(_) if flags & (O_CREAT | O_EXCL) == O_CREAT | O_EXCL => return Err(EEXIST),
-            Ok(Target::Mounted(..)) if writes => return Err(EISDIR),
-            Ok(Target::Mounted(real, path)) => Object::Directory(Directory::mounted(real, path)),
-            Ok(_) if flags & O_DIRECTORY != 0 => return Err(ENOTDIR),
-            Ok(Target::Device(device)) => Object::Stream(Box::new(device)),
-            Ok(Target::ReadOnly(_)) if writes => return Err(EROFS),
-            Ok(Target::ReadOnly(file)) => Object::ReadOnly(file),
-            Err(ENOENT) if flags & O_CREAT != 0 => return self.changeable(at, address).and(Err(ENOENT)),
-            Err(error) => return Err(error),
+    /// What a descriptor or `AT_FDCWD` stands for, if that is on the disk.
+    fn dentry_of(&self, number: i32) -> Result<Option<Dentry>> {
+        let of_directory = |directory: &super::Directory| {
+            directory.number().map(|dir| (Entry::Dir(dir), directory.path().unwrap_or_default().into()))
         };
-        self.install(object, flags | O_LARGEFILE)
-    }
-
-    /// The only link is that to the executable.
-    pub(crate) async fn readlinkat(&self, at: i32, address: usize, into: usize, size: usize) -> Result {
-        let is_own = self.absolute(at, &self.path(address)?)? == OWN_EXECUTABLE;
-        let target = match self.process.program.as_ref().filter(|_| is_own) {
-            // It looks for libraries beside the executable.
-            Some(program) if self.is_in_linker() => program.path.to_string_lossy().into_owned(),
-            Some(program) => format!("/bin/{}", program.name),
-            None => return self.stat_at(at, address, 0).await.and(Err(EINVAL)),
+        let found = match number {
+            AT_FDCWD => of_directory(&self.process.directory.borrow()),
+            _ => match &self.file(number)?.object {
+                Object::Regular(regular) => Some(regular.file.entry()),
+                Object::Directory(directory) => of_directory(directory),
+                Object::ReadOnly(_) | Object::Stream(_) => None,
+            },
         };
-        let bytes = &target.as_bytes()[..target.len().min(size)];
-        Ok(self.memory.write_bytes(into, bytes).map(|()| bytes.len())?)
+        Ok(found.map(|(entry, path)| Dentry::of(entry, path, self.caller())))
     }
 
-    pub(crate) async fn mkdirat(&self, at: i32, address: usize) -> Result {
-        require(matches!(self.resolve(at, address), Ok(Target::Disk(_)) | Err(_)), EEXIST)?;
-        fs::create_dir(self.changeable(at, address)?).await?;
-        Ok(0)
+    /// Whether the path of a call is empty and stands for the descriptor, by `AT_EMPTY_PATH`.
+    pub(super) fn is_empty_path(&self, address: usize, flags: i32) -> Result<bool> {
+        Ok(flags & AT_EMPTY_PATH != 0 && (address == 0 || self.memory.read::<u8>(address)? == 0))
     }
 
-    pub(crate) async fn unlinkat(&self, at: i32, address: usize, flags: i32) -> Result {
-        match flags & libc::AT_REMOVEDIR {
-            0 => fs::remove_file(self.changeable(at, address)?).await?,
-            _ => fs::remove_dir(self.entry(at, address)?.ok_or(EINVAL)?).await?,
+    /// What exists on the disk at a descriptor, a path and the flags of fstatat(2); `None` if it is not on the disk.
+    pub(super) fn existing(&self, at: i32, address: usize, flags: i32) -> Result<Option<Dentry>> {
+        if self.is_empty_path(address, flags)? {
+            return self.dentry_of(at);
         }
-        Ok(0)
+        match self.resolve(at, address, follow(flags))? {
+            Target::Disk(dentry) => Ok(Some(dentry.found().map(drop).map(|()| dentry)?)),
+            Target::Device(_) => Ok(None),
+            Target::ReadOnly(_) | Target::Mounted(..) => Err(EROFS),
+        }
     }
 
-    pub(crate) async fn renameat(&self, [from, to]: [(i32, usize); 2], flags: u32) -> Result {
-        if flags != 0 {
-            return Err(self.refuse("the simulated disk has no flags for renames: use a plain rename"));
-        }
-        let (from, to) = self.entry(from.0, from.1)?.zip(self.entry(to.0, to.1)?).ok_or(Errno(libc::EBUSY))?;
-        fs::rename(from, to).await?;
-        Ok(0)
-    }
-
-    pub(crate) async fn truncate(&self, address: usize, len: i64) -> Result {
-        let (len, path) = (u64::try_from(len).map_err(|_| EINVAL)?, self.changeable(libc::AT_FDCWD, address)?);
-        OpenOptions::new().write(true).open(path).await?.set_len(len).await?;
-        Ok(0)
-    }
-}
-
-async fn open_on_disk(path: &str, flags: i32) -> Result<Object> {
-    let has = |flag| flags & flag == flag;
-    let (writes, creates, is_new) = (flags & O_ACCMODE != O_RDONLY, has(O_CREAT), has(O_CREAT | O_EXCL));
-    match fs::metadata(path).await {
-        Ok(found) if found.is_dir() && !is_new => {
-            require(!writes && !creates && !has(O_TRUNC), EISDIR)?;
-            Ok(Object::Directory(Directory::on_disk(path)?))
-        }
-        Ok(found) if found.is_file() && has(O_DIRECTORY) => Err(ENOTDIR),
-        _ => {
-            // The disk needs write access to create or truncate. The open file keeps the caller's access mode.
-            let options =
-                OpenOptions::new().read(flags & O_ACCMODE != O_WRONLY).write(writes || creates || has(O_TRUNC));
-            let file = options.truncate(has(O_TRUNC)).create(creates).create_new(is_new).open(path).await?;
-            Ok(Object::Regular(Regular { file }))
-        }
+    /// realpath(3), for blocking code. The C library of a program does it with system calls.
+    pub(crate) fn real_path(&self, address: usize) -> Result<String> {
+        let dentry = self.walk(AT_FDCWD, &self.path(address)?, Follow::Always)?.complete()?;
+        Ok(dentry.found().map(|_| format!("/{}", dentry.path))?)
     }
 }

@@ -9,7 +9,7 @@ use std::path::Path;
 
 use super::std_files::on_a_node;
 
-fn same_as_on_the_machine<R: PartialEq + std::fmt::Debug + Send + 'static>(code: fn(&Path) -> R) {
+pub(super) fn same_as_on_the_machine<R: PartialEq + std::fmt::Debug + Send + 'static>(code: fn(&Path) -> R) {
     let run = on_a_node(move || {
         fs::create_dir("/simulated").unwrap();
         code(Path::new("/simulated"))
@@ -70,7 +70,6 @@ fn other_raw_system_calls_are_refused_with_their_caller() {
     let calls = [
         (libc::SYS_io_uring_setup, "io_uring_setup"),
         (libc::SYS_socket, "socket"),
-        (libc::SYS_syncfs, "syncfs"),
         (libc::SYS_setxattr, "setxattr"),
         (9999, "syscall-9999"),
     ];

@@ -155,7 +155,7 @@ fn a_rename_without_a_sync_may_leave_an_empty_file() {
     let is_strange = |outcome: &&String| !outcome.is_empty() && outcome.as_str() != "NEW" && outcome.as_str() != "...";
     assert!(found.keys().filter(is_strange).any(|outcome| outcome != "old"), "garbage, too: {found:?}");
     // Directory entries and data are independent: the new file may still be at its old path.
-    let both = after_crash(first, async || format!("{:?}", fs::read_dir("").await.unwrap()));
+    let both = after_crash(first, async || format!("{:?}", super::names::sorted("").await.unwrap()));
     exactly(&both, &[r#"["f", "new"]"#, r#"["f"]"#]);
 }
 

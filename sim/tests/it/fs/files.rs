@@ -8,6 +8,8 @@ use std::time::Duration;
 use sim::fs::{self, DiskConfig, File, OpenOptions};
 use sim::{Latency, NodeId, Sim, Simulation, Time, node, simulate, time};
 
+use super::names::sorted;
+
 fn ms(n: u64) -> Duration {
     Duration::from_millis(n)
 }
@@ -125,7 +127,7 @@ fn what_was_synced_survives_a_crash() {
             fs::sync_dir("").await.unwrap();
         },
         async || {
-            assert_eq!(fs::read_dir("").await.unwrap(), ["cut", "d", "f"]);
+            assert_eq!(sorted("").await.unwrap(), ["cut", "d", "f"]);
             assert_eq!(text("f").await.unwrap(), "DURable and longer");
             assert_eq!(text("cut").await.unwrap(), "012");
             // A rename is durable whole, whichever of its directories was synced.
@@ -272,7 +274,7 @@ fn errors_say_what_is_in_the_way() {
 }
 
 #[test]
-fn a_directory_lists_its_own_names_in_order() {
+fn a_directory_lists_its_own_names() {
     incarnations(
         crash,
         async || {
@@ -280,9 +282,9 @@ fn a_directory_lists_its_own_names_in_order() {
             for name in ["d/c", "d/a", "d/b", "d/sub/x", "top"] {
                 write(name, b"").await;
             }
-            assert_eq!(fs::read_dir("d").await.unwrap(), ["a", "b", "c", "sub"]);
-            assert_eq!(fs::read_dir("").await.unwrap(), ["d", "top"]);
-            assert_eq!(fs::read_dir("d/sub/").await.unwrap(), ["deep", "x"]);
+            assert_eq!(sorted("d").await.unwrap(), ["a", "b", "c", "sub"]);
+            assert_eq!(sorted("").await.unwrap(), ["d", "top"]);
+            assert_eq!(sorted("d/sub/").await.unwrap(), ["deep", "x"]);
         },
         async || {},
     );

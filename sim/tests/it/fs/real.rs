@@ -37,6 +37,10 @@ pub(crate) enum Step {
     RemoveDir(String),
     RemoveFile(String),
     Rename(String, String),
+    HardLink(String, String),
+    /// The target, and the link.
+    Symlink(String, String),
+    ReadLink(String),
     SyncDir(String),
 }
 
@@ -48,6 +52,7 @@ pub(crate) fn path() -> impl Strategy<Value = String> {
         3 => (name(), name(), name()).prop_map(|(a, b, c)| format!("{a}/{b}/{c}")),
         1 => (name(), name()).prop_map(|(a, b)| format!("./{a}//{b}")),
         1 => name().prop_map(|a| format!("{a}/")),
+        1 => (name(), name()).prop_map(|(a, b)| format!("{a}/../{b}")),
         1 => (name(), name()).prop_map(|(a, b)| format!("{a}/{b}//")),
         1 => (name(), 254..258usize).prop_map(|(a, n)| format!("{a}/{}", "n".repeat(n))),
     ]
@@ -86,6 +91,10 @@ pub(crate) fn step() -> impl Strategy<Value = Step> {
         8 => (path(), path())
             .prop_filter("the error depends on the kernel", |(from, to)| !has_two_errors(from, to))
             .prop_map(|(from, to)| Step::Rename(from, to)),
+        2 => (path(), path()).prop_map(|(from, to)| Step::HardLink(from, to)),
+        // Each target is below the directory of its link, so no path leaves the root.
+        2 => (path(), path()).prop_map(|(target, link)| Step::Symlink(target, link)),
+        1 => path().prop_map(Step::ReadLink),
         1 => path().prop_map(Step::SyncDir),
     ]
 }
@@ -149,6 +158,9 @@ pub(crate) fn really(root: &Path, slots: &mut [Option<real::File>], step: &Step)
         Step::RemoveDir(path) => said(real::remove_dir(at(path))),
         Step::RemoveFile(path) => said(real::remove_file(at(path))),
         Step::Rename(from, to) => said(real::rename(at(from), at(to))),
+        Step::HardLink(from, to) => said(real::hard_link(at(from), at(to))),
+        Step::Symlink(target, link) => said(std::os::unix::fs::symlink(target, at(link))),
+        Step::ReadLink(path) => said(real::read_link(at(path))),
         Step::SyncDir(path) if !is_dir(path) => said(real::read_dir(at(path)).map(drop)),
         Step::SyncDir(path) => said(real::File::open(at(path)).and_then(|dir| dir.sync_all())),
     })
@@ -178,22 +190,23 @@ async fn simulated(slots: &mut [Option<File>], step: &Step) -> Option<String> {
             said(fs::metadata(path).await.map(|found| (found.len(), found.is_dir(), found.is_file())))
         }
         Step::Exists(path) => said(fs::try_exists(path).await),
-        Step::ReadDir(path) => said(fs::read_dir(path).await),
+        Step::ReadDir(path) => said(super::names::sorted(path).await),
         Step::CreateDir(path) => said(fs::create_dir(path).await),
         Step::CreateDirAll(path) => said(fs::create_dir_all(path).await),
         Step::RemoveDir(path) => said(fs::remove_dir(path).await),
         Step::RemoveFile(path) => said(fs::remove_file(path).await),
         Step::Rename(from, to) => said(fs::rename(from, to).await),
+        Step::HardLink(from, to) => said(fs::hard_link(from, to).await),
+        Step::Symlink(target, link) => said(fs::symlink(target, link).await),
+        Step::ReadLink(path) => said(fs::read_link(path).await),
         Step::SyncDir(path) => said(fs::sync_dir(path).await),
     })
 }
 
-/// Whether a rename has a trailing slash and goes onto an ancestor. For a file both ENOTDIR and ENOTEMPTY apply, and
+/// Whether a rename has a trailing slash and may go onto an ancestor. For a file both ENOTDIR and ENOTEMPTY apply, and
 /// versions of Linux report different ones.
 fn has_two_errors(from: &str, to: &str) -> bool {
-    let root = Path::new("/");
-    (from.ends_with('/') || to.ends_with('/'))
-        && root.join(from).parent().is_some_and(|dir| dir.starts_with(root.join(to)))
+    (from.ends_with('/') || to.ends_with('/')) && from.trim_end_matches('/').contains('/')
 }
 
 proptest! {

@@ -2,7 +2,7 @@
 
 use std::cell::RefCell;
 use std::fs::{self, File, TryLockError};
-use std::io::{self, IoSlice, Read, Seek, SeekFrom, Write};
+use std::io::{IoSlice, Read, Seek, SeekFrom, Write};
 use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
@@ -153,12 +153,6 @@ fn what_a_simulated_disk_cannot_do_is_refused_by_name() {
         let signature = &run.failures[0].signature;
         assert!(signature.starts_with(&format!("boundary:{call}:")), "{signature}");
     }
-    // As a file system without them answers.
-    let run = on_a_node(|| {
-        fs::write("/x", b"").unwrap();
-        fs::hard_link("/x", "/y").unwrap_err().kind()
-    });
-    assert_eq!((run.failures, run.value), (vec![], io::ErrorKind::PermissionDenied));
 }
 
 /// What `sim::fs` has no call for.

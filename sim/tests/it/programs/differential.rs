@@ -14,9 +14,9 @@
 //! | Options, addresses and `listen` for a socket pair | A pair is simulated as two pipes. |
 //! | `RDNORM` and `WRNORM` for eventfd and epoll; `PRI` | The model takes them for `IN` and `OUT`; nothing is urgent. |
 //! | `FIONREAD` on epoll; how deep epoll nests | The errno depends on the version; the model has no limit. |
-//! | `missing/../a` is found | The disk has no links, so `..` is resolved without a lookup. |
-//! | In a removed directory each path is `ENOENT`, even `.` | Paths are resolved from the root. |
-//! | The errno of a rename to `name/` that is wrong in two ways | Linux 7.3 checks the slash later than the model. |
+//! | In a removed directory each path is `ENOENT`, even `.` | The disk frees a directory although it is open. |
+//! | The errno of a rename to `name/` that is wrong in two ways | It depends on the version of Linux. |
+//! | Access times; the length and the blocks of a directory | They depend on the file system and its options. |
 //! | which lock in the way `F_OFD_GETLK` describes | Linux may choose any of several. |
 
 use std::ops::Range;
@@ -71,9 +71,18 @@ const STREAMS: &Coverage = &[
 ];
 
 const FILES: &Coverage = &[
-    ("open(", &["ENOENT", "EEXIST", "EISDIR", "ENOTDIR"]),
-    ("rename(", &["0", "ENOENT", "EBUSY", "EINVAL", "EISDIR", "ENOTDIR", "ENOTEMPTY"]),
+    ("open(", &["ENOENT", "EEXIST", "EISDIR", "ENOTDIR", "ELOOP", "EACCES", "EINVAL"]),
+    ("rename(", &["0", "ENOENT", "EBUSY", "EINVAL", "EISDIR", "ENOTDIR", "ENOTEMPTY", "EACCES"]),
+    ("noreplace(", &["0", "EEXIST"]),
+    ("exchange(", &["0", "ENOENT"]),
     ("rmdir(", &["0", "EINVAL", "ENOTDIR", "ENOTEMPTY"]),
+    ("link(", &["0", "EEXIST", "EPERM"]),
+    ("flink(", &["0", "ENOENT"]),
+    ("readlink(", &["1 a", "EINVAL"]),
+    ("lstat(", &["120777, 1 links, 1 bytes, new"]),
+    ("access(", &["0", "EACCES"]),
+    ("fallocate(", &["0", "EOPNOTSUPP"]),
+    ("direct(", &["4096", "EINVAL"]),
     ("getdents(", &["../ ./ a", "ENOENT"]),
     ("flock(", &["EAGAIN"]),
     ("fcntl(", &["EAGAIN", "EBADF", "held"]),
@@ -179,7 +188,12 @@ fn files_and_directories_agree_with_linux() {
 
 #[test]
 #[ignore = "takes minutes: .ci/run differential"]
-fn ten_thousand_scripts_of_each_family_agree_with_linux() {
+fn ten_thousand_scripts_of_streams_agree_with_linux() {
     agree("streams", 10_000, STREAMS);
+}
+
+#[test]
+#[ignore = "takes minutes: .ci/run differential"]
+fn ten_thousand_scripts_of_files_agree_with_linux() {
     agree("files", 10_000, FILES);
 }

@@ -75,7 +75,7 @@ fn a_mounted_folder_is_read_only_and_no_other_is_seen() {
     let refused = "[ReadOnlyFilesystem, ReadOnlyFilesystem, ReadOnlyFilesystem]";
     assert_eq!(
         run(&program, 1, Policy::Random).value.0,
-        [r#"["inner"] "port 80""#, refused, "[false, false, false, false]"]
+        [r#"["inner"] "port 80""#, refused, "[false, false, false, false]", r#"[7, 7, 3, 0] "/etc/app/inner" []"#]
     );
     assert_eq!(std::fs::read_to_string(settings).unwrap(), "port 80");
 }

@@ -58,7 +58,8 @@ struct Seen {
 
 async fn run_node(me: u16, seen: Rc<RefCell<Seen>>) {
     {
-        let found = fs::read_dir("").await.unwrap();
+        let mut found = fs::read_dir("").await.unwrap();
+        found.sort();
         let mut seen = seen.borrow_mut();
         seen.incarnations[usize::from(me)] = node::incarnation();
         seen.found[usize::from(me)] = found;

@@ -135,6 +135,7 @@ async fn gauge(params: Rc<Params>) {
     let (run, me) = (params.run, node::this().index() as u16);
     let mut found = fs::read_dir("").await.unwrap();
     found.retain(|name| name != "used");
+    found.sort();
     let found = found.join(" ");
     observe!(Booted {
         run,

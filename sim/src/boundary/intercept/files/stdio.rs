@@ -98,7 +98,7 @@ pub(super) unsafe fn open(path: *const c_char, mode: *const c_char) -> Result<*m
     let flags = access | flags | if letters.contains(&b'x') { libc::O_EXCL } else { 0 };
     // SAFETY: guaranteed by the caller.
     unsafe {
-        let file = simulate(Sysno::open, [path as Word, flags.into()])?;
+        let file = simulate(Sysno::open, [path as Word, flags.into(), 0o666])?;
         if access == libc::O_WRONLY {
             simulate(Sysno::lseek, [file, 0, libc::SEEK_END.into()])?;
         }
@@ -144,7 +144,7 @@ pub(super) unsafe fn temporary(template: *mut c_char, flags: c_int) -> Result<Wo
             template.add(stem).copy_from(name.as_ptr().cast(), name.len());
             match simulate(
                 Sysno::open,
-                [template as Word, (flags | libc::O_RDWR | libc::O_CREAT | libc::O_EXCL).into()],
+                [template as Word, (flags | libc::O_RDWR | libc::O_CREAT | libc::O_EXCL).into(), 0o600],
             ) {
                 Err(Errno(libc::EEXIST)) => {}
                 opened => return opened,

@@ -20,18 +20,19 @@ pub(in super::super) mod plain {
     forward! {
         open: open open64; openat: openat openat64; creat: creat creat64; close: close;
         stat: stat stat64; lstat: lstat lstat64; fstat: fstat fstat64; newfstatat: fstatat fstatat64; statx: statx;
-        access: access; faccessat: faccessat; readlink: readlink; readlinkat: readlinkat;
+        access: access; faccessat2: faccessat; readlink: readlink; readlinkat: readlinkat;
         mkdir: mkdir; mkdirat: mkdirat; rmdir: rmdir; unlink: unlink; unlinkat: unlinkat; chdir: chdir; fchdir: fchdir;
-        rename: rename; renameat: renameat; renameat2: renameat2; link: link; linkat: linkat; symlink: symlink;
-        chmod: chmod; fchmod: fchmod; fchmodat: fchmodat;
+        rename: rename; renameat: renameat; renameat2: renameat2;
+        link: link; linkat: linkat; symlink: symlink; symlinkat: symlinkat;
+        chmod: chmod; fchmod: fchmod; fchmodat2: fchmodat; umask: umask;
         chown: chown; lchown: lchown; fchown: fchown; fchownat: fchownat;
         read: read; readv: readv; pread64: pread pread64; preadv: preadv preadv64; lseek: lseek lseek64;
         write: write; writev: writev; pwrite64: pwrite pwrite64; pwritev: pwritev pwritev64;
         truncate: truncate truncate64; ftruncate: ftruncate ftruncate64; fallocate: fallocate fallocate64;
-        fsync: fsync; fdatasync: fdatasync; sync_file_range: sync_file_range; syncfs: syncfs;
+        fsync: fsync; fdatasync: fdatasync; sync_file_range: sync_file_range; syncfs: syncfs; sync: sync;
         dup: dup; dup2: dup2; dup3: dup3; fcntl: fcntl fcntl64; flock: flock;
         copy_file_range: copy_file_range; splice: splice; sendfile: sendfile sendfile64; mmap: mmap mmap64;
-        fstatfs: fstatfs fstatfs64 fstatvfs fstatvfs64; utimensat: utimensat futimens;
+        statfs: statfs statfs64; fstatfs: fstatfs fstatfs64; utimensat: utimensat;
     }
 }
 
@@ -67,12 +68,22 @@ calls! {
         Err(Errno(libc::EISDIR)) => simulate(Sysno::rmdir, [path as Word]),
         result => result,
     });
+    futimens(file: c_int, times: Word) -> Word, file!(file, -1, simulate(Sysno::utimensat, [file.into(), 0, times]));
+    statvfs(path: *const c_char, into: *mut c_void) -> Word,
+        path!("statvfs", path, -1, statistics(Sysno::statfs, path as Word, into));
+    statvfs64(path: *const c_char, into: *mut c_void) -> Word,
+        path!("statvfs", path, -1, statistics(Sysno::statfs, path as Word, into));
+    fstatvfs(file: c_int, into: *mut c_void) -> Word, file!(file, -1, statistics(Sysno::fstatfs, file.into(), into));
+    fstatvfs64(file: c_int, into: *mut c_void) -> Word, file!(file, -1, statistics(Sysno::fstatfs, file.into(), into));
 
     // These return the error number instead of setting `errno`.
-    posix_fadvise(file: c_int, from: i64, length: i64, advice: c_int) -> c_int, is_simulated(file).then_some(0);
-    posix_fadvise64(file: c_int, from: i64, length: i64, advice: c_int) -> c_int, is_simulated(file).then_some(0);
-    posix_fallocate(file: c_int, from: i64, length: i64) -> c_int, allocate(file, from, length);
-    posix_fallocate64(file: c_int, from: i64, length: i64) -> c_int, allocate(file, from, length);
+    posix_fadvise(file: c_int, from: i64, length: i64, advice: c_int) -> c_int,
+        error_of(Sysno::fadvise64, file, [from, length, advice.into()]);
+    posix_fadvise64(file: c_int, from: i64, length: i64, advice: c_int) -> c_int,
+        error_of(Sysno::fadvise64, file, [from, length, advice.into()]);
+    posix_fallocate(file: c_int, from: i64, length: i64) -> c_int, error_of(Sysno::fallocate, file, [0, from, length]);
+    posix_fallocate64(file: c_int, from: i64, length: i64) -> c_int,
+        error_of(Sysno::fallocate, file, [0, from, length]);
 
     // A `DIR *` holds the descriptor: no valid address is that low.
     opendir(path: *const c_char) -> Word,
@@ -99,10 +110,27 @@ calls! {
         path!("mkostemp", template, -1, stdio::temporary(template, flags as _));
 }
 
-fn allocate(file: c_int, from: i64, length: i64) -> Option<c_int> {
-    // SAFETY: the call takes numbers.
-    let allocated = || unsafe { simulate(Sysno::fallocate, [file.into(), 0, from, length]) };
-    is_simulated(file).then(|| allocated().map_or_else(|error| error.0, |_| 0))
+fn error_of(call: Sysno, file: c_int, [b, c, d]: [i64; 3]) -> Option<c_int> {
+    // SAFETY: the calls that come here take numbers.
+    is_simulated(file).then(|| unsafe { simulate(call, [file.into(), b, c, d]) }.map_or_else(|error| error.0, |_| 0))
+}
+
+/// statvfs(3) or fstatvfs(3), from the result of the system call.
+///
+/// # Safety
+///
+/// As for these functions.
+unsafe fn statistics(call: Sysno, subject: Word, into: *mut c_void) -> Result<Word, Errno> {
+    const ST_VALID: u64 = 0x20;
+    let mut found = [0u64; 15];
+    // SAFETY: the arrays have the layouts of `struct statfs` and `struct statvfs`.
+    unsafe {
+        simulate(call, [subject, found.as_mut_ptr() as Word])?;
+        let [magic, block, size, free, available, inodes, unused, id, name, fragment, flags, ..] = found;
+        let flags = flags & !ST_VALID;
+        *into.cast() = [block, fragment, size, free, available, inodes, unused, unused, id, flags, name, magic, 0, 0];
+    }
+    Ok(0)
 }
 
 fn file_of(dir: Word) -> c_int {
@@ -144,13 +172,9 @@ fn working_directory() -> Result<Vec<u8>, Errno> {
 ///
 /// As for realpath(3).
 unsafe fn real_path(path: *const c_char, into: *mut c_void) -> Result<*mut c_void, Errno> {
+    let path = THREAD.with(|thread| thread.real_path(path.addr()))?;
     // SAFETY: guaranteed by the caller.
-    unsafe {
-        simulate(Sysno::access, [path as Word])?;
-        let above = if text(path).starts_with(b"/") { Vec::new() } else { working_directory()? };
-        let path = crate::linux::normalize(&String::from_utf8_lossy(&above), &String::from_utf8_lossy(text(path)));
-        copy_string(format!("/{}", path.trim_end_matches('/')).into(), into, libc::PATH_MAX as usize)
-    }
+    unsafe { copy_string(path.into(), into, libc::PATH_MAX as usize) }
 }
 
 /// Copies text into the caller's buffer, or with a null buffer into memory that the caller frees.

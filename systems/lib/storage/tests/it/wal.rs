@@ -165,7 +165,7 @@ fn what_was_given_up_stays_given_up() {
     lives(DiskConfig::default(), 4, async |life| {
         let path = async || {
             let names = fs::read_dir("wal").await.unwrap();
-            format!("wal/{}", names.iter().find(|name| name.starts_with("segment-")).unwrap())
+            format!("wal/{}", names.iter().filter(|name| name.starts_with("segment-")).min().unwrap())
         };
         match life {
             1 => {

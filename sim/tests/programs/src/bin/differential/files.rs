@@ -1,30 +1,43 @@
 //! Scripts on files and directories, each in a new folder below the working directory.
 
-use std::ffi::{CStr, CString};
+use std::ffi::CStr;
 
-use libc::{AT_FDCWD, O_CREAT, O_DIRECTORY, O_RDONLY, O_RDWR};
+use libc::{AT_EMPTY_PATH, FALLOC_FL_KEEP_SIZE, FALLOC_FL_PUNCH_HOLE, O_RDWR, O_TMPFILE};
 
+use crate::paths::*;
 use crate::script::Kind::*;
-use crate::script::{self, Outcome, Script, Weighted, bits, data};
+use crate::script::{self, Script, Weighted, data, show};
 
 const STEPS: &[Weighted] = &[
     (4, create),
-    (4, open),
+    (5, open),
     (2, open_directory),
+    (1, open_unnamed),
     (3, mkdir),
-    (3, unlink),
-    (4, rename),
-    (2, stat),
+    (6, unlink),
+    (6, rename),
+    (3, link),
+    (2, link_descriptor),
+    (4, symlink),
+    (1, readlink),
+    (5, stat),
+    (1, access),
+    (1, chmod),
+    (1, umask),
+    (3, restrict),
+    (3, set_times),
     (1, truncate),
     (1, chdir),
-    (2, list),
+    (3, list),
     (2, script::close),
     (2, script::dup),
     (4, read),
     (5, write),
     (3, lseek),
-    (2, resize),
-    (2, fstat),
+    (3, resize),
+    (4, fstat),
+    (1, sparse),
+    (1, direct),
     (1, sync),
     (1, status_flags),
     (3, flock),
@@ -32,103 +45,17 @@ const STEPS: &[Weighted] = &[
 ];
 
 pub fn run(s: &mut Script) {
+    if s.is_on_linux {
+        // Without its capabilities, permissions bind root as they bind a simulated program.
+        let (header, none) = ([0x2008_0522u32, 0], [0u32; 6]);
+        sys!(syscall(libc::SYS_capset; &raw const header, &raw const none)).unwrap();
+    }
+    _ = sys!(umask(0o022));
     let above = std::env::current_dir().unwrap();
     let folder = above.join(format!("{}-{}", std::process::id(), s.number));
     std::fs::create_dir(&folder).and_then(|()| std::env::set_current_dir(&folder)).unwrap();
-    s.run(&[mkdir, create, create, open_directory], STEPS);
+    s.run(&[mkdir, create, create, open_directory, symlink], STEPS);
     std::env::set_current_dir(above).and_then(|()| std::fs::remove_dir_all(folder)).unwrap();
-}
-
-/// A directory descriptor, a path from there, and the two as text. No path leaves the directory.
-fn path(s: &mut Script, usual: &[&str]) -> (i32, CString, String) {
-    let odd = ["a", "b", "d", "e", "d/a", "d/e", "e/d", "a/b", "a/", "d/", "e/", "d/.", "./a", "d//a", ".", ""];
-    let (usual, odd) = (s.pick(usual), s.pick(&odd));
-    let (path, at) = (s.pick(&[usual, usual, odd]), s.fd(&[Directory]).filter(|_| s.one_in(3)));
-    let path = if is_removed(at.map_or(AT_FDCWD, |at| at.number)) { "a" } else { path };
-    let text = at.map_or(format!("{path:?}"), |at| format!("{at}, {path:?}"));
-    (at.map_or(AT_FDCWD, |at| at.number), CString::new(path).unwrap(), text)
-}
-
-fn is_removed(at: i32) -> bool {
-    let mut buffer = [0u8; 64];
-    let listed = sys!(openat(at, c".".as_ptr(), O_RDONLY))
-        .and_then(|fd| sys!(syscall(libc::SYS_getdents64; fd, &raw mut buffer, buffer.len())).and(sys!(close(fd))));
-    listed == Err(libc::ENOENT)
-}
-
-const FILES: &[&str] = &["a", "a", "b", "d/a"];
-const DIRECTORIES: &[&str] = &["d", "d", "e", "d/e"];
-
-fn any_path(s: &mut Script) -> (i32, CString, String) {
-    let usual = s.pick(&[FILES, DIRECTORIES]);
-    path(s, usual)
-}
-
-/// The type of a file, and the length of a regular one.
-fn status(call: impl FnOnce(*mut libc::stat) -> Outcome) -> Outcome<String> {
-    // SAFETY: it has only numbers.
-    let mut status: libc::stat = unsafe { std::mem::zeroed() };
-    call(&raw mut status)?;
-    Ok(if status.st_mode & libc::S_IFMT == libc::S_IFDIR {
-        "directory".into()
-    } else {
-        format!("{} bytes", status.st_size)
-    })
-}
-
-fn open_with(s: &mut Script, usual: &[&str], flags: i32) -> Option<()> {
-    let (at, path, text) = path(s, usual);
-    let names = bits(flags, &named![O_WRONLY, O_RDWR, O_CREAT, O_EXCL, O_TRUNC, O_APPEND, O_DIRECTORY]);
-    let number = s.note(format!("open({text}, {names})"), sys!(openat(at, path.as_ptr(), flags; 0o666)))?;
-    let is_directory = status(|status| sys!(fstat(number, status))).is_ok_and(|status| status == "directory");
-    s.keep(number, if is_directory { Directory } else { File }).map(drop)
-}
-
-fn create(s: &mut Script) -> Option<()> {
-    open_with(s, FILES, O_RDWR | O_CREAT)
-}
-
-fn open(s: &mut Script) -> Option<()> {
-    let flags = s.pick(&[O_RDONLY, libc::O_WRONLY, O_RDWR]) | s.flags(4, &named![O_CREAT, O_EXCL, O_TRUNC, O_APPEND]).0;
-    open_with(s, FILES, flags)
-}
-
-fn open_directory(s: &mut Script) -> Option<()> {
-    open_with(s, DIRECTORIES, O_DIRECTORY)
-}
-
-fn mkdir(s: &mut Script) -> Option<()> {
-    let (at, path, text) = path(s, DIRECTORIES);
-    s.note(format!("mkdir({text})"), sys!(mkdirat(at, path.as_ptr(), 0o777))).map(drop)
-}
-
-fn unlink(s: &mut Script) -> Option<()> {
-    let ((at, path, text), (flags, name)) = (any_path(s), s.pick(&[(0, "unlink"), (libc::AT_REMOVEDIR, "rmdir")]));
-    s.note(format!("{name}({text})"), sys!(unlinkat(at, path.as_ptr(), flags))).map(drop)
-}
-
-fn rename(s: &mut Script) -> Option<()> {
-    let usual = s.pick(&[FILES, DIRECTORIES]);
-    let (from, to) = (path(s, usual), path(s, usual));
-    [&from, &to].iter().all(|(_, path, _)| !path.to_bytes().ends_with(b"/")).then_some(())?;
-    let renamed = sys!(renameat(from.0, from.1.as_ptr(), to.0, to.1.as_ptr()));
-    let renamed = renamed.map_err(|errno| if is_removed(from.0) || is_removed(to.0) { libc::ENOENT } else { errno });
-    s.note(format!("rename({}, {})", from.2, to.2), renamed).map(drop)
-}
-
-fn stat(s: &mut Script) -> Option<()> {
-    let (at, path, text) = any_path(s);
-    s.note(format!("stat({text})"), status(|status| sys!(fstatat(at, path.as_ptr(), status, 0)))).map(drop)
-}
-
-fn truncate(s: &mut Script) -> Option<()> {
-    let ((_, path, _), len) = (path(s, FILES), s.below(20));
-    s.note(format!("truncate({path:?}, {len})"), sys!(truncate(path.as_ptr(), len))).map(drop)
-}
-
-fn chdir(s: &mut Script) -> Option<()> {
-    let fd = s.fd(&[Directory])?;
-    s.note(format!("fchdir({fd})"), sys!(fchdir(fd.number))).map(drop)
 }
 
 /// Reads a directory from its start. The order of the entries is the file system's own.
@@ -138,7 +65,8 @@ fn list(s: &mut Script) -> Option<()> {
         let (mut rest, mut entries) = (&buffer[..len], Vec::new());
         while !rest.is_empty() {
             let name = CStr::from_bytes_until_nul(&rest[19..]).unwrap().to_string_lossy();
-            entries.push(format!("{name}{}", if rest[18] == libc::DT_DIR { "/" } else { "" }));
+            let marks = [(libc::DT_DIR, "/"), (libc::DT_LNK, "@"), (libc::DT_REG, "")];
+            entries.push(format!("{name}{}", marks.iter().find(|(kind, _)| *kind == rest[18]).unwrap().1));
             rest = &rest[usize::from(rest[16])..];
         }
         entries.sort();
@@ -176,15 +104,60 @@ fn lseek(s: &mut Script) -> Option<()> {
 
 fn resize(s: &mut Script) -> Option<()> {
     let (fd, len) = (s.fd(&[File])?, offset(s));
-    if s.one_in(3) {
-        return s.note(format!("fallocate({fd}, 2, {len})"), sys!(fallocate(fd.number, 0, 2, len))).map(drop);
+    if !s.one_in(3) {
+        let (mode, names) = s.flags(3, &named![FALLOC_FL_KEEP_SIZE, FALLOC_FL_PUNCH_HOLE, FALLOC_FL_ZERO_RANGE]);
+        return s
+            .note(format!("fallocate({fd}, {names}, 2, {len})"), sys!(fallocate(fd.number, mode, 2, len)))
+            .map(drop);
     }
     s.note(format!("ftruncate({fd}, {len})"), sys!(ftruncate(fd.number, len))).map(drop)
 }
 
 fn fstat(s: &mut Script) -> Option<()> {
     let fd = s.any()?;
-    s.note(format!("fstat({fd})"), status(|status| sys!(fstat(fd.number, status)))).map(drop)
+    s.note(format!("fstat({fd})"), stat_of(fd.number, c"", AT_EMPTY_PATH).map(describe)).map(drop)
+}
+
+/// Makes holes in a new file, and finds them. File systems differ in whether space that is only reserved is one.
+fn sparse(s: &mut Script) -> Option<()> {
+    let fd = sys!(open(c".".as_ptr(), O_TMPFILE | O_RDWR; 0o600)).ok()?;
+    // `st_blocks` depends on the size of a block, unless all is in whole pages.
+    let (mut done, unit) = (Vec::new(), s.pick(&[1, 4096]));
+    for _ in 0..4 {
+        let (at, len) = (s.pick(&[0, 1, 4095, 4096, 8192, 9000, 16_384]), s.pick(&[1, 2, 4096, 8192]));
+        let [at, len]: [usize; 2] = [at, len].map(|number: usize| number.next_multiple_of(unit));
+        let (name, outcome) = match s.below(4) {
+            0 => ("ftruncate to the page of", sys!(ftruncate(fd, at / 4096 * 4096))),
+            // ext4 also frees a last page that the hole covers only up to the end of the file.
+            1 if sys!(ftruncate(fd, 32_768)).is_ok() => {
+                ("punch", sys!(fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, at, len)))
+            }
+            _ => ("pwrite", sys!(pwrite(fd, [1u8; 8192].as_ptr(), len, at))),
+        };
+        done.push(format!("{name} {at} {len}: {}", show(outcome)));
+    }
+    let seek = |at| [libc::SEEK_DATA, libc::SEEK_HOLE].map(|whence| show(sys!(lseek(fd, at, whence)))).join("/");
+    let found = [-1, 0, 5000, 8192, 13_000].map(seek).join(" ");
+    let blocks = stat_of(fd as i32, c"", AT_EMPTY_PATH).map(|status| {
+        format!("{found}, {} blocks", if unit == 1 { status.st_blocks.min(1) } else { status.st_blocks })
+    });
+    _ = sys!(close(fd));
+    s.note(format!("sparse({})", done.join(", ")), blocks).map(drop)
+}
+
+/// A direct transfer on a new file of two blocks. What is not aligned here is so for no device.
+fn direct(s: &mut Script) -> Option<()> {
+    #[repr(align(4096))]
+    struct Aligned([u8; 8192]);
+    let (mut buffer, fd) = (Aligned([1; 8192]), sys!(open(c".".as_ptr(), O_TMPFILE | O_RDWR; 0o600)).ok()?);
+    let (skip, len, at) = (s.pick(&[0, 0, 0, 1]), s.pick(&[4096, 4096, 100, 0]), s.pick(&[0, 4096, 8192, 7, 8199]));
+    sys!(write(fd, buffer.0.as_ptr(), 8192)).and(sys!(fcntl(fd, libc::F_SETFL; libc::O_DIRECT))).unwrap();
+    let (name, outcome) = match (s.one_in(2), buffer.0[skip..].as_mut_ptr()) {
+        (true, address) => ("pread", sys!(pread(fd, address, len, at))),
+        (false, address) => ("pwrite", sys!(pwrite(fd, address, len, at))),
+    };
+    _ = sys!(close(fd));
+    s.note(format!("direct({name}, +{skip}, {len}, {at})"), outcome).map(drop)
 }
 
 fn sync(s: &mut Script) -> Option<()> {

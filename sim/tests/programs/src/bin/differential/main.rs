@@ -18,6 +18,7 @@ macro_rules! named {
 }
 
 mod files;
+mod paths;
 mod script;
 mod sockets;
 mod streams;

@@ -3,6 +3,7 @@
 use std::fs::{self, File};
 use std::io::{Read, Seek, SeekFrom, Write};
 use std::os::fd::{AsRawFd, FromRawFd};
+use std::os::unix::fs::symlink;
 use std::{env, thread};
 
 use crate::result;
@@ -63,6 +64,11 @@ pub fn mounted(real: &str) {
     ];
     println!("{:?}", changes.map(|result| result.unwrap_err().kind()));
     println!("{:?}", [real, "/etc/app/../passwd", "/lib", "/proc/self/maps"].map(|path| fs::exists(path).unwrap()));
+    // Links lead into a mount and to a device, and `..` leads out.
+    symlink("/etc/app/inner", "/in").and(symlink("dev/null", "/log")).and(fs::write("/own", "own")).unwrap();
+    env::set_current_dir("/in").and(fs::write("/log", "lost")).unwrap();
+    let read = ["settings", "/in/../inner/settings", "../../../own", "/log"].map(|path| fs::read(path).unwrap().len());
+    println!("{read:?} {:?} {:?}", fs::read_link("/in").unwrap(), names(env::temp_dir().to_str().unwrap()));
 }
 
 /// Prints what the last incarnation has left, writes with and without a sync, and works on in threads.
