@@ -125,6 +125,8 @@ impl Window {
     async fn read_by_sector(&mut self, buffer: &mut Vec<u8>, end: usize) -> Result<(), StorageError> {
         for from in (buffer.len()..end).step_by(SECTOR) {
             if !self.read_up_to(buffer, from + SECTOR, TRIES).await? {
+                // XFS fails every call with EIO once it has shut down, although its sectors are intact.
+                self.file.metadata().await.context("inspect", &self.path)?;
                 sim::reachable!("storage: a sector stays unreadable");
                 self.bad.insert(self.start + from as u64);
                 pad(buffer);

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use sim::fault::Fault;
-use sim::fs::{self, DiskConfig, DiskPatch, OpenOptions};
+use sim::fs::{self, DiskConfig, DiskPatch, FileSystem, OpenOptions};
 use sim::{Capacity, Latency, NodeId, Sim, Simulation, Time, node, simulate, task, time};
 use storage::StorageError;
 use storage::wal::{Finding, Location, Marking, Options, Read, Recovery, Wal};
@@ -347,6 +347,24 @@ fn struck(during: impl FnOnce(&Sim, NodeId) + Send, code: impl AsyncFn() + Send 
     })
     .unwrap();
     assert_eq!((run.failures, run.value), (vec![], true));
+}
+
+#[test]
+fn a_file_system_that_has_shut_down_loses_no_record() {
+    let simulation = Simulation::builder().disks(DiskConfig { model: FileSystem::Xfs, ..DiskConfig::default() });
+    let run = simulation.build().unwrap().run(|sim| {
+        let node = sim.client("a", async {
+            let (wal, _) = open().await;
+            append(&wal, 1..=3).await;
+            time::sleep(Duration::from_secs(2)).await;
+            assert!(fs::sync_dir("").await.is_err());
+            matches!(wal.read(1).next().await, Err(StorageError::Io { .. }))
+        });
+        sim.run_for(Duration::from_secs(1));
+        let _aborts = sim.inject(Fault::AbortJournal(vec![NodeId::new(0)]));
+        sim.wait(node, Duration::from_secs(10))
+    });
+    assert_eq!(run.unwrap().value, Ok(true));
 }
 
 #[test]
