@@ -413,7 +413,7 @@ impl File {
 
     /// The metadata of the file.
     pub async fn metadata(&self) -> io::Result<Metadata> {
-        self.with(|_, inode| Ok(inode.metadata())).await
+        self.with(|world, inode| world.disk().check_readable().map(|()| inode.metadata())).await
     }
 }
 

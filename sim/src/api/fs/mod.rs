@@ -59,7 +59,7 @@ pub(crate) mod names;
 mod open;
 mod request;
 
-pub use failed::{failed_operations, failed_syncs};
+pub use failed::{aborted, failed_operations, failed_syncs};
 pub use file::File;
 pub use image::{CrashImage, crash_image, crash_images, damaged, damaged_disk, damaged_file, durable_bytes, survives};
 pub use open::OpenOptions;

@@ -103,6 +103,7 @@ impl Invariant for Availability {
         });
         on.note::<Failed>(|this, moment, Failed(error)| {
             let is_fault = match error {
+                StorageError::Io { .. } if fs::aborted(moment.node) => true,
                 // Reads are repeated, and a sector that stays unreadable is a loss.
                 StorageError::Io { what, error: io, .. } => {
                     error.is_full() || io.raw_os_error() == Some(libc::EIO) && *what != "read"

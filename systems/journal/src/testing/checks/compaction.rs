@@ -88,7 +88,8 @@ impl Invariant for Compaction {
         });
         on.event::<SnapshotFailed>(|this, moment, _| {
             ensure!(std::mem::take(&mut this.is_compacting), about = "overlap", "compacts a log that has failed");
-            audit(&files::cached(moment.node), 0)
+            // Nothing can be removed from a file system that has ended.
+            if sim::fs::aborted(moment.node) { Ok(()) } else { audit(&files::cached(moment.node), 0) }
         });
         on.event::<Compacted>(|this, moment, _| {
             this.is_compacting = false;
