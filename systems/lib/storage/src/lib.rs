@@ -35,7 +35,7 @@
 //! | A corrupt record does not end the log | one rotten sector that hides all later records | `scan` |
 //! | Corrupt bytes are read again, several times | a read that fails or flips a bit once | `window`, `scan` |
 //! | A sector counts as lost only while its file system still answers | a file system that has shut down fails every read | `window` |
-| A segment begins only when all records before it are settled, and supersedes earlier segments from its first record on | truncations that a crash undoes | `segment` |
+//! | A segment begins only when all records before it are settled, and supersedes earlier segments from its first record on | truncations that a crash undoes | `segment` |
 //! | The bytes of a segment are written once, and each opening of the log begins a new segment | stale records after a new tail | `segment` |
 //! | The mark names the first record of the log before older files are removed, also during recovery | names that reappear after a crash, in any order | `commit`, `recover` |
 //! | Ambiguous records are noted durably before they are reported to a caller | a sector that becomes readable again | `segment`, `recover` |
