@@ -144,7 +144,8 @@ impl Thread {
         require(offset >= 0 && len > 0, EINVAL)?;
         let (keeps_size, mode) = (mode & FALLOC_FL_KEEP_SIZE != 0, mode & !FALLOC_FL_KEEP_SIZE);
         require(mode == 0 || mode == FALLOC_FL_ZERO_RANGE || mode == FALLOC_FL_PUNCH_HOLE && keeps_size, EOPNOTSUPP)?;
-        let (file, range) = (open.writable().ok_or(EBADF)?, offset as u64..offset as u64 + len as u64);
+        let file = open.writable().ok_or(EBADF)?;
+        let range = offset as u64..offset.checked_add(len).ok_or(EFBIG)? as u64;
         if mode != 0 {
             file.punch(range.clone()).await?;
         }

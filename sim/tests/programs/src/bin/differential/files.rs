@@ -105,6 +105,7 @@ fn lseek(s: &mut Script) -> Option<()> {
 fn resize(s: &mut Script) -> Option<()> {
     let (fd, len) = (s.fd(&[File])?, offset(s));
     if !s.one_in(3) {
+        let len = if s.one_in(10) { i64::MAX } else { len };
         let (mode, names) = s.flags(3, &named![FALLOC_FL_KEEP_SIZE, FALLOC_FL_PUNCH_HOLE, FALLOC_FL_ZERO_RANGE]);
         return s
             .note(format!("fallocate({fd}, {names}, 2, {len})"), sys!(fallocate(fd.number, mode, 2, len)))
