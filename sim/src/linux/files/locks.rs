@@ -132,7 +132,7 @@ impl Thread {
     /// The process has closed a descriptor of this file.
     pub(in crate::linux) fn release_record_locks(&self, open: &OpenFile) {
         if let Object::Regular(regular) = &open.object {
-            self.process.record_locks.borrow_mut().retain(|owner| owner.inode != regular.file.number() + 1);
+            self.process.record_locks.borrow_mut().retain(|owner| owner.inode != regular.file.number());
         }
     }
 
