@@ -127,3 +127,64 @@ impl System for Fjall {
         cluster.nodes("server", 1).nodes("client", params.clients);
     }
 }
+
+kit::args! {
+    /// The keys of `[system]`.
+    pub struct LmdbParams {
+        /// The number of clients.
+        #[schemars(range(min = 1, max = 100))]
+        clients: usize = 2,
+        /// `MDB_WRITEMAP`: it writes by stores to its mapping, and syncs with `msync`.
+        write_map: bool = false,
+        /// `MDB_NOMETASYNC`: a commit does not wait for its last page.
+        no_meta_sync: bool = false,
+    }
+}
+
+pub(crate) struct Lmdb;
+
+impl System for Lmdb {
+    type Params = LmdbParams;
+
+    fn describe(m: &mut Manifest<Self>) {
+        m.name("lmdb", "The threaded server, with its data in LMDB").executable(app("lmdb-server"));
+        m.role("server", async |params| {
+            let flags = [params.write_map.then_some("--write-map"), params.no_meta_sync.then_some("--no-meta-sync")];
+            Program::new("lmdb-server").args(flags.into_iter().flatten()).serve().await;
+        });
+        workload::describe(m, Tcp::default);
+    }
+
+    fn build(&self, params: &LmdbParams, cluster: &mut Cluster) {
+        cluster.nodes("server", 1).nodes("client", params.clients);
+    }
+}
+
+kit::args! {
+    /// The keys of `[system]`.
+    pub struct SqliteParams {
+        /// The number of clients.
+        #[schemars(range(min = 1, max = 100))]
+        clients: usize = 2,
+        /// Whether each commit syncs the log: `synchronous = FULL`, or else `NORMAL`.
+        full_sync: bool = true,
+    }
+}
+
+pub(crate) struct Sqlite;
+
+impl System for Sqlite {
+    type Params = SqliteParams;
+
+    fn describe(m: &mut Manifest<Self>) {
+        m.name("sqlite", "The threaded server, with its data in SQLite in WAL mode").executable(app("sqlite-server"));
+        m.role("server", async |params| {
+            Program::new("sqlite-server").args((!params.full_sync).then_some("--normal")).serve().await;
+        });
+        workload::describe(m, Tcp::default);
+    }
+
+    fn build(&self, params: &SqliteParams, cluster: &mut Cluster) {
+        cluster.nodes("server", 1).nodes("client", params.clients);
+    }
+}

@@ -5,9 +5,18 @@ mod clients;
 mod redis;
 mod workload;
 
-use apps::{Axum, Fjall, Threads, Tonic, Udp};
+use apps::{Axum, Fjall, Lmdb, Sqlite, Threads, Tonic, Udp};
 
 /// A system for each example.
 pub fn systems() -> Vec<Box<dyn sim::DynSystem>> {
-    vec![Box::new(Threads), Box::new(Axum), Box::new(Tonic), Box::new(Udp), Box::new(Fjall), Box::new(redis::Redis)]
+    vec![
+        Box::new(Threads),
+        Box::new(Axum),
+        Box::new(Tonic),
+        Box::new(Udp),
+        Box::new(Fjall),
+        Box::new(Lmdb),
+        Box::new(Sqlite),
+        Box::new(redis::Redis),
+    ]
 }
