@@ -30,7 +30,7 @@
 //!
 //! | family | answered | declined | refused |
 //! |---|---|---|---|
-//! | files | the node's disk: see [below](#files); [mappings](#shared-mappings); `/dev/null`, `/dev/zero`, `/dev/urandom`, `/etc/hosts`; [mounted](Program::mount) folders | `sendfile`, reading extended attributes; `/proc` and `/sys` do not exist | special files, setting extended attributes, io_uring, inotify |
+//! | files | the node's disk: see [below](#files); [mappings](#shared-mappings); `/dev/null`, `/dev/zero`, `/dev/urandom`, `/etc/hosts`; [mounted](Program::mount) folders | `sendfile`, reading extended attributes; most of `/proc`, and `/sys` | special files, setting extended attributes, io_uring, inotify |
 //! | sockets | TCP and UDP over IPv4: see [`net`](crate::net); pairs of stream sockets | IPv6, Unix sockets with names, netlink | urgent data, control messages, `sendmmsg`, rare options |
 //! | readiness | epoll, `poll`, `select`, pipes, eventfd, timerfd | | signalfd |
 //! | threads | `clone`, futexes, `sched_yield` | `clone3`, `rseq` | `fork`, `exec`, priority inheritance |
@@ -58,6 +58,7 @@
 //! | `POSIX_FADV_DONTNEED`, a direct read | They evict what a failed sync has left in the cache, for the whole file. |
 //! | `statfs`, `statvfs` | They follow `capacity` and the fault `disk_full`; an unlimited disk shows 1 TiB. The type is that of `model`, and a number of its own for `posix`. |
 //! | `syncfs`, `sync` | They sync each dirty file and then all names, one after the other. |
+//! | `/proc/self/fd/N` | It is a link to an open file or directory, for `linkat` and for `Debug` of a `File`. |
 //! | `/tmp` | It appears, durably, when an absolute path first names it. Blocking code sees the machine's `TMPDIR`, if that is set. |
 //!
 //! # Shared mappings

@@ -65,6 +65,13 @@ impl File {
         &self.path
     }
 
+    /// A path that it has now: that of its opening, if possible. Linux marks a file without one in the same way.
+    pub(crate) fn current_path(&self) -> String {
+        let files = crate::world::with(|world| world.disk().namespace().cached());
+        let paths = files.into_iter().filter(|(_, inode)| inode.number == self.number()).map(|(path, _)| path);
+        paths.min_by_key(|path| *path != *self.path).unwrap_or_else(|| format!("{} (deleted)", self.path))
+    }
+
     /// The number of its inode.
     pub(crate) fn number(&self) -> u64 {
         self.inode.number

@@ -158,8 +158,8 @@ unsafe fn text<'a>(path: *const c_char) -> &'a [u8] {
     if path.is_null() { &[] } else { unsafe { CStr::from_ptr(path) }.to_bytes() }
 }
 
-/// Whether a path is looked up on the simulated disk: in blocking code, and not in `/dev`, `/proc` or `/sys`,
-/// except for the link to a simulated file.
+/// Whether a path is looked up on the simulated disk: in blocking code, and not in `/dev`, `/proc` or `/sys`. The link
+/// to a simulated file is in any code, since `Debug` of a `File` reads it.
 ///
 /// # Safety
 ///
@@ -168,7 +168,7 @@ unsafe fn is_on_disk(path: *const c_char) -> bool {
     // SAFETY: guaranteed by the caller.
     let path = unsafe { text(path) };
     let is_special = ["/dev/", "/proc/", "/sys/"].iter().any(|folder| path.starts_with(folder.as_bytes()));
-    task::is_blocking() && (!is_special || str::from_utf8(path).ok().and_then(descriptor_in).is_some_and(is_simulated))
+    task::is_blocking() && !is_special || str::from_utf8(path).ok().and_then(descriptor_in).is_some_and(is_simulated)
 }
 
 /// The `errno` for a call with a path of the machine; `None` if the call passes through.

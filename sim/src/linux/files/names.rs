@@ -3,7 +3,7 @@
 use libc::{AT_EMPTY_PATH, AT_FDCWD, AT_SYMLINK_FOLLOW, AT_SYMLINK_NOFOLLOW, R_OK};
 use libc::{O_ACCMODE, O_CREAT, O_DIRECTORY, O_EXCL, O_NOFOLLOW, O_PATH, O_RDONLY, O_TMPFILE, O_TRUNC, O_WRONLY};
 
-use super::paths::{OWN_EXECUTABLE, Target};
+use super::paths::{OWN_EXECUTABLE, Target, descriptor_in};
 use super::{Directory, Regular};
 use crate::api::fs::{OpenOptions, names};
 use crate::devices::disk::{Dentry, Follow, Rename};
@@ -53,18 +53,29 @@ impl Thread {
 
     pub(crate) fn readlinkat(&self, at: i32, address: usize, into: usize, size: i32) -> Result {
         require(size > 0, EINVAL)?;
-        let is_own = self.path(address)? == OWN_EXECUTABLE;
-        let target = match self.process.program.as_ref().filter(|_| is_own) {
+        let path = self.path(address)?;
+        let own = self.process.program.as_ref().filter(|_| path == OWN_EXECUTABLE);
+        let target = match (own, descriptor_in(&path)) {
             // It looks for libraries beside the executable.
-            Some(program) if self.is_in_linker() => program.path.to_string_lossy().into_owned(),
-            Some(program) => format!("/bin/{}", program.name),
-            None => match self.resolve(at, address, Follow::BeforeSlash)? {
+            (Some(program), _) if self.is_in_linker() => program.path.to_string_lossy().into_owned(),
+            (Some(program), _) => format!("/bin/{}", program.name),
+            (None, Some(number)) => format!("/{}", self.current_path(number)?),
+            (None, None) => match self.resolve(at, address, Follow::BeforeSlash)? {
                 Target::Disk(dentry) => dentry.read_link()?.to_owned(),
                 _ => return Err(EINVAL),
             },
         };
         let bytes = &target.as_bytes()[..target.len().min(size as usize)];
         Ok(self.memory.write_bytes(into, bytes).map(|()| bytes.len())?)
+    }
+
+    /// The target of `/proc/self/fd/N`, for a file or a directory on the disk.
+    fn current_path(&self, number: i32) -> Result<String> {
+        match &self.file(number).map_err(|_| ENOENT)?.object {
+            Object::Regular(regular) => Ok(regular.file.current_path()),
+            Object::Directory(directory) => directory.path(),
+            Object::ReadOnly(_) | Object::Stream(_) => Err(ENOENT),
+        }
     }
 
     fn new_name(&self, at: i32, address: usize) -> Result<Dentry> {

@@ -48,6 +48,18 @@ fn calls_that_take_no_time_work() {
 }
 
 #[test]
+fn debug_shows_path_and_access_in_any_code() {
+    let run = run(0, async || {
+        let (inside, file) = blocking(|| File::create("/f").map(|file| (format!("{file:?}"), file)).unwrap()).await;
+        [inside, format!("{file:?}")]
+    });
+    assert_eq!(run.failures, []);
+    for shown in run.value.unwrap() {
+        assert!(shown.ends_with(r#", path: "/f", read: false, write: true }"#), "{shown}");
+    }
+}
+
+#[test]
 fn a_call_that_has_to_wait_fails_the_run_by_name() {
     let sync = |writer: BufWriter<File>| drop(writer.get_ref().sync_all());
     for (call, write, outside) in [("write", 1000, drop as fn(_)), ("fsync", 0, sync)] {

@@ -172,7 +172,7 @@ fn working_directory() -> Result<Vec<u8>, Errno> {
 ///
 /// As for realpath(3).
 unsafe fn real_path(path: *const c_char, into: *mut c_void) -> Result<*mut c_void, Errno> {
-    let path = THREAD.with(|thread| thread.real_path(path.addr()))?;
+    let path = thread().ok_or(Errno(libc::ENOENT))?.real_path(path.addr())?;
     // SAFETY: guaranteed by the caller.
     unsafe { copy_string(path.into(), into, libc::PATH_MAX as usize) }
 }

@@ -25,6 +25,15 @@ pub fn files() {
     let mut file = unsafe { File::from_raw_fd(libc::openat(directory.as_raw_fd(), c"file".as_ptr(), flags, 0o644)) };
     println!("{:?} {:?} {:?}", directory.sync_all(), names("old"), names("new"));
 
+    // `Debug` shows the path that a file has now.
+    let here = env::current_dir().unwrap().join("").into_os_string().into_string().unwrap();
+    let show = |file: &File| println!("{}", format!("{file:?}").split_once(',').unwrap().1.replacen(&here, "", 1));
+    let moved = File::create("moves").unwrap();
+    fs::rename("moves", "moved").unwrap();
+    let removed = File::create("removed").unwrap();
+    fs::remove_file("removed").unwrap();
+    [&directory, &file, &moved, &removed].into_iter().for_each(show);
+
     // Two readers share an offset.
     file.write_all(&[1; 100]).unwrap();
     file.seek(SeekFrom::Start(0)).unwrap();
