@@ -15,7 +15,7 @@ kit::args! {
     }
 }
 
-fn app(name: &str) -> Executable {
+pub(crate) fn app(name: &str) -> Executable {
     Executable::cargo(concat!(env!("CARGO_MANIFEST_DIR"), "/apps"), name)
 }
 

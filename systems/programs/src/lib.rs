@@ -2,6 +2,7 @@
 
 mod apps;
 mod clients;
+mod disk;
 mod redis;
 mod workload;
 
@@ -18,5 +19,6 @@ pub fn systems() -> Vec<Box<dyn sim::DynSystem>> {
         Box::new(Lmdb),
         Box::new(Sqlite),
         Box::new(redis::Redis),
+        Box::new(disk::Disk),
     ]
 }
