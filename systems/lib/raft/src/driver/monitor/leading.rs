@@ -153,7 +153,9 @@ impl Leading {
             match &message.body {
                 Body::AppendEntries { entries, round, .. } => self.appends(core, message.to, entries, *round),
                 Body::ReadIndexReply { request, index: Some(_) } => self.answers(core, (message.to, *request), clock),
-                Body::InstallSnapshot { data, .. } => {
+                Body::InstallSnapshot { data, round, .. } => {
+                    // A round that began without any peer is first sent to a new one, perhaps with a snapshot.
+                    self.round = self.round.max(*round);
                     always!(data.len() <= core.config.snapshot_chunk.max(TINY), "raft.appends-are-limited");
                 }
                 Body::TimeoutNow => self.has_sent_timeout_now = true,
