@@ -53,6 +53,9 @@ impl From<linearizable::Verdict> for Verdict {
     }
 }
 
+/// The beginning of the unknown verdict of a check that has nothing to check.
+pub(crate) const UNCHECKED: &str = "nothing was checked";
+
 /// A finished run.
 #[derive(Clone, Debug)]
 pub struct Finished {
@@ -82,9 +85,7 @@ impl Finished {
         if invoked == 0 || self.history.ok_count() == 0 {
             return Verdict::Pass;
         }
-        Verdict::Unknown(format!(
-            "nothing was checked: of {invoked} operations of the kinds {kinds:?}, no `{op}` succeeded"
-        ))
+        Verdict::Unknown(format!("{UNCHECKED}: of {invoked} operations of the kinds {kinds:?}, no `{op}` succeeded"))
     }
 
     /// The name of a node.

@@ -2,7 +2,7 @@
 
 use super::phases::Ended;
 use crate::base::Failure;
-use crate::check::Verdict;
+use crate::check::{UNCHECKED, Verdict};
 use crate::metric::Metrics;
 use crate::scenario::plan::{DECLARED, KNOWN};
 use crate::system::NamedCheck;
@@ -80,6 +80,10 @@ impl<'a> Ended<'a> {
                     Some(kind) => failure.refined(kind),
                     None => failure,
                 }
+            }
+            // An early loss of power comes before the first success. The first execution had something to check.
+            Ok(Ok(Verdict::Unknown(why))) if why.starts_with(UNCHECKED) && self.prepared.loss().is_some() => {
+                return None;
             }
             Ok(Ok(Verdict::Unknown(why))) => Failure::new(format!("unknown:{name}"), end, why),
             Ok(Err(error)) => Failure::new(format!("check-error:{name}"), end, error),

@@ -176,6 +176,10 @@ impl Rules<'_> {
             let (title, expected) = (format!("`count` is {}", images.count), "expected 1 to 1000, or 0 with `states`");
             self.report(title, self.span(&["images", "count"]), expected, "");
         }
+        if images.count == 0 && images.every > 1 {
+            let help = "it selects the moments of drawn images, and `states` visits all points";
+            self.report("`every` has no effect", self.span(&["images", "every"]), "`count` is 0", help);
+        }
         if let Some(states) = images.states.filter(|states| !(1..=100_000).contains(states)) {
             self.report(format!("`states` is {states}"), self.span(&["images", "states"]), "expected 1 to 100000", "");
         }

@@ -266,6 +266,7 @@ fn contradictions_are_errors() {
         ("", "neither `of` nor `role`"),
         ("of = 'kept'\nrole = 'server'", "both `of` and `role`"),
         ("of = 'kept'\ncount = 0", "or 0 with `states`"),
+        ("of = 'kept'\ncount = 0\nstates = 9\nevery = 2", "`every` has no effect"),
         ("of = 'kept'\nstates = 0", "expected 1 to 100000"),
     ] {
         let found = Scenario::parse("log.toml", &format!("[system]\nname = 'log'\n[images]\n{keys}")).unwrap_err();

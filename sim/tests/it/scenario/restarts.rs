@@ -72,3 +72,9 @@ fn known_failures_do_not_end_the_search() {
     assert_eq!((&report.failure, report.known.len(), enumerated(&report)[2]), (&None, 1, 1));
     assert_eq!(report.counters["known:linearizable"], 1);
 }
+
+#[test]
+fn a_check_that_an_early_loss_of_power_leaves_nothing_to_check_is_not_unknown() {
+    let report = run("nothing", &format!("{STATES}[[workload]]\nname = 'other'\nphase = 'final'"));
+    assert_eq!((&report.failure, enumerated(&report)[2]), (&None, 1));
+}

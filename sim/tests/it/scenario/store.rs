@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use sim::check::Linearizable;
-use sim::models::{Register, RegisterOp as Op, RegisterRet as Ret};
+use sim::models::{LockOp, LockRet, Register, RegisterOp as Op, RegisterRet as Ret};
 use sim::{Client, Cluster, Manifest, NoArgs, Phase, System, fs, node, rpc, time};
 
 pub(crate) struct Store;
@@ -46,6 +46,9 @@ impl System for Store {
             }
         });
         m.workload("read", async |cx: Client<Params>, _: NoArgs| while !operate(&cx, Op::Read).await {});
+        m.ops::<LockOp>().workload("other", async |cx: Client<Params>, _: NoArgs| {
+            cx.invoke(LockOp::Acquire { owner: 0 }).ok(LockRet::Done);
+        });
         m.suggest_on(Phase::Main, "write", "client").suggest_on(Phase::Final, "read", "client");
     }
 
