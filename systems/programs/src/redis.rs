@@ -54,7 +54,8 @@ async fn server(params: Rc<Params>) {
         .args(["--appendonly", "yes", "--appendfsync", &fsync])
         // Snapshots and rewrites of the file would fork.
         .args(["--save", "", "--auto-aof-rewrite-percentage", "0"])
-        .exit_cause("torn-tail", "Bad file format reading the append only file");
+        .exit_cause("torn-tail", "Bad file format reading the append only file")
+        .exit_cause("missing-file", "Unable to obtain the AOF file");
     redis.serve().await;
 }
 
