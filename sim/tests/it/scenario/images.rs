@@ -211,12 +211,13 @@ fn an_acknowledgement_is_a_point_although_the_disk_never_changes_again() {
 
 #[test]
 fn a_small_bound_is_spread_over_the_points_and_over_the_blocks() {
-    // Only the last point has states that fail, and there are 2^40 before it.
-    let report = blocks("blocks = 40", 60, 1);
-    assert_eq!(enumerated(&report)[1..], [1, 0]);
-    let new =
-        |seed| blocks("blocks = 40", 60, seed).failure.unwrap().explanation.rsplit(' ').next().unwrap().to_owned();
-    assert!((0..4).map(new).any(|new| new.matches('1').count() > 10));
+    // Only the last point has states that fail, and there are 2^16 before it. Its first states have few new blocks.
+    let new_blocks = |seed| {
+        let report = blocks("blocks = 16", 30, seed);
+        assert_eq!(enumerated(&report)[1..], [1, 0]);
+        report.failure.unwrap().explanation.rsplit(' ').next().unwrap().matches('1').count()
+    };
+    assert!((0..8).any(|seed| new_blocks(seed) > 5));
 }
 
 #[test]
