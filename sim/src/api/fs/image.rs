@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use crate::base::NodeId;
-use crate::devices::disk::{Loss, Pages};
+use crate::devices::disk::{Loss, Pages, Tree};
 use crate::world;
 
 /// The files of a disk after a crash. A file appears under each of its names. A symbolic link is not followed: it
@@ -14,6 +14,7 @@ use crate::world;
 pub struct CrashImage {
     /// In the order of their paths.
     files: Vec<ImageFile>,
+    directories: Vec<String>,
 }
 
 /// Shares the pages of the disk, and copies them when a check first reads the file.
@@ -31,9 +32,9 @@ impl ImageFile {
 }
 
 impl CrashImage {
-    fn new(files: Vec<(String, Pages)>) -> CrashImage {
+    fn new(Tree { files, directories }: Tree<Pages>) -> CrashImage {
         let files = files.into_iter().map(|(path, pages)| ImageFile { path, pages, bytes: OnceCell::new() });
-        CrashImage { files: files.collect() }
+        CrashImage { files: files.collect(), directories }
     }
 
     /// The bytes of a file, if it exists. Unreadable sectors are zeros here: see [`damaged`].
@@ -49,6 +50,11 @@ impl CrashImage {
     /// The paths of all files, in order. Unlike [`CrashImage::files`], this copies no file.
     pub fn paths(&self) -> impl Iterator<Item = &str> {
         self.files.iter().map(|file| file.path.as_str())
+    }
+
+    /// The paths of all directories but the root, in order. Images are equal if their files are.
+    pub fn directories(&self) -> impl Iterator<Item = &str> {
+        self.directories.iter().map(String::as_str)
     }
 }
 

@@ -57,7 +57,7 @@ use crash::{Survival, survived};
 use device::Device;
 use draws::{CrashDraws, CrashModel, Mode};
 use namespace::Namespace;
-pub(crate) use namespace::{Caller, DIRECTORY_MODE, Dentry, Follow, ROOT, Rename};
+pub(crate) use namespace::{Caller, DIRECTORY_MODE, Dentry, Follow, ROOT, Rename, Tree};
 use sector::Block;
 use space::Space;
 
@@ -276,7 +276,7 @@ impl Disk {
     /// Replaces the disk by an empty one.
     pub(crate) fn wipe(&mut self) {
         (self.device.empty, self.device.aborted) = (true, None);
-        for (path, inode) in self.namespace.after(&BTreeSet::new()) {
+        for (path, inode) in self.namespace.after(&BTreeSet::new()).files {
             let len = self.wiped.entry(path).or_default();
             *len = inode.content.borrow().durable_len.max(*len);
         }
@@ -285,29 +285,23 @@ impl Disk {
     }
 
     /// The files after a crash.
-    pub(crate) fn image(&self, loss: Loss) -> Vec<(String, Pages)> {
+    pub(crate) fn image(&self, loss: Loss) -> Tree<Pages> {
         match loss {
             Loss::Everything => self.files_after(&CrashDraws::fixed(Mode::Nothing, self.model)),
             Loss::Drawn(i) => self.files_after(&self.draws(self.key, IMAGE_DRAWS ^ i, None)),
-            Loss::Nothing => {
-                let files = self.namespace.cached().into_iter();
-                files.map(|(path, inode)| (path, inode.in_image(inode.content.borrow().bytes.clone()))).collect()
-            }
+            Loss::Nothing => self.namespace.cached_tree().image(|inode| inode.content.borrow().bytes.clone()),
         }
     }
 
     /// The files in one of the [`Disk::states`].
-    pub(crate) fn image_of(&self, state: &CrashState) -> Vec<(String, Pages)> {
+    pub(crate) fn image_of(&self, state: &CrashState) -> Tree<Pages> {
         self.files_after(&CrashDraws::chosen(state.choices.clone(), self.model))
     }
 
-    fn files_after(&self, draws: &CrashDraws) -> Vec<(String, Pages)> {
+    fn files_after(&self, draws: &CrashDraws) -> Tree<Pages> {
         let outcome = self.outcome(draws);
-        let files = self.namespace.after(&outcome.changes).into_iter().map(|(path, inode)| {
-            let (_, survival) = &outcome.files[&inode.number];
-            (path, inode.in_image(survived(inode.content.borrow().bytes.clone(), survival)))
-        });
-        files.collect()
+        let bytes = |inode: &Inode| survived(inode.content.borrow().bytes.clone(), &outcome.files[&inode.number].1);
+        self.namespace.after(&outcome.changes).image(bytes)
     }
 
     /// A range of the durable bytes of a file; `None` if the file or the range is not durable.

@@ -16,6 +16,7 @@ use super::changes::{Change, Changes, DirNo, Entry, EntryUpdate};
 use super::inode::Inode;
 use super::metadata::{Attributes, S_IFDIR};
 use super::model::{Behaviour, FileSystem};
+use super::pages::Pages;
 use super::path;
 
 type Entries = BTreeMap<Rc<str>, Entry>;
@@ -37,6 +38,20 @@ struct Directory {
 impl Directory {
     fn new(attributes: Attributes) -> Directory {
         Directory { attributes: Cell::new(attributes), ..Directory::default() }
+    }
+}
+
+/// All that is below the root, in the order of the paths.
+pub(crate) struct Tree<File> {
+    pub files: Vec<(String, File)>,
+    pub directories: Vec<String>,
+}
+
+impl Tree<Rc<Inode>> {
+    /// The tree with these bytes in its files.
+    pub(super) fn image(self, bytes: impl Fn(&Inode) -> Pages) -> Tree<Pages> {
+        let files = self.files.into_iter().map(|(path, inode)| (path, inode.in_image(bytes(&inode))));
+        Tree { files: files.collect(), directories: self.directories }
     }
 }
 
@@ -235,11 +250,15 @@ impl Namespace {
 
     /// The files by path, in the cached tree.
     pub(crate) fn cached(&self) -> Vec<(String, Rc<Inode>)> {
+        self.cached_tree().files
+    }
+
+    pub(super) fn cached_tree(&self) -> Tree<Rc<Inode>> {
         walk(|dir| self.dirs.get(&dir).map(|dir| &dir.cached))
     }
 
-    /// The files by path, as they would be if these changes were durable.
-    pub(crate) fn after(&self, kept: &BTreeSet<u64>) -> Vec<(String, Rc<Inode>)> {
+    /// The tree as it would be if these changes were durable.
+    pub(super) fn after(&self, kept: &BTreeSet<u64>) -> Tree<Rc<Inode>> {
         if kept.is_empty() {
             return walk(|dir| self.dirs.get(&dir).map(|dir| &dir.durable));
         }
@@ -346,9 +365,8 @@ fn below(entries: &Entries) -> impl Iterator<Item = DirNo> {
     entries.values().filter_map(directory)
 }
 
-/// All files below the root, by path.
-fn walk<'a>(entries: impl Fn(DirNo) -> Option<&'a Entries>) -> Vec<(String, Rc<Inode>)> {
-    let mut files = Vec::new();
+fn walk<'a>(entries: impl Fn(DirNo) -> Option<&'a Entries>) -> Tree<Rc<Inode>> {
+    let (mut files, mut directories) = (Vec::new(), Vec::new());
     let mut open = vec![(String::new(), ROOT)];
     while let Some((above, dir)) = open.pop() {
         for (name, entry) in entries(dir).into_iter().flatten() {
@@ -358,7 +376,9 @@ fn walk<'a>(entries: impl Fn(DirNo) -> Option<&'a Entries>) -> Vec<(String, Rc<I
                 Entry::Dir(below) => open.push((path, *below)),
             }
         }
+        directories.extend((dir != ROOT).then_some(above));
     }
     files.sort_by(|a, b| a.0.cmp(&b.0));
-    files
+    directories.sort();
+    Tree { files, directories }
 }

@@ -23,7 +23,7 @@ fn a_crash_keeps_synced_sectors_and_draws_the_fate_of_others() {
         let (mut disk, file) = disk(seed);
         write(&mut disk, &file, 2, 512).unwrap();
         disk.crash(None);
-        let bytes = &disk.image(Loss::Nothing)[0].1.to_vec();
+        let bytes = &disk.image(Loss::Nothing).files[0].1.to_vec();
         assert_eq!(bytes[..512], [1; 512]);
         bytes[512..] == [2; 512]
     };
@@ -66,6 +66,7 @@ fn rot_flips_one_durable_bit() {
     assert!(!disk.is_damaged());
     let [(n, bit)] = disk.pick(3, "*")[..] else { panic!("the disk has one sector") };
     assert_eq!(disk.corrupt("*", n, bit), Some(("f".to_owned(), 0)));
-    let flipped: u32 = disk.image(Loss::Everything)[0].1.to_vec().iter().map(|byte| (byte ^ 1).count_ones()).sum();
+    let flipped: u32 =
+        disk.image(Loss::Everything).files[0].1.to_vec().iter().map(|byte| (byte ^ 1).count_ones()).sum();
     assert_eq!((flipped, disk.is_damaged()), (1, true));
 }
