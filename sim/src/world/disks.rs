@@ -92,7 +92,8 @@ impl World {
         let why = if error.kind() == io::ErrorKind::StorageFull {
             self.effects.disk_full += 1;
             "for lack of space"
-        } else if error.raw_os_error().is_some_and(|errno| self.disk().device.aborted == Some(errno)) {
+        } else if self.disk().device.aborted.is_some() && matches!(error.raw_os_error(), Some(libc::EIO | libc::EROFS))
+        {
             self.effects.aborted += 1;
             "after an aborted journal"
         } else {

@@ -345,6 +345,8 @@ impl File {
     /// EIO if the device fails. Some dirty pages are then dropped and marked clean: later syncs skip them, and a crash
     /// loses their bytes. Reads show them until the cache evicts them, between 0.1 ms and two minutes later. Only
     /// writing the bytes again helps. Each other handle that is open reports the failure too, in its next sync.
+    ///
+    /// After a failed commit of the journal, a sync of any file may succeed and save nothing, as on ext4.
     pub async fn sync_all(&self) -> io::Result<()> {
         self.sync(None, false).await
     }
@@ -357,17 +359,11 @@ impl File {
     async fn sync(&self, range: Option<Range<u64>>, is_datasync: bool) -> io::Result<()> {
         let _turn = self.inode.syncs.lock().await;
         let begun = self.with(|world, inode| {
-            let mut content = inode.content.borrow_mut();
-            let Some(errno) = world.disk().device.aborted else {
-                let since = world.disk().written();
-                return Ok(Some((since, content.begin_sync(since, range))));
-            };
-            // A read-only file system syncs a clean file without an error, although the failed commit lost its pages.
-            if errno == libc::EROFS && content.unsynced().next().is_none() && !self.handle.reports_failure(false) {
-                return Ok(None);
+            if let Some(answer) = world.disk().sync_after_abort() {
+                return answer.map(|()| None).inspect_err(|error| world.record_refusal("sync", &self.path, error));
             }
-            Err(io::Error::from_raw_os_error(errno))
-                .inspect_err(|error| world.record_refusal("sync", &self.path, error))
+            let since = world.disk().written();
+            Ok(Some((since, inode.content.borrow_mut().begin_sync(since, range))))
         });
         let Some((since, bytes)) = begun.await? else { return Ok(()) };
         let _running = RunningSync(&self.inode);

@@ -103,9 +103,11 @@ pub(crate) async fn set_attributes(
 
 /// Syncs the names of a directory, or with `None` those of all.
 pub(crate) async fn sync_dir(dir: Option<DirNo>, path: &str) -> io::Result<()> {
-    let begun =
-        on_disk(|world| world.disk().begin_change().inspect_err(|error| world.record_refusal("sync_dir", path, error)));
-    let since = begun.await?.seq;
+    let begun = on_disk(|world| match world.disk().sync_after_abort() {
+        Some(answer) => answer.map(|()| None).inspect_err(|error| world.record_refusal("sync_dir", path, error)),
+        None => Ok(Some(world.disk().stamp().seq)),
+    });
+    let Some(since) = begun.await? else { return Ok(()) };
     let synced = request::sync(path, None).await;
     on_disk(|world| {
         let (what, result) = match synced {

@@ -56,6 +56,7 @@ use crate::trace::digest::hash_bytes;
 use crash::{Survival, survived};
 use device::Device;
 use draws::{CrashDraws, CrashModel, Mode};
+use model::Behaviour;
 use namespace::Namespace;
 pub(crate) use namespace::{Caller, DIRECTORY_MODE, Dentry, Follow, ROOT, Rename, Tree};
 use sector::Block;
@@ -131,13 +132,32 @@ impl Disk {
     /// As [`Disk::stamp`], or the error of a file system that a failed commit of its journal has ended.
     #[inline]
     pub(crate) fn begin_change(&mut self) -> io::Result<WriteStamp> {
-        self.device.aborted.map_or_else(|| Ok(self.stamp()), |errno| Err(io::Error::from_raw_os_error(errno)))
+        if self.device.aborted.is_none() { Ok(self.stamp()) } else { Err(self.refusal()) }
     }
 
-    /// Fails if the file system has shut down. One that is only read-only still answers reads.
+    /// Fails if the file system has shut down. One that is only read-only mostly answers reads.
     #[inline]
-    pub(crate) fn check_readable(&self) -> io::Result<()> {
-        if self.device.aborted == Some(libc::EIO) { Err(error::io()) } else { Ok(()) }
+    pub(crate) fn check_readable(&mut self) -> io::Result<()> {
+        let fails = self.device.aborted.is_some() && self.refusal().raw_os_error() == Some(libc::EIO);
+        if fails { Err(error::io()) } else { Ok(()) }
+    }
+
+    /// What a sync answers if the file system has ended. It saves nothing then, even if it succeeds.
+    pub(crate) fn sync_after_abort(&mut self) -> Option<io::Result<()>> {
+        let is_read_only = self.device.aborted? == libc::EROFS;
+        Some(if is_read_only && self.does(Behaviour::ReadOnlySyncSucceeds) { Ok(()) } else { Err(self.refusal()) })
+    }
+
+    /// The error of a file system that has ended.
+    #[cold]
+    fn refusal(&mut self) -> io::Error {
+        let is_eio = self.device.aborted == Some(libc::EIO) || self.does(Behaviour::ReadOnlyFailsWithEio);
+        io::Error::from_raw_os_error(if is_eio { libc::EIO } else { libc::EROFS })
+    }
+
+    fn does(&mut self, behaviour: Behaviour) -> bool {
+        let draw = self.stamp().draw;
+        self.space.model.does(behaviour, draw)
     }
 
     /// The size and the free space in bytes, as statfs(2) tells them. An unlimited disk shows 1 TiB.

@@ -50,6 +50,10 @@ pub(super) enum Behaviour {
     AbortToReadOnly,
     /// After a failed commit of the journal, reads and changes fail with EIO.
     AbortToShutdown,
+    /// On a file system that has become read-only, a sync succeeds although it saves nothing.
+    ReadOnlySyncSucceeds,
+    /// On a file system that has become read-only, a read or a change fails with EIO.
+    ReadOnlyFailsWithEio,
     /// A write fails with ENOSPC as a whole, although a part fits.
     FullFailsWholeWrite,
     /// On a full disk an overwrite fails, since it is a copy on write.
@@ -80,9 +84,9 @@ impl FileSystem {
         use FileSystem::*;
         let named: &[FileSystem] = match behaviour {
             Garbage | SyncedFileLosesName | DroppedSectorsStayLost | DirectorySyncFails => &[],
-            NamesOutOfOrder | BothNames | FullFailsOverwrite => &[Btrfs],
+            NamesOutOfOrder | BothNames | ReadOnlyFailsWithEio | FullFailsOverwrite => &[Btrfs],
             TruncationTraces | RangeSync | FullFailsWholeWrite | FullFailsMkdir => &[Ext4, Xfs],
-            AbortToReadOnly => &[Ext4, Btrfs],
+            AbortToReadOnly | ReadOnlySyncSucceeds => &[Ext4, Btrfs],
             AbortToShutdown | FullFailsCreate => &[Xfs],
         };
         self == Posix || named.contains(&self)

@@ -278,7 +278,9 @@ fn a_failed_commit_ends_the_file_system_until_the_node_is_rebooted() {
         await_fault().await;
         file.write_all_at(b"new", 0).await.unwrap();
         other.write_all_at(b"new", 0).await.unwrap();
-        let syncs = [errno(file.sync_all().await), errno(file.sync_all().await), errno(other.sync_all().await)];
+        assert_eq!(errno(file.sync_all().await), "EIO");
+        let syncs = [errno(other.sync_all().await), errno(fs::sync_dir("").await)];
+        assert!(!fs::survives(NODE, "g", 0, 3));
         let changes = BTreeSet::from([
             errno(file.append(b"x").await),
             errno(file.set_len(0).await),
@@ -287,13 +289,16 @@ fn a_failed_commit_ends_the_file_system_until_the_node_is_rebooted() {
             errno(fs::create_dir("d").await),
             errno(fs::rename("f", "h").await),
             errno(fs::remove_file("f").await),
-            errno(fs::sync_dir("").await),
         ]);
-        [format!("{} {changes:?} {}", syncs.join(" "), errno(file.read_at(&mut [0], 0).await))].into()
+        let read = errno(file.read_at(&mut [0], 0).await);
+        [format!("syncs {}", syncs.join(" ")), format!("changes {changes:?}, read {read}")].into()
     };
-    let aborts = || (8, Some(Fault::AbortJournal(vec![NODE])));
-    assert_eq!(models(r#"EIO ok EROFS {"EROFS"} ok"#, aborts(), calls), [Posix, Ext4, Btrfs]);
-    assert_eq!(models(r#"EIO EIO EIO {"EIO"} EIO"#, aborts(), calls), [Posix, Xfs]);
+    let aborts = || (40, Some(Fault::AbortJournal(vec![NODE])));
+    assert_eq!(models("syncs ok ok", aborts(), calls), [Posix, Ext4, Btrfs]);
+    assert_eq!(models(r#"changes {"EIO", "EROFS"}, read ok"#, aborts(), calls), [Posix, Btrfs]);
+    let said = |model| Vec::from_iter(seen(model, 10, aborts().1, calls));
+    assert_eq!(said(Ext4)[..2], [r#"changes {"EROFS"}, read ok"#, "rebooted ok"]);
+    assert_eq!(said(Xfs), [r#"changes {"EIO"}, read EIO"#, "rebooted ok", "syncs EIO EIO"]);
     assert_eq!(models("rebooted ok", aborts(), calls), [Posix, Ext4, Xfs, Btrfs]);
 }
 
