@@ -7,7 +7,7 @@
 //! The bytes of a sector beyond the end of its file are zeros, cached and durable.
 
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::Range;
 use std::rc::Rc;
@@ -65,6 +65,8 @@ pub(crate) struct Content {
     pub(super) syncing: Option<RunningSync>,
     /// When the cache evicts the pages that a failed sync dropped, in nanoseconds of true time.
     pub evict_at: Option<u64>,
+    /// The first sectors of the evicted pages that cannot be read.
+    pub(super) unreadable: BTreeSet<u64>,
     pub(super) extents: Extents,
 }
 
@@ -78,6 +80,7 @@ impl Content {
             damage: BTreeMap::new(),
             syncing: None,
             evict_at: None,
+            unreadable: BTreeSet::new(),
             extents: Extents::new(space),
         }
     }
@@ -96,6 +99,9 @@ impl Content {
         let from = offset.min(self.len()) as usize;
         let n = self.readable(buf.len(), offset);
         if n > 0 && !self.damage.is_empty() && self.is_bad(offset / SECTOR as u64, sector::count(offset + n as u64)) {
+            return Err(error::io());
+        }
+        if n > 0 && self.unreadable.range(sector::of_pages(offset..offset + n as u64)).next().is_some() {
             return Err(error::io());
         }
         self.bytes.read(from, &mut buf[..n]);
@@ -123,6 +129,9 @@ impl Content {
         self.extents.allocate(sector::of(offset..end), Extent::Written);
         if self.evict_at.is_some() && !self.extents.space.model.allows(Behaviour::DroppedSectorsStayLost) {
             self.dirty_dropped(sector::of_pages(offset..end), stamp);
+        }
+        if !self.unreadable.is_empty() {
+            self.unreadable.retain(|first| !sector::of_pages(offset..end).contains(first));
         }
         let data = &data[..(end - offset) as usize];
         if offset > old {
@@ -282,6 +291,7 @@ impl Content {
             self.shadows.entry(sector).or_insert_with(|| Shadow::clean(Some(sector::copy(&self.bytes, sector))));
         }
         self.shadows.retain(|_, shadow| !shadow.is_empty());
+        self.unreadable.split_off(&cut);
         self.extents.free(sector::count(len)..u64::MAX);
         Ok(())
     }

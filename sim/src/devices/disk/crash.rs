@@ -189,6 +189,7 @@ impl Content {
         }
         self.damage.split_off(&sector::count(survival.len));
         self.shadows.clear();
+        self.unreadable.clear();
         self.durable_len = survival.len;
         self.lengths.clear();
         (self.syncing, self.evict_at) = (None, None);

@@ -44,6 +44,8 @@ pub(super) enum Behaviour {
     RangeSync,
     /// A write to a block that a failed sync dropped does not save the block's other sectors.
     DroppedSectorsStayLost,
+    /// A new block that a failed sync dropped is unreadable after its eviction, until a write to it or a reboot.
+    DroppedBlockUnreadable,
     /// The sync of a directory fails, and the file system goes on.
     DirectorySyncFails,
     /// After a failed commit of the journal, changes fail with EROFS.
@@ -87,6 +89,7 @@ impl FileSystem {
             NamesOutOfOrder | BothNames | ReadOnlyFailsWithEio | FullFailsOverwrite => &[Btrfs],
             TruncationTraces | RangeSync | FullFailsWholeWrite | FullFailsMkdir => &[Ext4, Xfs],
             AbortToReadOnly | ReadOnlySyncSucceeds => &[Ext4, Btrfs],
+            DroppedBlockUnreadable => &[Ext4],
             AbortToShutdown | FullFailsCreate => &[Xfs],
         };
         self == Posix || named.contains(&self)

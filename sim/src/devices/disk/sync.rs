@@ -173,10 +173,18 @@ impl Content {
 
     /// Evicts what failed syncs have dropped, so that reads show the durable bytes. Returns the number of sectors.
     pub(crate) fn evict(&mut self) -> u64 {
-        self.evict_at = None;
+        let loses_blocks = self
+            .evict_at
+            .take()
+            .is_some_and(|at| self.extents.space.model.does(Behaviour::DroppedBlockUnreadable, Draw(at)));
         let dropped = self.shadows.iter().filter(|(_, shadow)| shadow.is_dropped());
         let dropped: Vec<u64> = dropped.map(|(&sector, _)| sector).collect();
-        dropped.iter().for_each(|&sector| self.evict_sector(sector));
+        for &sector in &dropped {
+            if loses_blocks && sector.is_multiple_of(sector::PER_PAGE) && self.durable_block(sector).is_none() {
+                self.unreadable.insert(sector);
+            }
+            self.evict_sector(sector);
+        }
         dropped.len() as u64
     }
 

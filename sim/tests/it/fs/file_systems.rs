@@ -235,6 +235,22 @@ fn after_a_failed_sync_reads_show_the_new_bytes_until_they_are_evicted() {
 }
 
 #[test]
+fn an_append_that_a_failed_sync_dropped_may_be_unreadable_until_it_is_written_again() {
+    let reads = async || {
+        let file = durable("f", &[b'A'; PAGE]).await;
+        await_fault().await;
+        file.append(b"new").await.unwrap();
+        assert_eq!(errno(file.sync_all().await), "EIO");
+        time::sleep(ms(300_000)).await;
+        let read = async |at: usize| errno(file.read_at(&mut [0], at as u64).await);
+        let (old, new) = (read(0).await, read(PAGE).await);
+        file.append(b"more").await.unwrap();
+        [format!("{old} {new} {}", read(PAGE).await)].into()
+    };
+    assert_eq!(models("ok EIO ok", failing_syncs(12), reads), [Posix, Ext4]);
+}
+
+#[test]
 fn each_handle_that_was_open_reports_a_failed_sync_once() {
     let syncs = async || {
         let (file, other) = (durable("f", b"old").await, File::open("f").await.unwrap());
