@@ -271,6 +271,7 @@ impl File {
     /// # Errors
     ///
     /// EINVAL if it was not opened for writing, EFBIG beyond 16 GiB, EIO if the new end is in an unreadable sector.
+    /// On a full disk, growth from within a block may fail with ENOSPC, as on Btrfs.
     pub async fn set_len(&self, len: u64) -> io::Result<()> {
         self.access.may_truncate()?;
         self.change("set_len", len..len, |content, stamp| content.set_len(len, stamp)).await

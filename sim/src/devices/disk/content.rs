@@ -203,6 +203,7 @@ impl Content {
         let old = self.len();
         match len.cmp(&old) {
             Ordering::Greater if len > MAX_FILE_SIZE => return Err(error::too_large()),
+            Ordering::Greater if self.cannot_copy_last_page(stamp.draw) => return Err(error::no_space()),
             Ordering::Greater => self.regrow(old, len, stamp),
             Ordering::Less => self.truncate(len, stamp)?,
             Ordering::Equal => return Ok(()),
@@ -210,6 +211,12 @@ impl Content {
         self.bytes.resize(len as usize);
         self.lengths.set(stamp.seq, old, len);
         Ok(())
+    }
+
+    /// Whether there is no space to write the zeros behind the end of the file to the rest of its page.
+    fn cannot_copy_last_page(&self, draw: Draw) -> bool {
+        let (space, len) = (&self.extents.space, self.len());
+        space.free() == 0 && !len.is_multiple_of(PAGE as u64) && space.model.does(Behaviour::FullFailsOverwrite, draw)
     }
 
     /// Reserves the holes of a range, as fallocate(2) does.

@@ -58,7 +58,7 @@ pub(super) enum Behaviour {
     ReadOnlyFailsWithEio,
     /// A write fails with ENOSPC as a whole, although a part fits.
     FullFailsWholeWrite,
-    /// On a full disk an overwrite fails, since it is a copy on write.
+    /// On a full disk an overwrite fails, since it is a copy on write. So does growth within the last block.
     FullFailsOverwrite,
     /// On a full disk `mkdir` fails.
     FullFailsMkdir,

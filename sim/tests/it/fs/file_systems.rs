@@ -344,7 +344,11 @@ fn what_a_full_disk_refuses_depends_on_the_file_system() {
         assert!(!seen.contains("hole ok") && seen.contains("large ok"), "{seen:?}");
         seen.iter().filter_map(|said| said.strip_suffix(" ENOSPC")).collect::<Vec<_>>().join(" ")
     };
-    let expected =
-        ["create hole large mkdir overwrite", "hole large mkdir", "create hole large mkdir", "hole overwrite"];
+    let expected = [
+        "create hole large mkdir overwrite set_len",
+        "hole large mkdir",
+        "create hole large mkdir",
+        "hole overwrite set_len",
+    ];
     assert_eq!([Posix, Ext4, Xfs, Btrfs].map(refused), expected);
 }

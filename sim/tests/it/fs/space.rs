@@ -53,7 +53,8 @@ fn a_full_disk_refuses_what_takes_another_sector_and_frees_at_once() {
         // It is full now.
         assert_eq!(file.write_at(&[2; 1024], 0).await.unwrap(), 1024, "over dirty sectors");
         full(file.append(&[2]).await.unwrap_err());
-        file.set_len(2 << 30).await.unwrap();
+        // Growth takes no space, though the copy of the last block may be refused.
+        while file.set_len(2 << 30).await.map_err(full).is_err() {}
         full(file.write_at(&[2], 1 << 20).await.unwrap_err());
         fs::rename("new", "other").await.unwrap();
         // A removal gives space back when nobody has the file open.
