@@ -229,7 +229,11 @@ impl Content {
             return Err(error::no_space());
         }
         self.extents.allocate(sectors, Extent::Unwritten);
-        self.set_len(if keep_size { self.len() } else { self.len().max(range.end) }, stamp)
+        if keep_size {
+            return Ok(());
+        }
+        self.lengths.stop_at(range.end);
+        self.set_len(self.len().max(range.end), stamp)
     }
 
     /// Zeroes a range, and frees its whole pages. A crash treats that as a write of zeros.

@@ -3,6 +3,7 @@
 //! They become durable in order, so a crash keeps a prefix. A `set_len` is one transaction, as on journaling file
 //! systems. Appended data is written back incrementally, and the length follows it.
 
+use super::draws::split;
 use super::pages::PAGE;
 use super::sector::{self, SECTOR};
 use crate::base::seed::Draw;
@@ -21,6 +22,13 @@ struct Change {
     is_append: bool,
 }
 
+impl Change {
+    /// Whether it is an append that begins before this length and ends behind it.
+    fn passes(&self, len: u64) -> bool {
+        self.is_append && self.from < len && len < self.to
+    }
+}
+
 /// The length of a file at a point in the order of its changes.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct LengthAt {
@@ -36,6 +44,8 @@ pub(super) struct Lengths {
     changes: Vec<Change>,
     /// The smallest of the forgotten lengths.
     least_forgotten: Option<u64>,
+    /// Lengths within appends at which an fallocate(2) has ended. ext4 may record those before the appends.
+    stops: Vec<u64>,
 }
 
 impl Lengths {
@@ -58,6 +68,17 @@ impl Lengths {
         self.push(Change { first: seq, last: seq, from, to, is_append: false });
     }
 
+    /// Records an fallocate(2) that ends within the file.
+    pub(super) fn stop_at(&mut self, len: u64) {
+        if self.stops.len() < MAX_CHANGES && self.changes.iter().any(|change| change.passes(len)) {
+            self.stops.push(len);
+        }
+    }
+
+    fn stops(&self, change: &Change) -> impl Iterator<Item = u64> {
+        self.stops.iter().copied().filter(|&len| change.passes(len))
+    }
+
     fn push(&mut self, change: Change) {
         if self.changes.len() == MAX_CHANGES {
             let forgotten = self.changes.remove(0);
@@ -72,7 +93,10 @@ impl Lengths {
         self.changes.retain(|change| change.last > since);
         match self.changes.first_mut() {
             Some(change) => (change.first, change.from) = (change.first.max(since + 1), len),
-            None => self.least_forgotten = None,
+            None => {
+                self.least_forgotten = None;
+                self.stops.clear();
+            }
         }
     }
 
@@ -111,15 +135,16 @@ impl Lengths {
         self.changes.iter().any(|change| !change.is_append && change.last <= moment.seq)
     }
 
-    /// The end of each change, and each boundary of a page within an append.
+    /// The end of each change, and each boundary of a page or stop within an append.
     pub(super) fn moments(&self) -> impl Iterator<Item = LengthAt> {
         self.changes.iter().flat_map(|change| {
             let first = if change.is_append { (change.from + 1).next_multiple_of(PAGE as u64) } else { change.to };
-            (first..change.to).step_by(PAGE).chain([change.to]).map(|len| LengthAt { len, seq: change.last })
+            let within = (first..change.to).step_by(PAGE).chain(self.stops(change));
+            within.chain([change.to]).map(|len| LengthAt { len, seq: change.last })
         })
     }
 
-    /// Draws a boundary of a sector within an append, or the end of any change.
+    /// Draws a boundary of a sector or a stop within an append, or the end of any change.
     pub(super) fn drawn(&self, draw: Draw) -> Option<LengthAt> {
         let change = self.changes.get(draw.again().below(self.changes.len() as u64) as usize)?;
         let (from, to) = (change.from / SECTOR as u64 + 1, sector::count(change.to));
@@ -127,6 +152,7 @@ impl Lengths {
             true => sector::start(draw.again().again().between(from, to - 1)),
             false => change.to,
         };
+        let len = self.stops(change).find(|&stop| split(draw, stop).below(2) == 0).unwrap_or(len);
         Some(LengthAt { len, seq: change.last })
     }
 
