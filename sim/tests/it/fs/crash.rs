@@ -201,9 +201,13 @@ fn directories_move_and_their_trees_are_never_lost() {
                 all.push(path);
             }
         }
+        // The move of the file may survive without that of its new directory.
+        if all.is_empty() && fs::try_exists("a/f").await.unwrap() {
+            all.push("a/f");
+        }
         all.join(" ")
     };
-    exactly(&after_crash(first, look), &["a/b/f", "b/f", "b/a/f", "b/f b/a/f"]);
+    exactly(&after_crash(first, look), &["a/b/f", "a/f", "b/f", "b/a/f", "b/f b/a/f"]);
 }
 
 #[test]

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use libc::{W_OK, X_OK};
 
-use super::{Caller, Dentry, Directory, Follow, Namespace, ROOT, directory};
+use super::{Caller, Dentry, Directory, Follow, Namespace, ROOT, below, directory};
 use crate::devices::disk::changes::EntryUpdate;
 use crate::devices::disk::metadata::{Attributes, S_IFDIR, S_IFLNK, S_IFREG};
 use crate::devices::disk::model::Behaviour;
@@ -224,7 +224,14 @@ impl Namespace {
     /// The changes without which an entry that moves into a directory could be orphaned, or be part of a cycle.
     fn before_move(&self, entry: &Entry, to_dir: DirNo) -> Vec<u64> {
         let moves = self.changes.iter().filter(|(_, change)| directory(entry).is_some() && change.moves_directory());
-        self.ancestors(to_dir).filter_map(|dir| self.dirs[&dir].linked).chain(moves.map(|(id, _)| id)).collect()
+        // A durable directory holds a file wherever a crash leaves that directory.
+        let is_needed = |dir: &DirNo| {
+            directory(entry).is_some()
+                || self.dirs[dir].linked.is_none()
+                || !self.reached(vec![ROOT], |dir| below(&dir.durable).collect()).contains(dir)
+        };
+        let links = self.ancestors(to_dir).take_while(is_needed).filter_map(|dir| self.dirs[&dir].linked);
+        links.chain(moves.map(|(id, _)| id)).collect()
     }
 
     /// The errors that the two paths of a rename give. Returns what has the old name, and what has the new one.
