@@ -329,7 +329,7 @@ impl File {
     }
 
     /// Makes bytes and length durable, also after a truncation, as fdatasync(2) does. It differs from
-    /// [`File::sync_all`] only on the named [file systems](super::FileSystem), where it saves no rename of the file.
+    /// [`File::sync_all`] only on the named [file systems](super::FileSystem), where it need not save a rename.
     ///
     /// # Errors
     ///

@@ -102,6 +102,10 @@ impl Changes {
         self.list.iter().map(|(&id, change)| (id, change))
     }
 
+    pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = &mut Change> {
+        self.list.values_mut()
+    }
+
     pub(super) fn last(&self) -> Option<u64> {
         self.list.keys().next_back().copied()
     }

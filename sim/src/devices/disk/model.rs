@@ -38,6 +38,8 @@ pub(super) enum Behaviour {
     NamesOutOfOrder,
     /// A file that moves between directories keeps both names.
     BothNames,
+    /// Any sync of a file saves its present names, and not what it did to the names that it had in between.
+    SyncSkipsFormerNames,
     /// The block in which an undone truncation ends has the zeros of the cut, or what was appended after it.
     TruncationTraces,
     /// A write with `O_DSYNC` syncs only its own blocks.
@@ -90,6 +92,7 @@ impl FileSystem {
             TruncationTraces | RangeSync | FullFailsWholeWrite | FullFailsMkdir => &[Ext4, Xfs],
             AbortToReadOnly | ReadOnlySyncSucceeds => &[Ext4, Btrfs],
             DroppedBlockUnreadable => &[Ext4],
+            SyncSkipsFormerNames => &[Btrfs],
             AbortToShutdown | FullFailsCreate => &[Xfs],
         };
         self == Posix || named.contains(&self)

@@ -154,13 +154,40 @@ impl Namespace {
         if self.model.allows(Behaviour::SyncedFileLosesName) {
             return 0;
         }
+        let is_former = |set: &EntryUpdate| {
+            matches!(&set.value, Some(Entry::File(inode)) if inode.number == number)
+                && self.dirs.get(&set.dir).is_some_and(|dir| !dir.cached.contains_key(&set.name))
+        };
+        let skips = self.model.allows(Behaviour::SyncSkipsFormerNames)
+            && self.changes.iter().flat_map(|(_, change)| &change.sets).any(is_former)
+            && self.changes.iter().all(|(id, _)| id <= since);
+        if skips {
+            self.forget_former_names(number);
+        }
         let is_own = |change: &Change| {
             let is_named = change.links(number) || change.unlinks == Some(number);
-            change.first <= since && is_named && (change.is_creation || !is_datasync)
+            change.first <= since && is_named && (change.is_creation || !is_datasync || skips)
         };
         let sets = self.changes.iter().filter(|(_, change)| is_own(change)).flat_map(|(_, change)| &change.sets);
         let above: BTreeSet<DirNo> = sets.flat_map(|set| self.ancestors(set.dir)).collect();
         self.commit_all(|change| is_own(change) || change.is_creation && above.iter().any(|&dir| change.links(dir)))
+    }
+
+    /// Takes from a file, for good, the names that are vacant now. Their removal from other files stays unsynced.
+    fn forget_former_names(&mut self, file: u64) {
+        let is_file = |entry: &Entry| entry.number() == file;
+        for change in self.changes.iter_mut() {
+            let mut vacant = 0;
+            for EntryUpdate { dir, name, value } in &mut change.sets {
+                let Some(dir) = self.dirs.get_mut(dir).filter(|dir| !dir.cached.contains_key(name)) else { continue };
+                value.take_if(|entry| is_file(entry));
+                if dir.durable.get(name).is_some_and(is_file) {
+                    dir.durable.remove(name);
+                }
+                vacant += 1;
+            }
+            change.unlinks.take_if(|unlinked| *unlinked == file && vacant == change.sets.len());
+        }
     }
 
     /// Makes the wanted changes and their dependencies durable. Returns their number.
