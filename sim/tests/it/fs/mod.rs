@@ -13,6 +13,7 @@ mod names;
 mod outside;
 mod queue;
 mod real;
+mod recorded;
 mod space;
 mod status;
 mod std_files;

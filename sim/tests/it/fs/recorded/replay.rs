@@ -1,0 +1,93 @@
+//! Makes recorded calls on a simulated disk, and notes what a power loss may leave after each.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::time::Duration;
+
+use sim::fault::Fault;
+use sim::fs::{self, CrashImage, DiskConfig, DiskPatch, FileSystem, Loss};
+use sim::task::{block_on, blocking};
+use sim::{Capacity, NodeId, Simulation, time};
+
+use super::calls::{Caller, runs};
+
+/// Each call has this long, and the disk is examined between them.
+const TURN: Duration = Duration::from_millis(200);
+
+/// The disk before the first call, or after one.
+#[derive(Default)]
+pub(super) struct Point {
+    pub answer: String,
+    /// All that a power loss may leave.
+    pub states: BTreeSet<String>,
+    /// Whether the call synced a file, and a state lacks it.
+    pub loses_synced_file: bool,
+    /// Whether a drawn power loss leaves bytes that nobody wrote.
+    pub shows_garbage: bool,
+}
+
+pub(super) fn replay(model: FileSystem, seed: u64, calls: &[String]) -> Vec<Point> {
+    let disks = DiskConfig { model, capacity: Capacity::from_bytes(256 << 10), ..DiskConfig::default() };
+    let run = Simulation::builder().seed(seed).disks(disks).build().unwrap().run(|sim| {
+        let answer = Rc::new(RefCell::new(None));
+        let (script, said) = (calls.to_vec(), answer.clone());
+        let node = sim.node("a", move || {
+            let (script, said) = (script.clone(), said.clone());
+            blocking(move || make_calls(&script, &said))
+        });
+        let (mut failing_data, mut failing_journal) = (Vec::new(), Vec::new());
+        let turn = |call: &str| {
+            let set = Box::new(DiskPatch { sync_error: Some(1.0), ..DiskPatch::default() });
+            match call {
+                "fail_data" => failing_data.push(sim.inject(Fault::Disk { nodes: vec![node], set })),
+                // Its end would reboot the node.
+                "fail_journal" => failing_journal.push(sim.inject(Fault::AbortJournal(vec![node]))),
+                "mend" => failing_data.clear(),
+                _ => {}
+            }
+            sim.run_for(TURN);
+            answer.take().map(|answer| examine(node, call, answer)).unwrap_or_default()
+        };
+        ["start"].into_iter().chain(calls.iter().map(String::as_str)).map(turn).collect()
+    });
+    let run = run.unwrap();
+    assert_eq!(run.failures, [], "{calls:?}");
+    run.value
+}
+
+fn make_calls(calls: &[String], answer: &RefCell<Option<String>>) {
+    let start = time::now() + TURN / 10;
+    let mut caller = Caller::start("/top".as_ref()).unwrap();
+    answer.replace(Some("ok".to_owned()));
+    for (turn, call) in (1..).zip(calls) {
+        block_on(time::sleep_until(start + TURN * turn));
+        let is_fault = ["fail_data", "fail_journal", "mend"].contains(&call.as_str());
+        let said = if is_fault { "ok".to_owned() } else { caller.answer(call) };
+        answer.replace(Some(said));
+    }
+}
+
+fn examine(node: NodeId, call: &str, answer: String) -> Point {
+    let images = fs::crash_images(node, 100_000).expect("few calls leave few states");
+    let cached = fs::crash_image(node, Loss::Nothing);
+    let synced = call.split_once(' ').filter(|(verb, _)| verb.ends_with("sync") && answer == "ok");
+    let synced = synced.and_then(|(_, path)| cached.read(&format!("top/{path}")));
+    let lacks = |synced| images.iter().any(|image| image.files().all(|(_, bytes)| bytes != synced));
+    let mut drawn = (0..3).map(|draw| fs::crash_image(node, Loss::Drawn(draw + images.len() as u64)));
+    Point {
+        states: images.iter().map(describe).collect(),
+        loses_synced_file: synced.is_some_and(lacks),
+        shows_garbage: drawn.any(|image| image.files().any(|(_, bytes)| runs(bytes) == "garbage")),
+        answer,
+    }
+}
+
+/// As the recorder describes a real directory.
+fn describe(image: &CrashImage) -> String {
+    let files = image.files().map(|(path, bytes)| (path.to_owned(), format!("={}", runs(bytes))));
+    let mut all: Vec<_> = image.directories().map(|path| (format!("{path}/"), String::new())).chain(files).collect();
+    all.sort();
+    let below = all.iter().filter_map(|(path, bytes)| Some(path.strip_prefix("top/")?.to_owned() + bytes));
+    below.filter(|entry| !entry.is_empty()).collect::<Vec<_>>().join(" ")
+}
