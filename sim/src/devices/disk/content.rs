@@ -127,7 +127,7 @@ impl Content {
         let end = self.end_before_bad_sector(offset, wanted, old)?;
         let end = self.end_of_space(offset, end, stamp.draw)?;
         self.extents.allocate(sector::of(offset..end), Extent::Written);
-        if self.evict_at.is_some() && !self.extents.space.model.allows(Behaviour::DroppedSectorsStayLost) {
+        if self.evict_at.is_some() && !self.extents.space.model.does(Behaviour::DroppedSectorsStayLost, stamp.draw) {
             self.dirty_dropped(sector::of_pages(offset..end), stamp);
         }
         if !self.unreadable.is_empty() {

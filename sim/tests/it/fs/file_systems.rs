@@ -279,9 +279,10 @@ fn only_posix_fails_the_sync_of_a_directory_alone_or_loses_sectors_of_a_rewritte
         file.write_all_at(&[b'B'; SECTOR], 0).await.unwrap();
         assert_eq!(errno(file.sync_all().await), "EIO");
         file.write_all_at(&[b'C'; SECTOR], SECTOR as u64).await.unwrap();
-        states()
+        [if states().contains("f=BC") { "saved" } else { "lost" }.to_owned()].into()
     };
-    assert_eq!(models("f=BC", failing_syncs(1), rewritten), [Ext4, Xfs, Btrfs]);
+    assert_eq!(models("saved", failing_syncs(8), rewritten), [Posix, Ext4, Xfs, Btrfs]);
+    assert_eq!(models("lost", failing_syncs(8), rewritten), [Posix]);
 }
 
 #[test]
