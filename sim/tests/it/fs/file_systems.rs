@@ -111,7 +111,7 @@ fn an_undone_truncation_leaves_its_traces_in_one_page() {
         file
     }
     assert_eq!(leave("f=AAAAAA..A", async || drop(cut().await)), [Posix, Ext4, Xfs]);
-    let appended = async || drop(cut().await.append(&[b'B'; 3 * SECTOR]).await.unwrap());
+    let appended = async || _ = cut().await.append(&[b'B'; 3 * SECTOR]).await.unwrap();
     assert_eq!(leave("f=AAAAAABBA", appended), [Posix, Ext4, Xfs]);
     let aligned = async || {
         let file = durable("f", &[b'A'; 2 * SECTOR]).await;

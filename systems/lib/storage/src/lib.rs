@@ -17,6 +17,9 @@
 //!   recovery has returned stays, and a record that it has not returned never reappears; neither does a truncated one.
 //! - After a failed write or sync, nothing is acknowledged until the log is opened again.
 //!
+//! On ext4 a log on a full disk can still be opened and truncated. XFS may refuse the new segment, and Btrfs the
+//! overwrite of a mark: those calls then fail until something else has freed space, and nothing is lost.
+//!
 //! There is no guarantee on a disk that reports a sync which it did not do (`lying_sync`). And if a disk writes both
 //! copies of a mark to the wrong place, the newest mark is lost undetectably: damage in its batch, before the
 //! next batch is written, is then taken for a torn write.

@@ -402,7 +402,9 @@ fn after_a_failed_sync_it_has_to_be_opened_anew() {
 
 #[test]
 fn a_full_disk_is_said_to_be_full() {
-    let disks = DiskConfig { capacity: Capacity::from_bytes(64 * 1024), ..DiskConfig::default() };
+    // Other file systems may also refuse the new segment and the marks.
+    let disks =
+        DiskConfig { model: FileSystem::Ext4, capacity: Capacity::from_bytes(64 * 1024), ..DiskConfig::default() };
     lives(disks, 2, async |life| {
         let (mut wal, recovery) = open().await;
         if life == 2 {
