@@ -7,7 +7,7 @@
 //!
 //! | promise | check | scenario |
 //! |---|---|---|
-//! | An acknowledged record survives crashes, kills, failed and torn writes, and a full disk | [`Durable`](testing::checks::Durable) | `power-loss`, `sync-errors`, `full-disk` |
+//! | An acknowledged record survives crashes, kills, failed and torn writes, and a full disk | [`Durable`](testing::checks::Durable) | `power-loss`, `sync-errors`, `aborts-swarm`, `full-disk` |
 //! | The journal reports the records that bit rot, bad sectors or misdirected writes have destroyed, and loses no others | [`ReadBack`](testing::checks::ReadBack) | `rot-log`, `misdirected` |
 //! | A record that was acknowledged before another was sent has a smaller number, and a record is there once | [`Ordered`](testing::checks::Ordered) | `crash` |
 //! | One corrupt snapshot loses no record | [`SnapshotRedundancy`](testing::checks::SnapshotRedundancy) | `rot-snapshot` |

@@ -32,6 +32,7 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .found_by("rot-log", 5)
         .found_by("swarm", 25);
     m.planted("wal.no-dir-sync").breaks(["durable", "read-back"]).found_by("crash", 8).found_by("swarm", 9);
+    m.planted("wal.trust-read-only").breaks(["durable", "marks-durable"]).found_by("aborts-swarm", 30);
     m.planted("wal.trust-cache").breaks(["durable", "read-back"]).found_by("kill", 5).found_by("swarm", 10);
     m.planted("wal.cut-without-sync").breaks(["durable", "read-back"]).found_by("power-loss", 5).found_by("swarm", 5);
     m.planted("snapshot.no-dir-sync")

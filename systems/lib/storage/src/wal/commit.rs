@@ -17,6 +17,7 @@ use std::rc::Rc;
 use std::task::Poll;
 use std::time::Duration;
 
+use sim::fs::OpenOptions;
 use sim::sync::Notify;
 use sim::{buggify, planted, rand, time};
 
@@ -230,6 +231,10 @@ async fn write(shared: &Shared) -> Result<(), StorageError> {
     if !beside {
         marks.write(&batch.mark).await?;
         marks.sync().await?;
+    }
+    // If the sync of another file has aborted the journal, ext4 is read-only, and these syncs may have saved nothing.
+    if !planted!("wal.trust-read-only") {
+        OpenOptions::new().write(true).open(&*segment.path).await.context("open", &segment.path)?;
     }
     if !planted!("wal.ack-before-sync") {
         apply(shared, &batch);
