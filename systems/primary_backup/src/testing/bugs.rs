@@ -42,5 +42,6 @@ pub(super) fn declare<S: System>(m: &mut Manifest<S>) {
         .breaks(["state-restored", "view-order", "one-server-per-view", "linearizable", "primary-has-state"])
         .found_by("view-service-crash", 5)
         .found_by("swarm", 10);
+    m.planted("pb.trusts-read-only").breaks(["state-restored", "view-order"]).found_by("aborts-swarm", 40);
     m.planted("pb.ready-not-saved").breaks(["state-restored"]).found_by("view-service-crash", 5).found_by("swarm", 10);
 }
