@@ -16,7 +16,7 @@ pub(crate) struct CrashStates {
     runs: u64,
     /// The runs that opened all their states.
     complete_runs: u64,
-    /// The runs with more states than their bound.
+    /// The runs with more states than their bound, or than their disks remember.
     cut_runs: u64,
     /// Whether each run opened all its states.
     complete: bool,
@@ -44,13 +44,13 @@ impl fmt::Display for CrashStates {
         write!(f, "crash states: {opened} opened at {}; ", count(points, "point"))?;
         match (runs, complete) {
             (1, true) => write!(f, "that was all"),
-            (1, false) if cut_runs > 0 => write!(f, "not all, there are more than `states` allows"),
+            (1, false) if cut_runs > 0 => write!(f, "not all, there are more than `states` or the disk allows"),
             (1, false) => write!(f, "not all, a failure came first"),
             (_, true) => write!(f, "that was all, in each of {runs} runs"),
             _ if cut_runs == 0 => write!(f, "not all in {} of {runs} runs", runs - complete_runs),
             _ => write!(
                 f,
-                "not all in {} of {runs} runs, {cut_runs} had more than `states` allows",
+                "not all in {} of {runs} runs, {cut_runs} had more than `states` or the disk allows",
                 runs - complete_runs
             ),
         }

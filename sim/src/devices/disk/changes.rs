@@ -89,11 +89,13 @@ pub(super) struct Changes {
     list: BTreeMap<u64, Change>,
     /// The number of changes at which each chain is merged into one change.
     merge_at: usize,
+    /// The last change that has taken in another one.
+    last_merged: u64,
 }
 
 impl Default for Changes {
     fn default() -> Self {
-        Changes { list: BTreeMap::new(), merge_at: MERGE_THRESHOLD }
+        Changes { list: BTreeMap::new(), merge_at: MERGE_THRESHOLD, last_merged: 0 }
     }
 }
 
@@ -108,6 +110,11 @@ impl Changes {
 
     pub(super) fn last(&self) -> Option<u64> {
         self.list.keys().next_back().copied()
+    }
+
+    /// Whether some changes may have been merged, so that a crash no longer separates them.
+    pub(super) fn has_merged(&self) -> bool {
+        self.list.keys().next().is_some_and(|&first| first <= self.last_merged)
     }
 
     pub(super) fn get(&self, id: u64) -> Option<&Change> {
@@ -172,7 +179,8 @@ impl Changes {
     }
 
     fn merge_into(&mut self, id: u64, next: u64) {
-        let Some(old) = self.list.remove(&id) else { return };
+        let Some(mut old) = self.list.remove(&id) else { return };
+        self.last_merged = self.last_merged.max(next);
         for change in self.list.values_mut() {
             if let Some(at) = change.after.iter().position(|&before| before == id) {
                 change.after[at] = next;
@@ -185,11 +193,9 @@ impl Changes {
         new.after.retain(|&before| before != next);
         new.after.sort_unstable();
         new.after.dedup();
-        for set in old.sets {
-            if !new.sets.iter().any(|other| other.is_of(&set)) {
-                new.sets.push(set);
-            }
-        }
+        // Where all changes are ordered, the old one has grown large.
+        old.sets.retain(|set| !new.sets.iter().any(|other| other.is_of(set)));
+        new.sets.append(&mut old.sets);
     }
 
     /// Forgets short-lived entries: this change removes an entry that never was durable and that no other change

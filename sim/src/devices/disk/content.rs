@@ -228,6 +228,9 @@ impl Content {
         if self.extents.fitting(sectors.clone()) < sectors.end {
             return Err(error::no_space());
         }
+        if keep_size {
+            self.extents.reserved_end = self.extents.reserved_end.max(sectors.end);
+        }
         self.extents.allocate(sectors, Extent::Unwritten);
         if keep_size {
             return Ok(());
@@ -304,6 +307,7 @@ impl Content {
         self.shadows.retain(|_, shadow| !shadow.is_empty());
         self.unreadable.split_off(&cut);
         self.extents.free(sector::count(len)..u64::MAX);
+        self.extents.reserved_end = self.extents.reserved_end.min(sector::count(len));
         Ok(())
     }
 

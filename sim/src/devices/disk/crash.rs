@@ -2,18 +2,18 @@
 //!
 //! The page cache may have been written back in any order and at any time since the last sync. So each dirty sector
 //! ends as any of its versions: the cached, an overwritten, the syncing or the durable version. See [`super::tear`] for
-//! smaller and larger units. The length ends as it was at some moment since the last sync. Truncated bytes do not reappear
-//! behind a truncation that survives, and `set_len` adds zeros. Where a truncation is undone, later writes are lost
-//! with it, except in the page of the cut: there its zeros, or appended bytes, may stand in front of the old tail. Only
-//! appended data survives piecemeal. Where the length survives without the data, a file shows zeros, garbage, or stale
-//! bytes of the disk (Pillai et al., "All File Systems Are Not Created Equal", OSDI 2014).
+//! smaller and larger units. The length ends as it was at some moment since the last sync. Truncated bytes do not
+//! reappear behind a truncation that survives, and `set_len` adds zeros. Where a truncation is undone, later writes are
+//! lost with it, except in the page of the cut: there its zeros, or appended bytes, may stand in front of the old tail.
+//! Only appended data survives piecemeal. Where the length survives without the data, a file shows zeros, garbage, or
+//! stale bytes of the disk (Pillai et al., "All File Systems Are Not Created Equal", OSDI 2014).
 //!
 //! The outcome is drawn first and applied separately, so crashes and crash images share one decision.
 
 use super::content::{Content, Damage};
 use super::draws::{CrashDraws, Mode, Subject};
 use super::lengths::{At, LengthAt};
-use super::pages::Pages;
+use super::pages::{PAGE, Pages};
 use super::sector::{self, Block, SECTOR};
 use super::space::Extent;
 use super::tear::{FileAtCrash, Survivor};
@@ -135,7 +135,10 @@ impl Content {
         let Some(seq) = self.lengths.changed() else { return durable };
         let newest = LengthAt { len: self.len(), seq };
         if draws.mode == Mode::Chosen {
-            return draws.choose([durable].into_iter().chain(self.lengths.moments()).collect());
+            // The length follows the pages that are written back, so it never ends deep in a hole.
+            let pages = self.shadows.keys().map(|sector| sector / sector::PER_PAGE * PAGE as u64);
+            let boundaries = pages.flat_map(|start| [start, start + PAGE as u64]).collect();
+            return draws.choose([durable].into_iter().chain(self.lengths.moments(&boundaries)).collect());
         }
         let draw = draws.draw(Subject::Length, inode, 0);
         if draws.keeps(seq, draw) {
@@ -173,7 +176,7 @@ impl Content {
     /// Applies the outcome of a crash.
     pub(super) fn apply_crash(&mut self, survival: Survival) {
         if survival.len < self.len() {
-            self.extents.free(sector::count(survival.len)..u64::MAX);
+            self.extents.free(sector::count(survival.len).max(self.extents.reserved_end)..u64::MAX);
         }
         self.bytes = survived(std::mem::take(&mut self.bytes), &survival);
         for (sector, block, origin) in &survival.sectors {

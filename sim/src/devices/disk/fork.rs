@@ -13,8 +13,8 @@ impl Disk {
             && self.namespace.inodes().values().all(|inode| inode.content.borrow().unsynced().next().is_none())
     }
 
-    /// The files that a power loss leaves now, on a device without delays, limits and errors. Without a state, each seed
-    /// draws its own outcome.
+    /// The files that a power loss leaves now, on a device without delays, limits and errors. Without a state, each
+    /// seed draws its own outcome.
     pub(crate) fn fork(&self, seed: Seed, state: Option<&CrashState>) -> Disk {
         let instant = Latency::Constant(Time::from_nanos(0));
         let device = DiskConfig {

@@ -3,6 +3,8 @@
 //! They become durable in order, so a crash keeps a prefix. A `set_len` is one transaction, as on journaling file
 //! systems. Appended data is written back incrementally, and the length follows it.
 
+use std::collections::BTreeSet;
+
 use super::draws::split;
 use super::pages::PAGE;
 use super::sector::{self, SECTOR};
@@ -42,8 +44,9 @@ pub(super) struct LengthAt {
 #[derive(Debug, Default)]
 pub(super) struct Lengths {
     changes: Vec<Change>,
-    /// The smallest of the forgotten lengths.
-    least_forgotten: Option<u64>,
+    /// The sequence number of the last forgotten change, and the deepest of the forgotten truncations.
+    forgotten: Option<u64>,
+    forgotten_cut: Option<Change>,
     /// Lengths within appends at which an fallocate(2) has ended. ext4 may record those before the appends.
     stops: Vec<u64>,
 }
@@ -82,8 +85,10 @@ impl Lengths {
     fn push(&mut self, change: Change) {
         if self.changes.len() == MAX_CHANGES {
             let forgotten = self.changes.remove(0);
-            let least = forgotten.from.min(forgotten.to);
-            self.least_forgotten = Some(self.least_forgotten.map_or(least, |before| before.min(least)));
+            self.forgotten = Some(forgotten.last);
+            if forgotten.to < forgotten.from && self.forgotten_cut.is_none_or(|cut| forgotten.to <= cut.to) {
+                self.forgotten_cut = Some(forgotten);
+            }
         }
         self.changes.push(change);
     }
@@ -91,13 +96,21 @@ impl Lengths {
     /// Forgets the changes up to the sequence number `since`; the durable length is `len`.
     pub(super) fn settle(&mut self, since: u64, len: u64) {
         self.changes.retain(|change| change.last > since);
+        self.forgotten.take_if(|last| *last <= since);
+        self.forgotten_cut.take_if(|cut| cut.last <= since);
         match self.changes.first_mut() {
             Some(change) => (change.first, change.from) = (change.first.max(since + 1), len),
-            None => {
-                self.least_forgotten = None;
-                self.stops.clear();
-            }
+            None => self.stops.clear(),
         }
+    }
+
+    /// Whether [`Lengths::moments`] lacks changes, since there were too many.
+    pub(super) fn has_forgotten(&self) -> bool {
+        self.forgotten.is_some()
+    }
+
+    fn remembered(&self) -> impl Iterator<Item = &Change> {
+        self.forgotten_cut.iter().chain(&self.changes)
     }
 
     pub(super) fn clear(&mut self) {
@@ -106,8 +119,7 @@ impl Lengths {
 
     /// The minimum length since the durable one.
     pub(super) fn least(&self) -> u64 {
-        let lengths = self.changes.iter().map(|change| change.from.min(change.to));
-        lengths.chain(self.least_forgotten).min().unwrap_or(u64::MAX)
+        self.remembered().map(|change| change.from.min(change.to)).min().unwrap_or(u64::MAX)
     }
 
     /// The latest change that began by `last`: its old and new length, and whether it was complete then.
@@ -132,14 +144,15 @@ impl Lengths {
 
     /// Whether a `set_len` is among the changes up to this moment.
     pub(super) fn is_set_by(&self, moment: LengthAt) -> bool {
-        self.changes.iter().any(|change| !change.is_append && change.last <= moment.seq)
+        self.remembered().any(|change| !change.is_append && change.last <= moment.seq)
     }
 
-    /// The end of each change, and each boundary of a page or stop within an append.
-    pub(super) fn moments(&self) -> impl Iterator<Item = LengthAt> {
+    /// The end of each change. Within an append also the end of its first page, the `boundaries`, and the stops.
+    pub(super) fn moments(&self, boundaries: &BTreeSet<u64>) -> impl Iterator<Item = LengthAt> {
         self.changes.iter().flat_map(|change| {
-            let first = if change.is_append { (change.from + 1).next_multiple_of(PAGE as u64) } else { change.to };
-            let within = (first..change.to).step_by(PAGE).chain(self.stops(change));
+            let first = change.from.next_multiple_of(PAGE as u64);
+            let later = boundaries.range(first + 1..).copied().take_while(|&len| len < change.to);
+            let within = [first].into_iter().chain(later).filter(|&len| change.passes(len)).chain(self.stops(change));
             within.chain([change.to]).map(|len| LengthAt { len, seq: change.last })
         })
     }
@@ -170,7 +183,7 @@ impl Lengths {
     }
 
     fn truncations(&self) -> impl Iterator<Item = &Change> {
-        self.changes.iter().filter(|change| change.to < change.from)
+        self.remembered().filter(|change| change.to < change.from)
     }
 
     /// Whether a `set_len` before `moment` added this offset to the file, so that it reads as zeros until it is

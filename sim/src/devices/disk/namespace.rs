@@ -225,6 +225,11 @@ impl Namespace {
         self.changes.iter().map(|(id, _)| id)
     }
 
+    /// Whether so many changes were unsynced that some were merged.
+    pub(super) fn has_merged(&self) -> bool {
+        self.changes.has_merged()
+    }
+
     /// The changes that a crash keeps, if `keeps` decides about each.
     pub(crate) fn survivors(&self, keeps: impl Fn(u64) -> bool) -> BTreeSet<u64> {
         self.changes.kept(keeps)

@@ -106,7 +106,10 @@ impl Pages {
 
     pub(crate) fn to_vec(&self) -> Vec<u8> {
         let mut bytes = vec![0; self.len];
-        self.read(0, &mut bytes);
+        // Memory that is left untouched costs nothing.
+        for (to, page) in bytes.chunks_mut(PAGE).zip(&self.pages) {
+            page.iter().for_each(|page| to.copy_from_slice(&page[..to.len()]));
+        }
         bytes
     }
 }

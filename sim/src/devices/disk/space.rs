@@ -51,11 +51,13 @@ pub(super) struct Extents {
     sectors: Vec<Extent>,
     /// The number of sectors that are no holes.
     count: u64,
+    /// The end of what `FALLOC_FL_KEEP_SIZE` has reserved. A crash that undoes an append does not free it.
+    pub reserved_end: u64,
 }
 
 impl Extents {
     pub(super) fn new(space: Rc<Space>) -> Extents {
-        Extents { space, sectors: Vec::new(), count: 0 }
+        Extents { space, sectors: Vec::new(), count: 0, reserved_end: 0 }
     }
 
     pub(super) fn count(&self) -> u64 {
@@ -117,7 +119,7 @@ impl Extents {
 
     /// The same sectors, in another space.
     pub(super) fn clone_to(&self, space: &Rc<Space>) -> Extents {
-        let mut clone = Extents { space: space.clone(), sectors: self.sectors.clone(), count: 0 };
+        let mut clone = Extents { space: space.clone(), sectors: self.sectors.clone(), count: 0, ..*self };
         clone.set_count(self.count);
         clone
     }

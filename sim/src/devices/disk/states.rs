@@ -57,6 +57,12 @@ impl Disk {
         self.states_from(Choices::default())
     }
 
+    /// Whether the [`Disk::states`] lack some, since too many changes of names or of a length were unsynced.
+    pub(crate) fn has_forgotten_states(&self) -> bool {
+        self.namespace.has_merged()
+            || self.namespace.inodes().values().any(|inode| inode.content.borrow().lengths.has_forgotten())
+    }
+
     /// As [`Disk::states`], with each remembered version of each block.
     pub(crate) fn states_with_versions(&self) -> impl Iterator<Item = CrashState> {
         self.states_from(Choices { has_versions: true, ..Choices::default() })

@@ -45,6 +45,7 @@ impl<T> Sample<T> {
             Some(((rank, ..), _)) if self.is_cut && self.kept.len() == self.bound => rank + 1,
             _ => self.bound,
         };
+        self.is_cut |= disk.has_forgotten_states();
         let (mut all, mut new) = ((1..).zip(disk.states()), BTreeMap::new());
         let add = |new: &mut BTreeMap<_, _>, (number, state): (u64, CrashState)| {
             if !self.seen.contains(&(node, state.hash)) {

@@ -41,8 +41,8 @@ fn replay_and_sweep_say_whether_all_states_were_opened() {
         (
             "nothing",
             5,
-            "not all, there are more than `states` allows",
-            "not all in 2 of 2 runs, 2 had more than `states` allows",
+            "not all, there are more than `states` or the disk allows",
+            "not all in 2 of 2 runs, 2 had more than `states` or the disk allows",
         ),
         ("file", 300, "not all, a failure came first", "not all in 2 of 2 runs"),
     ] {

@@ -1,7 +1,7 @@
 //! One file, which is replaced as a whole.
 //!
-//! The bug: a file that cannot be opened counts as missing. But after a failed commit of the journal, an open for writing
-//! fails with EROFS or EIO, and the server then answers from an empty state. The mended form accepts only ENOENT.
+//! The bug: a file that cannot be opened counts as missing. But after a failed commit of the journal, an open for
+//! writing fails with EROFS or EIO, and the server answers from an empty state. The mended form accepts only ENOENT.
 
 use std::fs::File;
 use std::io;

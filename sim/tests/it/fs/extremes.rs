@@ -1,0 +1,95 @@
+//! Large holes, reserved space, and very many unsynced changes.
+
+use std::os::fd::AsRawFd;
+
+use sim::fault::Fault;
+use sim::fs::{self, DiskConfig, File, FileSystem};
+use sim::{Simulation, Size, node, task};
+
+use super::crash::{durable, ms};
+
+fn ext4(seed: u64) -> Simulation {
+    let disks = DiskConfig { model: FileSystem::Ext4, ..DiskConfig::default() };
+    Simulation::builder().seed(seed).disks(disks).build().unwrap()
+}
+
+pub(super) fn on_ext4<F: Future<Output = ()> + 'static>(main: impl Fn() -> F + Send + Sync + 'static) {
+    let run = ext4(1).run(|sim| {
+        sim.node("a", main);
+        sim.run_for(ms(1_000_000));
+    });
+    assert_eq!(run.unwrap().failures, []);
+}
+
+#[test]
+fn a_large_hole_adds_no_crash_states() {
+    on_ext4(async || {
+        durable("f", b"").await.write_all_at(b"x", 1 << 26).await.unwrap();
+        // Empty; up to the page of the byte; with the byte as zero, and as written.
+        assert_eq!(fs::crash_images(node::this(), 4).map(|images| images.len()), Some(4));
+    });
+}
+
+#[test]
+fn changes_in_a_directory_that_is_lost_are_not_all_tried() {
+    let run = sim::simulate(1, |sim| {
+        let node = sim.node("a", async || {
+            fs::create_dir("d").await.unwrap();
+            for name in 0..60 {
+                File::create(format!("d/{name}")).await.unwrap();
+            }
+        });
+        sim.run_for(ms(1000));
+        assert_eq!(fs::crash_images(node, 3), None);
+    });
+    assert_eq!(run.unwrap().failures, []);
+}
+
+#[test]
+fn crash_states_are_not_called_all_once_the_disk_has_forgotten_some() {
+    on_ext4(async || {
+        let file = durable("f", b"").await;
+        let states = || fs::crash_images(node::this(), 1000).map(|images| images.len());
+        for len in 1..=21 {
+            assert_eq!(states(), Some(len));
+            file.set_len(len as u64).await.unwrap();
+        }
+        assert_eq!(states(), None);
+        file.sync_all().await.unwrap();
+        for name in 0..64 {
+            assert!(name % 21 > 0 || states() == Some(name + 1));
+            File::create(name.to_string()).await.unwrap();
+        }
+        assert_eq!(states(), None);
+        fs::sync_dir("").await.unwrap();
+        assert_eq!(states(), Some(1));
+    });
+}
+
+#[test]
+#[allow(unsafe_code)]
+fn space_that_was_reserved_beyond_the_end_outlasts_a_lost_append() {
+    let main = |sim: &sim::Sim| {
+        let node = sim.node("a", async || {
+            if node::incarnation() > 1 {
+                let file = fs::OpenOptions::new().write(true).open("f").await.unwrap();
+                return file.write_all_at(&[1; 8192], 0).await.unwrap();
+            }
+            let file = durable("f", b"").await;
+            task::blocking(|| {
+                let file = std::fs::File::options().write(true).open("f").unwrap();
+                // SAFETY: the call takes no pointer.
+                assert_eq!(unsafe { libc::fallocate(file.as_raw_fd(), libc::FALLOC_FL_KEEP_SIZE, 0, 8192) }, 0);
+                file.sync_all().unwrap();
+            })
+            .await;
+            file.append(b"lost").await.unwrap();
+        });
+        sim.run_for(ms(100));
+        sim.crash(node);
+        let _full = sim.inject(Fault::DiskFull { nodes: vec![node], free: Size::from_bytes(0) });
+        sim.boot(node);
+        sim.run_for(ms(100));
+    };
+    (0..10).for_each(|seed| assert_eq!(ext4(seed).run(main).unwrap().failures, []));
+}

@@ -1,0 +1,112 @@
+//! Writes with `O_DSYNC` among truncations, holes and concurrent syncs: after a power loss each byte has a value that
+//! it had since it was last synced.
+
+use std::os::fd::AsRawFd;
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
+
+use proptest::prelude::*;
+use proptest::test_runner::{Config, RngAlgorithm, TestRng, TestRunner};
+use sim::fs::{self, Loss};
+use sim::{node, task};
+
+use super::crash::durable;
+use super::extremes::on_ext4;
+
+/// Offsets and lengths count these bytes, three eighths of a sector.
+const UNIT: usize = 192;
+const UNITS: usize = 80;
+
+#[derive(Clone, Copy, Debug)]
+enum Step {
+    Write {
+        at: usize,
+        n: usize,
+        is_synced: bool,
+    },
+    SetLen(usize),
+    Punch(usize, usize),
+    /// Nobody waits for it, so it promises nothing.
+    Sync,
+}
+
+fn step() -> impl Strategy<Value = Step> {
+    let range = || (0..UNITS - 30, 1..30usize);
+    prop_oneof![
+        8 => (range(), 0..3).prop_map(|((at, n), kind)| Step::Write { at, n, is_synced: kind == 0 }),
+        5 => (0..UNITS).prop_map(Step::SetLen),
+        1 => range().prop_map(|(at, n)| Step::Punch(at, n)),
+        1 => Just(Step::Sync),
+    ]
+}
+
+#[allow(unsafe_code)]
+async fn perform(step: Step, value: u8, file: &fs::File) {
+    let file = file.clone();
+    let open = |flags| std::fs::File::options().write(true).custom_flags(flags).open("f").unwrap();
+    match step {
+        Step::Write { at, n, is_synced } => {
+            let flags = if is_synced { libc::O_DSYNC } else { 0 };
+            task::blocking(move || open(flags).write_all_at(&vec![value; n * UNIT], (at * UNIT) as u64).unwrap()).await;
+        }
+        Step::SetLen(len) => file.set_len((len * UNIT) as u64).await.unwrap(),
+        Step::Punch(at, n) => {
+            let mode = libc::FALLOC_FL_PUNCH_HOLE | libc::FALLOC_FL_KEEP_SIZE;
+            // SAFETY: the call takes no pointer.
+            let punch =
+                move || unsafe { libc::fallocate(open(0).as_raw_fd(), mode, (at * UNIT) as _, (n * UNIT) as _) };
+            assert_eq!(task::blocking(punch).await, 0);
+        }
+        Step::Sync => drop(task::spawn(async move { file.sync_all().await.unwrap() })),
+    }
+}
+
+async fn live(steps: Vec<Step>) {
+    let file = durable("f", &[1; UNITS * UNIT]).await;
+    // Sets of values, as bits: those that a unit may have, and those that it may have once all truncations are durable.
+    let (mut allowed, mut uncut, mut least) = ([0b10u64; UNITS], [0b10u64; UNITS], UNITS);
+    for (value, &step) in (2..).zip(&steps) {
+        perform(step, value, &file).await;
+        match step {
+            Step::Write { at, n, is_synced: true } => {
+                uncut[at..at + n].fill(1 << value);
+                (allowed, least) = (uncut, least.max(at + n));
+            }
+            Step::Write { at, n, .. } => (at..at + n).for_each(|unit| uncut[unit] |= 1 << value),
+            Step::SetLen(len) => {
+                uncut[len..].fill(1);
+                least = least.min(len);
+            }
+            Step::Punch(at, n) => (at..at + n).for_each(|unit| uncut[unit] |= 1),
+            Step::Sync => {}
+        }
+        allowed.iter_mut().zip(uncut).for_each(|(allowed, uncut)| *allowed |= uncut);
+    }
+    let drawn = (0..8).map(|i| fs::crash_image(node::this(), Loss::Drawn(i)));
+    for image in drawn.chain(fs::crash_images(node::this(), 20).into_iter().flatten()) {
+        let bytes = image.read("f").unwrap();
+        assert!(bytes.len() >= least * UNIT, "{} bytes", bytes.len());
+        for (at, byte) in bytes.iter().enumerate().step_by(UNIT / 3) {
+            assert!(allowed[at / UNIT] & 1 << byte != 0, "{byte} at {at}");
+        }
+    }
+}
+
+#[test]
+fn a_synced_range_and_the_truncations_before_it_survive() {
+    let rng = TestRng::deterministic_rng(RngAlgorithm::ChaCha);
+    let mut runner =
+        TestRunner::new_with_rng(Config { cases: 100, failure_persistence: None, ..Config::default() }, rng);
+    let result = runner.run(&prop::collection::vec(step(), 1..14), |steps| {
+        on_ext4(move || live(steps.clone()));
+        Ok(())
+    });
+    result.unwrap_or_else(|error| panic!("{error}"));
+}
+
+#[test]
+fn a_truncation_is_remembered_behind_many_changes_of_the_length() {
+    let growth = (1..30).map(Step::SetLen);
+    let synced = Step::Write { at: 70, n: 1, is_synced: true };
+    let steps: Vec<_> = [Step::SetLen(0)].into_iter().chain(growth).chain([synced]).collect();
+    on_ext4(move || live(steps.clone()));
+}
