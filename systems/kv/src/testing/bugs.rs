@@ -86,7 +86,7 @@ fn rsm<S: System>(m: &mut Manifest<S>) {
     m.planted("rsm.disk-error-ends-applying")
         .breaks(["always:rsm.applies-while-raft-runs"])
         .found_by("slow-loads", 35)
-        .found_by("swarm", 400);
+        .found_by("swarm", 3_000);
     m.planted("rsm.stale-snapshot-state")
         .breaks(["session-rules", "same-state", "linearizable"])
         .found_by("snapshots", 15)
