@@ -53,8 +53,8 @@ mod tests {
         let line = |runs, own, others| lines(&FileSystems { runs, own: reruns(Posix, own, 0), others }).concat();
         assert_eq!(
             line(32, 2, vec![reruns(Ext4, 0, 4), reruns(Btrfs, 7, 0)]),
-            "file systems: also on btrfs (7 of 32 runs); not seen on ext4 (32 runs, which says little: only 2 on posix); \
-             other failures on ext4"
+            "file systems: also on btrfs (7 of 32 runs); not seen on ext4 (32 runs, which says little: only 2 on \
+             posix); other failures on ext4"
         );
         assert_eq!(
             line(1, 1, vec![reruns(Ext4, 0, 0)]),

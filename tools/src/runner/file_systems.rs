@@ -9,7 +9,7 @@ use std::ops::ControlFlow;
 use anyhow::Result;
 use serde::{Deserialize, Serialize};
 use sim::fs::FileSystem;
-use sim::scenario::IMAGES_COMPLETE;
+use sim::scenario::{IMAGE_STATES, IMAGES_COMPLETE};
 use sim::{Report, Reseed, Stamp, Stream};
 
 use crate::base::exit::BadScenarios;
@@ -30,6 +30,8 @@ pub(crate) struct Suspect {
     identity: String,
     events: u64,
     first_loss_ns: u64,
+    /// Whether the run came as far as its crash states. Otherwise it has failed after a fault of its own.
+    has_states: bool,
 }
 
 /// The results of the reruns.
@@ -63,7 +65,9 @@ impl Suspect {
         let failure = report.failure.as_ref()?;
         let is_bug = !["vacuous:", "unknown:", "expect:"].iter().any(|kind| failure.signature.starts_with(kind));
         let first_loss_ns = report.first_loss_ns.filter(|_| is_bug)?;
-        Some(Suspect { seed: report.seed, identity: failure.identity.clone(), events: report.events, first_loss_ns })
+        let has_states = report.counters.get(IMAGE_STATES).is_some_and(|&states| states > 0);
+        let (seed, events) = (report.seed, report.events);
+        Some(Suspect { seed, identity: failure.identity.clone(), events, first_loss_ns, has_states })
     }
 
     /// Makes the reruns. `None` if the failure needs no lost data, or if a signal or the death of a worker ended them.
@@ -75,7 +79,7 @@ impl Suspect {
         let plan = task.scenario.plan(self.seed).map_err(BadScenarios::from)?;
         let runs = match plan.images {
             // The run tries the outcomes by itself.
-            Some(images) if images.states.is_some() => 1,
+            Some(_) if self.has_states => 1,
             None if self.events <= LONG => RUNS,
             _ => FEW_RUNS,
         };
@@ -103,7 +107,8 @@ impl Suspect {
                     reruns.failed += 1;
                     reruns.replay.get_or_insert_with(|| self.replay_line(task, models[scenario], reseed.map(|_| seed)));
                 }
-                None => reruns.complete += report.counters.get(IMAGES_COMPLETE).unwrap_or(&0),
+                None if self.has_states => reruns.complete += report.counters.get(IMAGES_COMPLETE).unwrap_or(&0),
+                None => {}
             }
             made += 1;
             ControlFlow::Continue(())
