@@ -47,7 +47,7 @@ fn the_defaults_are_the_real_ones() {
     assert_eq!(scenario(&whole(example)).plan(0).unwrap().run, RunTable::default());
     let example = fences().find(|example| example.starts_with("[network]\nlatency")).expect("all of [network]");
     assert_eq!(*scenario(&whole(example)).plan(0).unwrap().network.get_ref(), LinkConfig::default());
-    let example = fences().find(|example| example.starts_with("[disk]\nread")).expect("an example with all of [disk]");
+    let example = fences().find(|example| example.starts_with("[disk]\nmodel")).expect("an example with all of [disk]");
     assert_eq!(scenario(&whole(example)).plan(0).unwrap().disk, DiskConfig::default());
     // The reference must list every key with its default.
     let keys = toml::Table::try_from(DiskConfig::default()).unwrap();
