@@ -18,8 +18,8 @@ pub(crate) const FIRST_OF_BLOCKING: i32 = 1 << 20;
 /// The most descriptors of a process.
 pub(super) const MAX_DESCRIPTORS: i32 = 1 << 16;
 
-/// The first descriptor of the blocking code of an incarnation. A `File` may outlive its incarnation, and must not reach
-/// the files of a later one.
+/// The first descriptor of the blocking code of an incarnation. A `File` may outlive its incarnation, and must not
+/// reach the files of a later one.
 pub(super) fn first_of_blocking(node: usize, incarnation: u32) -> i32 {
     FIRST_OF_BLOCKING + ((incarnation as usize * 251 + node) % (1 << 14)) as i32 * MAX_DESCRIPTORS
 }

@@ -1,7 +1,7 @@
 //! The C library's file calls, which `table` lists, as system calls.
 //!
-//! In blocking code (see [`task::blocking`]) they go to the handlers that programs use. So do calls on its open files in
-//! other code, such as a destructor, unless they have to wait. All other calls of a run are refused.
+//! In blocking code (see [`task::blocking`]) they go to the handlers that programs use. So do calls on its open files
+//! in other code, such as a destructor, unless they have to wait. All other calls of a run are refused.
 
 mod stdio;
 pub(super) mod table;

@@ -1,5 +1,5 @@
-//! Each behaviour in the reference's table of file systems occurs under `posix` and the models that the table names, and
-//! under no other.
+//! Each behaviour in the reference's table of file systems occurs under `posix` and the models that the table names,
+//! and under no other.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
