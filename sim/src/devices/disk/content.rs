@@ -7,6 +7,7 @@
 //! The bytes of a sector beyond the end of its file are zeros, cached and durable.
 
 use std::cmp::Ordering;
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::ops::Range;
@@ -271,9 +272,10 @@ impl Content {
     /// Prepares a sector for a write.
     fn touch(&mut self, sector: u64, whole: bool, stamp: WriteStamp) {
         let since = self.syncing_since(sector);
-        if let Some(shadow) = self.shadows.get_mut(&sector) {
-            return shadow.write(&self.bytes, sector, whole, stamp, since);
-        }
+        let vacant = match self.shadows.entry(sector) {
+            Entry::Occupied(shadow) => return shadow.into_mut().write(&self.bytes, sector, whole, stamp, since),
+            Entry::Vacant(vacant) => vacant,
+        };
         let durable = (sector::start(sector) < self.durable_len).then(|| sector::copy(&self.bytes, sector));
         let tainted = !whole && self.damage.contains_key(&sector);
         let mut shadow = Shadow::dirty(durable, tainted, stamp.seq);
@@ -284,7 +286,7 @@ impl Content {
             let block = sector::copy(&self.bytes, sector);
             shadow.pending = Some(Version { block, seq: sync.since, tainted: false });
         }
-        self.shadows.insert(sector, shadow);
+        vacant.insert(shadow);
     }
 
     /// Prepares a truncation. The bytes stay durable until the new length is durable.

@@ -81,6 +81,7 @@ impl Shadow {
 
     /// Remembers dirty bytes that are about to go: they may have been written back, and the sync in progress may have
     /// to write them.
+    #[inline(always)]
     fn supersede(&mut self, bytes: &Pages, sector: u64, stamp: WriteStamp, since: Option<u64>) {
         if !self.dirty {
             return;
