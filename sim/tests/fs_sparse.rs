@@ -30,7 +30,7 @@ fn holes_take_no_memory() {
                 let mut end = [1; 5];
                 far.read_exact_at(&mut end, (1 << 30) - 5).await.unwrap();
                 assert_eq!(&end, b"\0\0end");
-                assert_eq!(far.set_len((1 << 30) + 1).await.unwrap_err().raw_os_error(), Some(libc::EFBIG));
+                assert_eq!(far.set_len((16 << 30) + 1).await.unwrap_err().raw_os_error(), Some(libc::EFBIG));
                 done.set(true);
             }
         });

@@ -408,7 +408,7 @@ fn a_full_disk_is_said_to_be_full() {
     lives(disks, 2, async |life| {
         let (mut wal, recovery) = open().await;
         if life == 2 {
-            assert_eq!(recovery.last, 52);
+            assert_eq!(recovery.last, 63);
             return;
         }
         let full = loop {
@@ -423,11 +423,11 @@ fn a_full_disk_is_said_to_be_full() {
             let durable = wal.durable();
             drop(wal);
             wal = open().await.0;
-            assert_eq!((wal.durable(), durable), (51, 51));
+            assert_eq!((wal.durable(), durable), (62, 62));
         }
         wal.truncate_prefix(20).await.unwrap();
         wal.append(&[1; 900]).unwrap();
-        wal.sync(52).await.unwrap();
+        wal.sync(63).await.unwrap();
     });
 }
 
