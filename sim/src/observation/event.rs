@@ -131,6 +131,26 @@ impl<E: Event> AnyEvent for E {
     }
 }
 
+/// The fields of an event that has a name, but no type.
+pub(crate) struct Fields(pub toml::Table);
+
+impl Debug for Fields {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let mut fields = f.debug_struct("Fields");
+        self.0.iter().for_each(|(name, value)| _ = fields.field(name, &format_args!("{value}")));
+        fields.finish()
+    }
+}
+
+impl AnyEvent for Fields {
+    fn hashed(&self) -> u64 {
+        ValueHasher::hash(&format!("{self:?}"))
+    }
+    fn fields(&self) -> toml::Table {
+        self.0.clone()
+    }
+}
+
 /// The fields that TOML can express. A field above `i64::MAX` is left out, and the others stay.
 fn to_table(event: serde_json::Value) -> toml::Table {
     let serde_json::Value::Object(fields) = event else { return toml::Table::new() };

@@ -37,6 +37,8 @@ impl<T: ?Sized> Clone for Subscription<T> {
 pub(crate) struct Listeners {
     /// By the event's position in the catalogue.
     events: Vec<Option<Rc<Vec<Subscription>>>>,
+    /// The listeners for events without a type, by name.
+    pub named: Rc<Vec<(String, Subscription)>>,
     /// The listeners for notes, by type of note.
     pub notes: Rc<Vec<(TypeId, Subscription<dyn Any>)>>,
     /// Called with the kind of each invoked operation.

@@ -3,8 +3,8 @@
 use std::sync::LazyLock;
 
 use super::event::{self, EVENTS, EventKind};
-use crate::base::NodeId;
 use crate::base::seed::{Key, Probability, Purpose, Seed};
+use crate::base::{Counters, NodeId};
 use crate::trace::digest::hash_bytes;
 
 /// The kinds of probe.
@@ -53,6 +53,8 @@ pub(crate) struct Probes {
     catalogue: &'static [Probe],
     /// How often each event happened.
     events: Vec<u64>,
+    /// How often each event without a type happened.
+    pub named_events: Counters,
     /// How often each site held (sometimes, reachable) or fired (buggify, planted).
     hits: Vec<u64>,
     planted: Vec<bool>,
@@ -78,6 +80,7 @@ impl Probes {
         Probes {
             catalogue: &PROBES,
             events: vec![0; EVENTS.len()],
+            named_events: Counters::new(),
             hits: vec![0; PROBES.len()],
             planted: vec![false; PROBES.len()],
             buggify: vec![Buggify { enabled: false, forced: 0, key: None, reached: 0 }; PROBES.len()],

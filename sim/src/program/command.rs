@@ -20,7 +20,8 @@ impl Program {
     /// The executable with this [name](super::Executable::name), or at this absolute path.
     pub fn new(executable: impl AsRef<Path>) -> Program {
         let (path, (args, env, mounts, root, causes)) = (executable.as_ref().to_owned(), Default::default());
-        Program(Spawn { name: file_name(&path), path, root, args, env, mounts, cpus: 2, causes, is_server: false })
+        let (name, (files, published)) = (file_name(&path), Default::default());
+        Program(Spawn { name, path, root, args, env, mounts, files, published, cpus: 2, causes, is_server: false })
     }
 
     /// Adds an argument.
@@ -46,6 +47,19 @@ impl Program {
     /// processes.
     pub fn mount(mut self, folder: impl Into<PathBuf>, at: &str) -> Program {
         self.0.mounts.push((folder.into(), at.to_owned()));
+        self
+    }
+
+    /// Lets the program read this text at the absolute path `at`. The file is not on the disk, so no fault acts on it,
+    /// and no listing shows it. A write fails with `EROFS`.
+    pub fn file(mut self, at: &str, text: impl ToString) -> Program {
+        self.0.files.push((at.to_owned(), text.to_string()));
+        self
+    }
+
+    /// Lets other nodes reach a port that the program binds on loopback: it is bound on `0.0.0.0` instead.
+    pub fn publish(mut self, port: u16) -> Program {
+        self.0.published.push(port);
         self
     }
 
@@ -76,9 +90,15 @@ impl Program {
     /// The fault `terminate` sends it `SIGTERM`. If it then exits with code 0 or 143, or dies of that signal, the
     /// node is down as after a kill. Any other end fails the node as a panic does, with the signature
     /// `program:NAME:exit-CODE` or `program:NAME:SIGNAL`, and with the last lines of its output.
-    pub async fn serve(mut self) {
+    pub async fn serve(self) {
+        self.serve_watched(|_, _| {}).await;
+    }
+
+    /// As [`serve`](Program::serve), with a function that [watches](Child::watch) the output.
+    pub async fn serve_watched(mut self, watcher: impl Fn(&str, bool) + 'static) {
         self.0.is_server = true;
         let mut child = self.spawn();
+        child.watch(watcher);
         child.close_stdin();
         if let Some(process) = &child.0 {
             match process.ended().await {
@@ -130,6 +150,15 @@ impl Child {
         self.0.iter().for_each(|process| process.feed(Some(format!("{line}\n").as_bytes())));
     }
 
+    /// Calls a function with each further line of output, without its colours, and with whether it is of standard
+    /// error. The call happens inside of the program's `write`. So a fault that it triggers comes before the thread's
+    /// next step, and an operation that it records begins before its request is sent.
+    pub fn watch(&mut self, watcher: impl Fn(&str, bool) + 'static) {
+        if let Some(process) = &self.0 {
+            process.watch(Some(Rc::new(watcher)));
+        }
+    }
+
     /// Closes standard input.
     pub fn close_stdin(&mut self) {
         self.0.iter().for_each(|process| process.feed(None));
@@ -167,7 +196,11 @@ impl Child {
 
 impl Drop for Child {
     fn drop(&mut self) {
-        self.0.iter().for_each(|process| process.end(End::Signaled(libc::SIGKILL)));
+        if let Some(process) = &self.0 {
+            // The watcher must not get half a line.
+            process.watch(None);
+            process.end(End::Signaled(libc::SIGKILL));
+        }
     }
 }
 

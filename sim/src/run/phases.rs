@@ -161,6 +161,7 @@ impl<'a> Prepared<'a> {
             let history = std::mem::take(&mut world.history);
             let mut counters: Counters =
                 world.probes.event_counts().map(|(name, count)| (name.to_owned(), count)).collect();
+            counters.append(&mut world.probes.named_events);
             let warnings = warnings::all(&self.run.description, &returned, &counters, &history);
             world.effects.add_to(&mut counters);
             if let fired @ 1.. = world.probes.fired(ProbeKind::Planted) + world.mutations.fired {

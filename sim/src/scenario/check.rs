@@ -171,8 +171,8 @@ impl Names<'_> {
             if self.known("event", "events", event, &names, self.find(span, Item::Text(event)))
                 && let Some(info) = description.events.iter().find(|info| info.name == *event)
             {
-                for field in when.fields.keys().filter(|field| !info.fields.contains(&field.as_str())) {
-                    let help = suggest(field, "its fields", info.fields.iter().copied());
+                for field in when.fields.keys().filter(|field| info.fields.iter().all(|known| known != *field)) {
+                    let help = suggest(field, "its fields", info.fields.iter().map(|known| &**known));
                     let problem = Diagnostic::error(format!("the event `{event}` has no field `{field}`"));
                     let place = self.find(span, Item::Key(field));
                     self.report(problem.at(place).label("not a field of this event").help(help));

@@ -97,13 +97,16 @@ impl Plan {
     }
 
     /// Adds the system's suggested workloads for the phases that the file does not specify. A frozen file specifies all
-    /// phases.
+    /// phases. Also expects the events that the system requires.
     ///
     /// # Panics
     ///
     /// If the system suggests clients that no scenario could name.
     #[must_use]
     pub fn with_suggested(mut self, system: &Description) -> Plan {
+        for event in system.events.iter().filter(|event| event.is_required) {
+            self.expect.run.entry(event.name.clone()).or_insert(Bounds::at_least(1));
+        }
         // Errors of a suggested workload point to `[system]`.
         let place = self.system.span();
         for suggested in system.suggested.iter().filter(|_| self.frozen.is_none()) {

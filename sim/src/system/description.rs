@@ -1,5 +1,6 @@
 //! The static description of a system.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use serde::Serialize;
@@ -74,14 +75,18 @@ pub struct EventInfo {
     /// As in `raft.became_leader`.
     pub name: String,
     /// The names of its fields.
-    pub fields: &'static [&'static str],
-    /// Their types, as they are written in Rust.
+    pub fields: Vec<Cow<'static, str>>,
+    /// Their types, as they are written in Rust. Empty for an event without a type.
     pub types: &'static [&'static str],
+    /// Whether a run fails without this event, unless `[expect.run]` has another bound for it.
+    #[serde(skip)]
+    pub is_required: bool,
 }
 
 impl Description {
     pub(super) fn add_event(&mut self, kind: &EventKind) {
-        self.events.push(EventInfo { name: kind.name.to_owned(), fields: kind.fields, types: kind.types });
+        let fields = kind.fields.iter().map(|&field| field.into()).collect();
+        self.events.push(EventInfo { name: kind.name.to_owned(), fields, types: kind.types, is_required: false });
     }
 
     pub(super) fn add_events_of(&mut self, module: &str) {

@@ -106,12 +106,12 @@ pub struct ClientSlot {
 
 impl<S: System> DynSystem for S {
     fn description(&self) -> Description {
-        let description = Manifest::<S>::of().shared.description;
+        let description = Manifest::of(self).shared.description;
         Description { buggify: description.failpoints(), ..description }
     }
 
     fn schemas(&self, generator: &mut SchemaGenerator) -> Schemas {
-        let manifest = Manifest::<S>::of();
+        let manifest = Manifest::of(self);
         let mut of = |tasks: &[Task<S::Params>]| {
             tasks.iter().map(|task| (task.name.clone(), (task.args_schema)(generator))).collect()
         };
@@ -120,14 +120,14 @@ impl<S: System> DynSystem for S {
     }
 
     fn check_export(&self, export: &Export, budget: u64) -> Result<Findings, ParseError> {
-        import::judge(&Manifest::<S>::of().checks, export, budget)
+        import::judge(&Manifest::of(self).checks, export, budget)
     }
 
     fn instantiate(&self, params: toml::Table) -> Result<Box<dyn Instance>, ReadError> {
         let typed: S::Params = read(params.clone())?;
         let mut cluster = Cluster::default();
         self.build(&typed, &mut cluster);
-        let manifest = Manifest::of();
+        let manifest = Manifest::of(self);
         if !manifest.actions.is_empty() {
             cluster.nodes(OPERATOR, cluster.operators.unwrap_or(1));
         }

@@ -7,7 +7,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::Serialize;
 use serde::de::{DeserializeOwned, Error as _};
 
-use super::description::Suggested;
+use super::description::{EventInfo, Suggested};
 use super::images::{self, InstallImageCheck};
 use super::import::Reader;
 use super::planted::{Planted, PlantedInfo};
@@ -108,7 +108,7 @@ pub struct Manifest<S: System> {
 }
 
 impl<S: System> Manifest<S> {
-    pub(crate) fn of() -> Manifest<S> {
+    pub(crate) fn of(system: &S) -> Manifest<S> {
         let mut manifest = Manifest {
             shared: Shared::default(),
             roles: Vec::new(),
@@ -124,6 +124,7 @@ impl<S: System> Manifest<S> {
         };
         manifest.event::<crate::api::event::Booted>().event::<crate::api::event::Crashed>();
         S::describe(&mut manifest);
+        system.declare(&mut manifest);
         manifest.shared.description.complete_suggestions();
         manifest
     }
@@ -164,6 +165,14 @@ impl<S: System> Manifest<S> {
     /// Declares an event, so that it can trigger faults.
     pub fn event<E: Event>(&mut self) -> &mut Self {
         self.shared.description.add_event(E::kind());
+        self
+    }
+
+    /// Declares an event of [`observe_named`](crate::event::observe_named). If it is required, a run without it fails as
+    /// if `[expect.run]` asked for one.
+    pub fn named_event(&mut self, name: &str, fields: &[String], is_required: bool) -> &mut Self {
+        let fields = fields.iter().map(|field| field.clone().into()).collect();
+        self.shared.description.events.push(EventInfo { name: name.to_owned(), fields, types: &[], is_required });
         self
     }
 

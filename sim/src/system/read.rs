@@ -64,7 +64,7 @@ fn check_bounds(value: &Value, schema: &Json) -> Result<(), ReadError> {
         }),
         Value::Table(table) => table.iter().try_for_each(|(key, value)| {
             let key = key.get_ref();
-            check_bounds(value.get_ref(), &schema["properties"][key])
+            check_bounds(value.get_ref(), schema["properties"].get(key).unwrap_or(&schema["additionalProperties"]))
                 .map_err(|error| error.under(Step::Key(key.clone())))
         }),
         Value::String(_) | Value::Boolean(_) => Ok(()),

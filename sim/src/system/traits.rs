@@ -21,6 +21,9 @@ pub trait System: Send + Sync + Sized + 'static {
     /// Lists roles, workloads, events, selectors, oracles and planted bugs.
     fn describe(manifest: &mut Manifest<Self>);
 
+    /// Adds the declarations that depend on the value, such as roles that were read from a file.
+    fn declare(&self, _manifest: &mut Manifest<Self>) {}
+
     /// Adds the nodes to the cluster.
     fn build(&self, params: &Self::Params, cluster: &mut Cluster);
 }

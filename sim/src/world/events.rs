@@ -8,7 +8,7 @@ use super::{World, guarded, try_with, with};
 use crate::base::{Failure, GroupId, NodeId, Violation};
 use crate::observation::event::{AnyEvent, Event, EventKind, Moment};
 use crate::observation::listeners::{Listener, Scope, Subscription};
-use crate::trace::digest::Tag;
+use crate::trace::digest::{Tag, hash_bytes};
 use crate::trace::record::Kind;
 
 /// A point inside a poll at which a fault can fire: an event, or the invocation of an operation.
@@ -60,17 +60,23 @@ impl World {
 
     #[inline]
     fn record_event(&mut self, kind: &'static EventKind, moment: &Moment, hash: u64, text: Option<String>) {
+        let key = self.probes.count(kind);
+        self.record_counted(kind.name, key, moment, hash, text);
+    }
+
+    /// `key` is the hash of the name.
+    #[inline]
+    fn record_counted(&mut self, name: &str, key: u64, moment: &Moment, hash: u64, text: Option<String>) {
         let Moment { node, group, .. } = *moment;
-        let name = self.probes.count(kind);
-        self.kernel.hash(Tag::Observe, u64::from(node.0), hash ^ name);
+        self.kernel.hash(Tag::Observe, u64::from(node.0), hash ^ key);
         if let Some(coverage) = &mut self.coverage {
-            coverage.event(node, name);
+            coverage.event(node, key);
         }
         if let Some(text) = text {
             self.record(node, Kind::Event, |world| {
                 let is_home = world.nodes[node.index()].home() == group;
                 let of = if is_home { String::new() } else { format!(" of {}", world.group_name(group)) };
-                format!("{}{of} {}", kind.name, world.show(&text)).trim_end().to_owned()
+                format!("{name}{of} {}", world.show(&text)).trim_end().to_owned()
             });
         }
     }
@@ -112,6 +118,12 @@ pub(crate) fn subscribe(kind: &'static EventKind, owner: &'static str, scope: Sc
     with(|world| world.listeners.subscribe(kind, Subscription { owner, scope, listener }));
 }
 
+/// As [`subscribe`], for the events of [`observe_named`].
+pub(crate) fn subscribe_to_named(name: &str, owner: &'static str, scope: Scope, listener: Listener<dyn AnyEvent>) {
+    let subscription = (name.to_owned(), Subscription { owner, scope, listener });
+    with(|world| Rc::make_mut(&mut world.listeners.named).push(subscription));
+}
+
 /// As [`subscribe`], for the notes of a type.
 pub(crate) fn subscribe_to_notes(kind: TypeId, owner: &'static str, scope: Scope, listener: Listener<dyn Any>) {
     with(|world| Rc::make_mut(&mut world.listeners.notes).push((kind, Subscription { owner, scope, listener })));
@@ -151,6 +163,20 @@ pub(crate) fn observe(kind: &'static EventKind, group: Option<GroupId>, event: &
         // The world is released, since listeners may resolve selectors and apply faults.
         subscriptions.iter().for_each(|to| call(to, "events", &observation.moment, event));
     }
+    observation.fire_if_due();
+}
+
+/// As [`observe`], for an event without a type.
+pub(crate) fn observe_named(name: &str, event: &dyn AnyEvent) {
+    let (hash, text) = (event.hashed(), format_if_shown(Kind::Event, event));
+    let observed = try_with(|world| {
+        let observation = world.next_observation(None)?;
+        *world.probes.named_events.entry(name.to_owned()).or_default() += 1;
+        world.record_counted(name, hash_bytes(name.as_bytes()), &observation.moment, hash, text);
+        Some((observation, world.listeners.named.clone()))
+    });
+    let Some((observation, listeners)) = observed.flatten() else { return };
+    listeners.iter().filter(|(of, _)| of == name).for_each(|(_, to)| call(to, "events", &observation.moment, event));
     observation.fire_if_due();
 }
 

@@ -10,6 +10,7 @@ pub(crate) use fold::Folds;
 pub use fold::On;
 
 use crate::base::GroupId;
+use crate::observation::event::Fields;
 pub use crate::observation::event::{Booted, Crashed, EVENTS, Event, EventKind, Moment};
 pub(crate) use crate::observation::listeners::Scope;
 use crate::world;
@@ -22,6 +23,12 @@ pub fn observe<E: Event>(event: E) {
 /// Reports an event of the node whose code is running, about that group. See [`crate::observe!`].
 pub fn observe_of<E: Event>(group: GroupId, event: E) {
     world::observe(E::kind(), Some(group), &event);
+}
+
+/// Reports an event whose name and fields are known only at run time, such as a line of a program's output. It counts
+/// and triggers faults as any other. See [`Manifest::named_event`](crate::Manifest::named_event).
+pub fn observe_named(name: &str, fields: toml::Table) {
+    world::observe_named(name, &Fields(fields));
 }
 
 /// Passes a note, a value of any type, to the invariants and metrics that listen to its type, about the home group of

@@ -145,6 +145,9 @@ impl Thread {
         if let Some(real) = self.mounted(path) {
             return Some(self.of_machine(real, path));
         }
+        if let Some((_, text)) = program.files.iter().rfind(|(at, _)| normalize(at) == path) {
+            return Some(Ok(Target::ReadOnly(ReadOnly::Generated(text.clone()))));
+        }
         Some(Ok(match path {
             "dev/null" => Target::Device(Device::Null),
             "dev/zero" => Target::Device(Device::Zero),

@@ -28,7 +28,7 @@ pub(crate) use threads::Thread;
 
 use super::descriptors::{Descriptors, Object, first_of_blocking};
 use super::files::{Directory, Owner, machine};
-use super::streams::devices::{Console, Output};
+use super::streams::devices::{Console, Output, Watcher};
 use super::streams::{announce, pipes};
 use crate::api::{node, task};
 use crate::base::wait_queue::{ANY, IN};
@@ -53,6 +53,10 @@ pub(crate) struct Spawn {
     pub env: Vec<String>,
     /// Folders of the machine, each with the path at which the program sees it.
     pub mounts: Vec<(PathBuf, String)>,
+    /// Read-only files: the absolute path and the text of each.
+    pub files: Vec<(String, String)>,
+    /// Ports for which a bind to loopback is a bind to all addresses.
+    pub published: Vec<u16>,
     pub cpus: usize,
     /// Texts in its last output, each with the name that it adds to the signature of an exit.
     pub causes: Vec<(String, String)>,
@@ -241,6 +245,11 @@ impl Process {
     pub(crate) async fn next_line(&self) -> Option<String> {
         let line = || self.console.unread.as_ref()?.borrow_mut().pop_front();
         self.until(|| line().map(Some).or(self.end.get().map(|_| None))).await
+    }
+
+    /// Sets or removes the function that sees each line of output.
+    pub(crate) fn watch(&self, watcher: Option<Watcher>) {
+        self.console.watcher.replace(watcher);
     }
 
     /// Writes to standard input, or closes it with `None`.

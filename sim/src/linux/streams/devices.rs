@@ -48,6 +48,9 @@ const TAIL: usize = 12;
 /// Output without a line break is cut into lines of this many bytes.
 const MAX_LINE: usize = 1 << 20;
 
+/// Gets a line, and whether it is of standard error.
+pub(crate) type Watcher = Rc<dyn Fn(&str, bool)>;
+
 /// The lines that a process has printed.
 #[derive(Default)]
 pub(crate) struct Console {
@@ -57,6 +60,7 @@ pub(crate) struct Console {
     pub unread: Option<RefCell<VecDeque<String>>>,
     /// Announces a line, and the end of the process.
     pub changed: WaitQueue,
+    pub watcher: RefCell<Option<Watcher>>,
     /// The beginning of the next line of each stream.
     partial: RefCell<[Vec<u8>; 2]>,
 }
@@ -67,12 +71,14 @@ impl Console {
     }
 
     fn print(&self, is_error: bool, bytes: &[u8]) {
-        let partial = &mut self.partial.borrow_mut()[usize::from(is_error)];
         for part in bytes.split_inclusive(|byte| *byte == b'\n') {
+            // Not borrowed during the line: its watcher may trigger a fault that ends the process.
+            let mut partial = std::mem::take(&mut self.partial.borrow_mut()[usize::from(is_error)]);
             partial.extend(part);
             if part.ends_with(b"\n") || partial.len() >= MAX_LINE {
-                self.line(is_error, partial);
+                self.line(is_error, &mut partial);
             }
+            self.partial.borrow_mut()[usize::from(is_error)] = partial;
         }
     }
 
@@ -98,7 +104,10 @@ impl Console {
         if tail.len() == TAIL {
             tail.pop_front();
         }
-        tail.push_back(line);
+        tail.push_back(line.clone());
+        drop(tail);
+        let watcher = self.watcher.borrow().clone();
+        watcher.inspect(|watcher| watcher(&printable(&line), is_error));
     }
 }
 

@@ -108,7 +108,13 @@ impl Thread {
     }
 
     pub(crate) fn bind(&self, number: i32, at: usize, len: u32) -> Result {
-        self.file(number)?.socket()?.bind(self.address(at, len)?).map(|()| 0)
+        let file = self.file(number)?;
+        let (socket, mut address) = (file.socket()?, self.address(at, len)?);
+        let mut published = self.process.program.iter().flat_map(|program| &program.published);
+        if address.ip().is_loopback() && published.any(|port| *port == address.port()) {
+            address.set_ip(Ipv4Addr::UNSPECIFIED);
+        }
+        socket.bind(address).map(|()| 0)
     }
 
     pub(crate) fn listen(&self, number: i32, backlog: u32) -> Result {

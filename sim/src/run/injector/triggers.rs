@@ -18,21 +18,18 @@ impl Injector {
         let mut ops: Vec<(usize, String)> = Vec::new();
         for (index, rule) in state.rules.iter().enumerate() {
             let Some(when) = &rule.rule.when else { continue };
-            if let Some(name) = &when.get_ref().event
-                && let Some(kind) = EVENTS.iter().find(|kind| kind.name == name.as_str())
-            {
-                let injector = Rc::downgrade(self);
-                world::subscribe(
-                    kind,
-                    "scenario",
-                    Scope::System,
-                    Rc::new(move |moment, event| {
-                        if let Some(injector) = injector.upgrade() {
-                            injector.matched(index, moment, Some((kind, event)));
-                        }
-                        Ok(())
-                    }),
-                );
+            if let Some(name) = &when.get_ref().event {
+                let (injector, kind) = (Rc::downgrade(self), EVENTS.iter().find(|kind| kind.name == name.as_str()));
+                let listener = Rc::new(move |moment: &Moment, event: &dyn AnyEvent| {
+                    if let Some(injector) = injector.upgrade() {
+                        injector.matched(index, moment, Some((kind, event)));
+                    }
+                    Ok(())
+                });
+                match kind {
+                    Some(kind) => world::subscribe(kind, "scenario", Scope::System, listener),
+                    None => world::subscribe_to_named(name, "scenario", Scope::System, listener),
+                }
             }
             ops.extend(when.get_ref().op.clone().map(|op| (index, op)));
         }
@@ -66,7 +63,7 @@ impl Injector {
     }
 
     /// Handles an event or an operation that may trigger a rule.
-    fn matched(&self, index: usize, moment: &Moment, event: Option<(&EventKind, &dyn AnyEvent)>) {
+    fn matched(&self, index: usize, moment: &Moment, event: Option<(Option<&EventKind>, &dyn AnyEvent)>) {
         let when = {
             let state = self.state.borrow();
             let rule = &state.rules[index];
@@ -83,7 +80,7 @@ impl Injector {
         {
             let fields = event.fields();
             let is_wanted = |(name, wanted): (&String, &toml::Value)| {
-                fields.get(name).is_some_and(|found| same(found, wanted, kind.has_node(name)))
+                fields.get(name).is_some_and(|found| same(found, wanted, kind.is_some_and(|kind| kind.has_node(name))))
             };
             if !when.fields.iter().all(is_wanted) {
                 return;

@@ -111,7 +111,12 @@ fn description() -> Description {
             .map(|(action, role)| (action.to_owned(), strings(&[role])))
             .into(),
         positions: [("transfer".to_owned(), strings(&["to", "voters"]))].into(),
-        events: vec![EventInfo { name: "pb.became_primary".to_owned(), fields: &["view"], types: &["u64"] }],
+        events: vec![EventInfo {
+            name: "pb.became_primary".to_owned(),
+            fields: vec!["view".into()],
+            types: &["u64"],
+            is_required: false,
+        }],
         ..Description::default()
     }
 }
