@@ -5,6 +5,7 @@ use sim::DynSystem;
 
 use crate::base::exit::Exit;
 use crate::commands::console::Console;
+use crate::runner::programs::Programs;
 use crate::runner::registry::Registry;
 
 /// The end of the help.
@@ -22,7 +23,11 @@ parameters of the systems, so make it again when they change.";
 ///
 /// If the output cannot be written.
 pub(crate) fn run(registry: &Registry<'_>, console: &Console) -> Result<Exit> {
-    let systems: Vec<&dyn DynSystem> = registry.entries().iter().map(|entry| entry.system).collect();
+    let mut systems: Vec<&dyn DynSystem> = registry.entries().iter().map(|entry| entry.system).collect();
+    let programs = Programs::default();
+    if registry.is_built_in(Programs::NAME) {
+        systems.push(&programs);
+    }
     let schema = sim::scenario::schema(&systems);
     console.print_verbatim(&(serde_json::to_string_pretty(&schema).context("cannot write the schema")? + "\n"))?;
     Ok(Exit::Passed)

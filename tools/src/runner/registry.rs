@@ -1,10 +1,11 @@
 //! The systems, by name.
 
-use sim::scenario::suggest;
+use sim::scenario::{Draft, suggest};
 use sim::system::{Description, PlantedInfo};
 use sim::{DynSystem, Mutation};
 
 use crate::base::exit::BadInput;
+use crate::runner::programs::Programs;
 
 /// All systems with their descriptions.
 pub(crate) struct Registry<'a> {
@@ -36,6 +37,19 @@ impl<'a> Registry<'a> {
     /// The system of that name.
     pub(crate) fn get(&self, name: &str) -> Option<&Entry<'a>> {
         self.entries.iter().find(|entry| entry.description.name == name)
+    }
+
+    /// The system of a scenario: one of the registry, or else the one that the file itself declares.
+    pub(crate) fn of(&self, draft: &Draft) -> Option<&Entry<'a>> {
+        let (name, _) = draft.system()?;
+        // An entry lives as long as the command, and a command reads few files.
+        let declared = || &*Box::leak(Box::new(Entry::new(Box::leak(Box::new(Programs::of(draft))))));
+        self.get(&name).or_else(|| (name == Programs::NAME).then(declared))
+    }
+
+    /// Whether the name means the system that a scenario itself declares.
+    pub(crate) fn is_built_in(&self, name: &str) -> bool {
+        name == Programs::NAME && self.get(name).is_none()
     }
 
     /// The names of all systems.

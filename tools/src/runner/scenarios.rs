@@ -12,6 +12,8 @@ use twox_hash::XxHash3_128;
 
 use crate::base::exit::{BadInput, BadScenarios};
 use crate::base::text;
+use crate::runner::kept;
+use crate::runner::programs::Programs;
 use crate::runner::registry::{Entry, Registry};
 
 /// The default folder of scenarios.
@@ -208,13 +210,21 @@ pub(crate) fn examine<'a>(path: &Path, registry: &'a Registry<'_>) -> Examined<'
 
 fn examine_draft<'a>(draft: &Draft, registry: &'a Registry<'_>) -> Examined<'a> {
     let system = draft.system();
-    let entry = system.as_ref().and_then(|(name, _)| registry.get(name));
+    let entry = registry.of(draft);
     let sim::scenario::Examined { scenario, mut findings } =
         sim::scenario::examine(draft, entry.map(|entry| entry.system));
+    // A bundle has its own copies of the executables.
+    let is_kept = || Path::new(draft.source().path()).with_file_name(kept::MANIFEST).exists();
+    if system.as_ref().is_some_and(|(name, _)| registry.is_built_in(name)) && !findings.has_errors() && !is_kept() {
+        let unusable = Programs::of(draft).unusable();
+        if !unusable.is_empty() {
+            findings = ScenarioError::new(draft.source().clone(), unusable);
+        }
+    }
     if let (Some((name, place)), None) = (system, entry)
         && !name.is_empty()
     {
-        let known = suggest(&name, "systems", registry.names());
+        let known = suggest(&name, "systems", registry.names().chain([Programs::NAME]));
         let problem = Diagnostic::error(format!("unknown system `{name}`")).at(place);
         let all = findings.diagnostics().iter().cloned().chain([problem.label("no system has this name").help(known)]);
         findings = ScenarioError::new(draft.source().clone(), all.collect());

@@ -58,7 +58,7 @@ pub(crate) fn load(path: &Path, registry: &Registry<'_>) -> Result<Vec<Entry>> {
     let File { tolerated } = scenario::read(&name, &source).map_err(BadScenarios::from)?;
     let mut problems = Vec::new();
     for Entry { system, signature, reason } in &tolerated {
-        if registry.get(system.get_ref()).is_none() {
+        if registry.get(system.get_ref()).is_none() && !registry.is_built_in(system.get_ref()) {
             let help = suggest(system.get_ref(), "systems", registry.names());
             problems
                 .push(Diagnostic::error(format!("unknown system `{}`", system.get_ref())).at(system.span()).help(help));

@@ -145,7 +145,7 @@ fn tasks<'a>(setup: &Setup, registry: &'a Registry<'_>) -> Result<Vec<Task<'a>>>
     let task = |text: &TaskText| {
         let mut scenario = Scenario::parse(&text.path, &text.scenario)?;
         scenario.add_known(&text.known);
-        let entry = registry.get(scenario.system()).context("the worker does not have the parent's systems")?;
+        let entry = registry.of(scenario.draft()).context("the worker does not have the parent's systems")?;
         Ok(Task {
             scenario,
             system: entry.system,

@@ -14,6 +14,7 @@ mod images;
 mod list;
 mod merge;
 mod pages;
+mod programs;
 mod replay;
 mod screen;
 mod shrink;

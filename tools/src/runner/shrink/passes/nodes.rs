@@ -48,16 +48,30 @@ fn smaller_clusters(case: &Case, entry: &Entry<'_>) -> Vec<(Case, Vec<NodeSpec>)
     // Without a client the scenario would be vacuous once the bug is fixed.
     let min_clients = clients(case, entry).min(1);
     let mut all = Vec::new();
-    for (key, value) in instance.params() {
-        for fewer in value.as_integer().into_iter().flat_map(lower) {
-            let mut smaller = case.clone();
-            smaller.section_mut("system").insert(key.clone(), Value::Integer(fewer));
-            let Some(after) = of(&smaller, entry) else { continue };
-            if after.len() < before.len() && clients(&smaller, entry) >= min_clients {
-                let gone = before.iter().filter(|node| after.iter().all(|kept| kept.name != node.name));
-                all.push((smaller, gone.cloned().collect()));
-            }
+    for system in lowered(case.section("system"), &instance.params()) {
+        let mut smaller = case.clone();
+        *smaller.section_mut("system") = system;
+        let Some(after) = of(&smaller, entry) else { continue };
+        if after.len() < before.len() && clients(&smaller, entry) >= min_clients {
+            let gone = before.iter().filter(|node| after.iter().all(|kept| kept.name != node.name));
+            all.push((smaller, gone.cloned().collect()));
         }
+    }
+    all
+}
+
+/// The variants of a table with one lower number, also in its inner tables. `complete` has the defaults too.
+fn lowered(table: &Table, complete: &Table) -> Vec<Table> {
+    let mut all = Vec::new();
+    for (key, value) in complete {
+        let values: Vec<Value> = match (value, table.get(key)) {
+            (Value::Integer(count), _) => lower(*count).into_iter().map(Value::Integer).collect(),
+            (Value::Table(complete), Some(Value::Table(inner))) => {
+                lowered(inner, complete).into_iter().map(Value::Table).collect()
+            }
+            _ => continue,
+        };
+        all.extend(values.into_iter().map(|value| table.clone().into_iter().chain([(key.clone(), value)]).collect()));
     }
     all
 }

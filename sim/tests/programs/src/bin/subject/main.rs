@@ -7,8 +7,10 @@ mod signals;
 mod sockets;
 mod threads;
 
+use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream, ToSocketAddrs, UdpSocket};
+use std::sync::Mutex;
 use std::time::{Duration, Instant, SystemTime};
 use std::{env, fs, io, thread};
 
@@ -23,6 +25,8 @@ fn main() {
         "memory" => memory(),
         "pointers" => pointers(),
         "echo" => echo(),
+        "cache" => cache(),
+        "writer" => writer(),
         "ask" => ask(&args[1]),
         "datagram" => datagram(),
         "resets" => sockets::resets(),
@@ -148,6 +152,40 @@ fn echo() {
     for stream in TcpListener::bind("0.0.0.0:80").unwrap().incoming() {
         let stream = stream.unwrap();
         thread::spawn(move || io::copy(&mut &stream, &mut &stream));
+    }
+}
+
+/// Prints `/etc/banner`. Then answers GET and SET of Redis' protocol from its memory, on loopback.
+fn cache() {
+    let (listener, values) = (TcpListener::bind("127.0.0.1:6379").unwrap(), Mutex::new(BTreeMap::new()));
+    print!("{}", fs::read_to_string("/etc/banner").unwrap_or_default());
+    let serve = |mut stream: &TcpStream| {
+        let mut lines = BufReader::new(stream).lines().map_while(Result::ok);
+        while let Some(count) = lines.next() {
+            let words: Vec<String> = lines.by_ref().take(2 * count[1..].parse::<usize>().unwrap()).collect();
+            let reply = match &words[..] {
+                [_, _, _, key] => values.lock().unwrap().get(key).cloned().unwrap_or("$-1".to_owned()),
+                [_, set, _, key, len, value] if set == "SET" => {
+                    values.lock().unwrap().insert(key.clone(), format!("{len}\r\n{value}"));
+                    "+OK".to_owned()
+                }
+                _ => "-ERR unknown command".to_owned(),
+            };
+            _ = stream.write_all((reply + "\r\n").as_bytes());
+        }
+    };
+    thread::scope(|scope| listener.incoming().for_each(|stream| _ = scope.spawn(|| serve(&{ stream }.unwrap()))));
+}
+
+/// Writes to a [`cache`] for ever, and prints its operations.
+fn writer() {
+    let mut stream = TcpStream::connect("server-0:6379").unwrap();
+    loop {
+        println!(r#"{{"process": 0, "type": "invoke", "f": "put", "key": "k", "value": "a"}}"#);
+        stream.write_all(b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\na\r\n").unwrap();
+        stream.read_exact(&mut [0; 5]).unwrap();
+        println!(r#"{{"process": 0, "type": "ok", "f": "put"}}"#);
+        thread::sleep(Duration::from_millis(50));
     }
 }
 

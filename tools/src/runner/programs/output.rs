@@ -1,0 +1,91 @@
+//! Lines of output that are events.
+
+use std::collections::BTreeMap;
+
+use regex_lite::Regex;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value as Json;
+use toml::{Table, Value};
+
+/// The event of a role's `ready`.
+pub(super) const READY: &str = "ready";
+
+/// The name in triggers and expectations.
+pub(super) fn event_name(key: &str) -> String {
+    format!("program.{key}")
+}
+
+/// A regular expression, which is searched in each line of standard output and standard error.
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(try_from = "String", into = "String")]
+pub(super) struct Pattern(#[schemars(with = "String")] pub Regex);
+
+impl TryFrom<String> for Pattern {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Pattern, String> {
+        Regex::new(&text).map(Pattern).map_err(|error| format!("expected a regular expression\nlabel: {error}"))
+    }
+}
+
+impl From<Pattern> for String {
+    fn from(pattern: Pattern) -> String {
+        pattern.0.as_str().to_owned()
+    }
+}
+
+/// The lines that are an event: those that agree with `line` and with `json`.
+#[derive(Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct Event {
+    /// A regular expression. Its named groups are fields of the event.
+    pub line: Option<Pattern>,
+    /// The line is a JSON object with these values. Dots in a key lead into inner objects.
+    pub json: Option<BTreeMap<String, Json>>,
+    /// Fields of the event, each with its key in the JSON object.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    fields: BTreeMap<String, String>,
+    /// Whether a run may pass without this event.
+    pub optional: bool,
+}
+
+impl Event {
+    fn groups(&self) -> impl Iterator<Item = &str> {
+        self.line.iter().flat_map(|pattern| pattern.0.capture_names().flatten())
+    }
+
+    pub(super) fn field_names(&self) -> Vec<String> {
+        self.groups().map(str::to_owned).chain(self.fields.keys().cloned()).collect()
+    }
+
+    /// The fields of the event, if the line is one.
+    fn read(&self, line: &str) -> Option<Table> {
+        let mut fields = Table::new();
+        if let Some(pattern) = &self.line {
+            let captures = pattern.0.captures(line)?;
+            let value = |text: &str| text.parse().map_or_else(|_| text.into(), Value::Integer);
+            fields
+                .extend(self.groups().filter_map(|name| Some((name.to_owned(), value(captures.name(name)?.as_str())))));
+        }
+        if self.json.is_some() || !self.fields.is_empty() {
+            let object = serde_json::from_str(line).ok().filter(Json::is_object)?;
+            let at = |key: &str| object.get(key).or_else(|| key.split('.').try_fold(&object, |at, key| at.get(key)));
+            if self.json.iter().flatten().any(|(key, wanted)| at(key) != Some(wanted)) {
+                return None;
+            }
+            let field = |(name, key): (&String, &String)| Some((name.clone(), Value::try_from(at(key)?).ok()?));
+            fields.extend(self.fields.iter().filter_map(field));
+        }
+        Some(fields)
+    }
+}
+
+/// Reports each event that a line of the running node is.
+pub(super) fn observe(events: &BTreeMap<String, Event>, line: &str) {
+    for (key, event) in events {
+        if let Some(fields) = event.read(line) {
+            sim::event::observe_named(&event_name(key), fields);
+        }
+    }
+}

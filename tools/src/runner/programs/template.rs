@@ -1,0 +1,71 @@
+//! Texts with placeholders for a node.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use sim::scenario::suggest;
+use sim::{NodeId, group, node};
+
+const PLACEHOLDERS: [&str; 5] = ["index", "name", "ip", "nodes", "peers"];
+
+/// A text in which {index}, {name}, {ip}, {nodes} and {peers} stand for the node and its role. {peers:7000} adds a port
+/// to each name, and {{ is a brace.
+#[derive(Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(try_from = "String")]
+pub(super) struct Template(String);
+
+impl TryFrom<String> for Template {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Template, String> {
+        let mut unknown = None;
+        replace(&text, |word, _| {
+            unknown = unknown.take().or((!PLACEHOLDERS.contains(&word)).then(|| word.to_owned()));
+            Vec::new()
+        });
+        let Some(word) = unknown else { return Ok(Template(text)) };
+        let help = suggest(&word, "placeholders", PLACEHOLDERS);
+        Err(format!("unknown placeholder `{word}`\nlabel: a plain brace before a word is `{{{{`\nhelp: {help}"))
+    }
+}
+
+impl Template {
+    /// The text for the running node.
+    pub(super) fn fill(&self) -> String {
+        let (this, nodes) = (node::this(), group::home().nodes());
+        let names = |is_wanted: &dyn Fn(NodeId) -> bool| -> Vec<String> {
+            nodes.iter().filter(|node| is_wanted(**node)).map(|node| node.name()).collect()
+        };
+        replace(&self.0, |word, port| {
+            let values = match word {
+                "index" => vec![nodes.iter().take_while(|node| **node != this).count().to_string()],
+                "ip" => vec![this.ip().to_string()],
+                "name" => vec![this.name()],
+                "peers" => names(&|node| node != this),
+                _ => names(&|_| true),
+            };
+            values.into_iter().map(|value| value + port).collect()
+        })
+    }
+}
+
+/// Replaces each `{word}` and `{word:digits}` by a list with commas. Other braces, such as those of JSON, stay.
+fn replace(mut text: &str, mut values: impl FnMut(&str, &str) -> Vec<String>) -> String {
+    let mut done = String::new();
+    while let Some((before, after)) = text.split_once('{') {
+        done += before;
+        let port = after.trim_start_matches(|c: char| c.is_ascii_lowercase());
+        let end = port.strip_prefix(':').map_or(port, |port| port.trim_start_matches(|c: char| c.is_ascii_digit()));
+        let (word, port) = (&after[..after.len() - port.len()], &port[..port.len() - end.len()]);
+        text = match end.strip_prefix('}').filter(|_| !word.is_empty()) {
+            Some(rest) => {
+                done += &values(word, port).join(",");
+                rest
+            }
+            None => {
+                done.push('{');
+                after.strip_prefix('{').unwrap_or(after)
+            }
+        };
+    }
+    done + text
+}
