@@ -5,9 +5,9 @@ use sim::{RunOptions, Scenario};
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut args = std::env::args().skip(1);
     let name = args.next().ok_or("expected a system and seeds")?;
-    let system = programs::systems().into_iter().find(|system| system.description().name == name);
-    let system = system.ok_or(format!("expected the name of a system, found `{name}`"))?;
     let scenario = Scenario::load(format!("scenarios/{name}/swarm.toml").as_ref())?;
+    let system = programs::systems().into_iter().find(|system| system.description().name == scenario.system());
+    let system = system.unwrap_or_else(|| Box::new(tools::Programs::of(scenario.draft())));
     for seed in args {
         let report = sim::run(&*system, &scenario, seed.parse()?, RunOptions::default())?;
         let failure = report.failure.map_or(String::new(), |failure| failure.signature);

@@ -11,7 +11,7 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use crate::workload::Connection;
 
 pub(crate) const SERVER: &str = "server-0";
-pub(crate) const PORT: u16 = 7000;
+const PORT: u16 = 7000;
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 fn server() -> Addr {
@@ -30,13 +30,8 @@ impl Connection for Child {
 #[derive(Default)]
 pub(crate) struct Tcp(Option<BufReader<TcpStream>>);
 
-impl Tcp {
-    /// Sends a line, and lets `receive` read the reply.
-    pub(crate) async fn exchange(
-        &mut self,
-        request: &str,
-        receive: impl AsyncFnOnce(&mut BufReader<TcpStream>) -> io::Result<String>,
-    ) -> String {
+impl Connection for Tcp {
+    async fn ask(&mut self, request: &str) -> String {
         let mut stream = match self.0.take() {
             Some(stream) => stream,
             None => match time::timeout(TIMEOUT, TcpStream::connect(server())).await {
@@ -46,7 +41,7 @@ impl Tcp {
         };
         let exchange = async {
             stream.write_all(format!("{request}\n").as_bytes()).await?;
-            receive(&mut stream).await
+            read_line(&mut stream).await
         };
         let Ok(Ok(reply)) = time::timeout(TIMEOUT, exchange).await else { return "unknown".into() };
         self.0 = Some(stream);
@@ -54,18 +49,12 @@ impl Tcp {
     }
 }
 
-impl Connection for Tcp {
-    async fn ask(&mut self, request: &str) -> String {
-        self.exchange(request, read_line).await
-    }
-}
-
 /// The next whole line, without its end.
-pub(crate) async fn read_line(stream: &mut BufReader<TcpStream>) -> io::Result<String> {
+async fn read_line(stream: &mut BufReader<TcpStream>) -> io::Result<String> {
     let mut line = Vec::new();
     stream.read_until(b'\n', &mut line).await?;
     let line = line.strip_suffix(b"\n").ok_or(io::ErrorKind::UnexpectedEof)?;
-    Ok(String::from_utf8_lossy(line).trim_end_matches('\r').to_owned())
+    Ok(String::from_utf8_lossy(line).into_owned())
 }
 
 /// A datagram for each request.

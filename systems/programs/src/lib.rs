@@ -1,9 +1,8 @@
-//! Key/value servers that run as unmodified programs: those in `apps`, and Redis. See the README.
+//! Key/value servers that run as unmodified programs: those in `apps`. See the README.
 
 mod apps;
 mod clients;
 mod disk;
-mod redis;
 mod workload;
 
 use apps::{Axum, Fjall, Lmdb, Sqlite, Threads, Tonic, Udp};
@@ -18,7 +17,6 @@ pub fn systems() -> Vec<Box<dyn sim::DynSystem>> {
         Box::new(Fjall),
         Box::new(Lmdb),
         Box::new(Sqlite),
-        Box::new(redis::Redis),
         Box::new(disk::Disk),
     ]
 }
